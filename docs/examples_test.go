@@ -27,7 +27,7 @@ const (
 	service      = "127.0.0.1:9000"
 	defaultAdmin = "127.0.0.1:7947"
 	patience     = 90 * time.Second        // for one session, on a very busy machine
-	refill       = 1100 * time.Millisecond // between two tries: the slowest limit earns a request
+	refill       = 1100 * time.Millisecond // pause between attempts, in which the lowest limit refills one request
 )
 
 var (
@@ -68,7 +68,7 @@ func follow(t *testing.T, page string) {
 			t.Errorf("no test runs this block:\n%s", text)
 		}
 	}
-	// The program of the guide for Go names its file itself.
+	// The program in the Go guide opens its file from code, so no command mentions the file.
 	for _, name := range unused {
 		if !strings.Contains(page, `subak.File("`+name+`")`) {
 			t.Errorf("no command uses %s", name)
@@ -76,12 +76,12 @@ func follow(t *testing.T, page string) {
 	}
 }
 
-// reader is somebody's terminal.
+// reader simulates the terminal of someone who follows a page of the manual.
 type reader struct {
 	t         *testing.T
 	dir       string
 	env       []string
-	addresses map[string]string // for those on the page
+	addresses map[string]string // actual address for each address on the page
 	rig       *rig.Rig
 	jobs      []*rig.Process
 }
@@ -98,7 +98,7 @@ func newReader(t *testing.T, page string) *reader {
 	}
 	serve(t, r.addresses[service])
 
-	// The workspace lets "go run" find this tree.
+	// A go.work file lets "go run" import this tree.
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,8 @@ func newReader(t *testing.T, page string) *reader {
 	return r
 }
 
-// serve is the reader's service. It answers everything as a language model would.
+// serve starts the backend for a page's examples. It responds to every request as a language model
+// API would.
 func serve(t *testing.T, address string) {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -138,7 +139,7 @@ func (r *reader) save(name, text string) {
 	}
 }
 
-// step is a command and what the page shows below it.
+// step is a command, and the output lines that the page shows below it.
 type step struct {
 	command string
 	shown   []string
@@ -246,8 +247,9 @@ func (r *reader) run(s step) (string, error) {
 	return string(out), nil
 }
 
-// initialize runs subak init once. The session must start nodes by the commands that it prints.
-// Another page may want the ports that it has found free, so its files get others.
+// initialize runs subak init once, and checks that the session starts nodes with the commands that
+// it prints. It then replaces the ports in the generated files with reserved ones, because another
+// page's test may pick the same ports.
 func (r *reader) initialize(s step, session string) {
 	out, err := r.run(s)
 	if err != nil {
@@ -287,8 +289,8 @@ func (r *reader) logs() (all string) {
 	return all
 }
 
-// missing returns the first shown line that does not follow in out, or "". The width of columns
-// makes no difference.
+// missing returns the first line of shown that does not appear in out in order, or "" if all do.
+// Differences in whitespace are ignored.
 func missing(shown []string, out string) string {
 	tidy := func(s string) string { return strings.Join(strings.Fields(s), " ") }
 	rest := strings.Split(out, "\n")

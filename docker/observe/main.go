@@ -48,7 +48,7 @@ type rules struct {
 	} `yaml:"groups"`
 }
 
-// panelQueries returns a dashboard's queries, with its variables set to "all".
+// panelQueries returns a dashboard's queries, with its template variables set to match everything.
 func panelQueries(text []byte) (all []query, err error) {
 	var d dashboard
 	if err := json.Unmarshal(text, &d); err != nil {
@@ -80,7 +80,7 @@ func alertQueries(text []byte) (all []query, err error) {
 	return all, nil
 }
 
-// metrics are the names of the metrics that the queries ask for, sorted.
+// metrics returns the sorted names of the metrics that the queries use.
 func metrics(queries []query) (names []string) {
 	quotedText := regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	metricName := regexp.MustCompile(`\b(?:budget|traffic|process|go)_[a-z0-9_]+`)
@@ -91,10 +91,10 @@ func metrics(queries []query) (names []string) {
 	return slices.Compact(names)
 }
 
-// prometheus is a server's base URL.
+// prometheus is the base URL of a Prometheus server.
 type prometheus string
 
-// count returns how many series an expression gives now.
+// count returns how many series an instant query returns.
 func (p prometheus) count(expr string) (int, error) {
 	resp, err := (&http.Client{Timeout: queryTimeout}).Get(string(p) + "/api/v1/query?query=" + url.QueryEscape(expr))
 	if err != nil {

@@ -20,7 +20,7 @@ func files(t *testing.T) (panels, alerts []query) {
 	return panels, alerts
 }
 
-// The words of an operator at night, and the metrics that answer.
+// The dashboard must show the metrics that an on-call operator needs.
 func TestTheDashboardShowsWhatAnOperatorAsks(t *testing.T) {
 	panels, alerts := files(t)
 	if len(alerts) < 10 {
@@ -53,7 +53,8 @@ func TestAnUnknownVariableIsAnError(t *testing.T) {
 	}
 }
 
-// fake is a Prometheus that knows some expressions by what they contain.
+// fake starts a fake Prometheus. series maps a substring of a query to the number of series
+// returned, and queries that contain refused get an error.
 func fake(t *testing.T, series map[string]int, refused string) prometheus {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -82,7 +83,7 @@ func TestEachProblemIsFoundAndNamed(t *testing.T) {
 		name    string
 		series  map[string]int
 		refused string
-		want    string // in every problem; "" for none
+		want    string // expected substring of every problem; "" if none is expected
 	}{
 		{"all is well", map[string]int{"firing": 0}, "", ""},
 		{"a metric is gone", map[string]int{"firing": 0, "budget_lent_rate": 0}, "", "budget_lent_rate"},

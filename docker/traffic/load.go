@@ -16,10 +16,10 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// loadCommand is the load command.
+// loadCommand holds the state of the load subcommand.
 type loadCommand struct {
 	seed  uint64
-	cycle time.Duration // of the plan
+	cycle time.Duration // duration of one cycle of the load plan
 
 	current atomic.Pointer[load.Generator]
 }
@@ -40,7 +40,7 @@ func (l *loadCommand) run(ctx context.Context, s *cluster) error {
 			return err
 		}
 		l.current.Store(g)
-		_ = g.Run(ctx) // its only error is that of ctx
+		_ = g.Run(ctx) // fails only when ctx ends
 		fmt.Fprintln(os.Stdout, summary(g.Report()))
 	}
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {

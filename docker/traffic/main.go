@@ -1,11 +1,12 @@
-// Command traffic is the origin and the clients of docker/compose.yaml, and the tool with
-// which chaos.sh queries the cluster.
+// Command traffic runs the origin server and the load generator of docker/compose.yaml. chaos.sh
+// also uses it to query the cluster.
 //
-// It reads the nodes' configuration (SUBAK_CONFIG) and loads and checks its first budget.
-// Nodes are reached by their service names. Origin and load must run on one machine,
-// because they measure transit times by CLOCK_MONOTONIC.
+// It reads the nodes' configuration (SUBAK_CONFIG), offers load to the first budget, and checks
+// that the budget was kept. Nodes are reached by their service names. Origin and load generator
+// must run on one machine, because they measure transit times with CLOCK_MONOTONIC.
 //
-// Rates are requests/s. Exit codes: 0 yes, 1 no, 2 usage error, 4 too little evidence.
+// Rates are requests/s. Exit codes: 0 if the check passed, 1 if it failed, 2 for a usage error, 4
+// if there is too little data for a verdict.
 package main
 
 import (
@@ -29,11 +30,11 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
-// Ports inside of the containers. The nodes' are those of docker/subak.yaml.
+// Ports inside the containers. The nodes' ports must match docker/subak.yaml.
 const (
-	edgePort    = "8080" // of a node, for clients; of the origin, for nodes
-	adminPort   = "7947" // of a node
-	controlPort = "8081" // of origin and load: figures, and the origin's verdict
+	edgePort    = "8080" // client traffic, at a node and at the origin
+	adminPort   = "7947" // a node's admin interface
+	controlPort = "8081" // metrics of origin and load generator, and the origin's verdict
 )
 
 const (
@@ -42,12 +43,12 @@ const (
 	exitNoVerdict = 4
 )
 
-// exitCode is the exit code of a command that has already printed its result.
+// exitCode is an error that carries the exit code of a command that has already printed its result.
 type exitCode int
 
 func (a exitCode) Error() string { return fmt.Sprintf("exit code %d", int(a)) }
 
-// cluster is the cluster as the configuration describes it.
+// cluster describes the nodes and the first budget, as read from the configuration.
 type cluster struct {
 	limit   int64 // requests/s
 	burst   time.Duration
@@ -55,8 +56,8 @@ type cluster struct {
 	nodes   []config.Node
 }
 
-// slots is the constant part of the bound: each bucket may hold one whole
-// request, however low its rate.
+// slots returns the constant term of the bound on arrivals: each token bucket may hold one request,
+// however low its rate.
 func (s *cluster) slots() int64 { return int64(len(s.nodes) * len(s.classes)) }
 
 func (s *cluster) names() []string {
@@ -67,7 +68,7 @@ func (s *cluster) names() []string {
 	return all
 }
 
-// loadCluster reads the file that SUBAK_CONFIG names.
+// loadCluster reads the configuration file that SUBAK_CONFIG names.
 func loadCluster() (*cluster, error) {
 	file := os.Getenv(config.EnvConfig)
 	if file == "" {
@@ -102,8 +103,8 @@ func main() {
 	os.Exit(int(code))
 }
 
-// command returns the tree of all commands. started is set when one has begun:
-// errors before that are about the command line.
+// command returns the root command. started is set once a subcommand begins to run; errors before
+// that are usage errors.
 func command(started *bool) *cobra.Command {
 	root := &cobra.Command{
 		Use:              "traffic",
@@ -112,7 +113,7 @@ func command(started *bool) *cobra.Command {
 		SilenceUsage:     true,
 		PersistentPreRun: func(*cobra.Command, []string) { *started = true },
 	}
-	// with hands the scene of the configuration to a command.
+	// with adds a subcommand that loads the cluster configuration and passes it to run.
 	with := func(use, short string, run func(context.Context, *cluster) error) *cobra.Command {
 		cmd := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -151,7 +152,7 @@ func serve(ctx context.Context, byPort map[string]http.Handler) error {
 	for port, h := range byPort {
 		l, err := net.Listen("tcp", at("", port))
 		if err != nil {
-			return err // the process ends
+			return err // the process exits, so earlier listeners need no cleanup
 		}
 		handlers[l] = h
 	}

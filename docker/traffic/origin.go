@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
-// logMax arrivals are judged, 24 bytes each: an hour and a half at 800/s. What
-// comes later is counted but not judged, and the verdict says so.
+// logMax is how many arrivals the origin records, at 24 bytes each: an hour and a half at 800/s.
+// Later arrivals are counted but not checked, and the verdict reports that.
 const logMax = 1 << 22
 
 func originConfig(s *cluster) origin.Config {

@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// phase is a part of a cycle. Its extra load, as fractions of the limit, is a flood of the
-// lowest class at the first node and a flash crowd of the highest class at the last.
+// phase is a part of a load cycle. flood is extra load of the lowest class at the first node, and
+// crowd is extra load of the highest class at the last node, both as fractions of the limit.
 type phase struct {
 	name         string
 	part         float64
@@ -22,8 +22,8 @@ func phases() []phase {
 	}
 }
 
-// plan is one cycle of load: a stream for each class at each node, in the order
-// class*nodes + node. The classes in between offer nothing.
+// plan returns one cycle of load: a stream for each class at each node, at index class*nodes +
+// node. Only the highest and the lowest class get requests.
 func plan(s *cluster, seed uint64, cycle time.Duration) load.Config {
 	cfg := load.Config{Seed: seed, Bin: time.Second}
 	var weights []int64

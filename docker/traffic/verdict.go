@@ -16,7 +16,8 @@ const (
 	// spreadMax caps the spread, which is the p99 of the transit time from client to origin.
 	// Slower requests are not checked, and the bound is widened by the spread.
 	spreadMax = 250 * time.Millisecond
-	// slowerMax is the percentage of slower requests above which there is no verdict.
+	// slowerMax is the percentage of requests slower than the spread above which there is no
+	// verdict.
 	slowerMax = 2
 	// arrivalsMin is how many requests a verdict needs.
 	arrivalsMin = 1000
@@ -39,8 +40,8 @@ func printVerdict(ctx context.Context, s *cluster) error {
 	return conclude(os.Stdout, r, j)
 }
 
-// conclude prints the evidence and the verdict as the last line. Its error, if
-// any, is an [answer].
+// conclude prints the measurements, and then the verdict as the last line. Its error, if any, is an
+// [exitCode].
 func conclude(w io.Writer, r origin.Report, j origin.CheckResult) error {
 	all, slower := r.Arrived(), uint64(0)
 	for _, n := range j.Slower {

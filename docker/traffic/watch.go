@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// statusTimeout bounds the question to one node: a paused one does not answer.
+// statusTimeout bounds the status request to one node, because a paused node never responds.
 const statusTimeout = 2 * time.Second
 
 type reply struct {
@@ -23,7 +23,7 @@ type reply struct {
 	err    error
 }
 
-// fetchStatuses asks all nodes at once.
+// fetchStatuses requests the status of all nodes concurrently.
 func fetchStatuses(ctx context.Context, names []string) map[string]reply {
 	replies := make([]reply, len(names))
 	var wg sync.WaitGroup
@@ -48,7 +48,7 @@ func fetchStatuses(ctx context.Context, names []string) map[string]reply {
 	return all
 }
 
-// sees lists the nodes that a node counts on, itself included, by name.
+// sees returns the sorted names of the nodes that a node counts as live, including itself.
 func sees(s *api.Status) []string {
 	names := []string{s.Node}
 	for _, m := range s.Members {
@@ -98,14 +98,15 @@ func printStatus(ctx context.Context, s *cluster) error {
 	return nil
 }
 
-// awaitCommand is the await command.
+// awaitCommand holds the flags of the await subcommand.
 type awaitCommand struct {
 	groups  string
 	serving bool
 	timeout time.Duration
 }
 
-// split reads a,b/c,d; "" is everybody. Every name must be a node's.
+// split parses groups of node names, written as a,b/c,d. "" means one group of all nodes. Unknown
+// names are an error.
 func split(text string, names []string) ([][]string, error) {
 	if text == "" {
 		return [][]string{slices.Sorted(slices.Values(names))}, nil
@@ -150,8 +151,8 @@ func (a *awaitCommand) run(ctx context.Context, s *cluster) error {
 	return nil
 }
 
-// mismatches says why the nodes are not ready and in these groups. A node serves if it has
-// admitted requests since the previous poll, before.
+// mismatches lists the reasons why the nodes are not all ready and connected in exactly these
+// groups. With serving, each node must also have admitted requests since the previous poll, before.
 func mismatches(groups [][]string, now, before map[string]reply, serving bool) (problems []string) {
 	problem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	for _, group := range groups {

@@ -7,43 +7,46 @@ import (
 	"time"
 )
 
-// A frontendCase is some requests, and what every door answers to them. It has a budget of its name,
-// with plenty of tokens in the class "c". Requests for /NAME are charged to it, those for
-// /NAME/3 at a cost of 3 if the case has such a step. X-Tenant names their tenant.
+// A frontendCase is a sequence of requests, with the response that every frontend must give to
+// each. The case gets a budget with its name, and plenty of tokens in the class "c". Requests for
+// /NAME are charged to that budget, and those for /NAME/3 cost 3 if the case has such a step. The
+// header X-Tenant names the tenant.
 type frontendCase struct {
 	name    string
-	tenants string   // of the class
-	budget  string   // further fields
-	rules   []string // of the listener, instead. They may use the budget "empty", which has no tokens.
-	keys    string   // the fields of a key limit of its name, which matches the paths /NAME* unless they say otherwise
+	tenants string   // the class's tenants setting
+	budget  string   // additional YAML fields of the budget
+	rules   []string // listener rules that replace the default; they may use the budget "empty", which has no tokens
+	keys    string   // YAML fields of a key limit named after the case; by default it matches the paths /NAME*
 	needs   ability
 	steps   []step
 }
 
-// An ability is what a door must have for a case to make sense there.
+// An ability is a feature that a frontend must have for a case to apply to it.
 type ability int
 
 const (
-	tenants  ability = iota // every door
-	patterns                // rules by path: not the library, whose program chooses the class
-	requests                // it reads the HTTP request itself: nor Envoy's service
+	tenants  ability = iota // every frontend has this
+	patterns                // rules by path; not the library, whose caller chooses the class
+	requests                // sees the raw HTTP request; neither the library nor the Envoy service
 )
 
-// A step is a request that is sent some times.
+// A step is a request that is sent a number of times, with its expected response.
 type step struct {
 	// request is METHOD TARGET, and headers after "|". "From: IP" is the client's address.
 	request string
 	times   int
 	// want is "pass", "blocked", a status, or the policy that a 429 names.
 	want string
-	wait int // Retry-After at the start of the case, if it is claimed
-	// after makes the request repeat until it passes, which must be no sooner after the start of the case.
+	wait int // expected Retry-After as of the start of the case; 0 skips the check
+	// after, if set, repeats the request until it passes. It must not pass earlier than this after
+	// the start of the case.
 	after time.Duration
-	// unlike has the other answers of some kinds of door.
+	// unlike maps a kind of frontend to its response, where that differs from want.
 	unlike map[string]difference
 }
 
-// A difference is an answer, and words of the warning by which subak snippet announces it.
+// A difference is a frontend's deviating response, and a substring of the warning that subak
+// snippet prints about it.
 type difference struct{ want, warning string }
 
 func gets(request, want string) step { return step{request: request, times: 1, want: want} }
@@ -68,7 +71,8 @@ func (s step) but(want, warning string, kinds ...string) step {
 func frontendCases() []frontendCase { return slices.Concat(tenantCases(), ruleCases(), keyCases()) }
 
 func tenantCases() []frontendCase {
-	token := "Bearer " + strings.Repeat("eyJhbGciOiJSUzI1NiJ9", 30) // tokens differ only at their ends
+	// A long common prefix: the bearer tokens differ only at the end.
+	token := "Bearer " + strings.Repeat("eyJhbGciOiJSUzI1NiJ9", 30)
 	var many []string
 	for i := range 70 {
 		many = append(many, fmt.Sprintf("{name: bad-%d, limit: blocked}, {name: good-%[1]d, limit: 100/s}", i))

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// certify writes a certificate for 127.0.0.1 that has signed itself, and its key: a
-// server's, a client's, and the authority that both are asked for.
+// certify writes a self-signed certificate for 127.0.0.1, and its key. It serves as the server
+// certificate, the client certificate and the CA for both.
 func (r *stage) certify() (cert, key string) {
 	r.t.Helper()
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -18,7 +18,8 @@ func TestAProxyWithQuotasReadsClientsAndOverridesAsItsNodeDoes(t *testing.T) {
 		r.waits = true
 		r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
 		d := r.quotaProxy(name)
-		// The proxy takes the client's address from X-Real-IP, because a test has no such addresses.
+		// The proxy takes the client's address from X-Real-IP, because the test cannot connect from
+		// those addresses.
 		if text, added := r.snippet(name, "--module", r.module(name)); name == "nginx" {
 			d.startNginx(1, text+"set_real_ip_from 127.0.0.1;\n")
 		} else {

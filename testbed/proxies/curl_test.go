@@ -9,14 +9,14 @@ import (
 	"testing"
 )
 
-// curl is what curl shows for its arguments: the last head, and the body.
+// curl runs curl with the arguments, and returns the headers and body of the last response.
 func curl(t *testing.T, args ...string) response {
 	t.Helper()
 	out, err := exec.Command(program(t, "curl"), append([]string{"-sS", "-i", "--max-time", "20"}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("curl %q: %v\n%s", args, err, out)
 	}
-	text := strings.Replace(string(out), "HTTP/2 ", "HTTP/2.0 ", 1) // as net/http writes it
+	text := strings.Replace(string(out), "HTTP/2 ", "HTTP/2.0 ", 1) // the form that net/http parses
 	res, err := http.ReadResponse(bufio.NewReader(strings.NewReader(text)), nil)
 	if err != nil {
 		t.Fatalf("curl %q: %v\n%s", args, err, out)

@@ -1,17 +1,19 @@
-// Package proxies contains the proxy configurations that the manual shows, and tests them
-// with a real node, the real proxy and real clients on loopback. Only the addresses in the
-// files are changed.
+// Package proxies contains the proxy configurations that the manual shows, and tests them with a
+// real node, the real proxy and real clients on loopback. Only the addresses in the files are
+// changed.
 //
-// The node's class "uncleared" has no tokens and its class "confirmed" has plenty. So the
-// response shows which class a request was charged to, and no test waits for a bucket.
+// The node's class "uncleared" has no tokens and its class "confirmed" has plenty. So the response
+// shows which class a request was charged to, and no test waits for a bucket.
 //
-// cases_test.go is one table of requests and verdicts, which table_test.go runs at every door:
-// the node's proxy, Envoy's service, the library, forward-auth, and quotas. nginx and HAProxy run
-// in the machine's release and in a current one. A claim about all doors belongs in that table.
+// cases_test.go is one table of requests and expected verdicts, which table_test.go runs against
+// every frontend: the node's reverse proxy, the Envoy service, the Go library, forward-auth, and
+// proxies that enforce quotas. nginx and HAProxy run both in the machine's release and in a current
+// one. Behavior that all frontends must share belongs in that table.
 //
-// guarded_test.go runs every guide and snippet inside sites that have access rules of their own,
-// with two releases of each proxy. Whatever such a site refuses must stay refused.
+// guarded_test.go runs every guide and snippet inside sites that have their own access rules, with
+// two releases of each proxy. A request that such a site refuses must still be refused after Subak
+// is added.
 //
-// The test of a proxy that is not installed is skipped, or fails in CI; scripts/setup.sh
-// installs them.
+// The tests of a proxy that is not installed are skipped, or fail in CI; scripts/setup.sh installs
+// the proxies.
 package proxies

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// The test in docs checks the reverse: the guides show no file that nothing runs.
+// The test in package docs checks the reverse: that every file shown in the guides is run by some
+// test.
 func TestUsersAreShownTheFilesThatAreTested(t *testing.T) {
 	t.Parallel()
 	read := func(pattern string) map[string]string {
@@ -28,7 +29,7 @@ func TestUsersAreShownTheFilesThatAreTested(t *testing.T) {
 	blocks := map[string]bool{}
 	for _, page := range read("../../docs/*/*.md") {
 		for part := range strings.SplitSeq(page, "\n```") {
-			_, body, _ := strings.Cut(part, "\n") // after the language
+			_, body, _ := strings.Cut(part, "\n") // skip the code fence's language tag
 			blocks[body+"\n"] = true
 		}
 	}

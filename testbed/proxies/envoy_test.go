@@ -21,13 +21,14 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 )
 
-// All that is said in the files for Envoy of what must fit the node's.
+// The Envoy configuration files must agree with the node's configuration wherever their comments
+// say so.
 func TestTheEnvoyFilesMatchTheNodeConfiguration(t *testing.T) {
 	t.Parallel()
 	node := flat(t, "envoy-node.yaml")
 	for _, tc := range []struct {
 		file  string
-		facts map[string]string // the end of a path in the file, and what is there
+		facts map[string]string // expected value for each suffix of a YAML path
 	}{
 		{"envoy-rls.yaml", map[string]string{
 			"rate_limit_service/transport_api_version":                        "V3",
@@ -113,7 +114,7 @@ func flat(t *testing.T, name string) map[string]string {
 	return out
 }
 
-// prepareEnvoyRig is a node, not started, with the door that Envoys ask.
+// prepareEnvoyRig configures a node with the Envoy frontend, but does not start it.
 func prepareEnvoyRig(t *testing.T) *stage {
 	t.Helper()
 	r := prepareStage(t)
@@ -124,12 +125,13 @@ func prepareEnvoyRig(t *testing.T) *stage {
 	return r
 }
 
-// envoyFrontend is the documented door with a shorter ttl, which a first start has to wait for.
+// envoyFrontend returns the documented Envoy frontend configuration with a shorter ttl, because a
+// node's first start waits for one ttl.
 func (r *stage) envoyFrontend() string {
 	return replaceOnce(r.t, r.addressed("envoy-node.yaml"), "ttl: 10s", "ttl: 2s")
 }
 
-// connect is a connection to the door that Envoys ask.
+// connect opens a gRPC connection to the node's Envoy frontend.
 func connect(t *testing.T, r *stage) (*grpc.ClientConn, context.Context) {
 	t.Helper()
 	c, err := grpc.NewClient(r.listeners[envoyAddr], grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -153,7 +155,8 @@ func TestTheEnvoyServicesRespondOverGRPC(t *testing.T) {
 	for name, way := range ways {
 		t.Run("grpcurl by "+name, func(t *testing.T) { testGrpcurl(t, way) })
 	}
-	// The last one: its bucket is taken from what the others are admitted by.
+	// This subtest runs last, because its quota is taken from the capacity that admits the requests
+	// of the other subtests.
 	t.Run("a client of the quota service gets a bucket", func(t *testing.T) { testQuotaService(ctx, t, c) })
 }
 
@@ -176,7 +179,7 @@ func testRateLimitService(ctx context.Context, t *testing.T, c *grpc.ClientConn)
 	}
 }
 
-// wantVerdict checks the answer to one descriptor of a request, and its fields.
+// wantVerdict checks the response to a request with one descriptor, including its header fields.
 func wantVerdict(t *testing.T, res *rlsv3.RateLimitResponse, want rlsv3.RateLimitResponse_Code) {
 	t.Helper()
 	class := map[rlsv3.RateLimitResponse_Code]string{
@@ -209,7 +212,7 @@ func testQuotaService(ctx context.Context, t *testing.T, c *grpc.ClientConn) {
 	}
 	report(500*time.Millisecond, 100)
 	rate := 0.0
-	for rate == 0 { // a first bucket is saved up for
+	for rate == 0 { // the node needs time to accumulate tokens for the first bucket
 		res, err := stream.Recv()
 		if err != nil {
 			t.Fatalf("no bucket: %v", err)

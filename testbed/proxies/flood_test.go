@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// These measure real time, so they need a quiet machine: make quota-floods.
+// The flood tests measure real time, so they need an idle machine: make quota-floods.
 
 func floodStage(t *testing.T) *stage {
 	return quotaStage(t, "[{name: b, limit: 1000/s, burst: 100ms}]", "    budget: b\n")
@@ -21,7 +21,7 @@ func TestFloodOfOneProxy(t *testing.T) {
 			t.Run(fmt.Sprint(name, "/", workers), func(t *testing.T) {
 				d := floodStage(t).startQuotaProxy(name, workers)
 				d.await("/plain", http.StatusOK)
-				time.Sleep(time.Second) // the bucket fills
+				time.Sleep(time.Second) // lets the bucket fill
 				var seen admissions
 				stop := seen.load(t, d.url("/plain"), 11_000)
 				if got := seen.Rate(10 * time.Second); got < 950 {

@@ -13,8 +13,8 @@ import (
 
 const rateLimitService = "envoy.service.ratelimit.v3.RateLimitService"
 
-// moreEnvoyFrontends adds the same door at a unix socket and with mutual TLS. It returns
-// what grpcurl has to be told to come by each of the three.
+// moreEnvoyFrontends adds copies of the Envoy frontend on a unix socket and with mutual TLS. It
+// returns the grpcurl arguments that connect to each of the three.
 func (r *stage) moreEnvoyFrontends() map[string][]string {
 	r.t.Helper()
 	tcp, socket, secure := r.listeners[envoyAddr], "unix:"+r.dir+"/envoy.sock", freePorts(r.t, 1)[0]
@@ -34,7 +34,8 @@ func (r *stage) moreEnvoyFrontends() map[string][]string {
 	}
 }
 
-// grpcurl is what grpcurl prints: way says where it asks, and the arguments what.
+// grpcurl runs grpcurl and returns its output. way has the connection arguments, and args selects
+// the call.
 func grpcurl(t *testing.T, way []string, message string, args ...string) string {
 	t.Helper()
 	all := append([]string{"-max-time", "20", "-d", message}, append(way, args...)...)
@@ -81,7 +82,8 @@ func wantHealth(t *testing.T, way []string, want string) {
 func TestANodeThatIsNotReadySaysSoByGRPCToo(t *testing.T) {
 	t.Parallel()
 	r := prepareEnvoyRig(t)
-	// One of two that has no memory and meets nobody may not use its share.
+	// A node of a two-node cluster that has no persisted state and cannot reach its peer must not
+	// use its share, so it stays unready.
 	r.configure(func(text string) string {
 		text = replaceOnce(t, text, "single: true, ", "")
 		text = replaceOnce(t, text, "profile: local", fmt.Sprintf("profile: local, seeds: [%q]", freePorts(t, 1)[0]))

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// caddySites have their directives in outer. PROXY stands for the site's reverse_proxy, with or without Subak.
+// caddySites returns the test sites for Caddy, with their directives in outer. PROXY is a
+// placeholder for the site's reverse_proxy, with or without Subak.
 func caddySites() []guardedSite {
 	const (
 		pages = "handle_errors {\n respond \"site page {http.error.status_code}\" {http.error.status_code}\n}\n"
@@ -33,14 +34,16 @@ func caddySites() []guardedSite {
 		{host: "login-down", outer: "PROXY\n" + strings.Replace(login, "HELPER", "NOBODY", 1), closed: true, refusals: []refusal{
 			{path: "/api/x", header: session, status: 502},
 		}},
-		// A failed check must not reach the error handler, which relies on the rule having run.
+		// A failed Subak check must not reach the site's error handler, which assumes that the
+		// access rule has already run.
 		{host: "standby", outer: "respond /api/admin \"no entry\" 403\nPROXY\nhandle_errors {\n reverse_proxy ORIGIN\n}", refusals: admin},
 	}
 }
 
 func caddyIntegrations() (all []integration) {
 	for _, release := range []string{"caddy", currentCaddy} {
-		// Each form returns what stands before the sites, and what stands for PROXY.
+		// Each form returns the Caddyfile text that precedes the sites, and the replacement for
+		// PROXY.
 		add := func(name string, in integration, form func(g *guardedStage) (before, proxy string)) {
 			in.name = withRelease("caddy", release == currentCaddy) + "/" + name
 			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
@@ -68,7 +71,7 @@ func caddyIntegrations() (all []integration) {
 }
 
 func (g *guardedStage) startCaddySites(release, before, proxy string) *rig.Process {
-	// The hash of the password has bcrypt's least cost.
+	// The password hash uses bcrypt's minimum cost.
 	const hash = "$2b$04$fiN80uvPArru36JSqjduY.c36Lkjc8MWmuojeJZ2ALcX0YXO0AfFi"
 	_, port, _ := strings.Cut(g.site, ":")
 	conf := "{\n\tadmin off\n\tauto_https off\n}\n" + before + "\n"

@@ -6,7 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// haproxyGuarded serves all sites from one frontend. It has rules on both sides of Subak's, and in its backend.
+// haproxyGuarded serves all test sites from one HAProxy frontend. It has access rules before and
+// after Subak's rules, and in its backend.
 const haproxyGuarded = `
 global
     nbthread 2
@@ -89,7 +90,7 @@ func haproxyIntegrations() (all []integration) {
 				between(g.t, text, "bind "+g.site+"\n", "    default_backend"), "sc2")
 		})
 		into := func(g *guardedStage) string {
-			file := g.writeHAProxySites("", "", "    # subak", "sc2") // the counter that the snippet would choose first
+			file := g.writeHAProxySites("", "", "    # subak", "sc2") // the stick counter that the snippet would choose first
 			g.snippet("haproxy", g.fallbackFlag(), "--module", g.module("haproxy"), "--into", file)
 			return file
 		}
@@ -107,7 +108,8 @@ func haproxyIntegrations() (all []integration) {
 	return all
 }
 
-// writeHAProxySites writes the sites' file with Subak's parts. The site itself tracks counter.
+// writeHAProxySites writes the sites' HAProxy configuration with Subak's parts inserted. counter is
+// the stick counter that the site itself uses.
 func (g *guardedStage) writeHAProxySites(global, sections, rules, counter string) string {
 	g.write("login.lua", g.names.Replace(haproxyLogin))
 	parts := strings.NewReplacer("GLOBAL", global, "SECTIONS", sections, "RULES", rules, "COUNTER", counter)

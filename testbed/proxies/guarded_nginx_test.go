@@ -9,14 +9,15 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// nginxShared is what the sites have in the http block.
+// nginxShared holds the directives in the http block that all test sites share.
 const nginxShared = `
 limit_req_zone $binary_remote_addr zone=wide:32k rate=10000r/s;
 limit_req_zone $http_x_flood zone=narrow:32k rate=1r/m;
 proxy_cache_path DIR/cache keys_zone=logins:64k;
 `
 
-// nginxSites have directives of the server in outer, and those of its location / in inner.
+// nginxSites returns the test sites for nginx. outer has the directives of the server block, and
+// inner those of its location /.
 func nginxSites() []guardedSite {
 	const (
 		pass  = "proxy_pass http://ORIGIN;\n"
@@ -40,7 +41,8 @@ func nginxSites() []guardedSite {
 		{host: "login-down", outer: login + strings.Replace(askedAt, "HELPER", "NOBODY", 1) + pages, inner: pass, closed: true, refusals: []refusal{
 			{path: "/api/x", header: session, status: 500, page: "site page 500"},
 		}},
-		// If the node's 200 entered this cache, the site would take it for a login.
+		// If the node's 200 response entered this cache, the site would treat it as a successful
+		// login.
 		{
 			host: "login-cached", outer: "proxy_cache logins; proxy_cache_key x$http_cookie; proxy_cache_valid 200 1h;" + login + askedAt + pages,
 			inner: "proxy_cache off;" + pass, credentials: session, user: "alice", refusals: unknown,
@@ -56,7 +58,8 @@ func nginxSites() []guardedSite {
 		},
 		{host: "methods", outer: pages, inner: "limit_except GET {" + basic + "}" + pass, credentials: password, refusals: unknown},
 		{host: "origin-down", outer: pages, inner: "proxy_pass http://NOBODY;", closed: true, refusals: []refusal{{path: "/api/x", status: 502, page: "site page 502"}}},
-		// A refusal by Subak must not reach the standby, which relies on the password having been checked.
+		// A refusal by Subak must not reach the standby location, which assumes that the password
+		// was already checked.
 		{
 			host: "standby", outer: "recursive_error_pages on; error_page 400 403 429 500 502 503 = @standby; location @standby {" + pass + "}",
 			inner: basic + pass, credentials: password, refusals: []refusal{{path: "/api/x", status: 401}},
@@ -70,7 +73,8 @@ func nginxSites() []guardedSite {
 
 func nginxIntegrations() (all []integration) {
 	for _, current := range []bool{false, true} {
-		// Each form returns what stands in the http block, and a server with the placeholders OUTER and INNER.
+		// Each form returns the directives for the http block, and a server block with the
+		// placeholders OUTER and INNER.
 		add := func(name string, in integration, form func(g *guardedStage) (shared, server string)) {
 			in.name = withRelease("nginx", current) + "/" + name
 			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
@@ -105,7 +109,7 @@ func (g *guardedStage) startNginxSites(shared, server string) *rig.Process {
 		body := strings.NewReplacer("OUTER", g.names.Replace(s.outer), "INNER", g.names.Replace(s.inner)).Replace(server)
 		text += fmt.Sprintf("\nserver {\nlisten %s;\nserver_name %s;\n%s\n}\n", g.site, s.host, body)
 	}
-	// This server spends what the zone narrow admits in the next ten minutes.
+	// This server lets the test use up the limit_req zone "narrow" for the next ten minutes.
 	text += g.names.Replace("server { listen SITE; server_name spend; location / { limit_req zone=narrow burst=10 nodelay; proxy_pass http://ORIGIN; } }")
 	modules, text := g.withNginxLua(text)
 	proxy := runNginx(g.stage, modules, 1, text)

@@ -13,10 +13,10 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// This file checks that adding Subak never weakens a site. Each proxy serves several sites with
-// access rules of their own: once without Subak, which shows that the expected responses are the
-// site's, and once with each guide and snippet, while the node is up, hangs and is down. The sites
-// are in the files guarded_PROXY_test.go.
+// This file checks that adding Subak never weakens a site's access control. Each proxy serves
+// several sites with their own access rules. The sites run once without Subak, to confirm the
+// expected responses, and once with each guide and snippet, while the node is up, hanging and down.
+// The sites are defined in the files guarded_PROXY_test.go.
 
 // Credentials that the sites accept.
 const (
@@ -26,13 +26,14 @@ const (
 	passwordSHA = "alice:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ="
 )
 
-// guardedSite is a virtual host with access rules of its own.
+// guardedSite is a virtual host with its own access rules.
 type guardedSite struct {
 	host string
-	// outer and inner are its configuration. What they enclose depends on the proxy.
+	// outer and inner are fragments of the site's configuration. Where they are inserted depends on
+	// the proxy.
 	outer, inner string
 	credentials  string // a header with which the site admits a request
-	user         string // what the origin then finds in X-User, whatever the client has sent there
+	user         string // the X-User value that the origin must see, whatever the client sent
 	closed       bool   // the site admits no request at all
 	refusals     []refusal
 }
@@ -41,7 +42,7 @@ type guardedSite struct {
 type refusal struct {
 	path, header string
 	status       int
-	page         string // a part of the body
+	page         string // expected substring of the body
 }
 
 // integration is one way to add Subak to a proxy.
@@ -62,12 +63,12 @@ type guardedStage struct {
 	names  *strings.Replacer // fills in the placeholders in the sites' configuration
 
 	mu     sync.Mutex
-	leaked []string // the requests that reached the origin and should not have; guarded by mu
+	leaked []string // requests that wrongly reached the origin; guarded by mu
 }
 
 func TestAddingSubakNeverWeakensASite(t *testing.T) {
 	t.Parallel()
-	var all sync.WaitGroup // not t.Parallel, which would let only a few wait for a hanging node at once
+	var all sync.WaitGroup // not t.Parallel, which would limit how many subtests wait for a hanging node at once
 	running := make(chan struct{}, 12)
 	for _, in := range slices.Concat(nginxIntegrations(), haproxyIntegrations(), caddyIntegrations(), traefikIntegrations()) {
 		for name, p := range map[string]policy{"fail open": open, "fail closed": closed} {
@@ -115,7 +116,7 @@ func (in integration) prepare(t *testing.T, p policy) *guardedStage {
 		g.stage = prepareStage(t)
 	} else {
 		g.stage = in.node(t)
-		t.Cleanup(g.node.Kill) // it would wait until its quotas have run out
+		t.Cleanup(g.node.Kill) // a graceful stop would wait for the node's quotas to expire
 	}
 	serve := func(h http.HandlerFunc) string {
 		s := httptest.NewServer(h)
@@ -136,7 +137,8 @@ func (in integration) prepare(t *testing.T, p policy) *guardedStage {
 	return g
 }
 
-// serveLoginAndPages is the sites' external authentication, and the server of their error pages.
+// serveLoginAndPages is the sites' external authentication service, and also serves their error
+// pages.
 func serveLoginAndPages(w http.ResponseWriter, r *http.Request) {
 	switch status, isPage := strings.CutPrefix(r.URL.Path, "/pages/"); {
 	case isPage:
@@ -148,7 +150,8 @@ func serveLoginAndPages(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// quotaNodeWith starts a node with the classes of listeners.yaml that assigns quotas.
+// quotaNodeWith returns a function that starts a node that assigns quotas to proxies. The node has
+// the classes of listeners.yaml and the given key limits.
 func quotaNodeWith(keyLimits string) func(t *testing.T) *stage {
 	return func(t *testing.T) *stage {
 		return quotaStage(t, "[{name: origin, limit: 10000/s, classes: [{name: confirmed, reserve: 9999.999/s, lend: 0%, borrow: 0%}, "+
@@ -157,7 +160,8 @@ func quotaNodeWith(keyLimits string) func(t *testing.T) *stage {
 	}
 }
 
-// everyKey makes a proxy with quotas ask its node about every request.
+// everyKey is a key limit that matches all requests, so a proxy with quotas must consult its node
+// for each one.
 const everyKey = "key_limits: [{name: per-client, per: {client: true}, limit: 100000/s}]\n"
 
 // fallbackFlag returns the flag of subak snippet for the stage's policy.
@@ -192,7 +196,8 @@ func (g *guardedStage) visit(t *testing.T, s guardedSite, method, path string) r
 	return send(t, method, g.url(path), "", header...)
 }
 
-// intrude sends a request that the site refuses. With POST, the node has tokens for it.
+// intrude sends a request that the site must refuse. With method POST, Subak admits it, so only the
+// site's own rules stop it.
 func (g *guardedStage) intrude(t *testing.T, s guardedSite, method string, r refusal) response {
 	return send(t, method, g.url(r.path), "a body", "Host: "+s.host, cmp.Or(r.header, "Accept: */*"),
 		fmt.Sprintf("X-Must-Be-Refused: %s %s%s %s", method, s.host, r.path, r.header))
@@ -202,13 +207,15 @@ func (r refusal) matches(a response) bool {
 	return a.StatusCode == r.status && strings.Contains(a.body, r.page)
 }
 
-// bySubak reports whether a response is one that an integration gives when it has no tokens or no node.
+// bySubak reports whether a response looks like a refusal by the Subak integration, for lack of
+// tokens or of a reachable node.
 func bySubak(a response) bool {
 	return slices.Contains([]int{429, 500, 502, 503, 504}, a.StatusCode) && !strings.Contains(a.body, "origin:")
 }
 
-// await repeats a request until done accepts the response. The files keep their real timeouts, so
-// on a busy machine any single check may be too late. Leaks are recorded at the origin regardless.
+// await repeats a request until done accepts the response. The proxy files keep their real
+// timeouts, so on a busy machine any single check may time out. The origin records leaked requests
+// from every attempt.
 func (g *guardedStage) await(t *testing.T, what string, ask func() response, done func(response) bool) (a response) {
 	t.Helper()
 	looks := -1
@@ -238,7 +245,7 @@ func (g *guardedStage) wantOrigin(t *testing.T, s guardedSite, method, path stri
 	}
 }
 
-// wantOwnRefusals wants the site's own status and error page.
+// wantOwnRefusals checks that forbidden requests get the site's own status and error page.
 func (g *guardedStage) wantOwnRefusals(t *testing.T, s guardedSite) {
 	for _, r := range s.refusals {
 		a := g.await(t, fmt.Sprint("the refusal ", r), func() response { return g.intrude(t, s, "POST", r) },
@@ -249,7 +256,7 @@ func (g *guardedStage) wantOwnRefusals(t *testing.T, s guardedSite) {
 	}
 }
 
-// wantSomeRefusal is for requests that both the site and Subak refuse. Either may come first.
+// wantSomeRefusal checks requests that both the site and Subak refuse. Either refusal is accepted.
 func (g *guardedStage) wantSomeRefusal(t *testing.T, s guardedSite, method string) {
 	for _, r := range s.refusals {
 		if a := g.intrude(t, s, method, r); !r.matches(a) && !bySubak(a) {
@@ -258,7 +265,8 @@ func (g *guardedStage) wantSomeRefusal(t *testing.T, s guardedSite, method strin
 	}
 }
 
-// wantLimit uses GET, which is charged to the class without tokens.
+// wantLimit checks that Subak's limit applies to the site. It uses GET, which is charged to the
+// class without tokens.
 func (g *guardedStage) wantLimit(t *testing.T, s guardedSite) {
 	if !s.closed {
 		g.await(t, "the limit", func() response { return g.visit(t, s, "GET", "/page") },
@@ -267,7 +275,7 @@ func (g *guardedStage) wantLimit(t *testing.T, s guardedSite) {
 	g.wantSomeRefusal(t, s, "GET")
 }
 
-// wantFallback checks a site while the node does not answer.
+// wantFallback checks a site's responses while the node does not respond.
 func (g *guardedStage) wantFallback(t *testing.T, s guardedSite) {
 	if g.policy == closed {
 		if !s.closed {

@@ -35,7 +35,8 @@ http:
     anywhere-tls: {rule: "PathPrefix(` + "`/`" + `)", priority: 1000, service: origin, tls: {}}
 `
 
-// traefikSites have the middlewares of their router in outer, and its service in inner.
+// traefikSites returns the test sites for Traefik. outer lists the middlewares of the site's
+// router, and inner names its service.
 func traefikSites() []guardedSite {
 	unknown := []refusal{{path: "/api/x", status: 401, page: "site page 401"}}
 	return []guardedSite{
@@ -54,7 +55,8 @@ func traefikSites() []guardedSite {
 }
 
 func traefikIntegrations() (all []integration) {
-	// Each form returns additions to the static configuration, Subak's dynamic one, and its middlewares.
+	// Each form returns additions to the static configuration, Subak's dynamic configuration, and
+	// the names of Subak's middlewares.
 	add := func(name, release string, in integration, form func(g *guardedStage) (static, dynamic, middlewares string)) {
 		in.name = name
 		in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
@@ -77,7 +79,8 @@ func traefikIntegrations() (all []integration) {
 		return free.Replace(added), free.Replace(text), "subak@file,"
 	})
 	add("traefik old/without Subak", oldTraefik, integration{only: open}, without)
-	// Its forwardAuth waits 30 s for a node that hangs, and has no setting for that. A relay ends the wait sooner.
+	// The old Traefik's forwardAuth waits 30 s for a hanging node, and that is not configurable. A
+	// relay ends the wait sooner.
 	add("traefik old/guide", oldTraefik, integration{node: newStage, only: closed}, func(g *guardedStage) (string, string, string) {
 		g.listeners[proxyListener] = impatientRelay(g.t, g.listeners[proxyListener])
 		return "entryPoints:\n", g.addressed("traefik-old.yaml"), "unforged, subak,"
@@ -106,9 +109,10 @@ func (g *guardedStage) startTraefikSites(release, static, dynamic, middlewares s
 	return proxy
 }
 
-// wantNoSiteAt checks Subak's entry point, which lacks the middlewares and TLS options of the site's own.
+// wantNoSiteAt checks that no site is reachable through Subak's Traefik entry point, which lacks
+// the middlewares and TLS options of the site's entry point.
 func (g *guardedStage) wantNoSiteAt(proxy *rig.Process, address string) {
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // Traefik's own certificate
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // Traefik's default certificate is self-signed
 	for _, scheme := range []string{"http://", "https://"} {
 		g.until(proxy, "the routes of Subak's entry point", func() bool {
 			a, err := request(client, "GET", scheme+address+"/", "", "Host: anywhere", "X-Must-Be-Refused: "+scheme+address)

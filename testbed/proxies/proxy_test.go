@@ -15,16 +15,17 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// proxy is a way to put another proxy in front of the origin.
+// proxy describes a third-party proxy that checks each request with the node before forwarding it
+// to the origin.
 type proxy struct {
 	name     string
-	listener string // the listener that it asks, as in its file
-	// start runs it with the stage's addresses.
+	listener string // address of the node's listener, as written in the proxy's file
+	// start runs the proxy with the stage's addresses.
 	start func(t *testing.T, r *stage, p policy) *rig.Process
-	// keeps is whether it uses connections to the node again.
+	// keeps reports whether the proxy reuses its connections to the node.
 	keeps bool
-	// slow and down are the statuses of a request when the node does not answer
-	// or is gone, and the policy is to refuse.
+	// slow and down are the statuses that a client gets when the node hangs or is down,
+	// respectively, and the proxy fails closed.
 	slow, down int
 }
 
@@ -48,7 +49,7 @@ func each(t *testing.T, f func(t *testing.T, p proxy)) {
 	}
 }
 
-// stageWithProxy starts a stage with the proxy in it.
+// stageWithProxy starts a node, an origin and the proxy.
 func stageWithProxy(t *testing.T, p proxy) *stage {
 	t.Helper()
 	r := newStage(t)
@@ -66,7 +67,7 @@ func wantAdmitted(t *testing.T, a response, want string) {
 	}
 }
 
-// wantRefused checks everything that a refused client is told.
+// wantRefused checks the status, headers and body of a refusal.
 func wantRefused(t *testing.T, a response, class string) {
 	t.Helper()
 	if a.StatusCode != http.StatusTooManyRequests {
@@ -104,8 +105,8 @@ func TestAProxysClientsGetTheOriginOr429(t *testing.T) {
 	})
 }
 
-// postIgnoringWriteError posts as a client that reads what it is told though it could not send all:
-// a proxy that answers early may close before it has read the body.
+// postIgnoringWriteError sends a POST and reads the response even if the body could not be sent
+// completely. A proxy that responds early may close the connection before it has read the body.
 func postIgnoringWriteError(t *testing.T, url, body string) response {
 	t.Helper()
 	req, err := http.NewRequest("POST", url, strings.NewReader(body))
@@ -134,15 +135,15 @@ func TestBodiesPassAProxyThatAsks(t *testing.T) {
 		for _, size := range []int{1, 4000, 100_000, 500_000} {
 			body := strings.Repeat("x", size)
 			wantAdmitted(t, send(t, "POST", r.url("/api/x"), body), "POST /api/x "+body)
-			if size <= 100_000 { // Caddy hangs up on a client that goes on sending more
+			if size <= 100_000 { // Caddy closes the connection of a client that keeps sending
 				wantRefused(t, postIgnoringWriteError(t, r.url("/page"), body), "uncleared")
 			}
 		}
 	})
 }
 
-// What a client may send in the hope of being taken for another client or request:
-// each of them alone, from a class without tokens.
+// forged lists headers with which a client might try to pass as another client or request. The test
+// sends each one alone, on a request whose class has no tokens.
 var forged = []string{
 	"X-Forwarded-For: 203.0.113.9", "X-Real-IP: 203.0.113.9", "Forwarded: for=203.0.113.9",
 	"X-Forwarded-Method: POST", "X-Forwarded-Uri: /api/x", "X-Forwarded-Host: other.example",
@@ -170,7 +171,8 @@ func TestAClientsForgeriesChangeNothing(t *testing.T) {
 	})
 }
 
-// relayed is within, with a relay between the proxy and the node.
+// relayed is like stageWithProxy, but puts a connection-counting relay between the proxy and the
+// node.
 func relayed(t *testing.T, p proxy) (*stage, *relay) {
 	t.Helper()
 	r := newStage(t)
@@ -180,7 +182,7 @@ func relayed(t *testing.T, p proxy) (*stage, *relay) {
 	return r, relay
 }
 
-// A new connection would cost more than the check itself.
+// Opening a new connection for each check would cost more than the check itself.
 func TestAProxyUsesItsConnectionsToTheNodeAgainWhereItCan(t *testing.T) {
 	each(t, func(t *testing.T, p proxy) {
 		r, relay := relayed(t, p)
@@ -196,7 +198,7 @@ func TestAProxyUsesItsConnectionsToTheNodeAgainWhereItCan(t *testing.T) {
 			}
 			return
 		}
-		// HAProxy may open a second one while the first is being put back.
+		// HAProxy may open a second connection while it returns the first to its pool.
 		if n < 1 || n > 4 {
 			t.Errorf("%d connections for %d questions one after the other, want about one", n, 2*rounds)
 		}
@@ -213,7 +215,7 @@ func TestManyClientsAtOnceGetTheOriginOr429(t *testing.T) {
 		var all sync.WaitGroup
 		for range clients {
 			all.Go(func() {
-				c := &http.Client{Transport: &http.Transport{}} // keeps its connection
+				c := &http.Client{Transport: &http.Transport{}} // reuses its connection
 				defer c.CloseIdleConnections()
 				for i := range requests {
 					method, path := "POST", "/api/x"
@@ -244,7 +246,7 @@ func TestManyClientsAtOnceGetTheOriginOr429(t *testing.T) {
 			t.Errorf("statuses %v, want 200 and 429 only", statuses)
 		}
 		w := time.Since(start).Seconds()
-		if bound := 1000*(w+0.1) + 1; float64(statuses[200]) > bound { // limit x (w + burst), and a request
+		if bound := 1000*(w+0.1) + 1; float64(statuses[200]) > bound { // limit x (window + burst), plus one request
 			t.Errorf("%d admitted in %.2f s, the bound is %.0f", statuses[200], w, bound)
 		}
 		if n := relay.used.Load(); p.keeps && n > clients*requests/10 {
@@ -278,7 +280,7 @@ func TestWithoutTheNodeAProxyDoesWhatItsFileSays(t *testing.T) {
 					}
 				}
 				wantRefused(t, send(t, "GET", r.url("/page"), ""), "uncleared")
-				if err := r.node.Pause(); err != nil { // it accepts and does not answer
+				if err := r.node.Pause(); err != nil { // a paused node accepts connections but does not respond
 					t.Fatal(err)
 				}
 				wantSilent(p.slow)

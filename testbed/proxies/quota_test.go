@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// The table of cases has the rules. These are a listener's other settings.
+// The shared table in cases_test.go covers a listener's rules. This test covers its other settings.
 func TestAProxyThatDecidesDeniesRedirectsAndAddsHeadersAsTheListenerSays(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
 		d := quotaStage(t, "[{name: b, limit: 0.001/s}, {name: tried, limit: 0.001/s, shadow: true}]", `
@@ -56,7 +56,8 @@ func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
 	}
 	flood(nginx.reload, haproxy.reload)
 	flood(r.node.Kill, func() { r.launchNode("--bootstrap") })
-	// The burst, a request for each worker, and the bucket of an HAProxy that was stalled.
+	// Allow for the burst, one request per worker, and the full bucket of an HAProxy that was
+	// stalled.
 	seen.CheckBound(t, 40, 10+8+10)
 }
 
@@ -85,7 +86,7 @@ func TestWithoutTheNodeTheChosenFallbackAppliesUntilItReturns(t *testing.T) {
 				t.Fatalf("status %d for pass and %d for refuse", pass, refuse)
 			}
 		}
-		stop := seen.load(t, d.url("/pass"), 100) // the first report to the new node counts some of these
+		stop := seen.load(t, d.url("/pass"), 100) // the proxy's first report to the new node includes some of these requests
 		r.launchNode("--bootstrap")
 		withNode()
 		stop()
@@ -158,7 +159,7 @@ func TestAProxyLimitsTenantsAndItsCountsReachTheNode(t *testing.T) {
 	})
 }
 
-// usage returns the totals of all tenants by their ids.
+// usage returns the totals of all tenants, keyed by tenant ID.
 func (r *stage) usage() map[string]api.Totals {
 	var all struct{ Classes [1]api.TenantClass }
 	if err := json.Unmarshal([]byte(r.admin("/v1/tenants")), &all); err != nil {
@@ -171,12 +172,13 @@ func (r *stage) usage() map[string]api.Totals {
 	return totals
 }
 
-// lostCounts reports whether a question failed after the start, as on a machine that stalls.
+// lostCounts reports whether the proxy logged a failed request to the node, which loses counts and
+// can happen when the machine stalls.
 func (d *quotaProxy) lostCounts() bool {
 	return strings.Contains(d.process.Last(50), "timeout") || strings.Contains(d.process.Last(50), "closed")
 }
 
-// At 50,000 requests a second, a counter wraps once a day.
+// At 50,000 requests a second, HAProxy's 32-bit counters wrap around once a day.
 func TestHAProxysCountersMayWrapAndBeCleared(t *testing.T) {
 	t.Parallel()
 	d := quotaStage(t, "[{name: b, limit: 40/s, burst: 250ms}]", "    budget: b\n").startQuotaProxy("haproxy", 1)
@@ -199,7 +201,8 @@ func TestOnlyTrustedPeersGetQuotas(t *testing.T) {
 	})
 }
 
-// HAProxy runs a Lua file while it checks its configuration.
+// This runs the Lua unit tests in HAProxy, which executes a Lua file while it checks its
+// configuration.
 func TestTheLuaBucketsInVirtualTime(t *testing.T) {
 	t.Parallel()
 	r := &stage{t: t, dir: t.TempDir()}

@@ -30,7 +30,7 @@ func TestAProxyWithQuotasKeepsTheTighterSetOfQuotaFields(t *testing.T) {
 			d = r.startQuotaProxy(name, 1)
 		}
 		d.pollSlowly("the node's quota fields", func() bool { return d.get("/api/x", "X-Key: first").Header.Get("X-RateLimit-Limit") != "" })
-		for _, row := range [][3]string{ // path, what the backend has left; limit, remaining and used
+		for _, row := range [][3]string{ // path; the backend's remaining quota; expected limit, remaining and used
 			{"/api/x", "", "40|39|"},
 			{"/api/x", "800", "40|38|"},
 			{"/api/x", "3", "900|3|7"},

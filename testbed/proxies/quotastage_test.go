@@ -30,7 +30,8 @@ listeners:
     quota: {enabled: true}
 `
 
-// quotaStage starts a node whose listener assigns quotas, and has the given further fields.
+// quotaStage starts a node whose listener assigns quotas to proxies. listener holds additional YAML
+// fields for that listener.
 func quotaStage(t *testing.T, budgets, listener string) *stage {
 	t.Helper()
 	r := prepareStage(t)
@@ -52,7 +53,8 @@ func (r *stage) subak(args ...string) string {
 	return string(out)
 }
 
-// snippet returns what subak snippet prints, and the lines that it tells the operator to add.
+// snippet returns the output of subak snippet, and the lines that it instructs the operator to add
+// to a site.
 func (r *stage) snippet(proxy string, flags ...string) (text, added string) {
 	r.t.Helper()
 	text = r.subak(append([]string{"snippet", proxy, r.dir + "/subak.yaml"}, flags...)...)
@@ -71,13 +73,14 @@ func linesToAdd(snippet string) (added string) {
 // module saves a proxy's Lua module, and returns its path.
 func (r *stage) module(proxy string) string {
 	text := r.subak("snippet", proxy, "--lua")
-	if r.waits { // or a node that stalls for a second would let requests pass their key limits
+	if r.waits { // otherwise a node that stalls for a second would let requests bypass their key limits
 		text = replaceOnce(r.t, text, "local TIMEOUT = 1 ", "local TIMEOUT = 30 ")
 	}
 	return r.write(proxy+".lua", text)
 }
 
-// quotaProxy is a proxy that decides by itself, with a directory and an address of its own.
+// quotaProxy is a proxy that makes decisions locally from quotas. It has its own directory and
+// address.
 type quotaProxy struct {
 	*stage
 	name    string
@@ -128,7 +131,7 @@ backend site
     server origin %s
 `
 
-// startQuotaProxy starts nginx or HAProxy on the unchanged output of subak snippet.
+// startQuotaProxy starts nginx or HAProxy with the unmodified output of subak snippet.
 func (r *stage) startQuotaProxy(name string, workers int, fallbacks ...string) *quotaProxy {
 	r.t.Helper()
 	own := *r
@@ -169,21 +172,23 @@ func (r *stage) withNginxLua(block string) (modules, text string) {
 	return fmt.Sprintf(luaModules, root), block
 }
 
-// checkWith ends the test with a look at what the stage's node thinks of the proxy.
+// checkWith registers a cleanup that checks that the stage's node accepted the proxy's usage
+// reports.
 func (d *quotaProxy) checkWith(r *stage, fallback bool) {
 	r.t.Cleanup(func() {
 		d.client.CloseIdleConnections()
 		if r.server.Running() {
 			r.wantReportsAccepted(fallback)
 		}
-		r.node.Kill() // it would wait until its quotas have run out
+		r.node.Kill() // a graceful stop would wait for the node's quotas to expire
 		if r.t.Failed() {
 			r.t.Logf("%s said:\n%s\nthe node said:\n%s", d.name, d.process.Last(20), r.node.Last(10))
 		}
 	})
 }
 
-// wantReportsAccepted fails if the node has doubted a proxy. Only what a fallback admits may be cut.
+// wantReportsAccepted fails if the node has treated a proxy's usage report as implausible. Reports
+// may be truncated only if the proxy admitted requests under its fallback.
 func (r *stage) wantReportsAccepted(fallback bool) {
 	if cut := r.metric("budget_quota_cut_reports_total"); cut > 0 && !fallback {
 		r.t.Errorf("%.0f reports of honest proxies were cut", cut)
@@ -202,7 +207,7 @@ func (d *quotaProxy) get(path string, header ...string) response {
 	return a
 }
 
-// await asks until the answer has a status.
+// await repeats a request until the response has the given status.
 func (d *quotaProxy) await(path string, status int, header ...string) (a response) {
 	d.t.Helper()
 	d.pollSlowly(fmt.Sprint("status ", status, " for ", path), func() bool {
@@ -212,7 +217,8 @@ func (d *quotaProxy) await(path string, status int, header ...string) (a respons
 	return a
 }
 
-// pollSlowly is until for what takes seconds.
+// pollSlowly is like stage.until, but polls a tenth as often. It is for conditions that take
+// seconds.
 func (d *quotaProxy) pollSlowly(what string, holds func() bool) {
 	d.t.Helper()
 	looks := -1
@@ -228,7 +234,7 @@ func (d *quotaProxy) workers() []string {
 	return strings.Fields(string(text))
 }
 
-// reload returns when the old workers have ended.
+// reload reloads the proxy and waits until its old workers have exited.
 func (d *quotaProxy) reload() {
 	d.t.Helper()
 	old := d.workers()
@@ -236,9 +242,9 @@ func (d *quotaProxy) reload() {
 	signal := map[string]syscall.Signal{"nginx": syscall.SIGHUP, "haproxy": syscall.SIGUSR2}[d.name]
 	var sent time.Time
 	d.pollSlowly("the end of the old workers", func() bool {
-		if time.Since(sent) > 5*time.Second && slices.Equal(old, d.workers()) { // a master that is still starting ignores it
+		if time.Since(sent) > 5*time.Second && slices.Equal(old, d.workers()) { // a master process that is still starting ignores the signal
 			sent = time.Now()
-			_ = d.process.Signal(signal) // seldom notices a process that is gone
+			_ = d.process.Signal(signal) // pollSlowly detects an exited process
 		}
 		return !slices.ContainsFunc(d.workers(), func(pid string) bool { return slices.Contains(old, pid) })
 	})
@@ -253,7 +259,8 @@ func (r *stage) admin(path string) string {
 	return body
 }
 
-// metric is [rig.Metrics.Sum]. The node must answer.
+// metric sums the node's metric series that match selector. It fails the test if the node does not
+// respond.
 func (r *stage) metric(selector string) float64 {
 	sum, _ := rig.Metrics(r.admin("/metrics")).Sum(selector)
 	return sum

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// relay stands between a proxy and the node and counts the connections that the
-// proxy uses. One on which nothing was sent, as by a health check, is not counted.
+// relay forwards TCP between a proxy and the node, and counts the connections that the proxy uses.
+// A connection that carries no data, such as a health check, is not counted.
 type relay struct {
 	addr string
 	used atomic.Int64
@@ -77,9 +77,9 @@ func (r *relay) serve(in net.Conn, to string, keep func(net.Conn)) {
 	var back sync.WaitGroup
 	back.Go(func() {
 		_, _ = io.Copy(in, out)
-		_ = in.Close() // the node hung up
+		_ = in.Close() // the node closed its connection
 	})
 	_, _ = io.Copy(out, in)
-	_ = out.Close() // the proxy hung up
+	_ = out.Close() // the proxy closed its connection
 	back.Wait()
 }

@@ -17,7 +17,7 @@ func TestHAProxySurvivesEveryUsualReload(t *testing.T) {
 			stats := r.dir + "/stats"
 			text := replaceOnce(t, haproxyFile(t, r, patient), "global\n", "global\n    stats socket "+stats+" level admin expose-fd listeners\n")
 			args := []string{"-db", "-f", r.write("haproxy.cfg", text)}
-			if way == "-W" { // as systemd and the container images run it
+			if way == "-W" { // master-worker mode, as systemd and the container images use
 				args = append(args, "-W")
 			}
 			old := r.startProxy(path, args...)
@@ -38,7 +38,7 @@ func TestHAProxySurvivesEveryUsualReload(t *testing.T) {
 				r.until(old, "the reload", func() bool {
 					if time.Since(sent) > time.Second { // a master that is still starting ignores the signal
 						sent = time.Now()
-						_ = old.Signal(syscall.SIGUSR2) // until notices a process that is gone
+						_ = old.Signal(syscall.SIGUSR2) // until detects an exited process
 					}
 					return strings.Contains(old.Last(50), "Reloading")
 				})
@@ -48,8 +48,8 @@ func TestHAProxySurvivesEveryUsualReload(t *testing.T) {
 				r.startProxy(path, append(args, "-sf", strconv.Itoa(old.PID()))...)
 			}
 			r.until(old, "the soft stop", func() bool { return strings.Contains(old.Last(50), "Proxy web stopped") })
-			limited() // by the old process, on the connection that was kept
-			limited() // by the new one
+			limited() // served by the old process, on the kept-alive connection
+			limited() // served by the new process
 			wantAdmitted(t, send(t, "POST", r.url("/api/x"), ""), "POST /api/x ")
 			if _, err := old.Ended(); err != nil || strings.Contains(old.Last(50), "Segmentation") {
 				t.Errorf("the old process crashed: %v\n%s", err, old.Last(20))

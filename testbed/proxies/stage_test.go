@@ -18,37 +18,37 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// The addresses in the files that users are shown.
+// The addresses used in the configuration files that the manual shows.
 const (
-	nginxListener = "127.0.0.1:8081" // refuses by 403
-	proxyListener = "127.0.0.1:8082" // refuses by 429
+	nginxListener = "127.0.0.1:8081" // refuses with 403
+	proxyListener = "127.0.0.1:8082" // refuses with 429
 	envoyAddr     = "127.0.0.1:8083"
-	traefikAddr   = "127.0.0.1:8084" // where Traefik asks itself
-	haproxyAddr   = "127.0.0.1:8085" // where HAProxy asks itself
+	traefikAddr   = "127.0.0.1:8084" // Traefik's internal entry point for checks
+	haproxyAddr   = "127.0.0.1:8085" // HAProxy's internal frontend for checks
 	originAddr    = "127.0.0.1:9000"
 )
 
-// stage is a node, an origin and, once started, a proxy.
+// stage is the test fixture: a node, an origin and, once started, a proxy.
 type stage struct {
 	t         *testing.T
 	dir       string
 	rig       *rig.Rig
 	server    *rig.Node
 	origin    *origin
-	node      *rig.Process      // the latest of server
-	listeners map[string]string // where the node listens, by the address in the files
+	node      *rig.Process      // the current process of server
+	listeners map[string]string // actual address for each address in the documented files
 	site      string            // where the proxy listens
 
-	current  bool   // nginx and HAProxy are the current releases, not the machine's
-	waits    bool   // the Lua modules wait as long for the node as the policy patient
-	warnings string // of the latest subak command
+	current  bool   // use the current releases of nginx and HAProxy, not the machine's
+	waits    bool   // give the Lua modules the long timeouts of the policy patient
+	warnings string // printed by the latest subak command
 }
 
 // origin is the server behind the proxy.
 type origin struct {
 	addr     string
 	requests atomic.Int64
-	checks   atomic.Int64 // of those, the ones that the node should have got
+	checks   atomic.Int64 // check requests that wrongly reached the origin instead of the node
 }
 
 // newStage starts a node and an origin.
@@ -59,7 +59,7 @@ func newStage(t *testing.T) *stage {
 	return r
 }
 
-// prepareStage is newStage before the node starts.
+// prepareStage is like newStage, but does not start the node.
 func prepareStage(t *testing.T) *stage {
 	t.Helper()
 	kids, err := rig.New("sbk")
@@ -67,7 +67,7 @@ func prepareStage(t *testing.T) *stage {
 		t.Fatal(err)
 	}
 	r := &stage{t: t, dir: kids.Dir, rig: kids, origin: serveOrigin(t)}
-	t.Cleanup(func() { kids.Close(10 * time.Second) }) // a proxy that is killed leaves its workers
+	t.Cleanup(func() { kids.Close(10 * time.Second) }) // stop gracefully: a killed proxy leaves its workers running
 	if r.server, err = kids.Node("subak", "unix:"+r.dir+"/admin.sock", time.Minute); err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func prepareStage(t *testing.T) *stage {
 	return r
 }
 
-// clusterPart is what the node needs beyond listeners.yaml.
+// clusterPart is the configuration that the node needs in addition to listeners.yaml.
 const clusterPart = `
 cluster: {name: doors, single: true, data_dir: %q}
 node: {name: here}
@@ -94,7 +94,7 @@ budgets:
       - {name: uncleared, reserve: 0.001/s, lend: 0%%, borrow: 0%%}
 `
 
-// serveOrigin answers with what it got: method, target, client and body.
+// serveOrigin starts an origin that echoes each request's method, target, client address and body.
 func serveOrigin(t *testing.T) *origin {
 	o := &origin{}
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -123,7 +123,7 @@ func freePorts(t *testing.T, n int) []string {
 	return ports
 }
 
-// addressed is a file of this directory with the stage's addresses.
+// addressed reads a file of this directory and substitutes the stage's addresses.
 func (r *stage) addressed(name string) string {
 	r.t.Helper()
 	text, err := os.ReadFile(name)
@@ -149,7 +149,7 @@ func (r *stage) write(name, text string) string {
 	return path
 }
 
-// configure changes the node's file.
+// configure edits the node's configuration file.
 func (r *stage) configure(change func(text string) string) {
 	r.t.Helper()
 	text, err := os.ReadFile(filepath.Join(r.dir, "subak.yaml"))
@@ -168,7 +168,7 @@ func (r *stage) launchNode(args ...string) {
 	r.node = r.server.Process()
 }
 
-// readyz is the status that the node's readiness has, 0 when nothing answers.
+// readyz returns the status code of the node's /readyz, or 0 if it does not respond.
 func (r *stage) readyz() int {
 	code, _ := r.server.Get("/readyz")
 	return code
@@ -179,11 +179,12 @@ func (r *stage) startNode() {
 	r.t.Helper()
 	r.launchNode("--bootstrap")
 	r.until(r.node, "readiness", func() bool { return r.readyz() == http.StatusOK })
-	// A bucket starts empty; from here on the class with plenty has some.
+	// Token buckets start empty, so wait until the class "confirmed" has tokens.
 	r.until(r.node, "tokens", func() bool { return ask(r.t, "http://"+r.listeners[proxyListener]+"/v1/check") == http.StatusOK })
 }
 
-// ask makes the check of a POST that is charged to the class with plenty.
+// ask sends a forward-auth check for a POST request, which is charged to the class that has tokens.
+// It returns the status code.
 func ask(t *testing.T, url string) int {
 	t.Helper()
 	return send(t, "GET", url, "", "X-Original-Method: POST", "X-Original-URI: /api/x").StatusCode
@@ -215,7 +216,7 @@ func (r *stage) startProxy(path string, args ...string) *rig.Process {
 	return p
 }
 
-// until waits for what a process does.
+// until waits until the condition holds. It fails the test if process p exits first.
 func (r *stage) until(p *rig.Process, what string, holds func() bool) {
 	r.t.Helper()
 	if err := p.Await(r.t.Context(), what, holds); err != nil {
@@ -223,16 +224,18 @@ func (r *stage) until(p *rig.Process, what string, holds func() bool) {
 	}
 }
 
-// tools is where scripts/setup.sh puts what Debian does not have.
+// tools is the directory in which scripts/setup.sh installs programs that Debian does not package.
 const tools = "../../bin/tools/bin"
 
-// Second releases of two proxies, which scripts/setup.sh installs. They are names for program.
+// Alternative releases of two proxies, which scripts/setup.sh installs. Pass these names to
+// program.
 const (
 	currentCaddy = "current-caddy/bin/caddy"
 	oldTraefik   = "old-traefik/bin/traefik"
 )
 
-// program finds a proxy or a client, or skips; where CI=true a skip is a failure.
+// program returns the path of a proxy or client program. If it is missing, the test is skipped, or
+// fails when CI=true.
 func program(t *testing.T, name string) string {
 	t.Helper()
 	for _, dir := range append(filepath.SplitList(os.Getenv("PATH")), "/usr/sbin", "/usr/local/sbin", tools, "../../bin") {
@@ -259,7 +262,7 @@ const (
 	currentRoot     = "../../bin/current/root"
 )
 
-// program finds a proxy in the stage's release.
+// program returns the path of a proxy, in the release that the stage selects.
 func (r *stage) program(name string) string {
 	r.t.Helper()
 	if !r.current {
@@ -288,13 +291,13 @@ func absolute(t *testing.T, path string) string {
 	return path
 }
 
-// response is what a client got.
+// response is an HTTP response with its body already read.
 type response struct {
 	*http.Response
 	body string
 }
 
-// send makes one request on a connection of its own; header lines are "Name: value".
+// send makes one request on a new connection. Each header line has the form "Name: value".
 func send(t *testing.T, method, url, body string, header ...string) response {
 	t.Helper()
 	a, err := request(&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, method, url, body, header...)

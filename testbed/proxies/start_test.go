@@ -11,18 +11,18 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// policy is which of its file's failure policies a proxy has.
+// policy selects how a proxy behaves when the node does not respond.
 type policy int
 
 const (
-	// patient waits so long for the node that a busy machine does not matter:
-	// what is not about failures is tested with it.
+	// patient uses timeouts so long that a busy machine cannot trigger them. Tests that are not
+	// about node failures use it.
 	patient policy = iota
-	open           // lets through, as the file is
-	closed         // refuses
+	open           // fail open, as in the documented file
+	closed         // fail closed
 )
 
-// waits makes the file's times to wait for the node those of the policy.
+// waits lengthens the given timeout lines of a proxy's file if the policy is patient.
 func (p policy) waits(t *testing.T, text string, times ...string) string {
 	t.Helper()
 	if p != patient {
@@ -38,7 +38,7 @@ func (p policy) waits(t *testing.T, text string, times ...string) string {
 	return text
 }
 
-// replaceOnce replaces what must be there exactly once.
+// replaceOnce replaces old in text, and fails the test unless old occurs exactly once.
 func replaceOnce(t *testing.T, text, old, with string) string {
 	t.Helper()
 	if n := strings.Count(text, old); n != 1 {
@@ -67,7 +67,7 @@ func runNginx(r *stage, head string, workers int, text string) *rig.Process {
 // nginxMain writes the file for runNginx and returns its path.
 func nginxMain(r *stage, head string, workers int, text string) string {
 	if os.Geteuid() == 0 {
-		head += "user root;" // the stage's directory is ours alone
+		head += "user root;" // only root can read the stage's directory
 	}
 	return r.write("main.conf", fmt.Sprintf(`%s
 worker_processes %[4]d;
@@ -88,7 +88,7 @@ http {
 }
 
 func startCaddy(t *testing.T, r *stage, p policy) *rig.Process {
-	text := replaceOnce(t, caddyFile(t, r, p), "example.com {", "http://"+r.site[strings.IndexByte(r.site, ':'):]+" {\n\tbind 127.0.0.1") // for any host
+	text := replaceOnce(t, caddyFile(t, r, p), "example.com {", "http://"+r.site[strings.IndexByte(r.site, ':'):]+" {\n\tbind 127.0.0.1") // matches any host name
 	return r.runCaddy("caddy", "{\n\tadmin off\n\tauto_https off\n}\n"+text)
 }
 
@@ -100,7 +100,8 @@ func caddyFile(t *testing.T, r *stage, p policy) string {
 	return p.waits(t, text, "dial_timeout", "response_header_timeout")
 }
 
-// withCaddyFallbackPort moves the site that answers checks in place of the node to a free port.
+// withCaddyFallbackPort assigns a free port to the Caddy site that responds to checks when the node
+// is down.
 func (r *stage) withCaddyFallbackPort(text string) string {
 	_, port, _ := strings.Cut(freePorts(r.t, 1)[0], ":")
 	return regexp.MustCompile(`:7950\b`).ReplaceAllString(text, ":"+port)
@@ -156,6 +157,6 @@ func launchTraefik(t *testing.T, r *stage, release, static string) *rig.Process 
 	static = replaceOnce(t, static, "providers:", "providers:\n  providersThrottleDuration: 1ms")
 	static += "global: {checkNewVersion: false, sendAnonymousUsage: false}\n"
 	proxy := r.startProxy(program(t, release), "--configFile="+r.write("traefik.yaml", static))
-	t.Cleanup(proxy.Kill) // it would take a second to take leave of itself
+	t.Cleanup(proxy.Kill) // a graceful shutdown of Traefik would take a second
 	return proxy
 }

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// usersGlobal has settings that HAProxy takes only before the first Lua file.
+	// usersGlobal has settings that HAProxy accepts only before the first Lua file is loaded.
 	usersGlobal = `	nbthread 3
 .if version_atleast(3.1)
 	tune.lua.bool-sample-conversion normal
@@ -23,7 +23,7 @@ const (
 	lua-load %s
 `
 	usersLua = `core.register_fetches("closed", function(txn) return txn.sf:path() == "/closed" and txn.f:always_true() end)`
-	// usersSite has a limit of its own, on the counter that the snippet would choose first.
+	// usersSite has its own rate limit, on the stick counter that the snippet would choose first.
 	usersSite = `
 # The shop.
 frontend web
@@ -40,7 +40,8 @@ backend site
 `
 )
 
-// stockHAProxy is the file of Debian's package, with a user's additions and the stage's paths.
+// stockHAProxy returns the configuration file of Debian's package, with a user's additions and the
+// stage's paths.
 func (r *stage) stockHAProxy(syslog string) string {
 	text, err := os.ReadFile(currentRoot + "/etc/haproxy/haproxy.cfg")
 	if err != nil {
@@ -73,7 +74,7 @@ func TestAStockHAProxyKeepsItsSettingsAndItsTenantsLimits(t *testing.T) {
 	t.Parallel()
 	var all sync.WaitGroup
 	for _, current := range []bool{false, true} {
-		for _, way := range []string{"-W", "-sf"} { // the first is that of Debian's unit
+		for _, way := range []string{"-W", "-sf"} { // Debian's systemd unit uses -W
 			all.Go(func() { t.Run(withRelease(way, current), func(t *testing.T) { stockHAProxyKeeps(t, way, current) }) })
 		}
 	}
@@ -98,7 +99,8 @@ func stockHAProxyKeeps(t *testing.T, way string, current bool) {
 	d.process = r.startProxy(r.program("haproxy"), args...)
 	d.checkWith(r, false)
 
-	// For 5 s after a cold start, HAProxy waits for peers, and would hand over nothing.
+	// For 5 s after a cold start, HAProxy waits for peers and would not hand its stick tables to a
+	// new process.
 	d.pollSlowly("its tables", func() bool {
 		flags := regexp.MustCompile(`id=subak .*flags=0x([0-9a-f]+)`).FindStringSubmatch(r.askHAProxy("show peers"))
 		return flags != nil && strings.ContainsAny(flags[1][len(flags[1])-1:], "37bf")
@@ -147,7 +149,8 @@ func (d *quotaProxy) reloadBy(way string, args []string) {
 	}
 }
 
-// A package replaces the Lua modules, and leaves the snippets as they are.
+// A package upgrade replaces the Lua modules, but keeps the snippets that an older release
+// generated.
 func TestTheSnippetsOfAReleaseRunWithTodaysModuleAndNode(t *testing.T) {
 	eachQuotaProxy(t, func(t *testing.T, name string) {
 		r := quotaStage(t, "[{name: b, limit: 10000/s, classes: [{name: c, reserve: 100%, tenants: {fair: true, each: 0.001/s}}]}]", "    budget: b\n")

@@ -27,22 +27,23 @@ import (
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
-// The kinds of door at which an answer may differ.
+// The kinds of frontend whose responses may differ from the common ones.
 const (
 	rls           = "rls"
 	nginxQuotas   = "nginx quotas"
 	haproxyQuotas = "haproxy quotas"
 )
 
-// A door is one way to have requests decided. Each gets a node of its own.
+// A frontend is one way to submit requests for a decision. Each gets its own node.
 type frontend struct {
 	kind    string
-	current bool // the proxy's current release
+	current bool // use the proxy's current release
 	has     ability
 	open    func(r *stage, cases []frontendCase) requester
 }
 
-// An asker sends a step's request. Its error is for a door that is not open yet.
+// A requester sends a step's request to a frontend. It returns an error while the frontend is not
+// yet listening.
 type requester func(request string) (response, error)
 
 func allFrontends() []frontend {
@@ -63,7 +64,7 @@ func allFrontends() []frontend {
 
 func TestEveryFrontendGivesTheSameResponses(t *testing.T) {
 	t.Parallel()
-	var all sync.WaitGroup // not t.Parallel, which would let only a few wait for their nodes at once
+	var all sync.WaitGroup // not t.Parallel, which would limit how many subtests wait for their nodes at once
 	for _, d := range allFrontends() {
 		all.Go(func() { t.Run(withRelease(d.kind, d.current), d.answers) })
 	}
@@ -91,7 +92,8 @@ func (d frontend) answers(t *testing.T) {
 	}
 }
 
-// serveAnything is an origin that never answers 400 itself, as net/http would.
+// serveAnything starts an origin that accepts any request, including malformed ones that net/http
+// would reject with 400.
 func serveAnything(t *testing.T) (address string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -111,7 +113,7 @@ func serveAnything(t *testing.T) (address string) {
 	return l.Addr().String()
 }
 
-// awaitTokens returns when new tenants pass. Buckets begin empty.
+// awaitTokens waits until requests of new tenants pass, because token buckets start empty.
 func (c frontendCase) awaitTokens(t *testing.T, ask requester) {
 	deadline, round := time.Now().Add(time.Minute), 0
 	await := func(request func() string) {
@@ -136,7 +138,7 @@ func (c frontendCase) awaitTokens(t *testing.T, ask requester) {
 	}
 }
 
-// paths lists a path for each cost.
+// paths returns one request path for each cost that the case uses.
 func (c frontendCase) paths() []string {
 	dear := "/" + c.name + "/3"
 	if slices.ContainsFunc(c.steps, func(s step) bool { return strings.Contains(s.request, dear) }) {
@@ -159,7 +161,8 @@ func (s step) check(t *testing.T, ask requester, start time.Time) {
 			return
 		}
 		wait, _ := strconv.Atoi(a.Header.Get("Retry-After"))
-		// A rate is rounded down to millionths, which makes a long wait a little longer.
+		// Rates are rounded down to millionths of a request per second, which makes a long
+		// Retry-After slightly longer.
 		if least, most := s.wait-int(time.Since(start).Seconds())-1, s.wait+s.wait/200+1; s.wait > 0 && (wait < least || wait > most) {
 			t.Errorf("%.80s: Retry-After is %d, want %d", s.request, wait, s.wait)
 		}
@@ -206,7 +209,7 @@ budgets:
   - {name: empty, limit: 0.001/s}
 `
 
-// tableFile returns a node's file without doors, and the rules of the cases.
+// tableFile returns a node configuration without frontends, and the listener rules of the cases.
 func (r *stage) tableFile(cases []frontendCase) (text string, rules []string) {
 	text = fmt.Sprintf(tableNode, freePorts(r.t, 1)[0], r.dir)
 	var keyLimits []string
@@ -263,7 +266,7 @@ func openQuotas(r *stage, cases []frontendCase, name string) requester {
 	return overHTTP(r.startQuotaProxy(name, 2).site)
 }
 
-// openLibrary is a program whose handler is behind the middleware.
+// openLibrary starts an in-process node, and an HTTP handler behind the library's middleware.
 func openLibrary(r *stage, cases []frontendCase) requester {
 	text, _ := r.tableFile(cases)
 	node, err := subak.Open(r.t.Context(), subak.File(r.write("subak.yaml", text)), subak.Options{})
@@ -273,7 +276,7 @@ func openLibrary(r *stage, cases []frontendCase) requester {
 	r.t.Cleanup(func() { _ = node.Close(context.Background()) })
 	wrap, err := httplimit.New(httplimit.Config{Keys: node.Keys(), Classify: func(req *http.Request) (*limit.Class, limit.Call) {
 		budget, cost, _ := strings.Cut(req.URL.Path[1:], "/")
-		class, _ := node.Class(budget, "c") // without one, the answer is 403
+		class, _ := node.Class(budget, "c") // without a class, the response is 403
 		units, _ := strconv.ParseInt(cost, 10, 64)
 		return class, limit.Call{Cost: units, Tenant: req.Header.Get("X-Tenant")}
 	}})
@@ -285,7 +288,8 @@ func openLibrary(r *stage, cases []frontendCase) requester {
 	return overHTTP(server.Listener.Addr().String())
 }
 
-// openRLS asks as an Envoy does that runs the snippet. Envoy itself is in no package source of the tests.
+// openRLS calls the rate limit service as an Envoy configured with the snippet would. Envoy itself
+// is not available from the package sources that the tests use.
 func openRLS(r *stage, cases []frontendCase) requester {
 	text, rules := r.tableFile(cases)
 	for i, rule := range rules {
@@ -339,7 +343,8 @@ func parseRequest(request string) (method, target string, header http.Header) {
 	return method, target, header
 }
 
-// overHTTP writes requests by hand, because net/http would mend their targets.
+// overHTTP returns a requester that writes raw HTTP requests, because net/http would normalize
+// their targets.
 func overHTTP(site string) requester {
 	return func(request string) (response, error) {
 		method, target, header := parseRequest(request)

@@ -9,12 +9,12 @@ import (
 	"testing"
 )
 
-// steeredRig is a node that exports the weights of two backends. A penalty decides which one
-// is better, because latencies on a busy machine do not.
+// steeredRig is a node that exports load balancing weights for two backends. A configured penalty
+// makes one backend preferable, because latencies on a busy machine are too noisy for that.
 type steeredRig struct {
 	*stage
 	near, far string
-	sick      atomic.Bool // near fails its probes, which only the node can know
+	sick      atomic.Bool // makes near fail the node's health probes, which the proxy cannot see
 }
 
 func newSteeredRig(t *testing.T, export func(dir string) string) *steeredRig {

@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// billedGateway is a cluster in which every call costs a dollar.
+// billedGateway returns a gateway cluster in which every call costs one dollar.
 func billedGateway(t *testing.T, roster string) *fleet.Fleet {
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -57,7 +57,8 @@ func TestABillIsIncompleteWhenCallsAreLostWithADisk(t *testing.T) {
 	nodes := f.Start(firstWithDisk(), "a", "b", "c")
 	f.AwaitShared(nodes...)
 	a, b := nodes[0], nodes[1]
-	// A node that was ready before it met a peer tells of its part a moment later.
+	// A node that became ready before it reached a peer reports its part of the bill slightly
+	// later.
 	f.Await("all nodes answer", func() bool { bill, _ := a.Admin.Usage(t.Context(), ""); return bill.Complete })
 	billedCalls(f, b, 3)
 	b.Kill()
@@ -96,7 +97,8 @@ func TestOneDeletedFileOfABillIsReported(t *testing.T) {
 	}
 }
 
-// The new cluster has the same file and the same names, and so the same lineage.
+// The new cluster has the same configuration file and node names, and therefore the same lineage
+// (cluster identity).
 func TestARestoreAddsToWhatAClusterHasSpentSinceItWasFoundedAgain(t *testing.T) {
 	t.Parallel()
 	f := billedGateway(t, "nodes: [{name: a}, {name: b}]")

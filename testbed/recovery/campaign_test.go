@@ -58,14 +58,14 @@ func runCampaign(t *testing.T, plan *nodes.Plan) {
 	}
 }
 
-// processes is a [nodes.Cluster] on loopback.
+// processes implements [nodes.Cluster] with real processes on loopback.
 type processes struct {
 	*fleet.Fleet
 	t         *testing.T
 	nodes     []*fleet.Node
 	transport *http.Transport
-	release   string       // the binary of the last release, or "" to run only today's
-	released  map[int]bool // by machine: its last process ran that binary
+	release   string       // the binary of the last release, or "" to run only the current build
+	released  map[int]bool // for each machine, whether its last process ran the release
 }
 
 func (c *processes) check(err error) {
@@ -75,9 +75,11 @@ func (c *processes) check(err error) {
 	}
 }
 
-// Start begins with the last release on b, and then upgrades or rolls back each node that restarts.
+// Start starts a node. In a mixed-version run, node b begins on the last release, and every restart
+// switches a node to the other version.
 func (c *processes) Start(machine int, config string) {
-	o := fleet.Options{Disk: true, Flags: []string{"--node-key-wait", "1s"}} // on a busy machine, loopback may seem far
+	// On a busy machine, loopback latency may exceed the default wait.
+	o := fleet.Options{Disk: true, Flags: []string{"--node-key-wait", "1s"}}
 	was, ran := c.released[machine]
 	if c.released[machine] = c.release != "" && (ran && !was || !ran && machine == 1); c.released[machine] {
 		o.Binary = c.release

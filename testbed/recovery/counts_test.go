@@ -22,8 +22,8 @@ const countsDoor = `
 listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin}}]
 `
 
-// pods is a cluster without disks whose 100 tenants have monthly allowances. Every second
-// tenant has small, and spends it. The others have large.
+// pods is a cluster without disks whose 100 tenants have monthly allowances. Every second tenant
+// has a small allowance and uses it up. The others have a large one.
 type pods struct {
 	*fleet.Fleet
 	t       *testing.T

@@ -21,11 +21,12 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// gossipProxy is the address that a node advertises. It passes everything on to the node, but for the
-// datagrams of the peers that are cut off. A stream does not show which node has opened it, so all pass.
+// gossipProxy listens at a node's advertised gossip address and forwards traffic to the node,
+// except for datagrams from blocked peers. All TCP streams pass, because their source address does
+// not identify the peer.
 type gossipProxy struct {
 	address string
-	blocked sync.Map // by the gossip address of the sender
+	blocked sync.Map // keyed by the sender's gossip address
 }
 
 func newGossipProxy(t *testing.T, f *fleet.Fleet, n *fleet.Node) *gossipProxy {
@@ -97,14 +98,15 @@ key_limits:
 	const keys, limit = 40, 4
 	for header, slack := range map[string]int{"X-Plain": keys * limit / 10, "X-Strict": 0} {
 		admitted := 0
-		for i := range 2 * keys * limit { // each key asks both nodes for its whole limit
+		for i := range 2 * keys * limit { // each key requests its entire limit from both nodes
 			unused := []string{fmt.Sprint(header, i)} // the other limit sees a new key each time
 			h := http.Header{"X-Plain": unused, "X-Strict": unused}
 			if h.Set(header, fmt.Sprint("key", i%keys)); []*fleet.Node{a, b}[i/keys%2].Check(h) == http.StatusOK {
 				admitted++
 			}
 		}
-		// A busy machine may pause a node, which costs a few requests. Counting twice would add about a third.
+		// A busy machine may pause a node, which adds a few requests. If the two nodes counted
+		// separately, they would add about a third.
 		if t.Logf("%s: %d admitted", header, admitted); admitted > keys*limit+slack || admitted < keys*limit*9/10 {
 			t.Errorf("%s: %d requests were admitted, want %d", header, admitted, keys*limit)
 		}
@@ -123,7 +125,8 @@ key_limits:
 	}
 }
 
-// launchProxiedReplica starts subak ratelimit with its HTTP port at n.Door, and a limit of 4 a year for each user.
+// launchProxiedReplica starts subak ratelimit with its HTTP port at n.Listener, and a limit of 4
+// requests a year for each user.
 func launchProxiedReplica(t *testing.T, f *fleet.Fleet, n *fleet.Node, advertise string, peers []string) {
 	root := t.TempDir()
 	rules := filepath.Join(root, "ratelimit", "config")
@@ -143,7 +146,8 @@ func launchProxiedReplica(t *testing.T, f *fleet.Fleet, n *fleet.Node, advertise
 	}
 }
 
-// The members of a replica's counter are those that gossip finds alive, so a relayed one must stay among them.
+// A rate limit replica shares counts only with peers that gossip considers alive, so a peer that is
+// reachable only through a relay must stay alive.
 func TestRateLimitReplicasCountTogetherThroughAThird(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, "")
@@ -189,7 +193,8 @@ func TestRateLimitReplicasCountTogetherThroughAThird(t *testing.T) {
 	})
 }
 
-// awaitSuspicion waits until pings have shown a cut. Without a relay, the keys have moved long before.
+// awaitSuspicion waits until node n's failure detector suspects the other node. Without a relay,
+// key ownership would have moved long before that.
 func awaitSuspicion(f *fleet.Fleet, n *fleet.Node, other *gossipProxy) {
 	f.Await(n.Name+" suspects "+other.address, func() bool {
 		return slices.ContainsFunc(n.Status().Members, func(m api.Member) bool { return m.Address == other.address && m.Gossip == "suspect" })

@@ -1,3 +1,3 @@
-// Package recovery tests on real processes that accidents lose nothing, and that service
-// returns after them. It has only tests, which make recovery-test runs.
+// Package recovery tests, on real processes, that crashes, restarts and lost disks lose no data,
+// and that service resumes afterwards. It contains only tests; run them with make recovery-test.
 package recovery

@@ -70,7 +70,7 @@ func TestASecondSignalEndsALongDrain(t *testing.T) {
 
 func TestAPacedDownloadKeepsItsShareThroughALongDrain(t *testing.T) {
 	t.Parallel()
-	const size = 1_200_000 // 12 s with the whole limit
+	const size = 1_200_000 // takes 12 s at the full limit
 	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) }))
 	defer origin.Close()
 	f := fleet.New(t, fmt.Sprintf(`

@@ -112,7 +112,7 @@ func TestASpreadsheetDoesNotResetTheMonth(t *testing.T) {
 	}
 }
 
-// smallDisk mounts a file system of 1 MiB, which needs root, and returns what fills it.
+// smallDisk mounts a 1 MiB file system, which needs root, and returns a function that fills it.
 func smallDisk(t *testing.T, dir string) (fill func()) {
 	t.Helper()
 	if err := errors.Join(os.MkdirAll(dir, 0o700), syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m,mode=700")); err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// send returns the status of a request, or 0. header has pairs of names and values.
+// send returns the status code of a request, or 0 on error. header lists names and values
+// alternately.
 func send(method, url, body string, header ...string) int {
 	r, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
@@ -43,7 +44,7 @@ func TestClientsThatKeepConnectionsDoNotSilenceTheProbes(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		_, _ = c.Write([]byte("GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")) // the node may close it
+		_, _ = c.Write([]byte("GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")) // the node may close the connection
 	}
 	if got := send(http.MethodGet, "http://"+a.AdminAddress+"/healthz", ""); got != http.StatusOK {
 		t.Errorf("the probe got %d", got)

@@ -19,7 +19,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// threeCounters starts three listed nodes with disks, in front of a backend that admits everything.
+// threeCounters starts three nodes with a static roster and disks, in front of a backend that
+// accepts every request.
 func threeCounters(t *testing.T, limits string) *keyFleet {
 	f := &keyFleet{Fleet: fleet.New(t, ""), t: t, client: &http.Client{Timeout: 20 * time.Second}}
 	t.Cleanup(f.client.CloseIdleConnections)
@@ -38,8 +39,8 @@ func threeCounters(t *testing.T, limits string) *keyFleet {
 
 const proxyToBackend = `listeners: [{name: door, listen: "$DOOR", backends: [{url: "$BACKEND"}]}]` + "\n"
 
-// send sends requests of a key one at a time, to the nodes in turn. It returns how many were admitted, and
-// the header of the last answer.
+// send sends requests for a key one at a time, round-robin over the nodes. It returns how many were
+// admitted, and the header of the last response.
 func (f *keyFleet) send(path, key string, requests int, nodes ...*fleet.Node) (admitted int, last http.Header) {
 	f.t.Helper()
 	for i := range requests {
@@ -59,7 +60,7 @@ func (f *keyFleet) send(path, key string, requests int, nodes ...*fleet.Node) (a
 	return admitted, last
 }
 
-// remaining reads what is left from the header of an answer.
+// remaining returns the remaining quota from the RateLimit header of a response.
 func remaining(h http.Header) (left int) {
 	_, after, _ := strings.Cut(h.Get("RateLimit"), ";r=")
 	_, _ = fmt.Sscanf(after, "%d", &left)
@@ -80,14 +81,15 @@ func TestAMinorityAdmitsItsFractionOfWhatKeysHadLeftOnce(t *testing.T) {
 			return k != nil && k.Minority && k.Live == 1 && k.State == "serving"
 		})
 	}
-	// With one member away, the two others hold every count. So the survivor knows all keys.
+	// With one member down, both of the others hold every count. So whichever node survives has all
+	// keys.
 	f.members[2].Kill()
 	f.Await("a has given c up", func() bool { return a.Status().Keys.Live == 2 })
 	for _, path := range paths {
 		f.send(path, "k", 40, a, f.members[1])
 	}
 	f.Stop(time.Minute, f.members[1])
-	f.Stop(time.Minute, a) // its next process does not know that b has left
+	f.Stop(time.Minute, a) // a's next process will not know that b has left
 	a.Start(fleet.Options{Disk: true})
 	awaitAlone()
 	for _, want := range []int{20, 0} {
@@ -130,7 +132,7 @@ func TestAnOldDiskCountsNothingTwiceAfterManyRestarts(t *testing.T) {
 			f.awaitCounting(f.members...)
 			sendAll(6)
 		}
-		_ = rig.Sleep(t.Context(), 62*time.Second) // owners that have been undisturbed for a minute may take shards over
+		_ = rig.Sleep(t.Context(), 62*time.Second) // after a minute without membership changes, owners may take over shards
 		sendAll(1)
 		f.members[2].Stop(time.Minute)
 		if err := os.WriteFile(counts, old, 0o600); err != nil || len(old) == 0 {
@@ -161,7 +163,7 @@ listeners: [{name: door, listen: "$DOOR", backends: [{url: "$BACKEND"}], budget:
 			n := f.members[call%3]
 			admitted, _ := f.send("/v1/chat/completions", key, 1, n)
 			spent += admitted
-			// The true cost is booked just after the answer has ended.
+			// The actual cost is charged just after the response ends.
 			f.Await("the call is paid", func() bool {
 				shown, err := n.Admin.ShowKey(t.Context(), api.KeyRequest{Name: "spend", Key: key})
 				return err == nil && shown.Amounts[0].Left <= int64(max(0, 5-spent))*1_000_000

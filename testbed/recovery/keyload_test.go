@@ -23,13 +23,14 @@ var fullSize = flag.Bool("full", false, "try 100,000 keys, and ten nodes in ever
 
 const (
 	hourly = 20
-	large  = 600 // nodes borrow spare tokens of such a limit
-	// slackPart is the part of the requests that a further failure may cost.
+	large  = 600 // a limit large enough for nodes to borrow spare tokens
+	// One in slackPart requests may get the wrong verdict after an unplanned failure.
 	slackPart = 30
 )
 
-// keyLimits has a limit for each path. On a slow machine a minute could end during a test, and
-// loopback could seem far. So only the full size has windows of a minute, and the default key_wait.
+// keyLimits returns a configuration with one key limit for each path. On a slow machine, a
+// one-minute window could end during a test, and loopback latency could exceed key_wait. So only
+// the full-size run uses one-minute windows and the default key_wait.
 func keyLimits() string {
 	period, node := "hour", "node: {key_wait: 1s}"
 	if *fullSize {
@@ -46,7 +47,7 @@ key_limits:
 `, period)
 }
 
-// keyShape is a kind of cluster.
+// keyShape describes a cluster: its size, and whether it has automatic membership and disks.
 type keyShape struct {
 	nodes       int
 	auto, disks bool
@@ -73,14 +74,14 @@ func eachShape(t *testing.T, test func(*testing.T, *keyFleet), shapes ...keyShap
 	}
 }
 
-// keyFleet is a cluster behind nginx, which sends to its nodes in turn and knows nothing of readiness.
+// keyFleet is a cluster behind nginx, which balances round-robin and ignores the nodes' readiness.
 type keyFleet struct {
 	*fleet.Fleet
 	keyShape
 	t       *testing.T
 	members []*fleet.Node
-	spares  []*fleet.Node // replace the members of an automatic roster
-	frame   string        // the file without its limits
+	spares  []*fleet.Node // replacement nodes for a cluster with automatic membership
+	frame   string        // the configuration without its key limits
 	nginx   string
 	client  *http.Client
 	keyWatch
@@ -123,7 +124,8 @@ func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
 	return f
 }
 
-// slack is 0, unless the machine has disturbed the test. That may cost a part of the requests.
+// slack returns how many of the requests may get the wrong verdict: none, unless the machine has
+// paused a process during the test.
 func (f *keyFleet) slack(requests int) int {
 	if f.disturbances() > 0 {
 		f.t.Logf("the machine has paused processes, so %d requests may go wrong", requests/slackPart)
@@ -132,8 +134,9 @@ func (f *keyFleet) slack(requests int) int {
 	return 0
 }
 
-// shortfall is slack in a deploy. A strict limit always has some: a node that is not ready yet may
-// refuse, nginx sends to it all the same, and a round that fails keeps its units.
+// shortfall returns how many requests may be wrongly refused during a deploy. A strict limit always
+// allows some: a node that is not ready may refuse, nginx still sends to it, and a failed voting
+// round does not return its units.
 func (f *keyFleet) shortfall(path string, requests int) int {
 	if strings.HasPrefix(path, "/strict") {
 		return requests / slackPart
@@ -141,7 +144,7 @@ func (f *keyFleet) shortfall(path string, requests int) int {
 	return f.slack(requests)
 }
 
-// excess is slack, but a strict limit is never exceeded.
+// excess returns how many requests may be wrongly admitted: the slack, or 0 for a strict limit.
 func (f *keyFleet) excess(path string, requests int) int {
 	if strings.HasPrefix(path, "/strict") {
 		return 0
@@ -149,7 +152,8 @@ func (f *keyFleet) excess(path string, requests int) int {
 	return f.slack(requests)
 }
 
-// awaitCounting waits until the nodes are ready, and are all the members.
+// awaitCounting waits until the given nodes are ready, and are exactly the members that share key
+// counts.
 func (f *keyFleet) awaitCounting(nodes ...*fleet.Node) {
 	f.t.Helper()
 	for _, n := range nodes {
@@ -163,16 +167,16 @@ func (f *keyFleet) awaitCounting(nodes ...*fleet.Node) {
 
 func (f *keyFleet) ask(url, key string) int {
 	code := fleet.Get(f.client, url, http.Header{"X-Key": {key}})
-	if code == http.StatusForbidden && strings.HasSuffix(url, "/check") { // a refusal, as forward-auth says it
+	if code == http.StatusForbidden && strings.HasSuffix(url, "/check") { // forward-auth reports a refusal as 403
 		return http.StatusTooManyRequests
 	}
 	return code
 }
 
-// codes counts answers by their status.
+// codes counts responses by status code.
 type codes map[int]int
 
-// burst sends requests from several clients at once. key names that of each request.
+// burst sends requests from several clients at once. key returns the key for request i.
 func (f *keyFleet) burst(url string, requests, clients int, key func(i int) string) codes {
 	var next atomic.Int64
 	var mu sync.Mutex
@@ -194,12 +198,13 @@ func (f *keyFleet) burst(url string, requests, clients int, key func(i int) stri
 
 func only(key string) func(int) string { return func(int) string { return key } }
 
-// inTurn goes round so many keys.
+// inTurn returns a function that cycles through the given number of keys.
 func inTurn(prefix string, keys int) func(int) string {
 	return func(i int) string { return fmt.Sprint(prefix, i%keys) }
 }
 
-// expect checks that from least to most requests were admitted, and that the others got 429.
+// expect checks that the number of admitted requests is between least and most, and that all other
+// requests got 429.
 func (f *keyFleet) expect(what string, seen codes, least, most int) {
 	f.t.Helper()
 	f.t.Logf("%s: %v", what, seen)
@@ -208,14 +213,15 @@ func (f *keyFleet) expect(what string, seen codes, least, most int) {
 			f.miss("%s: %d answers of %d", what, seen[code], code)
 		}
 	}
-	if n := seen[http.StatusOK]; n > most && strings.Contains(what, "strict") { // no pause excuses that
+	if n := seen[http.StatusOK]; n > most && strings.Contains(what, "strict") { // a strict limit must hold even during a pause
 		f.t.Errorf("%s: %d were admitted, want %d at most", what, n, most)
 	} else if n < least || n > most {
 		f.miss("%s: %d were admitted, want %d to %d", what, n, least, most)
 	}
 }
 
-// trickle sends a request at every gap, up to most, until the function that it returns is called.
+// trickle sends a request after every gap, at most most times, until the returned function is
+// called.
 func (f *keyFleet) trickle(path string, gap time.Duration, most int, key func(int) string) (end func() codes) {
 	ctx, stop := context.WithCancel(f.t.Context())
 	var mu sync.Mutex

@@ -21,7 +21,7 @@ import (
 func TestKeyLimitsHoldOverAllNodes(t *testing.T) {
 	eachShape(t, func(_ *testing.T, f *keyFleet) {
 		f.step("a greedy key at all nodes", f.nginx+"/api", 400, 16, 1, 98, 100)
-		for _, n := range f.members[:3] { // whether or not it is the key's home
+		for _, n := range f.members[:3] { // whether or not the node owns the key
 			f.step("a greedy key at "+n.Name, "http://"+n.Listener+"/api", 200, 16, 1, 98, 100)
 		}
 		f.step("60 parallel logins", f.nginx+"/login", 60, 60, 1, 5, 5)
@@ -49,9 +49,10 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 		_ = rig.Sleep(f.t.Context(), time.Second)
 		victim, half := f.members[1], busy*large/2
 		f.expect("busy keys", f.burst("http://"+victim.Listener+"/large", half, 8, inTurn("busy", busy)), half, half)
-		_ = rig.Sleep(f.t.Context(), 400*time.Millisecond) // it has reported what it spent, and still holds the rest
+		// By then the node has reported the tokens it spent, and still holds the rest.
+		_ = rig.Sleep(f.t.Context(), 400*time.Millisecond)
 		victim.Kill()
-		_ = rig.Sleep(f.t.Context(), 5*time.Second) // its keys move after 1.2 s
+		_ = rig.Sleep(f.t.Context(), 5*time.Second) // the dead node's keys get new owners after 1.2 s
 		seen := modest()
 		f.expect("keys below their limit", seen, seen.total(), seen.total())
 		f.expect("the rest of the busy keys", f.burst(f.nginx+"/large", half+100, 8, inTurn("busy", busy)), half, half)
@@ -87,7 +88,7 @@ func (f *keyFleet) deploy(started func(*fleet.Node)) {
 	f.awaitCounting(f.members...)
 }
 
-// reload gives the members a new file.
+// reload writes a new configuration for each member and makes the member reload it.
 func (f *keyFleet) reload(config string) {
 	f.Config = config
 	for _, n := range f.members {
@@ -100,7 +101,7 @@ func (f *keyFleet) reload(config string) {
 	}
 }
 
-// rotate replaces the gossip key, so that new nodes would derive another secret.
+// rotate replaces the gossip key, so that new nodes would derive a different hash secret from it.
 func (f *keyFleet) rotate() {
 	key, config := rig.NewKey(), f.Config
 	f.reload(config + fmt.Sprintf("gossip: {keys: [%q, %q]}\n", key, f.Key))

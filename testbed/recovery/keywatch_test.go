@@ -10,12 +10,13 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// A busy machine can pause a node for so long that others take it for silent. That is a failure which
-// the test did not plan, and under which the product promises less. What misses its claim under such
-// a disturbance is tried again. What misses it without one, or every time, fails.
+// A busy machine can pause a node for so long that its peers consider it down. The product's
+// guarantees are weaker under such an unplanned failure. So a scenario or step that misses an
+// expectation during a pause is retried, up to these numbers of attempts. It fails if it misses the
+// expectation without a pause, or on every attempt.
 const scenarioTries, stepTries = 4, 10
 
-// keyWatch is the missed claims of a test, and the signs of a disturbance.
+// keyWatch records a test's missed expectations, and the process pauses that might explain them.
 type keyWatch struct {
 	missed []string
 	pauses *fleet.Pauses
@@ -28,14 +29,15 @@ func (w *keyWatch) miss(format string, args ...any) {
 // disturbances returns how many pauses have been observed from outside the nodes.
 func (f *keyFleet) disturbances() int { return len(f.pauses.Seen()) }
 
-// excused reports whether claims were missed under a disturbance since an earlier count. Other
-// misses, and those of the last try, fail the test.
+// excused reports whether expectations were missed while a pause occurred, in which case the caller
+// should retry. since is the pause count before the attempt. A miss without a pause, or on the last
+// attempt, fails the test.
 func (f *keyFleet) excused(since int, last bool) bool {
 	missed := f.missed
 	if f.missed = nil; len(missed) == 0 {
 		return false
 	}
-	time.Sleep(time.Second) // a pause is seen when it ends
+	time.Sleep(time.Second) // a pause is detected only when it ends
 	now := f.disturbances()
 	if now > since && !last {
 		f.t.Logf("tried again after %d disturbances: %q", now-since, missed)
@@ -45,7 +47,8 @@ func (f *keyFleet) excused(since int, last bool) bool {
 	return false
 }
 
-// undisturbed plays a story, each try on a new cluster.
+// undisturbed runs a scenario, and retries it on a new cluster if a process pause made it miss an
+// expectation.
 func undisturbed(t *testing.T, start func(*testing.T) *keyFleet, scenario func(*testing.T, *keyFleet)) {
 	for try, again := 1, true; again && !t.Failed(); try++ {
 		again = false
@@ -58,7 +61,8 @@ func undisturbed(t *testing.T, start func(*testing.T) *keyFleet, scenario func(*
 	}
 }
 
-// step is a burst and its claim, each try with new keys.
+// step sends a burst of requests and checks how many were admitted. After a process pause, it
+// retries with new keys.
 func (f *keyFleet) step(what, url string, requests, clients, keys, least, most int) {
 	f.t.Helper()
 	for try, again := 1, true; again; try++ {

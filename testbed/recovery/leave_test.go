@@ -18,7 +18,7 @@ import (
 // dockerGrace is how long Docker waits between SIGTERM and SIGKILL.
 const dockerGrace = 10 * time.Second
 
-// slowOrigin answers /slow only once it is released.
+// slowOrigin holds requests for /slow until the test releases them.
 type slowOrigin struct {
 	*httptest.Server
 	arrived, release chan struct{}
@@ -48,7 +48,8 @@ budgets: [{name: origin, limit: 30/s, %s}]
 listeners: [{name: door, listen: "$DOOR", backends: [{url: %q}], default: {budget: origin}, %s}]`, budgetFields, o.URL, listenerFields)
 }
 
-// hold opens a slow request through n, and returns its status code: 0 if it is cut off.
+// hold starts a slow request through n. The returned channel delivers its status code, or 0 if the
+// request is aborted.
 func (o *slowOrigin) hold(f *fleet.Fleet, n *fleet.Node) <-chan int {
 	var code chan int
 	f.Await("a slow request is admitted", func() bool {
@@ -75,7 +76,7 @@ func (o *slowOrigin) hold(f *fleet.Fleet, n *fleet.Node) <-chan int {
 	return code
 }
 
-// foundCluster starts an automatic cluster, with the first name as its founder.
+// foundCluster bootstraps a cluster with automatic membership. The first name is the founder.
 func foundCluster(f *fleet.Fleet, disk bool, names ...string) []*fleet.Node {
 	nodes := f.Start(fleet.Options{Disk: disk, Flags: []string{"--bootstrap", "--founder", names[0]}}, names...)
 	f.AwaitShared(nodes...)

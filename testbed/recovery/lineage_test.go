@@ -15,7 +15,7 @@ import (
 const (
 	regroup     = "\nmembership: {without_majority: regroup}"
 	threeListed = "nodes: [{name: a}, {name: b}, {name: c}]"
-	// backWithin is how soon after its replacements run a cluster must use its limit again.
+	// backWithin is how soon a cluster must use its limit again after its replacement nodes start.
 	backWithin = 30 * time.Second
 )
 
@@ -38,7 +38,7 @@ func TestAFounderThatKeepsItsFlagsJoinsItsCluster(t *testing.T) {
 	a.MustRun("apply", "-f", f.File("nodes: auto"+originOf(50)), "--wait")
 	first, load := lineageOf(a), f.Offer(fleet.Traffic{Rate: 120, ToAll: true})
 	for restart := range 6 {
-		load.AwaitRate(40) // and the peers' next call is no longer in step with the restart
+		load.AwaitRate(40) // also keeps the restart from coinciding with the peers' next attempt to contact the node
 		if restart == 3 {
 			a.Kill()
 		} else {
@@ -98,7 +98,7 @@ func TestTwoClustersThatMeetMergeAndJoinTheirCounts(t *testing.T) {
 		}
 	}
 	older := lineageOf(a)
-	c := f.Node("c").Start(fleet.Options{}) // its seeds are in both
+	c := f.Node("c").Start(fleet.Options{}) // its seeds are in both clusters
 	f.Await("b has a's lineage", func() bool { return lineageOf(b) == older })
 	f.AwaitShared(a, b, c)
 	load := f.Offer(fleet.Traffic{Rate: 120})
@@ -115,7 +115,7 @@ func regroupWithoutAMajority(t *testing.T) {
 		name, nodes          string
 		first, lost, replace string
 		stop                 bool
-		limit                int // afterwards: the applied one if any node remembers it, else the file's
+		limit                int // expected afterwards: the applied limit if any node has persisted it, else the file's
 	}{
 		{"two of three", "nodes: auto", "a b c", "a b", "x y", false, 60},
 		{"two of three return without disks", "nodes: auto", "a b c", "a b", "a b", false, 60},
@@ -187,7 +187,7 @@ func TestSurvivorsWinAgainstAReplacementThatBeganAlone(t *testing.T) {
 	x := f.Node("x").Start(fleet.Options{Seeds: nodes[:1]}) // its only seed is dead
 	f.AwaitReady(x)
 	f.Await("b has regrouped", func() bool { return nodes[1].Ready() && lineageOf(nodes[1]) != before })
-	f.Start(fleet.Options{}, "y") // its seeds are in both
+	f.Start(fleet.Options{}, "y") // its seeds are in both clusters
 	if f.AwaitShared(f.Running()...); x.Status().Budgets[0].Limit != 45 {
 		t.Error("the applied cut is undone")
 	}

@@ -27,7 +27,7 @@ func reportsLoss(n *fleet.Node) bool {
 	return slices.ContainsFunc(n.Status().Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss })
 }
 
-// spendAndBlock leaves the key "spent" without anything, and the key "blocked" blocked.
+// spendAndBlock uses up the limit of the key "spent", and blocks the key "blocked".
 func spendAndBlock(t *testing.T, n *fleet.Node) {
 	for range 3 {
 		if code := n.Check(http.Header{"X-Key": {"spent"}}); code != http.StatusOK {

@@ -10,9 +10,9 @@ import (
 
 func TestMain(m *testing.M) { fleet.Main(m) }
 
-// beginNow runs a long story that mostly waits. A parallel test could get its turn last, and its
-// whole length would be added to that of the others. The tests that are not parallel are in the last
-// file, so that such stories wait beside them.
+// beginNow immediately starts a long scenario that mostly waits, in the background. With t.Parallel
+// it could be scheduled last, which would add its entire duration to the test run. The sequential
+// tests are in the last file, so that they overlap with such scenarios.
 func beginNow(t *testing.T, scenario func(*testing.T)) {
 	done := make(chan struct{})
 	go func() {

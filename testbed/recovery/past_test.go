@@ -18,8 +18,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// A test cannot wait for a month, nor set one process's clock. So these tests write that past
-// into the files of a stopped node.
+// rewrite edits the persisted state of a stopped node. Tests use it to simulate a long history,
+// because they can neither wait for a month nor set one process's clock.
 
 func rewrite[T any](t *testing.T, n *fleet.Node, folder string, change func(*T)) {
 	t.Helper()
@@ -57,7 +57,7 @@ func TestANewNodeServesAtOnceAfterThreeThousandFormerNames(t *testing.T) {
 		slices.SortFunc(table.Claims, func(x, y allowance.Claim) int { return cmp.Compare(x.Node, y.Node) })
 	})
 	a.Start(fleet.Options{Disk: true})
-	for _, name := range []string{"b", "c"} { // b starts before the names are folded, and c after
+	for _, name := range []string{"b", "c"} { // b starts before the former names are compacted, and c after
 		n := f.Start(fleet.Options{}, name)[0]
 		f.AwaitReady(n)
 		if took := f.Await(name+" serves", func() bool { return n.Check(nil)/100 == 2 }); took > 2*time.Second {

@@ -27,7 +27,7 @@ func TestReplicasOfRateLimitKeepCountsAndBlocksOverARestartOfAllAndAsNodesWithAB
 		t.Fatal("cannot write the limits")
 	}
 	port := func(address string) string { _, p, _ := net.SplitHostPort(address); return p }
-	// Each name has addresses of its own. All replicas share one volume.
+	// Each name has its own addresses. All replicas share one volume.
 	startReplicas := func(names ...string) (nodes []*fleet.Node) {
 		var peers []string
 		for _, name := range names {

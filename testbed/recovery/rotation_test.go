@@ -21,20 +21,22 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// The default is longer than the default drain, so a node that ignored node.drain would cut answers off.
+// The default response time exceeds the default drain time, so a node that ignored node.drain would
+// abort responses.
 var longResponse = flag.Int("answer", 20, "seconds that an answer takes in the rolling restart; the full size is 60")
 
-// slowBackend answers /long line by line, and all else at once.
+// slowBackend streams the response to /long at one line per second, and responds to all other paths
+// immediately.
 func slowBackend(w http.ResponseWriter, r *http.Request) {
 	for i := 0; r.URL.Path == "/long" && i < *longResponse && rig.Sleep(r.Context(), time.Second) == nil; i++ {
 		fmt.Fprintln(w, i)
-		_ = http.NewResponseController(w).Flush() // the client notices what is missing
+		_ = http.NewResponseController(w).Flush() // the client detects a truncated response
 	}
 	fmt.Fprint(w, "end")
 }
 
-// startNginxBalancer starts nginx as a balancer over the nodes, and returns its URL. Nothing but a
-// refused connection makes it try another node for a POST.
+// startNginxBalancer starts nginx as a load balancer over the nodes, and returns its URL. nginx
+// retries a POST at another node only if the connection is refused.
 func startNginxBalancer(t *testing.T, f *fleet.Fleet, nodes []*fleet.Node) string {
 	listen, servers := f.FreeAddress(), ""
 	for _, n := range nodes {
@@ -55,20 +57,20 @@ http {
 	return "http://" + listen
 }
 
-// outcomes counts what clients saw, by path and result.
+// outcomes counts the results that clients saw, by path and result.
 type outcomes struct {
 	running sync.WaitGroup
 	mu      sync.Mutex
 	seen    map[string]int
-	errors  []string // their times, to find them in the logs
+	errors  []string // with timestamps, to find them in the logs
 }
 
-// every sends requests until ctx ends.
+// every sends a request after each gap, until ctx ends.
 func (o *outcomes) every(ctx context.Context, gap time.Duration, method, base, path string) {
 	o.running.Go(func() {
 		for rig.Sleep(ctx, gap) == nil {
 			o.running.Go(func() {
-				r, _ := http.NewRequest(method, base+path, nil) // the URL is the test's own
+				r, _ := http.NewRequest(method, base+path, nil) // cannot fail: the URL is valid
 				result := outcome(r)
 				o.mu.Lock()
 				defer o.mu.Unlock()
@@ -148,9 +150,10 @@ listeners:
 	clients.every(ctx, 50*time.Millisecond, http.MethodPost, url, "/short")
 	clients.every(ctx, 100*time.Millisecond, http.MethodGet, url, "/tight")
 	clients.every(ctx, 700*time.Millisecond, http.MethodGet, url, "/long")
-	_ = rig.Sleep(ctx, 5*time.Second) // until each node has long answers under way
+	_ = rig.Sleep(ctx, 5*time.Second) // until each node has long responses in flight
 
-	// a gets the new secrets by its restart, while its peers lack them. The others reload.
+	// Node a gets the new secrets by a restart, while its peers lack them. The other nodes get them
+	// by a reload.
 	bothKeys, bothTokens := newKey+", "+oldKey, oldToken+"\n"+newToken
 	restart := func(n *fleet.Node, keys, tokens string) {
 		if code := n.Stop(2 * time.Minute); code != 0 {

@@ -45,7 +45,7 @@ func TestAnOldMachineWithAnotherSecretVoidsNoBlockAndNoCount(t *testing.T) {
 		}
 	}
 
-	// The first cluster has begun under a gossip key that is gone now.
+	// The first cluster is bootstrapped with a gossip key that the second one does not have.
 	f.Config = config + fmt.Sprintf("gossip: {keys: [%q]}\n", rig.NewKey())
 	old := foundCluster(f, true, "old")
 	use(old, "former-thief", 4)

@@ -20,7 +20,7 @@ const tenantDoor = `
 listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, default: {budget: origin}, tenant: {header: X-Tenant}}]
 `
 
-// sized is a file with the nodes n0, n1, ... and the budgets origin, b1, b2, ...
+// sized returns a configuration with the nodes n0, n1, ... and the budgets origin, b1, b2, ...
 func sized(nodes, budgets int, fields string) string {
 	var text strings.Builder
 	text.WriteString("cluster: {state: new}\nnodes:\n")
@@ -58,9 +58,9 @@ func TestStatusAnswersWithinASecondAtTheLargestStatedSizes(t *testing.T) {
 		f := fleet.New(t, sized(nodes, budgets, ""))
 		n := f.Node("n0").Start(fleet.Options{})
 		f.AwaitReady(n)
-		// The other tests may take that long to leave it a core.
+		// The tests that run in parallel may keep all cores busy for that long.
 		f.Patience = 5 * time.Minute
-		f.Await("a status with a new snapshot takes less than a second", func() bool { // the machine may be busy
+		f.Await("a status with a new snapshot takes less than a second", func() bool { // retried, because the machine may be busy
 			asked := time.Now()
 			out, _ := n.Run("status", "--json", "--page", "1")
 			var s api.Status
@@ -85,7 +85,7 @@ func TestTheStatusOfAHugeClusterComesInPages(t *testing.T) {
 		}
 	}
 
-	// This is what the dashboard asks for.
+	// This is the request that the dashboard makes.
 	const span = 6 * time.Second
 	resp, err := (&http.Client{Timeout: 2 * time.Minute}).Get("http://" + n.AdminAddress + "/v1/events?limit=24&budget=origin")
 	if err != nil {
@@ -93,7 +93,7 @@ func TestTheStatusOfAHugeClusterComesInPages(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	events := bufio.NewReader(resp.Body)
-	for field, _ := events.Peek(5); string(field) != "data:"; field, _ = events.Peek(5) { // the span begins with the first event
+	for field, _ := events.Peek(5); string(field) != "data:"; field, _ = events.Peek(5) { // start measuring at the first event
 		if _, err := events.ReadString('\n'); err != nil {
 			t.Fatal("no event: ", err)
 		}

@@ -27,8 +27,9 @@ import (
 
 var snapshotKeys = flag.Int("snapshot-keys", 200_000, "keys in the test of a large snapshot; make bench-snapshot has a million")
 
-// writeManyCounts writes a snapshot with one count for each of many keys, since sending that many
-// requests would take far longer than the test. A chunk has the format of the file of counts.
+// writeManyCounts writes a snapshot with one count for each of many keys, because sending that many
+// requests would take far too long. Each chunk of the snapshot has the format of a node's counts
+// file.
 func writeManyCounts(out io.Writer, keys int) error {
 	le := binary.LittleEndian
 	block := func(chunk []byte, slot, counts int) []byte {

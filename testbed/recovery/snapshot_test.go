@@ -27,16 +27,18 @@ const (
 	backedUpTeamKey                                = "sk-search-0123456789abcdef"
 )
 
-// backedUp is three nodes with disks and every kind of durable state. Each one has its own gossip key.
+// backedUp is a cluster of three nodes with disks and every kind of persisted state. Each such
+// cluster has its own gossip key.
 type backedUp struct {
 	*fleet.Fleet
 	t       *testing.T
 	nodes   []*fleet.Node
-	gateway string // a's second listener
+	gateway string // address of node a's second listener
 	client  *http.Client
 }
 
-// foundBackedUp begins the month on a day that is far from today. A model's call costs one cent.
+// foundBackedUp bootstraps a cluster whose billing month begins on a day far from today. A model
+// call costs one cent.
 func foundBackedUp(t *testing.T, auto bool, firstDay int) *backedUp {
 	model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -82,7 +84,7 @@ func (b *backedUp) awaitCounting() {
 	(&keyFleet{Fleet: b.Fleet, t: b.t}).awaitCounting(b.nodes...)
 }
 
-// ask sends a request to the nodes in turn, and reports whether it was admitted.
+// ask sends a request to the node selected by turn, and reports whether it was admitted.
 func (b *backedUp) ask(turn int, path, header, value string) bool {
 	return fleet.Get(b.client, "http://"+b.nodes[turn%len(b.nodes)].Listener+path, http.Header{header: {value}}) == http.StatusOK
 }
@@ -106,7 +108,7 @@ func (b *backedUp) callModel() bool {
 	return err == nil && answer.StatusCode == http.StatusOK
 }
 
-// left returns what operators see of the keys: the units that are left, or that a key is blocked.
+// left returns the state of each key as operators see it: the remaining units, or "blocked".
 func (b *backedUp) left() map[string]string {
 	left := map[string]string{}
 	show := func(turn int, limit, key string) {
@@ -137,7 +139,7 @@ func (b *backedUp) awaitLeft(when string, want map[string]string) {
 	b.Await("the keys are as expected "+when, func() bool { got = b.left(); return maps.Equal(got, want) })
 }
 
-// runJSON runs a command that must succeed, and decodes what it prints after any progress.
+// runJSON runs a command that must succeed, and decodes the JSON that follows any progress output.
 func runJSON[T any](t *testing.T, n *fleet.Node, args ...string) (value T) {
 	t.Helper()
 	out := n.MustRun(append(args, "--json")...)
@@ -147,7 +149,7 @@ func runJSON[T any](t *testing.T, n *fleet.Node, args ...string) (value T) {
 	return value
 }
 
-// useEveryKind returns what must then be left of the keys.
+// useEveryKind creates every kind of persisted state, and returns the expected result of left.
 func (b *backedUp) useEveryKind() map[string]string {
 	want := map[string]string{"plain abuser": "blocked", "spend search": "4930000"}
 	for i := range backedUpKeys {
@@ -263,7 +265,7 @@ func (b *backedUp) enforcesWhatWasRestored() {
 		if b.ask(turn, "/", "X-Tenant", "trial") {
 			admitted++
 		}
-		_ = rig.Sleep(b.t.Context(), 20*time.Millisecond) // nodes claim an allowance in steps
+		_ = rig.Sleep(b.t.Context(), 20*time.Millisecond) // nodes acquire an allowance in increments
 	}
 	if admitted > backedUpAllowance {
 		b.t.Errorf("the tenant got %d of its allowance of %d", admitted, backedUpAllowance)

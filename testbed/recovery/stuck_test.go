@@ -93,7 +93,7 @@ func TestATenantHasItsFirstLimitAtTheCanary(t *testing.T) {
 		`listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin, class: all}}]`)
 	nodes := bootstrapList(f, "a", "b")
 	nodes[0].MustRun("apply", "-f", f.File(fmt.Sprintf(budgets, "{name: acme, limit: 10/s}")), "--canary", "a", "--trial", "10m")
-	nodes[1].Kill() // so that all requests meet the canary
+	nodes[1].Kill() // so that all requests reach the canary node
 	load := f.Offer(fleet.Traffic{Rate: 30, Tenants: []string{"acme"}})
 	rate := load.Rate(5 * time.Second)
 	if t.Logf("%.1f/s are admitted", rate); rate < 8 {
@@ -110,7 +110,7 @@ func TestNewNodesOfADeadRosterArePromisedNothing(t *testing.T) {
 	nodes[2].Kill()
 	d := f.Node("d").Start(fleet.Options{})
 	f.Await("d has the epoch", func() bool { return !d.Status().Provisional })
-	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(250 * time.Millisecond) { // a whole lease
+	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(250 * time.Millisecond) { // one entire lease
 		if ready, why := d.Readyz(); ready || !strings.Contains(why, "membership.without_majority") {
 			t.Fatalf("d says %q", why)
 		}

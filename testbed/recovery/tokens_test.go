@@ -32,7 +32,7 @@ func peakMiB(t *testing.T, n *fleet.Node) int {
 	return kiB >> 10
 }
 
-// chat returns the status of a call, or 0 unless its whole answer arrives.
+// chat makes a model call and returns its status code, or 0 if the response is incomplete.
 func chat(client *http.Client, n *fleet.Node, body io.Reader) int {
 	answer, err := client.Post("http://"+n.Listener+"/v1/chat/completions", "application/json", body)
 	if err != nil {
@@ -45,7 +45,8 @@ func chat(client *http.Client, n *fleet.Node, body io.Reader) int {
 	return answer.StatusCode
 }
 
-// The model answers nobody before it has all calls, so none may hold its room until its answer.
+// The model responds only after it has received all calls, so a call must release its buffer memory
+// before its response arrives.
 func TestAHundredPicturesPassWithin200MiBWhileTheModelThinks(t *testing.T) {
 	const calls = 100
 	picture := []byte(`{"model":"gpt-4o","stream":true,"messages":[{"role":"user","content":[{"type":"image_url","image_url":{"url":"data:image/png;base64,` +
@@ -65,7 +66,7 @@ func TestAHundredPicturesPassWithin200MiBWhileTheModelThinks(t *testing.T) {
 			var arrived atomic.Int64
 			all := make(chan struct{})
 			model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if n, _ := io.Copy(io.Discard, r.Body); n > int64(len(picture)) && arrived.Add(1) == calls { // it asks for the usage
+				if n, _ := io.Copy(io.Discard, r.Body); n > int64(len(picture)) && arrived.Add(1) == calls { // longer, because the node adds a request for token usage
 					close(all)
 				}
 				select {

@@ -20,7 +20,7 @@ const (
 	strictLimit  = "\nkey_limits: [{name: month, per: {header: X-Key}, limit: 20/30d, strict: true}]"
 )
 
-// voters is a cluster with one strict limit of a long period.
+// voters is a cluster with one strict (quorum-voted) key limit that has a long period.
 type voters struct {
 	*fleet.Fleet
 	t *testing.T
@@ -50,7 +50,8 @@ func (v voters) awaitQuorum(nodes ...*fleet.Node) time.Duration {
 	})
 }
 
-// spend uses up a key. A round that a busy machine delays keeps its units, so fewer may pass.
+// spend uses up a key's limit. A voting round that a busy machine delays does not return its units,
+// so fewer requests than the limit may pass.
 func (v voters) spend(n *fleet.Node, key string) (left int) {
 	v.t.Helper()
 	got := v.passes(n, key, strictAmount+5)
@@ -78,7 +79,8 @@ func lossWith(n *fleet.Node, words string) bool {
 	return slices.ContainsFunc(n.Status().Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss && strings.Contains(a.Words, words) })
 }
 
-// spendWhileThirdIsPaused starts three listed nodes with disks, and uses up a key without c.
+// spendWhileThirdIsPaused starts three nodes with a static roster and disks, and uses up a key's
+// limit while node c is paused.
 func (v voters) spendWhileThirdIsPaused() (a, b, c *fleet.Node, left int) {
 	nodes := v.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "a", "b", "c")
 	a, b, c = nodes[0], nodes[1], nodes[2]
@@ -148,7 +150,7 @@ func TestStrictKeysReturnWithTheRestAfterARegroup(t *testing.T) {
 	v.awaitQuorum(nodes...)
 	c := nodes[2]
 	left, before := v.spend(c, "spent"), lineageOf(c)
-	for _, n := range nodes[:2] { // c cannot tell a pause from a partition, or from their death
+	for _, n := range nodes[:2] { // c cannot distinguish paused peers from partitioned or dead ones
 		v.must(n.Process().Pause())
 	}
 	v.Await("c has regrouped", func() bool { return c.Ready() && lineageOf(c) != before })

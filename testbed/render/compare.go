@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// variantSection compares the variants of a scenario: the load on the origin, and what was served.
+// variantSection compares the variants of a scenario by the load on the origin and the fraction of
+// requests served.
 func variantSection(g []evidence.Outcome) report.Section {
 	t := report.Table{{"nodes run as", "bound", "worst 1 s: arrived of allowed", "worst 10 s", "highest mean of 10 s, of the limit", "time above what 10 s allow"}}
 	for _, class := range g[0].Run.Classes {
@@ -34,7 +35,8 @@ func variantSection(g []evidence.Outcome) report.Section {
 	return report.Section{Title: "What the protocol buys", Table: t, Minor: true}
 }
 
-// fullest describes the fullest window of one length.
+// fullest describes the time window of the given length that had the most arrivals, relative to its
+// bound.
 func fullest(r *evidence.Run, window time.Duration) string {
 	b, ok := result(r, window)
 	if !ok {
@@ -47,7 +49,8 @@ func fullest(r *evidence.Run, window time.Duration) string {
 	return text
 }
 
-// contentionSections sets the runs that were also simulated beside the simulator, by topology.
+// contentionSections compares the runs of demand traces with the simulator's results, in one
+// section per topology.
 func contentionSections(outcomes []evidence.Outcome) (all []report.Section) {
 	simulated := slices.DeleteFunc(slices.Clone(outcomes), func(o evidence.Outcome) bool { return o.Simulated == nil })
 	for _, g := range groupBy(simulated, func(r *evidence.Run) string { return r.Topology }) {
@@ -77,7 +80,8 @@ func pair(real, simulated float64) string {
 	return text(real) + ", " + text(simulated)
 }
 
-// scoreOf returns how well a run served its demand. What it does not tell is negative.
+// scoreOf computes how well a run served its demand. Figures for which the run has no data are
+// negative.
 func scoreOf(r *evidence.Run) contention.Score {
 	part := func(admitted, offered float64) float64 {
 		if offered <= 0 {

@@ -25,7 +25,8 @@ func TestAScoreCountsWhatSomebodyCouldServe(t *testing.T) {
 			{Cells: []load.Cell{{Offered: 30, Away: 10, Admitted: 15}}},
 			{Cells: []load.Cell{{Offered: 20, Admitted: 5}}},
 		}},
-		// The last second asks for less than there is, and counts for nothing.
+		// Demand in the last second is below the limit, so that second does not count toward idle
+		// capacity.
 		Series: []evidence.Series{{
 			Offered:  [][]uint32{{5, 5, 5, 5, 1, 1}, {3, 3, 3, 3, 0, 0}},
 			Admitted: [][]uint32{{4, 4, 4, 4, 0, 0}, {0, 0, 0, 0, 0, 0}},
@@ -36,7 +37,8 @@ func TestAScoreCountsWhatSomebodyCouldServe(t *testing.T) {
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	// Three whole seconds are full (0, 0.5 and 1 s on), one of 9 offered is not.
+	// Demand reaches the limit in the one-second windows that start at 0, 0.5 and 1 s, but not in
+	// the window with 9 requests.
 	if math.Abs(got.Idle-20) > 1e-9 {
 		t.Errorf("%v %% idle, want 20", got.Idle)
 	}

@@ -15,7 +15,8 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// hostile are names that somebody might give to a node or put in a log.
+// hostile returns strings that could break the report's markup if they appeared in a node name or a
+// log.
 func hostile() []string {
 	all := []string{
 		`<script>alert(1)</script>`, `"><img src=x onerror=alert(1)>`, `</text></svg><script>x</script>`,
@@ -47,7 +48,7 @@ func spoilt(name string) (evidence.Outcome, About) {
 	return o, About{Machine: name, Command: name}
 }
 
-// elements calls with every element of the page.
+// elements calls with for every HTML element of the page.
 func elements(t testing.TB, page string, with func(*html.Node)) {
 	t.Helper()
 	root, err := html.Parse(strings.NewReader(page))
@@ -66,7 +67,7 @@ func TestThePageRunsNothingAndLoadsNothingWhateverNamesAre(t *testing.T) {
 	for _, name := range hostile() {
 		a, about := spoilt(name)
 		b, c := outcome(synthetic(name, evidence.Naive, 1, 12*time.Second)), evidence.Outcome{}
-		b.Run.Scenario, c.Run.Scenario = a.Run.Scenario, name+"!" // of another scenario, but much the same name
+		b.Run.Scenario, c.Run.Scenario = a.Run.Scenario, name+"!" // c is another scenario with a very similar name
 		text := page(t, []evidence.Outcome{a, b, c}, about)
 		elements(t, text, func(n *html.Node) {
 			if !strings.Contains(known, " "+n.Data+" ") {
@@ -115,7 +116,7 @@ func TestOddEvidenceIsShownAndDoesNotStopTheReport(t *testing.T) {
 	})
 }
 
-// someOutcomes is a campaign of n nodes, or one small run under -short.
+// someOutcomes returns the outcomes of several runs with n nodes, or of one small run under -short.
 func someOutcomes(n int) []evidence.Outcome {
 	if testing.Short() {
 		return campaign(2, 12*time.Second)[:1]

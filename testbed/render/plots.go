@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// The sizes of plots, in pixels, and how many columns their envelopes have.
+// The sizes of plots in pixels, and the number of columns to which their series are reduced.
 const (
 	wideWidth, wideColumns             = 1040, 350
 	cardWidth, cardHeight, cardColumns = 255, 70, 45
@@ -43,7 +43,7 @@ func timePlots(g []evidence.Outcome, title string, lines func(*evidence.Run) []r
 	return all
 }
 
-// faultInk is not the colour of any of the first classes.
+// faultInk is the color of faults. It differs from the colors of the first classes.
 var faultInk = report.Colour(4)
 
 func originPlots(g []evidence.Outcome) []report.Plot {
@@ -68,8 +68,8 @@ func sharePlots(g []evidence.Outcome) []report.Plot {
 	})
 }
 
-// stacked returns an area for each class of counts, the greatest sum first. Those with a name
-// are in the legend.
+// stacked returns a stacked area for each class of counts, the topmost first. Classes with a name
+// appear in the legend.
 func stacked(r *evidence.Run, counts [][]uint32, names []string, columns int) (areas []report.Series) {
 	for k := len(counts) - 1; k >= 0; k-- {
 		sum := newSeries(r.Bin)
@@ -83,8 +83,8 @@ func stacked(r *evidence.Run, counts [][]uint32, names []string, columns int) (a
 	return areas
 }
 
-// nodePlots returns a small plot for each node. Its axis fits what the node admitted and
-// enforced, so that a flood does not flatten these.
+// nodePlots returns a small plot for each node. The y axis fits the node's admitted rate and share,
+// so that a flood of offered requests does not flatten those lines.
 func nodePlots(r *evidence.Run) (all []report.Plot) {
 	for i := range min(len(r.Series), len(r.Nodes)) {
 		s := &r.Series[i]
@@ -117,8 +117,8 @@ func nodePlots(r *evidence.Run) (all []report.Plot) {
 	return all
 }
 
-// reactionPlots returns the distribution of the times that demand steps took, with a line for
-// each run that timed any, and the claimed times. It is one plot or none.
+// reactionPlots plots the distribution of reaction times to demand steps, with a line for each run
+// that has steps, and marks the expected times. It returns one plot, or none if no run has steps.
 func reactionPlots(outcomes []evidence.Outcome) []report.Plot {
 	p := report.Plot{
 		Title: "demand steps that had 99 % of their target by then", Width: wideWidth,
@@ -142,7 +142,8 @@ func reactionPlots(outcomes []evidence.Outcome) []report.Plot {
 	return []report.Plot{p}
 }
 
-// reaction returns the percentage of a run's steps that had ended by each time.
+// reaction returns the cumulative distribution of a run's reaction times to demand steps, in
+// percent.
 func reaction(r *evidence.Run) report.Series {
 	var took []time.Duration
 	for _, s := range r.Steps {
@@ -162,7 +163,7 @@ func reaction(r *evidence.Run) report.Series {
 	return line
 }
 
-// targets returns an upright line for each claim about the time of demand steps.
+// targets returns a vertical line for each expectation about the reaction time to demand steps.
 func targets(verdicts []report.Claim) (all []report.Span) {
 	for _, v := range verdicts {
 		which, ok := strings.CutPrefix(v.Claim, evidence.StepExpectation)

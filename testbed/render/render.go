@@ -1,9 +1,10 @@
-// Package render says what the testbed's report shows of its runs. Package report writes it: for
-// a terminal, as a summary for the docs, and as a page with plots.
+// Package render builds the testbed's report, with its tables and plots, from the recorded runs.
+// Package report formats it for a terminal, as a Markdown summary for the docs, and as an HTML
+// page.
 //
-// Units are those of package evidence. A long series is reduced to the lowest and the highest
-// value of each column of pixels, never to a mean, so that no peak is hidden. The same outcomes
-// give the same bytes, and all functions are safe for concurrent use.
+// Units are those of package evidence. A long series is reduced to the minimum and maximum of each
+// column of pixels, never to a mean, so that no peak is hidden. The same outcomes give the same
+// bytes, and all functions are safe for concurrent use.
 package render
 
 import (
@@ -20,10 +21,10 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// About gives the context of the outcomes.
+// About describes where and how the outcomes were produced.
 type About struct {
 	Machine string // cores, memory, kernel
-	Command string // that produced the outcomes
+	Command string // the command line that produced the outcomes
 }
 
 // Write puts report.html into dir, and summary.md with its pictures.
@@ -44,7 +45,7 @@ func Write(dir string, outcomes []evidence.Outcome, about About) error {
 // shown is the scenario whose variants the summary shows.
 const shown = "partition-11-11"
 
-// pictures returns the summary's plots that have data, by the names of their files.
+// pictures returns the summary's plots that have data, keyed by file name.
 func pictures(outcomes []evidence.Outcome) map[string]report.Plot {
 	files := map[string]report.Plot{}
 	for _, g := range groups(outcomes) {
@@ -61,7 +62,7 @@ func pictures(outcomes []evidence.Outcome) map[string]report.Plot {
 	return files
 }
 
-// Document returns the whole report.
+// Document returns the entire report.
 func Document(outcomes []evidence.Outcome, about About) report.Document {
 	d := report.Document{Title: "The testbed: " + Count(outcomes).String()}
 	overview := report.Table{{"scenario", "", "claims"}}
@@ -79,7 +80,8 @@ func Document(outcomes []evidence.Outcome, about About) report.Document {
 	return d
 }
 
-// maxTextLength is the longest text that is shown, in characters. A failed run quotes logs.
+// maxTextLength is the maximum length of a text in the report, in characters. It is needed because
+// the error of a failed run quotes logs.
 const maxTextLength = 1000
 
 // clean makes the text of a section safe for a terminal. Notes are cleaned by [note].
@@ -109,7 +111,7 @@ func note(paragraphs ...string) string {
 	return strings.Join(kept, "\n\n")
 }
 
-// sentence lists names after a lead. It is empty without names.
+// sentence returns lead followed by the comma-separated names, or "" if there are no names.
 func sentence(lead string, names []string) string {
 	if len(names) == 0 {
 		return ""
@@ -117,7 +119,8 @@ func sentence(lead string, names []string) string {
 	return lead + " " + strings.Join(names, ", ") + "."
 }
 
-// preface says where the runs took place, and which of them deserve a second look.
+// preface describes the machine and version, and lists the runs that failed, were scaled down, were
+// repeated or had too busy a machine.
 func preface(outcomes []evidence.Outcome, about About) string {
 	if len(outcomes) == 0 {
 		return ""
@@ -147,7 +150,8 @@ func preface(outcomes []evidence.Outcome, about About) string {
 		sentence("Played again, since a claim broke while the machine was too slow:", again))
 }
 
-// Tally counts claims, and the runs that were reduced, had too busy a machine, or were played again.
+// Tally counts all expectations and those that were met, and the runs that were scaled down, had
+// too busy a machine, or were repeated.
 type Tally struct{ Expectations, Kept, Reduced, Busy, Again int }
 
 // Count returns the tally of some runs.
@@ -168,7 +172,7 @@ func Count(outcomes []evidence.Outcome) (t Tally) {
 	return t
 }
 
-// String is the verdict on the claims.
+// String summarizes how many expectations were met.
 func (t Tally) String() string {
 	switch {
 	case t.Expectations == 0:
@@ -179,7 +183,7 @@ func (t Tally) String() string {
 	return fmt.Sprintf("%d of %d claims kept, %d BROKEN", t.Kept, t.Expectations, t.Expectations-t.Kept)
 }
 
-// groups puts the outcomes of each scenario together, with the product first.
+// groups groups the outcomes by scenario, with the product's variant first in each group.
 func groups(outcomes []evidence.Outcome) [][]evidence.Outcome {
 	all := groupBy(outcomes, func(r *evidence.Run) string { return r.Scenario })
 	rank := map[evidence.Variant]int{evidence.Subak: -2, evidence.Static: -1}
@@ -189,7 +193,7 @@ func groups(outcomes []evidence.Outcome) [][]evidence.Outcome {
 	return all
 }
 
-// groupBy keeps the order in which the keys first appear.
+// groupBy groups outcomes by key, in the order in which the keys first appear.
 func groupBy(outcomes []evidence.Outcome, key func(*evidence.Run) string) (all [][]evidence.Outcome) {
 	for _, o := range outcomes {
 		i := slices.IndexFunc(all, func(g []evidence.Outcome) bool { return key(&g[0].Run) == key(&o.Run) })

@@ -47,7 +47,7 @@ func scenarioSections(g []evidence.Outcome) []report.Section {
 	return append(all, details...)
 }
 
-// runSections are the details of one run.
+// runSections returns the report sections with the details of one run.
 func runSections(r *evidence.Run) []report.Section {
 	var network []string
 	for _, name := range slices.Sorted(maps.Keys(r.Network)) {

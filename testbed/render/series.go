@@ -25,7 +25,7 @@ type series struct {
 	values []float64
 }
 
-// end is the instant of value i, in seconds.
+// end returns the time of value i, in seconds.
 func (s series) end(i int) float64 { return float64(s.skip+i+1) * s.bin }
 
 func newSeries(bin time.Duration) series {
@@ -35,7 +35,7 @@ func newSeries(bin time.Duration) series {
 	return series{bin: bin.Seconds()}
 }
 
-// top is the highest of some points.
+// top returns the maximum y value of the points.
 func top(points []report.Point) (y float64) {
 	for _, p := range points {
 		y = max(y, p.Y)
@@ -109,7 +109,7 @@ func (s series) envelope(columns int) []report.Point {
 	return out
 }
 
-// limits returns the limit over time as the corners of a step line. During a change the larger
+// limits returns the limit over time as the corners of a step line. During a change, the larger
 // limit applies.
 func limits(r *evidence.Run) []report.Point {
 	end := runEnd(r).Seconds()
@@ -128,8 +128,8 @@ func limits(r *evidence.Run) []report.Point {
 }
 
 // allowed returns the bound for a window as a rate over time: limit * (window + burst +
-// spread)/window, or the exact judged bound if the limit never changed. A window that spans a
-// change gets the larger limit, so a reduction takes effect one window later.
+// spread)/window, or the exact bound that the origin checked if the limit never changed. A window
+// that spans a change gets the larger limit, so a reduction takes effect one window later.
 func allowed(r *evidence.Run, window time.Duration) []report.Point {
 	steps := limits(r)
 	factor := float64(window+r.Burst+r.Origin.Spread) / float64(window)
@@ -159,15 +159,16 @@ func runEnd(r *evidence.Run) time.Duration {
 	return max(r.Length, time.Duration(bins)*r.Bin, time.Second)
 }
 
-// arrivals is what reached the origin, as a rate over width.
+// arrivals returns the rate of requests at the origin, averaged over a sliding window of the given
+// width.
 func arrivals(r *evidence.Run, width time.Duration) series {
 	sum := newSeries(r.Bin)
 	sum.add(r.Origin.Arrivals...)
 	return sum.window(width)
 }
 
-// shares is the sum of what the nodes enforce, over those that answered: a dead
-// process enforces nothing.
+// shares returns the sum of the nodes' shares in each bin. It excludes nodes that did not respond,
+// because a dead process admits nothing.
 func shares(r *evidence.Run) series {
 	sum := newSeries(r.Bin)
 	for i := range r.Series {
@@ -182,7 +183,7 @@ func shares(r *evidence.Run) series {
 	return sum
 }
 
-// result is the origin's judgement of windows of one length.
+// result returns the origin's bound check for windows of the given length.
 func result(r *evidence.Run, window time.Duration) (bound.Result, bool) {
 	for _, b := range r.Origin.Bound.Results {
 		if b.Window == window {
@@ -206,7 +207,7 @@ func above(r *evidence.Run) (long time.Duration, peak float64) {
 	return long, peak
 }
 
-// level is a step line's value at x.
+// level returns a step line's value at x.
 func level(steps []report.Point, x float64) float64 {
 	y := 0.0
 	for _, p := range steps {
@@ -218,8 +219,8 @@ func level(steps []report.Point, x float64) float64 {
 	return y
 }
 
-// rate returns a counter's mean and highest increase per second while its node answered, or -1
-// without samples. A counter that falls was reset by a restart.
+// rate returns a counter's mean and peak increase per second while its node responded, or -1
+// without samples. A decrease means that a restart reset the counter.
 func rate(counter []int64, up []uint8, r *evidence.Run) (mean, peak float64) {
 	rises := newSeries(r.Bin)
 	rises.values = make([]float64, len(counter))
@@ -241,8 +242,9 @@ func rate(counter []int64, up []uint8, r *evidence.Run) (mean, peak float64) {
 	return floats.Sum(rises.values) / (float64(bins) * rises.bin), top(rises.window(second).envelope(1))
 }
 
-// broken returns the periods in which the bound was broken: the origin's worst window of each
-// length, and the 1 s and 10 s windows found in the bins. It returns nil if the origin's exact check passed.
+// broken returns the periods in which the bound was exceeded: the origin's worst window of each
+// length, and the 1 s and 10 s windows found in the bins. It returns nil if the origin's exact
+// check passed.
 func broken(r *evidence.Run) (merged []report.Span) {
 	if r.Origin.Bound.OK() {
 		return nil

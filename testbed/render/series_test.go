@@ -67,8 +67,8 @@ func TestTheLargerLimitBindsWhileAChangeIsUnderWay(t *testing.T) {
 	r := evidence.Run{
 		Limit: 1000, Length: 60 * time.Second, Bin: time.Second, Burst: time.Second,
 		Limits: []evidence.Limit{
-			{At: 10 * time.Second, In: 14 * time.Second, Limit: 400},  // a cut is in force late
-			{At: 30 * time.Second, In: 33 * time.Second, Limit: 2000}, // a raise counts at once
+			{At: 10 * time.Second, In: 14 * time.Second, Limit: 400},  // a reduction counts once it is in force
+			{At: 30 * time.Second, In: 33 * time.Second, Limit: 2000}, // an increase counts immediately
 		},
 	}
 	steps := limits(&r)
@@ -79,7 +79,7 @@ func TestTheLargerLimitBindsWhileAChangeIsUnderWay(t *testing.T) {
 			t.Errorf("at %v s the limit drawn is %v, want %v", c.at, got, c.want)
 		}
 	}
-	// A window of 10 s over the cut may still see the limit before it.
+	// A 10 s window that spans the reduction is still bounded by the earlier limit.
 	line := allowed(&r, 10*time.Second)
 	for _, c := range []struct{ at, want float64 }{{5, 1100}, {23.9, 1100}, {24.1, 440}, {29.9, 440}, {30.1, 2200}} {
 		if got := level(line, c.at); math.Abs(got-c.want) > 1e-9 {
@@ -130,7 +130,7 @@ func TestACounterMayRestartWithItsProcess(t *testing.T) {
 	r := evidence.Run{Bin: 500 * time.Millisecond}
 	up := []uint8{1, 1, 0, 0, 1, 1, 1}
 	mean, peak := rate([]int64{1000, 1100, 1100, 1100, 50, 250, 350}, up, &r)
-	// 100 + 200 + 100 bytes rose in three bins in which the node answered.
+	// The counter rose by 100 + 200 + 100 bytes in the three bins in which the node responded.
 	if want := 400 / 1.5; math.Abs(mean-want) > 1e-9 {
 		t.Errorf("mean %v, want %v", mean, want)
 	}

@@ -15,9 +15,8 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// synthetic is a run of n nodes with a flood at the first, a partition from a
-// third to two thirds and, for naive nodes, an excess while it lasts. The same
-// arguments give the same run.
+// synthetic returns a deterministic fake run of n nodes, with a flood at the first node and a
+// partition during the middle third. The naive variant exceeds the bound during the partition.
 func synthetic(name string, variant evidence.Variant, n int, length time.Duration) evidence.Run {
 	const limit = 1100
 	rnd := rand.New(rand.NewPCG(uint64(n), uint64(len(name))))
@@ -105,7 +104,7 @@ func syntheticNode(r *evidence.Run, i, n, bins int, rnd *rand.Rand) evidence.Ser
 	return s
 }
 
-// fillLoad makes the generators' cells of one node from its series.
+// fillLoad derives the load generator's per-phase counts for one node from the node's series.
 func fillLoad(r *evidence.Run, i, n int, s *evidence.Series) {
 	for k := range s.Offered {
 		cells := make([]load.Cell, len(r.Phases))
@@ -120,7 +119,7 @@ func fillLoad(r *evidence.Run, i, n int, s *evidence.Series) {
 	}
 }
 
-// fillBoundReport fills in the origin's judgement from the arrivals by bin.
+// fillBoundReport computes the origin's bound check from the arrivals per bin.
 func fillBoundReport(r *evidence.Run) {
 	sum := arrivals(r, r.Bin)
 	judged := bound.Report{LevelOK: true, LevelMax: int64(float64(r.Limit) * (r.Burst + r.Origin.Spread).Seconds())}
@@ -151,7 +150,7 @@ func poisson(rnd *rand.Rand, mean float64) uint32 {
 	return k
 }
 
-// outcome judges a run by a few claims of the usual wording.
+// outcome adds a few typical verdicts to a run.
 func outcome(r evidence.Run) evidence.Outcome {
 	w := r.Origin.Bound.Worst()
 	o := evidence.Outcome{Run: r, Verdicts: []report.Claim{{
@@ -171,8 +170,8 @@ func outcome(r evidence.Run) evidence.Outcome {
 	return o
 }
 
-// campaign is what a whole run of the testbed leaves: three variants of one
-// partition, and others.
+// campaign returns fake outcomes of an entire testbed session: three variants of one partition
+// scenario, and some other runs.
 func campaign(n int, length time.Duration) []evidence.Outcome {
 	var out []evidence.Outcome
 	for _, v := range []evidence.Variant{evidence.Naive, evidence.Subak, evidence.Static} {
@@ -183,7 +182,7 @@ func campaign(n int, length time.Duration) []evidence.Outcome {
 	return append(out, lost)
 }
 
-// simulated is a run of a contention scenario.
+// simulated returns the outcome of a contention scenario, with a simulator score.
 func simulated(topology string) evidence.Outcome {
 	o := outcome(synthetic("contention-"+topology+"-s2", evidence.Static, 2, 12*time.Second))
 	o.Run.Title, o.Run.Topology = "uniform <flood>", topology

@@ -15,10 +15,11 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// queuedTime is the latency for which clients have connections when backends queue.
+// queuedTime is the latency for which clients get enough extra connections, in scenarios whose
+// backends queue requests.
 const queuedTime = 2 * time.Second
 
-// backendHost returns the host of backend j. Those hosts follow the origin's.
+// backendHost returns the host index of backend j. The backends' hosts come after the origin's.
 func (r *session) backendHost(j int) int { return r.nodes + 1 + j }
 
 func (r *session) capacity(j int) float64 {
@@ -35,7 +36,7 @@ func (r *session) serveBackends() error {
 	return nil
 }
 
-// routing returns the lines of node i's listener that choose a backend.
+// routing returns the configuration lines that select backends for node i's listener.
 func (r *session) routing(i int) []string {
 	if len(r.spec.Backends) == 0 {
 		return nil
@@ -62,7 +63,7 @@ func (r *session) routing(i int) []string {
 	return lines
 }
 
-// impair sets a flaw of the fault's backends for as long as it lasts.
+// impair calls set to degrade each of the fault's backends, and restores them when the fault ends.
 func (d *activeFault) impair(ctx context.Context, set func(*origin.Queue, bool)) {
 	for j, b := range d.spec.Backends {
 		if slices.Contains(d.Nodes, b.At) {

@@ -32,7 +32,7 @@ const (
 	originName = "origin"
 )
 
-// build makes the network: a host for each node and one for the origin.
+// build creates the emulated network, with a host for each node, the origin and each backend.
 func (r *session) build() error {
 	hosts := append(r.top.Names(), originName)
 	for _, name := range r.spec.BackendNames() {
@@ -52,7 +52,7 @@ func (r *session) build() error {
 	return nil
 }
 
-// public is the address of node i's NAT.
+// public returns the public address of node i's NAT.
 func public(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 78, 0, byte(i + 1)}) }
 
 func (r *session) host(i int) *wan.Host { return r.net.Hosts()[i] }
@@ -89,7 +89,7 @@ func (r *session) serve(host int, h http.Handler) error {
 	return nil
 }
 
-// logMax is how many arrivals the origin keeps: 2000/s for half an hour.
+// logMax is how many arrivals the origin records: enough for 2000/s for half an hour.
 const logMax = 1 << 22
 
 func (r *session) originConfig() origin.Config {
@@ -163,8 +163,8 @@ func reserves(classes []scenario.Class) (all []int64) {
 	return all
 }
 
-// A stream gets enough connections that requests rarely wait, but few enough to allow many
-// streams.
+// Bounds on the connections of one load stream: enough that requests rarely wait, but few enough to
+// allow many streams.
 const (
 	minConns = 4
 	maxConns = 64
@@ -214,8 +214,8 @@ func (r *session) newLoad() error {
 	return nil
 }
 
-// even reports whether any load of the class asks for even spacing, which then applies to the
-// whole class.
+// even reports whether any load of the class requests evenly spaced arrivals, which then apply to
+// the entire class.
 func (r *session) even(class string) bool {
 	is := func(l scenario.Load) bool { return l.Class == class && l.Even }
 	if slices.ContainsFunc(r.spec.Load, is) {

@@ -13,9 +13,10 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// The allowed spread is the p99.9 of the transit time, within these bounds. Requests delayed
-// by a paused node are left out instead of lengthening all windows. If one in a hundred is
-// slower, the machine is slow, and the windows are lengthened.
+// The spread is the tolerance for transit time in the bound check. It is the p99.9 of the transit
+// time, clamped between minSpread and maxSpread, so that requests delayed by a paused node are
+// excluded instead of lengthening all windows. If more than 1 % of the requests exceed maxSpread,
+// the machine is slow, and the cap is spreadSlow instead.
 const (
 	minSpread  = time.Millisecond
 	maxSpread  = 250 * time.Millisecond
@@ -68,7 +69,7 @@ func (r *session) collect() evidence.Run {
 	return out
 }
 
-// addLoad puts what the generator saw into the series of the nodes.
+// addLoad copies the load generator's counts into the series of the nodes.
 func (r *session) addLoad(out *evidence.Run) {
 	bins := int(out.Length / scenario.Bin)
 	cut := func(all []uint32) []uint32 { return slices.Clone(all[:min(bins, len(all))]) }
@@ -124,7 +125,7 @@ func sum(bins []uint32, from, to int) (n float64) {
 	return n
 }
 
-// addOrigin judges the arrivals.
+// addOrigin records the arrivals at the origin, and checks them against the bound.
 func (r *session) addOrigin(out *evidence.Run) {
 	seen := r.origin.Report()
 	zero := load.MonotonicOf(r.record.start)
@@ -141,7 +142,7 @@ func (r *session) addOrigin(out *evidence.Run) {
 		r.record.fill(out)
 		return
 	}
-	o.Slower = j.Slower[0] // a run enters no phase at the origin
+	o.Slower = j.Slower[0] // a testbed run uses only the origin's first phase
 	o.Bound = j.Bound
 	for i := range o.Bound.Results {
 		o.Bound.Results[i].Start -= zero

@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// monitor reports progress until loaded ends. It fails if a node crashes or ctx ends.
+// monitor reports progress until the context loaded ends. It fails if a node crashes or ctx ends.
 func (r *session) monitor(ctx, loaded context.Context) (crash error) {
-	_ = rig.Every(loaded, 500*time.Millisecond, func() error { // it ends with the load or a crash
+	_ = rig.Every(loaded, 500*time.Millisecond, func() error { // returns when the load ends or a node crashes
 		if crash = r.cluster.Crashed(); crash != nil {
 			r.record.event("crash", -1, "crash", "%v", crash)
 		} else {

@@ -14,7 +14,8 @@ import (
 type fabric struct {
 	top    topology.Topology
 	always scenario.Rule
-	// backends has the places of the hosts after the origin. Their links have only delay.
+	// backends has the topology index of each backend host's location. Links to backends have delay
+	// but no faults.
 	backends []int
 
 	mu   sync.Mutex // guards cuts and serializes apply
@@ -28,17 +29,17 @@ func newFabric(t topology.Topology, always scenario.Rule) *fabric {
 	return &fabric{top: t, always: always}
 }
 
-// setter is [wan.Net.Set].
+// setter has the signature of [wan.Net.Set].
 type setter func(edit func(src, dst int, r *wan.Rule))
 
-// apply puts the present rules in force.
+// apply installs the current link rules in the network.
 func (f *fabric) apply(set setter) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.applyLocked(set)
 }
 
-// with activates c and returns a function that removes it.
+// with activates the cut c, and returns a function that heals it.
 func (f *fabric) with(set setter, c cut) (undo func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

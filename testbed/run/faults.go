@@ -24,11 +24,11 @@ type activeFault struct {
 	*session
 	*scenario.Fault
 	nodes     []int // the affected nodes
-	adminNode int   // the node that gets an operator's requests
+	adminNode int   // the node that receives admin requests
 }
 
-// injectFault injects a fault at its time, ends it and records when both happened. Failures become
-// events.
+// injectFault injects a fault at its scheduled time, ends it, and records when both happened.
+// Errors are recorded as events.
 func (r *session) injectFault(ctx context.Context, f *scenario.Fault) {
 	if r.until(ctx, f.At) != nil {
 		return
@@ -69,13 +69,13 @@ func (r *session) until(ctx context.Context, at time.Duration) error {
 	return rig.Sleep(ctx, time.Until(r.record.start.Add(at)))
 }
 
-// waitForEnd waits for the fault's planned end and reports whether the run continues after it.
+// waitForEnd waits for the fault's planned end, and reports whether the run continues after it.
 func (d *activeFault) waitForEnd(ctx context.Context) (more bool) {
 	return d.until(ctx, min(d.At+d.For, d.length())) == nil && d.At+d.For < d.length()
 }
 
-// do injects the fault. The band ends when the fault is undone, which may be before all its
-// effects are visible.
+// do injects the fault and undoes it. The band's end is the time of the undo, which may be before
+// all its effects are visible.
 func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 	if c := cutOf(d.Fault, d.indices); c != nil {
 		undo := d.fabric.with(d.net.Set, c)

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// keyClients are the clients of a scenario with keys, and what they were answered.
+// keyClients counts the responses for each client key, in a scenario with a key limit.
 type keyClients struct {
 	mu    sync.Mutex // guards calls
 	calls []evidence.Key
@@ -25,7 +25,8 @@ func keyLimits(k *scenario.Keys) string {
 	return fmt.Sprintf("[{name: clients, per: {client: true}, limit: %d/%.0fs}]", k.Limit, k.Window.Seconds())
 }
 
-// drawFrom returns a draw of keys by the result of [scenario.Keys.Sums].
+// drawFrom returns a function that draws a random key from the cumulative weights that
+// [scenario.Keys.Sums] returns.
 func drawFrom(sums []float64) func(*rand.Rand) uint32 {
 	return func(rng *rand.Rand) uint32 {
 		key, _ := slices.BinarySearch(sums, rng.Float64()*sums[len(sums)-1])

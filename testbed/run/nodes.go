@@ -30,7 +30,7 @@ func each(nodes []int, f func(k, i int) error) error {
 	return errors.Join(errs...)
 }
 
-// end stops a node's process. Its clients are sent away first, so that their requests do not
+// end stops a node's process. It pauses the node's clients first, so that their requests do not
 // count as failed.
 func (d *activeFault) end(i int, sig scenario.Signal) {
 	d.away(i, true)
@@ -49,8 +49,8 @@ func (d *activeFault) end(i int, sig scenario.Signal) {
 	d.record.event(d.Name, i, "exit", "after %s, %s", (d.record.now() - at).Round(time.Millisecond), how)
 }
 
-// begin starts a node and returns once it is ready; its clients come back as soon
-// as its door is open.
+// begin starts a node and returns once it is ready. The node's clients resume as soon as its
+// listener accepts connections.
 func (d *activeFault) begin(ctx context.Context, i int) error {
 	if err := d.cluster.Start(i); err != nil {
 		return err
@@ -59,8 +59,8 @@ func (d *activeFault) begin(ctx context.Context, i int) error {
 	return d.awaitUp(ctx, i)
 }
 
-// awaitUp waits until the door of a node is open, sends its clients back, and
-// waits until it is ready.
+// awaitUp waits until a node's listener accepts connections, resumes the node's clients, and waits
+// until the node is ready.
 func (d *activeFault) awaitUp(ctx context.Context, i int) error {
 	err := rig.Await(ctx, startEvery, func() bool {
 		conn, err := d.host(i).DialContext(ctx, "tcp", d.at(i, proxyPort))
@@ -136,8 +136,8 @@ func (d *activeFault) slow(i int, p *rig.Process) (undo func() error, err error)
 	return lift, err
 }
 
-// pickAdminNode returns the node that receives admin requests: Via, or else the first running node of
-// the roster that the fault does not target, or else -1.
+// pickAdminNode returns the node that receives admin requests: Via, or else the first running
+// member that the fault does not target, or else -1.
 func (d *activeFault) pickAdminNode() int {
 	if d.Via != "" {
 		return d.top.Index(d.Via)
@@ -150,10 +150,11 @@ func (d *activeFault) pickAdminNode() int {
 	return -1
 }
 
-// change applies an edit and waits until it is in force at every node. For a new limit, it
-// records both times.
+// change applies a configuration edit and waits until it is in force at every node. For a new
+// limit, it records when the edit was applied and when it took effect.
 func (d *activeFault) change(ctx context.Context, e rig.Edit) error {
-	// Nodes refuse a change while another is under way, which on a slow machine may still be so.
+	// Nodes refuse a change while another is in progress, and on a slow machine an earlier change
+	// may not have finished.
 	d.changing.Lock()
 	defer d.changing.Unlock()
 	from := d.record.now()
@@ -174,7 +175,7 @@ func (d *activeFault) change(ctx context.Context, e rig.Edit) error {
 	return err
 }
 
-// join starts absent nodes and puts them into the roster together.
+// join starts absent nodes and adds them all to the membership roster in one change.
 func (d *activeFault) join(ctx context.Context, band *evidence.Band) error {
 	err := each(d.nodes, func(_, i int) error {
 		if err := d.cluster.Start(i); err != nil {
@@ -193,7 +194,7 @@ func (d *activeFault) join(ctx context.Context, band *evidence.Band) error {
 	return errors.Join(err, <-up)
 }
 
-// leave takes nodes out of the roster and then stops them.
+// leave removes nodes from the membership roster and then stops them.
 func (d *activeFault) leave(ctx context.Context, band *evidence.Band) error {
 	if err := d.change(ctx, rig.Edit{Roster: d.without()}); err != nil {
 		return err
@@ -203,7 +204,7 @@ func (d *activeFault) leave(ctx context.Context, band *evidence.Band) error {
 	return err
 }
 
-// without is the roster without the fault's nodes.
+// without returns the membership roster without the fault's nodes.
 func (d *activeFault) without() []int {
 	return slices.DeleteFunc(d.cluster.Roster(), func(i int) bool { return slices.Contains(d.nodes, i) })
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// poison sends each kind of invalid input and records the answers.
+// poison sends each kind of invalid input and records whether it was refused.
 func (d *activeFault) poison(ctx context.Context) error {
 	var errs []error
 	for _, p := range d.Poison {
@@ -40,7 +40,8 @@ func (d *activeFault) poison(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// verdict records whether a node refused something. It returns other errors.
+// verdict records whether node i refused or accepted an invalid input. It returns any error that is
+// not a refusal.
 func (d *activeFault) verdict(i int, what scenario.Poison, err error) error {
 	if refused, ok := errors.AsType[*api.Refused](err); ok {
 		d.record.event(d.Name, i, "refused", "%s: %s", what, refused.Message)
@@ -56,7 +57,7 @@ func (d *activeFault) verdict(i int, what scenario.Poison, err error) error {
 const garbageRounds = 30
 
 // garbage sends invalid input from the origin's host, which is not a peer. The input counts as
-// refused if no request was accepted and every node still answers.
+// refused if no request was accepted and every node still responds.
 func (d *activeFault) garbage(ctx context.Context) error {
 	sent, err := badinput.Send(ctx, d.cluster, d.host(d.session.nodes), d.cluster.Roster(), garbageRounds, d.seed)
 	if err != nil {
@@ -90,8 +91,8 @@ func (d *activeFault) sendFile(ctx context.Context, what scenario.Poison, name, 
 	return d.verdict(d.adminNode, what, err)
 }
 
-// conflict applies two different edits at two nodes at once. Neither changes the
-// limit. One of them wins, or both are refused.
+// conflict concurrently applies two different edits at two nodes. Neither changes the limit. Either
+// one edit wins, or both are refused.
 func (d *activeFault) conflict(ctx context.Context) error {
 	roster := d.cluster.Roster()
 	if len(roster) < 2 || len(d.spec.Budget.Classes) < 2 {

@@ -20,7 +20,8 @@ import (
 	"github.com/subak-io/subak/testbed/wan"
 )
 
-// table records what a fabric asks of a network of the five places and the origin.
+// table is a fake network of five nodes and the origin. It records the link rules that a fabric
+// sets.
 type table struct {
 	rules [6][6]wan.Rule
 }
@@ -61,7 +62,7 @@ func TestFaultsOfLinksCutWhatTheirKindSays(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		fault scenario.Fault
-		cut   []string // nil: by count
+		cut   []string // nil to check only the number of blocked links
 		count int
 	}{
 		{"one way", scenario.Fault{Kind: scenario.OneWay, From: []string{"ams"}, To: []string{"fra"}}, []string{"0>1"}, 1},
@@ -137,12 +138,12 @@ func TestTheLimitThatBindsIsNeverBelowOneThatMayBeEnforced(t *testing.T) {
 		at, in := time.Duration(0), time.Duration(0)
 		for range rapid.IntRange(0, 5).Draw(t, "changes") {
 			at += time.Duration(rapid.IntRange(0, 5).Draw(t, "at"))
-			in = max(in, at) + time.Duration(rapid.IntRange(0, 5).Draw(t, "in")) // later ones are in force later
+			in = max(in, at) + time.Duration(rapid.IntRange(0, 5).Draw(t, "in")) // changes take effect in the order in which they were applied
 			changes = append(changes, evidence.Limit{At: at, In: in, Limit: rapid.Int64Range(1, 9).Draw(t, "limit")})
 		}
 		now := time.Duration(rapid.IntRange(0, 40).Draw(t, "now"))
-		// A node enforces that of the newest change that is in force, or of a later
-		// one that was asked for.
+		// A node enforces the limit of the newest change that is in force, or of a later change
+		// that has been applied.
 		want, inForce := first, -1
 		for i, c := range changes {
 			if c.In <= now {
@@ -243,7 +244,7 @@ func TestTheLegitimatePartIsThatOfTheTrace(t *testing.T) {
 	out := evidence.Run{Classes: r.classNames()}
 	per := int(r.spec.Trace.Cycle / scenario.Bin)
 	for i := range 5 {
-		var offered, half []uint32 // a hundred times what the trace has, against rounding
+		var offered, half []uint32 // scaled by 100 to reduce rounding error
 		for _, rate := range rates[5+i] {
 			for range per {
 				n := uint32(100 * rate * scenario.Bin.Seconds())
@@ -253,7 +254,7 @@ func TestTheLegitimatePartIsThatOfTheTrace(t *testing.T) {
 		out.Series = append(out.Series, evidence.Series{Offered: [][]uint32{nil, offered}, Admitted: [][]uint32{nil, half}})
 	}
 	r.addLegit(&out)
-	// A tenth of 1600/s for a minute.
+	// The legitimate traffic is a tenth of 1600/s for a minute.
 	if want := 100 * 160.0 * 60; out.LegitOffered < 0.97*want || out.LegitOffered > 1.03*want {
 		t.Errorf("%.0f legitimate of a trace with %.0f", out.LegitOffered, want)
 	}

@@ -20,12 +20,12 @@ import (
 	"github.com/subak-io/subak/testbed/wan"
 )
 
-// The process outside builds, then runs itself again inside namespaces; see
-// package wan. What it made is removed by the inner one.
+// The outer process builds subak and then re-executes itself in new namespaces; see package wan.
+// The inner process removes the build output.
 func TestMain(m *testing.M) {
 	exit := rig.BuildSubak()
 	if err := wan.Isolate(); err != nil {
-		// The test that needs a network says so by itself.
+		// Tests that need the emulated network report the missing isolation themselves.
 		fmt.Fprintln(os.Stderr, err)
 	} else {
 		isolated = true
@@ -61,12 +61,13 @@ claims:
   - {kind: bound-kept}
 `
 
-// runFromMemory moves the temporary directory to a tmpfs, and returns a copy of the binary there. A node
-// syncs its state before it answers a change, and a disk that the compilers of other packages keep busy
-// can stall for longer than the test's clients wait. Only this process's namespace sees the mount.
+// runFromMemory moves the temporary directory to a tmpfs, and returns a copy of the binary there. A
+// node syncs its state to disk before it acknowledges a change, and a disk that is busy with other
+// packages' builds can stall for longer than the test's client timeout. The mount is visible only
+// in this process's namespace.
 func runFromMemory(t *testing.T) (binary string) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "m") // short, since it will hold sockets
+	dir, err := os.MkdirTemp("", "m") // a short name, because socket paths have a length limit
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +129,7 @@ func TestAScenarioRunsAndIsTornDown(t *testing.T) {
 	}
 }
 
-// checkBands compares what was done with what was planned.
+// checkBands compares the recorded times of the faults with the scenario's plan.
 func checkBands(t *testing.T, s *scenario.Scenario, r *evidence.Run) {
 	t.Helper()
 	resolved := s.For(evidence.Subak)
@@ -143,7 +144,7 @@ func checkBands(t *testing.T, s *scenario.Scenario, r *evidence.Run) {
 	}
 }
 
-// checkEvents looks for what every kind of fault leaves.
+// checkEvents checks that each kind of fault recorded its expected events.
 func checkEvents(t *testing.T, r *evidence.Run) {
 	t.Helper()
 	seen := map[string]bool{}
@@ -157,7 +158,7 @@ func checkEvents(t *testing.T, r *evidence.Run) {
 	}
 }
 
-// checkLoad: nobody is blamed for requests to a node that does not run.
+// checkLoad checks that requests for a node that is not running do not count as failures.
 func checkLoad(t *testing.T, r *evidence.Run) {
 	t.Helper()
 	away := uint64(0)

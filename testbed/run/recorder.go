@@ -13,17 +13,17 @@ import (
 type recorder struct {
 	start time.Time // time 0; set before anything is recorded
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	bands  []evidence.Band
 	events []evidence.Event
 	limits []evidence.Limit
 	steps  []evidence.Step
 }
 
-// now is the time since the start of the load.
+// now returns the time since the start of the load.
 func (r *recorder) now() time.Duration { return time.Since(r.start) }
 
-// event records something that the named fault did or saw now.
+// event records an action or observation of the named fault at the current time.
 func (r *recorder) event(fault string, node int, kind, format string, args ...any) {
 	r.eventAt(r.now(), fault, node, kind, format, args...)
 }

@@ -23,7 +23,7 @@ var (
 	relayCities = flag.String("cities", "ams,fra,mad,iad,dfw,sjc,gru,bom,sin,nrt", "the cities of cities22 that have a node")
 )
 
-// relayNetwork is one real node in each of some cities.
+// relayNetwork is an emulated network with one real node in each of several cities.
 type relayNetwork struct {
 	t     *testing.T
 	names []string
@@ -48,7 +48,7 @@ func TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne(t *testing.T) {
 				chosen = append(chosen, w.roundTrip(a, relay)+w.roundTrip(relay, b))
 			}
 			monitor, best, random = append(monitor, w.roundTrip(a, b)), append(best, all[0]), append(random, all...)
-			for i := range all { // it is the faster of each pair with a later one
+			for i := range all { // expected minimum of two random relays; the list is sorted
 				randomPair = append(randomPair, slices.Repeat(all[i:i+1], len(all)-1-i)...)
 			}
 		}
@@ -128,7 +128,8 @@ func (w *relayNetwork) roundTripsThroughAll(a, b int) (all []time.Duration) {
 	return all
 }
 
-// cut blocks a link until both ends use a relay, and returns those. It then waits until they no longer do.
+// cut blocks a link until both ends use a relay, and returns the relays that they chose. It then
+// heals the link and waits until both ends stop relaying.
 func (w *relayNetwork) cut(a, b int) (relays []int, took time.Duration) {
 	block := func(on bool) {
 		w.net.Set(func(src, dst int, rule *wan.Rule) { rule.Block = on && (src == a && dst == b || src == b && dst == a) })
@@ -149,7 +150,7 @@ func (w *relayNetwork) cut(a, b int) (relays []int, took time.Duration) {
 	block(false)
 	for _, end := range ends {
 		w.await(func() bool {
-			_ = rig.Sleep(w.t.Context(), 300*time.Millisecond) // scraping is costly
+			_ = rig.Sleep(w.t.Context(), 300*time.Millisecond) // poll rarely, because scraping metrics is costly
 			relayed, found := w.nodes[end[0]].Metrics().Sum("budget_gossip_peers_relayed")
 			return found && relayed == 0
 		})

@@ -1,25 +1,28 @@
 //go:build linux
 
-// Package run plays one scenario and records it as an [evidence.Run]. It starts real nodes on
-// an emulated network, offers load, injects faults on schedule and counts arrivals at an
-// origin.
+// Package run runs one testbed scenario and records it as an [evidence.Run]. It starts real nodes
+// on an emulated network (package wan), offers load, injects faults on schedule and counts arrivals
+// at an origin server.
+//
+// run.go has the life cycle of a run, build.go the setup, faults.go and nodes.go the faults, and
+// collect.go assembles the record.
 //
 // # Model
 //
-// Every node and the origin has its own host. Clients run on their node's host, so their
-// requests cross no wide-area link. Admitted requests reach the origin over a link without
-// delay or faults. Transit times therefore vary little, and the arrivals allow a strict check
-// of the bound. Time 0 is the start of the load. Each fault runs in its own goroutine. [fabric]
-// combines link faults, so several can be active at once.
+// Every node and the origin has its own host. Clients run on their node's host, so their requests
+// cross no wide-area link. Admitted requests reach the origin over a link without delay or faults.
+// Transit times therefore vary little, and the arrivals allow a strict check of the bound. Time 0
+// is the start of the load. Each fault runs in its own goroutine. [fabric] combines link faults, so
+// several can be active at once.
 //
-// Clients send nothing from just before their node is killed until its door accepts connections
+// Clients send nothing from just before their node is killed until its listener accepts connections
 // again ([load.Generator.Away]), because a load balancer would have sent them elsewhere.
 //
-// The process must be isolated ([wan.Isolate]). All files are below one temporary
-// directory, which is gone when Run returns, as are all processes and sockets.
+// The process must be isolated ([wan.Isolate]). All files are in one temporary directory. Run
+// removes it, and all processes and sockets, before it returns.
 //
-// Only one call of Run may be active per process. Rates are requests/s. Times count from the
-// start of the load unless they are absolute.
+// Only one call of Run may be active per process. Rates are requests/s. Times count from the start
+// of the load unless they are absolute.
 package run
 
 import (
@@ -55,13 +58,14 @@ type Binaries struct {
 type Options struct {
 	Variant  evidence.Variant // default subak
 	Binaries Binaries
-	// Machine says at which size the scenario is played; zero is the full size.
+	// Machine gives the size at which the scenario runs. The zero value means full size.
 	Machine evidence.Machine
-	// Earlier becomes [evidence.Run].Earlier.
+	// Earlier has the mean latencies of the variants that have already run. It is copied to the
+	// record.
 	Earlier map[evidence.Variant]map[string]time.Duration
 	// Seed, unless 0, replaces [scenario.Seed].
 	Seed uint64
-	// Say gets log lines, and Progress is called twice a second. Both may be nil.
+	// Say receives log lines, and Progress is called twice a second. Both may be nil.
 	Say      func(format string, args ...any)
 	Progress func(Progress)
 	// Logs is the directory for each node's log, configuration and last metrics; "" saves nothing.
@@ -71,12 +75,12 @@ type Options struct {
 	Keep func(*evidence.Run) bool
 }
 
-// Progress is how far a run is.
+// Progress is a snapshot of a run for the progress display.
 type Progress struct {
 	Phase  string
 	At     time.Duration // since the start of the load
 	Length time.Duration
-	Shares float64 // summed over the nodes that answer
+	Shares float64 // summed over the nodes that respond
 	Origin float64 // arrivals/s over the last second
 	Limit  int64
 	Down   []string // nodes without a process
@@ -90,7 +94,7 @@ const (
 	lateAfter = 50 * time.Millisecond
 )
 
-// session is one run.
+// session holds the state of one run.
 type session struct {
 	opt   Options
 	spec  scenario.Scenario // resolved for the variant
@@ -110,12 +114,12 @@ type session struct {
 	strain   *wakeLatency
 	keys     keyClients
 	servers  []context.CancelFunc
-	served   sync.WaitGroup // the servers
+	served   sync.WaitGroup // waits for the origin and backend servers
 	changing sync.Mutex     // held from when a change is applied until it is in force
 }
 
-// Run plays s. It fails if something does not start, a node crashes or ctx ends, and then still
-// returns what it has recorded.
+// Run runs the scenario s. It fails if a component does not start, a node crashes or ctx ends. Even
+// then, it returns the evidence recorded so far.
 func Run(ctx context.Context, s *scenario.Scenario, opt Options) (evidence.Run, error) {
 	r, err := newSession(s, opt)
 	if err != nil {
@@ -176,7 +180,7 @@ func (r *session) up(ctx context.Context) error {
 	return r.newLoad()
 }
 
-// runLoad offers the load and injects the faults.
+// runLoad offers the load, injects the faults, and returns the collected evidence.
 func (r *session) runLoad(ctx context.Context) (evidence.Run, error) {
 	if err := rig.Sleep(ctx, warmUp); err != nil {
 		return r.outline(), err
@@ -209,13 +213,13 @@ func (r *session) runLoad(ctx context.Context) (evidence.Run, error) {
 	if err != nil {
 		cancel(err)
 	}
-	acts.Wait() // faults that last to the end have ended with the load
+	acts.Wait() // faults that last until the end of the run return when the load ends
 	return r.collect(), err
 }
 
-// close ends everything and removes every file.
+// close stops all processes and servers, and removes the temporary files.
 func (r *session) close() {
-	r.rig.Close(0) // a graceful stop takes seconds
+	r.rig.Close(0) // kill, because a graceful stop takes seconds
 	for _, stop := range r.servers {
 		stop()
 	}
@@ -227,7 +231,8 @@ func (r *session) close() {
 	}
 }
 
-// keepLogs saves the logs if [Options.Logs] calls for it, and adds their path to err.
+// keepLogs saves the logs under the conditions described at [Options.Logs], and adds their path to
+// err.
 func (r *session) keepLogs(out *evidence.Run, err error) error {
 	wanted := err != nil && !errors.Is(err, context.Canceled) || out != nil && r.opt.Keep != nil && r.opt.Keep(out)
 	if !wanted || r.opt.Logs == "" || r.cluster == nil {
@@ -254,7 +259,7 @@ func (r *session) indices(names []string) []int {
 	return all
 }
 
-// length is how long the load lasts.
+// length returns the duration of the load.
 func (r *session) length() time.Duration { return r.spec.Length(r.opt.Variant) }
 
 func (r *session) name(i int) string { return r.top.Places[i].Name }

@@ -13,19 +13,20 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// Polling during a timed step. Each poll reads the current shares ([api.Client.Shares]), which
-// costs the node about 50 us and does not involve its loop.
+// Timing of the polls during a demand step. Each poll reads the current shares
+// ([api.Client.Shares]), which costs the node about 50 us and does not involve its event loop.
 const (
 	stepEvery = 10 * time.Millisecond
 	stepEarly = 100 * time.Millisecond // start this early, to read the previous share
 	stepEnd   = 50 * time.Millisecond  // stop this early, to read the target
-	// Once queried, a node refreshes its status four times a second.
+	// stepWake is how long before a step's end the node's status is first queried. A node refreshes
+	// its status four times a second, but only after a query.
 	stepWake = 400 * time.Millisecond
 	// reached is the fraction of the target at which a step is complete.
 	reached = 0.99
 )
 
-// timeSteps times the demand steps, one after the other.
+// timeSteps measures the reaction time to each of the scenario's demand steps.
 func (r *session) timeSteps(ctx context.Context) {
 	next := 0
 	for _, p := range r.outline().Phases {
@@ -62,7 +63,7 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 		}
 		// The node reads its share between request and response. Use the later time, so that no step
 		// seems faster than it was.
-		s, _ := client.Shares(ctx) // no budgets without an answer
+		s, _ := client.Shares(ctx) // on error, s has no budgets
 		for _, b := range s.Budgets {
 			if b.Name == rig.BudgetName {
 				all = append(all, reading{r.record.now(), b.Total})
@@ -74,7 +75,7 @@ func (r *session) timeStep(ctx context.Context, i int, from, to time.Duration) (
 		case <-ticker.C:
 		}
 	}
-	status, _ := client.Status(ctx) // without an answer the target is 0, which is never reached
+	status, _ := client.Status(ctx) // on error the target is 0, which counts as never reached
 	s := stepOf(i, from, rig.Budget(&status).Target, all)
 	r.record.eventAt(from, "step", i, "step", "%s", rise(s, all))
 	return s, nil

@@ -13,7 +13,7 @@ import (
 )
 
 // wakeLatency measures how late a sleeping goroutine wakes up. The nodes share the same processors,
-// so they are delayed as much.
+// so they suffer the same scheduling delay.
 type wakeLatency struct {
 	mu   sync.Mutex // guards late
 	late load.Histogram
@@ -39,8 +39,8 @@ func (s *wakeLatency) latency() load.Latency {
 // Above these thresholds the machine is too busy for reliable measurements.
 const (
 	maxWakeDelay    = 20 * time.Millisecond  // p99 of the wake-up delay
-	maxLatePackets  = 0.01                   // of all packets, more than 1 ms late
-	maxLateRequests = 0.03                   // of all requests, sent later than lateAfter
+	maxLatePackets  = 0.01                   // fraction of packets delivered more than 1 ms late
+	maxLateRequests = 0.03                   // fraction of requests sent later than lateAfter
 	maxTransit      = 100 * time.Millisecond // p99 of the transit time to the origin
 )
 
@@ -58,7 +58,7 @@ func busy(out *evidence.Run, wake load.Latency, transit load.Latency) (all []str
 	if offered > 0 && float64(late) > maxLateRequests*float64(offered) {
 		add("the generator sent %.1f %% of the requests more than %s late (at most %.0f %%)", 100*float64(late)/float64(offered), lateAfter, 100*maxLateRequests)
 	}
-	if transit.P99 > maxTransit && len(out.Backends) == 0 { // backends are far away
+	if transit.P99 > maxTransit && len(out.Backends) == 0 { // with backends, long transit times are expected
 		add("one request in a hundred took %s to the origin (at most %s)", transit.P99.Round(time.Millisecond), maxTransit)
 	}
 	return all

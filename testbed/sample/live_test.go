@@ -60,8 +60,8 @@ func TestFaultsShowInANodesSeriesAndDelayNoOtherNode(t *testing.T) {
 	c, sampler, stop := watched(t)
 	latest := func(i int) Point { p, _ := sampler.Latest(i); return p }
 	const bin = 10 * time.Millisecond
-	// What is done takes time itself, so that what holds before it is looked at in
-	// the last bin before it began, and what holds after it in the one it ended in.
+	// Injecting a fault takes time. So the state before a fault is checked in the last bin before
+	// the injection began, and the state after it in the bin in which the injection ended.
 	wholeBin := func() {
 		t.Helper()
 		since := time.Now()
@@ -73,7 +73,7 @@ func TestFaultsShowInANodesSeriesAndDelayNoOtherNode(t *testing.T) {
 	must(t, c.Nodes[1].Process().Pause())
 	paused := time.Now()
 	held := latest(1).Got
-	for range 3 { // further answers of the other one
+	for range 3 { // the other node must keep responding
 		last := latest(0).Got
 		until(t, "an answer while the other is paused", func() bool { return latest(0).Got.After(last) })
 	}

@@ -1,6 +1,6 @@
-// Package sample polls the nodes of a cluster while a scenario runs, and turns the answers into
-// the series of its evidence. Each node is polled on its own, so one that hangs delays no other.
-// All methods are safe for concurrent use.
+// Package sample polls the nodes of a cluster while a testbed scenario runs, and converts the
+// responses into the time series of package evidence. Each node is polled independently, so one
+// that hangs delays no other. All methods are safe for concurrent use.
 package sample
 
 import (
@@ -24,26 +24,27 @@ type Pace struct {
 	Status time.Duration
 	// Usage is the interval for memory and CPU use, which are cheap to read.
 	Usage time.Duration
-	// Metrics is for gossip's bytes and the counters.
+	// Metrics is the interval for scraping metrics, which provide the gossip byte counts and the
+	// counters.
 	Metrics time.Duration
 }
 
-// Sampler keeps what the nodes have answered.
+// Sampler polls nodes and stores their samples.
 type Sampler struct {
 	pace  Pace
 	nodes []*node
 }
 
-// node is the samples of one node over all its processes.
+// node holds the samples of one node, across restarts.
 type node struct {
 	*rig.Node
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	points   []Point
 	usage    []usagePoint
 	traffic  []trafficPoint
 	counters map[string]counter // by selector
-	page     rig.Metrics        // the last one
+	page     rig.Metrics        // the latest metrics page
 }
 
 // NewSampler returns a sampler without samples. counters are the selectors (see [rig.Metrics.Sum]) whose
@@ -63,18 +64,18 @@ func NewSampler(nodes []*rig.Node, pace Pace, counters []string) *Sampler {
 // Point is one sample of a node's status.
 type Point struct {
 	At      time.Time // when the snapshot was taken
-	Got     time.Time // when it was last received
+	Got     time.Time // when the sampler last received this snapshot
 	Ready   bool
 	Share   float64 // requests/s of the main budget, like Target, Ceiling and Demand
 	Target  float64
 	Ceiling float64
 	Demand  []float64 // by class
 	Live    int       // live members that are not leaving, including this node
-	Digest  string    // of its view
-	Epoch   uint64    // version of the active epoch
+	Digest  string    // hash of the node's view of the cluster
+	Epoch   uint64    // version of the active configuration
 }
 
-// usagePoint is what a process used at one instant.
+// usagePoint is one sample of a process's memory and CPU usage.
 type usagePoint struct {
 	at       time.Time
 	rss, cpu int64
@@ -90,7 +91,7 @@ func (s *Sampler) Watch(ctx context.Context) {
 	var wg sync.WaitGroup
 	for k, n := range s.nodes {
 		every := func(d time.Duration, f func()) {
-			// Both end early only when ctx does.
+			// Both calls return an error only when ctx ends.
 			_ = rig.Sleep(ctx, d*time.Duration(k)/time.Duration(len(s.nodes)))
 			_ = rig.Every(ctx, d, func() error { f(); return nil })
 		}
@@ -99,14 +100,14 @@ func (s *Sampler) Watch(ctx context.Context) {
 		wg.Go(func() {
 			every(s.pace.Metrics, n.scrape)
 			if n.scrape(); n.page != "" {
-				_ = os.WriteFile(strings.TrimSuffix(n.LogFile, "log")+"metrics", []byte(n.page+"\n"), 0o600) // only for people
+				_ = os.WriteFile(strings.TrimSuffix(n.LogFile, "log")+"metrics", []byte(n.page+"\n"), 0o600) // best effort: only for debugging
 			}
 		})
 	}
 	wg.Wait()
 }
 
-// reachable reports whether the node is alive and not paused.
+// reachable reports whether the node is running and not paused.
 func (n *node) reachable() bool { return n.Alive() && n.Process().RanAt(time.Now()) }
 
 func (n *node) pollStatus(ctx context.Context) {
@@ -132,11 +133,11 @@ func (n *node) take(s *api.Status, got time.Time) {
 	}
 	p := Point{At: s.Time, Got: got, Ready: s.Ready, Epoch: last.Epoch}
 	if age := got.Sub(p.At); age < 0 || age > snapshotAge || p.At.Before(last.At) {
-		p.At = got // its wall clock was set, or it is stuck
+		p.At = got // the node's wall clock was changed, or its snapshot is stale
 	}
 	for _, m := range s.Members {
-		// Skip a member that has announced its leave, although its last rows stay fresh for the
-		// length of a lease.
+		// Skip a member that has announced its leave, although its last gossip rows count as fresh
+		// for the length of a lease.
 		if m.Self || m.Live && m.Gossip != gossip.Left.String() {
 			p.Live++
 		}
@@ -155,7 +156,7 @@ func (n *node) take(s *api.Status, got time.Time) {
 		for _, class := range b.Classes {
 			p.Demand = append(p.Demand, class.Demand)
 		}
-	case !s.Provisional: // the node's loop was too busy to report
+	case !s.Provisional: // the node's event loop was too busy to report its budgets
 		p.Share, p.Target, p.Ceiling, p.Demand = last.Share, last.Target, last.Ceiling, last.Demand
 	}
 	n.points = append(n.points, p)
@@ -172,7 +173,7 @@ func (n *node) readUsage() {
 	}
 }
 
-// Latest is the newest sample of node i; ok is false before the first.
+// Latest returns the newest sample of node i. ok is false if there is none yet.
 func (s *Sampler) Latest(i int) (p Point, ok bool) {
 	n := s.nodes[i]
 	n.mu.Lock()
@@ -183,16 +184,16 @@ func (s *Sampler) Latest(i int) (p Point, ok bool) {
 	return Point{}, false
 }
 
-// trafficPoint is the bytes of gossip since the process started.
+// trafficPoint is one sample of the gossip bytes sent and received since the process started.
 type trafficPoint struct {
 	at             time.Time
 	sent, received int64
 }
 
-// counter is one counter over all processes of a node.
+// counter accumulates a Prometheus counter across restarts of a node.
 type counter struct {
 	earlier, now float64      // earlier is the sum of the last values of earlier processes
-	of           *rig.Process // that now was read from; nil before the first reading
+	of           *rig.Process // the process from which now was read; nil before the first reading
 }
 
 func (k counter) with(value float64, of *rig.Process) counter {

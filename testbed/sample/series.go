@@ -6,13 +6,13 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// maxResponseAge is how long after its last answer a node still counts as up.
+// maxResponseAge is how long after its last response a node still counts as up.
 const maxResponseAge = time.Second
 
 // Series returns each node's samples in bins that begin at start. It leaves Offered, Admitted,
-// Refused and Errors empty, since only the generator knows them. Each bin takes the last sample
-// before its end. A node is up in a bin if, at the bin's end, it is running, is not paused, and
-// has answered within the last second (or two status intervals, if that is longer).
+// Refused and Errors empty, since those come from the load generator. Each bin takes the last
+// sample before its end. A node is up in a bin if, at the bin's end, it is running, is not paused,
+// and has responded within the last second (or two status intervals, if that is longer).
 func (s *Sampler) Series(start time.Time, bin time.Duration, bins, classes int) (all []evidence.Series) {
 	for _, n := range s.nodes {
 		series := blank(bins, classes)
@@ -55,7 +55,7 @@ func (n *node) fill(s *evidence.Series, start time.Time, bin, stale time.Duratio
 	}
 }
 
-// blank is a series of a node that never ran.
+// blank returns the series of a node that never ran.
 func blank(bins, classes int) evidence.Series {
 	s := evidence.Series{
 		Up: make([]uint8, bins), Ready: make([]uint8, bins), Share: make([]float64, bins), Target: make([]float64, bins),

@@ -30,7 +30,8 @@ func TestASeriesHasTheLastValueOfEachBinAndKnowsWhenANodeWasDown(t *testing.T) {
 	s := blank(9, 2)
 	n.fill(&s, start, 100*time.Millisecond, 200*time.Millisecond, ran)
 	for name, c := range map[string]struct{ got, want any }{
-		// Paused at 200, down from 450 to 650, no answer within 200 ms at 900.
+		// The node is paused at 200 ms and down from 450 to 650 ms. At 900 ms it has not responded
+		// for 200 ms.
 		"up":       {s.Up, []uint8{1, 0, 1, 1, 0, 0, 1, 1, 0}},
 		"ready":    {s.Ready, []uint8{1, 0, 1, 1, 0, 0, 0, 0, 0}},
 		"share":    {s.Share, []float64{1, 2, 2, 2, 2, 2, 3, 3, 3}},
@@ -61,7 +62,7 @@ func TestAStatusKeepsItsTimestampUnlessImplausible(t *testing.T) {
 	n.take(answer(now.Add(-200*time.Millisecond)), now.Add(time.Second)) // the same snapshot again
 	n.take(answer(now.Add(time.Hour)), now.Add(2*time.Second))           // the wall clock was set
 	n.take(answer(now.Add(-time.Hour)), now.Add(3*time.Second))
-	busy := &api.Status{Time: now.Add(4 * time.Second)} // the loop had no time
+	busy := &api.Status{Time: now.Add(4 * time.Second)} // the node's event loop was too busy to report budgets
 	n.take(busy, busy.Time)
 	var got []string
 	for _, p := range n.points {

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { fleet.Main(m) }
 
 // The nodes have random names and no disks, and all get the same command line.
 func TestScalingOutAndInKeepsTheLimit(t *testing.T) {
-	// A stalled machine must not look like a crash.
+	// The generous timeouts keep a stalled machine from looking like a node crash.
 	s := &scaler{T: t, founder: randomName(), fleet: fleet.New(t, fmt.Sprintf(`
 gossip: {profile: wan}
 nodes: auto
@@ -51,13 +51,14 @@ type scaler struct {
 
 func randomName() string { return "gateway-7d9f8c6b54-" + rand.Text()[:8] }
 
-// options give a new node the oldest one as its only seed.
+// options returns start options that give a new node the oldest running node as its only seed.
 func (s *scaler) options() fleet.Options {
 	running := s.fleet.Running()
 	return fleet.Options{Seeds: running[:min(1, len(running))], Flags: []string{"--bootstrap", "--founder", s.founder}}
 }
 
-// scaleTo starts nodes or stops the oldest, all at once, and waits until all have equal parts.
+// scaleTo starts new nodes or stops the oldest ones, all at once, and waits until all nodes have
+// equal parts of the budget.
 func (s *scaler) scaleTo(count int) {
 	s.Helper()
 	start, running := time.Now(), s.fleet.Running()
@@ -99,7 +100,8 @@ func (s *scaler) phase(name string, least float64, run func()) {
 	}
 }
 
-// calmDown waits until saved tokens are spent, which would count as use in the next phase.
+// calmDown waits until the stored tokens are spent, because they would inflate the usage of the
+// next phase.
 func calmDown() { time.Sleep(min(*stay, 2*time.Second)) }
 
 func (s *scaler) steady(nodes int) {

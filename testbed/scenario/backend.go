@@ -8,15 +8,15 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// Backend is an origin with a queue.
+// Backend is a simulated server with limited capacity and a request queue.
 type Backend struct {
-	// At is the node in whose place it stands. It is the backend's name too.
+	// At is the node whose location the backend shares. It is also the backend's name.
 	At string `yaml:"at"`
 	// Capacity is a percentage of the limit.
 	Capacity config.Percent `yaml:"capacity" default:"0%"`
 }
 
-// BackendNames returns the places of the backends.
+// BackendNames returns the names of the backends, which are their locations.
 func (s *Scenario) BackendNames() (names []string) {
 	for _, b := range s.Backends {
 		names = append(names, b.At)

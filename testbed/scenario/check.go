@@ -13,18 +13,19 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// Limits that keep a slip of the hand from filling the memory.
+// Upper limits that keep a typo from exhausting memory.
 const (
 	maxReplicas = 16
 	maxCycles   = 5000
 )
 
-// validator judges a decoded scenario as a whole. It refuses what would leave a load, a fault or
-// a claim without effect. The nodes check the budget and the timing when a run starts.
+// validator checks the consistency of a decoded scenario. It rejects anything that would leave a
+// load, a fault or an expectation without effect. The nodes themselves validate the budget and the
+// timing when a run starts.
 type validator struct {
 	*yamlfile.Report
 	s       *Scenario
-	names   []string // of all nodes; empty where the topology is wrong
+	names   []string // all node names; empty if the topology is invalid
 	classes []string
 }
 
@@ -81,10 +82,10 @@ func (c *validator) topology() {
 	}
 }
 
-// nodes checks a list of names of nodes.
+// nodes checks that a list names only existing nodes, each once.
 func (c *validator) nodes(path string, list []string) {
 	if len(c.names) == 0 {
-		return // the topology is wrong already
+		return // the invalid topology has already been reported
 	}
 	for i, n := range list {
 		at := fmt.Sprintf("%s[%d]", path, i)
@@ -95,7 +96,7 @@ func (c *validator) nodes(path string, list []string) {
 	}
 }
 
-// known checks a reference to something that has a name.
+// known checks that name is one of names, and reports whether it is.
 func (c *validator) known(path, what, name string, names []string) bool {
 	if name != "" && slices.Contains(names, name) {
 		return true
@@ -116,7 +117,7 @@ func (c *validator) phaseNames() []string {
 	return names
 }
 
-// once checks that a name is given and not among those seen, and adds it.
+// once checks that a name is not empty and not in seen, and adds it to seen.
 func (c *validator) once(path, name string, seen map[string]bool, fix string) {
 	if name == "" {
 		c.Fault(path, "is missing", fix)
@@ -140,7 +141,7 @@ func (c *validator) variants() {
 	}
 }
 
-// length checks that a duration is a whole number of bins.
+// length checks that a duration is a positive multiple of [Bin].
 func (c *validator) length(path string, d time.Duration) {
 	switch {
 	case d <= 0:

@@ -11,15 +11,15 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// kindFields lists the fields that are specific to a kind of fault or claim.
+// kindFields lists the fields that are specific to a kind of fault or expectation.
 type kindFields struct {
-	lasts  bool // faults: For
+	lasts  bool // for faults: whether the kind has a duration
 	needs  []string
 	allows []string
-	about  []FaultKind // claims: the faults that it can be about; nil for all
+	about  []FaultKind // for expectations: the kinds of fault it can refer to; nil for all
 }
 
-// choices lists the kinds of a table.
+// choices returns the sorted keys of a table of kinds.
 func choices[K ~string](kinds map[K]kindFields) (all []string) {
 	for k := range kinds {
 		all = append(all, string(k))
@@ -28,7 +28,7 @@ func choices[K ~string](kinds map[K]kindFields) (all []string) {
 	return all
 }
 
-// faultKinds has every kind of fault.
+// faultKinds lists the fields of every kind of fault.
 var faultKinds = map[FaultKind]kindFields{
 	Partition:   {lasts: true, needs: []string{"groups"}},
 	Cut:         {lasts: true, needs: []string{"from", "to"}},
@@ -51,7 +51,7 @@ var faultKinds = map[FaultKind]kindFields{
 	Doctor:      {allows: []string{"nodes"}},
 }
 
-// lasts reports whether the kind has a length.
+// lasts reports whether faults of this kind have a duration.
 func (k FaultKind) lasts() bool { return faultKinds[k].lasts }
 
 // onNodes reports whether the kind applies to nodes.
@@ -73,7 +73,7 @@ func written[T any](v T) []string {
 	return names
 }
 
-// fields checks that exactly the fields of this kind are given.
+// fields checks that all fields that a kind needs are set, and no fields that it does not support.
 func (c *validator) fields(at, kind string, common []string, t kindFields, written []string) {
 	for _, need := range t.needs {
 		if !slices.Contains(written, need) {
@@ -160,7 +160,7 @@ func (c *validator) when(at string, f *Fault) {
 	}
 }
 
-// ends checks where a fault happens.
+// ends checks the node names in a fault, and that the groups of a partition are disjoint.
 func (c *validator) ends(at string, f *Fault) {
 	c.nodes(at+".nodes", f.Nodes)
 	c.nodes(at+".from", f.From)
@@ -181,7 +181,7 @@ func (c *validator) ends(at string, f *Fault) {
 	}
 }
 
-// expectationKinds has every kind of claim, with what it takes beside its variant.
+// expectationKinds lists the fields of every kind of expectation, apart from kind and variant.
 var expectationKinds = map[ExpectationKind]kindFields{
 	BoundKept:      {},
 	KeysKept:       {},
@@ -252,7 +252,7 @@ func (c *validator) expectationAt(i int) {
 	c.reference(at+".fault", k)
 }
 
-// reference checks the fault that a claim names.
+// reference checks that the fault that an expectation names exists and is of a suitable kind.
 func (c *validator) reference(path string, k *Expectation) {
 	if k.Fault == "" {
 		return

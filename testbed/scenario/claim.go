@@ -7,20 +7,21 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// Expectation is one figure against one bound.
+// Expectation is one entry of a scenario's claims: a bound that one measurement of the run must
+// satisfy.
 type Expectation struct {
 	Kind ExpectationKind `yaml:"kind"`
-	// Variant whose run it is about. Default subak.
+	// Variant selects the run that is checked. Default subak.
 	Variant VariantName `yaml:"variant" default:"subak"`
-	// Phase it looks at. Default the whole run.
+	// Phase restricts the check to one phase. Default the entire run.
 	Phase string `yaml:"phase"`
 	// Versus is the phase to compare with.
 	Versus string `yaml:"versus"`
 	// Than is the variant to compare with.
 	Than VariantName `yaml:"than"`
-	// Fault it is about, by name.
+	// Fault is the name of the fault that the expectation refers to.
 	Fault string `yaml:"fault"`
-	// Class and Nodes narrow it down. Default all.
+	// Class and Nodes restrict the check to one class and to some nodes. Default all.
 	Class string   `yaml:"class"`
 	Nodes []string `yaml:"nodes"`
 	// Within, Least and Most are the bound. Some kinds have a default.
@@ -33,108 +34,122 @@ type Expectation struct {
 	Counter string `yaml:"counter"`
 }
 
-// ExpectationKind is what is claimed.
+// ExpectationKind selects the measurement that an expectation checks.
 type ExpectationKind string
 
-// The kinds. A claim fails if the event that it is about did not happen.
+// The kinds of expectation. Their comments refer to the fields of [Expectation]. An expectation
+// fails if the event that it refers to did not happen.
 const (
-	// BoundKept: in no window of any length did more reach the origin than the
+	// BoundKept expects that no time window of any length had more arrivals at the origin than the
 	// limit in force allows.
 	BoundKept ExpectationKind = "bound-kept"
-	// BoundBroken: it did, by Least at least. For baselines.
+	// BoundBroken expects that the arrivals at the origin exceeded the bound by at least the
+	// percentage Least. It is for baseline variants.
 	BoundBroken ExpectationKind = "bound-broken"
-	// Served: of what was offered to nodes that were up, at least Least was
-	// admitted (Class, Nodes, Phase).
+	// Served expects that running nodes admitted at least the percentage Least of the requests
+	// offered to them. Class, Nodes and Phase select the requests.
 	Served ExpectationKind = "served"
-	// Simulated: of what was offered of Class, at most Most less was admitted
-	// than the allocation alone gives on the same trace, one cycle late.
+	// Simulated expects that the percentage of Class's requests that were admitted is at most Most
+	// below the percentage that the bare allocator serves on the same trace, one cycle late.
 	Simulated ExpectationKind = "simulated"
-	// Used: while a fault cuts nodes off from each other, each side serves at
-	// least Least of what it is offered or can reach, whichever is less, and
-	// enforces at least its own base. From one term after the cut on.
+	// Used expects that each side of a partition serves at least the percentage Least of its demand
+	// or of its bases, whichever is smaller, and enforces at least its own bases. The check starts
+	// one lease term after the partition.
 	Used ExpectationKind = "used"
-	// OwnBase: from one lease after the cut on, each of Nodes enforces at most its
-	// own base.
+	// OwnBase expects that each of Nodes enforces at most its own base, starting one lease after it
+	// is cut off.
 	OwnBase ExpectationKind = "own-base"
-	// Unseen: nodes that are cut off from each other stop counting each other
-	// as live Within. Default the live window and a tick.
+	// Unseen expects that partitioned nodes stop counting each other as live within the duration
+	// Within. The default is one term plus the time for propagation and sampling.
 	Unseen ExpectationKind = "unseen"
-	// Reconverged: Within after the end of Fault every node that is up sees all
-	// others that are, and Least (default 99%) of what could be used is.
+	// Reconverged expects that, at most Within after Fault ends, all running nodes count each other
+	// as live, and the percentage Least (default 99%) of the usable capacity is in use.
 	Reconverged ExpectationKind = "reconverged"
-	// Live: Within after the end of Fault every node that is up sees all others
-	// that are.
+	// Live expects that, at most Within after Fault ends, all running nodes count each other as
+	// live.
 	Live ExpectationKind = "live"
-	// Digest: Within after the end of Fault the nodes have agreed on one view.
+	// Digest expects that, at most Within after Fault ends, all nodes report the same view of the
+	// cluster.
 	Digest ExpectationKind = "digest"
-	// Reaction: the mean of the timed demand steps is at most Within, their
-	// 95th percentile at most P95 (0: not judged).
+	// Reaction expects that the mean reaction time to the demand steps is at most Within, and that
+	// its 95th percentile is at most P95, unless P95 is 0.
 	Reaction ExpectationKind = "reaction"
-	// Silence: a running node under load never goes longer than Within without admitting a
-	// request. After a restart it is allowed the time to become ready.
+	// Silence expects that a running node under load never goes longer than Within without
+	// admitting a request. After a restart, the node is allowed the time to become ready.
 	Silence ExpectationKind = "silence"
-	// Errors: at most Count requests to nodes that were up had no answer or
-	// one of 500 and above.
+	// Errors expects that at most Count requests to running nodes got no response or a status of
+	// 500 or above.
 	Errors ExpectationKind = "errors"
-	// Steady: at no time in Phase does the share of any of Nodes lie further
-	// than Most from its median.
+	// Steady expects that, during Phase, the share of each of Nodes stays within the percentage
+	// Most of its median.
 	Steady ExpectationKind = "steady"
-	// Changes: in Phase the share of none of Nodes changes by more than 1% of
-	// its base more than Count times.
+	// Changes expects that, during Phase, the share of each of Nodes changes by more than 1% of its
+	// base at most Count times.
 	Changes ExpectationKind = "changes"
-	// Latency: the 99th percentile of answers in Phase is at most Within; with
-	// Versus, at most Within above that of the phase Versus.
+	// Latency expects that the p99 response time in Phase is at most Within or, if Versus is set,
+	// at most Within above the p99 in the phase Versus.
 	Latency ExpectationKind = "latency"
-	// Ready: each node that Fault restarted is ready Within after its start. The default
-	// allows for the quarantine and the proof.
+	// Ready expects that each node that Fault restarted is ready at most Within after its start.
+	// The default allows for the startup quarantine and the proof that the node's earlier loans
+	// have ended.
 	Ready ExpectationKind = "ready"
-	// InForce: what Fault applied is in force at every node Within.
+	// InForce expects that the change that Fault applied is in force at every node after at most
+	// Within.
 	InForce ExpectationKind = "in-force"
-	// LeaveSeen: peers stop counting a node that Fault stops Within of the TERM.
+	// LeaveSeen expects that peers stop counting a node as live at most Within after Fault sends it
+	// SIGTERM.
 	LeaveSeen ExpectationKind = "leave-seen"
-	// Exit: a node that Fault stops has ended Within of the TERM.
+	// Exit expects that a node exits at most Within after Fault sends it SIGTERM.
 	Exit ExpectationKind = "exit"
-	// Reuse: what a killed node had borrowed is used by others after the term
-	// and the guard, and not before.
+	// Reuse expects that other nodes use the capacity that a killed node had borrowed once the
+	// lease term and its safety margin have passed, and not before.
 	Reuse ExpectationKind = "reuse"
-	// TakenOver: Within after Fault begins, each side enforces its hard parts, and a
-	// majority all soft parts too. From then on it serves that, to 2% of the limit.
+	// TakenOver expects that, at most Within after Fault begins, each side enforces the hard parts
+	// of its bases, and a majority side also the soft parts (those subject to takeover) of all
+	// bases. From then on, each side must serve that rate, to within 2% of the limit.
 	TakenOver ExpectationKind = "taken-over"
-	// BaseBack: the nodes that start at the end of Fault borrow as much as their bases,
-	// and keep them from Within on.
+	// BaseBack expects that the nodes that restart at the end of Fault first borrow as much as
+	// their bases, and have their own bases back after at most Within.
 	BaseBack ExpectationKind = "base-back"
-	// OneShort: in Phase the shares never lack more than one base for longer than Within.
+	// OneShort expects that, during Phase, the sum of all shares never falls short of the limit by
+	// more than one base for longer than Within.
 	OneShort ExpectationKind = "one-short"
-	// Refused: everything that Fault sent was refused, and nothing came in force.
+	// Refused expects that all invalid input that Fault sent was refused, and that none of it took
+	// effect.
 	Refused ExpectationKind = "refused"
-	// Doctored: subak doctor finds nothing to complain of.
+	// Doctored expects that subak doctor reports no problem.
 	Doctored ExpectationKind = "doctored"
-	// CounterAtLeast: the counter's sum over Nodes is at least Count.
+	// CounterAtLeast expects that the sum of Counter over Nodes is at least Count.
 	CounterAtLeast ExpectationKind = "counter-at-least"
-	// Memory: the resident memory of every node stays at or below Count MB.
+	// Memory expects that the resident memory of every node stays at or below Count MB.
 	Memory ExpectationKind = "memory"
-	// CPU: no node uses more than Most of a core in Phase.
+	// CPU expects that no node uses more than the percentage Most of a core during Phase.
 	CPU ExpectationKind = "cpu"
-	// Gossip: no node sends more than Count bytes/s in Phase (0: reported only).
+	// Gossip expects that no node sends more than Count bytes/s of gossip during Phase. If Count is
+	// 0, the figure is only reported.
 	Gossip ExpectationKind = "gossip"
-	// Idle: at most Most of the limit is left unused in Phase while more is
-	// offered.
+	// Idle expects that at most the percentage Most of the limit is unused during Phase while
+	// demand exceeds the limit.
 	Idle ExpectationKind = "idle"
-	// Faster: the mean latency of admitted requests in Phase is at most Most of that of Than.
+	// Faster expects that the mean latency of admitted requests in Phase is at most the percentage
+	// Most of that in the variant Than.
 	Faster ExpectationKind = "faster"
-	// CapacityKept: no backend gets more than its capacity in any window of length Within.
+	// CapacityKept expects that no backend gets more than its capacity in any window of length
+	// Within.
 	CapacityKept ExpectationKind = "capacity-kept"
-	// Ejected: the backends of Fault get no request from Within after its start until its end,
-	// and get requests again afterwards.
+	// Ejected expects that the backends that Fault kills get no requests from Within after the
+	// fault's start until its end, and get requests again afterwards.
 	Ejected ExpectationKind = "ejected"
-	// KeysAtHand: at least Least of the decisions on keys wait for no other node.
+	// KeysAtHand expects that at least the percentage Least of key limit decisions do not wait for
+	// another node.
 	KeysAtHand ExpectationKind = "keys-at-hand"
-	// KeysKept: no key gets more than the windows of the run hold, and none within one is refused.
+	// KeysKept expects that no key is admitted more often than its limit allows over the run, and
+	// that a key that stays within its limit is never refused.
 	KeysKept ExpectationKind = "keys-kept"
 )
 
 // Choices lists the kinds.
 func (ExpectationKind) Choices() []string { return choices(expectationKinds) }
 
-// Of is the variant that the claim is about.
+// Of returns the variant whose run the expectation checks.
 func (c *Expectation) Of() evidence.Variant { return evidence.Variant(c.Variant) }

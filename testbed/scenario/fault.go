@@ -6,151 +6,151 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// Fault is one thing that is done to the cluster: something breaks, or somebody
-// operates it.
+// Fault is one scheduled action on the cluster: an injected failure, or an operator's action.
 //
-// For each fault the runner records an [evidence.Band] from its start to its end, labelled
-// with its name. It also records the Events that the kind's comment lists; their text
-// starts with the fault's name.
+// For each fault, the runner records an [evidence.Band] from its start to its end, labeled with its
+// name. It also records the events that the kind's comment lists; their text starts with the
+// fault's name.
 type Fault struct {
-	// Name by which claims refer to it. Default the kind; unique.
+	// Name is the unique name by which expectations refer to the fault. The default is its kind.
 	Name string    `yaml:"name"`
 	Kind FaultKind `yaml:"kind"`
-	// In is the phase it happens in; At counts from that phase's start, or
-	// from the run's without In.
+	// In is the phase in which the fault begins. At is its offset from the start of that phase, or
+	// from the start of the run if In is empty.
 	In string        `yaml:"in"`
 	At time.Duration `yaml:"at" default:"0s"`
-	// For is how long it lasts. Default to the end of its phase, or of the run
-	// without In. Not for kinds that are over at once.
+	// For is the fault's duration. By default it lasts until the end of its phase, or of the run if
+	// In is empty. One-off kinds have no duration.
 	For time.Duration `yaml:"for" default:"0s"`
-	// Through is the last phase it lasts through, instead of For.
+	// Through names the phase at whose end the fault ends. It is an alternative to For.
 	Through string `yaml:"through"`
-	// Nodes that it affects. Default all, where the kind allows that.
+	// Nodes are the affected nodes. The default is all, for kinds that allow that.
 	Nodes []string `yaml:"nodes"`
-	// Groups are the sides of a partition; nodes in none of them form one more.
+	// Groups are the sides of a partition. Nodes that are not listed form one more side.
 	Groups [][]string `yaml:"groups"`
 	// From and To are the ends of the affected links.
 	From []string `yaml:"from"`
 	To   []string `yaml:"to"`
-	// CPU that a slow node has left, of one core.
+	// CPU is the percentage of one core to which a slow node is limited.
 	CPU config.Percent `yaml:"cpu" default:"0%"`
-	// Signal of a restart: kill (-9) or term. Default term.
+	// Signal is how a restart stops a node: kill (SIGKILL) or term (SIGTERM). Default term.
 	Signal Signal `yaml:"signal" default:"term"`
 	// Every is the time between two nodes of a rolling restart, or between
 	// two steps of a key rotation. 0: all at once.
 	Every time.Duration `yaml:"every" default:"0s"`
 	// Rest is how long a restarted node stays down. Default 0.
 	Rest time.Duration `yaml:"rest" default:"0s"`
-	// Via is the node that an operator asks. Default the first that is up.
+	// Via is the node that receives the operator's admin request. The default is the first running
+	// node.
 	Via string `yaml:"via"`
-	// Edit of the kind apply.
+	// Edit is the configuration change of a fault of kind apply.
 	Edit Edit `yaml:"edit"`
-	// Poison of the kind poison.
+	// Poison lists the invalid inputs that a fault of kind poison sends.
 	Poison []Poison `yaml:"poison"`
-	// Class of the endless stream.
+	// Class is the class of the endless request that a fault of kind stream opens.
 	Class string `yaml:"class"`
 }
 
-// FaultKind is what kind of fault it is.
+// FaultKind selects the action of a fault.
 type FaultKind string
 
-// The kinds. "Lasts" means that the kind takes For.
+// The kinds of fault. Their comments refer to the fields of [Fault]. One-off kinds take no
+// duration; all others last for the duration For.
 const (
-	// Partition cuts all links between different groups. Lasts.
+	// Partition blocks all links between different Groups.
 	Partition FaultKind = "partition"
-	// Cut takes away the links From-To in both directions. Lasts.
+	// Cut blocks the links between the nodes in From and those in To, in both directions.
 	Cut FaultKind = "cut"
-	// OneWay takes away the links From-To in that direction only. Lasts.
+	// OneWay blocks the links from the nodes in From to those in To, in that direction only.
 	OneWay FaultKind = "one-way"
-	// Isolate cuts each of Nodes off from everybody. Lasts.
+	// Isolate blocks all links between each of Nodes and all other nodes.
 	Isolate FaultKind = "isolate"
-	// Kill ends the processes of Nodes by kill -9; they are started again when
-	// it ends, unless it lasts to the end of the run. Events: kill, start,
-	// ready. Lasts.
+	// Kill sends SIGKILL to Nodes. They restart when the fault ends, unless it lasts until the end
+	// of the run. Recorded events: kill, start, ready.
 	Kill FaultKind = "kill"
-	// Stop ends the processes of Nodes by TERM; they are started again when it
-	// ends, unless it lasts to the end of the run. Events: stop (when TERM is
-	// sent), exit, start, ready. Lasts.
+	// Stop sends SIGTERM to Nodes. They restart when the fault ends, unless it lasts until the end
+	// of the run. Recorded events: stop (when the signal is sent), exit, start, ready.
 	Stop FaultKind = "stop"
-	// Restart ends each of Nodes by Signal and starts it again after Rest, one
-	// each Every. Events: kill or stop, exit, start, ready. Over at once: the
-	// band ends when the last one is started.
+	// Restart stops each of Nodes with Signal and starts it again after Rest, with the interval
+	// Every between nodes. It is a one-off action whose band ends when the last node starts.
+	// Recorded events: kill or stop, exit, start, ready.
 	Restart FaultKind = "restart"
-	// Pause stops the processes by SIGSTOP and continues them. Lasts.
+	// Pause suspends Nodes with SIGSTOP, and resumes them when the fault ends.
 	Pause FaultKind = "pause"
-	// Slow limits the processes to CPU. Lasts.
+	// Slow limits each of Nodes to the percentage CPU of one core.
 	Slow FaultKind = "slow"
-	// Join starts absent Nodes and applies the roster with them. Events: start,
-	// apply, in-force, ready. Over at once.
+	// Join is a one-off action that starts the absent Nodes and adds them to the membership roster.
+	// Recorded events: start, apply, in-force, ready.
 	Join FaultKind = "join"
-	// Leave applies the roster without Nodes and then stops these. Events:
-	// apply, in-force, stop, exit. Over at once.
+	// Leave is a one-off action that removes Nodes from the membership roster and then stops them.
+	// Recorded events: apply, in-force, stop, exit.
 	Leave FaultKind = "leave"
-	// Forget applies the roster without the dead Nodes by `subak forget`.
-	// Events: apply, in-force. Over at once.
+	// Forget is a one-off action that removes the dead Nodes from the membership roster, as `subak
+	// forget` does. Recorded events: apply, in-force.
 	Forget FaultKind = "forget"
-	// Apply puts Edit in force. Events: apply, in-force. Over at once.
+	// Apply is a one-off action that applies the configuration change Edit. Recorded events: apply,
+	// in-force.
 	Apply FaultKind = "apply"
-	// Rotate gives the cluster another key in three steps, one each Every: the
-	// new one last everywhere, the new one first everywhere, the old one gone
-	// everywhere. Each is a restart of one node after the other. Events: stop,
-	// exit, start, ready. Over at once: the band ends with the last step.
+	// Rotate replaces the gossip key in three rolling restarts, with the interval Every between
+	// them: the first adds the new key, the second makes it primary, and the third removes the old
+	// key. It is a one-off action whose band ends with the last step. Recorded events: stop, exit,
+	// start, ready.
 	Rotate FaultKind = "rotate"
-	// PoisonKind sends what Poison lists. Events: refused or accepted, with
-	// what it was. Over at once.
+	// PoisonKind is a one-off action that sends the invalid inputs listed in Poison. It records a
+	// refused or accepted event for each.
 	PoisonKind FaultKind = "poison"
-	// Stream opens a request of Class at each of Nodes whose answer never
-	// ends, and closes it at its end. Events: exit, when it breaks. Lasts.
+	// Stream opens a request of Class with an endless response at each of Nodes, and closes it when
+	// the fault ends. It records an exit event if the response is aborted earlier.
 	Stream FaultKind = "stream"
-	// Doctor runs `subak doctor` for each of Nodes. Events: doctor, with ok or
-	// what it complains of. Over at once.
+	// Doctor is a one-off action that runs `subak doctor` for each of Nodes. It records a doctor
+	// event with "ok" or the reported problems.
 	Doctor FaultKind = "doctor"
-	// LoseBackend makes the backends in the places of Nodes close every connection. Lasts.
+	// LoseBackend makes the backends located at Nodes close every connection.
 	LoseBackend FaultKind = "lose-backend"
-	// LoseWorkers leaves the backends in the places of Nodes one of their four workers. Lasts.
+	// LoseWorkers disables three of the four workers of each backend located at Nodes.
 	LoseWorkers FaultKind = "lose-workers"
 )
 
 // Choices lists the kinds.
 func (FaultKind) Choices() []string { return choices(faultKinds) }
 
-// Signal is how a process is ended.
+// Signal selects how a node's process is stopped.
 type Signal string
 
-// The two ways.
+// The signals that stop a node.
 const (
 	SIGTERM Signal = "term"
 	SIGKILL Signal = "kill"
 )
 
-// Choices lists them.
+// Choices lists the valid signals.
 func (Signal) Choices() []string { return []string{string(SIGTERM), string(SIGKILL)} }
 
-// Edit is a change of what all nodes agree on. Empty parts stay as they are.
+// Edit is a change to the cluster-wide configuration. Empty fields are left unchanged.
 type Edit struct {
 	Limit   config.Amount `yaml:"limit" default:"0/s"`
 	Classes []Class       `yaml:"classes"`
 }
 
-// Poison is one thing that must be refused.
+// Poison is a kind of invalid input that the nodes must refuse.
 type Poison string
 
-// What can be sent.
+// The kinds of invalid input.
 const (
-	// Garbage is hostile bytes to the gossip port of every node: noise, and
-	// packets that are almost right. "refused" if all nodes still answer.
+	// Garbage sends random bytes and nearly valid packets to the gossip port of every node. It
+	// counts as refused if all nodes still respond.
 	Garbage Poison = "garbage"
 	// BrokenFile is a configuration with errors.
 	BrokenFile Poison = "broken-file"
 	// ForeignFile is a valid configuration of another cluster.
 	ForeignFile Poison = "foreign-file"
-	// OldFile is a content that was in force before.
+	// OldFile is a configuration that was in force earlier and has been replaced.
 	OldFile Poison = "old-file"
 	// Conflict is two different edits applied at two nodes at once: one wins.
 	Conflict Poison = "conflict"
 )
 
-// Choices lists them.
+// Choices lists the kinds of invalid input.
 func (Poison) Choices() []string {
 	return []string{string(Garbage), string(BrokenFile), string(ForeignFile), string(OldFile), string(Conflict)}
 }

@@ -8,14 +8,15 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// Keys gives every client address a limit of its own, and draws the clients of all load by Zipf's
-// law. Each key has one city, and they take the cities in turn. That also divides the load among
-// the nodes, whatever it says itself.
+// Keys gives every client address its own limit, and draws the client of each request from a Zipf
+// distribution. Keys are assigned to cities round-robin. That assignment also determines how the
+// load is divided among the nodes, overriding [Load.Spread].
 type Keys struct {
 	Count  int           `yaml:"count"`
-	Limit  int64         `yaml:"limit"` // requests of a key in a window
+	Limit  int64         `yaml:"limit"` // requests per key and window
 	Window time.Duration `yaml:"window"`
-	// Local is the part of a key's requests that is sure to come to its city. The rest comes to any.
+	// Local is the percentage of a key's requests that always go to the key's city. The rest go to
+	// a random city.
 	Local config.Percent `yaml:"local"`
 }
 
@@ -24,8 +25,8 @@ const (
 	maxKeys      = 1 << 20
 )
 
-// Sums returns for each key the part of all requests that come to one node with it, or with a key
-// before it.
+// Sums returns cumulative weights for drawing keys at one node. Entry k is the fraction of all
+// requests that arrive at that node with one of the keys 0 to k.
 func (k *Keys) Sums(node, nodes int) []float64 {
 	local := float64(k.Local) / float64(config.Whole)
 	sums, here, all := make([]float64, k.Count), 0.0, 0.0

@@ -21,7 +21,7 @@ func TestEveryMistakeIsReportedOnceWithLineFieldAndFix(t *testing.T) {
 	yamltest.Match(t, string(text), faults)
 }
 
-// base is a scenario without mistakes, to which a test adds one.
+// base is a valid scenario, to which each test case adds one mistake.
 const base = "name: base\ntitle: t\nwhy: w\nclaims: [{kind: errors}]\n"
 
 func TestMistakesThatNeedTheWholeFile(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// Requests is a portion as requests/s.
+// Requests converts a rate or a percentage of the limit to requests/s.
 func (s *Scenario) Requests(p config.Portion) float64 {
 	if p.IsRate {
 		return perSecond(p.Amount.Rate)
@@ -22,13 +22,13 @@ func (s *Scenario) Requests(p config.Portion) float64 {
 	return s.Limit() * float64(p.Percent) / float64(config.Whole)
 }
 
-// Limit is that of the budget at the start, in requests/s.
+// Limit returns the budget's initial limit, in requests/s.
 func (s *Scenario) Limit() float64 { return perSecond(s.Budget.Limit.Rate) }
 
 func perSecond(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
 
-// Every is how long each of the values of [Scenario.Rates] is offered: the cycle of
-// a trace; 0 says that they are by phase.
+// Every returns how long each value of [Scenario.Rates] is offered: one cycle of the trace, or 0 if
+// the rates are per phase.
 func (s *Scenario) Every() time.Duration {
 	if s.Trace == nil {
 		return 0
@@ -36,8 +36,8 @@ func (s *Scenario) Every() time.Duration {
 	return s.Trace.Cycle
 }
 
-// Rates is what is offered in requests/s: Rates[class*nodes+node][phase], of the
-// phases of a resolved scenario ([Scenario.For]); with a Trace, by its cycles.
+// Rates returns the offered load in requests/s, indexed as [class*nodes+node][phase]. The scenario
+// must be resolved ([Scenario.For]). With a Trace, the second index is the cycle.
 func (s *Scenario) Rates() ([][]float64, error) {
 	t, err := s.Net()
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *Scenario) Rates() ([][]float64, error) {
 	return rates, nil
 }
 
-// Peak returns the most requests/s that the product is offered at once.
+// Peak returns the peak total load of the subak variant, in requests/s.
 func (s *Scenario) Peak() (float64, error) {
 	resolved := s.For(evidence.Subak)
 	rates, err := resolved.Rates()
@@ -75,12 +75,12 @@ func (s *Scenario) Peak() (float64, error) {
 	return floats.Max(sums), nil
 }
 
-// class is the position of a class.
+// class returns the index of the named class.
 func (s *Scenario) class(name string) int {
 	return slices.IndexFunc(s.Budget.Classes, func(c Class) bool { return c.Name == name })
 }
 
-// divide gives each node of t its part of a load.
+// divide returns each node's part of a load, in requests/s.
 func (s *Scenario) divide(l Load, t topology.Topology) []float64 {
 	parts, sum := make([]float64, len(t.Places)), 0.0
 	for i, p := range t.Places {
@@ -102,7 +102,7 @@ func (s *Scenario) divide(l Load, t topology.Topology) []float64 {
 	return parts
 }
 
-// traceRates is the demand of a contention scenario, by cycle.
+// traceRates returns the demand of a contention trace for each class, node and cycle.
 func (s *Scenario) traceRates(t topology.Topology) ([][]float64, error) {
 	trace, err := s.Contention(t)
 	if err != nil {
@@ -119,7 +119,7 @@ func (s *Scenario) traceRates(t topology.Topology) ([][]float64, error) {
 	return rates, nil
 }
 
-// Contention is the trace at the nodes of t.
+// Contention builds the scenario's demand trace for the nodes of t.
 func (s *Scenario) Contention(t topology.Topology) (*contention.Trace, error) {
 	trace, err := contention.New(s.Trace.Name, t, int64(s.Limit()), Seed)
 	if err != nil {

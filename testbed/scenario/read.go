@@ -19,7 +19,7 @@ import (
 //go:embed files/*.yaml
 var files embed.FS
 
-// Files returns every scenario of the testbed, by the name of its file.
+// Files returns every scenario in the directory files, sorted by file name.
 func Files() ([]Scenario, error) {
 	entries, err := files.ReadDir("files")
 	if err != nil {
@@ -38,8 +38,8 @@ func Files() ([]Scenario, error) {
 	return all, errors.Join(faults...)
 }
 
-// each are the scenarios that s stands for: itself, or one for every contention
-// scenario.
+// each expands s into one scenario per contention trace if its trace is [Each], and otherwise
+// returns s alone.
 func (s *Scenario) each() []Scenario {
 	if s.Trace == nil || s.Trace.Name != Each {
 		return []Scenario{*s}
@@ -56,8 +56,8 @@ func (s *Scenario) each() []Scenario {
 	return all
 }
 
-// Parse reads the scenario of one file; name is the file's, which messages repeat. The error is
-// a [yamlfile.Faults] with everything that is wrong. A trace called Each stays as it is written.
+// Parse parses and validates one scenario file. name is the file name, which appears in error
+// messages. The error lists all problems of the file. Parse does not expand the trace [Each].
 func Parse(name string, text []byte) (Scenario, error) {
 	var s Scenario
 	yamlfile.SetDefaults(reflect.ValueOf(&s).Elem())
@@ -87,7 +87,7 @@ func (s *Scenario) Validate() error {
 	return c.Faults()
 }
 
-// fill gives lists that were left out their defaults.
+// fill sets the defaults for omitted lists and fault names.
 func (s *Scenario) fill() {
 	if len(s.Variants) == 0 {
 		s.Variants = []Variant{{Name: VariantName(evidence.Subak)}}
@@ -102,8 +102,9 @@ func (s *Scenario) fill() {
 	}
 }
 
-// ByDefault reports whether the scenario is played when none is named. That list must fit in 25
-// minutes, so it leaves out the comparisons: with the simulator, and of adapt with a fixed limit.
+// ByDefault reports whether the scenario runs when none is named on the command line. The default
+// list must fit in 25 minutes, so it excludes the comparisons with the simulator, and those of
+// adapt with a fixed limit.
 func (s *Scenario) ByDefault() bool { return s.Group != "contention" && s.Group != "adapt" }
 
 // Lists reports whether the scenario has the variant.

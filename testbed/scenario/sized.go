@@ -7,9 +7,9 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// Sized returns the same story for a smaller machine: percent of every rate and, in a
-// large cluster, about as many percent of the nodes. Times and claims stay as they are.
-// 0 means the full size.
+// Sized scales the scenario down for a slower machine. It keeps the given percentage of every rate
+// and, in a large cluster, about that percentage of the nodes. Times and expectations are
+// unchanged. 0 means full size.
 func (s *Scenario) Sized(percent int) Scenario {
 	out := *s
 	if percent <= 0 || percent >= 100 {
@@ -47,8 +47,8 @@ func (s *Scenario) Sized(percent int) Scenario {
 	return out
 }
 
-// spareNodes picks the nodes to drop at a size, evenly among those that the scenario does
-// not name. A trace needs all places of its topology.
+// spareNodes picks the nodes to drop at the given size, evenly among those that the scenario does
+// not name. It drops none for a trace, which needs all locations of its topology.
 func (s *Scenario) spareNodes(percent int) (dropped []string) {
 	all := s.nodes()
 	if s.Trace != nil {
@@ -62,7 +62,8 @@ func (s *Scenario) spareNodes(percent int) (dropped []string) {
 	return dropped
 }
 
-// namedNodes are the nodes that the story names, and one of each side of a partition.
+// namedNodes returns the nodes that the scenario refers to by name, and one node from each side of
+// a partition.
 func (s *Scenario) namedNodes() []string {
 	names := slices.Concat(s.Absent, s.Cluster.NAT, s.BackendNames())
 	if s.Cluster.Older != nil {

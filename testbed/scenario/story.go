@@ -10,21 +10,22 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// Bin is the resolution of a run's series; phases are whole numbers of bins.
+// Bin is the sampling interval of a run's time series. Phase lengths are multiples of it.
 const Bin = 100 * time.Millisecond
 
-// Seed is that of the load and of the network, unless a run is given another.
+// Seed is the default random seed for the load and the network.
 const Seed = 1
 
-// Burst is how long a bucket may save up. A short one leaves the bound little room for a mistake.
+// Burst is the size of the token buckets, as a duration at the limit. It is short so that the bound
+// on arrivals is tight enough to expose small errors.
 const Burst = 500 * time.Millisecond
 
 // tracePhase is the phase of a Trace.
 const tracePhase = "trace"
 
-// For resolves the scenario for one variant. Phases get the variant's lengths, and steps
-// and traces become phases. Faults get absolute times and explicit nodes, as do loads.
-// Only the variant's claims remain. For does not modify s and is idempotent.
+// For resolves the scenario for one variant. Phases get the variant's lengths, and steps and traces
+// become phases. Faults get absolute times, and faults and loads get explicit nodes. Only the
+// variant's expectations remain. For does not modify s and is idempotent.
 func (s *Scenario) For(v evidence.Variant) Scenario {
 	out := *s
 	names := s.nodes()
@@ -41,13 +42,13 @@ func (s *Scenario) For(v evidence.Variant) Scenario {
 	out.Expectations = slices.DeleteFunc(slices.Clone(s.Expectations), func(c Expectation) bool { return c.Of() != v })
 	if out.Steps != nil {
 		steps := *s.Steps
-		steps.Count = 0 // they are phases now
+		steps.Count = 0 // the steps have been converted to phases
 		out.Steps = &steps
 	}
 	return out
 }
 
-// nodes are all nodes by name; none where the topology is unknown.
+// nodes returns the names of all nodes, or nil if the topology is unknown.
 func (s *Scenario) nodes() []string {
 	t, err := s.Net()
 	if err != nil {
@@ -56,7 +57,7 @@ func (s *Scenario) nodes() []string {
 	return t.Names()
 }
 
-// phases are those of a variant, with the ones that steps and traces make.
+// phases returns the phases of a variant, including those generated from steps and traces.
 func (s *Scenario) phases(v evidence.Variant) []Phase {
 	all := slices.Clone(s.Phases)
 	for _, variant := range s.Variants {
@@ -83,13 +84,13 @@ func (s *Scenario) phases(v evidence.Variant) []Phase {
 	return all
 }
 
-// StepPhase is the name of the phase in which step i, from 0, is offered.
+// StepPhase returns the name of the phase for demand step i, counting from 0.
 func StepPhase(i int) string { return fmt.Sprintf("step %d", i+1) }
 
-// At is the node of step i, from 0.
+// At returns the node that receives demand step i, counting from 0.
 func (st *Steps) At(i int) string { return st.Nodes[i%len(st.Nodes)] }
 
-// named writes out the nodes of loads.
+// named returns a copy of loads in which empty node lists are replaced by present.
 func named(loads []Load, present []string) []Load {
 	loads = slices.Clone(loads)
 	for i := range loads {
@@ -100,7 +101,7 @@ func named(loads []Load, present []string) []Load {
 	return loads
 }
 
-// resolve writes out a fault's times and nodes.
+// resolve returns the fault with absolute times and explicit nodes.
 func (f Fault) resolve(phases []Phase, names, absent []string) Fault {
 	start, _ := between(phases, f.In)
 	_, end := between(phases, cmp.Or(f.Through, f.In))
@@ -120,7 +121,7 @@ func (f Fault) resolve(phases []Phase, names, absent []string) Fault {
 	return f
 }
 
-// between is when a phase begins and ends; the whole run for "".
+// between returns when the named phase begins and ends, or the entire run if name is "".
 func between(phases []Phase, name string) (start, end time.Duration) {
 	for _, p := range phases {
 		if end += p.Length; p.Name == name {
@@ -130,11 +131,10 @@ func between(phases []Phase, name string) (start, end time.Duration) {
 	return 0, end
 }
 
-// End is when a resolved fault ends by plan; for kinds that are over at once, when
-// it begins.
+// End returns the planned end of a resolved fault. For a one-off action, that is its start.
 func (f *Fault) End() time.Duration { return f.At + f.For }
 
-// FaultNamed finds a fault.
+// FaultNamed returns the fault with the given name.
 func (s *Scenario) FaultNamed(name string) (Fault, bool) {
 	i := slices.IndexFunc(s.Faults, func(f Fault) bool { return f.Name == name })
 	if i < 0 {
@@ -143,7 +143,7 @@ func (s *Scenario) FaultNamed(name string) (Fault, bool) {
 	return s.Faults[i], true
 }
 
-// Length is how long the load of a variant lasts.
+// Length returns the duration of a variant's load.
 func (s *Scenario) Length(v evidence.Variant) (sum time.Duration) {
 	for _, p := range s.phases(v) {
 		sum += p.Length
@@ -151,14 +151,14 @@ func (s *Scenario) Length(v evidence.Variant) (sum time.Duration) {
 	return sum
 }
 
-// Times to set up a run and to take it down, as planned.
+// Estimated times to set up and tear down a run.
 const (
-	startFew  = 4 * time.Second // up to fewNodes
+	startFew  = 4 * time.Second // for up to fewNodes nodes
 	startMany = 10 * time.Second
 	fewNodes  = 8
 )
 
-// Planned is the wall time of all variants, including the start of the nodes.
+// Planned returns the estimated wall time of all variants, including the start of the nodes.
 func (s *Scenario) Planned() (sum time.Duration) {
 	start := startFew
 	if len(s.nodes()) > fewNodes {
@@ -170,10 +170,11 @@ func (s *Scenario) Planned() (sum time.Duration) {
 	return sum
 }
 
-// nearby is the delay one way between two nodes of one place.
+// nearby is the one-way delay between two nodes at the same location.
 const nearby = 250 * time.Microsecond
 
-// Net returns the nodes and how far apart they are, Replicas of each place.
+// Net returns the scenario's nodes and the delays between them, with Replicas nodes at each
+// location.
 func (s *Scenario) Net() (topology.Topology, error) {
 	t, err := topology.Find(s.Topology)
 	if err != nil || s.Replicas <= 1 && len(s.Dropped) == 0 {
@@ -209,7 +210,7 @@ func (s *Scenario) Net() (topology.Topology, error) {
 	return many, nil
 }
 
-// Present are the nodes of t that are not absent at first.
+// Present returns the nodes of t that run from the start.
 func (s *Scenario) Present(t topology.Topology) []string {
 	return without(t.Names(), s.Absent)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// call is one call of an SDK, for calls.mjs. Sizes are in tokens.
+// call describes one SDK call, as input for calls.mjs. Sizes are in tokens.
 type call struct {
 	URL    string `json:"url"`
 	Key    string `json:"key"`
@@ -24,18 +24,18 @@ type call struct {
 	AtMs   int64  `json:"atMs"`
 }
 
-// result is what the application saw.
+// result is the outcome of one call, as the application sees it.
 type result struct {
 	Status, Attempts, Output int
-	Kind, Message            string // of an error
+	Kind, Message            string // class and message of the error, if any
 	First                    string // the status or the error of the first attempt
 	TookMs                   int64
 }
 
-// traffic is calls of one team. Every second one is a stream.
+// traffic describes a series of calls by one team. Every second call is streamed.
 type traffic struct {
 	team           string
-	nodes          []int // in turn
+	nodes          []int // used round-robin
 	count          int
 	prompt, output int
 	from, every    time.Duration
@@ -47,7 +47,7 @@ var allNodes = []int{0, 1, 2}
 type outcome struct {
 	calls, failed, retried int
 	slowest                time.Duration
-	failure                result // the last
+	failure                result // the last failed call
 	retriedFor             map[string]int
 }
 
@@ -62,7 +62,8 @@ func (o outcome) String() string {
 	return text
 }
 
-// run makes all traffic at once. Each has a process, as the applications of teams would.
+// run sends all the traffic concurrently. Each series runs in its own process, as the teams'
+// applications would.
 func (g *gateway) run(all ...traffic) []outcome {
 	g.t.Helper()
 	ctx, cancel := context.WithTimeout(g.t.Context(), patience)
@@ -116,7 +117,7 @@ func (g *gateway) plan(number int, tr traffic) (path string) {
 	return path
 }
 
-// one makes a small call of a team at a node.
+// one makes one small call for a team at the given node.
 func (g *gateway) one(team string, node int) outcome {
 	g.t.Helper()
 	return g.run(traffic{team: team, nodes: []int{node}, count: 1, prompt: 900, output: 100})[0]

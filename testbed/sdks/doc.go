@@ -1,7 +1,7 @@
-// Package sdks holds the tests in which the official Node SDKs of OpenAI and Anthropic, with
-// their default retries, call three real nodes. The nodes run the file that subak init writes,
-// in front of a simulated account that enforces its limits.
+// Package sdks tests three real nodes with the official Node.js SDKs of OpenAI and Anthropic, which
+// use their default retries. The nodes run the configuration that subak init writes, in front of a
+// simulated provider account that enforces its limits.
 //
-// They need the build tag sdks. make sdk-test installs the SDKs and runs them; make sdk-figures
-// also judges the figures that depend on a quiet machine.
+// The tests need the build tag sdks. make sdk-test installs the SDKs and runs the tests; make
+// sdk-figures also checks the timing figures, which need an idle machine.
 package sdks

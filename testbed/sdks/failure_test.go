@@ -24,7 +24,8 @@ key_limits:
   - {name: volume, per: {tenant: true}, limit: 10M tokens/366d}
 `
 
-// parallelUnlessTimed lets a test that puts little load on the machine run with its like.
+// parallelUnlessTimed runs a lightweight test in parallel with others, unless timing figures are
+// being checked.
 func parallelUnlessTimed(t *testing.T) {
 	if !*timing {
 		t.Parallel()
@@ -110,7 +111,7 @@ func TestARevokedKeyStopsWorkingAtEveryNodeWithoutARestart(t *testing.T) {
 		alarm := func() bool { return strings.Contains(get(g.admins[0]+"/v1/status", "").text, `"team-keys"`) }
 		g.await("a first call", func() bool { return g.one("search", 0).failed == 0 })
 
-		// As Notepad saves it.
+		// The file has a byte order mark and CRLF line endings, as Notepad saves it.
 		good := "\ufeffsupport " + g.keys["support"] + "\r\n"
 		g.edit(scaffold.TeamFile, func(string) string { return good })
 		everywhere("the revocation", "search", http.StatusUnauthorized)

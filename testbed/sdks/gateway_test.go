@@ -32,7 +32,7 @@ var timing = flag.Bool("timing", false, "also judge the figures that need a quie
 const (
 	patience    = 5 * time.Minute // for one step, on a very busy machine
 	providerKey = "sk-provider-4f1c9e7a0b3d5e6f8a2c"
-	// stall is how long a node may take to answer a probe before the machine counts as stalled.
+	// stall is how long a node may take to respond to a probe before the machine counts as stalled.
 	stall = 700 * time.Millisecond
 )
 
@@ -43,7 +43,8 @@ func TestMain(m *testing.M) {
 	exit(m.Run())
 }
 
-// eachSDK runs a test for both providers at once, however few cores there are: they mostly wait.
+// eachSDK runs a test for both providers' SDKs. They run concurrently, however few cores there are,
+// because they mostly wait.
 func eachSDK(t *testing.T, test func(t *testing.T, sdk string)) {
 	var wg sync.WaitGroup
 	for _, sdk := range []string{"openai", "anthropic"} {
@@ -55,7 +56,7 @@ func eachSDK(t *testing.T, test func(t *testing.T, sdk string)) {
 	wg.Wait()
 }
 
-// account is a provider's account at an address.
+// account is a simulated provider account, served over HTTP.
 type account struct {
 	*provider.Account
 	url string
@@ -78,16 +79,16 @@ func newAccount(t *testing.T, l provider.Limits) *account {
 	return a
 }
 
-// gateway is three nodes in a directory that subak init has written.
+// gateway is three nodes that run from a directory written by subak init.
 type gateway struct {
 	t         *testing.T
 	rig       *rig.Rig
 	sdk       string
 	env       []string
-	starts    []string          // the commands that init has printed
+	starts    []string          // the start commands that subak init printed
 	listeners []string          // the URL of each node's listener
-	admins    []string          // and of its admin interface
-	keys      map[string]string // by team
+	admins    []string          // the URL of each node's admin interface
+	keys      map[string]string // API key of each team
 	nodes     []*rig.Process
 	stalled   atomic.Bool
 }
@@ -108,7 +109,8 @@ func newGateway(t *testing.T, sdk, backend string, l provider.Limits) *gateway {
 	if lines := strings.Count(g.read(scaffold.SharedFile), "\n"); lines > 15 {
 		t.Errorf("the file has %d lines", lines)
 	}
-	// Another test may want the ports that init has found free.
+	// Replace the ports that subak init chose with reserved ones, because another test may pick the
+	// same ports.
 	moved := map[string]string{loopback.FindString(backend): loopback.FindString(backend)}
 	move := func(text string) string {
 		return loopback.ReplaceAllStringFunc(text, func(a string) string {
@@ -152,12 +154,12 @@ func (g *gateway) edit(name string, change func(string) string) {
 	}
 }
 
-// add appends to the shared file, which ends with the listener.
+// add appends text to the shared configuration file, whose last entry is the listener.
 func (g *gateway) add(text string) {
 	g.edit(scaffold.SharedFile, func(file string) string { return file + text })
 }
 
-// subak runs a command in the directory, and returns all that it prints.
+// subak runs a subak command in the gateway's directory, and returns its combined output.
 func (g *gateway) subak(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(g.t.Context(), patience)
 	defer cancel()
@@ -167,7 +169,7 @@ func (g *gateway) subak(args ...string) (string, error) {
 	return string(out), err
 }
 
-// start returns as soon as all nodes say that they are ready.
+// start starts the nodes, and returns as soon as all report that they are ready.
 func (g *gateway) start() *gateway {
 	for _, command := range g.starts {
 		p, err := g.rig.Start(rig.Launch{Name: command, Path: "/bin/sh", Env: g.env, Args: []string{"-c", `cd "$0" && exec env ` + command, g.rig.Dir}})
@@ -212,17 +214,18 @@ func (g *gateway) await(what string, holds func() bool) {
 	}
 }
 
-// unlessStalled judges what a stall of the machine can make false: an SDK gives up after about
-// two seconds. It prints the claim in any case.
+// unlessStalled checks an expectation, but ignores a failure if the machine has stalled, because an
+// SDK gives up after about two seconds. It always logs the expectation.
 func (g *gateway) unlessStalled(holds bool, format string, args ...any) {
 	g.t.Helper()
 	if !holds && !*timing {
-		time.Sleep(stall) // until a probe that is stuck has noticed it
+		time.Sleep(stall) // gives a blocked probe time to detect the stall
 	}
 	g.check(holds, *timing || !g.stalled.Load(), "the machine has stalled", fmt.Sprintf(format, args...))
 }
 
-// timed judges a figure that needs a quiet machine. It prints the figure in any case.
+// timed logs a timing figure. It checks the figure only under make sdk-figures, because that needs
+// an idle machine.
 func (g *gateway) timed(holds bool, format string, args ...any) {
 	g.t.Helper()
 	g.check(holds, *timing, "make sdk-figures judges it", fmt.Sprintf(format, args...))
@@ -242,13 +245,13 @@ func (g *gateway) check(holds, counts bool, whyNot, expectation string) {
 
 type reply struct {
 	status int
-	text   string // the head and the body
+	text   string // the response headers and body
 	body   []byte
 }
 
 func get(url, key string) reply { return do(http.MethodGet, url, key, "") }
 
-// do follows no redirect. Without an answer, the status is 0.
+// do sends a request without following redirects. The status is 0 if there is no response.
 func do(method, url, key, body string) reply {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -268,7 +271,7 @@ func do(method, url, key, body string) reply {
 	return reply{res.StatusCode, fmt.Sprint(res.Header, string(text)), text}
 }
 
-// used returns how much of each key limit a team has used, as a node tells it, or nil.
+// used returns a team's usage of each key limit as the node reports it, or nil.
 func (g *gateway) used(node int, team string) map[string]string {
 	var own struct {
 		Limits []struct {

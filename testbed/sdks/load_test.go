@@ -23,7 +23,7 @@ func (g *gateway) served(a *account, outcomes []outcome) {
 	g.unlessStalled(got.Refused == 0, "the provider refused %d calls", got.Refused)
 }
 
-// They come to one node, and need more tokens than a third of the account.
+// All calls go to one node, and together need more than a third of the account's tokens.
 func TestFiftyParallelCallsToAnIdleAccountPass(t *testing.T) {
 	eachSDK(t, func(t *testing.T, sdk string) {
 		limits := provider.Limits{Requests: 500, Tokens: 200_000}
@@ -51,10 +51,10 @@ func TestLargePromptsAtHalfLoadDelayNoSmallCall(t *testing.T) {
 	})
 }
 
-// The buckets hold three quarters of the batch, so the rest takes about 20 s.
+// The token buckets hold three quarters of the batch, so the remaining calls take about 20 s.
 func TestABatchThatWaitsUsesTheLimitAndASmallTeamNoticesNothing(t *testing.T) {
 	eachSDK(t, func(t *testing.T, sdk string) {
-		const each, measured = 1000, 200 // tokens of a call, and the last calls
+		const each, measured = 1000, 200 // tokens per call; number of final calls that are measured
 		limits := provider.Limits{Requests: 5000, Tokens: 800 * each}
 		a := newAccount(t, limits)
 		g := newGateway(t, sdk, a.url, limits)
@@ -71,7 +71,8 @@ func TestABatchThatWaitsUsesTheLimitAndASmallTeamNoticesNothing(t *testing.T) {
 		defer a.mu.Unlock()
 		if last := len(a.arrivals) - 1; last >= measured {
 			use := 100 * measured * each / a.arrivals[last].Sub(a.arrivals[last-measured]).Minutes() / float64(limits.Tokens)
-			// Far above the limit, they came out of the bucket: the machine was too slow to empty it before.
+			// A rate far above the limit means that those calls used stored tokens, because the
+			// machine was too slow to empty the bucket earlier.
 			g.timed(use >= 97 && use <= 110, "the last %d calls used %.1f %% of the limit; 97 to 110 %%", measured, use)
 		}
 	})

@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/internal/admin/scaffold"
 )
 
-// outputs is all that a test has collected, by where it came from.
+// outputs holds all text that a test has collected, keyed by its source.
 type outputs struct {
 	mu  sync.Mutex
 	all map[string]string
@@ -36,13 +36,14 @@ func (o *outputs) has(from, text string) bool {
 	return strings.Contains(o.all[from], text)
 }
 
-// echoBackend is a backend that notes each request, and repeats it in an answer whose status ends the path.
+// echoBackend starts a backend that records each request and echoes it, credentials included, in
+// the response. The last path segment selects the response status.
 func (o *outputs) echoBackend(t *testing.T, name string) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		request, _ := httputil.DumpRequest(r, true)
 		o.add(name, string(request))
 		switch status, _ := strconv.Atoi(filepath.Base(r.URL.Path)); {
-		case status == 1: // no HTTP
+		case status == 1: // respond with malformed HTTP
 			conn, _, _ := http.NewResponseController(w).Hijack()
 			fmt.Fprintf(conn, "%s\r\n\r\n", strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
 			conn.Close()
@@ -86,7 +87,8 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	g.rig.Write("second.key", rotated+"\n")
 	g.await("probes with the rotated key", func() bool { return o.has("second backend", rotated) && o.has("first backend", "GET /health") })
 	g.edit(scaffold.TeamFile, func(file string) string { return file + stranger + " team\n" })
-	// The log has it at once, and the status only at the node's next look at its alarms.
+	// The log shows the error immediately, but the status shows it only after the node's next alarm
+	// evaluation.
 	g.await("an alarm for the broken key file", func() bool { return strings.Contains(get(g.admins[0]+"/v1/status", "").text, "key first") })
 
 	g.collect(o)
@@ -101,7 +103,7 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 			}
 		}
 	}
-	// The search means nothing unless these have happened.
+	// The search for leaked secrets proves nothing unless these outputs were produced.
 	for from, text := range map[string]string{
 		"answers": "(redacted)", "first backend": "POST /base/v1/500", "n1.log": "malformed HTTP", "n1-refused.log": `"status":307`, "subak config print": "${file:second.key}", "subak status": "key first",
 	} {
@@ -111,8 +113,8 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	}
 }
 
-// collect adds what the commands print, what the admin interface serves, and all that the nodes
-// have written, which includes their epochs.
+// collect adds the output of subak commands, the responses of the admin interface, and all files
+// that the nodes have written, including their persisted configurations.
 func (g *gateway) collect(o *outputs) {
 	const files = " -c subak.yaml -c n1.yaml"
 	run := func(command, rest string) {

@@ -1,4 +1,4 @@
-// Package sharedbucket measures whether three real nodes, with nothing tuned, act as one bucket at a
-// language model's provider. It takes four minutes and depends on timing, so it is run by hand:
-// make joint-test.
+// Package sharedbucket measures whether three real nodes with default settings act as one token
+// bucket toward a language model provider. It takes four minutes and depends on timing, so it is
+// run by hand: make joint-test.
 package sharedbucket

@@ -26,14 +26,14 @@ const (
 	output               = 50
 )
 
-// account is one key at the provider, with its own budgets and listeners.
+// account is one API key at the simulated provider, with its own budgets and listeners.
 type account struct {
 	t         *testing.T
 	listeners []string
 
 	mu            sync.Mutex
 	at            time.Time
-	calls, tokens float64 // missing from the provider's buckets
+	calls, tokens float64 // units consumed from the provider's buckets and not yet refilled
 	refused       int
 	served        []served
 }
@@ -43,7 +43,7 @@ type served struct {
 	tokens int
 }
 
-// ServeHTTP is the provider. Every word of the prompt is a token.
+// ServeHTTP implements the simulated provider. Every word of the prompt is a token.
 func (a *account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var chat struct{ Messages []struct{ Content string } }
 	if json.NewDecoder(r.Body).Decode(&chat) != nil || len(chat.Messages) == 0 {
@@ -71,7 +71,8 @@ type answer struct {
 	took   time.Duration
 }
 
-// call sends about so many tokens. Below /patient, it may wait.
+// call makes a model call of about the given number of tokens. With the prefix /patient, the node
+// may queue the call.
 func (a *account) call(ctx context.Context, node int, team, prefix string, tokens int) answer {
 	body := fmt.Sprintf(`{"model":"m","max_tokens":%d,"messages":[{"role":"user","content":%q}]}`, output, strings.Repeat("the ", tokens-output))
 	req, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+a.listeners[node]+prefix+"/v1/chat/completions", strings.NewReader(body))
@@ -87,7 +88,7 @@ func (a *account) call(ctx context.Context, node int, team, prefix string, token
 	return answer{res.StatusCode, string(text), time.Since(began)}
 }
 
-// allPass makes n calls, one in each gap, and wants each served within a second.
+// allPass makes n calls, gap apart, and checks that each is served within a second.
 func (a *account) allPass(n int, gap time.Duration, tokens int, node func(i int) int) {
 	answers := make([]answer, n)
 	var wg sync.WaitGroup
@@ -159,7 +160,7 @@ var scenarios = map[string]func(*account){
 	},
 }
 
-// TestThreeNodesActAsOneBucket plays all scenes at once, from the moment that the nodes are ready.
+// TestThreeNodesActAsOneBucket runs all scenarios concurrently, as soon as the nodes are ready.
 func TestThreeNodesActAsOneBucket(t *testing.T) {
 	r, err := rig.New("joint")
 	must(t, err)

@@ -16,7 +16,7 @@ import (
 var unset = flag.Bool("unset", false, "leave costs_afterwards out, to see the limits overspent")
 
 const (
-	perSecond = 4000 // of each budget and key
+	perSecond = 4000 // the limit of each budget and key
 	playFor   = 30 * time.Second
 	callTakes = 500 * time.Millisecond
 )
@@ -50,7 +50,8 @@ envoy: [{name: e, listen: "$DOOR", on_unknown: allow, domains: [%s]}]`, strings.
 	}
 }
 
-// gateway wants at least twice the limit. It checks with 0, and reports the cost when a call is done.
+// gateway simulates a gateway whose demand is at least twice the limit. It checks each call with 0
+// hits, and reports the cost when the call is done.
 func gateway(t *testing.T, s *side, domain, key string, cost, burst int64) {
 	var mu sync.Mutex
 	var used int64

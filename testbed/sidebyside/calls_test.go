@@ -21,14 +21,14 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// corpus is the files that both services read.
+// corpus is the set of rate limit configuration files that both services read.
 type corpus struct {
 	tree  *tree.Tree
 	paths []path
 	of    map[string][]path // by domain
 }
 
-// path leads from a domain to one of its descriptors.
+// path is the chain of nested descriptors from a domain to one of its descriptors.
 type path struct {
 	domain string
 	steps  []*tree.Descriptor
@@ -36,7 +36,8 @@ type path struct {
 
 var domainLine = regexp.MustCompile(`(?m)^( *domain:).*$`)
 
-// gather copies the valid files of some directories to one. A domain that is taken gets a number.
+// gather copies the valid configuration files from dirs to the directory to. It appends a number to
+// duplicate domain names.
 func gather(t *testing.T, to string, dirs []string) *corpus {
 	check(t, os.Mkdir(to, 0o700))
 	c, refused := &corpus{of: map[string][]path{}}, 0
@@ -84,11 +85,11 @@ func (c *corpus) add(parent path, list []tree.Descriptor) {
 	}
 }
 
-// caller makes random calls.
+// caller generates random rate limit requests.
 type caller struct {
 	*rand.Rand
 	refunds bool
-	era     int // callers' values change with it, so that not all counters are spent
+	era     int // part of each descriptor value, so that fresh counters keep appearing
 }
 
 func (r *caller) percent(n int) bool { return r.IntN(100) < n }
@@ -152,7 +153,7 @@ func (r *caller) descriptor(p path) *common.RateLimitDescriptor {
 	return d
 }
 
-// single is a call with one entry.
+// single returns a request with one descriptor of one entry.
 func single(domain, key, value string, hits int64) *rls.RateLimitRequest {
 	return &rls.RateLimitRequest{Domain: domain, Descriptors: []*common.RateLimitDescriptor{{
 		Entries: []*common.RateLimitDescriptor_Entry{{Key: key, Value: value}}, HitsAddend: wrapperspb.UInt64(uint64(hits)),

@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// The causes of a difference.
+// The known causes of a difference between the responses of the two services.
 const (
 	atEdge      = "a call to its counter ran across the edge of a window"
 	sameStart   = "windows of two units began together, and Redis has one counter for both"
@@ -26,35 +26,37 @@ const (
 	unexplained = "UNEXPLAINED"
 )
 
-// edgeGuard is how long before a whole second no call begins. Few then run across it.
+// No call starts in the last edgeGuard of a second, so that few calls cross the boundary of a
+// window.
 const edgeGuard = 5 * time.Millisecond
 
-// slowAfter returns how long a call must take for a node to stop waiting for a counter's home, or to
-// ask another node as well.
+// slowAfter returns the call duration above which a node may have stopped waiting for a counter's
+// owner, or sent the request to a second node.
 func slowAfter() time.Duration {
 	return min(cmp.Or(*keyWait, 10*time.Millisecond), 150*time.Millisecond)
 }
 
-// window is one counter in one window.
+// window identifies one counter in one time window.
 type window struct {
 	counter string
 	start   int64
 }
 
-// comparison is what the calls so far have shown.
+// comparison accumulates the results of comparing the two services' responses.
 type comparison struct {
 	t    *testing.T
 	tree *tree.Tree
 
-	mu        sync.Mutex           // guards the rest
-	units     map[window]tree.Unit // of its first call
-	diffCause map[window]string    // why its counts may differ
-	seen      map[string]int       // what the calls have covered
-	differ    map[string]int       // calls, by cause and field
-	calls     map[string]int       // by cause
+	mu        sync.Mutex           // guards the fields below
+	units     map[window]tree.Unit // time unit of the window's first call
+	diffCause map[window]string    // why the services' counts for the window may differ
+	seen      map[string]int       // number of calls that covered each feature
+	differ    map[string]int       // number of differing calls, by cause and field
+	calls     map[string]int       // number of calls, by cause
 }
 
-// compare plays the calls in lanes. A domain has one lane, so each counter gets one call at a time.
+// compare sends the calls to both services in parallel lanes. Each domain uses one lane, so each
+// counter gets one call at a time.
 func compare(t *testing.T, limits *tree.Tree, calls []*rls.RateLimitRequest, theirs, ours *side) {
 	c := &comparison{
 		t: t, tree: limits, units: map[window]tree.Unit{}, diffCause: map[window]string{},
@@ -89,7 +91,7 @@ func compare(t *testing.T, limits *tree.Tree, calls []*rls.RateLimitRequest, the
 	}
 }
 
-// compareCall gives both sides a call, and waits for both.
+// compareCall sends a call to both services and compares their responses.
 func (c *comparison) compareCall(i int, call *rls.RateLimitRequest, theirs, ours *side) {
 	if left := time.Second - time.Duration(time.Now().Nanosecond()); left < edgeGuard {
 		time.Sleep(left)
@@ -126,7 +128,8 @@ func list(counts map[string]int) (text string) {
 	return text
 }
 
-// note follows the counters of a call, and returns for each descriptor why its count may differ.
+// note tracks the counters that a call touches. For each descriptor, it returns the known reason,
+// if any, why the two services' counts may differ.
 func (c *comparison) note(call *rls.RateLimitRequest, began, ended int64, slow bool) []string {
 	causes := make([]string, len(call.GetDescriptors()))
 	for i, d := range call.GetDescriptors() {
@@ -186,8 +189,8 @@ func (c *comparison) cover(call *rls.RateLimitRequest, res *rls.RateLimitRespons
 	}
 }
 
-// differences returns the fields that differ. A cause must explain all of them, and none explains
-// another limit.
+// differences returns the response fields that differ, and their cause. The cause is unexplained
+// unless known causes explain every field. No known cause explains a different limit.
 func differences(want, got *rls.RateLimitResponse, causes []string) (cause string, fields []string) {
 	if len(want.GetStatuses()) != len(got.GetStatuses()) {
 		return unexplained, []string{"statuses"}

@@ -1,4 +1,5 @@
-// Package sidebyside runs envoyproxy/ratelimit with Redis beside three real nodes, and compares
-// their answers and their speed. It also plays gateways that report costs afterwards. It has only
-// tests, which are run by hand: make side-by-side, make costs-afterwards.
+// Package sidebyside runs envoyproxy/ratelimit with Redis next to three real Subak nodes, and
+// compares their responses and their speed. It also simulates gateways that report a call's cost
+// after the call. It contains only tests, which are run by hand: make side-by-side, make
+// costs-afterwards.
 package sidebyside

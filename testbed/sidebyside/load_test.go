@@ -15,14 +15,15 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// timing is one call of a load.
+// timing is the measurement of one call under load.
 type timing struct {
 	node        int
 	ended, took time.Duration
 	failed      bool
 }
 
-// load has some clients make the valid calls for a while, each with a pause after every call.
+// load sends the valid calls from several clients for the duration length. Each client pauses after
+// every call.
 func load(t *testing.T, s *side, calls []*rls.RateLimitRequest, clients int, pause, length time.Duration) []timing {
 	var next atomic.Int64
 	var running sync.WaitGroup
@@ -42,8 +43,8 @@ func load(t *testing.T, s *side, calls []*rls.RateLimitRequest, clients int, pau
 	return slices.Concat(results...)
 }
 
-// watchPauses tells at the end of a test how long this process did not run. A busy machine pauses
-// the nodes alike.
+// watchPauses logs, at the end of a test, the longest time for which this process did not run. A
+// busy machine pauses the nodes in the same way.
 func watchPauses(t *testing.T) {
 	const gap = time.Millisecond
 	var longest time.Duration
@@ -59,7 +60,7 @@ func watchPauses(t *testing.T) {
 	})
 }
 
-// gatewayTimeout is how long Envoy waits by default.
+// gatewayTimeout is Envoy's default timeout for rate limit calls.
 const gatewayTimeout = 20 * time.Millisecond
 
 type summary struct {
@@ -101,7 +102,7 @@ func (s *side) usage(t *testing.T) (cpu time.Duration, resident int64) {
 	return cpu, resident
 }
 
-// race loads one side after the other.
+// race measures the throughput and resource usage of each service in turn.
 func race(t *testing.T, calls []*rls.RateLimitRequest, sides ...*side) {
 	for _, clients := range []int{4, 32} {
 		for _, s := range sides {
@@ -117,8 +118,8 @@ func race(t *testing.T, calls []*rls.RateLimitRequest, sides ...*side) {
 	}
 }
 
-// kill ends the last node under a load that leaves the machine some room. Calls to that node are
-// not judged: a gateway sends them elsewhere.
+// kill kills the last node under a load that does not saturate the machine. Calls to that node are
+// not checked, because a gateway would send them elsewhere.
 func kill(t *testing.T, calls []*rls.RateLimitRequest, s *side) {
 	watchPauses(t)
 	victim, start, killed := len(s.clients)-1, time.Now(), make(chan time.Duration, 1)

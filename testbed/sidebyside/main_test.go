@@ -56,17 +56,18 @@ func TestSideBySide(t *testing.T) {
 	t.Run("kill", func(t *testing.T) { kill(t, calls, ours) })
 }
 
-// side is one of the two services.
+// side is one of the two services under comparison.
 type side struct {
 	name      string
 	clients   []rls.RateLimitServiceClient
 	processes []*rig.Process
 }
 
-// patience is far above a gateway's timeout, so that a slow call is measured and not cut.
+// patience is the call timeout. It is far above a gateway's timeout, so that slow calls are
+// measured instead of canceled.
 const patience = 5 * time.Second
 
-// ask makes the i-th call of a round robin.
+// ask sends call number i to one of the service's instances, chosen round-robin.
 func (s *side) ask(ctx context.Context, i int, r *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -87,7 +88,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// startReal starts Redis, and the service on the files in root/config.
+// startReal starts Redis and envoyproxy/ratelimit, configured with the files in root/config.
 func startReal(t *testing.T, root string) *side {
 	r, s := fleet.Rig(t), &side{name: "ratelimit and Redis"}
 	free, err := rig.FreePorts("127.0.0.1", 4)
@@ -117,7 +118,7 @@ func startReal(t *testing.T, root string) *side {
 	return s
 }
 
-// startOurs starts nodes that count together.
+// startOurs starts Subak nodes and waits until they share their counts.
 func startOurs(t *testing.T, count int, config string) (*side, []*fleet.Node) {
 	names := []string{"a", "b", "c"}[:count]
 	f := fleet.New(t, fmt.Sprintf("cluster: {single: %v}\nnodes: [{name: %s}]\n%s\n", count == 1, strings.Join(names, "}, {name: "), config))
@@ -133,7 +134,8 @@ func startOurs(t *testing.T, count int, config string) (*side, []*fleet.Node) {
 	return s, nodes
 }
 
-// decidedBy tells how a node has decided. What it decided without a key's home may be inexact.
+// decidedBy returns the node's metrics on how it made its decisions. Decisions made without the
+// key's owner may be inexact.
 func decidedBy(n *fleet.Node) (ways []string) {
 	for line := range strings.Lines(string(n.Metrics())) {
 		if strings.HasPrefix(line, "budget_key_decisions_total") || strings.HasPrefix(line, "budget_key_unanswered_total") {
@@ -143,7 +145,8 @@ func decidedBy(n *fleet.Node) (ways []string) {
 	return ways
 }
 
-// refunds reports whether a service knows is_negative_hits. Older builds count them as hits.
+// refunds reports whether a service supports is_negative_hits. Older builds count such refunds as
+// hits.
 func refunds(t *testing.T, s *side) bool {
 	r := single("features", "campaign", "probe", 5)
 	_, err := s.ask(t.Context(), 0, r)

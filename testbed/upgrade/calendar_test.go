@@ -28,7 +28,7 @@ func changesCalendar(t *testing.T, old release) {
 			f.Await(fmt.Sprintf("the month of %s ends on day %d", n.Name, day), func() bool { return allowanceOfTrial(t, n).Ends.UTC().Day() == day })
 		}
 	}
-	// Its month must not end during the test, nor on the first.
+	// Choose a first day of the billing month that is neither near today nor the 1st.
 	day := (time.Now().UTC().Day()+10)%25 + 3
 	tokyo := fmt.Sprintf("{time_zone: Asia/Tokyo, first_day: %d}", day)
 

@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// Each node is called by a tenant of its own, so the others must ask it for the name and the refusals.
+// Each tenant calls only one node, so the other nodes must query that node for the tenant's name
+// and refusals.
 func TestUpgradeAsksBothVersionsForTenantNamesAndRefusedKeys(t *testing.T) {
 	since(t, v030, func(t *testing.T, old release) {
 		f := newFleet(t, listed+"key_limits: [{name: api, per: {header: X-Key}, limit: 1/hour}]\nnode: {key_wait: 1s}\n")

@@ -41,7 +41,8 @@ func leaves(t *testing.T, text string) (all []string) {
 
 func TestAPIKeepsTheMeaningOfConfigurationFiles(t *testing.T) { since(t, v010, keepsConfiguration) }
 
-// The example sets every field, and the short file leaves them at their defaults.
+// The example configuration sets every field, and the short one leaves the fields at their
+// defaults.
 func keepsConfiguration(t *testing.T, old release) {
 	for _, text := range []string{run(t, old.binary, "config", "example"), `
 cluster: {name: edge, single: true}
@@ -61,7 +62,8 @@ func keepsMeaning(t *testing.T, old release, config string) {
 	kept(t, "configuration values", leaves(t, run(t, old.binary, args...)), leaves(t, run(t, present, args...)))
 }
 
-// A user's files mostly began as those that a release's manual shows or its subak init writes.
+// Most users' configuration files are derived from those that a release's manual shows or its subak
+// init writes.
 func TestAPIKeepsTheMeaningOfTheFilesThatReleasesTaught(t *testing.T) {
 	since(t, v010, func(t *testing.T, old release) {
 		compared := 0
@@ -73,7 +75,7 @@ func TestAPIKeepsTheMeaningOfTheFilesThatReleasesTaught(t *testing.T) {
 				return string(out), err
 			}
 			before, err := values(old.binary)
-			if err != nil { // a part of a file, or one that needs a second file
+			if err != nil { // a fragment, or a file that needs a second file
 				continue
 			}
 			binary, err := filepath.Abs(present)
@@ -92,7 +94,7 @@ func TestAPIKeepsTheMeaningOfTheFilesThatReleasesTaught(t *testing.T) {
 }
 
 // filesOfTheManual saves the release's sample files and each YAML block of its manual, each as
-// subak.yaml in a directory of its own. A block that names no cluster gets one.
+// subak.yaml in its own directory. It adds a cluster section to blocks that lack one.
 func filesOfTheManual(t *testing.T, old release) (dirs []string) {
 	save := func(source, text string) {
 		dir := filepath.Join(t.TempDir(), filepath.Base(source))
@@ -122,7 +124,8 @@ func filesOfTheManual(t *testing.T, old release) (dirs []string) {
 	return dirs
 }
 
-// filesOfInit runs each job of the release's subak init, if it has that command.
+// filesOfInit runs the release's subak init for each job, if the release has that command, and
+// returns the output directories.
 func filesOfInit(t *testing.T, old release) (dirs []string) {
 	if _, err := os.Stat(old.source + "/internal/admin/scaffold"); err != nil {
 		return nil
@@ -154,5 +157,6 @@ func TestAPIKeepsWhatTheSchemasDescribe(t *testing.T) {
 	})
 }
 
-// namesAPart matches the path of a field, or of a route's method.
+// namesAPart matches the JSON path of a field in the schema, or of a route's method in the OpenAPI
+// description.
 var namesAPart = regexp.MustCompile(`\.properties\.[^.]+$|^\.paths\.[^.]+\.[a-z]+$`)

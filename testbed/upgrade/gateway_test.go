@@ -16,10 +16,11 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// These tests use what v0.3.0 added: key counts, the hash secret, overrides, the bill and saved tokens.
+// These tests cover the state that v0.3.0 added: key counts, the hash secret, overrides, the bill
+// and stored tokens.
 
-// Each call uses 1,000 tokens of output, for $1. The generous waits keep a busy machine from
-// looking like a silent peer, for which a key limit that is not strict gives up exactness.
+// Each call uses 1,000 output tokens and costs $1. The generous timeouts keep a busy machine from
+// looking like an unresponsive peer, which would make non-strict key limits inexact.
 const gatewayFile = `
 node: {key_wait: 1s}
 gossip: {tick: 100ms, term: 1s}
@@ -39,12 +40,13 @@ var keyLimits = []string{"plain", "strict", "spend"}
 type gateway struct {
 	*fleet.Fleet
 	t      *testing.T
-	served int64 // calls of the team search
+	served int64 // number of calls served for the team search
 }
 
 func teamKey(team string) string { return "sk-team-" + team + "-7Kq2mZ9xW4vB8nR3tY6pL1cD5" }
 
-// newProvider answers every call with this many tokens of output.
+// newProvider starts a fake provider that reports this many output tokens for every call, and
+// returns its address.
 func newProvider(t *testing.T, tokens int) string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -91,7 +93,7 @@ func (g *gateway) awaitServing() {
 	}
 }
 
-// spend has one call of the team search served at each node.
+// spend makes one successful call for the team search at each node.
 func (g *gateway) spend() {
 	g.t.Helper()
 	for _, n := range g.Running() {
@@ -154,8 +156,8 @@ func (g *gateway) stateAt(n *fleet.Node) (lines []string) {
 	return lines
 }
 
-// All nodes are down at each change of version, so only their files have the state. The gossip key
-// changes too, so the hash secret cannot be derived from it again.
+// All nodes are down at each change of version, so the state survives only in their files. The
+// gossip key changes too, so the hash secret cannot be derived from it again.
 func TestUpgradeKeepsKeyCountsOverridesAndBillsOnDisk(t *testing.T) {
 	since(t, v030, func(t *testing.T, old release) {
 		g := newGateway(t, listed)
@@ -204,7 +206,7 @@ func TestUpgradeKeepsKeyCountsOverridesAndBillsWithoutDisks(t *testing.T) {
 	})
 }
 
-// A block is the first thing that staff need during an upgrade, at whichever version they reach.
+// During an upgrade, operators must be able to block a key through a node of either version.
 func TestUpgradePassesOverridesBetweenVersions(t *testing.T) {
 	since(t, v030, func(t *testing.T, old release) {
 		g := newGateway(t, listed)
@@ -225,8 +227,8 @@ func TestUpgradePassesOverridesBetweenVersions(t *testing.T) {
 	})
 }
 
-// The bucket has room for three calls and earns another in 20 minutes. So a later call passes only
-// on the tokens that the version before has saved.
+// The bucket holds tokens for three calls and refills one call's worth in 20 minutes. So a call
+// after the upgrade passes only if the tokens stored by the previous version were restored.
 func TestUpgradeKeepsSavedTokens(t *testing.T) {
 	since(t, v030, func(t *testing.T, old release) {
 		const tokens = 60_000

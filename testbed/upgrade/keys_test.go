@@ -25,7 +25,7 @@ func addsKeyLimits(t *testing.T, old release) {
 		for _, n := range nodes {
 			n.Stop(patience)
 			o := fleet.Options{Disk: true, Binary: binary}
-			if binary == present { // on a busy machine, loopback may seem far
+			if binary == present { // on a busy machine, loopback latency may exceed the default wait
 				o.Flags = []string{"--node-key-wait", "1s"}
 			}
 			n.Start(o)
@@ -71,11 +71,12 @@ func addsKeyLimits(t *testing.T, old release) {
 		awaitLimits(true)
 	}
 
-	// The counters outlast the limits, so the first released node meets some that still run.
+	// Key counters keep running for a while after the limits are removed, so the first node that is
+	// rolled back has peers that still run them.
 	f.Await("the change back is taken", func() bool { return change("key_limits: []") == nil })
 	awaitLimits(false)
 	replace(old.binary, all...)
-	// The budget of a node that has just started may still be empty.
+	// The token bucket of a node that has just started may still be empty, so retry.
 	f.Await("the spent key gets 30 of 30 after the rollback", func() bool { return admitted(key) == 30 })
 	for _, n := range all {
 		if log := n.Log(); strings.Contains(log, "another cluster") || strings.Contains(log, "dropped an incoming packet") {

@@ -15,12 +15,12 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// load floods chosen nodes with twice the limit each. It records when each admitted
-// request was sent and answered. The decision lies between the two, so the bound can be
-// checked exactly, however late a busy machine runs.
+// load floods selected nodes with twice the limit each. It records when each admitted request was
+// sent and when its response arrived. The decision lies between those times, so the bound can be
+// checked exactly, even on a busy machine.
 type load struct {
-	flooded atomic.Uint32 // a bit for each node
-	stalled atomic.Int64  // ns by which this process's timers were late, in total
+	flooded atomic.Uint32 // bit i is set while node i is flooded
+	stalled atomic.Int64  // total ns by which this process's timers fired late
 	stop    func()
 
 	fleet.Admissions
@@ -54,7 +54,8 @@ func startLoad(r *trio) *load {
 	return l
 }
 
-// send repeats one request in ten, so that rows report repeats as well as new demand.
+// send makes one request. One in ten is for the same URL, so that the gossip rows report repeats
+// (early retries) as well as new demand.
 func (l *load) send(client *http.Client, address string) {
 	page := rand.Uint64()
 	if page%10 == 0 {
@@ -63,8 +64,8 @@ func (l *load) send(client *http.Client, address string) {
 	l.Get(client, fmt.Sprintf("http://%s/high/%d", address, page), nil)
 }
 
-// finish stops the load and checks the bound. Each node has two classes, whose buckets may be
-// smaller than one request.
+// finish stops the load and checks the bound. It allows one extra request for each of a node's two
+// classes, whose configured bucket size may be below one request.
 func (l *load) finish(t *testing.T) {
 	t.Helper()
 	l.stop()

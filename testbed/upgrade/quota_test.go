@@ -50,7 +50,7 @@ func TestUpgradeLetsAnEnvoyKeepItsQuota(t *testing.T) {
 	})
 }
 
-// Only the quota file tells the next process what the Envoy has.
+// The restarted process can get the Envoy's current quota only from the persisted quota file.
 func keepsQuota(t *testing.T, from, to string) {
 	f := fleet.New(t, "")
 	listener := f.FreeAddress()

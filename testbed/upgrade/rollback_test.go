@@ -22,7 +22,7 @@ key_limits:
   - {name: strict, match: {header: {X-Limit: strict}}, per: {header: X-Key}, limit: 40/month, strict: true}
 `
 
-// expectAdmitted spreads a key's requests over the running nodes.
+// expectAdmitted spreads a key's requests over the running nodes, and checks how many are admitted.
 func expectAdmitted(t *testing.T, f *fleet.Fleet, limit, key string, requests, want int) {
 	t.Helper()
 	admitted := 0
@@ -36,7 +36,8 @@ func expectAdmitted(t *testing.T, f *fleet.Fleet, limit, key string, requests, w
 	}
 }
 
-// snapshotOfAnotherSecret returns a file in which the key "restored" has used 10.
+// snapshotOfAnotherSecret returns a snapshot file from a cluster with a different hash secret, in
+// which the key "restored" has used 10 requests.
 func snapshotOfAnotherSecret(t *testing.T) string {
 	lost := &gateway{Fleet: fleet.New(t, "cluster: {single: true}\nnodes: [{name: lost}]"+monthlyLimits), t: t}
 	n := lost.Node("lost").Start(fleet.Options{Binary: present})
@@ -48,7 +49,8 @@ func snapshotOfAnotherSecret(t *testing.T) string {
 	return file
 }
 
-// The release finds a manifest with a loss, a second secret, a clean-stop marker, and a minority's markers among the counts.
+// After the rollback, the released binary finds data that it does not know: a manifest that records
+// a loss, a second hash secret, a clean-stop marker, and a minority's markers among the counts.
 func TestUpgradeAndRollbackKeepCountsAndBlocksBesideAllNewFiles(t *testing.T) {
 	between(t, v030, v030, func(t *testing.T, old release) {
 		snapshot := snapshotOfAnotherSecret(t)
@@ -69,7 +71,7 @@ func TestUpgradeAndRollbackKeepCountsAndBlocksBesideAllNewFiles(t *testing.T) {
 			k := ams.Status().Keys
 			return k != nil && k.Minority && k.State == "serving"
 		})
-		expectAdmitted(t, f, "plain", "customer", 20, 10) // a third of what is left
+		expectAdmitted(t, f, "plain", "customer", 20, 10) // a minority admits a third of the remaining limit
 		f.Stop(patience, ams)
 		for _, name := range []string{"manifest.json", "keys/counts.vote", "keys/secrets/state.json"} {
 			_, err := os.Stat(filepath.Join(ams.DataDir, name))
@@ -87,7 +89,8 @@ func TestUpgradeAndRollbackKeepCountsAndBlocksBesideAllNewFiles(t *testing.T) {
 		}
 		f.Stop(patience, nodes...)
 
-		// The release has not counted under the second secret, but it has kept what is there.
+		// The released binary did not use the counts under the second hash secret, but it must have
+		// preserved them.
 		f.Start(fleet.Options{Disk: true, Binary: present}, "ams", "fra", "sin")
 		g.awaitServing()
 		expectAdmitted(t, f, "plain", "thief", 3, 0)

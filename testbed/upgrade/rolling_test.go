@@ -24,7 +24,7 @@ const (
 	patience = time.Minute
 )
 
-// trio is a cluster whose nodes run the released binary unless they are given another.
+// trio is a three-node cluster whose nodes run the released binary unless they are given another.
 type trio struct {
 	*rig.Cluster
 	t    *testing.T
@@ -85,17 +85,18 @@ func (r *trio) startAll() {
 	}
 }
 
-// borrow floods one node until its share is so large that both peers must be lending.
+// borrow floods one node until its share is so large that both peers must be lending capacity to
+// it.
 func (r *trio) borrow(node int) float64 {
 	r.t.Helper()
 	r.load.flooded.Store(1 << node)
 	return r.await(node, "loans from both peers", func(s api.Status) bool { return s.Budgets[0].Share > 0.7*limit }).Budgets[0].Share
 }
 
-// replace restarts a node with a binary while it lends its base. Both the node and its
-// borrower are flooded, so a base that is used twice shows in the requests admitted.
-// It returns how long the new process was without its base, and how long the machine
-// stalled in that time.
+// replace restarts a node with the given binary while the node lends its base to a peer. Both the
+// node and its borrower are flooded, so capacity that is used twice shows in the admitted requests.
+// It returns how long the new process was without its base, and how long the machine stalled in
+// that time.
 func (r *trio) replace(step string, node int, binary string) (took, stalled time.Duration) {
 	r.t.Helper()
 	began, admitted := time.Now(), r.load.Admitted()
@@ -114,8 +115,8 @@ func (r *trio) replace(step string, node int, binary string) (took, stalled time
 	s := r.await(node, "its base", hasBase)
 	took, stalled = time.Duration(s.Uptime*float64(time.Second)), time.Duration(r.load.stalled.Load()-before)
 	share := r.borrow(node)
-	// Stay at the limit long enough for a small excess to outgrow the burst: first on
-	// loans, then while the lenders take them back.
+	// Stay at the limit long enough for a small excess to exceed the burst: first while the node
+	// borrows capacity, and then while the lenders reclaim it.
 	for _, flooded := range []uint32{1 << node, 1<<nodes - 1} {
 		r.load.flooded.Store(flooded)
 		enough := r.load.Admitted() + limit*2/3
@@ -126,7 +127,8 @@ func (r *trio) replace(step string, node int, binary string) (took, stalled time
 	return took, stalled
 }
 
-// change has a node change the reservations, and waits until that is in force everywhere.
+// change applies new class reservations through one node, and waits until they are in force
+// everywhere.
 func (r *trio) change(node int) {
 	r.t.Helper()
 	version := r.await(node, "its base", hasBase).Epoch.Version
@@ -152,12 +154,12 @@ func nodeByNodeAndBack(t *testing.T, from release) {
 		for node := range nodes {
 			took, stalled := r.replace(to.step, node, to.binary)
 			times = append(times, took-stalled)
-			if node == 0 { // the other two must read this version's epoch
+			if node == 0 { // the other two nodes must be able to read this version's config epoch
 				r.change(node)
 			}
 		}
-		// Any restart may have to wait a term for its loans to end. The median ignores
-		// one slow write to the disk.
+		// Any restart may have to wait one lease term for the node's loans to expire. Using the
+		// median ignores one slow disk write.
 		slices.Sort(times)
 		if allowed := max(restart, term) + term; times[nodes/2] > allowed {
 			t.Errorf("%s: nodes were without their base for %v; a restart takes %v, and %v is allowed", to.step, times, restart, allowed)
@@ -168,8 +170,8 @@ func nodeByNodeAndBack(t *testing.T, from release) {
 
 func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) { since(t, v010, opensStateFiles) }
 
-// With every node down, no peer can make up for a state file that was not read. The first
-// start is mixed, so both versions must derive the same epoch from the same file.
+// With every node down, no peer can compensate for a state file that a node failed to read. The
+// first start mixes versions, so both must derive the same config epoch from the same file.
 func opensStateFiles(t *testing.T, old release) {
 	r := newRig(t, old)
 	r.Use(0, present)

@@ -20,7 +20,8 @@ type answer struct {
 	allow, kind, body string
 }
 
-// ask leaves out the body of an event stream, which never ends.
+// ask sends a request and returns the response. It skips the body of an event stream, which never
+// ends.
 func ask(t *testing.T, method, address, path string) answer {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, nil)
@@ -37,8 +38,9 @@ func ask(t *testing.T, method, address, path string) answer {
 	return a
 }
 
-// keepsRoutes sends GET to each route that the release's source names, at a released node and a
-// present one. Both must give the same kind of answer, which for other methods names the method.
+// keepsRoutes sends GET to each route in the release's source, at a released node and at a current
+// one. Both must give the same kind of response. For a route that needs another method, the
+// response names that method.
 func keepsRoutes(t *testing.T, old release, oldNode, newNode string) {
 	var routes []string
 	sources, _ := filepath.Glob(old.source + "/internal/admin/web/*.go")
@@ -60,7 +62,8 @@ func keepsRoutes(t *testing.T, old release, oldNode, newNode string) {
 		return kinds, keys
 	}
 	oldKinds, oldKeys := list(oldNode)
-	// Keys that are left out when empty differ between nodes. The source vouches for those.
+	// JSON keys with omitempty may differ between nodes. A separate comparison of the source code
+	// covers those.
 	oldKeys = slices.DeleteFunc(oldKeys, func(path string) bool {
 		key := path[strings.LastIndex(path, ".")+1:]
 		return !strings.Contains(binary, `json:"`+key+`"`) || strings.Contains(binary, `json:"`+key+`,omit`)
@@ -90,7 +93,8 @@ func jsonKeys(path string, v any) (all []string) {
 	return all
 }
 
-// withParent returns the paths whose object is among the others too: a list may be empty there.
+// withParent returns the paths whose parent object also occurs in others. A path below a list that
+// is empty in others cannot be compared.
 func withParent(paths, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
 		parent := path[:strings.LastIndex(path, ".")+1]

@@ -16,7 +16,8 @@ import (
 
 func TestUpgradePassesSizesThroughReleasedNodes(t *testing.T) { between(t, v010, v020, passesSizesOn) }
 
-// No node's file has the period or the cost, so only the epoch can tell them.
+// No node's configuration file has the period or the cost, so nodes can get them only from the
+// config epoch.
 func passesSizesOn(t *testing.T, old release) {
 	r := newRig(t, old)
 	r.startAll()
@@ -44,20 +45,20 @@ func passesSizesOn(t *testing.T, old release) {
 	must(t, err)
 	allActive(2)
 
-	restart(0, old.binary) // from a state file that this tree wrote
+	restart(0, old.binary) // loads a state file that the current build wrote
 	r.Stop(1)
 	must(t, os.RemoveAll(r.Nodes[1].DataDir))
 	restart(1, old.binary) // a released node joins late
 	r.Stop(2)
 	must(t, os.RemoveAll(r.Nodes[2].DataDir))
-	check(restart(2, present), 60, 3) // from released peers
-	check(restart(1, present), 60, 3) // from a state file that the release wrote
+	check(restart(2, present), 60, 3) // gets the sizes from released peers
+	check(restart(1, present), 60, 3) // loads a state file that the release wrote
 	allActive(2)
 
 	_, err = r.Apply(t.Context(), 0, rig.Edit{Reserve: []int64{500_000, 500_000}})
 	must(t, err)
 	allActive(3)
-	check(r.await(1, "its base", hasBase), 0, 0) // the release made an epoch without sizes
+	check(r.await(1, "its base", hasBase), 0, 0) // the release created an epoch without sizes
 }
 
 const slowWithCosts = listed + `
@@ -90,7 +91,7 @@ func agreesOnSizes(t *testing.T, old release) {
 		}
 	}
 
-	// All three compute the first epoch, though one has a cheaper rule.
+	// All three nodes compute the first config epoch, although one has a rule with a lower cost.
 	sin.Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first})
 	ams.Start(fleet.Options{Disk: true, Binary: present, Flags: first})
 	cheaper := strings.Replace(slowWithCosts, "cost: 5", "cost: 2", 1)
@@ -102,7 +103,7 @@ func agreesOnSizes(t *testing.T, old release) {
 		t.Errorf("the files are said to differ: %v", differs)
 	}
 
-	// A reload lowers the cost only at the node that had named it.
+	// A reload lowers the cost only at the node whose file had set that cost.
 	before := fra.Status().Epoch
 	must(t, fra.Process().Signal(syscall.SIGHUP))
 	f.Await("the reload", func() bool { return fra.Status().Reload.Succeeded == 1 })
@@ -113,7 +114,8 @@ func agreesOnSizes(t *testing.T, old release) {
 	must(t, ams.Process().Signal(syscall.SIGHUP))
 	agree(60, 2)
 
-	// The same rate, in another period. A file without listeners keeps their costs.
+	// Apply the same rate with a different period. A file without listeners leaves the listeners'
+	// costs unchanged.
 	perSecond := f.File("budgets: [{name: origin, limit: 60/s}]")
 	says(fra.MustRun("apply", "--wait", "-f", perSecond), "period 1m0s -> 1s", "default burst 3s -> 1s")
 	agree(0, 2)

@@ -19,11 +19,12 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// These tests use what v0.2.0 added. They judge what an operator sees, not the files' layout.
+// These tests cover the state that v0.2.0 added. They check behavior that an operator can observe,
+// not the layout of the files.
 
 const (
 	listed = "nodes: [{name: ams}, {name: fra}, {name: sin}]\n"
-	// A stalled machine must not look like a crash.
+	// The long remove_after keeps a stalled machine from looking like a node crash.
 	auto = "nodes: auto\nmembership: {remove_after: 30s}\n"
 
 	monthly = 60
@@ -50,7 +51,8 @@ var (
 	allTenants = []string{"trial", "acme", "walk-in"}
 )
 
-// newFleet waits out the turn of a month, at which all counts start again.
+// newFleet returns a new cluster. Near the end of a month it first waits for the next one, because
+// all counts reset then.
 func newFleet(t *testing.T, roster string) *fleet.Fleet {
 	now := time.Now().UTC()
 	if left := time.Until(time.Date(now.Year(), now.Month()+1, 1, 0, 0, 0, 0, time.UTC)); left < 5*time.Minute {
@@ -59,7 +61,7 @@ func newFleet(t *testing.T, roster string) *fleet.Fleet {
 	return fleet.New(t, roster+rest)
 }
 
-// tally counts what was admitted, by tenant.
+// tally counts admitted requests by tenant.
 type tally map[string]int
 
 // spend sends a tenant's requests to the nodes in turn, until count more are admitted.
@@ -84,7 +86,7 @@ func allowanceOfTrial(t *testing.T, n *fleet.Node) api.Allowance {
 	return api.Allowance{}
 }
 
-// awaitCounted waits until each node knows exactly what the tenant trial has used.
+// awaitCounted waits until each node reports the exact usage of the tenant trial.
 func awaitCounted(t *testing.T, f *fleet.Fleet, used int) {
 	t.Helper()
 	for _, n := range f.Running() {
@@ -99,7 +101,7 @@ func awaitCounted(t *testing.T, f *fleet.Fleet, used int) {
 	}
 }
 
-// spendAll checks that the tenant trial gets the rest of its month, and no more.
+// spendAll checks that the tenant trial gets the rest of its monthly allowance, and no more.
 func (admitted tally) spendAll(t *testing.T, f *fleet.Fleet) {
 	t.Helper()
 	admitted.spend(f, "trial", monthly-admitted["trial"])
@@ -131,7 +133,7 @@ func bill(t *testing.T, nodes []*fleet.Node) tally {
 	return used
 }
 
-// readsItsFiles fails if a node complained of its data directory.
+// readsItsFiles fails if a node logged an error or a damaged file in its data directory.
 func readsItsFiles(t *testing.T, nodes []*fleet.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -145,7 +147,7 @@ func readsItsFiles(t *testing.T, nodes []*fleet.Node) {
 
 func TestUpgradeKeepsAllowancesAndUsageOnDisk(t *testing.T) { since(t, v020, keepsCountsOnDisk) }
 
-// All nodes are down at each change of version, so only their files can tell the counts.
+// All nodes are down at each change of version, so the counts survive only in their files.
 func keepsCountsOnDisk(t *testing.T, old release) {
 	f, admitted := newFleet(t, listed), tally{}
 	for i, binary := range []string{old.binary, present, old.binary, present} {
@@ -177,8 +179,8 @@ func keepsCountsOnDisk(t *testing.T, old release) {
 
 func TestUpgradeOpensTheVotesOfTakeover(t *testing.T) { since(t, v020, opensVotes) }
 
-// One node is dead and the others are killed while they use its base. A node that could not
-// read its file would not know the applied limit.
+// One node is dead, and the others are killed while they have taken over its base. A node that
+// could not read its state file would lose the applied limit.
 func opensVotes(t *testing.T, old release) {
 	f := newFleet(t, listed)
 	nodes := f.Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first}, "ams", "fra", "sin")
@@ -227,8 +229,8 @@ func TestUpgradeWithAutomaticMembership(t *testing.T) {
 	})
 }
 
-// A rolling deploy replaces all nodes by the other version, and a second one goes back. Nodes with
-// disks are restarted under their names; the others get successors with new ones.
+// A rolling deploy moves all nodes to the other version, and a second deploy moves them back. Nodes
+// with disks restart under their names; nodes without disks are replaced by nodes with new names.
 func replacesAllNodes(t *testing.T, disk bool, founding, other string) {
 	f, admitted := newFleet(t, auto), tally{}
 	nodes := f.Start(fleet.Options{Disk: disk, Binary: founding, Flags: founderIsA}, "a", "b", "c")
@@ -237,7 +239,7 @@ func replacesAllNodes(t *testing.T, disk bool, founding, other string) {
 	for round, binary := range []string{other, founding} {
 		for i, n := range nodes {
 			admitted.spend(f, "trial", 6)
-			awaitCounted(t, f, admitted["trial"]) // v0.2.0 does not wait for that by itself
+			awaitCounted(t, f, admitted["trial"]) // v0.2.0 does not wait for the counts to propagate
 			if !disk {
 				nodes[i] = f.Node(fmt.Sprintf("pod-%d-%d", round, i)).Start(fleet.Options{Binary: binary, Seeds: f.Running()})
 				f.AwaitShared(f.Running()...)

@@ -1,7 +1,8 @@
 //go:build release
 
-// Package upgrade tests this tree against each released commit; see docs/internals/releases.md.
-// Run it by make upgrade-test and make api-check, which build bin/subak first.
+// Package upgrade tests that this tree is compatible with each released commit; see
+// docs/internals/releases.md. Run it with make upgrade-test and make api-check, which build
+// bin/subak first.
 package upgrade
 
 import (
@@ -20,7 +21,7 @@ import (
 
 const present = "../../bin/subak"
 
-// The releases, by their place in .ci/released.
+// The releases, as indexes into the list in .ci/released.
 const (
 	v010 = iota
 	v020
@@ -35,7 +36,8 @@ func since(t *testing.T, first int, test func(*testing.T, release)) {
 	between(t, first, len(releases(t))-1, test)
 }
 
-// between is like since, for what only the releases up to last lack.
+// between is like since, but stops at the release last. It is for features that later releases
+// already have.
 func between(t *testing.T, first, last int, test func(*testing.T, release)) {
 	t.Parallel()
 	for _, dir := range releases(t)[first : last+1] {
@@ -81,7 +83,7 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
-// kept fails for each name of the release that this tree lacks.
+// kept fails for each name in old, from the release, that is missing in now, from this tree.
 func kept(t *testing.T, what string, old, now []string) {
 	t.Helper()
 	old = slices.Compact(slices.Sorted(slices.Values(old)))
@@ -125,7 +127,8 @@ func TestAPIKeepsMetricsAndRoutes(t *testing.T) {
 	})
 }
 
-// keepsMetrics compares a released node with a present one, given their admin addresses.
+// keepsMetrics checks that a current node exports all metrics and labels of a released node. The
+// arguments are their admin addresses.
 func keepsMetrics(t *testing.T, oldNode, newNode string) {
 	sample, label := regexp.MustCompile(`(?m)^(budget_\w+)(.*)`), regexp.MustCompile(`[{,](\w+)="`)
 	list := func(node string) (names []string) {
@@ -137,24 +140,24 @@ func keepsMetrics(t *testing.T, oldNode, newNode string) {
 		}
 		return names
 	}
-	// Many counters appear only with their first event, which one node may have had and the
-	// other not. For those it is enough that the binary contains the name.
+	// Many counters appear only after their first event, which may have happened at only one of the
+	// nodes. For those, it is enough that the binary contains the name.
 	binary := read(t, present)
 	var old, now []string
 	missing := func(name string) bool { return !slices.Contains(now, name) }
 	eventually(func() bool {
-		old, now = list(oldNode), list(newNode) // both anew: some gauges show only while nodes start
+		old, now = list(oldNode), list(newNode) // scrape both again, because some gauges exist only during startup
 		old = slices.DeleteFunc(old, func(name string) bool {
 			family, _, _ := strings.Cut(name, "{")
 			return missing(family) && strings.HasSuffix(family, "_total") && strings.Contains(binary, strings.SplitN(family, "_", 3)[2])
 		})
-		return subset(old, now) // gauges about peers take a few round trips
+		return subset(old, now) // gauges about peers appear after a few round trips
 	})
 	kept(t, "metrics and labels", old, now)
 }
 
-// A small cluster does not send every kind of packet. The codec's golden packets cover
-// the others, provided that nobody edits them along with the codec.
+// A small cluster does not send every kind of packet. The codec's golden packets cover the other
+// kinds, and this test ensures that nobody edits them along with the codec.
 func TestUpgradeKeepsTheGoldenPackets(t *testing.T) {
 	run(t, "go", "test", "-run", "IsStable", "../../gossip/wire")
 	since(t, v010, keepsGoldenPackets)

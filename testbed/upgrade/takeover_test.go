@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// eventually is await for a cluster in which some node is down or cannot read its peers.
+// eventually is like await, for a cluster in which some node is down or cannot read its peers'
+// messages.
 func (r *trio) eventually(node int, what string, met func(api.Status) bool) api.Status {
 	r.t.Helper()
 	for range patience / (term / 20) {
@@ -23,7 +24,7 @@ func (r *trio) eventually(node int, what string, met func(api.Status) bool) api.
 	return api.Status{}
 }
 
-// v0.1.0 does not know takeover.
+// v0.1.0 does not support takeover.
 func TestUpgradeThenTakeoverAndBack(t *testing.T) {
 	t.Parallel()
 	old := release{binary: filepath.Join(releases(t)[v010], "subak")}
@@ -46,7 +47,8 @@ func TestUpgradeThenTakeoverAndBack(t *testing.T) {
 		return r.eventually(node, "some terms", func(s api.Status) bool { return s.Uptime > from+n*term.Seconds() })
 	}
 
-	// The change comes one node too early. It must wait, and cost nobody its base.
+	// Takeover is enabled while one node still runs the release. The change must stay pending, and
+	// no node may lose its base.
 	for node := range nodes - 1 {
 		restart(node, present)
 		r.await(node, "its base", hasBase)

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// awaitClusterUsage waits until a node reports exactly what was admitted at all nodes, as complete.
+// awaitClusterUsage waits until node n reports complete usage totals that equal the requests
+// admitted at all nodes.
 func awaitClusterUsage(t *testing.T, f *fleet.Fleet, n *fleet.Node, admitted tally) {
 	t.Helper()
 	last := ""
@@ -33,7 +34,8 @@ func awaitClusterUsage(t *testing.T, f *fleet.Fleet, n *fleet.Node, admitted tal
 	})
 }
 
-// Without disks, the totals move to the next node at each step, from either release to either.
+// Without disks, the usage totals are handed to the next node at each step, in every combination of
+// old and new version.
 func TestUpgradeAndRollbackWithoutDisksCountUsageOnce(t *testing.T) {
 	since(t, v030, func(t *testing.T, old release) {
 		f, admitted := newFleet(t, auto), tally{}
@@ -50,7 +52,7 @@ func TestUpgradeAndRollbackWithoutDisksCountUsageOnce(t *testing.T) {
 		a.Stop(patience)
 		awaitClusterUsage(t, f, b, admitted)
 
-		c := add("c", old.binary) // a whole rollback, which only the totals survive
+		c := add("c", old.binary) // a complete rollback, which only the totals survive
 		b.Stop(patience)
 		d := add("d", present)
 		c.Stop(patience)

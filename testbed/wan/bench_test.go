@@ -15,16 +15,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BenchmarkDelay says how late packets of a 20 ms link arrive: at rest, with
-// both cores kept busy by other processes, and by goroutines of this one.
+// BenchmarkDelay measures how late packets on a 20 ms link arrive: on an idle machine, with all
+// cores kept busy by other processes, and with all cores kept busy by goroutines of this process.
 func BenchmarkDelay(b *testing.B) {
 	b.Run("idle", func(b *testing.B) { delays(b, func(testing.TB) {}) })
 	b.Run("processes", func(b *testing.B) { delays(b, burnProcesses) })
 	b.Run("goroutines", func(b *testing.B) { delays(b, burnGoroutines) })
 }
 
-// delays sends a datagram each millisecond and reports the travel times, up to
-// when the receiving kernel got it: when a reader gets to run is not the wire's.
+// delays sends a datagram each millisecond and reports the transit times. It uses the kernel's
+// receive timestamps, to exclude the reader's scheduling delay.
 func delays(b *testing.B, burn func(testing.TB)) {
 	n := network(b, Config{Hosts: []string{"ams", "fra"}})
 	n.Set(func(src, dst int, r *Rule) { r.Delay = 20 * time.Millisecond })
@@ -72,7 +72,7 @@ func delays(b *testing.B, burn func(testing.TB)) {
 	b.ReportMetric(n.Stats().LateMax.Seconds()*1000, "switch-max-ms")
 }
 
-// stamp asks the kernel to say when it received each datagram; stamped reads it.
+// stamp enables kernel receive timestamps on a socket. stamped parses them.
 func stamp(b *testing.B, c *net.UDPConn) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -104,7 +104,7 @@ func burnProcesses(b testing.TB) {
 	}
 }
 
-// burnGoroutines keeps every core busy from within.
+// burnGoroutines keeps every core busy with goroutines of this process.
 func burnGoroutines(b testing.TB) {
 	stop := make(chan struct{})
 	var wait sync.WaitGroup
@@ -122,8 +122,8 @@ func burnGoroutines(b testing.TB) {
 	b.Cleanup(func() { close(stop); wait.Wait() })
 }
 
-// BenchmarkPackets is how many small datagrams the switch carries per second,
-// sender and receiver included.
+// BenchmarkPackets measures how many small datagrams the switch carries per second, including the
+// cost of sender and receiver.
 func BenchmarkPackets(b *testing.B) {
 	n := network(b, Config{Hosts: []string{"ams", "fra", "iad", "sin"}})
 	n.Set(func(src, dst int, r *Rule) { r.Delay = time.Millisecond })
@@ -155,7 +155,7 @@ func BenchmarkPackets(b *testing.B) {
 	b.ReportMetric(float64(s.HostDrop)*100/float64(sent), "host-drop-%")
 }
 
-// BenchmarkNew is how long 22 hosts take to come and go.
+// BenchmarkNew measures the time to create and close a network of 22 hosts.
 func BenchmarkNew(b *testing.B) {
 	needIsolation(b)
 	var cfg Config
@@ -173,7 +173,7 @@ func BenchmarkNew(b *testing.B) {
 	}
 }
 
-// BenchmarkSet is how long a new table of 22 hosts takes until it is in force.
+// BenchmarkSet measures the time to install new rules for 22 hosts.
 func BenchmarkSet(b *testing.B) {
 	var cfg Config
 	for i := range 22 {
@@ -186,8 +186,8 @@ func BenchmarkSet(b *testing.B) {
 	}
 }
 
-// BenchmarkCore is the cost of a packet in the pure part: in and out, with 1000
-// others under way.
+// BenchmarkCore measures the cost of queueing and delivering one packet without I/O, with 1000
+// other packets in flight.
 func BenchmarkCore(b *testing.B) {
 	c := newCore(22, maxInFlight, 1)
 	rules := make([]Rule, 22*22)

@@ -31,7 +31,7 @@ func Check() []string {
 	return missing
 }
 
-// deviceError says why the TUN device cannot be used and what helps.
+// deviceError wraps an error from opening the TUN device with advice on how to fix it.
 func deviceError(err error) error {
 	fix := "see that the device is there and may be used"
 	switch {
@@ -62,7 +62,8 @@ func tryNamespaces() error {
 	return cmd.Run()
 }
 
-// onThread runs f on a thread that ends with it, whatever f did to the thread.
+// onThread runs f on a dedicated OS thread that is then destroyed, so f may change the thread's
+// namespaces.
 func onThread(f func() error) error {
 	done := make(chan error, 1)
 	go func() {

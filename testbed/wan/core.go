@@ -14,28 +14,28 @@ import (
 // late is the delay beyond which a delivery counts as late.
 const late = int64(time.Millisecond)
 
-// table is the rules in force. It is never changed, only replaced.
+// table holds the link rules in force. It is immutable, and replaced as a unit.
 type table struct {
 	rules []Rule   // [src*hosts+dst]
-	cuts  []uint32 // changes whenever the link is blocked
+	cuts  []uint32 // incremented whenever the link is blocked, to drop packets in flight
 }
 
 // core is the switch without I/O: given packets and the time, it returns those that are
 // due. Only replace and snapshot may be called from another goroutine.
 type core struct {
 	hosts    int
-	capacity int // packets in flight at most
+	capacity int // maximum number of packets in flight
 	links    []link
-	nat      *nat // nil when no host has any
+	nat      *nat // nil if no host is behind NAT
 	queue    queue
 	free     [][]byte // buffers of length mtu
 	counts   counts
 
-	edit  sync.Mutex // one replace at a time
+	edit  sync.Mutex // serializes calls of replace
 	table atomic.Pointer[table]
 }
 
-// counts is Stats while it grows.
+// counts holds the atomic counters behind Stats.
 type counts struct {
 	received, delivered, lost, blocked, overflow, unroutable  atomic.Int64
 	malformed, refused, late, lateMax, inFlight, untranslated atomic.Int64
@@ -52,7 +52,7 @@ func newCore(hosts, capacity int, seed uint64) *core {
 	return c
 }
 
-// replace puts rules in force, all at once: [src*hosts+dst].
+// replace atomically installs a new set of rules, indexed as [src*hosts+dst].
 func (c *core) replace(rules []Rule) error {
 	c.edit.Lock()
 	defer c.edit.Unlock()
@@ -70,8 +70,8 @@ func (c *core) replace(rules []Rule) error {
 	return nil
 }
 
-// receive takes a packet that host sent at now. What is kept is copied; the
-// packet may be changed.
+// receive accepts a packet that host sent at time now. It may modify the packet, and copies it if
+// it is queued.
 func (c *core) receive(host int, packet []byte, now int64) {
 	c.counts.received.Add(1)
 	src, dst, ok := ends(packet)
@@ -95,7 +95,7 @@ func (c *core) receive(host int, packet []byte, now int64) {
 	}
 }
 
-// enter puts a packet on a link.
+// enter applies a link's rule to a packet, and queues the packet unless it is dropped.
 func (c *core) enter(at int, packet []byte, now int64) {
 	t := c.table.Load()
 	if len(c.queue) >= c.capacity {
@@ -138,7 +138,7 @@ func (c *core) next(now int64) (dst int, packet []byte, wait int64, ok bool) {
 	return 0, nil, -1, false
 }
 
-// keep copies a packet into a buffer of its own.
+// keep copies a packet into a buffer from the free list.
 func (c *core) keep(packet []byte) []byte {
 	var b []byte
 	if n := len(c.free); n > 0 {
@@ -162,17 +162,17 @@ func (c *core) snapshot() Stats {
 	}
 }
 
-// flight is a packet under way. Those due at the same time leave in the order
-// in which they entered.
+// flight is a packet in flight. Packets that are due at the same time leave in the order in which
+// they entered.
 type flight struct {
 	due  int64
-	link int    // position of its pair in the table
-	cuts uint32 // of its link when it entered
+	link int    // index of its link in the table
+	cuts uint32 // the link's cuts counter when the packet entered
 	data []byte
 }
 
-// queue is the packets under way, the next one due first. A new one is seldom due before many
-// others, so that a sorted slice is fast enough.
+// queue holds the packets in flight, sorted by due time. A new packet is rarely due before many
+// others, so a sorted slice is fast enough.
 type queue []flight
 
 func (q *queue) push(f flight) {

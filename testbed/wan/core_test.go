@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drain takes out everything that is due at now.
+// drain removes and returns all packets that are due at now.
 func drain(c *core, now int64) (packets [][]byte, to []int) {
 	for {
 		dst, p, _, ok := c.next(now)
@@ -127,7 +127,7 @@ func TestABlockOfAnyLengthCutsWhatIsInFlight(t *testing.T) {
 	c.receive(0, packet4(0, 1, nil), 0)
 	c.receive(1, packet4(1, 0, nil), 0)
 	set(Rule{Block: true})
-	set(Rule{Block: true}) // already so
+	set(Rule{Block: true}) // the link is already blocked
 	set(Rule{Delay: time.Second})
 	c.receive(0, packet4(0, 1, nil), 5)
 	_, to := drain(c, 2*second)

@@ -10,7 +10,7 @@ import (
 
 const million = 1_000_000
 
-// fate is what becomes of a packet when it enters a link.
+// fate says whether a link passes, loses or blocks a packet.
 type fate uint8
 
 const (
@@ -19,22 +19,21 @@ const (
 	blocked
 )
 
-// plan is the fate of one packet: if it passed, when it is due (ns on the clock
-// of now).
+// plan is the fate of one packet and, if it passes, its delivery time in ns on the core's clock.
 type plan struct {
 	fate fate
 	due  int64
 }
 
-// link is one ordered pair of hosts: what plan remembers from packet to packet.
+// link is the state of one direction between two hosts.
 type link struct {
-	key    uint64 // of its chances
-	number uint64 // of packets that entered, whatever their fate
-	rule   Rule   // last in force; last belongs to it
+	key    uint64 // seed of the link's random draws
+	number uint64 // number of packets that entered, including dropped ones
+	rule   Rule   // the rule under which last was computed
 	last   int64  // when the latest packet is due
 }
 
-// newLink is a fresh link. Its chances depend on the seed and the pair only.
+// newLink returns a link whose random draws depend only on the seed and the pair of hosts.
 func newLink(seed uint64, src, dst int) link {
 	return link{key: mix(mix(seed) + uint64(src)<<32 + uint64(dst))}
 }
@@ -45,7 +44,7 @@ func (l *link) plan(r *Rule, now int64) plan {
 	number := l.number
 	l.number++
 	if l.rule != *r {
-		// A new rule is a new wire: nothing waits for what the old one carries.
+		// After a rule change, new packets do not wait behind those delayed under the old rule.
 		l.rule, l.last = *r, 0
 	}
 	if r.Block {
@@ -68,13 +67,13 @@ func (l *link) draw(number uint64, which uint64) uint64 {
 // mix is the output function of SplitMix64.
 func mix(z uint64) uint64 { return new(sim.NewRand(z)).Uint64() }
 
-// chance is true for ppm of a million draws.
+// chance reports whether a uniform random draw falls within a probability of ppm millionths.
 func chance(draw uint64, ppm int64) bool {
 	part, _ := bits.Mul64(draw, million)
 	return int64(part) < ppm
 }
 
-// spread turns a draw into one of -width..+width.
+// spread maps a uniform random draw to the range -width..+width.
 func spread(draw uint64, width int64) int64 {
 	part, _ := bits.Mul64(draw, uint64(2*width+1))
 	return int64(part) - width

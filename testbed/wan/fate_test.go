@@ -12,7 +12,7 @@ import (
 
 const second = int64(time.Second)
 
-// someRule draws a rule within bounds that does not block.
+// someRule generates random valid rules that do not block.
 func someRule() *rapid.Generator[Rule] {
 	ppm := rapid.Int64Range(0, million)
 	return rapid.Custom(func(t *rapid.T) Rule {

@@ -20,29 +20,29 @@ import (
 
 const (
 	tunPath = "/dev/net/tun"
-	device  = "wan0" // the TUN in every host
-	// tunQueue is how many packets wait in a host's kernel for the switch; a
-	// burst of TCP is larger than the 500 that a TUN has by itself.
+	device  = "wan0" // name of the TUN device in every host
+	// tunQueue is how many packets a host's kernel buffers for the switch. The default of 500 is
+	// too small for a TCP burst.
 	tunQueue = 5000
 )
 
-// inside is what a host has in the kernel.
+// inside holds a host's kernel resources.
 type inside struct {
 	mu      sync.RWMutex // guards space
 	space   netns.NsHandle
-	tun     int // -1 once the switch has it
+	tun     int // file descriptor; -1 once it is passed to the switch
 	netlink *netlink.Handle
-	starts  chan func() // run on the thread that is the parent of its processes
+	starts  chan func() // functions to run on the thread that starts the host's processes
 }
 
-// newHost makes the namespace of a host with its TUN up and addressed. Routes
-// leads to further addresses that are reached through the switch.
+// newHost creates a host's network namespace, with its TUN device configured and up. routes lists
+// additional addresses that are reached through the switch.
 func newHost(position int, name string, routes []netip.Addr) (*Host, error) {
 	h := &Host{Name: name, V4: address4(position), V6: address6(position)}
 	h.inside = inside{space: netns.None(), tun: -1, starts: make(chan func())}
 	built := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // never unlocked: the thread is the host's
+		runtime.LockOSThread() // never unlocked: the thread stays in the host's namespace
 		err := h.build(routes)
 		built <- err
 		if err != nil {
@@ -58,7 +58,7 @@ func newHost(position int, name string, routes []netip.Addr) (*Host, error) {
 	return h, nil
 }
 
-// build runs on the thread of the host.
+// build creates the host's namespace and devices. It must run on the host's locked thread.
 func (h *Host) build(routes []netip.Addr) error {
 	space, err := netns.New()
 	if err != nil {
@@ -81,7 +81,7 @@ func (h *Host) build(routes []netip.Addr) error {
 	return h.address(routes)
 }
 
-// address configures the TUN.
+// address configures the TUN device's MTU, addresses and routes.
 func (h *Host) address(routes []netip.Addr) error {
 	nl := h.inside.netlink
 	link, err := nl.LinkByName(device)
@@ -100,7 +100,7 @@ func (h *Host) address(routes []netip.Addr) error {
 	for _, prefix := range []netip.Prefix{netip.PrefixFrom(h.V4, bits4), netip.PrefixFrom(h.V6, bits6)} {
 		addr := &netlink.Addr{IPNet: ipNet(prefix)}
 		if prefix.Addr().Is6() {
-			addr.Flags = unix.IFA_F_NODAD // otherwise tentative until a worker of the kernel has run
+			addr.Flags = unix.IFA_F_NODAD // otherwise the address is unusable until a kernel worker has run
 		}
 		if err := nl.AddrAdd(link, addr); err != nil {
 			return fmt.Errorf("add address %s: %w", prefix, err)
@@ -119,10 +119,11 @@ func ipNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-// openTUN makes a TUN in the namespace of this thread; it goes when the file
-// descriptor is closed.
+// openTUN creates a TUN device in this thread's namespace. Closing the file descriptor removes the
+// device.
 func openTUN(name string) (int, error) {
-	// Not as an os.File: the runtime's poller would wake up for every packet.
+	// Use a raw descriptor, because with an os.File the runtime's poller would wake up for every
+	// packet.
 	fd, err := unix.Open(tunPath, unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return -1, deviceError(err)
@@ -161,13 +162,13 @@ func (h *Host) close() error {
 		in.netlink.Close()
 	}
 	if in.space.IsOpen() {
-		errs = append(errs, in.space.Close()) // which makes it None
+		errs = append(errs, in.space.Close()) // also resets the handle to None
 		close(in.starts)
 	}
 	return errors.Join(errs...)
 }
 
-// releaseTUN gives the device of the host away.
+// releaseTUN transfers ownership of the host's TUN device to the caller.
 func (h *Host) releaseTUN() *os.File {
 	h.inside.mu.Lock()
 	defer h.inside.mu.Unlock()
@@ -176,7 +177,7 @@ func (h *Host) releaseTUN() *os.File {
 	return f
 }
 
-// enter puts this thread into the host.
+// enter moves the calling thread into the host's network namespace.
 func (h *Host) enter() error {
 	h.inside.mu.RLock()
 	defer h.inside.mu.RUnlock()
@@ -197,8 +198,8 @@ func (h *Host) Do(f func() error) error {
 	})
 }
 
-// Start starts cmd as a process of the host. The parent of the process, as its
-// Pdeathsig understands it, is a thread that lives until Close.
+// Start starts cmd in the host's network namespace. The parent thread, whose exit triggers
+// Pdeathsig, lives until Close.
 func (h *Host) Start(cmd *exec.Cmd) error {
 	h.inside.mu.RLock()
 	defer h.inside.mu.RUnlock()
@@ -231,9 +232,9 @@ func (h *Host) ListenPacket(network, address string) (c net.PacketConn, err erro
 	return c, err
 }
 
-// DialContext connects from inside the host. The address is a literal IP and a
-// port, or the path of a unix socket. A name would be looked up outside the host. A thread is
-// held until it is done.
+// DialContext connects from inside the host. The address is a literal IP and a port, or the path of
+// a unix socket; a name would be resolved outside the host. The call occupies an OS thread until it
+// returns.
 func (h *Host) DialContext(ctx context.Context, network, address string) (c net.Conn, err error) {
 	err = h.Do(func() error {
 		var d net.Dialer

@@ -18,36 +18,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The program runs in stages, which this variable distinguishes: as it was called; as the
-// init of the new namespaces, which sets them up, forwards signals and reaps; and inside,
-// where Isolate returns. New runs it once more, as the switch.
+// The program re-executes itself in stages, which stageVariable distinguishes. The first is the
+// original process. The second is the init process of the new namespaces, which sets them up,
+// forwards signals and reaps children. The third is the inner process, in which Isolate returns.
+// New runs the program once more, as the switch.
 const (
 	stageVariable = "SUBAK_WAN_STAGE"
 	stageInit     = "init"
 	stageInside   = "inside"
-	outcomeFD     = 3 // the init says through it whether all went well
+	outcomeFD     = 3 // the init process reports the result of its setup here
 	outcomeOK     = "ok"
 )
 
 const namespaces = syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID |
 	syscall.CLONE_NEWIPC | syscall.CLONE_NEWUTS
 
-// ErrNotIsolated says that the process is not in namespaces of its own.
+// ErrNotIsolated means that the process is not running in its own namespaces.
 var ErrNotIsolated = errors.New("wan: not in namespaces of its own")
 
-// Isolate runs the program again in fresh network, process, mount, IPC and host
-// name namespaces (for an ordinary user in a user namespace too) and returns nil
-// only in there: the innermost process sees itself as root, with a network that
-// has a loopback and nothing else and with a /proc of its own. The file system,
-// the working directory, arguments, environment and standard streams are those
-// of the caller.
+// Isolate re-executes the program in new network, process, mount, IPC and host name namespaces, and
+// for an unprivileged user also in a user namespace. It returns nil only in the inner process. That
+// process runs as root, with its own /proc and a network that has only loopback. It inherits the
+// file system, working directory, arguments, environment and standard streams.
 //
-// The calling process never returns then. It passes on HUP, INT, QUIT, TERM,
-// USR1 and USR2, waits, and ends with the status of the inner one (128 + n for a
-// death by signal n). If it is killed itself, the kernel kills everything inside.
+// On success, Isolate never returns in the calling process. That process forwards HUP, INT, QUIT,
+// TERM, USR1 and USR2, waits, and exits with the status of the inner process (128 + n for a death
+// by signal n). If it is killed, the kernel kills all processes in the namespaces.
 //
-// On an error the process continues unchanged. Call Isolate once, first in main or
-// TestMain, before any goroutine starts.
+// On an error, the process continues unchanged. Call Isolate once, first in main or TestMain,
+// before any goroutine starts.
 func Isolate() error {
 	switch os.Getenv(stageVariable) {
 	case stageInit:
@@ -68,7 +67,8 @@ func Isolate() error {
 	user := os.Geteuid() != 0
 	child, err := startInit(user)
 	if errors.Is(err, unix.EPERM) && !user {
-		// Root without the right to make namespaces, as in a plain container.
+		// This is root without permission to create namespaces, as in an unprivileged container.
+		// Retry with a user namespace.
 		child, err = startInit(true)
 	}
 	if err != nil {
@@ -111,8 +111,8 @@ func startInit(user bool) (*exec.Cmd, error) {
 	return nil, fmt.Errorf("the first process inside ended: %w", errors.Join(err, ended))
 }
 
-// newNamespaces asks for the namespaces, under a user namespace in which the
-// caller is root when user is set.
+// newNamespaces returns the attributes that start a process in new namespaces. If user is set, they
+// include a user namespace in which the caller is root.
 func newNamespaces(user bool) *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Cloneflags: namespaces}
 	if user {
@@ -123,7 +123,7 @@ func newNamespaces(user bool) *syscall.SysProcAttr {
 	return attr
 }
 
-// runInit runs the init. When it exits, the kernel kills all processes in its namespace.
+// runInit runs the init process. When it exits, the kernel kills all processes in its namespace.
 func runInit() int {
 	unix.CloseOnExec(outcomeFD)
 	outcome := os.NewFile(outcomeFD, "outcome")
@@ -154,8 +154,8 @@ func setUpAndStart() (*os.Process, error) {
 	return inner, nil
 }
 
-// setUp makes the namespaces usable. Mounts are private from here on; /sys
-// stays that of outside, so that /sys/fs/cgroup can be used.
+// setUp prepares the new namespaces, and makes all mounts private. It keeps the outer /sys, so that
+// /sys/fs/cgroup stays usable.
 func setUp() error {
 	if err := unix.Mount("none", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("make mounts private: %w", err)
@@ -173,8 +173,7 @@ func setUp() error {
 	return unix.Close(tun)
 }
 
-// reap waits for every process that ends, and returns the status of the one
-// given when that does.
+// reap reaps child processes until the one with the given pid exits, and returns its exit status.
 func reap(pid int) int {
 	for {
 		var ws unix.WaitStatus
@@ -197,7 +196,7 @@ func passedOn() chan os.Signal {
 	for _, s := range []os.Signal{
 		unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGUSR1, unix.SIGUSR2,
 	} {
-		if !signal.Ignored(s) { // as under nohup
+		if !signal.Ignored(s) { // a signal may be ignored, as under nohup
 			signal.Notify(c, s)
 		}
 	}
@@ -206,11 +205,11 @@ func passedOn() chan os.Signal {
 
 func forward(signals <-chan os.Signal, p *os.Process) {
 	for s := range signals {
-		_ = p.Signal(s) // it may have ended
+		_ = p.Signal(s) // the process may have exited
 	}
 }
 
-// status is the exit status that a finished process stands for.
+// status converts the error from waiting for a process to a shell-style exit status.
 func status(err error) int {
 	var exit *exec.ExitError
 	switch {

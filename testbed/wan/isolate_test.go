@@ -20,11 +20,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// roleVariable makes the test binary a program that uses Isolate, for a test to
-// watch from outside.
+// roleVariable makes the test binary act as a program that calls Isolate, so that a test can
+// observe it from outside.
 const roleVariable = "WAN_TEST_ROLE"
 
-// runRole is the program. It is isolated from the first line on.
+// runRole is the main function of the test binary when roleVariable is set. It calls Isolate first.
 func runRole(role string) int {
 	if err := Isolate(); err != nil {
 		fmt.Println("error:", err)
@@ -57,7 +57,7 @@ func runRole(role string) int {
 	select {}
 }
 
-// look prints what the inside is like.
+// look prints the network interfaces, processes and other properties of the isolated environment.
 func look() int {
 	links, _ := net.Interfaces()
 	for _, l := range links {
@@ -91,7 +91,7 @@ func overNetwork(wait bool) int {
 	fmt.Println(string(b[:k]), err)
 	if wait {
 		cmd := exec.Command("sleep", "1000")
-		cmd.Stdout = os.Stdout // held open for as long as it lives
+		cmd.Stdout = os.Stdout // the child holds the pipe open until it exits
 		fmt.Println(n.Hosts()[0].Start(cmd))
 		select {}
 	}
@@ -99,7 +99,7 @@ func overNetwork(wait bool) int {
 	return 0
 }
 
-// program is the test binary in a role.
+// program returns a command that runs the test binary in the given role.
 func program(t *testing.T, role string, args ...string) *exec.Cmd {
 	t.Helper()
 	needIsolation(t)
@@ -123,7 +123,8 @@ func TestStreamsArgumentsAndStatusPassThrough(t *testing.T) {
 
 func TestInsideIsOnlyALoopbackAndAFreshProc(t *testing.T) {
 	cmd := program(t, "look")
-	// What is mounted in a copy of a shared mount is seen in the original.
+	// Make the root mount shared, so that a mount that leaked from the namespace would be visible
+	// here.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SHARED, ""); err != nil {
 		t.Fatal(err)
 	}
@@ -163,10 +164,10 @@ func TestSignalsReachTheInnerProcessOnce(t *testing.T) {
 	}
 	expect("ready\n")
 	for _, s := range []syscall.Signal{unix.SIGTERM, unix.SIGINT, unix.SIGTERM, unix.SIGUSR2} {
-		if signal.Ignored(s) { // what the shell ignores for a job in the background stays ignored
+		if signal.Ignored(s) { // signals that the shell ignores for a background job stay ignored
 			continue
 		}
-		// To the whole group, as a terminal does at Ctrl-C.
+		// Signal the entire process group, as a terminal does on Ctrl-C.
 		if err := unix.Kill(-cmd.Process.Pid, s); err != nil {
 			t.Fatal(err)
 		}
@@ -204,15 +205,15 @@ func TestKillingTheOuterProcessKillsEverythingInside(t *testing.T) {
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	// Everything inside holds the pipe open: it ends when the last one is dead.
+	// All processes in the namespaces hold the pipe open, so EOF means that all have exited.
 	if _, err := io.Copy(io.Discard, pipe); err != nil {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait()
 }
 
-// device0666 puts an empty directory, or one with a device that everybody may open,
-// over /dev/net for the length of a test. The mounts of this process are private.
+// device0666 mounts a tmpfs over /dev/net for the duration of a test. If there is set, it contains
+// a TUN device node that any user may open. The mounts of this process are private.
 func device0666(t *testing.T, there bool) {
 	t.Helper()
 	needIsolation(t)
@@ -236,7 +237,7 @@ func device0666(t *testing.T, there bool) {
 	}
 }
 
-// asNobody makes a program one of an ordinary user.
+// asNobody makes cmd run as an unprivileged user.
 func asNobody(cmd *exec.Cmd) *exec.Cmd {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	cmd.Dir = "/"
@@ -279,7 +280,7 @@ func TestNothingIsMissingWhereIsolateWorked(t *testing.T) {
 	}
 }
 
-// dieWithParent ties a process to the thread that starts it.
+// dieWithParent makes a process exit when the thread that started it exits.
 func dieWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
 // burner starts a process that keeps one core busy until the test ends.

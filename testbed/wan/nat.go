@@ -11,21 +11,20 @@ const (
 	dynamicFirst = 40_000
 )
 
-// nat is the address translation of all hosts that have one. Mapping and
-// filtering do not depend on the remote end (RFC 4787, sections 4.1 and 5):
-// any host that learns the public port of a socket can send to it. TCP and UDP over
-// IPv4 only; fragments and other protocols (ICMP too) do not pass, since they
-// have no port. IPv6 is not translated.
+// nat performs the address translation for all hosts behind NAT. Mapping and filtering are
+// endpoint-independent (RFC 4787, sections 4.1 and 5): any host can send to a socket's public port.
+// It handles only TCP and UDP over IPv4. Fragments and other protocols, including ICMP, are dropped
+// because they have no port. IPv6 is not translated.
 type nat struct {
 	hosts    map[int]*translation
-	byPublic map[[4]byte]int // to its host
+	byPublic map[[4]byte]int // host index for each public address
 }
 
-// translation is that of one host.
+// translation holds the port mappings of one host behind NAT.
 type translation struct {
 	public [4]byte
 	out    map[endpoint]uint16 // from a port of the host to its public port
-	in     map[endpoint]uint16 // and back
+	in     map[endpoint]uint16 // from a public port to the host's port
 	next   uint16              // dynamic port to try
 }
 
@@ -65,8 +64,8 @@ func (t *translation) outgoing(protocol byte, inside uint16) uint16 {
 	return t.out[endpoint{protocol, inside}]
 }
 
-// translate rewrites a well-formed packet from host and returns its destination, or nobody
-// for an unknown address. It returns false if the packet is dropped.
+// translate rewrites a well-formed packet from host and returns its destination, or noHost for an
+// unknown address. It returns false if the packet is dropped.
 func (n *nat) translate(host int, packet []byte) (dst int, ok bool) {
 	if packet[0]>>4 != 4 {
 		return host6(packet[24:40]), true
@@ -78,7 +77,7 @@ func (n *nat) translate(host int, packet []byte) (dst int, ok bool) {
 	} else {
 		dst = host4(to[:])
 		if n.hosts[dst] != nil {
-			return noHost, false // the address that the translation hides
+			return noHost, false // the private address of a host behind NAT is unreachable
 		}
 	}
 	from := n.hosts[host]
@@ -105,12 +104,12 @@ func (n *nat) translate(host int, packet []byte) (dst int, ok bool) {
 // segment is a TCP segment or UDP datagram in its IPv4 packet.
 type segment struct {
 	protocol byte
-	ip, data []byte // the whole packet; from the ports on
-	checksum []byte // of the segment
+	ip, data []byte // the entire IP packet; the segment, starting with its ports
+	checksum []byte // the segment's checksum field
 }
 
-// segmentOf finds the segment in a well-formed IPv4 packet. False when there is
-// none, or only a part of one.
+// segmentOf finds the TCP or UDP segment in a well-formed IPv4 packet. It returns false for other
+// protocols, fragments and truncated headers.
 func segmentOf(packet []byte) (segment, bool) {
 	s := segment{protocol: packet[9], ip: packet, data: packet[int(packet[0]&15)*4:]}
 	if binary.BigEndian.Uint16(packet[6:])&0x3fff != 0 { // more fragments, or an offset
@@ -144,16 +143,17 @@ func (s *segment) rewrite(addressAt int, address [4]byte, portAt int, port uint1
 	binary.BigEndian.PutUint16(header, ^headerSum)
 	if s.protocol == protocolUDP {
 		if binary.BigEndian.Uint16(s.checksum) == 0 {
-			return // the sender computed none
+			return // a UDP checksum of 0 means that the sender computed none
 		}
 		if sum == 0xffff {
-			sum = 0 // a checksum that comes out as 0 is sent as its other form
+			sum = 0 // UDP transmits a computed checksum of 0 as 0xffff
 		}
 	}
 	binary.BigEndian.PutUint16(s.checksum, ^sum)
 }
 
-// adjustSum exchanges one word of a one's complement sum. Source: RFC 1624, eqn. 3.
+// adjustSum updates a one's complement sum after one word changes from was to is. Source: RFC 1624,
+// eqn. 3.
 func adjustSum(sum, was, is uint16) uint16 {
 	t := uint32(sum) + uint32(^was) + uint32(is)
 	t = t&0xffff + t>>16

@@ -24,7 +24,7 @@ func twoNATs() []NAT {
 	}
 }
 
-// segmentBytes is a TCP segment or UDP datagram in IPv4, with its checksums.
+// segmentBytes builds an IPv4 packet with a TCP segment or UDP datagram and valid checksums.
 func segmentBytes(protocol byte, from, to netip.AddrPort, options int, payload []byte) []byte {
 	length := map[byte]int{protocolTCP: 20, protocolUDP: 8}[protocol]
 	b := make([]byte, header4+options, header4+options+length+len(payload))
@@ -44,7 +44,7 @@ func segmentBytes(protocol byte, from, to netip.AddrPort, options int, payload [
 	return b
 }
 
-// setSums computes both checksums from everything they cover.
+// setSums recomputes the IP and transport checksums from scratch.
 func setSums(b []byte) {
 	header := int(b[0]&15) * 4
 	data := b[header:]
@@ -117,7 +117,7 @@ func TestADatagramWithoutAChecksumStaysWithoutOne(t *testing.T) {
 }
 
 func TestAChecksumThatComesOutAsZeroIsSentAsItsOtherForm(t *testing.T) {
-	// Some payload makes it so; each of the 65,536 is tried.
+	// Try all 65,536 two-byte payloads, one of which gives a checksum of 0.
 	n := newNAT(twoNATs())
 	seen := false
 	for word := range 1 << 16 {
@@ -143,11 +143,11 @@ func TestWhatATranslationLetsThrough(t *testing.T) {
 		name         string
 		host         int
 		from, to     netip.AddrPort
-		dst          int // nobody: dropped
+		dst          int // noHost if the packet is dropped
 		fromIs, toIs netip.AddrPort
 		change       func(p []byte)
 		learned      bool // host 0 has sent UDP from port 9 before
-		protocol     byte // 0: UDP
+		protocol     byte // 0 means UDP
 	}{
 		{name: "mapped out", host: 0, from: at(a, 7946), to: at(c, 1), dst: 2, fromIs: at(publicA, 17946), toIs: at(c, 1)},
 		{name: "mapped in", host: 2, from: at(c, 1), to: at(publicA, 80), dst: 0, fromIs: at(c, 1), toIs: at(a, 8080)},

@@ -10,8 +10,8 @@ import (
 
 const (
 	mtu = 1400 // of every link, in bytes; IPv6 needs 1280
-	// maxInFlight is how many packets the switch holds, about 130 MB. More are dropped and
-	// counted as Overflow.
+	// maxInFlight is how many packets the switch holds, about 130 MB. More are dropped and counted
+	// as Overflow.
 	maxInFlight = 65536
 )
 
@@ -21,9 +21,9 @@ type Net struct {
 	proc   *switchProcess
 	mu     sync.Mutex // guards rules and last
 	rules  []Rule     // as last sent to the switch
-	last   Stats      // as last heard from it
+	last   Stats      // as last received from the switch
 	closed sync.Once
-	err    error // of Close
+	err    error // the result of Close
 }
 
 // New builds the network and starts the switch, with all rules zero. Call Isolate first.
@@ -51,12 +51,12 @@ func New(cfg Config) (*Net, error) {
 	return n, nil
 }
 
-// Hosts are the hosts by their position in Config.Hosts.
+// Hosts returns the hosts in the order of Config.Hosts.
 func (n *Net) Hosts() []*Host { return n.hosts }
 
-// Set edits a copy of the rules, one call of edit for each ordered pair of two
-// hosts, and puts the whole copy in force at once, before it returns. A link that
-// becomes blocked loses what it carries. Close tells if the switch has failed.
+// Set calls edit for the rule of each ordered pair of distinct hosts, and atomically installs all
+// the edited rules before it returns. A link that becomes blocked drops its packets in flight. If
+// the switch has failed, Close reports the error.
 func (n *Net) Set(edit func(src, dst int, r *Rule)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -67,7 +67,7 @@ func (n *Net) Set(edit func(src, dst int, r *Rule)) {
 			}
 		}
 	}
-	_ = n.proc.call("Set", n.rules, new(int)) // fails only when it has ended
+	_ = n.proc.call("Set", n.rules, new(int)) // fails only if the switch has exited
 }
 
 // Stats returns the counts since New. After Close it repeats its last result.
@@ -100,8 +100,8 @@ func (n *Net) closeHosts() error {
 	return errors.Join(errs...)
 }
 
-// dropped is how many packets the kernel of a host dropped because the switch
-// did not read them in time.
+// dropped returns how many packets the host's kernel dropped because the switch did not read them
+// in time.
 func (h *Host) dropped() int64 {
 	h.inside.mu.RLock()
 	defer h.inside.mu.RUnlock()

@@ -14,10 +14,10 @@ const (
 	bits6   = 64
 )
 
-// noHost stands for an address that is no host's.
+// noHost is the host index for an address that belongs to no host.
 const noHost = -1
 
-// address4 and address6 are the addresses of a host by its position.
+// address4 and address6 return the addresses of the host with the given index.
 func address4(host int) netip.Addr {
 	id := host + 1
 	return netip.AddrFrom4([4]byte{10, 77, byte(id >> 8), byte(id)})
@@ -28,7 +28,7 @@ func address6(host int) netip.Addr {
 	return netip.AddrFrom16([16]byte{0: 0xfd, 1: 0x77, 14: byte(id >> 8), 15: byte(id)})
 }
 
-// host4 and host6 are the inverse, on the four or 16 bytes of an address.
+// host4 and host6 return the host index for a 4-byte or 16-byte address, or noHost.
 func host4(b []byte) int {
 	if b[0] != 10 || b[1] != 77 {
 		return noHost
@@ -43,9 +43,9 @@ func host6(b []byte) int {
 	return int(binary.BigEndian.Uint16(b[14:])) - 1
 }
 
-// ends says between which hosts a packet travels; either may be nobody. False
-// when the bytes are no IP packet: too short, of another version, or with
-// lengths that contradict one another.
+// ends returns the source and destination hosts of a packet; either may be noHost. It returns false
+// if the bytes are not an IP packet: too short, of an unknown version, or with inconsistent
+// lengths.
 func ends(p []byte) (src, dst int, ok bool) {
 	if len(p) < header4 {
 		return noHost, noHost, false

@@ -36,7 +36,7 @@ func edited(p []byte, change func(p []byte)) []byte {
 }
 
 func TestHostilePacketsAreCountedAndDropped(t *testing.T) {
-	solicitation := packet6(0, 1, make([]byte, 16)) // to all routers, from nobody
+	solicitation := packet6(0, 1, make([]byte, 16)) // a router solicitation from the unspecified address
 	copy(solicitation[8:], make([]byte, 16))
 	copy(solicitation[24:], []byte{0xff, 2, 15: 2})
 	for name, c := range map[string]struct {

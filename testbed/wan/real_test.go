@@ -32,13 +32,13 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	}
 	if err := Isolate(); err != nil {
-		// Every test that needs a network says so by itself.
+		// Tests that need the emulated network report the missing isolation themselves.
 		fmt.Fprintln(os.Stderr, err)
 	}
 	os.Exit(m.Run())
 }
 
-// needIsolation skips a test, with what is missing, where Isolate failed.
+// needIsolation skips the test if Isolate failed, and lists the missing prerequisites.
 func needIsolation(t testing.TB) {
 	t.Helper()
 	if os.Getenv(readyVariable) != strconv.Itoa(os.Getpid()) {
@@ -46,10 +46,11 @@ func needIsolation(t testing.TB) {
 	}
 }
 
-// patience is how long a test waits for what must come: far more than it takes.
+// patience is a generous timeout for events that must happen.
 const patience = 20 * time.Second
 
-// network builds a network for a test, or skips the test with what is missing.
+// network builds an emulated network for a test, or skips the test if the machine lacks the
+// prerequisites.
 func network(t testing.TB, cfg Config) *Net {
 	t.Helper()
 	needIsolation(t)
@@ -84,7 +85,7 @@ func packetSocket(t testing.TB, h *Host, a netip.Addr) *net.UDPConn {
 	return c.(*net.UDPConn)
 }
 
-// expect reads one datagram and checks what it says.
+// expect reads one datagram and checks its content.
 func expect(t testing.TB, c *net.UDPConn, want string) {
 	t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
@@ -104,7 +105,8 @@ func send(t testing.TB, from, to *net.UDPConn, text string) {
 	}
 }
 
-// settled waits until the switch has dealt with so many packets.
+// settled waits until the switch has received the given number of packets, and has delivered or
+// dropped all of them.
 func settled(t testing.TB, n *Net, received int64) Stats {
 	t.Helper()
 	for end := time.Now().Add(patience); ; {
@@ -190,7 +192,7 @@ func TestBlockCutsOneDirectionOnlyAndWhatIsInFlight(t *testing.T) {
 		}
 	}
 	n.Set(func(src, dst int, r *Rule) { r.Block = src == 0 })
-	n.Set(func(src, dst int, r *Rule) { *r = Rule{} }) // healed before it was due
+	n.Set(func(src, dst int, r *Rule) { *r = Rule{} }) // healed before the packet was due
 	send(t, x, y, "after")
 	expect(t, y, "after")
 	if s := settled(t, n, 4); s.Blocked != 2 || s.Delivered != 2 {
@@ -220,8 +222,8 @@ func TestABlockedHostKeepsItsLoopbackAndUnixSockets(t *testing.T) {
 	}
 }
 
-// fates sends numbered datagrams one way under a rule and returns what became
-// of them.
+// fates sends numbered datagrams over a lossy link, and returns the switch's counters and the
+// datagrams that arrived.
 func fates(t *testing.T, seed uint64, packets int) (Stats, []string) {
 	n := network(t, Config{Hosts: []string{"ams", "fra"}, Seed: seed})
 	n.Set(func(src, dst int, r *Rule) {
@@ -290,11 +292,12 @@ func TestProcessesOfAHostSeeItsNetworkOnly(t *testing.T) {
 }
 
 func TestCloseLeavesNothingBehind(t *testing.T) {
-	n := network(t, Config{Hosts: []string{"warm"}}) // what the runtime opens once is open now
+	n := network(t, Config{Hosts: []string{"warm"}}) // warm-up: the runtime opens some descriptors on first use
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
-	// A count would not do, since a collection may close what earlier tests have left.
+	// Compare the descriptors' targets instead of counting them, because a garbage collection may
+	// close descriptors left by earlier tests.
 	open := func() map[string]int {
 		files, err := os.ReadDir("/proc/self/fd")
 		if err != nil {

@@ -30,7 +30,7 @@ const (
 	service       = "Switch"
 )
 
-// startSwitch runs the switch and gives it the devices of the hosts.
+// startSwitch starts the switch process and passes it the hosts' TUN devices.
 func startSwitch(cfg Config, hosts []*Host) (*switchProcess, error) {
 	if os.Getenv(readyVariable) != strconv.Itoa(os.Getpid()) {
 		return nil, fmt.Errorf("%w: Isolate must have returned nil before New", ErrNotIsolated)
@@ -45,14 +45,14 @@ func startSwitch(cfg Config, hosts []*Host) (*switchProcess, error) {
 	files := []*os.File{theirs}
 	for _, h := range hosts {
 		tun := h.releaseTUN()
-		defer tun.Close() // the switch alone keeps it
+		defer tun.Close() // only the switch process keeps the device open
 		files = append(files, tun)
 	}
 	conn, err := net.FileConn(ours)
 	if err != nil {
 		return nil, fmt.Errorf("wan: control socket: %w", err)
 	}
-	// The same arguments, for a program that reads them before it calls Isolate.
+	// Pass the same arguments, in case the program parses them before it calls Isolate.
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), stageVariable+"="+stageSwitch)
@@ -73,12 +73,12 @@ func startSwitch(cfg Config, hosts []*Host) (*switchProcess, error) {
 	return p, nil
 }
 
-// switchProcess is the switch as its parent sees it.
+// switchProcess is the parent's handle for the switch process.
 type switchProcess struct {
 	cmd    *exec.Cmd
 	client *rpc.Client
 	ended  chan struct{} // closed when the process has ended
-	status error         // how; to be read after ended
+	status error         // the result of Wait; valid after ended is closed
 }
 
 func (p *switchProcess) call(method string, args, reply any) error {
@@ -88,7 +88,7 @@ func (p *switchProcess) call(method string, args, reply any) error {
 	return nil
 }
 
-// close ends the switch. It is an error if it had ended before.
+// close stops the switch process. It returns an error if the process had already exited.
 func (p *switchProcess) close() error {
 	select {
 	case <-p.ended:
@@ -96,7 +96,7 @@ func (p *switchProcess) close() error {
 		return fmt.Errorf("wan: the switch had ended: %w", p.status)
 	default:
 	}
-	_ = p.client.Close() // it ends by itself then; the kill is for one that hangs
+	_ = p.client.Close() // this makes the switch exit; the kill is in case it hangs
 	err := p.cmd.Process.Kill()
 	<-p.ended
 	if errors.Is(err, os.ErrProcessDone) {
@@ -107,8 +107,8 @@ func (p *switchProcess) close() error {
 
 // runSwitch runs the switch process until its control socket closes.
 func runSwitch() int {
-	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM) // the caller decides
-	runtime.GOMAXPROCS(2)                                 // one thread moves packets, one answers
+	signal.Ignore(unix.SIGHUP, unix.SIGINT, unix.SIGTERM) // the parent process decides when the switch exits
+	runtime.GOMAXPROCS(2)                                 // one thread forwards packets, and one serves RPCs
 	raisePriority()
 	f := os.NewFile(controlFD, "control")
 	unix.CloseOnExec(controlFD)
@@ -127,7 +127,7 @@ func runSwitch() int {
 	return 0
 }
 
-// control is what the switch process answers to, by net/rpc. [startSwitch] calls Start first.
+// control is the net/rpc service of the switch process. [startSwitch] calls Start first.
 type control struct{ core atomic.Pointer[core] }
 
 // Start makes the switch forward packets.
@@ -155,19 +155,19 @@ func (s *control) Start(cfg Config, _ *int) error {
 	return nil
 }
 
-// Set puts rules in force.
+// Set installs new link rules.
 func (s *control) Set(rules []Rule, _ *int) error { return s.core.Load().replace(rules) }
 
-// Stats reads the counts.
+// Stats returns the packet counters.
 func (s *control) Stats(_ int, stats *Stats) error {
 	*stats = s.core.Load().snapshot()
 	return nil
 }
 
 // raisePriority gives all present and future threads real-time priority, which needs root. The
-// kernel leaves at least 5 % of the machine to others (sched_rt_runtime_us).
+// kernel reserves at least 5 % of the CPU for other processes (sched_rt_runtime_us).
 func raisePriority() {
-	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0) // of this thread, and those it makes
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0) // applies to this thread and the threads that it creates
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {
 		return

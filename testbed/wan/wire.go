@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// batch is how many packets are read from a host before those due are delivered
-// and the next host is served.
+// batch is how many packets the switch reads from one host before it delivers due packets and
+// serves the next host.
 const batch = 64
 
-// wire moves packets between the devices and the core. It is one thread.
+// wire moves packets between the TUN devices and the core, on a single thread.
 type wire struct {
 	core   *core
-	tuns   []int // of the hosts, non-blocking
+	tuns   []int // non-blocking file descriptor of each host's device
 	start  time.Time
 	buffer []byte
 }
@@ -27,7 +27,8 @@ type wire struct {
 func run(c *core, tuns []int) error {
 	w := &wire{core: c, tuns: tuns, start: time.Now(), buffer: make([]byte, 1<<16)}
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0)
-	// ppoll alone would look at every device for each packet, and epoll alone waits whole milliseconds.
+	// Use ppoll on an epoll descriptor. ppoll alone would scan every device for each packet, and
+	// epoll alone has only millisecond timeouts.
 	devices, err := watch(tuns)
 	if err != nil {
 		return err
@@ -55,7 +56,8 @@ func run(c *core, tuns []int) error {
 	}
 }
 
-// watch returns an epoll whose events carry the number of a host that has sent something.
+// watch returns an epoll descriptor whose events carry the index of a host that has packets to
+// read.
 func watch(tuns []int) (epoll int, err error) {
 	epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	for host := 0; host < len(tuns) && err == nil; host++ {
@@ -64,10 +66,10 @@ func watch(tuns []int) (epoll int, err error) {
 	return epoll, os.NewSyscallError("epoll", err)
 }
 
-// now is the clock of the core, in ns.
+// now returns the time on the core's clock, in ns.
 func (w *wire) now() int64 { return int64(time.Since(w.start)) }
 
-// take reads what a host sent.
+// take reads up to batch packets from a host and passes them to the core.
 func (w *wire) take(host int) error {
 	for range batch {
 		n, err := unix.Read(w.tuns[host], w.buffer)
@@ -82,8 +84,8 @@ func (w *wire) take(host int) error {
 	return nil
 }
 
-// deliver writes all packets that are due; it returns how many ns remain until
-// the next one is, negative when none is under way.
+// deliver writes all packets that are due. It returns the ns until the next packet is due, or a
+// negative value if none is in flight.
 func (w *wire) deliver() int64 {
 	for {
 		dst, packet, wait, ok := w.core.next(w.now())
