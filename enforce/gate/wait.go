@@ -53,8 +53,8 @@ type waitCounters struct {
 	ended   [len(waitEndings)]atomic.Int64
 }
 
-// waitEndings holds the metric label for each queue.EndReason, and for waitAdmitted. queue.Hopeless is
-// counted as queue.Done.
+// waitEndings holds the metric label for each queue.EndReason, and for waitAdmitted.
+// queue.Infeasible is counted as queue.Done.
 var waitEndings = [...]string{ //nolint:gochecknoglobals // never changes
 	queue.Done: "refused", queue.TimedOut: "late", queue.Full: "full", queue.Canceled: "gone", queue.Stopped: "stopped", waitAdmitted: "admitted",
 }

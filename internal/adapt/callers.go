@@ -1,7 +1,7 @@
 package adapt
 
 // callers detects throttling that affects only some tenants or models, using a few counters that
-// can be summed over nodes. Each bit of the hash from Who splits all callers into two sides. If
+// can be summed over nodes. Each bit of a [HashCaller] result splits all callers into two sides. If
 // only one caller is throttled, some bit almost certainly has a side that is served and never
 // throttled.
 //

@@ -41,7 +41,7 @@ func (x *Exchange) traceWrites() {
 }
 
 // Outcome returns the last attempt's signal about the backend's capacity. The caller fills in Cost,
-// Who and Scope.
+// CallerHash and Scope.
 func (x *Exchange) Outcome() adapt.Outcome {
 	out := x.watched.Load().outcome
 	if f := x.failover; f != nil && f.failed && out.Verdict == adapt.Served { // a stream began with an error

@@ -19,7 +19,7 @@
 //
 // # Concurrency
 //
-// A Room is safe for concurrent use. It starts no goroutine, and holds no lock during an admission
+// A Queue is safe for concurrent use. It starts no goroutine, and holds no lock during an admission
 // attempt.
 package queue
 
@@ -46,7 +46,7 @@ type Queue struct {
 	mu        sync.Mutex // guards the fields below, and all lanes and turns
 	lanes     map[LaneKey]*lane
 	turns     map[LaneKey]*turn
-	short     map[uint64]int // by Line.Pool: the number of calls in lanes that wait for the pool's shared limits
+	short     map[uint64]int // by LaneKey.Pool: the number of calls in lanes that wait for the pool's shared limits
 	occupancy occupancy
 }
 
@@ -105,7 +105,7 @@ type EndReason uint8
 
 // The reasons why a wait ends.
 const (
-	Done       EndReason = iota // an attempt returned Look.Done
+	Done       EndReason = iota // an attempt returned AttemptResult.Done
 	TimedOut                    // Call.Most has passed
 	Full                        // the queue was full, or the call was evicted for another call
 	Canceled                    // the context has ended
@@ -113,7 +113,7 @@ const (
 	Infeasible                  // the call could not have been admitted before its deadline
 )
 
-// waiter is a queued call. Room.mu guards all fields except Call, wake and deadline.
+// waiter is a queued call. Queue.mu guards all fields except Call, wake and deadline.
 type waiter struct {
 	Call
 	wake         chan struct{}
@@ -123,11 +123,11 @@ type waiter struct {
 	shortfall    Shortfall // set if the call was removed as Infeasible
 }
 
-// lane is the FIFO queue of the calls that have the same Line.
+// lane is the FIFO queue of the calls that have the same LaneKey.
 type lane struct {
 	calls    list.List // of *waiter
 	turn     *turn
-	short    bool  // the lane's calls are counted in Room.short
+	short    bool  // the lane's calls are counted in Queue.short
 	contends bool  // the lane is waiting for its turn, or holds it
 	tag      int64 // fair queueing finish tag; see turn
 	forecast forecast

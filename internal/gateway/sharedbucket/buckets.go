@@ -79,7 +79,7 @@ type Advice struct {
 	Most    int64         // the maximum bucket capacity that this node can obtain
 	Rate    int64         // the minimum rate that the class can expect, per second
 	All     int64         // the combined rate of all nodes, per second
-	Earmark int64         // the tokens that smaller calls must leave for the waiting large call (Want.Claim)
+	Earmark int64         // the tokens that smaller calls must leave for the waiting large call (TokenDemand.Claim)
 	Dry     bool          // no peer had tokens to give
 	Lasting bool          // this node has a sustained shortage of tokens
 }

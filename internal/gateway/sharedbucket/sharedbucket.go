@@ -98,7 +98,7 @@ type Config struct {
 	PeriodLimit int64   // the configured limit for one period
 	ClusterRate int64   // the rate of all nodes together
 	Rates       []int64 // by class: this node's own rate, which determines its bucket capacity
-	MinSize     int64   // see Room.Least
+	MinSize     int64   // see Capacity.MinSize
 	// Reserve is the amount that fair tenants may have to leave in a bucket.
 	Reserve int64
 	Peers   []Peer // the live peers that may exchange tokens
