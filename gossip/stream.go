@@ -201,7 +201,7 @@ func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, names, reason str
 // secureStream is a connection after the exchange of salts.
 type secureStream struct {
 	conn        io.ReadWriteCloser
-	station     *sharedState
+	shared      *sharedState
 	fingerprint uint64 // this node's fingerprint at the time of the handshake
 	in, out     direction
 	unread      []byte // the rest of the last record
@@ -218,13 +218,13 @@ func (s *sharedState) newStream(conn io.ReadWriteCloser, key []byte, ours, their
 	keyOf := func(sender, receiver salt) direction {
 		return direction{sealKey: deriveKey(key, slices.Concat(sender[:], receiver[:]), "subak stream "+s.cfg.Cluster)}
 	}
-	return &secureStream{conn: conn, station: s, fingerprint: s.peers.own.Load(), out: keyOf(ours, theirs), in: keyOf(theirs, ours)}
+	return &secureStream{conn: conn, shared: s, fingerprint: s.peers.own.Load(), out: keyOf(ours, theirs), in: keyOf(theirs, ours)}
 }
 
 // revoked reports whether the stream's key was removed or this node's fingerprint has changed since
 // the handshake.
 func (s *secureStream) revoked() bool {
-	return s.station.peers.own.Load() != s.fingerprint || s.in.aead != nil && !s.station.keys.has(s.in.from)
+	return s.shared.peers.own.Load() != s.fingerprint || s.in.aead != nil && !s.shared.keys.has(s.in.from)
 }
 
 func (s *secureStream) Read(b []byte) (n int, err error) {

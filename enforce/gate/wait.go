@@ -130,7 +130,7 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 
 	g.proxy.Depart() // a waiting request puts no load on the backends
 	g.counters.waits.current.Add(1)
-	ending, short := g.deps.Room.Wait(r.Context(), in, func(crowd queue.Depth) queue.AttemptResult { return c.retryInQueue(g, r, crowd, began) })
+	ending, short := g.deps.Room.Wait(r.Context(), in, func(depth queue.Depth) queue.AttemptResult { return c.retryInQueue(g, r, depth, began) })
 	g.counters.waits.current.Add(-1)
 	c.wait.took = time.Since(began)
 	if !c.wait.inFlight {
@@ -152,7 +152,7 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 }
 
 // retryInQueue makes another admission attempt for a queued request whose turn has come.
-func (c *call) retryInQueue(g *Gate, r *http.Request, crowd queue.Depth, began time.Time) queue.AttemptResult {
+func (c *call) retryInQueue(g *Gate, r *http.Request, depth queue.Depth, began time.Time) queue.AttemptResult {
 	if !g.proxy.TryReturn() {
 		return queue.AttemptResult{Shared: true, RetryAfter: minPollInterval}
 	}
@@ -174,7 +174,7 @@ func (c *call) retryInQueue(g *Gate, r *http.Request, crowd queue.Depth, began t
 		}
 	}
 	if c.addSupplies(r.Context(), g, &found, waited); !c.keyRefused {
-		c.bill.ReportWaiting(o, found.RetryAfter, crowd, g.deps.Room.Cold())
+		c.bill.ReportWaiting(o, found.RetryAfter, depth, g.deps.Room.Cold())
 	}
 	return found
 }

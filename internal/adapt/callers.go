@@ -16,13 +16,13 @@ const (
 	sparedThrottles = 10
 )
 
-func (c *callers) add(who uint64, counter int) {
-	if who == 0 {
+func (c *callers) add(caller uint64, counter int) {
+	if caller == 0 {
 		return
 	}
 	for i := range c {
 		switch {
-		case i > 0 && who>>(i-1)&1 == 0:
+		case i > 0 && caller>>(i-1)&1 == 0:
 		case counter == served:
 			c[i].served += callerUnit
 		default:

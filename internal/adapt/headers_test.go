@@ -74,16 +74,16 @@ func FuzzReadHeaders(f *testing.F) {
 		f.Add(c.lines)
 	}
 	f.Fuzz(func(t *testing.T, lines string) {
-		said := ReadHeaders(header(lines), wall)
-		for _, q := range []Quota{said.Requests, said.Tokens} {
-			if min(q.Limit, q.Remaining, int64(q.Reset), int64(q.Window), int64(said.RetryAfter)) < 0 || max(q.Limit, q.Remaining) > maxStated || max(q.Reset, q.Window) > maxReset {
-				t.Fatalf("%+v", said)
+		signals := ReadHeaders(header(lines), wall)
+		for _, q := range []Quota{signals.Requests, signals.Tokens} {
+			if min(q.Limit, q.Remaining, int64(q.Reset), int64(q.Window), int64(signals.RetryAfter)) < 0 || max(q.Limit, q.Remaining) > maxStated || max(q.Reset, q.Window) > maxReset {
+				t.Fatalf("%+v", signals)
 			}
 		}
 		c := newFleet(1)
-		c.respond = func(int) Outcome { return Outcome{Verdict: Served, Latency: time.Millisecond, Signals: said} }
+		c.respond = func(int) Outcome { return Outcome{Verdict: Served, Latency: time.Millisecond, Signals: signals} }
 		if got := c.run(4 * time.Second)[0].Factor; got < DefaultMin || got > One {
-			t.Fatalf("factor %d after %+v", got, said)
+			t.Fatalf("factor %d after %+v", got, signals)
 		}
 	})
 }

@@ -105,4 +105,4 @@ func hash(h uint32, s string) uint32 {
 
 // WithCredentials refines a result of [HashCaller] by the credentials of a request, for callers that have
 // no tenant and may share an address.
-func WithCredentials(who uint64, s *Scope) uint64 { return who ^ uint64(s[byCredential]) }
+func WithCredentials(caller uint64, s *Scope) uint64 { return caller ^ uint64(s[byCredential]) }

@@ -126,11 +126,11 @@ func (bill *Bill) Forecast() (o Forecast) {
 // ReportWaiting reports the requests that wait with a refused bill as demand, until the bill's next
 // admission attempt. Requests that are blocked by their own tenant's limit add no demand to the
 // shared limits.
-func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, crowd queue.Depth, cold bool) {
+func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, depth queue.Depth, cold bool) {
 	tickets := bill.tickets()
 	for i := range tickets {
 		if t := &tickets[i]; refuses(t) && t.Cause().OfTenant() == o.OwnLimit {
-			if t.ReportWaiting(bill.Decided, rest, crowd.InLane, crowd.InPool); cold {
+			if t.ReportWaiting(bill.Decided, rest, depth.InLane, depth.InPool); cold {
 				t.ReportWaitingCold(bill.Decided)
 			}
 		}
