@@ -5,8 +5,8 @@
 #   docker build -f docker/Dockerfile --target cluster .          and the traffic of the compose file
 #   docker build -f docker/Dockerfile --target prebuilt .         the same from bin/image/, no base image needed
 #
-# The stages that need no base image come first: the classic builder works through
-# all stages up to the one it is asked for.
+# The stages that need no base image come first: the classic builder builds
+# all stages up to the requested one.
 ARG GO=1.26
 
 FROM scratch AS base

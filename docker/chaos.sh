@@ -4,13 +4,13 @@
 #   isolate NODES             take each of NODES off the WAN (docker network disconnect)
 #   partition A,B[/C,D]       cut the WAN between groups; nodes that are not named
 #                             are one more group                          (nft)
-#   oneway FROM TO            what FROM sends no longer reaches TO         (nft)
-#   loss PERCENT [NODES]      lose that much of what reaches NODES         (nft)
+#   oneway FROM TO            drop the packets from FROM to TO             (nft)
+#   loss PERCENT [NODES]      drop that percentage of packets to NODES     (nft)
 #   heal                      undo all of these, and resume paused nodes
 #   kill | stop | start | restart | pause | resume NODES
-#   status                    ask every node
+#   status                    print the status of every node
 #   await [FLAG...]           wait for a state of the cluster: traffic await --help
-#   reset                     the origin forgets what it saw
+#   reset                     clear the origin's record of arrivals
 #   verdict                   was the budget kept since the reset? 0 yes, 1 no, 4 unknown
 #
 # NODES is a list such as ams,fra, or all. A restarted node has lost its nft rules.
@@ -31,7 +31,7 @@ usage() {
     sed -n '2,/^set /{/^set /d;s/^# \{0,1\}//;p}' "$0"
 }
 
-# address NODE: on the WAN, as compose.yaml fixes it.
+# address NODE: prints the node's fixed WAN address from compose.yaml.
 address() {
     case $1 in
     ams) echo 10.207.7.11 ;;
@@ -43,7 +43,7 @@ address() {
     esac
 }
 
-# nodes LIST: one name a line, checked.
+# nodes LIST: validates the names and prints one per line.
 nodes() {
     local list=${1:-} name
     if [[ -z $list ]]; then
@@ -59,7 +59,7 @@ nodes() {
     done
 }
 
-# container SERVICE: its id, whether it runs or not.
+# container SERVICE: prints the container's id, whether it is running or not.
 container() {
     local id
     id=$(docker ps -aq --filter "label=com.docker.compose.project=$project" --filter "label=com.docker.compose.service=$1")
@@ -81,7 +81,7 @@ state() {
     docker inspect --format '{{.State.Status}}' "$(container "$1")"
 }
 
-# on_wan NODE: is it connected?
+# on_wan NODE: succeeds if the node is connected to the WAN.
 on_wan() {
     [[ -n $(docker inspect --format "{{with index .NetworkSettings.Networks \"${project}_wan\"}}yes{{end}}" "$(container "$1")") ]]
 }
@@ -115,7 +115,7 @@ isolate() {
     done
 }
 
-# group_of NODE GROUP...: which of them it is in; 0 for none.
+# group_of NODE GROUP...: prints the number of the node's group, or 0 for none.
 group_of() {
     local name=$1 i=0 group
     shift
@@ -137,7 +137,7 @@ partition() {
     done
     for to in "${all[@]}"; do
         if [[ $(state "$to") != running ]]; then
-            continue # it hears nobody, and its rules would be gone when it starts
+            continue # a stopped node receives nothing, and would lose its rules at its start
         fi
         for from in "${all[@]}"; do
             if [[ $(group_of "$from" "${groups[@]}") != $(group_of "$to" "${groups[@]}") ]]; then
@@ -174,7 +174,7 @@ heal() {
     done
 }
 
-# each COMMAND NODES: a docker command on every one of them.
+# each COMMAND NODES: runs a docker command for each of the nodes.
 each() {
     local ids
     ids=$(containers "$2")

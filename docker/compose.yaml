@@ -1,5 +1,5 @@
-# Five PoPs that share the capacity of one origin, and the clients that want more
-# of it. One command, from the top of the repository:
+# Five PoPs that share the capacity of one origin, and clients whose demand exceeds
+# it. One command, from the top of the repository:
 #
 #   docker compose -f docker/compose.yaml up --build
 #
@@ -12,7 +12,7 @@
 x-node: &node
   image: ${SUBAK_IMAGE:-subak-cluster}
   # The flag is for the first start. With its volume a node ignores it afterwards;
-  # see docs/operate/run.md for what it means without.
+  # see docs/operate/run.md for its effect without a volume.
   command: ["run", "--bootstrap"]
   depends_on: [origin]
   stop_grace_period: 15s
@@ -49,7 +49,7 @@ services:
     networks: {site-sin: {}, wan: {ipv4_address: 10.207.7.15, aliases: [sin.wan]}}
     ports: ["127.0.0.1:8085:8080", "127.0.0.1:7955:7947"]
 
-  # Enforces nothing, remembers every arrival, and judges by the bound.
+  # Enforces no limit. It records every arrival and checks the arrivals against the bound.
   origin:
     build:
       context: ..
@@ -99,7 +99,7 @@ services:
     ports: ["127.0.0.1:3000:3000"]
 
 networks:
-  # Fixed addresses, so that a node that was cut off comes back as what it was. If
+  # Fixed addresses, so that a node that was cut off reconnects with the same address. If
   # the subnet is taken on your machine, change it here and in the nodes above.
   wan: {internal: true, ipam: {config: [{subnet: 10.207.7.0/24}]}}
   site-ams: {}

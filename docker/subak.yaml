@@ -3,7 +3,7 @@
 cluster: {name: compose}
 gossip:
   seeds: ["ams.wan:7946", "fra.wan:7946", "iad.wan:7946"]
-  # Everybody knows this key. For anything but a demonstration: subak keygen.
+  # This key is public. For anything but a demo, generate one with subak keygen.
   keys: ["ZG9ja2VyL2NvbXBvc2UueWFtbCBkZW1vIGtleSAhISE="]
   profile: lan
 # Open within the networks of the compose file, so that Prometheus and a browser on

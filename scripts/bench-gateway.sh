@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# bench-gateway.sh LITELLM: measure a gateway beside LiteLLM's proxy, the program LITELLM. All of it
-# runs in a network namespace that has only loopback, so LiteLLM reaches nobody.
+# bench-gateway.sh LITELLM: benchmark the gateway against LiteLLM's proxy, the program LITELLM. Everything
+# runs in a network namespace that has only loopback, so LiteLLM cannot reach the network.
 set -euo pipefail
 litellm=$(command -v "${1:?name the program litellm, as in make bench-gateway LITELLM=/opt/env/bin/litellm}")
 litellm=$(realpath -s "$litellm")

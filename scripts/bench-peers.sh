@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# bench-peers.sh [flags of bench-peers]: build subak and the benchmark, measure
-# ours beside others, and keep the report. Exits with 1 where a claim falls short.
-# With "test" first: the tests of the benchmark itself, whose module is its own,
+# bench-peers.sh [flags of bench-peers]: build subak and the benchmark, compare Subak
+# with other limiters, and save the report. Exits with 1 if an expectation is not met.
+# With "test" as the first argument, it runs the tests of the benchmark's own module
 # and a smoke run.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # check.sh NAME COMMAND...: run a `go test` command, show its output, and close
 # with one line: the verdict, how many packages and the time. In CI a skipped
-# test is a failure: what a test needs must be installed by scripts/setup.sh.
+# test is a failure: every dependency of a test must be installed by scripts/setup.sh.
 set -uo pipefail
 name=$1
 shift

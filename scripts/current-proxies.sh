@@ -1,13 +1,13 @@
 #!/bin/sh
 # Unpacks nginx and HAProxy of a newer Debian into bin/current, with the libraries that they
-# need. The doors tests run them beside the machine's own. Nothing is installed, and no root is
+# need. testbed/proxies runs them as well as the machine's own. Nothing is installed, and no root is
 # needed. The packages come from the Debian mirror that apt uses here, or from DEBIAN_MIRROR.
 set -eu
 cd "$(dirname "$0")/.."
 suite=trixie
 target=$PWD/bin/current
 
-# Without its lists, as in a fresh container, apt cannot tell which source is Debian's.
+# Without its package lists, as in a fresh container, apt cannot tell which source is Debian's.
 # shellcheck disable=SC2016
 sources() { apt-get indextargets --format '$(REPO_URI)' "$@"; }
 mirror=${DEBIAN_MIRROR:-$({ sources 'Label: Debian' && sources --no-release-info | grep '/debian/$'; } | head -n 1)}

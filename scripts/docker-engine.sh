@@ -4,10 +4,10 @@
 #
 # The engine lives in fresh namespaces (network, mounts, processes, cgroups) with
 # its files in memory: when COMMAND ends everything is gone, containers included.
-# There is no network to the outside. LOG gets what the engine says. Exit status:
+# There is no network to the outside. LOG gets the engine's output. Exit status:
 # that of COMMAND, or 75 if no engine came up.
 set -euo pipefail
-# Where Debian keeps the commands of root.
+# Debian installs administrative commands in sbin.
 PATH=$PATH:/usr/sbin:/sbin
 
 # mount_cgroups: mounts the machine's cgroup hierarchies in this namespace. The engine
@@ -54,7 +54,7 @@ inside() {
         if docker version >/dev/null 2>&1; then
             exec_status=0
             "$@" || exec_status=$?
-            kill "$engine" # so that it takes down what COMMAND has left
+            kill "$engine" # so that the engine stops any containers that COMMAND left running
             wait "$engine" || true
             exit "$exec_status"
         fi

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# docker-smoke.sh: the compose cluster as a check. It builds the image from a binary
+# docker-smoke.sh: smoke test of the compose cluster. It builds the image from a binary
 # built here (no base image, no registry), brings up five PoPs, origin and clients,
-# cuts, kills and pauses by docker/chaos.sh, and takes the origin's verdict. With
-# Debian's prometheus at hand it also proves that every panel of the dashboard shows
+# partitions, kills and pauses nodes with docker/chaos.sh, and checks the origin's verdict.
+# If Debian's prometheus is installed, it also checks that every panel of the dashboard shows
 # something and that the alerts notice a partition.
 #
 # It uses the running engine, or else a temporary one from docker-engine.sh, which
@@ -11,7 +11,7 @@
 # REASON"; only the last has exit status 1. SMOKE_LOGS=DIR keeps the logs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-# Where Debian keeps the commands of root.
+# Debian installs administrative commands in sbin.
 PATH=$PATH:/usr/sbin:/sbin
 
 chaos=docker/chaos.sh
@@ -48,7 +48,7 @@ fail() {
     exit 1
 }
 
-# compose ARG...: whichever of the two versions is there.
+# compose ARG...: runs whichever version of Docker Compose is installed.
 compose() {
     if docker compose version >/dev/null 2>&1; then
         docker compose -f docker/compose.yaml "$@"
@@ -67,15 +67,15 @@ quietly() {
     }
 }
 
-# ---- the test, with an engine that answers: docker-smoke.sh --run DIR ----------
+# ---- the test, with a running engine: docker-smoke.sh --run DIR ----------
 
-# await GROUPS: until the nodes are ready, see just their group, and admit.
+# await GROUPS: waits until the nodes are ready, see only their own group, and admit requests.
 await() {
     printf '%10s%s: ' '' "${1:-all together}"
     $chaos await --serving --timeout 40s ${1:+--groups "$1"} || fail "the nodes never got there: ${1:-all together}"
 }
 
-# start_prometheus: it scrapes what the compose file publishes on this machine.
+# start_prometheus: starts a Prometheus that scrapes the ports published by the compose file.
 start_prometheus() {
     sed -e 's/ams:7947/127.0.0.1:7951/; s/fra:7947/127.0.0.1:7952/; s/iad:7947/127.0.0.1:7953/' \
         -e 's/gru:7947/127.0.0.1:7954/; s/sin:7947/127.0.0.1:7955/' \
@@ -167,7 +167,7 @@ observed() {
 finish() {
     local status=$? label="label=com.docker.compose.project=$SUBAK_PROJECT" left
     trap - EXIT
-    set +e # the first failure is the one to tell of
+    set +e # report only the first failure
     if [[ $status -ne 0 ]]; then
         docker ps --all --filter "$label"
         compose logs --no-color >"$dir/logs/containers.log" 2>&1
@@ -209,7 +209,7 @@ SMOKE_BEGAN=${EPOCHREALTIME//[.,]/}
 export SMOKE_BEGAN
 [[ $(uname) == Linux ]] || skip "the faults need Linux"
 [[ $(id -u) -eq 0 ]] || skip "cutting containers off needs root"
-have="chromium qemu" # needs of other tests
+have="chromium qemu" # only other tests need these
 engine=our
 if docker info >/dev/null 2>&1; then
     engine=the
@@ -229,7 +229,7 @@ dir=$(mktemp -d "${TMPDIR:-/tmp}/subak-smoke-XXXXXX")
 told="" # the last line has been printed
 trap '[[ -n $told ]] || echo "docker: FAILED, see above"; rm -rf "$dir"' EXIT
 mkdir -p "$dir/logs" bin/image
-SMOKE_BEGAN=${EPOCHREALTIME//[.,]/} # what was installed does not count
+SMOKE_BEGAN=${EPOCHREALTIME//[.,]/} # exclude the installation time
 step "binaries"
 version=$(git describe --tags --always --dirty 2>/dev/null || echo dev)
 CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$version" -o bin/image/subak ./cmd/subak

@@ -23,10 +23,10 @@ while read -r dir name; do
         go test -c -vet=off -gcflags="$module/...=-d=libfuzzer" -ldflags='-s -w' -o "$work/test" "./$dir" >"$work/log" 2>&1 || fail
         built=$dir
     fi
-    # Shrinking an input that is only interesting can take a minute, so that is bounded too.
+    # Minimizing an input that merely adds coverage can take a minute, so that is bounded too.
     (cd "$dir" && "$work/test" -test.run '^$' -test.fuzz "^$name\$" -test.fuzztime "$time" \
         -test.fuzzminimizetime 500x -test.fuzzcachedir "$corpus/$dir") >"$work/log" 2>&1 </dev/null || fail
-    # Without counters the fuzzer still runs, but blindly, and does not print this.
+    # Without counters the fuzzer still runs, but without coverage guidance, and does not print this text.
     grep 'new interesting' "$work/log" | tail -n 1 || fail
     n=$((n + 1))
 done < <(git grep -oE '^func Fuzz[A-Za-z0-9_]+' -- '*_test.go' | sed -E 's|/[^/]*:func | |' | sort)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# golden.sh: the allocation, the demand traces and the emulated delays must be the
-# same bits on every build. Runs the golden tests on amd64 v1, amd64 v3 and 386;
+# golden.sh: the allocation, the demand traces and the emulated delays must be
+# bit-identical on every build. Runs the golden tests on amd64 v1, amd64 v3 and 386;
 # arm64 is cross-compiled and, where an emulator is installed, run.
 set -euo pipefail
 packages=(allocator internal/sim/contention internal/sim/topology)

@@ -33,7 +33,7 @@ packages() {
 # boot runs the container until the test powers it off.
 boot() (
     options=(--quiet --boot --register=no --private-network --link-journal=no --console=pipe --machine="subak-test-$$")
-    if [[ ! -d /run/systemd/system ]]; then # no service manager here gives it a control group
+    if [[ ! -d /run/systemd/system ]]; then # no service manager is running to give the container a control group
         options+=(--keep-unit)
         for group in $(cgroups); do
             mkdir "$group"

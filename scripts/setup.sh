@@ -8,28 +8,28 @@
 #   With apt: the current releases of nginx and HAProxy are unpacked into bin/current.
 #   Anywhere else: prints what is missing and how a test behaves without it.
 #
-# Quiet, safe to run again, never asks. Exit status 0 unless apt or npm failed.
-# SETUP_SKIP="chromium qemu" leaves those out. SETUP_WITH="docker" adds the needs of
-# that group, which are too large for every machine.
+# Quiet, safe to run again, never prompts. Exit status 0 unless apt or npm failed.
+# SETUP_SKIP="chromium qemu" leaves those out. SETUP_WITH="docker" adds the dependencies of
+# that group, which are too large to install by default.
 set -eu
 cd "$(dirname "$0")/.."
 tools=bin/tools
 
-# One line per need: NAME | COMMANDS, any of which means it is there | SOURCE |
+# One line per dependency: NAME | COMMANDS, any of which shows that it is installed | SOURCE |
 # its PACKAGES there | what needs it | GROUP, empty for always.
 needs() {
 	cat <<-'LIST'
 		chromium|chromium chromium-browser google-chrome|Debian|chromium|the dashboard test|
-		nginx|nginx /usr/sbin/nginx|Debian|nginx|the doors and dashboard tests|
-		nginx-lua|/usr/lib/nginx/modules/ngx_http_lua_module.so|Debian|libnginx-mod-http-lua|the doors test and make bench-peers|
-		caddy|caddy|Debian|caddy|the doors test|
-		haproxy|haproxy /usr/sbin/haproxy|Debian|haproxy|the doors test|
-		current-proxies|bin/current/bin/haproxy|a newer Debian|haproxy nginx|the doors test|
-		curl|curl|Debian|curl|the doors test|
-		traefik|traefik|conda-forge|traefik=3.7.1|the doors test|
-		current-caddy|bin/current-caddy/bin/caddy|conda-forge, apart|caddy=2.11.2|the doors test|
-		old-traefik|bin/old-traefik/bin/traefik|conda-forge, apart|traefik=2.11.2|the doors test|
-		grpcurl|grpcurl|conda-forge|grpcurl=1.9.3|the doors test|
+		nginx|nginx /usr/sbin/nginx|Debian|nginx|the proxy and dashboard tests|
+		nginx-lua|/usr/lib/nginx/modules/ngx_http_lua_module.so|Debian|libnginx-mod-http-lua|the proxy tests and make bench-peers|
+		caddy|caddy|Debian|caddy|the proxy tests|
+		haproxy|haproxy /usr/sbin/haproxy|Debian|haproxy|the proxy tests|
+		current-proxies|bin/current/bin/haproxy|a newer Debian|haproxy nginx|the proxy tests|
+		curl|curl|Debian|curl|the proxy tests|
+		traefik|traefik|conda-forge|traefik=3.7.1|the proxy tests|
+		current-caddy|bin/current-caddy/bin/caddy|conda-forge, apart|caddy=2.11.2|the proxy tests|
+		old-traefik|bin/old-traefik/bin/traefik|conda-forge, apart|traefik=2.11.2|the proxy tests|
+		grpcurl|grpcurl|conda-forge|grpcurl=1.9.3|the proxy tests|
 		wrk|wrk|Debian|wrk|the load tool test and make bench-peers|
 		redis|redis-server|Debian|redis-server|make bench-peers|
 		qemu|qemu-aarch64-static qemu-aarch64|Debian|qemu-user-static|running the arm64 golden-hash test|
@@ -46,7 +46,7 @@ needs() {
 	LIST
 }
 
-# present COMMANDS: is one of them on the path, among the project's own, or a file?
+# present COMMANDS: succeeds if one of them is on the PATH, among the project's tools, or a file.
 present() {
 	for command in $1; do
 		if command -v "$command" >/dev/null 2>&1 || [ -x "$tools/bin/$command" ] || [ -f "$command" ]; then
@@ -56,7 +56,7 @@ present() {
 	return 1
 }
 
-# skipped NAME: did the caller ask to leave it out?
+# skipped NAME: succeeds if SETUP_SKIP lists the dependency.
 skipped() {
 	case " ${SETUP_SKIP:-} " in
 	*" $1 "*) return 0 ;;
@@ -64,7 +64,7 @@ skipped() {
 	return 1
 }
 
-# wanted GROUP: is it of every machine, or did the caller ask for it?
+# wanted GROUP: succeeds if the group is empty (always wanted) or listed in SETUP_WITH.
 wanted() {
 	case " ${SETUP_WITH:-} " in
 	*" $1 "*) return 0 ;;
@@ -89,7 +89,7 @@ quietly() {
 	return "$status"
 }
 
-# missing SOURCE: its lines of needs() that are neither present nor left out.
+# missing SOURCE: prints the source's lines of needs() that are neither installed nor skipped.
 missing() {
 	needs | while IFS='|' read -r name commands source packages reason group; do
 		if [ "$source" = "$1" ] && wanted "$group" && ! skipped "$name" && ! present "$commands"; then
@@ -98,19 +98,19 @@ missing() {
 	done
 }
 
-# tell LINES: says of each line of missing() what is not there.
+# tell LINES: reports the missing dependency on each line of missing().
 tell() {
 	echo "$1" | while IFS='|' read -r name source packages reason; do
 		echo "setup: missing $name ($source: $packages), needed for $reason; that test is skipped without it"
 	done
 }
 
-# packages LINES: those of all lines, in one.
+# packages LINES: prints the packages of all lines on one line.
 packages() {
 	echo "$1" | cut -d'|' -f3 | paste -sd ' ' -
 }
 
-# from_forge LINES: a failure is told and no more, as the rest can be tested without.
+# from_forge LINES: installs from conda-forge. A failure is only reported, since other tests can still run.
 from_forge() {
 	if ! command -v micromamba >/dev/null 2>&1; then
 		tell "$1"
@@ -127,7 +127,7 @@ from_forge() {
 	quietly micromamba create -y -p "$tools" --override-channels -c conda-forge $packages || tell "$1"
 }
 
-# from_forge_apart LINES: each goes to bin/NAME, where it hides no other release of its program.
+# from_forge_apart LINES: installs each into bin/NAME, where it shadows no other release of its program.
 from_forge_apart() {
 	if ! command -v micromamba >/dev/null 2>&1; then
 		tell "$1"
@@ -149,9 +149,9 @@ from_debian() {
 	fi
 	packages=$(packages "$1")
 	echo "setup: installing $packages" >&2
-	# A daemon among them is for a test to start, not for the machine, whose ports 80
-	# and 443 it would take. policy-rc.d says so to every way in which a package starts
-	# one, runlevel 1 to init scripts that do not ask it; and none comes up at the next boot.
+	# Only tests may start the installed daemons, which would otherwise take ports 80 and 443.
+	# policy-rc.d stops packages from starting them, and runlevel 1 stops init scripts that
+	# ignore policy-rc.d. The daemons are also disabled for the next boot.
 	policy=/usr/sbin/policy-rc.d
 	if [ ! -e "$policy" ]; then
 		trap 'rm -f "$policy"' EXIT
@@ -173,7 +173,7 @@ from_debian() {
 	fi
 }
 
-# from_newer_debian LINES: a failure is told and no more.
+# from_newer_debian LINES: unpacks packages of a newer Debian. A failure is only reported.
 from_newer_debian() {
 	if [ ! -e /etc/debian_version ]; then
 		tell "$1"
@@ -200,7 +200,7 @@ lacking=$(missing "a newer Debian")
 if [ -n "$lacking" ]; then
 	from_newer_debian "$lacking"
 fi
-# The SDKs of the lock file, unless those are installed already. npm notes what it has installed.
+# Install the SDKs of the lock file, unless npm's own record shows that they are installed.
 sdks=testbed/sdks
 if wanted sdks && present npm && [ -z "$(find "$sdks/node_modules/.package-lock.json" -newer "$sdks/package-lock.json" 2>/dev/null)" ]; then
 	echo "setup: installing the SDKs of OpenAI and Anthropic into $sdks/node_modules" >&2

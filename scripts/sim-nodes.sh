@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the campaign of whole nodes: sim-nodes.sh TEST_BINARY FROM SEEDS JOBS [flags of the test].
+# Runs the randomized simulation of complete nodes: sim-nodes.sh TEST_BINARY FROM SEEDS JOBS [flags of the test].
 # Seeds run in batches, each in a process with one thread, because virtual time gains nothing from
-# more. The output of a batch that fails stays in bin/sim-nodes.
+# more threads. The output of a batch that fails stays in bin/sim-nodes.
 set -euo pipefail
 binary=$1 from=$2 seeds=$3 jobs=$4
 shift 4

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # steps.sh TARGET...: makes the targets in turn, and says how long each took, and how much CPU.
-# It stops at the first that fails. They do not overlap, because several measure time on two cores.
+# It stops at the first that fails. They do not overlap, because several depend on timing and the machine may have only two cores.
 #
-# The word beside:A,B starts a lane that makes A and then B, which must not depend on time. A lane gets
+# The argument beside:A,B starts a background lane that makes A and then B, which must not depend on timing. A lane gets
 # only the CPU that the other steps leave idle, and its output comes last.
 set -uo pipefail
 cd "$(dirname "$0")/.."
@@ -34,7 +34,7 @@ await_lanes() {
 # step NAME COMMAND...
 step() {
     local start=$SECONDS rc user system TIMEFORMAT='%0U %0S'
-    (time "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/cpu" # in a subshell, or a lane that ends meanwhile would count
+    (time "${@:2}" 2>&3 3>&-) 3>&2 2>"$work/cpu" # in a subshell, or the CPU time of a lane that ends meanwhile would count
     rc=$?
     read -r user system <"$work/cpu"
     took+=("$(printf '%5d s, %4d s of CPU  %s' $((SECONDS - start)) $((user + system)) "$1")")

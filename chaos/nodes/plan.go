@@ -91,7 +91,7 @@ func (p *Plan) term() time.Duration {
 }
 
 // config returns a node's file, without its name, its data directory and its gossip and admin
-// addresses. $DOOR stands for the address of its listener.
+// addresses. $LISTENER stands for the address of its listener.
 func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	var text strings.Builder
 	add := func(format string, args ...any) { fmt.Fprintf(&text, format+"\n", args...) }
@@ -134,7 +134,7 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
   - {name: tokens, limit: 1G tokens/s}
 listeners:
   - name: web
-    listen: "$DOOR"
+    listen: "$LISTENER"
     backends: [{url: %q}]
     on_unknown: allow
     rules:

@@ -14,7 +14,7 @@ import (
 
 // Cluster is the machines on which a plan runs. Only Transport and the addresses are used concurrently.
 type Cluster interface {
-	// Start starts a node, and returns once its addresses are open. In the file, $DOOR stands for the
+	// Start starts a node, and returns once its addresses are open. In the file, $LISTENER stands for the
 	// address of its listener.
 	Start(machine int, config string)
 	// Reload gives a running node another file.

@@ -109,7 +109,7 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 	if v.plan.Disks {
 		text = strings.Replace(text, "cluster: {", fmt.Sprintf("cluster: {data_dir: %q, ", v.dirs[machine]), 1)
 	}
-	text = strings.Replace(text, "$DOOR", v.Listener(machine), 1) + fmt.Sprintf("node: {name: %s}\nadmin: {listen: %q}\n", history.Name(machine), v.Admin(machine))
+	text = strings.Replace(text, "$LISTENER", v.Listener(machine), 1) + fmt.Sprintf("node: {name: %s}\nadmin: {listen: %q}\n", history.Name(machine), v.Admin(machine))
 	cfg, err := config.Parse("subak.yaml", []byte(text))
 	v.check(err)
 	return cfg

@@ -1,4 +1,4 @@
-# promtool test rules: that the alerts fire when they should, and not before.
+# promtool test rules: checks that the alerts fire when they should, and not before.
 rule_files: [alerts.yml]
 evaluation_interval: 2s
 tests:
@@ -102,7 +102,7 @@ tests:
             exp_annotations:
               summary: "gru sees 2 different views among its live peers"
               description: "The nodes work from different demand, so capacity is not where it should be. It is safe. Look for loss between them."
-  - name: a table of keys that fills up and homes that do not answer are told
+  - name: a key table that fills up and unresponsive key owners raise alerts
     interval: 1m
     input_series:
       - {series: 'budget_key_table_counts{table="default", pop="ams"}', values: "900x12"}
@@ -123,7 +123,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, pop: ams}
             exp_annotations:
-              summary: "ams decides 2 requests/s without the answer of their key's home"
+              summary: "ams decides 2 requests/s without a response from their key's owner"
               description: "Such keys can exceed their limit, or are refused if it is strict. Look for lost UDP packets, a node that lacks CPU, or callers with very short timeouts."
   - name: idle capacity is told once, in the words of the larger side
     interval: 1m

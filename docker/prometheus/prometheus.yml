@@ -1,7 +1,7 @@
 # Prometheus of docker/compose.yaml (--profile observe). For your own cluster change
-# the targets; the label pop is what the dashboard and the alerts name a node by.
+# the targets; the dashboard and the alerts identify a node by the label pop.
 global:
-  # Shares move within a second, so a sum over nodes wants scrapes close together.
+  # Shares move within a second, so a sum over nodes needs frequent scrapes.
   scrape_interval: 2s
   evaluation_interval: 2s
 rule_files: [alerts.yml]
@@ -13,7 +13,7 @@ scrape_configs:
       - {targets: ["iad:7947"], labels: {pop: iad}}
       - {targets: ["gru:7947"], labels: {pop: gru}}
       - {targets: ["sin:7947"], labels: {pop: sin}}
-  # The test's own: what reached the origin, and what the clients saw.
+  # Metrics of the demo's origin server and load generator.
   - job_name: origin
     static_configs: [{targets: ["origin:8081"]}]
   - job_name: load

@@ -126,8 +126,8 @@ func command(started *bool) *cobra.Command {
 		root.AddCommand(cmd)
 		return cmd
 	}
-	with("origin", "Serve the origin: it enforces nothing and remembers every arrival", serveOrigin)
-	with("reset", "Make the origin forget what it saw, for a verdict from here on", resetOrigin)
+	with("origin", "Serve the origin: it enforces nothing and records every arrival", serveOrigin)
+	with("reset", "Clear the origin's record of arrivals, to start a new check", resetOrigin)
 	with("verdict", "Ask the origin whether the budget was kept since the reset", printVerdict)
 	with("status", "Print the status of every node", printStatus)
 

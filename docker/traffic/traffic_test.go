@@ -145,7 +145,7 @@ func TestTheVerdictIsTheLastLineAndTheExitCode(t *testing.T) {
 	report := func(arrived, dropped uint64) origin.Report {
 		return origin.Report{Phases: []origin.PhaseReport{{Arrivals: []uint64{arrived}}}, Dropped: dropped}
 	}
-	judged := func(peak int64, slower uint64) origin.CheckResult {
+	checked := func(peak int64, slower uint64) origin.CheckResult {
 		return origin.CheckResult{
 			Expectation: origin.Expectation{Limit: 600}, Slower: []uint64{slower},
 			Bound: bound.Report{LevelOK: true, Results: []bound.Result{{Window: time.Second, Peak: peak, Bound: 900, Margin: 900 - peak}}},
@@ -158,12 +158,12 @@ func TestTheVerdictIsTheLastLineAndTheExitCode(t *testing.T) {
 		code int
 		line string
 	}{
-		{"kept", report(5000, 0), judged(900, 100), 0, "budget kept: 600/s; the fullest window (1s) holds 900 of 900 requests"},
-		{"one too many", report(5000, 0), judged(901, 0), exitNo, "budget BROKEN: worst in 1s: 901 of 900 requests"},
-		{"broken counts more than doubt", report(5000, 7), judged(901, 4000), exitNo, "budget BROKEN: worst in 1s: 901 of 900 requests"},
-		{"the log was full", report(5000, 7), judged(5, 0), exitNoVerdict, "no verdict: 7 arrivals came after the log was full; reset it sooner"},
-		{"too many were slow", report(5000, 0), judged(5, 101), exitNoVerdict, "no verdict: 101 of 5,000 requests were slow; this machine is too busy"},
-		{"hardly any came", report(999, 0), judged(5, 0), exitNoVerdict, "no verdict: only 999 requests arrived, 1000 are needed"},
+		{"kept", report(5000, 0), checked(900, 100), 0, "budget kept: 600/s; the fullest window (1s) holds 900 of 900 requests"},
+		{"one too many", report(5000, 0), checked(901, 0), exitNo, "budget BROKEN: worst in 1s: 901 of 900 requests"},
+		{"broken counts more than doubt", report(5000, 7), checked(901, 4000), exitNo, "budget BROKEN: worst in 1s: 901 of 900 requests"},
+		{"the log was full", report(5000, 7), checked(5, 0), exitNoVerdict, "no verdict: 7 arrivals came after the log was full; reset it sooner"},
+		{"too many were slow", report(5000, 0), checked(5, 101), exitNoVerdict, "no verdict: 101 of 5,000 requests were slow; this machine is too busy"},
+		{"hardly any came", report(999, 0), checked(5, 0), exitNoVerdict, "no verdict: only 999 requests arrived, 1000 are needed"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var out bytes.Buffer

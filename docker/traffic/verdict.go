@@ -48,7 +48,7 @@ func conclude(w io.Writer, r origin.Report, j origin.CheckResult) error {
 		slower += n
 	}
 	comma := func(n int64) string { return humanize.Comma(n) }
-	fmt.Fprintf(w, "origin: %s requests in %s; %s took longer than %s to arrive and are not judged\n",
+	fmt.Fprintf(w, "origin: %s requests in %s; %s took longer than %s to arrive and are not checked\n",
 		comma(int64(all)), r.Elapsed.Round(time.Second), comma(int64(slower)), j.Expectation.Spread.Round(100*time.Microsecond))
 	for _, b := range j.Bound.Results {
 		fmt.Fprintf(w, "  any %-6s at most %6s requests, the bound is %6s\n", b.Window, comma(b.Peak), comma(b.Bound))

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	only     = flag.String("scenes", "", "play only the scenes whose names match")
-	together = flag.Int("together", 4, "scenes that are played at once, in one cluster")
+	only     = flag.String("scenes", "", "run only the scenarios whose names match")
+	together = flag.Int("together", 4, "scenarios that run at once, in one cluster")
 )
 
 // Clients offer 25 % more requests/s than the limit, so that the limit is what restricts them.

@@ -95,7 +95,7 @@ func runScenarios(t *testing.T, scenarios []*scenario) {
 	}
 	wg.Go(func() { _ = rig.Every(ctx, time.Second, func() error { sampleLimits(ctx, c, scenarios); return nil }) })
 	if wg.Wait(); errors.Is(ctx.Err(), context.Canceled) {
-		t.Fatalf("after %v, %d requests had no answer: the machine is too busy, or a queue keeps growing; try fewer scenes", time.Since(began), maxOpenRequests)
+		t.Fatalf("after %v, %d requests had no response: the machine is too busy, or a queue keeps growing; try fewer scenarios", time.Since(began), maxOpenRequests)
 	}
 	must(t, c.Crashed())
 }

@@ -21,7 +21,7 @@ func TestAFaultMustHaveHappened(t *testing.T) {
 	const what = "every fault happened"
 	trials(t, []trial{
 		{"did", spec, partitioned, what, true, "1 of 1"},
-		{"was not played", spec, nil, what, false, "partition was never played"},
+		{"was not injected", spec, nil, what, false, "partition was never injected"},
 		{"began late", spec, with(partitioned, func(r *evidence.Run) { r.Bands[0].From = s(8.1) }), what, false, "began at 8.1s instead of 6s"},
 		{"was short", spec, with(partitioned, func(r *evidence.Run) { r.Bands[0].To = s(13) }), what, false, "lasted 7s instead of 8s"},
 		{"blocked nothing", spec, with(partitioned, func(r *evidence.Run) { r.Network["blocked"] = 0 }), what, false, "no packet was blocked"},

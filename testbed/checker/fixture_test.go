@@ -20,7 +20,7 @@ func testScenario(t *testing.T, more string) scenario.Scenario {
 	s, err := scenario.Parse("trial.yaml", []byte(`
 name: trial
 title: made by hand
-why: to be judged
+why: to be checked
 budget: {limit: 3200/s}
 phases: [{name: calm, length: 6s}, {name: during, length: 8s}, {name: after, length: 6s}]
 `+more))

@@ -24,7 +24,7 @@ func healed(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{expectation, "within " + duration(c.Within)}
 	b, ok := j.band(c.Fault)
 	if !ok {
-		return stmt.untested("%s was not played", c.Fault)
+		return stmt.untested("%s was not injected", c.Fault)
 	}
 	start, end := j.bin(b.To), j.bins()
 	f, _ := j.s.FaultNamed(c.Fault)

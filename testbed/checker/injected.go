@@ -33,7 +33,7 @@ func (j *checker) checkFaultsInjected() []report.Claim {
 		b, ok := j.band(f.Name)
 		switch {
 		case !ok:
-			say("%s was never played", f.Name)
+			say("%s was never injected", f.Name)
 			continue
 		case b.From > f.At+maxFaultDelay:
 			say("%s began at %s instead of %s", f.Name, duration(b.From), duration(f.At))

@@ -134,7 +134,7 @@ func unseen(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"nodes that " + c.Fault + " separates stop counting on each other", "within " + duration(within)}
 	b, sides, ok := j.cut(c)
 	if !ok {
-		return stmt.untested("%s was not played", c.Fault)
+		return stmt.untested("%s was not injected", c.Fault)
 	}
 	apart := func(k int) bool {
 		for _, nodes := range sides {

@@ -17,7 +17,7 @@ func traced(t *testing.T, topology, name string, cycles int) (scenario.Scenario,
 	s, err := scenario.Parse("trace.yaml", fmt.Appendf(nil, `
 name: trace
 title: made by hand
-why: to be judged
+why: to be checked
 topology: %s
 budget: {limit: 1000/s}
 trace: {name: %s, cycle: 100ms, cycles: %d}

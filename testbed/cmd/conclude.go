@@ -35,7 +35,7 @@ func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool
 		line += fmt.Sprintf("; the machine was too busy in %d of them", t.Busy)
 	}
 	if t.Again > 0 {
-		line += fmt.Sprintf("; %d played again", t.Again)
+		line += fmt.Sprintf("; %d repeated", t.Again)
 	}
 	return line, kept
 }
@@ -68,8 +68,8 @@ func reportCommand(out io.Writer) *cobra.Command {
 	var again bool
 	cmd := &cobra.Command{
 		Use: "report DIR", Short: "Write the report of stored outcomes again", Args: cobra.ExactArgs(1),
-		Long: `Write the report of stored outcomes again, with the verdicts of then or, by --judge,
-with those of the claims as they are now.`,
+		Long: `Write the report of stored outcomes again, with the stored verdicts or, with --judge,
+with new verdicts from the current scenario files.`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			all, err := restore(args[0])
 			if err == nil && again {
@@ -81,7 +81,7 @@ with those of the claims as they are now.`,
 			return conclude(out, args[0], all, "testbed report")
 		},
 	}
-	cmd.Flags().BoolVar(&again, "judge", false, "judge the stored runs again, and store that")
+	cmd.Flags().BoolVar(&again, "judge", false, "check the stored runs again, and store the new verdicts")
 	return cmd
 }
 

@@ -57,7 +57,7 @@ func program(args []string, out, errs io.Writer) int {
 	defer stop()
 	root := &cobra.Command{
 		Use:   "testbed",
-		Short: "Play scenarios with real nodes on an emulated WAN and judge their claims",
+		Short: "Run scenarios with real nodes on an emulated WAN and check the results",
 		// Errors are printed once, here.
 		SilenceErrors: true, SilenceUsage: true,
 	}

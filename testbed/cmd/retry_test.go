@@ -30,16 +30,16 @@ func TestOnlyFailuresOnABusyMachineAreRetried(t *testing.T) {
 		"late once":                 {[]evidence.Outcome{late, good}, true},
 		"always late":               {[]evidence.Outcome{late, late, late}, false},
 	} {
-		played := 0
+		runs := 0
 		o := retryUntilConclusive(t.Logf, func() evidence.Outcome {
-			if played++; played > len(c.tries) {
+			if runs++; runs > len(c.tries) {
 				return good
 			}
-			return c.tries[played-1]
+			return c.tries[runs-1]
 		})
 		line, kept := verdict([]evidence.Outcome{o}, 0)
-		if played != len(c.tries) || kept != c.kept || len(o.Run.Discarded) != played-1 || strings.Contains(line, "1 played again") != (played > 1) {
-			t.Errorf("%s: played %d times, discarded %q: %s", name, played, o.Run.Discarded, line)
+		if runs != len(c.tries) || kept != c.kept || len(o.Run.Discarded) != runs-1 || strings.Contains(line, "1 repeated") != (runs > 1) {
+			t.Errorf("%s: ran %d times, discarded %q: %s", name, runs, o.Run.Discarded, line)
 		}
 	}
 }

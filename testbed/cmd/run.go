@@ -49,8 +49,8 @@ func runCommand(out io.Writer) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "run [NAME...]",
-		Short: "Play scenarios: those named, or the whole list",
-		Long: `Play scenarios, store each outcome, print the table of claims and write
+		Short: "Run the named scenarios, or the default list",
+		Long: `Run scenarios, store each outcome, print the table of claims and write
 report.html. The logs of the nodes are kept where a claim is broken. Ctrl-C ends
 everything and leaves nothing behind.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -64,7 +64,7 @@ everything and leaves nothing behind.`,
 	f.StringVar(&o.variant, "variant", "", "only this variant: subak, static, naive, by-capacity, nearest or fixed-limit")
 	f.StringVar(&o.out, "out", filepath.Join("bin", "testbed-out"), "directory for outcomes, logs and the report")
 	f.Uint64Var(&o.seed, "seed", 0, "seed of load and network; 0 means 1")
-	f.IntVar(&o.size, "size", 0, "play at this percentage of the rates and nodes; by default what the machine carries")
+	f.IntVar(&o.size, "size", 0, "run at this percentage of the rates and nodes; by default the largest size that the machine can run")
 	f.BoolVar(&o.keepLogs, "keep-logs", false, "keep the logs also where every claim is kept")
 	return cmd
 }

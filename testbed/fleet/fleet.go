@@ -21,7 +21,7 @@ import (
 // ListenerConfig configures the listener that [Node.Check] and [Fleet.Offer] send requests to, for
 // a budget named origin. In a configuration, $LISTENER is replaced by the node's listener address.
 const ListenerConfig = `
-listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, default: {budget: origin}}]
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, default: {budget: origin}}]
 `
 
 // defaultBinary returns $SUBAK_BINARY, such as an earlier release, or else the binary that Main

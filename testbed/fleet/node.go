@@ -75,7 +75,7 @@ func (n *Node) seeds(chosen []*Node) string {
 // Configure rewrites the node's configuration file. A running node reloads the file on SIGHUP.
 func (n *Node) Configure(text string) {
 	n.fleet.t.Helper()
-	n.fleet.check(n.Node.Configure(strings.ReplaceAll(text, "$DOOR", n.Listener)))
+	n.fleet.check(n.Node.Configure(strings.ReplaceAll(text, "$LISTENER", n.Listener)))
 }
 
 // probe polls the readiness of a process until it exits, as a load balancer does.

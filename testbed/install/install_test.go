@@ -132,7 +132,7 @@ func (u *user) runCluster(programs []program) {
 	n := len(programs)
 	ports, err := rig.FreePorts("127.0.0.1", 3*n)
 	u.must(err)
-	gossip, admin, door := ports[:n], ports[n:2*n], ports[2*n:]
+	gossip, admin, listeners := ports[:n], ports[n:2*n], ports[2*n:]
 	var roster []string
 	for _, p := range programs {
 		roster = append(roster, "{name: "+p.name+"}")
@@ -142,7 +142,7 @@ func (u *user) runCluster(programs []program) {
 		nodes[i], err = r.Node(p.name, admin[i], time.Minute)
 		u.must(err)
 		file := nodes[i].File
-		args := []string{file, p.name, door[i]}
+		args := []string{file, p.name, listeners[i]}
 		text := fmt.Appendf(nil, `cluster: {name: install, state: new}
 gossip: {listen: %q, seeds: ["%s"], profile: local, tick: 100ms, term: 1s}
 admin: {listen: %q}
@@ -151,7 +151,7 @@ budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 90%%}, {na
 `, gossip[i], strings.Join(gossip, `", "`), admin[i], strings.Join(roster, ", "))
 		if p.name == "subak" {
 			args = []string{"run", "--config", file, "--node", p.name}
-			text = fmt.Appendf(text, "listeners: [{name: edge, listen: %q, backends: [{url: %q}], default: {budget: origin, class: high}}]", door[i], origin.URL)
+			text = fmt.Appendf(text, "listeners: [{name: edge, listen: %q, backends: [{url: %q}], default: {budget: origin, class: high}}]", listeners[i], origin.URL)
 		}
 		u.must(nodes[i].Configure(string(text)))
 		u.must(nodes[i].Launch(rig.Launch{Path: u.home + "/bin/" + p.name, Args: args}))
@@ -164,7 +164,7 @@ budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 90%%}, {na
 				u.t.Fatalf("%s: answers %v, share %v/s\n%s", p.name, answers, share, nodes[i].Process().Last(10))
 			}
 			for range 5 {
-				answers[fleet.Get(&http.Client{Timeout: time.Minute}, fmt.Sprint("http://", door[i], "/", rand.Uint64()), nil)]++
+				answers[fleet.Get(&http.Client{Timeout: time.Minute}, fmt.Sprint("http://", listeners[i], "/", rand.Uint64()), nil)]++
 			}
 			metrics = nodes[i].Metrics()
 			share, _ = metrics.Sum("budget_share_rate")

@@ -43,7 +43,7 @@ func rootCommand(out, errs io.Writer, code *int) *cobra.Command {
 	var o options
 	c := &cobra.Command{
 		Use:   "bench-peers",
-		Short: "Measure Subak beside its peers and judge the claims",
+		Short: "Benchmark Subak against other limiters and check the results",
 		Args:  cobra.NoArgs, SilenceErrors: true, SilenceUsage: true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -60,7 +60,7 @@ func rootCommand(out, errs io.Writer, code *int) *cobra.Command {
 	f.BoolVar(&o.floors, "floors", false, "measure each floor beside itself instead: how far from 1 noise makes a ratio")
 	f.BoolVar(&o.list, "list", false, "list cases and claims, measure nothing")
 	f.StringVar(&o.out, "out", "", "directory for report.txt, report.json and report.svg")
-	f.StringVar(&o.node, "node", "bin/subak", "the subak program whose doors are measured")
+	f.StringVar(&o.node, "node", "bin/subak", "the subak program whose frontends are measured")
 	f.StringVar(&o.repo, "repo", ".", "the source of Subak, for the build without counters")
 	return c
 }

@@ -76,7 +76,7 @@ func TestTheEnvoyFilesMatchTheNodeConfiguration(t *testing.T) {
 		}
 	}
 	if node["envoy/0/client_key"] != "remote_address" || node["envoy/0/listen"] != envoyAddr || node["envoy/0/quota/enabled"] != "true" {
-		t.Errorf("the node's door: %v", node)
+		t.Errorf("the node's Envoy frontend: %v", node)
 	}
 }
 

@@ -60,7 +60,7 @@ func TestFloodOfTwoProxies(t *testing.T) {
 		do          func()
 		least, most float64
 	}{
-		{"both and the node's own door", func() { time.Sleep(time.Second) }, 900, 1100},
+		{"both and the node's own listener", func() { time.Sleep(time.Second) }, 900, 1100},
 		{"nginx reloaded", nginx.reload, 900, 1100},
 		{"HAProxy reloaded", haproxy.reload, 750, 1100},
 		{"node killed 2.1 s ago", func() { r.node.Kill(); time.Sleep(2100 * time.Millisecond) }, 0, 0},

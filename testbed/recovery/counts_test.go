@@ -19,7 +19,7 @@ import (
 var deploys = flag.Int("deploys", 1, "rolling deploys in the tests of allowances; the full size is 20")
 
 const countsDoor = `
-listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin}}]
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin}}]
 `
 
 // pods is a cluster without disks whose 100 tenants have monthly allowances. Every second tenant

@@ -77,7 +77,7 @@ func cutLinkScenario(t *testing.T, oneWay bool) {
 	f := fleet.New(t, `
 nodes: [{name: a}, {name: b}, {name: c}]
 node: {key_wait: 1s}
-listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}}]
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}}]
 key_limits:
   - {name: plain, per: {header: X-Plain}, limit: 4/hour}
   - {name: strict, per: {header: X-Strict}, limit: 4/hour, strict: true}

@@ -77,7 +77,7 @@ func TestAPacedDownloadKeepsItsShareThroughALongDrain(t *testing.T) {
 nodes: auto
 node: {drain: 2m}
 budgets: [{name: origin, limit: 30/s}, {name: out, limit: 100kB/s}]
-listeners: [{name: door, listen: "$DOOR", backends: [{url: %q}], default: {budget: origin}, egress: {budget: out}}]`, origin.URL))
+listeners: [{name: door, listen: "$LISTENER", backends: [{url: %q}], default: {budget: origin}, egress: {budget: out}}]`, origin.URL))
 	nodes := foundCluster(f, false, "a", "b")
 	var body io.ReadCloser
 	f.Await("the download is admitted", func() bool {

@@ -20,7 +20,7 @@ import (
 
 const (
 	billedDoor = `
-listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, quota: {enabled: true}, tenant: {header: X-Tenant}, default: {budget: origin}}]`
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, quota: {enabled: true}, tenant: {header: X-Tenant}, default: {budget: origin}}]`
 	billed      = "\nbudgets: [{name: origin, limit: 300/s, tenants: {fair: true}}]" + billedDoor
 	fortyAMonth = "cluster: {single: true}\nnodes: [{name: a}]\nbudgets: [{name: origin, limit: 300/s, allowances: [40/month]}]" + billedDoor
 	billGrace   = time.Minute

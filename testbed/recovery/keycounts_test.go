@@ -37,7 +37,7 @@ func threeCounters(t *testing.T, limits string) *keyFleet {
 	return f
 }
 
-const proxyToBackend = `listeners: [{name: door, listen: "$DOOR", backends: [{url: "$BACKEND"}]}]` + "\n"
+const proxyToBackend = `listeners: [{name: door, listen: "$LISTENER", backends: [{url: "$BACKEND"}]}]` + "\n"
 
 // send sends requests for a key one at a time, round-robin over the nodes. It returns how many were
 // admitted, and the header of the last response.
@@ -154,7 +154,7 @@ func TestCallsFarAboveTheirEstimatesStopAtALimitInDollars(t *testing.T) {
 	f := threeCounters(t, `budgets: [{name: calls, limit: 30000/s}, {name: tokens, limit: 1000M tokens/min}]
 prices: {models: {m: {input: 0, output: 1000}}}
 key_limits: [{name: spend, per: {header: X-Key}, limit: $5/month}]
-listeners: [{name: door, listen: "$DOOR", backends: [{url: "$BACKEND"}], budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}]
+listeners: [{name: door, listen: "$LISTENER", backends: [{url: "$BACKEND"}], budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}]
 `)
 	f.AwaitShared(f.members...)
 	for team := range 16 {

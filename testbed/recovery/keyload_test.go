@@ -103,7 +103,7 @@ func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
 			f.spares = append(f.spares, f.Node(fmt.Sprint("s", i)))
 		}
 	}
-	f.frame = fmt.Sprintf("%s\nlisteners: [{name: door, listen: \"$DOOR\", backends: [{url: %q}]}]\n", roster, backend.URL)
+	f.frame = fmt.Sprintf("%s\nlisteners: [{name: door, listen: \"$LISTENER\", backends: [{url: %q}]}]\n", roster, backend.URL)
 	f.Config, f.Patience = f.frame+limits, 2*time.Minute
 	for _, n := range f.members {
 		first := []string{"--bootstrap"}

@@ -45,7 +45,7 @@ func (o *slowOrigin) config(budgetFields, listenerFields string) string {
 	return fmt.Sprintf(`
 nodes: auto
 budgets: [{name: origin, limit: 30/s, %s}]
-listeners: [{name: door, listen: "$DOOR", backends: [{url: %q}], default: {budget: origin}, %s}]`, budgetFields, o.URL, listenerFields)
+listeners: [{name: door, listen: "$LISTENER", backends: [{url: %q}], default: {budget: origin}, %s}]`, budgetFields, o.URL, listenerFields)
 }
 
 // hold starts a slow request through n. The returned channel delivers its status code, or 0 if the

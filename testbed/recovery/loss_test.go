@@ -20,7 +20,7 @@ import (
 const lossLimits = `
 node: {key_wait: 1s}
 key_limits: [{name: plan, per: {header: X-Key}, limit: 3/366d}]
-listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}}]
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}}]
 `
 
 func reportsLoss(n *fleet.Node) bool {

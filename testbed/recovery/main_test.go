@@ -17,7 +17,7 @@ func beginNow(t *testing.T, scenario func(*testing.T)) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		t.Run("story", scenario)
+		t.Run("scenario", scenario)
 	}()
 	t.Parallel()
 	<-done

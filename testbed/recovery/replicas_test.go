@@ -87,7 +87,7 @@ func TestReplicasOfRateLimitKeepCountsAndBlocksOverARestartOfAllAndAsNodesWithAB
 		n.DataDir, nodes = filepath.Join(volume, dir), append(nodes, n)
 	}
 	for _, n := range nodes {
-		f.Config = "nodes: auto" + regroup + originOf(60) + fmt.Sprintf("\nnode: {key_wait: 1s}\nenvoy: [{name: gateways, listen: %q, ratelimit: {dir: %q, http: $DOOR}}]\n", f.FreeAddress(), limits)
+		f.Config = "nodes: auto" + regroup + originOf(60) + fmt.Sprintf("\nnode: {key_wait: 1s}\nenvoy: [{name: gateways, listen: %q, ratelimit: {dir: %q, http: $LISTENER}}]\n", f.FreeAddress(), limits)
 		n.Launch(fleet.Options{Disk: true, Seeds: nodes, Flags: asFounder("n0")})
 	}
 	expect("as nodes with a budget", nodes, limit, limit-4-2)

@@ -104,7 +104,7 @@ node: {drain: 90s}
 nodes: [{name: a}, {name: b}, {name: c}]
 budgets: [{name: origin, limit: 300/s}, {name: tight, limit: 6/s}]
 listeners:
-  - {name: door, listen: "$DOOR", backends: [{url: %q}], default: {budget: origin}, rules: [{match: {path: /tight}, budget: tight}]}
+  - {name: door, listen: "$LISTENER", backends: [{url: %q}], default: {budget: origin}, rules: [{match: {path: /tight}, budget: tight}]}
 `, backend.URL))
 	nodes, dir, common := []*fleet.Node{f.Node("a"), f.Node("b"), f.Node("c")}, t.TempDir(), f.Config
 	oldKey, newKey, oldToken, newToken := rig.NewKey(), rig.NewKey(), rig.NewKey(), rig.NewKey()

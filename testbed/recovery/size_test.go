@@ -17,7 +17,7 @@ import (
 )
 
 const tenantDoor = `
-listeners: [{name: door, listen: "$DOOR", check: {enabled: true, path: /check}, default: {budget: origin}, tenant: {header: X-Tenant}}]
+listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, default: {budget: origin}, tenant: {header: X-Tenant}}]
 `
 
 // sized returns a configuration with the nodes n0, n1, ... and the budgets origin, b1, b2, ...

@@ -78,7 +78,7 @@ func TestAHundredPicturesPassWithin200MiBWhileTheModelThinks(t *testing.T) {
 			}))
 			t.Cleanup(model.Close)
 			f := fleet.New(t, aSingleNode+fmt.Sprintf(`budgets: [{name: calls, limit: 500/min}, {name: tokens, limit: 2M tokens/min}]
-listeners: [{name: gateway, listen: "$DOOR", budget: calls, charges: [{budget: tokens, measure: llm-tokens}], limits: {body_stall: 1h}, backends: [%s], rules: [{match: {model: gpt*}}]}]`,
+listeners: [{name: gateway, listen: "$LISTENER", budget: calls, charges: [{budget: tokens, measure: llm-tokens}], limits: {body_stall: 1h}, backends: [%s], rules: [{match: {model: gpt*}}]}]`,
 				strings.Repeat(fmt.Sprintf("{url: %q}, ", model.URL), tc.backends)))
 			a := f.Start(firstWithDisk(), "a")[0]
 			f.AwaitReady(a)
@@ -133,7 +133,7 @@ budgets:
 - {name: tokens-one, limit: 1M tokens/min}
 - {name: calls-two, limit: 3000/min}
 - {name: tokens-two, limit: 1M tokens/min}
-listeners: [{name: gateway, listen: "$DOOR", budget: calls, charges: [{budget: tokens, measure: llm-tokens}], backends: [%s, %s]}]`,
+listeners: [{name: gateway, listen: "$LISTENER", budget: calls, charges: [{budget: tokens, measure: llm-tokens}], backends: [%s, %s]}]`,
 			fmt.Sprintf(backend, first.URL, "one"), fmt.Sprintf(backend, second.URL, "two")))
 		nodes := f.Start(firstWithDisk(), "a", "b", "c")
 		f.AwaitShared(nodes...)

@@ -131,9 +131,9 @@ func reactionPlots(outcomes []evidence.Outcome) []report.Plot {
 		line := reaction(&o.Run)
 		line.Ink = report.Colour(len(p.Series))
 		p.Series, p.X.Max = append(p.Series, line), max(p.X.Max, headroom*line.Points[len(line.Points)-1].X)
-		for _, claimed := range targets(o.Verdicts) {
-			claimed.Name, claimed.Ink = o.Run.Scenario+": "+claimed.Name, line.Ink
-			p.Spans, p.X.Max = append(p.Spans, claimed), max(p.X.Max, headroom*claimed.To)
+		for _, expected := range targets(o.Verdicts) {
+			expected.Name, expected.Ink = o.Run.Scenario+": "+expected.Name, line.Ink
+			p.Spans, p.X.Max = append(p.Spans, expected), max(p.X.Max, headroom*expected.To)
 		}
 	}
 	if len(p.Series) == 0 {

@@ -145,9 +145,9 @@ func preface(outcomes []evidence.Outcome, about About) string {
 	return note(
 		fmt.Sprintf("Real processes of version %s, on %s, with %s. Written by %s; not edited by hand.",
 			first.Version, first.Started.UTC().Format("2 January 2006, 15:04 MST"), about.Machine, about.Command),
-		sentence("Broken in", broken), sentence("Played at a reduced size:", reduced),
+		sentence("Broken in", broken), sentence("Run at a reduced size:", reduced),
 		sentence("The machine was too slow for what was measured in", busy),
-		sentence("Played again, since a claim broke while the machine was too slow:", again))
+		sentence("Repeated, since a claim broke while the machine was too slow:", again))
 }
 
 // Tally counts all expectations and those that were met, and the runs that were scaled down, had

@@ -37,7 +37,7 @@ func scenarioSections(g []evidence.Outcome) []report.Section {
 		}
 	}
 	all := []report.Section{head, {
-		Note: note(append(paragraphs, "The bound is judged exactly, on every arrival, and not on what is drawn. "+
+		Note: note(append(paragraphs, "The bound is checked exactly, on every arrival, and not on what is drawn. "+
 			"Nodes are asked one by one, so the sum of their shares may be off by what is moving.")...),
 		Plots: slices.Concat(originPlots(g), sharePlots(g), reactionPlots(g)), PageOnly: true,
 	}}

@@ -92,7 +92,7 @@ func TestTheBoundIsDrawnAsItWasChecked(t *testing.T) {
 	r := evidence.Run{Limit: 1000, Length: 10 * time.Second, Bin: time.Second}
 	r.Origin.Bound.Results = []bound.Result{{Window: time.Second, Bound: 1537}}
 	if got := level(allowed(&r, time.Second), 5); math.Abs(got-1537) > 1e-9 {
-		t.Errorf("drawn at %v, judged by 1537", got)
+		t.Errorf("drawn at %v, checked against 1537", got)
 	}
 }
 

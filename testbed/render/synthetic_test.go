@@ -122,7 +122,7 @@ func fillLoad(r *evidence.Run, i, n int, s *evidence.Series) {
 // fillBoundReport computes the origin's bound check from the arrivals per bin.
 func fillBoundReport(r *evidence.Run) {
 	sum := arrivals(r, r.Bin)
-	judged := bound.Report{LevelOK: true, LevelMax: int64(float64(r.Limit) * (r.Burst + r.Origin.Spread).Seconds())}
+	checked := bound.Report{LevelOK: true, LevelMax: int64(float64(r.Limit) * (r.Burst + r.Origin.Spread).Seconds())}
 	for _, w := range []time.Duration{100 * time.Millisecond, time.Second, 10 * time.Second} {
 		b := bound.Result{Window: w, Bound: int64(float64(r.Limit) * (w + r.Burst + r.Origin.Spread).Seconds())}
 		sums := arrivals(r, w)
@@ -133,13 +133,13 @@ func fillBoundReport(r *evidence.Run) {
 			}
 		}
 		b.Margin = b.Bound - b.Peak
-		judged.LevelOK = judged.LevelOK && b.Margin >= 0
-		judged.Results = append(judged.Results, b)
+		checked.LevelOK = checked.LevelOK && b.Margin >= 0
+		checked.Results = append(checked.Results, b)
 	}
 	for _, v := range sum.values {
-		judged.Total += int64(math.Round(v * r.Bin.Seconds()))
+		checked.Total += int64(math.Round(v * r.Bin.Seconds()))
 	}
-	r.Origin.Bound = judged
+	r.Origin.Bound = checked
 }
 
 func poisson(rnd *rand.Rand, mean float64) uint32 {

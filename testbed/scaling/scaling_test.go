@@ -15,7 +15,7 @@ import (
 var (
 	most  = flag.Int("nodes", 7, "the number of nodes to scale to")
 	limit = flag.Int("limit", 100, "the budget, in requests per second")
-	stay  = flag.Duration("stay", 0, "stay at each size for this long, and claim the use of the budget; needs an idle machine")
+	stay  = flag.Duration("stay", 0, "stay at each size for this long, and check the use of the budget; needs an idle machine")
 )
 
 func TestMain(m *testing.M) { fleet.Main(m) }

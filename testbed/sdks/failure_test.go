@@ -104,8 +104,8 @@ func TestARevokedKeyStopsWorkingAtEveryNodeWithoutARestart(t *testing.T) {
 		g := newGateway(t, sdk, newAccount(t, roomy).url, roomy).start()
 		everywhere := func(what, team string, status int) {
 			t.Helper()
-			for _, door := range g.listeners {
-				g.await(what, func() bool { return get(door+"/subak/limits", g.keys[team]).status == status })
+			for _, listener := range g.listeners {
+				g.await(what, func() bool { return get(listener+"/subak/limits", g.keys[team]).status == status })
 			}
 		}
 		alarm := func() bool { return strings.Contains(get(g.admins[0]+"/v1/status", "").text, `"team-keys"`) }

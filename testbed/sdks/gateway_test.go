@@ -27,7 +27,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-var timing = flag.Bool("timing", false, "also judge the figures that need a quiet machine")
+var timing = flag.Bool("timing", false, "also check the figures that need an idle machine")
 
 const (
 	patience    = 5 * time.Minute // for one step, on a very busy machine
@@ -228,7 +228,7 @@ func (g *gateway) unlessStalled(holds bool, format string, args ...any) {
 // an idle machine.
 func (g *gateway) timed(holds bool, format string, args ...any) {
 	g.t.Helper()
-	g.check(holds, *timing, "make sdk-figures judges it", fmt.Sprintf(format, args...))
+	g.check(holds, *timing, "make sdk-figures checks it", fmt.Sprintf(format, args...))
 }
 
 func (g *gateway) check(holds, counts bool, whyNot, expectation string) {
@@ -239,7 +239,7 @@ func (g *gateway) check(holds, counts bool, whyNot, expectation string) {
 	case counts:
 		g.t.Error("BROKEN: " + expectation)
 	default:
-		g.t.Logf("missed, and not judged (%s): %s", whyNot, expectation)
+		g.t.Logf("missed, and not checked (%s): %s", whyNot, expectation)
 	}
 }
 

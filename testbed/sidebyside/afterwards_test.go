@@ -34,7 +34,7 @@ func TestCostsAfterwards(t *testing.T) {
 	}
 	config := fmt.Sprintf(`budgets: [%s]
 key_limits: [{name: per-user, match: {descriptor: {user: "*"}}, per: {descriptor: user}, limit: %d/10s}]
-envoy: [{name: e, listen: "$DOOR", on_unknown: allow, domains: [%s]}]`, strings.Join(budgets, ", "), 10*perSecond, strings.Join(domains, ", "))
+envoy: [{name: e, listen: "$LISTENER", on_unknown: allow, domains: [%s]}]`, strings.Join(budgets, ", "), 10*perSecond, strings.Join(domains, ", "))
 	for _, count := range []int{1, 3} {
 		t.Run(fmt.Sprint(count, " nodes"), func(t *testing.T) {
 			s, nodes := startOurs(t, count, config)

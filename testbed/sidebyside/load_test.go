@@ -138,7 +138,7 @@ func kill(t *testing.T, calls []*rls.RateLimitRequest, s *side) {
 	case before.failed+after.failed > 0:
 		t.Error("calls failed")
 	case before.slow > 0:
-		t.Log("THE TIMES ARE NOT JUDGED: this machine had slow calls before the kill")
+		t.Log("THE TIMES ARE NOT CHECKED: this machine had slow calls before the kill")
 	case after.slow > 0:
 		t.Error("calls were slow only after the kill")
 	}

@@ -40,7 +40,7 @@ func TestSideBySide(t *testing.T) {
 	root := t.TempDir()
 	files := gather(t, root+"/config", append(strings.FieldsFunc(*fileDirs, func(r rune) bool { return r == ',' }), "testdata"))
 	theirs := startReal(t, root)
-	config := fmt.Sprintf("envoy: [{name: e, listen: \"$DOOR\", ratelimit: {dir: %q}}]", root+"/config")
+	config := fmt.Sprintf("envoy: [{name: e, listen: \"$LISTENER\", ratelimit: {dir: %q}}]", root+"/config")
 	if *keyWait > 0 {
 		config += fmt.Sprintf("\nnode: {key_wait: %v}", *keyWait)
 	}

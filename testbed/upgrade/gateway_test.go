@@ -31,7 +31,7 @@ key_limits:
   - {name: strict, per: {tenant: true}, limit: 100/month, strict: true}
   - {name: spend, per: {tenant: true}, limit: $100/month}
 listeners:
-  - {name: gateway, listen: "$DOOR", auth: {key_file: %q}, backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}
+  - {name: gateway, listen: "$LISTENER", auth: {key_file: %q}, backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}
 `
 
 var keyLimits = []string{"plain", "strict", "spend"}
@@ -236,7 +236,7 @@ func TestUpgradeKeepsSavedTokens(t *testing.T) {
 cluster: {single: true}
 nodes: [{name: a}]
 budgets: [{name: origin, limit: 1000/s}, {name: tokens, limit: 210k tokens/h}]
-listeners: [{name: gateway, listen: "$DOOR", backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}]
+listeners: [{name: gateway, listen: "$LISTENER", backends: [{url: %q}], budget: origin, charges: [{budget: tokens, measure: llm-tokens}]}]
 `, newProvider(t, tokens)))
 		for i, binary := range []string{old.binary, present, old.binary} {
 			n := f.Node("a").Start(fleet.Options{Disk: true, Binary: binary})

@@ -16,7 +16,7 @@ const monthlyLimits = `
 node: {key_wait: 1s}
 gossip: {tick: 100ms, term: 1s}
 budgets: [{name: origin, limit: 3000/s}]
-listeners: [{name: door, listen: "$DOOR", on_unknown: allow, check: {enabled: true, path: /check}}]
+listeners: [{name: door, listen: "$LISTENER", on_unknown: allow, check: {enabled: true, path: /check}}]
 key_limits:
   - {name: plain, match: {header: {X-Limit: plain}}, per: {header: X-Key}, limit: 40/month}
   - {name: strict, match: {header: {X-Limit: strict}}, per: {header: X-Key}, limit: 40/month, strict: true}

@@ -65,7 +65,7 @@ const slowWithCosts = listed + `
 gossip: {tick: 100ms, term: 1s}
 budgets: [{name: origin, limit: 3600/min}]
 listeners:
-  - {name: door, listen: "$DOOR", budget: origin, check: {enabled: true, path: /check}, rules: [{match: {path: /big}, cost: 5}]}
+  - {name: door, listen: "$LISTENER", budget: origin, check: {enabled: true, path: /check}, rules: [{match: {path: /big}, cost: 5}]}
 `
 
 func TestUpgradeAgreesOnSizesBesideAReleasedNode(t *testing.T) { since(t, v020, agreesOnSizes) }
@@ -122,6 +122,6 @@ func agreesOnSizes(t *testing.T, old release) {
 	says(ams.MustRun("status"), "file differs", "period 1s in the cluster, 1m0s in the file")
 	says(ams.MustRun("apply", "-f", perSecond), "nothing to change")
 
-	says(fra.MustRun("apply", "--wait", "-f", f.File(strings.NewReplacer("$DOOR", fra.Listener, "cost: 5", "cost: 9").Replace(slowWithCosts))), "largest cost 2 -> 9")
+	says(fra.MustRun("apply", "--wait", "-f", f.File(strings.NewReplacer("$LISTENER", fra.Listener, "cost: 5", "cost: 9").Replace(slowWithCosts))), "largest cost 2 -> 9")
 	agree(60, 9)
 }

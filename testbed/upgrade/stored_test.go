@@ -41,7 +41,7 @@ budgets:
         reserve: 100%
         tenants: {fair: true, named: [{name: trial, allowances: [60/month]}, {name: acme, limit: 30/s}]}
 listeners:
-  - {name: door, listen: "$DOOR", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin, class: high}}
+  - {name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin, class: high}}
 `
 )
 
@@ -264,7 +264,7 @@ func replacesAllNodes(t *testing.T, disk bool, founding, other string) {
 func TestAPIKeepsWhatTenantsAndMembershipShow(t *testing.T) {
 	since(t, v020, func(t *testing.T, old release) {
 		keepsMeaning(t, old, "cluster: {name: edge}\nnode: {name: a}\n"+auto+strings.NewReplacer(
-			"$DOOR", "127.0.0.1:8080", "gossip: {", `gossip: {listen: "127.0.0.1:7946", seeds: ["127.0.0.1:7948"], `).Replace(rest))
+			"$LISTENER", "127.0.0.1:8080", "gossip: {", `gossip: {listen: "127.0.0.1:7946", seeds: ["127.0.0.1:7948"], `).Replace(rest))
 		f := newFleet(t, auto)
 		a := f.Node("a").Start(fleet.Options{Disk: true, Binary: old.binary, Flags: founderIsA})
 		b := f.Node("b").Start(fleet.Options{Disk: true, Binary: present})

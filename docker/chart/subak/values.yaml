@@ -12,8 +12,8 @@ imagePullSecrets: []
 # Prefix of all object names. Default: the release name, with -subak unless it has that.
 fullnameOverride: ""
 
-# The number of pods. Unless config.nodes is auto, it is also the roster: change it only
-# here, and to less than double at a time. A PoP ignores it and has one pod.
+# The number of pods. Unless config.nodes is auto, it also sets the membership roster: change it
+# only here, and by less than a factor of two when scaling up. A PoP ignores it and has one pod.
 replicas: 3
 
 # A HorizontalPodAutoscaler in place of replicas. It needs config.nodes: auto, which makes
@@ -44,14 +44,14 @@ bindAddress: 0.0.0.0
 
 # Makes this release one node of a Subak cluster that spans Kubernetes clusters.
 pop:
-  # Its name in config.nodes. Empty: all nodes are pods of this release.
+  # This node's name in config.nodes. Empty: all nodes are pods of this release.
   name: ""
   # How the other PoPs reach its gossip port: LoadBalancer, NodePort or HostPort.
   expose: LoadBalancer
-  # The DNS name or IP address that they use. Required for a LoadBalancer; otherwise
+  # The DNS name or IP address that the other PoPs use. Required for a LoadBalancer; otherwise
   # the default is the address of the pod's machine.
   advertise: ""
-  # The port that they use, for UDP and TCP.
+  # The port that the other PoPs use, for UDP and TCP.
   port: 7946
   # One Service for each protocol, for load balancers that cannot mix them. Give both
   # the same address by your provider's annotations.
@@ -88,13 +88,13 @@ hooks:
   podAnnotations: {}
 
 # Sized from docs/reference/measurements.md for a lightly loaded node. There is no CPU limit, because
-# a throttled node is late to renew its loans.
+# a throttled node is late to renew its loans (capacity leases).
 resources:
   requests: {cpu: 100m, memory: 96Mi}
   limits: {memory: 512Mi}
 
 # How long a terminating pod keeps serving while it is removed from the Services. After that,
-# answers under way have config.node.drain (default 8s). The grace period follows both.
+# responses in flight have config.node.drain (default 8s). The pod's grace period covers both.
 shutdownDelaySeconds: 5
 
 podDisruptionBudget:
@@ -108,8 +108,8 @@ networkPolicy:
   # NetworkPolicyPeers, such as your Prometheus.
   adminFrom: []
 
-# These two need the Prometheus Operator. Prometheus sends the Secret's entry read-token, which
-# can change nothing.
+# These two options need the Prometheus Operator. Prometheus sends the Secret's entry read-token, which
+# grants read-only access.
 serviceMonitor:
   enabled: false
   interval: 5s

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What an operator does with the package, from install to purge. scripts/package-test.sh
+# Tests the package as an operator uses it, from install to purge. scripts/package-test.sh
 # runs this inside its container.
 set -eEu
 cd /test
@@ -103,7 +103,7 @@ eventually quietly subak apply -f change.yaml --wait
 step "upgrade keeps the configuration and the state"
 sha256sum /etc/subak/* >sums
 rm -f $dropins/old.conf
-kill -STOP $peer # or the node could learn the limit from it
+kill -STOP $peer # otherwise the node could get the limit from its peer
 quietly dpkg -i new/*.deb
 eventually prints '"limit": 14,' subak status --json
 kill -CONT $peer

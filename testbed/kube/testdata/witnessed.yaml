@@ -1,4 +1,4 @@
-# The default timings, a low limit, and an allowance behind a door of its own.
+# The default timings, a low limit, and an allowance with its own listener.
 shutdownDelaySeconds: 0
 config:
   budgets:

@@ -86,11 +86,11 @@ func TestExpectationIDsAreUnique(t *testing.T) {
 	for _, c := range b.Cases() {
 		for _, cl := range c.Expectations {
 			if seen[cl.ID] || !strings.HasPrefix(cl.ID, c.ID) {
-				t.Errorf("claim %q of case %q", cl.ID, c.ID)
+				t.Errorf("expectation %q of case %q", cl.ID, c.ID)
 			}
 			seen[cl.ID] = true
 			if cl.Side >= len(c.Sides) || cl.Other >= len(c.Sides) {
-				t.Errorf("claim %q is about side %d or %d of %d", cl.ID, cl.Side, cl.Other, len(c.Sides))
+				t.Errorf("expectation %q is about side %d or %d of %d", cl.ID, cl.Side, cl.Other, len(c.Sides))
 			}
 		}
 	}

@@ -74,8 +74,8 @@ func (b *Bench) keyCases() []measure.Case {
 	t.Request = request("/v1/check", append(checkFields(), "X-Api-Key: "+placeholder)...)
 	t.Vary = bytes.Index(t.Request, []byte(placeholder))
 	return []measure.Case{
-		b.keys("keys/check", "API keys at the forward-auth door", t, ofNode(keyTenants, tenantListener)),
+		b.keys("keys/check", "API keys at the forward-auth listener", t, ofNode(keyTenants, tenantListener)),
 		b.keys("keys/fair", "API keys in a fair class", t, ofNode("{fair: true, each: 1/s}", tenantListener)),
-		b.keys("keys/rls", "descriptor values at the RLS door", rpcTarget(0), ofNode(keyTenants, rpcFrontend("api_key"))),
+		b.keys("keys/rls", "descriptor values at the RLS frontend", rpcTarget(0), ofNode(keyTenants, rpcFrontend("api_key"))),
 	}
 }

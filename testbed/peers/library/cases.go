@@ -48,7 +48,7 @@ func (s Scale) decision() measure.Case {
 		Expectations: []measure.Expectation{
 			atMost("library/decision", "class and budget charged, demand counted, beside x/time/rate's Allow", 0, 1, 0.45),
 			atMost("library/decision-raw", "the same, clock and limiter asked directly", 2, 1, 0.45),
-			reportOnly("library/decision-request", "the same in the form that doors use", 4, 1),
+			reportOnly("library/decision-request", "the same in the form that frontends use", 4, 1),
 			reportOnly("library/decision-uber", "beside uber-go/ratelimit's Take, which never refuses", 0, 3),
 			reportOnly("library/decision-throttled", "beside throttled's RateLimit, one key in memory", 0, 5),
 		},

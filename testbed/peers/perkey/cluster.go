@@ -26,12 +26,12 @@ const (
 
 // cluster is three real key counters on one goroutine, in virtual time that the caller advances.
 type cluster struct {
-	now    int64
-	delay  time.Duration
-	nodes  []*keylimit.Limits
-	owners [table.Slots]uint8 // the node that owns each slot
-	flight []packet           // in the order of arrival
-	claims []keylimit.Charge
+	now     int64
+	delay   time.Duration
+	nodes   []*keylimit.Limits
+	owners  [table.Slots]uint8 // the node that owns each slot
+	flight  []packet           // in the order of arrival
+	charges []keylimit.Charge
 	// canceled is a canceled context. It makes a request that would wait be decided immediately, as
 	// at a deadline.
 	canceled context.Context
@@ -99,8 +99,8 @@ func (c *cluster) advance(d time.Duration) {
 // decide hashes a key and decides one request for it, as a frontend does.
 func (c *cluster) decide(at *keylimit.Limits, text []byte) bool {
 	e := at.Entries[0]
-	c.claims, _ = e.AppendCharges(c.claims[:0], e.Hash(text), "", 1)
-	return at.Decide(c.canceled, c.claims)
+	c.charges, _ = e.AppendCharges(c.charges[:0], e.Hash(text), "", 1)
+	return at.Decide(c.canceled, c.charges)
 }
 
 // decideAtOwner decides one request for the key with the given number, at the node that owns the
@@ -108,8 +108,8 @@ func (c *cluster) decide(at *keylimit.Limits, text []byte) bool {
 func (c *cluster) decideAtOwner(number uint32) bool {
 	e, text := c.nodes[0].Entries[0], textOf(number)
 	key := e.Hash(text[:])
-	c.claims, _ = e.AppendCharges(c.claims[:0], key, "", 1)
-	return c.nodes[c.owners[table.SlotOf(key.ID)]].Decide(c.canceled, c.claims)
+	c.charges, _ = e.AppendCharges(c.charges[:0], key, "", 1)
+	return c.nodes[c.owners[table.SlotOf(key.ID)]].Decide(c.canceled, c.charges)
 }
 
 func textOf(number uint32) (text [8]byte) {

@@ -94,7 +94,7 @@ func (s Scale) decision() measure.Case {
 			return func() { c, texts, stream, names = nil, nil, nil, "" }, nil
 		},
 		Sides: []measure.Side{
-			{Name: "Hash, Claims and Decide", Batch: withTokens(func() (measure.Reading, error) { return s.timed(ours) })},
+			{Name: "Hash, AppendCharges and Decide", Batch: withTokens(func() (measure.Reading, error) { return s.timed(ours) })},
 			{Name: "RWMutex map of x/time/rate", Batch: func(context.Context) (measure.Reading, error) {
 				return s.timed(func(i int) bool { return allow(names[i%drive.Draws*keyBytes:][:keyBytes]) })
 			}},
@@ -118,10 +118,10 @@ func (c *cluster) borrow(texts [][]byte) {
 	at := c.nodes[0]
 	for range requests {
 		for i, text := range texts {
-			c.claims, _ = at.Entries[0].AppendCharges(c.claims[:0], at.Entries[0].Hash(text), "", cost)
+			c.charges, _ = at.Entries[0].AppendCharges(c.charges[:0], at.Entries[0].Hash(text), "", cost)
 			at.With(func(core *replication.Core, now int64) {
-				if _, decided := core.Take(now, &c.claims[0].Request); !decided {
-					core.Wait(now, &c.claims[0].Request, &replication.Waiter{Done: func(replication.Verdict) {}})
+				if _, decided := core.Take(now, &c.charges[0].Request); !decided {
+					core.Wait(now, &c.charges[0].Request, &replication.Waiter{Done: func(replication.Verdict) {}})
 				}
 			})
 			if i%1000 == 0 {

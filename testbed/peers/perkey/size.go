@@ -49,17 +49,17 @@ func (s Scale) size() measure.Case {
 	value := func(name string, v *float64) measure.Side {
 		return measure.Side{Name: name, Batch: func(context.Context) (measure.Reading, error) { return measure.Reading{Value: *v}, nil }}
 	}
-	claims := []measure.Expectation{
+	expectations := []measure.Expectation{
 		s.memory(id+"-memory", "live heap for a key over three nodes, its copy included", 64, "bytes"),
 		s.memory(id+"-kept", "all that Go keeps of the system's memory for it, after a collection", 0, "bytes"),
 		{ID: id + "-flat", What: "a decision among many keys beside one among few, by Zipf's law", Metric: measure.Nanos, Side: 0, Other: 1, Sense: measure.NoBound},
 		{ID: id + "-uniform", What: "the same if all keys are as frequent, so that no cache helps", Metric: measure.Nanos, Side: 2, Other: 3, Sense: measure.NoBound},
 		{ID: id + "-idle", What: "the same if only the few keys are in use, by Zipf's law", Metric: measure.Nanos, Side: 4, Other: 1, Sense: measure.NoBound},
 	}
-	claims[0].Side, claims[1].Side = 5, 6
+	expectations[0].Side, expectations[1].Side = 5, 6
 	return measure.Case{
-		ID: id, What: fmt.Sprintf("one decision at its home, among %d keys and among %d", s.Many, s.Few),
-		Batches: (s.Batches + 1) / 2, Show: []measure.Metric{measure.Nanos}, Expectations: claims,
+		ID: id, What: fmt.Sprintf("one decision at the key's owner, among %d keys and among %d", s.Many, s.Few),
+		Batches: (s.Batches + 1) / 2, Show: []measure.Metric{measure.Nanos}, Expectations: expectations,
 		Open: func(context.Context) (_ func(), err error) {
 			if few, err = filled(s.Few); err != nil {
 				return nil, err
@@ -110,7 +110,7 @@ func (s Scale) flood() measure.Case {
 		func(context.Context) ([]float64, error) {
 			return []float64{peak(lan), peak(100 * time.Millisecond)}, nil
 		},
-		[]string{"in a data centre", "200 ms from the homes"},
+		[]string{"in a data centre", "200 ms from the owners"},
 		s.memory(id+"-near", "the most live heap of three nodes in a flood of invented keys", maxFloodHeap, "MB"),
-		s.memory(id+"-far", "the same with homes that are far away", maxFloodHeap, "MB"))
+		s.memory(id+"-far", "the same with owners that are far away", maxFloodHeap, "MB"))
 }

@@ -1,9 +1,9 @@
 name: adapt-lost-workers
 title: the origin loses three of its four workers under a flood, and gets them back
 why: >
-  A fixed limit keeps sending what the origin took before, and its queue grows until
-  every answer is late. With adapt the nodes must find the lower rate from latency alone,
-  refuse the lower class, and return to the limit.
+  A fixed limit keeps sending the rate that the origin handled before, so its queue
+  grows until every response is late. With adapt, the nodes must find the lower rate
+  from latency alone, refuse the lower class, and later return to the limit.
 group: adapt
 budget: {limit: 400/s, adapt: true}
 backends:
@@ -24,7 +24,7 @@ faults:
   - {kind: lose-workers, nodes: [fra], in: falling, through: weak}
 claims:
   - {kind: faster, phase: weak, than: fixed-limit, most: 25%}
-  # The origin can still serve 40 % of the limit, a third of the load. This is nine tenths of that.
+  # The origin can still serve 40 % of the limit, a third of the load. The bound is nine tenths of that.
   - {kind: served, phase: weak, least: 30%}
   - {kind: served, class: confirmed, phase: weak, least: 94%}
   - {kind: idle, phase: back, most: 6%}

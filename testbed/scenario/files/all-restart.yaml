@@ -1,8 +1,9 @@
 name: all-restart
 title: all five nodes are killed at once and started again
 why: >
-  After a power failure no node remembers the loans, so all must wait until those have
-  expired. No node stayed up, so all must rely on their disks.
+  After a power failure, no node has a record of the outstanding loans, so all must wait
+  until those have expired. No node stayed up, so all must rely on their persisted
+  state.
 load:
   - {class: confirmed, rate: 40%}
   - {class: uncleared, rate: 25%}

@@ -1,8 +1,8 @@
 name: budget-cut
 title: the limit is halved under twice the load it allows, and restored
 why: >
-  Loans above the new bases are outstanding when the limit is cut. A node must apply
-  the cut as soon as it hears of it, and the raise only when all have.
+  Loans above the new bases are outstanding when the limit is cut. A node must apply the
+  cut as soon as it receives it, but the increase only when all nodes have received it.
 load:
   - {class: confirmed, rate: 60%}
   - {class: uncleared, rate: 40%}
@@ -20,6 +20,6 @@ claims:
   - {kind: in-force, fault: raise, within: 2s}
   - {kind: idle, phase: full, most: 5%}
   - {kind: idle, phase: half, most: 5%}
-  - {kind: idle, phase: restored, most: 10%}   # the raise itself included
+  - {kind: idle, phase: restored, most: 10%}   # includes the time that the increase takes
   - {kind: silence}
   - {kind: errors}

@@ -1,8 +1,8 @@
 name: contention-cities22
 title: contention on 22 cities
 why: >
-  Real processes, a network and loans may serve only a little less than the allocation
-  computes for the same trace.
+  Real processes with network delays and loans must serve almost as much as the bare
+  allocator computes for the same demand trace.
 group: contention
 topology: cities22
 budget: {limit: 1100/s}

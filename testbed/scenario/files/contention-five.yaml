@@ -1,8 +1,8 @@
 name: contention-five
 title: contention on five nodes
 why: >
-  Real processes, a network and loans may serve only a little less than the allocation
-  computes for the same trace.
+  Real processes with network delays and loans must serve almost as much as the bare
+  allocator computes for the same demand trace.
 group: contention
 topology: five
 budget: {limit: 1600/s}

@@ -1,9 +1,9 @@
 name: cut-off
 title: sin is cut off for longer than all failure timeouts, then comes back
 why: >
-  Once declared dead by all, a node that is never asked again stays alone for the
-  life of its process. Nobody restarts anything here.
-cluster: {profile: local}   # the shortest timeouts: declared dead, and forgotten
+  If peers never contact a node again after declaring it dead, the node stays isolated
+  until it restarts. This scenario restarts nothing.
+cluster: {profile: local}   # the shortest timeouts, so that peers declare sin dead and drop it
 load:
   - {class: confirmed, rate: 30%}
   - {class: uncleared, rate: 20%}

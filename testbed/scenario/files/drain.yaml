@@ -1,5 +1,5 @@
 name: drain
-title: fra is told to stop while one of its answers never ends
+title: fra gets SIGTERM while one of its responses never ends
 why: >
   A request that never ends must not delay the leave message or keep the process
   alive.
@@ -17,7 +17,7 @@ faults:
 claims:
   - {kind: bound-kept}
   - {kind: leave-seen, fault: stop, within: 2s}
-  - {kind: exit, fault: stop, within: 12s}   # 8 s to drain, and up to 1.5 s to say so
+  - {kind: exit, fault: stop, within: 12s}   # 8 s to drain, and up to 1.5 s to announce the leave
   - {kind: ready, fault: stop}
   - {kind: silence}
   - {kind: errors}

@@ -1,9 +1,9 @@
 name: flash-crowd
-title: confirmed clients all come to sin, while a flood goes on everywhere
+title: all confirmed clients move to sin, during a flood at every node
 why: >
-  The higher class has enough reserved, but at other nodes. It must reach the
-  node where its clients are, past a flood that wants the same capacity. A
-  static split serves less than half of them.
+  The higher class has enough capacity reserved, but at other nodes. That capacity must
+  move to the node that has the clients, although a flood competes for it. A static
+  split serves less than half of those clients.
 variants:
   - {name: subak}
   - {name: static, lengths: {flood: 2s, crowd: 6s}}

@@ -1,5 +1,5 @@
 name: flood
-title: a flood of uncleared at ams, beside the same with a static split
+title: a flood of uncleared requests at ams, compared with a static split
 why: >
   The flood may use idle capacity, but must not affect the confirmed class. No
   capacity may stay idle meanwhile.

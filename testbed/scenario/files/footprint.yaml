@@ -1,10 +1,10 @@
 name: footprint
-title: 22 nodes with a hundred budgets each and nothing to do
+title: 22 idle nodes with a hundred budgets each
 why: >
   A limiter shares its machine with the application, so an idle one must cost very
   little.
 topology: cities22
-watch: 60s   # asking for a hundred budgets is work
+watch: 60s   # polling the status of a hundred budgets costs CPU
 budget: {limit: 1100/s, extra: 99}
 phases:
   - {name: start, length: 9s}

@@ -1,8 +1,8 @@
 name: forget
-title: iad dies and is forgotten
+title: iad dies and is removed with subak forget
 why: >
-  A dead node's base is unusable until an operator forgets the node. It must then
-  return, but only after all loans of that node have expired.
+  A dead node's base is unusable until an operator removes the node. The base must then
+  become available again, but only after all loans of that node have expired.
 load:
   - {class: confirmed, rate: 40%}
   - {class: uncleared, rate: 35%}

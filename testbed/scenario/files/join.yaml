@@ -1,8 +1,8 @@
 name: join
 title: sin is started and added while the others are under a flood
 why: >
-  Bases shrink at four nodes before one grows at the fifth. In between somebody
-  could be counted twice, or the newcomer wait for ever.
+  Bases must shrink at four nodes before one grows at the fifth. In between, capacity
+  could be counted twice, or the new node could wait forever.
 absent: [sin]
 load:
   - {class: confirmed, rate: 40%}
@@ -13,7 +13,7 @@ phases:
   - name: joining
     length: 12s
     load:
-      - {class: confirmed, nodes: [sin], rate: 10%}   # clients come once it is there
+      - {class: confirmed, nodes: [sin], rate: 10%}   # clients arrive once sin has joined
       - {class: uncleared, nodes: [sin], rate: 20%}
 faults:
   - {kind: join, in: joining, nodes: [sin]}

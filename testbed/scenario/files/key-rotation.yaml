@@ -1,8 +1,8 @@
 name: key-rotation
 title: the gossip key is replaced in three rolling steps
 why: >
-  During the rotation nodes encrypt with different keys. Two that could not read each
-  other would lose their loans.
+  During the rotation, nodes encrypt with different keys. Two nodes that could not
+  decrypt each other's messages would lose their loans.
 load:
   - {class: confirmed, rate: 40%}
   - {class: uncleared, rate: 30%}

@@ -1,9 +1,9 @@
 name: kill-hottest
 title: the node that has borrowed most is killed, and started again
 why: >
-  Its loans must come back by themselves: not while the dead one could still be
-  using them, and not much later. The new life must not use its base before
-  the loans of the former one are over.
+  The capacity that the node borrowed must return to the lenders automatically: not
+  while the killed node could still be using it, and not much later. The restarted node
+  must not use its base before the loans of its previous incarnation have expired.
 ci: true
 load:
   - {class: confirmed, rate: 40%}
@@ -12,7 +12,7 @@ load:
 phases:
   - {name: calm, length: 4s}
   - {name: dead, length: 2s}
-  - name: wanted   # the others want what it had borrowed
+  - name: wanted   # the other nodes need the capacity that it had borrowed
     length: 6s
     load:
       - {class: uncleared, nodes: [ams, fra, gru, sin], rate: 60%}

@@ -1,8 +1,8 @@
 name: leave
 title: gru is taken out of the roster and then stopped
 why: >
-  Its base may go to the others only when it has stopped using it. No request that it
-  has accepted may fail.
+  The node's base may go to the other nodes only after it has stopped using it. No
+  request that it has accepted may fail.
 load:
   - {class: confirmed, rate: 40%}
   - {class: uncleared, rate: 30%}

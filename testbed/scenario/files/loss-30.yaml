@@ -1,8 +1,8 @@
 name: loss-30
-title: three packets of ten are lost on every link, demand stays as it is
+title: 30 % of the packets are lost on every link, under constant demand
 why: >
-  One lost renewal must change nothing. A share that moves although nobody asked
-  for it is a loan that lapsed.
+  One lost loan renewal must have no effect. If a share changes although demand is
+  constant, a loan has expired.
 links: {loss: 30%, jitter: 20ms}
 load:
   - {class: confirmed, rate: 40%, even: true}

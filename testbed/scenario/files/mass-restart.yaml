@@ -1,9 +1,9 @@
 name: mass-restart
 title: thirty nodes are killed and started again within two seconds, three times
 why: >
-  Stale reports of a node's death keep circulating. The restarted node stays dead to
-  the others until it hears such a report and refutes it.
-replicas: 6   # of each of the five places
+  Stale reports of a node's death keep circulating. Peers consider the restarted node
+  dead until it receives such a report and refutes it.
+replicas: 6   # nodes at each of the five locations
 budget: {limit: 500/s}
 # even: at about ten requests/s per node, random arrivals would change demand every tick
 load:

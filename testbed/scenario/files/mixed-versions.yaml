@@ -1,15 +1,15 @@
 name: mixed-versions
 title: two of the five nodes run an older version, through a change of the limit
 why: >
-  A rolling upgrade is a cluster of two versions for as long as it takes. They must
-  read each other's rows, agree on one view, and take part in one change.
+  During a rolling upgrade, the cluster runs two versions. They must read each other's
+  gossip rows, agree on one view, and complete a configuration change together.
 cluster:
   older: {commit: eb9d0e4, nodes: [fra, gru]}
-# even, so that views come to rest and can be compared
+# even, so that the nodes' views stabilize and can be compared
 load:
   - {class: confirmed, rate: 40%, even: true}
   - {class: uncleared, rate: 40%, even: true}
-  - {class: uncleared, nodes: [fra], rate: 50%, even: true}   # an old one borrows from new ones
+  - {class: uncleared, nodes: [fra], rate: 50%, even: true}   # an old node borrows from new nodes
 phases:
   - {name: mixed, length: 7s}
   - {name: changed, length: 9s, load: [{class: uncleared, nodes: [sin], rate: 50%, even: true}]}

@@ -1,8 +1,8 @@
 name: nat
 title: ams and sin are behind routers that give them other addresses and ports
 why: >
-  A node that tells its inner address, or whose packets come from another port
-  than it listens on, looks dead to half of the cluster and flaps for the rest.
+  A node that advertises its private address, or whose packets come from a different
+  port than it listens on, looks dead to half of the cluster and flaps for the rest.
 cluster: {nat: [ams, sin]}
 load:
   - {class: confirmed, rate: 40%, even: true}

@@ -1,12 +1,12 @@
 name: no-gossip
-title: no node hears any other for 25 seconds of a flood
+title: all nodes are isolated from each other for 25 seconds of a flood
 why: >
-  The limiter must not become the outage: no decision waits for the network, so
-  answers are as fast as before, none is an error, and each node serves its base.
+  The limiter must not cause an outage. No decision waits for the network, so responses
+  must be as fast as before, none may be an error, and each node must serve its base.
 load:
   - {class: confirmed, rate: 35%}
   - {class: uncleared, rate: 25%}
-  - {class: uncleared, nodes: [sin], rate: 80%}   # has borrowed when it happens
+  - {class: uncleared, nodes: [sin], rate: 80%}   # sin holds loans when the fault begins
 phases:
   - {name: calm, length: 6s}
   - {name: silent, length: 25s}

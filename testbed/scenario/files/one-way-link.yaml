@@ -1,9 +1,9 @@
 name: one-way-link
-title: first fra does not hear ams, then nobody does, though ams hears all
+title: packets from ams are blocked, first to fra and then to all, while ams still receives
 why: >
-  The connection looks healthy from one end. A node whose rows reach nobody must
-  not go on with loans that nobody renews, and the others must notice though
-  it answers their probes by a way that works.
+  The connection looks healthy from one end. A node whose gossip rows reach no peer must
+  stop using loans that are not renewed. Its peers must detect the failure even if it
+  responds to their probes over a path that works.
 load:
   - {class: confirmed, rate: 35%}
   - {class: uncleared, rate: 25%}

@@ -1,8 +1,8 @@
 name: partial-partition
 title: ams and iad do not reach each other, but both reach all others
 why: >
-  No node looks dead to anybody, so no failure detector says a word. What ams and
-  iad lend each other must end all the same, and the rest must not suffer.
+  No node looks dead to any other, so no failure detector fires. The loans between ams
+  and iad must still expire, and the other nodes must not be affected.
 load:
   - {class: confirmed, rate: 35%}
   - {class: uncleared, rate: 25%}

@@ -1,7 +1,8 @@
 name: partition-11-11
 title: eleven of 22 cities are cut off from the other eleven for a minute
 why: >
-  Half of the world has lent to a flood in the other half when the cable breaks.
+  When the partition begins, one half of the cluster has lent capacity to a flooded node
+  in the other half.
 topology: cities22
 variants:
   - {name: subak}
@@ -11,11 +12,11 @@ budget: {limit: 1100/s}
 load:
   - {class: confirmed, rate: 35%, even: true}
   - {class: uncleared, rate: 20%, even: true}
-  - {class: uncleared, nodes: [fra], rate: 100%, even: true}   # borrows across the cut to come
+  - {class: uncleared, nodes: [fra], rate: 100%, even: true}   # borrows across the future partition
 phases:
   - {name: calm, length: 6s}
   - {name: cut, length: 30s}
-  - name: wanted   # the other side wants for itself what it had lent
+  - name: wanted   # the other side needs the capacity that it had lent
     length: 30s
     load:
       - {class: uncleared, nodes: [iad], rate: 100%}

@@ -11,13 +11,13 @@ variants:
 load:
   - {class: confirmed, rate: 35%}
   - {class: uncleared, rate: 25%}
-  - {class: uncleared, nodes: [fra], rate: 80%}   # borrows across the cut to come
+  - {class: uncleared, nodes: [fra], rate: 80%}   # borrows across the future partition
 phases:
   - {name: calm, length: 4s}
   - name: cut
     length: 10s
     load:
-      - {class: uncleared, nodes: [iad], rate: 60%}   # and the other side wants it back
+      - {class: uncleared, nodes: [iad], rate: 60%}   # the other side needs the lent capacity back
   - {name: healed, length: 6s}
 faults:
   - {kind: partition, in: cut, groups: [[ams, fra]]}

@@ -1,8 +1,9 @@
 name: partition-5-17
 title: five European cities are cut off from the other seventeen for a minute
 why: >
-  A small side has borrowed from a large one. A quorum would let it serve nothing;
-  it must keep to its own quarter of the budget, and use all of that.
+  The minority side has borrowed from the majority side. A quorum-based design would let
+  it serve nothing. It must stay within its own quarter of the budget, and use all of
+  that quarter.
 topology: cities22
 variants:
   - {name: subak}
@@ -12,11 +13,11 @@ budget: {limit: 1100/s}
 load:
   - {class: confirmed, rate: 35%, even: true}
   - {class: uncleared, rate: 20%, even: true}
-  - {class: uncleared, nodes: [fra], rate: 100%, even: true}   # borrows across the cut to come
+  - {class: uncleared, nodes: [fra], rate: 100%, even: true}   # borrows across the future partition
 phases:
   - {name: calm, length: 6s}
   - {name: cut, length: 30s}
-  - name: wanted   # the other side wants for itself what it had lent
+  - name: wanted   # the other side needs the capacity that it had lent
     length: 30s
     load:
       - {class: uncleared, nodes: [iad], rate: 100%}

@@ -1,8 +1,8 @@
 name: pause
-title: the node that has borrowed most stands still for five seconds
+title: the node that has borrowed most is paused for five seconds
 why: >
-  A paused process knows nothing of the time that passed. When it goes on, its
-  first request must find all loans gone, and no tokens for the time it slept.
+  A paused process cannot observe time passing. When it resumes, its first request must
+  find all loans expired, and no tokens accumulated during the pause.
 ci: true
 load:
   - {class: confirmed, rate: 40%}

@@ -1,9 +1,9 @@
 name: poison
 title: hostile bytes, broken, foreign, outdated and conflicting configurations
 why: >
-  One bad piece of shared state must not take down every location at once:
-  whatever is sent is refused where it arrives, and all go on with what is in
-  force.
+  One bad piece of shared state must not take down every location at once. The node that
+  receives invalid input must refuse it, and all nodes must keep the configuration that
+  is in force.
 load:
   - {class: confirmed, rate: 40%}
   - {class: uncleared, rate: 30%}
@@ -14,7 +14,7 @@ phases:
   - {name: poisoned, length: 10s}
   - {name: after, length: 3s}
 faults:
-  # so that what the cluster began with is outdated
+  # makes the initial configuration outdated
   - {kind: apply, in: edited, edit: {classes: [{name: confirmed, reserve: 50%}, {name: uncleared, reserve: 50%}]}}
   - {kind: poison, in: poisoned, poison: [garbage, broken-file, foreign-file, old-file, conflict]}
 claims:

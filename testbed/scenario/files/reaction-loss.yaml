@@ -1,10 +1,10 @@
 name: reaction-loss
-title: the same demand steps, with a fifth of all packets lost
+title: demand steps at one of 22 cities, with a fifth of all packets lost
 why: >
-  A row that asks for something is sent twice where packets are lost; waiting for
-  the next tick instead would double the time.
+  On lossy links, a gossip row that requests capacity is sent twice. Waiting for the
+  next tick instead would double the reaction time.
 topology: cities22
-watch: 1s   # the steps are timed apart; asking 22 nodes often is work
+watch: 1s   # steps are timed separately, and polling 22 nodes often costs CPU
 links: {loss: 20%}
 budget: {limit: 1100/s}
 # even: at about ten requests/s per node, random arrivals would change demand every tick

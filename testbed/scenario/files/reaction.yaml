@@ -4,7 +4,7 @@ why: >
   Capacity must reach new demand within about one round trip of the farthest pair, 282
   ms.
 topology: cities22
-watch: 1s   # the steps are timed apart; asking 22 nodes often is work
+watch: 1s   # steps are timed separately, and polling 22 nodes often costs CPU
 budget: {limit: 1100/s}
 # even: at about ten requests/s per node, random arrivals would change demand every tick
 load:

@@ -1,8 +1,8 @@
 name: rolling-restart
 title: every node is restarted, one each four seconds, under a flood
 why: >
-  The weekly deployment. Each node hands back what it borrowed, comes back with
-  its memory, and is not without service for longer than a lease.
+  This is a routine deployment. Each node must return the capacity that it borrowed,
+  restart from its persisted state, and be out of service for no longer than a lease.
 load:
   - {class: confirmed, rate: 40%}
   - {class: uncleared, rate: 25%}

@@ -1,9 +1,9 @@
 name: rotating-flood
 title: the flood moves on to another node every four seconds
 why: >
-  What was lent to one node must be taken back and lent to the next. If loans were
-  slower than the flood, the origin would idle; if they were careless, it would
-  get the flood twice.
+  Capacity that was lent to one node must be reclaimed and lent to the next. If loans
+  moved more slowly than the flood, the origin would be underused. If they overlapped,
+  it would get the flood twice.
 load:
   - {class: confirmed, rate: 40%}
   - {class: uncleared, rate: 20%}

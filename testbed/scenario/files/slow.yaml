@@ -1,7 +1,8 @@
 name: slow
-title: sin is left with a twentieth of a core
+title: sin is limited to a twentieth of a core
 why: >
-  A starved node sends late and suspects healthy peers. Their shares must stay stable.
+  A node that is starved of CPU sends its gossip late and suspects healthy peers. The
+  peers' shares must stay stable.
 load:
   - {class: confirmed, rate: 40%, even: true}
   - {class: uncleared, rate: 30%, even: true}

@@ -1,5 +1,5 @@
 name: steady
-title: five nodes, more asked for than there is, nothing breaks
+title: five nodes with demand above the limit, and no faults
 why: >
   The baseline without faults, with which the other scenarios are compared.
 ci: true

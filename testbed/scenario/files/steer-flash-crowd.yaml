@@ -1,8 +1,9 @@
 name: steer-flash-crowd
-title: a crowd in Europe is more than the backend in fra can serve
+title: a flash crowd in Europe exceeds the capacity of the backend in fra
 why: >
-  The nearest backend builds a queue, and a split by capacity sends most requests
-  across an ocean. Steering must send only the excess away, and keep the budget.
+  Routing to the nearest backend builds a queue, and a split by capacity sends most
+  requests across an ocean. Steering must send only the excess to distant backends, and
+  keep the budget.
 group: steering
 budget: {limit: 600/s}
 backends:

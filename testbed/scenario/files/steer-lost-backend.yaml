@@ -1,8 +1,9 @@
 name: steer-lost-backend
 title: the backend in iad dies under a flood, and comes back
 why: >
-  The two other backends cannot serve the whole limit. The nodes must stop using the
-  dead one, refuse the lower class instead of overloading the rest, and return to it.
+  The two other backends cannot serve the entire limit. The nodes must stop using the
+  dead backend, refuse the lower class instead of overloading the others, and use the
+  backend again when it recovers.
 group: steering
 budget: {limit: 600/s}
 backends:

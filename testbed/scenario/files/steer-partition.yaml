@@ -1,8 +1,8 @@
 name: steer-partition
 title: ams is cut off from its peers, but still shares a backend with fra
 why: >
-  Neither side sees the other's load. If each took the silence for free capacity,
-  both would fill the backend in fra.
+  Neither side sees the other's load. If each treated the missing reports as free
+  capacity, both would fill the backend in fra.
 group: steering
 budget: {limit: 600/s}
 backends:

@@ -4,7 +4,7 @@ why: >
   Exactly one half must count as the majority: the one with the heaviest node.
 group: takeover
 topology: cities22
-cluster: {tick: 400ms}   # half the rows, so that two cores carry all 22 nodes
+cluster: {tick: 400ms}   # halves the gossip, so that two cores can run all 22 nodes
 budget: {limit: 330/s, takeover: 50%}
 load:
   - {class: confirmed, rate: 120%, even: true}
@@ -17,6 +17,6 @@ faults:
   - {kind: partition, in: cut, groups: [[dfw, gru, iad, jfk, lax, lhr, mia, ord, sea, sjc, yyz]]}
 claims:
   - {kind: bound-kept}
-  - {kind: taken-over, fault: partition, within: 5s}   # a term from the last row of the other side, which may come by relay
+  - {kind: taken-over, fault: partition, within: 5s}   # one term after the other side's last gossip row, which may be relayed
   - {kind: reconverged, fault: partition, within: 10s}
   - {kind: errors}

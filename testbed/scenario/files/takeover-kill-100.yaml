@@ -1,7 +1,8 @@
 name: takeover-kill-100
 title: one of four nodes is killed under twice the load, with a takeover of 100%
 why: >
-  The other three must use the whole budget after a term, and give the base back in time.
+  The other three nodes must use the entire budget after one term, and return the killed
+  node's base promptly when it restarts.
 group: takeover
 topology: four
 budget: {limit: 600/s, takeover: 100%}

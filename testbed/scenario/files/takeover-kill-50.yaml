@@ -1,7 +1,8 @@
 name: takeover-kill-50
 title: one of four nodes is killed under twice the load, with a takeover of 50%
 why: >
-  The other three must use seven eighths of the budget: the hard part is not theirs.
+  The other three nodes must use seven eighths of the budget, because they may not take
+  over the hard half of the killed node's base.
 group: takeover
 ci: true
 topology: four

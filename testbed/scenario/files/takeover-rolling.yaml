@@ -1,7 +1,8 @@
 name: takeover-rolling
 title: four nodes with takeover are restarted, one each five seconds
 why: >
-  A restarted node must vote at once, or its peers would lose their soft parts.
+  A restarted node must vote immediately, or its peers would lose their majority, and
+  with it the soft parts of their bases.
 group: takeover
 topology: four
 budget: {limit: 600/s, takeover: 100%}

@@ -1,7 +1,8 @@
 name: takeover-stop
 title: one of four nodes is stopped as planned, and hands over its base
 why: >
-  The others must use the hard part too, without waiting for a term.
+  After a planned stop, the other nodes must use the node's entire base, including its
+  hard part, without waiting for a term.
 group: takeover
 topology: four
 budget: {limit: 600/s, takeover: 50%}

@@ -1,6 +1,6 @@
 # From 3 to 30 gateways that together send at most 300 requests/s to the Service "origin".
 autoscaling: {enabled: true, minReplicas: 3, maxReplicas: 30}
-# Nodes talk to all their peers, so a small request would let new pods cause more new pods.
+# Gossip CPU grows with the number of pods, so a small CPU request would make each scale-up trigger another.
 resources:
   requests: {cpu: 500m}
 config:

@@ -4,8 +4,8 @@
 groups:
   - name: subak-page
     rules:
-      # Nodes are not scraped at the same instant, so capacity that moves would count twice.
-      # Here a loan counts at its lender, and a base at its own node, whoever uses them.
+      # Nodes are not scraped at the same time, so capacity that moves between them would count twice.
+      # Here a loan counts at its lender, and a base at its own node, whichever node uses them.
       # The wait covers a change of weights between two scrapes.
       - alert: SubakOverBudget
         expr: sum by (budget) (budget_share_rate - budget_borrowed_rate + budget_lent_rate - budget_taken_over_rate) > 1.001 * max by (budget) (budget_limit_rate)
@@ -28,7 +28,7 @@ groups:
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} is not ready"
           description: "A start normally takes a few seconds. Run subak status on it to see what it waits for."
-      # This uses the rows that arrive, since membership takes longer to call a peer dead.
+      # This uses received gossip rows, since the failure detector takes longer to declare a peer dead.
       - alert: SubakIsolated
         expr: budget_node_live_members == 1 unless on (pop, instance) budget_node_join_state{state="alone"} == 1
         for: 30s
@@ -68,8 +68,8 @@ groups:
 
   - name: subak-ticket
     rules:
-      # One alert for a budget, from the node that misses least: a node that is cut
-      # off misses everybody.
+      # One alert per budget, from the node that reports the least unusable capacity,
+      # because an isolated node reports the capacity of all its peers.
       - alert: SubakCapacityIdle
         expr: min by (budget) (budget_idle_rate) > 0
         for: 2m
@@ -198,7 +198,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ or $labels.pop $labels.instance }} decides {{ $value | humanize }} requests/s without the answer of their key's home"
+          summary: "{{ or $labels.pop $labels.instance }} decides {{ $value | humanize }} requests/s without a response from their key's owner"
           description: "Such keys can exceed their limit, or are refused if it is strict. Look for lost UDP packets, a node that lacks CPU, or callers with very short timeouts."
       - alert: SubakFrozen
         expr: budget_node_frozen == 1

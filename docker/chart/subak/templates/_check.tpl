@@ -4,7 +4,7 @@
 {{- $config := .Values.config }}
 {{- $pop := .Values.pop }}
 
-{{- /* A pod's revision label is the name and 11 more characters, and may have 63. */}}
+{{- /* A pod's revision label is the name plus 11 characters, and is limited to 63. */}}
 {{- if not (regexMatch "^[a-z]([-a-z0-9]{0,50}[a-z0-9])?$" $name) }}
   {{- fail (printf "%q cannot name a StatefulSet and its Services: set fullnameOverride to at most 52 lower-case letters, digits and dashes, a letter first" $name) }}
 {{- end }}
@@ -96,7 +96,7 @@
   {{- end }}
 {{- end }}
 
-{{- /* Under helm template, and so under Argo CD, lookup finds nothing and these pass. */}}
+{{- /* Under helm template, and so under Argo CD, lookup finds nothing and these checks pass. */}}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace $name }}
   {{- $old := dig "data" "subak.yaml" "" . | fromYaml }}
   {{- $was := dig "cluster" "name" "" $old | toString }}

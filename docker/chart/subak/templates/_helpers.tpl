@@ -6,7 +6,7 @@
 {{ .Values.secretName | default (include "subak.name" .) }}
 {{- end }}
 
-{{/* The namespace is part of it, so that two releases stay apart when a pod IP is reused. */}}
+{{/* The name includes the namespace, so that two releases stay separate when a pod IP is reused. */}}
 {{- define "subak.cluster" -}}
 {{- $name := print (include "subak.name" .) "." .Release.Namespace }}
 {{- if gt (len $name) 63 }}{{ $name = print (trunc 54 $name) "-" (sha256sum $name | trunc 8) }}{{ end }}
@@ -23,7 +23,7 @@ app.kubernetes.io/instance: {{ quote .Release.Name }}
 app.kubernetes.io/component: node
 {{- end }}
 
-{{/* Takes (list $ SUFFIX). It ends within labels, so that the caller can add some. */}}
+{{/* Takes (list $ SUFFIX). The output ends inside labels, so that the caller can add more. */}}
 {{- define "subak.metadata" -}}
 metadata:
   name: {{ include "subak.name" (first .) }}{{ last . }}
@@ -46,7 +46,7 @@ metadata:
 
 {{/*
 membership.without_majority. Without the field a release keeps a witness that it has, and a
-new one gets one. helm template cannot tell new from old, so there the answer is always refuse.
+new one gets one. helm template cannot tell new from old, so there the result is always refuse.
 */}}
 {{- define "subak.withoutMajority" -}}
 {{- $membership := default dict .Values.config.membership }}
@@ -55,7 +55,7 @@ new one gets one. helm template cannot tell new from old, so there the answer is
 {{- if $membership.without_majority }}
   {{- $membership.without_majority }}
 {{- else if or .Values.pop.name (.Values.config.gossip).seeds }}
-  {{- /* Some nodes may be no pods of this release, and the witness would overlook them. */}}
+  {{- /* Some nodes may run outside this release, and the witness would not see them. */}}
   {{- "refuse" }}
 {{- else if or $membership.founder (regexMatch "^0+[a-z]*$" (toString $membership.remove_after)) }}
   {{- "refuse" }}
@@ -116,8 +116,8 @@ would be a crash.
 {{- end }}
 
 {{/*
-The Secret's entry that Prometheus sends. A Secret that is seen to lack read-token is from before
-that entry existed, and its scrapes must go on.
+The Secret's entry that Prometheus sends. An existing Secret without read-token predates
+that entry, and scraping must keep working with it.
 */}}
 {{- define "subak.scrapeToken" -}}
 {{- if .Values.serviceMonitor.enabled }}
@@ -143,7 +143,7 @@ that entry existed, and its scrapes must go on.
   {{- $_ = set $config.gossip "profile" "lan" }}
 {{- end }}
 {{- if include "subak.auto" . }}
-  {{- /* A rollout needs room for more pods than the autoscaler asks for. */}}
+  {{- /* A rollout briefly runs more pods than the autoscaler's maximum. */}}
   {{- $most := max 100 (mul 2 (max .Values.replicas (.Values.autoscaling).maxReplicas)) }}
   {{- $_ := set $config "membership" (dict "wait_for_successor" "30s" "max_nodes" $most) }}
   {{- $_ = unset $config "nodes" }}
@@ -152,7 +152,7 @@ that entry existed, and its scrapes must go on.
 {{- $choice := include "subak.withoutMajority" . }}
 {{- if ne $choice "refuse" }}
   {{- $membership := set (default dict $config.membership) "without_majority" $choice }}
-  {{- /* The default of 10s must be at least three terms. */}}
+  {{- /* The value, 10s by default, must be at least three gossip terms. */}}
   {{- $term := dig "gossip" "term" "3s" $config }}
   {{- $least := include "subak.seconds" (repeat 3 (toString $term)) | atoi }}
   {{- if and (ge $least 10) (not $membership.remove_after) }}
@@ -162,9 +162,9 @@ that entry existed, and its scrapes must go on.
 {{- end }}
 {{- /* Helm reads YAML 1.1, in which an unquoted off means false. */}}
 {{- range concat (default list $config.listeners) (default list $config.envoy) }}
-  {{- $door := . }}
+  {{- $frontend := . }}
   {{- range list "headers" "retry_by" }}
-    {{- if eq (get $door . | toString) "false" }}{{ $_ := set $door . "off" }}{{ end }}
+    {{- if eq (get $frontend . | toString) "false" }}{{ $_ := set $frontend . "off" }}{{ end }}
   {{- end }}
 {{- end }}
 {{- toYaml $config }}
@@ -183,8 +183,8 @@ that entry existed, and its scrapes must go on.
 {{/* The ServicePorts for clients. Service meshes read the protocol from the name. */}}
 {{- define "subak.ports" -}}
 {{- $ports := list }}
-{{- range $protocol, $doors := dict "http" .Values.config.listeners "grpc" .Values.config.envoy }}
-  {{- range $doors }}
+{{- range $protocol, $frontends := dict "http" .Values.config.listeners "grpc" .Values.config.envoy }}
+  {{- range $frontends }}
     {{- if not (regexMatch `^(127\.|\[::1\]|localhost:|unix:)` .listen) }}
       {{- $port := splitList ":" .listen | last | atoi }}
       {{- $prefix := ternary $protocol "tls" (empty (.tls).cert_file) }}
@@ -196,7 +196,7 @@ that entry existed, and its scrapes must go on.
 {{- end }}
 
 {{/*
-What the pods of nodes and of Jobs have in common. Service links are off because a
+The pod settings that nodes and Jobs share. Service links are off because a
 Service named subak would add SUBAK_PORT and the like to Subak's own variables.
 */}}
 {{- define "subak.pod" -}}
