@@ -70,7 +70,7 @@ type Target struct {
 	// Empty requires HTTP responses to have no body. Any 2xx status is accepted.
 	Empty bool
 	// ResponsePrefix is the prefix that every gRPC response message must have.
-	Answer []byte
+	ResponsePrefix []byte
 }
 
 // timeout is how long the driver waits for the server before it gives up.

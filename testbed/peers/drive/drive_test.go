@@ -168,7 +168,7 @@ func rpcTarget(t *testing.T, s *service) Target {
 	}
 	return Target{
 		Kind: RPC, Addr: l.Addr().String(), Conns: 3, Streams: 5, Request: m, Vary: strings.Index(string(m), key),
-		Method: ratelimit.RateLimitService_ShouldRateLimit_FullMethodName, Answer: []byte{8, 1},
+		Method: ratelimit.RateLimitService_ShouldRateLimit_FullMethodName, ResponsePrefix: []byte{8, 1},
 	}
 }
 

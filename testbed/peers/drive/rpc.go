@@ -180,8 +180,8 @@ func (c *rpcConn) headers(f *http2.HeadersFrame, h *load.Histogram) error {
 	if c.status != "0" {
 		return fmt.Errorf("grpc-status %q %q", c.status, c.message)
 	}
-	if len(l.response) < prefixLen || !bytes.HasPrefix(l.response[prefixLen:], c.d.target.Answer) {
-		return fmt.Errorf("answer % x, want it to begin with % x", l.response, c.d.target.Answer)
+	if len(l.response) < prefixLen || !bytes.HasPrefix(l.response[prefixLen:], c.d.target.ResponsePrefix) {
+		return fmt.Errorf("answer % x, want it to begin with % x", l.response, c.d.target.ResponsePrefix)
 	}
 	h.Add(time.Since(l.sent))
 	delete(c.calls, f.StreamID)

@@ -35,8 +35,8 @@ func rpcTarget(keys uint32) drive.Target {
 	message, vary := rpcRequest()
 	return drive.Target{
 		Kind: drive.RPC, Conns: rpcConns, Streams: rpcStreams, Request: message, Vary: vary, Keys: keys,
-		Method: ratelimit.RateLimitService_ShouldRateLimit_FullMethodName,
-		Answer: []byte{1 << 3, byte(ratelimit.RateLimitResponse_OK)}, // overall_code
+		Method:         ratelimit.RateLimitService_ShouldRateLimit_FullMethodName,
+		ResponsePrefix: []byte{1 << 3, byte(ratelimit.RateLimitResponse_OK)}, // overall_code
 	}
 }
 
