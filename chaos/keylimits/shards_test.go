@@ -160,7 +160,7 @@ func TestANodeThatCrashesAgainAndAgainLeavesABoundedNumberOfShards(t *testing.T)
 	}
 }
 
-// The figures are in docs/reference/key-counts.md. Each simulated day consists of one deploy and 70
+// The figures are in docs/reference/measurements.md. Each simulated day consists of one deploy and 70
 // s, because nothing changes in an idle cluster after that time.
 func TestAMonthOfDeploysLeavesAKeyFewShards(t *testing.T) {
 	t.Parallel()

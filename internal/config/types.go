@@ -16,7 +16,7 @@ import (
 //
 // The field comments in the types*.go files are user documentation: make reference copies them into
 // docs/reference/configuration.md and the JSON Schema. Each must state "Default VALUE" or
-// "Required", and may end with "See docs/DIR/PAGE.md.", which becomes a link.
+// "Required", and may end with "See docs/reference/keys.md." or another page, which becomes a link.
 type Config struct {
 	// Format is the file format's version. It has no flag or environment variable. Default 1.
 	Format FileFormat `yaml:"format" default:"1" flag:"-"`
