@@ -113,7 +113,7 @@ func (d *Driver) Load(kinds ...Kind) error {
 	if damaged != nil {
 		d.Report(Gap{
 			ID: fmt.Sprintf("%s-%08x", GapLog, rand.Uint32()), Kind: GapLog, Expires: now.Add(time.Hour),
-			Cause: fmt.Sprintf("at %s, %v: the node cannot tell whether other files have vanished, and has forgotten earlier losses", d.cfg.Node, damaged),
+			Cause: fmt.Sprintf("at %s, %v: the node cannot detect whether other files are missing, and its record of earlier losses is gone", d.cfg.Node, damaged),
 		})
 	}
 	return nil

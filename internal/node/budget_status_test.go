@@ -33,7 +33,7 @@ func TestAPeersTrafficIsCountedWhereItsDemandFollowsItsBucket(t *testing.T) {
 	says := func(text string) bool {
 		return slices.ContainsFunc(e.Words, func(w string) bool { return strings.Contains(w, text) })
 	}
-	if err != nil || !says("30,000 tokens/min") || !says("follows its bucket") {
+	if err != nil || !says("30,000 tokens/min") || !says("depends on its bucket") {
 		t.Errorf("explained as %q, %v", e.Words, err)
 	}
 }

@@ -107,7 +107,7 @@ func (l losses) Accept(r api.AcceptLosses) (api.Losses, error) {
 	known := l.node.durable.List("")
 	for _, id := range r.IDs {
 		if !slices.ContainsFunc(known, func(g durable.Gap) bool { return g.ID == id }) {
-			return api.Losses{}, fmt.Errorf("%w: this node knows no loss %q; subak loss list shows them", web.ErrInvalid, id)
+			return api.Losses{}, fmt.Errorf("%w: this node has no record of the loss %q; subak loss list shows them", web.ErrInvalid, id)
 		}
 	}
 	accepted := l.node.durable.Accept(r.IDs)

@@ -111,7 +111,7 @@ func (c *fileComparison) compare(now time.Time, own []frontend.FileDigest, runni
 func differenceMessage(listener string, peers []string) string {
 	names := strings.Join(api.Abbreviate(peers, 5), ", ")
 	if listener == "" {
-		return fmt.Sprintf("the prices differ from those at %s, so a call's cost depends on its node; fix: give all nodes the same prices and the same prices.file", names)
+		return fmt.Sprintf("the prices differ from those at %s, so a call's cost depends on the node that handles it; fix: give all nodes the same prices and the same prices.file", names)
 	}
 	return fmt.Sprintf("the teams' keys of listener %s differ from those at %s, so a key that is revoked at one node still works at another; "+
 		"fix: copy the right auth.key_file to all nodes", listener, names)

@@ -169,6 +169,6 @@ func (n *Node) awaitHandover() {
 	if n.calls.Is(func(t loop.Turn) bool { return t.Core.Ledger().Tenure(t.Now).HandedOver }) {
 		n.log.Info("leaving: the base is handed over")
 	} else {
-		n.log.Warn("leaving: the base is not handed over; a majority can still take over its soft part after a term")
+		n.log.Warn("leaving: the base is not handed over; a majority can still take over the part that takeover allows after a term")
 	}
 }

@@ -74,7 +74,7 @@ func (a *nodeCommand) showTenants(ctx context.Context, q api.TenantQuery, args [
 		case err != nil:
 			return err
 		case len(t.Classes) == 0:
-			return &failure{exitRefused, fmt.Errorf("%s knows no tenant with the id %s", t.Node, q.ID), "see subak top and give an id with --tenant-id, or ask a node that gets the tenant's requests"}
+			return &failure{exitRefused, fmt.Errorf("%s has no tenant with the id %s", t.Node, q.ID), "see subak top and give an id with --tenant-id, or ask a node that gets the tenant's requests"}
 		}
 		return a.show(t, tenantPage(&t))
 	})

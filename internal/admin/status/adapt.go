@@ -165,7 +165,7 @@ func (v *view) throttledWords(b *core.Budget) string {
 	if !ok {
 		return ""
 	}
-	return fmt.Sprintf("the origin throttles %s of what this node admits of budget %s, since %s, so it takes less than the limit; "+
+	return fmt.Sprintf("the origin throttles %s of what this node admits of budget %s, since %s, so its capacity is below the limit; "+
 		"fix: set adapt: true on the budget, or lower its limit", percentWords(t.Fraction), b.Name, api.TimeWords(v.wallTime(t.Since), time.Now()))
 }
 

@@ -58,12 +58,12 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 	case v.inMinority() && slices.Max(b.View.Ceilings) == 0 && !c.Frozen():
 		e.Words = []string{"Neither this node nor any reachable peer has capacity to share."}
 	case i == c.Position() && c.Frozen():
-		e.Words = append(e.Words, "This node is frozen: it keeps to its own base and takes no part in the allocation.")
+		e.Words = append(e.Words, "This node is frozen: it uses only its own base and takes no part in the allocation.")
 	case b.View.Live[i] && b.View.Ceilings[i] == 0 && !v.lacksVotes(&ledger.MemberStatus{Node: c.Epoch().Roster[i].ID, Self: i == c.Position()}):
-		e.Words = append(e.Words, e.Node+" shares no capacity: it is frozen, or was restarted and has no base yet. What it enforces by itself does not show here.")
+		e.Words = append(e.Words, e.Node+" shares no capacity: it is frozen, or was restarted and has no base yet. The rate that it enforces by itself is not shown here.")
 	}
 	if b.Refills() {
-		e.Words = append(e.Words, "Its demand follows its bucket, not its traffic: at least its base until the bucket is full, and then next to nothing.")
+		e.Words = append(e.Words, "Its demand depends on its bucket's level, not its traffic: at least its base until the bucket is full, and then almost zero.")
 	}
 	e.Words = append(e.Words, v.originWords(b, k, i, e.Node)...)
 	if !b.View.Live[i] {

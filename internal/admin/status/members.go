@@ -78,7 +78,7 @@ func (v *view) describeMembership(s *api.Status) {
 	crash := fmt.Sprintf("a node that is silent for %v is removed", auto.RemoveAfter)
 	switch {
 	case m.Nodes < membership.CrashTolerant:
-		crash = "it takes three to survive a crash"
+		crash = "three nodes are needed to survive a crash"
 	case auto.RemoveAfter == 0:
 		crash = "a crashed node stays until subak forget"
 	}

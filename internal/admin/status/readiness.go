@@ -62,13 +62,13 @@ func (v *view) obstacleWords(o core.Obstacle) string {
 	case core.Unproved:
 		return v.unprovedWords()
 	case core.Returning:
-		return fmt.Sprintf("starting: it has its base once a majority votes for it (%d of %d votes)", tenure.Votes, tenure.Needed) + v.silentWords()
+		return fmt.Sprintf("starting: this node gets its base once a majority votes for it (%d of %d votes)", tenure.Votes, tenure.Needed) + v.silentWords()
 	case core.ChangePending:
 		return "no base: this node has its part of the limit only once a change is in force, and " + v.pendingWords() + v.silentWords()
 	case core.NoObstacle, core.NothingLeft:
 	}
 	if tenure.On && !tenure.Held {
-		return noTenureWords(tenure) + "takeover leaves it nothing" + v.silentWords()
+		return noTenureWords(tenure) + "takeover leaves this node no capacity" + v.silentWords()
 	}
 	return "no capacity: this node has no part of any limit, and can borrow none" + v.silentWords()
 }
@@ -79,7 +79,7 @@ func (v *view) unprovedWords() string {
 	case v.diskWords() != "":
 		return prefix + v.diskWords()
 	case !v.ledger.Recovering && len(v.ledger.Members) == 2 && v.ledger.Active == v.ledger.Epoch:
-		return prefix + "one node of two waits four terms for the other, in case its state is an old copy" + v.silentWords() + v.Lineage.Duplicate
+		return prefix + "in a two-node cluster, a node waits four terms for its peer, in case its own state is an old copy" + v.silentWords() + v.Lineage.Duplicate
 	case v.ledger.Recovering:
 		return prefix + "this node has no saved state, so more than half of all nodes must confirm the restart first, and other nodes without state do not count" +
 			v.silentWords() + v.Lineage.Duplicate
@@ -106,7 +106,7 @@ func (v *view) outsideWords() string {
 	case v.diskWords() != "":
 		return prefix + v.diskWords()
 	case state.Unready != nil:
-		return prefix + "these members must first have their bases, so see subak health there: " + Names(state.Unready)
+		return prefix + "these members must first have their base shares; run subak health on them: " + Names(state.Unready)
 	}
 	return "joining: all members answer, and add this node after its quarantine"
 }
@@ -157,7 +157,7 @@ func (v *view) servingWords(join api.JoinState) string {
 	case v.Replica && join == api.Joined:
 		return "sharing its counts with the other replicas"
 	case v.Replica:
-		return "counting alone: it knows no other replica"
+		return "counting alone: no other replica was found"
 	case tenure.On && !tenure.Held:
 		return noTenureWords(tenure) + "it serves only what takeover leaves to it and to its reachable peers"
 	case v.diskWords() != "":

@@ -240,7 +240,7 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 		parent = c.lineage.cur
 	}
 	if parent == nil {
-		return Plan{}, fmt.Errorf("%w: the content before the trial is not known here", ErrNotReady)
+		return Plan{}, fmt.Errorf("%w: this node does not have the configuration from before the trial", ErrNotReady)
 	}
 	return c.endTrial(now, parent.Doc)
 }

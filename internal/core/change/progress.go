@@ -126,7 +126,7 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	}
 	switch {
 	case n.Forced && r == c.lineage.cur && c.node.Ledger.ForceWait(now, id) > 0:
-		return "declared dead; its loans run out in " + rounded(c.node.Ledger.ForceWait(now, id))
+		return "declared dead; its loans expire in " + rounded(c.node.Ledger.ForceWait(now, id))
 	case n.Forced:
 		return "declared dead"
 	case n.Heard < 0:
@@ -138,7 +138,7 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	case n.Deferred:
 		return "waits until all nodes have adopted it; an older version cannot" + silent
 	case !n.Acked:
-		return "recalls what it lent above its new base, or is starting" + silent
+		return "is recalling loans that exceed its new base, or is starting" + silent
 	case len(r.Epoch.Forced) > 0 && c.node.Ledger.LostWitness(id):
 		return "has lost its saved state; unless more than half of the nodes still have theirs, " +
 			"start the forgotten nodes once more, on any machine" + silent

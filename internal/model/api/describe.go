@@ -54,7 +54,7 @@ func refusedWords(reason string) string {
 	case "name":
 		return "its name is not valid"
 	case "table_full":
-		return "this node knows too many peers already"
+		return "this node has too many peers already"
 	}
 	return reason
 }

@@ -71,7 +71,7 @@ func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any))
 	if part *= 1 + x.Boost; x.Boost > slight && x.Credits > 0 {
 		say("Credits make its part %s for now.", c.RateWords(part))
 	} else if math.Abs(x.Boost) > slight {
-		say("It moves between nodes, which makes its part %s for now.", c.RateWords(part))
+		say("Its traffic moves between nodes, which makes its part %s for now.", c.RateWords(part))
 	}
 	for _, p := range x.Nodes {
 		counted += p.Counted

@@ -35,7 +35,7 @@ func (a *Accounts) Collector() prometheus.Collector {
 		tenant("tenant_month_used", "Units of a heavy tenant in this node's totals of the month. Refunds lower it.", func(t *heavyTenant) float64 { return float64(t.total.Used) }),
 		tenant("tenant_month_requests", "Admitted requests of a heavy tenant in this node's totals of the month.", func(t *heavyTenant) float64 { return float64(t.total.Requests) }),
 		class("class_month_used", "Units of all tenants of a fair class in this node's totals of the month.", func(k *api.TenantClass) float64 { return float64(k.Total.Used) }),
-		class("class_tenant_part_rate", "What a busy tenant of weight 1 gets over all nodes, units per second; 0 unless the class is overloaded.",
+		class("class_tenant_part_rate", "Rate that a busy tenant of weight 1 gets over all nodes, units per second; 0 unless the class is overloaded.",
 			func(k *api.TenantClass) float64 { return k.Part }),
 		allowance("allowance_amount", "Units that all nodes together may admit in a day or month.", func(x *api.Allowance) float64 { return float64(x.Amount) }),
 		allowance("allowance_used", "Units of the present day or month that all nodes have used.", func(x *api.Allowance) float64 { return float64(x.Used) }),

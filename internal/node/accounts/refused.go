@@ -51,6 +51,6 @@ func explainRefusals(node string, c *api.TenantClass) []string {
 	t := &c.Tenants[0]
 	return []string{
 		node + " refuses " + c.RateWords(t.RefusedRate) + " of it now, and has refused " + api.AmountWords(t.Total.Refusals, "") + " of its requests so far.",
-		"The class is not fair, so only refusals are counted by tenant, and each node knows only its own.",
+		"The class is not fair, so only refusals are counted by tenant, and each node has only its own counts.",
 	}
 }

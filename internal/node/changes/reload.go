@@ -278,7 +278,7 @@ func (r *Reloader) sharedProblem() string {
 	}
 	switch {
 	case errors.Is(err, change.ErrOlder):
-		return "they are older than what the cluster has. Update the file, or go back to it: " + command
+		return "they are older than the cluster's configuration. Update the file, or go back to it: " + command
 	case errors.Is(err, change.ErrForeign):
 		return fmt.Sprintf("%v. Correct cluster.name in the file", err)
 	case r.pending != nil:

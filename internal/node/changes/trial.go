@@ -89,7 +89,7 @@ func (t *trial) evaluate(now int64, p *change.Progress, term time.Duration) verd
 func (d *Manager) describeTrial(t loop.Turn, p *change.Progress) string {
 	tr, term := d.trial, d.deps.Config.Gossip.Term
 	if tr.epoch != p.Trial {
-		return "the node that began the trial ends it; if that has restarted, the change is rolled back; to end it now, run subak change promote or subak change abandon"
+		return "the node that began the trial ends it; if that node has restarted, the change is rolled back; to end it now, run subak change promote or subak change abandon"
 	}
 	tr.evaluate(t.Now, p, term) // only updates the health in this copy; WatchTrial acts on the verdict
 	if tr.healthy == 0 {

@@ -21,7 +21,7 @@ const (
 func (l *Manager) logEvents(now int64) {
 	e, log := l.agent.Status(now).Events, l.deps.Log
 	if e.Merges > l.logged.Merges {
-		log.Warn("two clusters of this name have met: this node has left its own, and brought its counts to the other")
+		log.Warn("two clusters with this name have connected: this node has left its own cluster, and merged its counts into the other")
 	}
 	if e.Regroups > l.logged.Regroups {
 		log.Warn("no majority was running: the nodes that reach each other have formed a new cluster (lineage)", "from_the_file", e.FromFile)
@@ -49,9 +49,9 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 				"neither has a majority, or an older release runs there; fix, if this lasts: stop the wrong nodes and empty their data directories, or give them another cluster.name", status.Names(s.Rivals))})
 	}
 	if s.Regroups > 0 && now-s.RegroupedAt < regroupedFor && l.witness == nil {
-		what := "the nodes here had no majority, and went on without the others, whose reserves of the allowances count as spent (see subak correct)"
+		what := "the reachable nodes had no majority, and continued without the others, whose reserved parts of the allowances count as spent (see subak correct)"
 		if s.FromFile {
-			what = "no node here had an epoch, so they began from the file. Unless this is the first start, changes since the file and the allowances' counts are lost"
+			what = "no reachable node had a stored configuration (epoch), so the cluster started from the file. Unless this is the first start, changes since the file and the allowances' counts are lost"
 		}
 		list = append(list, api.Alarm{Kind: api.AlarmRegrouped, Words: fmt.Sprintf(
 			"%s ago %s. If other nodes still run behind a partition, they have a second limit until the partition heals; fix: check that they are gone", status.Seconds(now-s.RegroupedAt), what)})
@@ -104,7 +104,7 @@ func (l *Manager) provisionalReason(now int64) string {
 	case !l.deps.Config.Nodes.Auto():
 		return j.reason()
 	case l.founder && s.MetCluster:
-		return "no epoch yet: the cluster that this node met no longer answers, so it founds none; if all its nodes are gone, restart this one"
+		return "no epoch yet: the cluster that this node met no longer answers, so this node does not found a new one; if all its nodes are gone, restart this one"
 	case l.founder:
 		return "no epoch yet: looking for a running cluster for a few seconds, before founding a new one"
 	}
@@ -123,7 +123,7 @@ func (l *Manager) provisionalReason(now int64) string {
 func (l *Manager) duplicateHint() string {
 	for _, c := range l.gossip.Conflicts() {
 		if c.Name == l.deps.Config.Node.Name && time.Since(c.Last) < 30*time.Second { // every contact with a seed updates c.Last
-			return fmt.Sprintf("; the cluster already knows a node named %s at %s. If that one is dead, this one takes its place in a few seconds; "+
+			return fmt.Sprintf("; the cluster already knows a node named %s at %s. If that node is dead, this node replaces it in a few seconds; "+
 				"if it is running, stop one of the two or give this one another name", c.Name, c.Other)
 		}
 	}

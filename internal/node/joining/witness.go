@@ -94,6 +94,6 @@ func (w *witnessCalls) close(agent *lineage.Agent) {
 		}
 	}
 	if err != nil {
-		w.deps.Log.Error("cannot save the last counts at the witness; it has those of a few seconds ago", "err", err)
+		w.deps.Log.Error("cannot save the final counts at the witness; the witness's copy is a few seconds old", "err", err)
 	}
 }
