@@ -67,7 +67,7 @@ func TestEveryNodeReportsTheLongestWaitOfAKeysAmounts(t *testing.T) {
 				c := newCluster(t, row.delay, l)
 				for i := range 60 { // later iterations are refused from the cache
 					if wait := c.wait(i, "a"); wait != 0 && wait < 11*time.Hour || wait == 0 && i > 15 {
-						t.Fatalf("%s, %v: request %d is told to wait %v", row.name, amounts, i+1, wait)
+						t.Fatalf("%s, %v: request %d has a retry delay of %v", row.name, amounts, i+1, wait)
 					}
 					time.Sleep(100 * time.Millisecond)
 				}

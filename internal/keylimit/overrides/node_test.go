@@ -296,9 +296,9 @@ func TestNodeIsCaughtUpOnlyWithAllOverridesAndTheirNumberIsBounded(t *testing.T)
 	joiner := &machine{name: "new"}
 	w.nodes, w.loss, w.packets = append(w.nodes, joiner), 0.01, 0
 	w.start(joiner)
-	took := w.until(10_000, "the new node is whole", joiner.CaughtUp)
+	took := w.until(10_000, "the new node has caught up", joiner.CaughtUp)
 	if t.Logf("%d ms and %d packets", took, w.packets); joiner.set.Len() != MaxActive {
-		t.Errorf("it is whole with %d overrides", joiner.set.Len())
+		t.Errorf("it is caught up with %d overrides", joiner.set.Len())
 	}
 }
 
@@ -317,8 +317,8 @@ func TestANodeWaitsOnlyBrieflyForPeersThatAreSilentOrStartingToo(t *testing.T) {
 	w.run(pushTimeout + Tick)
 	m.side, w.delay = 0, 100
 	w.until(1000, "it sees that it lacks something", func() bool { return !m.CaughtUp() })
-	if w.until(1000, "it is whole again", m.CaughtUp); !m.blocks(7) {
-		t.Error("it is whole without the block")
+	if w.until(1000, "it has caught up again", m.CaughtUp); !m.blocks(7) {
+		t.Error("it is caught up without the block")
 	}
 }
 

@@ -146,14 +146,14 @@ func (k *Keys) Collector() prometheus.Collector {
 				add(float64(l.UnknownPlans), l.Name)
 			}
 		}, "limit"),
-		status.NewFamily("key_decisions_total", "Decisions on one amount of one key: at its home, from tokens at hand, from a refusal that is remembered, in advance of a far home, or after a wait.", func(r *report, add status.Add) {
+		status.NewFamily("key_decisions_total", "Decisions on one amount of one key: at its owner (home), from leased tokens (tokens), from a cached refusal (refusal), optimistically because the owner is far (advance), or after a wait for the owner (wait).", func(r *report, add status.Add) {
 			add(float64(r.stats.AtHome), "home")
 			add(float64(r.stats.FromTokens), "tokens")
 			add(float64(r.stats.FromRefusal), "refusal")
 			add(float64(r.stats.Advanced), "advance")
 			add(float64(r.stats.Waited), "wait")
 		}, "how"),
-		one("key_unanswered_total", "Waits for a key's home that ended without its answer.", func(r *report) float64 { return float64(r.stats.Hurried) }),
+		one("key_unanswered_total", "Waits for a key's owner that ended without its response.", func(r *report) float64 { return float64(r.stats.Hurried) }),
 		one("key_lapses_total", "Times that a peer was taken for silent and then answered again. Two nodes may have counted its keys meanwhile.", func(r *report) float64 { return float64(r.stats.Lapses) }),
 		status.NewFamily("key_packets_total", "Packets of key limits: sent, received or malformed.", func(r *report, add status.Add) {
 			add(float64(r.stats.Sent), "sent")
