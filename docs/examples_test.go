@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestEveryExampleDoesWhatItShows(t *testing.T) {
-	// The pages mostly wait, so all run at once, however few cores there are.
+	// The tests of the pages mostly wait, so all run concurrently, however few cores there are.
 	var wg sync.WaitGroup
 	for _, path := range slices.Concat([]string{"../README.md"}, glob(t, "start/*.md"), glob(t, "guides/*.md")) {
 		wg.Go(func() {
@@ -191,7 +191,7 @@ func (r *reader) export(setting string) {
 	r.env = append(r.env, out)
 }
 
-// stop ends jobs, or with -HUP makes them reload.
+// stop stops the given background jobs or, with -HUP, makes them reload.
 func (r *reader) stop(jobs string) {
 	jobs, reload := strings.CutPrefix(jobs, "-HUP ")
 	for job := range strings.FieldsSeq(jobs) {

@@ -24,7 +24,7 @@ import (
 // memberName is the insider's name in gossip.
 const memberName = "poisoner"
 
-// maxRealPackets limits how many of the cluster's packets the insider keeps.
+// maxRealPackets limits how many received packets the insider stores for later corruption.
 const maxRealPackets = 64
 
 // insider is a cluster member that publishes invalid packets. It uses the product's gossip layer,

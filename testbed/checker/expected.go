@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The protocol's default margins (rule "drift-margin").
+// The lease protocol's default safety margins for clock drift (rule "drift-margin").
 const (
 	epsPercent = 1
 	guard      = 25 * time.Millisecond

@@ -101,7 +101,7 @@ func fill[T any](series []T, from, to float64, v T) {
 	}
 }
 
-// shift moves share from one node to another for some time.
+// shift moves an amount of share from one node to another, between two times given in seconds.
 func shift(r *evidence.Run, from, to int, amount, start, end float64) {
 	for b := int(start * 10); b < int(end*10); b++ {
 		r.Series[from].Share[b] -= amount

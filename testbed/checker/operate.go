@@ -193,7 +193,8 @@ func (j *checker) others(but map[int]bool, k int) (sum float64) {
 	return sum
 }
 
-// refused checks that all invalid input was refused and that the nodes end on the same epoch.
+// refused checks that all invalid input was refused and that the nodes end on the same
+// configuration version.
 func refused(j *checker, c *scenario.Expectation) []report.Claim {
 	stmt := statement{"everything that " + c.Fault + " sent was refused", "all of it"}
 	f, _ := j.s.FaultNamed(c.Fault)

@@ -70,7 +70,7 @@ func idle(j *checker, c *scenario.Expectation) report.Claim {
 			most += j.limit(k) * j.r.Bin.Seconds()
 		}
 		if offered >= most {
-			most -= min(insured*first, max(0, most-first)) // insurance is allocated after all demand of its class
+			most -= min(insured*first, max(0, most-first)) // insurance (headroom) is allocated only after all demand of its class
 			could, used = could+most, used+min(arrived, most)
 		}
 	}

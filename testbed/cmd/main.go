@@ -43,7 +43,8 @@ func (f *failure) Error() string {
 
 func main() {
 	if os.Getenv(builtVariable) != "" {
-		// This process was started by an outer testbed. For helper processes the call does not return.
+		// This process was started by an outer testbed process. In package wan's helper processes,
+		// Isolate does not return.
 		if err := wan.Isolate(); err != nil {
 			fmt.Fprintln(os.Stderr, "testbed:", err)
 			os.Exit(exitUsage)

@@ -43,7 +43,7 @@ func newQuota(pid, percent int) (*quota, error) {
 	}
 	q := &quota{dir: dir, original: at.original, pid: pid}
 	for _, w := range at.writes(percent, pid) {
-		// write does not create the file: a missing file means a missing controller.
+		// write does not create the file, so a missing cgroup controller causes an error.
 		if err := write(filepath.Join(dir, w.file), w.text); err != nil {
 			return nil, errors.Join(err, os.Remove(dir))
 		}

@@ -79,7 +79,7 @@ type Run struct {
 	Backends []Backend `json:"backends,omitempty"`
 	// Earlier has [Run.MeanLatencies] of the scenario's variants that ran before this one.
 	Earlier map[Variant]map[string]time.Duration `json:"earlier_ns,omitempty"`
-	// Steps are the demand steps whose reaction was timed.
+	// Steps has the measured reaction to each step increase in demand.
 	Steps []Step `json:"steps,omitempty"`
 	// Network has the packet counters of the emulated WAN.
 	Network map[string]int64 `json:"network,omitempty"`

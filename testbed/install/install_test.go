@@ -104,7 +104,7 @@ func TestInstalledAndEmbeddedNodesShareOneLimit(t *testing.T) {
 			fi
 			go mod tidy; go build -o ../bin/`+name)
 	}
-	u.sh("old", `cp ../`+released[0].name+`/* .`) // only the first release had the module path subak
+	u.sh("old", `cp ../`+released[0].name+`/* .`) // only the first release used the module path "subak"
 	out = u.sh("root", `cp ../old/* .; go mod edit -replace subak=../subak; ! go build 2>&1; go mod tidy; ! go build 2>&1`)
 	for _, documented := range []string{"no required module provides package " + module, "use of internal package " + module} {
 		if !strings.Contains(out, documented) {

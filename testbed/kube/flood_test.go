@@ -98,7 +98,8 @@ func (f *traffic) verify() {
 		return float64(len(f.admitted)) > 3*f.limit && f.refused > 0
 	})
 	f.stop()
-	// A window counts only requests wholly inside it, so a slow machine cannot inflate it.
+	// A window counts only requests that were both sent and completed inside it, so a slow machine
+	// cannot inflate the count.
 	for _, first := range f.admitted {
 		count := 0.0
 		for _, last := range f.admitted {

@@ -165,7 +165,8 @@ func TestThePlainManifestsRunAndSurviveTheLossOfAllPods(t *testing.T) {
 	r.create(string(must(os.ReadFile(manifests+"gateway.yaml"))), "")
 	r.awaitShared(3, 3, 300)
 
-	// Argo CD runs the hooks of helm template, where the chart cannot see the cluster.
+	// Argo CD runs the hooks from the output of helm template, which renders the chart without
+	// access to the cluster.
 	for job := range strings.SplitSeq(r.helm("template", chart, example("gateway"), "--set=replicas=6"), "\n---\n") {
 		if strings.Contains(job, "helm.sh/hook: pre-upgrade") {
 			r.create(job, "")

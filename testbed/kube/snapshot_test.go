@@ -96,7 +96,7 @@ func TestCountsBlocksAndTheBillOutliveAllPods(t *testing.T) {
 		}
 	}
 
-	// The first of the next two saves may have begun before the last call.
+	// Wait for two snapshot saves, because the first may have begun before the last call.
 	for range 2 {
 		before := get(secret).text("metadata.resourceVersion")
 		r.expectBill(calls, "") // makes each pod seal its part of the bill

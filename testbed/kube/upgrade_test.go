@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// beforeWitness is the last release whose chart had no witness.
+// beforeWitness is the commit of the last release whose Helm chart had no witness.
 const beforeWitness = "9c4feb8"
 
 func releasedChart(t *testing.T) string {

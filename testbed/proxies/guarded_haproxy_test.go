@@ -73,7 +73,7 @@ func haproxySites() []guardedSite {
 
 func haproxyIntegrations() (all []integration) {
 	for _, current := range []bool{false, true} {
-		// Each form writes HAProxy's file and returns its path.
+		// Each form writes the HAProxy configuration file and returns its path.
 		add := func(name string, in integration, form func(g *guardedStage) string) {
 			in.name = withRelease("haproxy", current) + "/" + name
 			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {

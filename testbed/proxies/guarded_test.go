@@ -51,7 +51,7 @@ type integration struct {
 	// node starts the node. It is nil for the sites without Subak.
 	node  func(t *testing.T) *stage
 	start func(g *guardedStage) (*rig.Process, []guardedSite)
-	only  policy // open or closed, if the integration has no choice
+	only  policy // the fixed failure policy, if the integration supports only one
 }
 
 // guardedStage is a stage whose proxy serves guarded sites.

@@ -84,7 +84,7 @@ func TestARemovedNameReturnsWithItsClockTenMinutesBack(t *testing.T) {
 	d.Start(fleet.Options{Disk: true})
 	f.AwaitShared(f.Running()...)
 	d.Stop(f.Patience)
-	f.Start(fleet.Options{}, "e") // so that the newest epoch does not name d
+	f.Start(fleet.Options{}, "e") // so that the newest config epoch does not list node d
 	f.AwaitShared(f.Running()...)
 	d.Start(fleet.Options{})
 	t.Log("it is a member again after", f.AwaitShared(f.Running()...).Round(time.Second))

@@ -15,7 +15,7 @@ func TestOneAMinutePassesOneAtOnceAndOneEachMinute(t *testing.T) { beginNow(t, o
 func oneAMinute(t *testing.T) {
 	const budget = "\nbudgets: [{name: origin, limit: 1/min}]" + fleet.ListenerConfig
 	const listed = "nodes: [{name: a}, {name: b}, {name: c}]"
-	// The clusters run side by side, because they only wait.
+	// The clusters run concurrently, because the test mostly waits.
 	type trial struct {
 		name   string
 		asked  []*fleet.Node

@@ -199,7 +199,7 @@ func (r *session) newLoad() error {
 			if len(r.backends) > 0 {
 				s.Conns += int(slices.Max(s.Rates) * queuedTime.Seconds())
 			}
-			if r.spec.Trace != nil || r.even(class) { // the simulator spaces a trace evenly too
+			if r.spec.Trace != nil || r.even(class) { // the simulator also spaces a trace's requests evenly
 				s.Arrivals = load.Uniform
 			}
 			cfg.Streams = append(cfg.Streams, s)

@@ -166,7 +166,7 @@ func (n *node) readUsage() {
 	if !n.Alive() {
 		return
 	}
-	if u, err := n.Process().Usage(); err == nil { // an error means that it has just exited
+	if u, err := n.Process().Usage(); err == nil { // an error means that the process has just exited
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.usage = append(n.usage, usagePoint{time.Now(), u.RSS, u.CPU})
@@ -192,7 +192,7 @@ type trafficPoint struct {
 
 // counter accumulates a Prometheus counter across restarts of a node.
 type counter struct {
-	earlier, now float64      // earlier is the sum of the last values of earlier processes
+	earlier, now float64      // earlier sums the final values of the node's previous processes
 	of           *rig.Process // the process from which now was read; nil before the first reading
 }
 

@@ -17,7 +17,7 @@ import (
 
 var roomy = provider.Limits{Requests: 5000, Tokens: 2_000_000}
 
-// A call of 900 and 100 tokens costs a cent.
+// At these prices, a call with 900 input and 100 output tokens costs one cent.
 const teamLimits = `prices: {models: {model-a: {input: 10, output: 10}}}
 key_limits:
   - {name: spend, per: {tenant: true}, limit: $100/366d, keys: {support: $0.02/366d}}

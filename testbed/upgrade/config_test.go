@@ -143,7 +143,7 @@ func filesOfInit(t *testing.T, old release) (dirs []string) {
 	return dirs
 }
 
-// The schemas name every field and route, also those that no test cluster uses.
+// The schemas list every field and route, including those that no test cluster uses.
 func TestAPIKeepsWhatTheSchemasDescribe(t *testing.T) {
 	since(t, v030, func(t *testing.T, old release) {
 		for what, args := range map[string][]string{"parts of the configuration's schema": {"config", "schema"}, "parts of the OpenAPI description": {"openapi"}} {

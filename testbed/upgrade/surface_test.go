@@ -164,7 +164,8 @@ func TestUpgradeKeepsTheGoldenPackets(t *testing.T) {
 }
 
 func keepsGoldenPackets(t *testing.T, old release) {
-	// The array header, the major version, the minor version (which may rise), the rest.
+	// A golden packet in hex is the array header, the major version, the minor version (which may
+	// increase), and the payload.
 	packet := regexp.MustCompile(`"((?:9[0-9a-f]|dc00[0-9a-f]{2})[0-9a-f])[0-9a-f]([0-9a-f]{4,})"}`)
 	list := func(dir string) (packets []string) {
 		files, _ := filepath.Glob(dir + "/gossip/wire/*_test.go")

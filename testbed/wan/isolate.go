@@ -59,7 +59,8 @@ func Isolate() error {
 		}
 		return errors.Join(os.Unsetenv(stageVariable), os.Setenv(readyVariable, strconv.Itoa(os.Getpid())))
 	}
-	// The death signal of a child is bound to the thread that started it.
+	// A child's Pdeathsig fires when the thread that started it exits, so that thread must stay
+	// alive.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	signals := passedOn()
@@ -93,7 +94,7 @@ func startInit(user bool) (*exec.Cmd, error) {
 	cmd.ExtraFiles = []*os.File{teller} // becomes outcomeFD
 	cmd.SysProcAttr = newNamespaces(user)
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-	// In a new session, Ctrl-C arrives only once, forwarded by the caller.
+	// In its own session, the child gets Ctrl-C only once, forwarded by this process.
 	cmd.SysProcAttr.Setsid = true
 	err = cmd.Start()
 	teller.Close()

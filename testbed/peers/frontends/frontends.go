@@ -49,7 +49,8 @@ type Scale struct {
 	Batch   time.Duration // duration of one batch against one server
 	Batches int           // batches per server in a round
 	Keys    int64         // how many distinct keys are sent
-	// Smoke lets a proxy pass requests without a quota, so that a stall fails nothing.
+	// Smoke lets a proxy pass requests while it has no quota, so that a stalled machine does not
+	// fail a smoke run.
 	Smoke bool
 }
 

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// xtime is a limiter of golang.org/x/time/rate.
+// xtime returns a decision loop for a golang.org/x/time/rate limiter.
 func xtime(perSecond, burst int) loop {
 	l := rate.NewLimiter(rate.Limit(perSecond), burst)
 	return func(n int) (admitted int) {
@@ -24,7 +24,8 @@ func xtime(perSecond, burst int) loop {
 	}
 }
 
-// gcra is a limiter of throttled over its in-memory store, with one key.
+// gcra returns a decision loop for a github.com/throttled/throttled limiter, with its in-memory
+// store and one key.
 func gcra(perSecond, burst int) loop {
 	store, err1 := memstore.NewCtx(0)
 	l, err2 := throttled.NewGCRARateLimiterCtx(store, throttled.RateQuota{MaxRate: throttled.PerSec(perSecond), MaxBurst: burst})
@@ -44,7 +45,8 @@ func gcra(perSecond, burst int) loop {
 	}
 }
 
-// pacer is a limiter of uber-go/ratelimit, at a rate that never makes it wait.
+// pacer returns a decision loop for a go.uber.org/ratelimit limiter, at a rate that never makes it
+// wait.
 func pacer(perSecond int) loop {
 	l := uber.New(perSecond)
 	return func(n int) int {
