@@ -18,7 +18,7 @@ import (
 
 var deploys = flag.Int("deploys", 1, "rolling deploys in the tests of allowances; the full size is 20")
 
-const countsDoor = `
+const countsListener = `
 listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, tenant: {header: X-Tenant}, default: {budget: origin}}]
 `
 
@@ -40,7 +40,7 @@ func startPods(t *testing.T) *pods {
 		named += fmt.Sprintf("{name: t%d, allowances: [%d/month]},", i, []int{smallAllowance, largeAllowance}[i%2])
 	}
 	p.Fleet = fleet.New(t, "nodes: auto\nmembership: {wait_for_successor: 40s}\n"+
-		"budgets: [{name: origin, limit: 3000/s, tenants: {named: ["+named+"]}}]"+countsDoor)
+		"budgets: [{name: origin, limit: 3000/s, tenants: {named: ["+named+"]}}]"+countsListener)
 	p.AwaitReady(p.Start(fleet.Options{Flags: []string{"--bootstrap", "--founder", "first"}}, "first")...)
 	p.add()
 	p.add()

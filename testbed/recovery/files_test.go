@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	billedDoor = `
+	billedListener = `
 listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, quota: {enabled: true}, tenant: {header: X-Tenant}, default: {budget: origin}}]`
-	billed      = "\nbudgets: [{name: origin, limit: 300/s, tenants: {fair: true}}]" + billedDoor
-	fortyAMonth = "cluster: {single: true}\nnodes: [{name: a}]\nbudgets: [{name: origin, limit: 300/s, allowances: [40/month]}]" + billedDoor
+	billed      = "\nbudgets: [{name: origin, limit: 300/s, tenants: {fair: true}}]" + billedListener
+	fortyAMonth = "cluster: {single: true}\nnodes: [{name: a}]\nbudgets: [{name: origin, limit: 300/s, allowances: [40/month]}]" + billedListener
 	billGrace   = time.Minute
 )
 

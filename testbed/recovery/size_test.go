@@ -16,7 +16,7 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-const tenantDoor = `
+const tenantListener = `
 listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, default: {budget: origin}, tenant: {header: X-Tenant}}]
 `
 
@@ -31,7 +31,7 @@ func sized(nodes, budgets int, fields string) string {
 	for i := 1; i < budgets; i++ {
 		fmt.Fprintf(&text, "  - {name: b%d, limit: 300/s, %s}\n", i, fields)
 	}
-	return text.String() + tenantDoor
+	return text.String() + tenantListener
 }
 
 func TestAThousandIdleFairBudgetsFitIn100MiB(t *testing.T) {
@@ -148,7 +148,7 @@ nodes: [{name: a}, {name: b}, {name: c}]
 usage: {names: true}
 budgets:
   - {name: origin, limit: 90/s, tenants: {named: [{name: slow, limit: 100/min}]}}
-  - {name: minute, limit: 100/min, burst: 1s}`+tenantDoor)
+  - {name: minute, limit: 100/min, burst: 1s}`+tenantListener)
 	nodes := f.Start(fleet.Options{}, "a", "b", "c")
 	f.AwaitShared(nodes...)
 	a, b := nodes[0], nodes[1]
