@@ -52,6 +52,7 @@ func refuse(status error, format string, args ...any) error {
 
 var (
 	errStarting = errors.New("this node is still fetching the overrides of keys; ask again in a few seconds, or ask another node")
+	errStopping = errors.New("this node is stopping, and could not pass the change on; ask another node")
 	errOutside  = errors.New("this node is not in the roster, so the others would not take a change from it; ask a node that subak members lists")
 )
 
@@ -277,6 +278,8 @@ func (d *Manager) write(ctx context.Context, rec overrides.Record) (done api.Key
 		switch {
 		case d.node == nil:
 			err = errStarting
+		case d.stopping:
+			err = errStopping
 		case !rec.Removed || d.set.Get(rec.Key, rec.Kind) != nil:
 			if push, err = d.node.Write(d.now(), rec); err == nil {
 				change, peers = d.changes, slices.Clone(push.Missing)

@@ -88,6 +88,7 @@ type Manager struct {
 	mu       sync.Mutex // guards the fields below, except for the methods of set that are safe for concurrent use
 	set      overrides.Set
 	node     *overrides.Node // nil unless Run is active
+	stopping bool            // the handover has begun, so a later change might reach no peer
 	unsaved  []*overrides.Record
 	changes  int64         // the number of changes to the set so far
 	tried    int64         // the value of changes at the last attempt to save

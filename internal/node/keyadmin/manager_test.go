@@ -401,6 +401,15 @@ func TestTheFileStaysSmallAndOutlivesADiskThatFailedForAWhile(t *testing.T) {
 	})
 }
 
+func TestANodeThatHasHandedOverRefusesChanges(t *testing.T) {
+	inCluster(t, nil, func(c *cluster, a, _ *node) {
+		c.want(a.Kind().HandOver(context.Background()), nil)
+		_, err := a.Change(context.Background(), api.KeyBlock, api.KeyRequest{Name: "api", Key: "k"})
+		c.want(err != nil && strings.Contains(err.Error(), "ask another node"), true)
+		c.want(len(c.listed(a)), 0)
+	})
+}
+
 func TestBadRequestsChangeNothingAndDoNotRepeatTheKey(t *testing.T) {
 	inCluster(t, nil, func(c *cluster, a, _ *node) {
 		const key = "sk-secret"
