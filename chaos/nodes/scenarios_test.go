@@ -5,18 +5,50 @@ import (
 	"net/http"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/subak-io/subak/chaos/nodes/history"
 	"github.com/subak-io/subak/internal/model/api"
 )
+
+const gossipKey = `"MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="`
+
+func TestABillIsIncompleteAfterAllPodsCrashWithTheirFirstCall(t *testing.T) {
+	plan, root := &Plan{Setup: history.Setup{Nodes: 3, Mode: history.Witness}}, memoryDir(t)
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newVirtual(t, plan, root, slog.DiscardHandler)
+		defer cluster.close()
+		o := &operator{cluster: cluster, log: &recorder{}, setup: plan.Setup}
+		clients := newClients(plan, o)
+		start := func() {
+			for machine := range plan.All().Each {
+				cluster.Start(machine, plan.config([]string{gossipKey}, cluster.ServeBackend(provider{o.log}), false))
+			}
+			if why := o.awaitSettled(); why != "" {
+				t.Fatal(why)
+			}
+		}
+		start()
+		clients.send(0, key{history.Plain, "k"})
+		time.Sleep(3 * time.Second) // the witness has this count, but no bill
+		if r := clients.send(0, key{history.Dollars, "k"}); r.Outcome != history.Admitted {
+			t.Fatal(r)
+		}
+		cluster.Kill(plan.All())
+		start()
+		o.readBill(0)
+		if bill := o.log.result().Bills[0]; bill.Complete {
+			t.Errorf("the bill is complete with %d of 1 calls", bill.Calls)
+		}
+	})
+}
 
 func TestANodeThatHasNotJoinedItsClusterCallsNoBillComplete(t *testing.T) {
 	plan, root := &Plan{Setup: history.Setup{Nodes: 3, Auto: true, Mode: history.Refuse}}, memoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		cluster := newVirtual(t, plan, root, slog.DiscardHandler)
 		defer cluster.close()
-		const key = `"MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="`
-		cluster.Start(1, plan.config([]string{key}, cluster.ServeBackend(http.NotFoundHandler()), false))
+		cluster.Start(1, plan.config([]string{gossipKey}, cluster.ServeBackend(http.NotFoundHandler()), false))
 		var usage api.Usage
 		if _, err := (&operator{cluster: cluster}).call(1, api.UsagePath, nil, &usage); err != nil {
 			t.Fatal(err)

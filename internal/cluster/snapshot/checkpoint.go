@@ -224,6 +224,12 @@ func (r *witnessState) continuedBy(since time.Time) bool {
 	return !since.After(r.stored.Since)
 }
 
+// mayHaveTotals reports whether a kind is the bill or the usage, and the configuration lets nodes count for it.
+func (k kind) mayHaveTotals() bool {
+	totals, ok := k.Facts.(interface{ InUse() bool })
+	return (k.Name == durable.Bill || k.Name == durable.Usage) && ok && totals.InUse()
+}
+
 // gaps returns the gaps that remain after a cluster that has lost its state has merged the
 // checkpoint. All nodes derive the same gap IDs.
 func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (gaps []durable.Gap) {
@@ -233,8 +239,12 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 		//mutant:witness-final set true
 		final := len(s.Running) == 0 && !r.behind()
 		switch lacking := slices.ContainsFunc(s.lacks, func(l Lack) bool { return l.Kind == k.Name }); {
-		case g.Expires.IsZero():
+		case g.Expires.IsZero() && (final || !k.mayHaveTotals()):
 			continue
+		case g.Expires.IsZero():
+			// Nothing is known to be lost, so the gap has expired already and raises no alarm. It keeps the
+			// month from being called complete, as the crash of any node does.
+			g.From, g.Expires, g.Cause = s.Taken, since, "they may have counted something just before they crashed"
 		case r.damage != nil:
 			g.Cause = fmt.Sprintf("%s cannot be read: %v", secret, r.damage)
 		case s.Version == 0:
