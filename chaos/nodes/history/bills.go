@@ -5,9 +5,6 @@ import "time"
 // billLag is the documented time after which a call is on the node's disk and at two peers.
 const billLag = 6 * time.Second
 
-// witnessLag is the documented time in which the first facts of a kind reach the witness.
-const witnessLag = 2 * time.Second
-
 // checkBills compares each bill with the calls that the provider has served, at $1 each.
 func (c *checker) checkBills() {
 	k := durability{copies: 3, spread: billLag, save: billLag}
@@ -61,14 +58,9 @@ func (c *checker) untraceable(r Request, now time.Time) bool {
 		if e.begin.After(now) || !e.end.After(r.Sent) {
 			continue
 		}
-		if d := e.until(now); d.refounded || d.emptied == c.All() && d.damaged == 0 && !c.witnessKnowsOfBill(d) {
+		if d := e.until(now); d.refounded || d.emptied == c.All() && d.damaged == 0 && !c.faults.witnessKnows(d) {
 			return true
 		}
 	}
 	return false
-}
-
-// witnessKnowsOfBill reports whether a witness had heard of any call when the last node lost its state.
-func (c *checker) witnessKnowsOfBill(d *damage) bool {
-	return c.Mode == Witness && c.Served[0].Add(witnessLag).Before(d.lastErasure)
 }

@@ -195,7 +195,11 @@ func (k *counter) atMost(t time.Time, except *Request) int {
 		if q.Sent.After(t) || except != nil && q == *except {
 			continue
 		}
-		if first, last := q.months(); first <= month && month <= last {
+		made := q.Span
+		if e := k.faults.during(made); e != nil && q.Outcome == Unknown {
+			made.Done = e.end // a paused node decides the request when it resumes
+		}
+		if first, last := made.months(); first <= month && month <= last {
 			used += k.weight(q)
 		} else {
 			before += k.weight(q)

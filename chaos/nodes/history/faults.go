@@ -240,11 +240,22 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	if !saved { // the crash lost it, whichever file was damaged afterwards, and a recent backup equals the disk
 		destroyed &^= (d.damaged | d.old) & d.crashed
 	}
-	survivor := d.ended != f.All() || f.Mode == Witness || destroyed&^d.damaged == 0
+	survivor := d.ended != f.All() || f.witnessKnows(d) || destroyed&^d.damaged == 0
 	if replicated && destroyed.Len() >= min(k.copies, f.Nodes) && survivor && !d.refounded {
 		return lostLoudly
 	}
 	return lostSilently
+}
+
+// witnessLag is the documented time in which a cluster's first state reaches the witness.
+const witnessLag = 2 * time.Second
+
+// witnessKnows reports whether a witness had a record of the cluster's state when the last node lost its own.
+func (f *faults) witnessKnows(d *damage) bool {
+	return f.Mode == Witness && slices.ContainsFunc(f.Requests, func(r Request) bool {
+		saved := r.Limit == Plain || r.Limit == Large || r.Limit == Strict || r.Limit == Dollars
+		return saved && r.Outcome == Admitted && r.Done.Add(witnessLag).Before(d.lastErasure)
+	})
 }
 
 // copies returns on how many nodes a fact is, at least.
