@@ -1,4 +1,4 @@
-package sharedbucket
+package sharedbucket_test
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 const (
@@ -29,7 +30,7 @@ type cluster struct {
 	nodes    []*node
 	messages []packet
 	// deliver returns one delay for each copy of a message that is to arrive.
-	deliver func(from, to *node, n Message) []int64
+	deliver func(from, to *node, n sharedbucket.Message) []int64
 	spent   int64 // micro-units
 }
 
@@ -39,7 +40,7 @@ type node struct {
 	factor  int64 // percentage applied to all rates
 	stalled int64 // the node's control loop is paused until this time
 	limiter *enforce.Limiter
-	account *Account
+	account *sharedbucket.Account
 }
 
 type packet struct {
@@ -50,7 +51,7 @@ type packet struct {
 
 func newCluster(t *testing.T, seed uint64, nodes int) *cluster {
 	w := &cluster{t: t, rand: rand.New(rand.NewPCG(seed, 0)), now: int64(time.Hour)}
-	w.deliver = func(*node, *node, Message) []int64 { return []int64{step} }
+	w.deliver = func(*node, *node, sharedbucket.Message) []int64 { return []int64{step} }
 	for i := range nodes {
 		w.nodes = append(w.nodes, &node{name: fmt.Sprint("n", i), factor: 100})
 	}
@@ -63,7 +64,7 @@ func newCluster(t *testing.T, seed uint64, nodes int) *cluster {
 
 func (w *cluster) start(n *node) {
 	n.life++
-	n.limiter, n.account = enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, LargestCost: 100, Cores: 1, Clients: -1}, w.now), &Account{}
+	n.limiter, n.account = enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, LargestCost: 100, Cores: 1, Clients: -1}, w.now), &sharedbucket.Account{}
 	w.setRate(n, base)
 	w.configure(n, base)
 	w.turn(n)
@@ -75,20 +76,20 @@ func (w *cluster) setRate(n *node, rate int64) {
 
 func (w *cluster) configure(n *node, own int64) {
 	all := int64(len(w.nodes)) * base
-	t := Config{
+	t := sharedbucket.Config{
 		Buckets: n.limiter.Savings(), Self: n.name, Incarnation: n.life, Budget: "tokens", Classes: []string{"default"}, Period: period,
-		PeriodLimit: Amount(all, period), ClusterRate: all * n.factor / 100, Rates: []int64{own * n.factor / 100}, MinSize: unit,
+		PeriodLimit: sharedbucket.Amount(all, period), ClusterRate: all * n.factor / 100, Rates: []int64{own * n.factor / 100}, MinSize: unit,
 	}
 	for _, peer := range w.nodes {
 		if peer != n {
-			t.Peers = append(t.Peers, Peer{peer.name, base})
+			t.Peers = append(t.Peers, sharedbucket.Peer{peer.name, base})
 		}
 	}
 	n.account.Configure(w.now, t)
 }
 
-func (w *cluster) sender(from *node) func(string, Message) {
-	return func(name string, n Message) {
+func (w *cluster) sender(from *node) func(string, sharedbucket.Message) {
+	return func(name string, n sharedbucket.Message) {
 		to := w.nodes[slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == name })]
 		for _, delay := range w.deliver(from, to, n) {
 			w.messages = append(w.messages, packet{w.now + delay, from, to, n.Append(nil)})
@@ -107,7 +108,7 @@ func (w *cluster) run(d time.Duration, each func()) {
 		for _, p := range messages {
 			if w.now < max(p.at, p.to.stalled) {
 				w.messages = append(w.messages, p)
-			} else if n, ok := Parse(p.bytes); ok {
+			} else if n, ok := sharedbucket.Parse(p.bytes); ok {
 				p.to.account.Receive(w.now, p.from.name, &n, w.sender(p.to))
 			} else {
 				w.t.Fatalf("cannot parse the message %x", p.bytes)

@@ -1,4 +1,4 @@
-package sharedbucket
+package sharedbucket_test
 
 import (
 	"flag"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
 var seeds = flag.Uint64("seeds", 4, "how many seeds the search for a broken bound tries")
@@ -23,21 +24,21 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 		r, nodes, restarts := w.rand, int64(len(w.nodes)), seed%2 == 1
 		depth := nodes * capacity
 		if restarts { // a restarted node has no record of the capacity that it had lent
-			depth += Amount(nodes*base, time.Duration(Term))
+			depth += sharedbucket.Amount(nodes*base, time.Duration(sharedbucket.Term))
 		}
 		var cut *node
-		w.deliver = func(from, to *node, n Message) (delays []int64) {
-			moved = moved || n.Kind == Grant && n.Tokens > 0
+		w.deliver = func(from, to *node, n sharedbucket.Message) (delays []int64) {
+			moved = moved || n.Kind == sharedbucket.Grant && n.Tokens > 0
 			for range r.IntN(4) {
 				if from != cut && to != cut {
-					delays = append(delays, r.Int64N([]int64{step, 4 * step, 3 * Term}[r.IntN(3)]))
+					delays = append(delays, r.Int64N([]int64{step, 4 * step, 3 * sharedbucket.Term}[r.IntN(3)]))
 				}
 			}
 			return delays
 		}
 		origin, wants := nodes*capacity, make([]int64, nodes)
 		w.run(3*time.Minute, func() {
-			origin = min(origin+Amount(nodes*base, time.Duration(step)), depth)
+			origin = min(origin+sharedbucket.Amount(nodes*base, time.Duration(step)), depth)
 			i := r.IntN(len(w.nodes))
 			switch n := w.nodes[i]; r.IntN(400) {
 			case 0:
@@ -83,12 +84,12 @@ func TestRuleGiftOnce_DuplicateMessagesMoveTokensOnce(t *testing.T) {
 	w := newCluster(t, 0, 3)
 	w.freeze()
 	first := true
-	w.deliver = func(_, _ *node, n Message) []int64 {
-		if n.Kind == Grant && first {
+	w.deliver = func(_, _ *node, n sharedbucket.Message) []int64 {
+		if n.Kind == sharedbucket.Grant && first {
 			first = false
 			return nil
 		}
-		return []int64{step, 2 * step, 10 * step, 2 * Term}
+		return []int64{step, 2 * step, 10 * step, 2 * sharedbucket.Term}
 	}
 	for range 9 {
 		if w.await(w.nodes[0], 5000, time.Second) == nil {
@@ -104,8 +105,8 @@ func TestRuleRoomFirst_TheDonorDoesNotRefillTokensInTransit(t *testing.T) {
 	w := newCluster(t, 0, 2)
 	asker, giver := w.nodes[0], w.nodes[1]
 	given := int64(0)
-	w.deliver = func(_, _ *node, n Message) []int64 {
-		if n.Kind != Grant {
+	w.deliver = func(_, _ *node, n sharedbucket.Message) []int64 {
+		if n.Kind != sharedbucket.Grant {
 			return []int64{step}
 		}
 		if _, size := w.level(giver); size > capacity-n.Tokens {
@@ -132,7 +133,7 @@ func TestRuleRoomExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *testin
 		t.Fatalf("the node has gathered only %d tokens", tokens/unit)
 	}
 	n.stalled = w.now + int64(time.Hour)
-	w.run(time.Duration(Term), nil)
+	w.run(time.Duration(sharedbucket.Term), nil)
 	if w.call(n, 30_000) != nil {
 		w.reportViolation("admitted after the borrowed capacity expired", w.spent, capacity)
 	}
@@ -140,7 +141,7 @@ func TestRuleRoomExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *testin
 
 func TestAnUnresponsivePeerKeepsNoCallWaitingForever(t *testing.T) {
 	w := newCluster(t, 0, 3)
-	w.deliver = func(*node, *node, Message) []int64 { return nil } // as with older releases
+	w.deliver = func(*node, *node, sharedbucket.Message) []int64 { return nil } // as with older releases
 	if w.await(w.nodes[0], 30_000, 3*time.Second) == nil {
 		t.Fatal("the call still waits")
 	}
@@ -198,18 +199,18 @@ func TestSavedTokensDoNotDefeatALowerRate(t *testing.T) {
 	w.run(time.Second, nil)
 	tokens, size := w.sums()
 	w.wantTokens("the capacity", size, 3*capacity*80/100)
-	w.wantTokens("saved", tokens, size/keptCapacityParts)
+	w.wantTokens("saved", tokens, size/sharedbucket.KeptCapacityParts)
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add((&Message{Kind: Request, Budget: "tokens", Class: "default", ID: ID{3, 1 << 50}, Tokens: amountMax, Capacity: amountMax, InUse: amountMax, Goal: 4, Since: 5}).Append(nil))
+	f.Add((&sharedbucket.Message{Kind: sharedbucket.Request, Budget: "tokens", Class: "default", ID: sharedbucket.ID{3, 1 << 50}, Tokens: sharedbucket.AmountMax, Capacity: sharedbucket.AmountMax, InUse: sharedbucket.AmountMax, Goal: 4, Since: 5}).Append(nil))
 	f.Add([]byte{2, 0, 0, 0, 0, 0, 0, 0, 0, 200})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		n, ok := Parse(b)
+		n, ok := sharedbucket.Parse(b)
 		if !ok {
 			return
 		}
-		if again, _ := Parse(n.Append(nil)); again != n {
+		if again, _ := sharedbucket.Parse(n.Append(nil)); again != n {
 			t.Errorf("%+v is read back as %+v", n, again)
 		}
 		w := newCluster(t, 0, 2)
@@ -245,7 +246,7 @@ func TestOfCallsThatRaceForTheSameTokensOnePasses(t *testing.T) {
 
 func TestACallAboveThePeriodLimitIsRefusedPermanentlyAndFetchesNothing(t *testing.T) {
 	w := newCluster(t, 0, 3)
-	w.deliver = func(_, _ *node, n Message) []int64 {
+	w.deliver = func(_, _ *node, n sharedbucket.Message) []int64 {
 		t.Errorf("sent %+v", n)
 		return nil
 	}
