@@ -1,4 +1,4 @@
-// Makes the calls of a plan with an official SDK, as an application would, and prints what came
+// Makes the calls of a plan with an official SDK, as an application would, and prints the result
 // of each. The plan is JSON in the file that the first argument names; see client_test.go.
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -29,7 +29,7 @@ const { default: SDK } = await import({ openai: "openai", anthropic: "@anthropic
 async function make(call) {
   await sleep(call.atMs);
   const result = { attempts: 0, status: 200 };
-  // This only takes notes. Retries and timeouts are the SDK's defaults.
+  // This only records the attempts. Retries and timeouts are the SDK's defaults.
   const counted = (...args) => {
     const answer = fetch(...args);
     if (++result.attempts === 1) {
@@ -47,7 +47,7 @@ async function make(call) {
   return { ...result, tookMs: Math.round(performance.now() - began) };
 }
 
-// Node's first fetch loads its HTTP client, which is no delay of the gateway. This one has no key.
+// Node's first fetch loads its HTTP client, which must not count as gateway latency. This warm-up request has no key.
 await (await fetch(calls[0].url)).text();
 
 console.log(JSON.stringify(await Promise.all(calls.map(make))));
