@@ -22,7 +22,7 @@ const (
 	refusalsMax = 3
 )
 
-// totalsTransfer moves the tenants' totals between nodes, with the Giver and Taker protocol of
+// totalsTransfer moves the tenants' totals between nodes, with the Sender and Receiver of
 // package usage. It runs outside the main loop, because the receiving side waits for its disk.
 type totalsTransfer struct {
 	deps               Deps
