@@ -165,7 +165,7 @@ tests:
           - exp_labels: {severity: ticket, pop: ams, kind: throttled}
             exp_annotations:
               summary: "ams: the origin throttles admitted requests"
-              description: "It takes less than the limit. subak status names the budget: set adapt: true on it, or lower its limit."
+              description: "The origin can handle less than the limit. subak status names the budget: set adapt: true on it, or lower its limit."
   - name: a file that is not in force is told
     interval: 1m
     input_series:

@@ -185,7 +185,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }}: the origin throttles admitted requests"
-          description: "It takes less than the limit. subak status names the budget: set adapt: true on it, or lower its limit."
+          description: "The origin can handle less than the limit. subak status names the budget: set adapt: true on it, or lower its limit."
       - alert: SubakKeyTableFilling
         expr: budget_key_table_counts / ignoring (table) group_left () budget_key_table_max_counts > 0.8
         for: 5m
