@@ -101,7 +101,7 @@ func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 // forecastLocked stores the supplies that a lane's first call reported, and removes the calls that
 // cannot be admitted in time, possibly including the first. If the lane was checked too recently,
 // it returns the delay after which the first call should report again.
-func (r *Queue) forecastLocked(l *lane, supplies []Supply) (again time.Duration) {
+func (q *Queue) forecastLocked(l *lane, supplies []Supply) (again time.Duration) {
 	f, now := &l.forecast, time.Now()
 	if f.supplies, f.at = supplies, now; len(supplies) == 0 {
 		return 0
@@ -113,7 +113,7 @@ func (r *Queue) forecastLocked(l *lane, supplies []Supply) (again time.Duration)
 	for e := l.calls.Front(); e != nil; {
 		w := e.Value.(*waiter)
 		if e = e.Next(); f.misses(w, ahead, now) {
-			r.removeLocked(w)
+			q.removeLocked(w)
 			w.signal()
 		} else {
 			ahead.add(w, 1)

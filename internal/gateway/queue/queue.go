@@ -144,30 +144,30 @@ func (w *waiter) signal() {
 }
 
 // SetCold records whether the node is still waiting for its first share.
-func (r *Queue) SetCold(cold bool) { r.cold.Store(cold) }
+func (q *Queue) SetCold(cold bool) { q.cold.Store(cold) }
 
 // Cold reports whether the node is still waiting for its first share, as last set by SetCold. r may
 // be nil.
-func (r *Queue) Cold() bool { return r != nil && r.cold.Load() }
+func (q *Queue) Cold() bool { return q != nil && q.cold.Load() }
 
 // Empty reports whether nobody waits. It takes no lock.
-func (r *Queue) Empty() bool { return r.waiting.Load() == 0 }
+func (q *Queue) Empty() bool { return q.waiting.Load() == 0 }
 
 // Ahead reports whether a new call in the given lane must queue behind waiting calls.
-func (r *Queue) Ahead(of LaneKey) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	t := r.turns[of.turnKey()]
-	return r.lanes[of] != nil || t != nil && t.holder != nil
+func (q *Queue) Ahead(of LaneKey) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	t := q.turns[of.turnKey()]
+	return q.lanes[of] != nil || t != nil && t.holder != nil
 }
 
 // Wait queues a call, and runs try in the caller's goroutine whenever the call may attempt
 // admission. The Shortfall is set only if the result is Infeasible.
-func (r *Queue) Wait(ctx context.Context, c Call, try func(Depth) AttemptResult) (EndReason, Shortfall) {
+func (q *Queue) Wait(ctx context.Context, c Call, try func(Depth) AttemptResult) (EndReason, Shortfall) {
 	w := &waiter{Call: c, wake: make(chan struct{}, 1), deadline: time.Now().Add(c.Most)}
 	outcome := Full
-	if r.enter(w) {
-		outcome = r.stay(ctx, w, try)
+	if q.enter(w) {
+		outcome = q.stay(ctx, w, try)
 	}
 	if outcome == Full && w.shortfall.Wait > 0 { // the call has left the queue, so no lock is needed
 		return Infeasible, w.shortfall
@@ -176,8 +176,8 @@ func (r *Queue) Wait(ctx context.Context, c Call, try func(Depth) AttemptResult)
 }
 
 // stay runs the wait loop of a queued call. It returns Full if the queue has removed the call.
-func (r *Queue) stay(ctx context.Context, w *waiter, try func(Depth) AttemptResult) EndReason {
-	defer r.leave(w)
+func (q *Queue) stay(ctx context.Context, w *waiter, try func(Depth) AttemptResult) EndReason {
+	defer q.leave(w)
 	late, rest := time.NewTimer(w.Most), time.NewTimer(w.Most)
 	defer late.Stop()
 	defer rest.Stop()
@@ -192,7 +192,7 @@ func (r *Queue) stay(ctx context.Context, w *waiter, try func(Depth) AttemptResu
 		case <-w.Stop:
 			return Stopped
 		}
-		backlog, inside, may := r.mayTry(w)
+		backlog, inside, may := q.mayTry(w)
 		switch {
 		case !inside:
 			return Full
@@ -205,56 +205,56 @@ func (r *Queue) stay(ctx context.Context, w *waiter, try func(Depth) AttemptResu
 		if found.Done {
 			return Done
 		}
-		rest.Reset(r.refused(w, found))
+		rest.Reset(q.refused(w, found))
 	}
 }
 
-func (r *Queue) enter(w *waiter) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.lanes == nil {
-		r.lanes, r.turns, r.short, r.occupancy = map[LaneKey]*lane{}, map[LaneKey]*turn{}, map[uint64]int{}, occupancy{}
+func (q *Queue) enter(w *waiter) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.lanes == nil {
+		q.lanes, q.turns, q.short, q.occupancy = map[LaneKey]*lane{}, map[LaneKey]*turn{}, map[uint64]int{}, occupancy{}
 	}
-	if l := r.lanes[w.LaneKey]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
+	if l := q.lanes[w.LaneKey]; l != nil && l.forecast.misses(w, l.forecast.needed, time.Now()) {
 		return false
 	}
-	if r.waiting.Load() >= MaxWaiters {
-		other := r.occupancy.victim(w)
+	if q.waiting.Load() >= MaxWaiters {
+		other := q.occupancy.victim(w)
 		if other == nil {
 			return false
 		}
-		r.removeLocked(other)
+		q.removeLocked(other)
 		other.signal()
 	}
-	l := r.lanes[w.LaneKey]
+	l := q.lanes[w.LaneKey]
 	if l == nil {
-		l = &lane{turn: r.joinTurnLocked(w.LaneKey), forecast: forecast{needed: needs{}}}
-		r.lanes[w.LaneKey] = l
+		l = &lane{turn: q.joinTurnLocked(w.LaneKey), forecast: forecast{needed: needs{}}}
+		q.lanes[w.LaneKey] = l
 		w.signal()
 	}
 	w.lane, w.inLane = l, l.calls.PushBack(w)
 	l.forecast.needed.add(w, 1)
 	if l.short {
-		r.short[w.Pool]++
+		q.short[w.Pool]++
 	}
-	r.occupancy.add(w)
-	r.waiting.Add(1)
+	q.occupancy.add(w)
+	q.waiting.Add(1)
 	return true
 }
 
 // mayTry reports whether a call may attempt admission now. If another lane holds the turn, the
 // call's lane joins the contention for it.
-func (r *Queue) mayTry(w *waiter) (c Depth, inside, may bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (q *Queue) mayTry(w *waiter) (c Depth, inside, may bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	l := w.lane
 	if l == nil || l.head() != w {
 		return c, l != nil, false
 	}
 	if l.turn.holder != nil {
-		r.contendLocked(l)
+		q.contendLocked(l)
 	}
-	c = Depth{InLane: l.calls.Len(), InPool: r.short[w.Pool]}
+	c = Depth{InLane: l.calls.Len(), InPool: q.short[w.Pool]}
 	if !l.short {
 		c.InPool += c.InLane
 	}
@@ -263,51 +263,51 @@ func (r *Queue) mayTry(w *waiter) (c Depth, inside, may bool) {
 
 // refused records the refused attempt of a lane's first call, and returns the delay until its next
 // attempt.
-func (r *Queue) refused(w *waiter, found AttemptResult) time.Duration {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (q *Queue) refused(w *waiter, found AttemptResult) time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	if w.lane != nil {
-		if again := r.forecastLocked(w.lane, found.Supplies); again > 0 {
+		if again := q.forecastLocked(w.lane, found.Supplies); again > 0 {
 			found.RetryAfter = min(found.RetryAfter, again)
 		}
 	}
 	switch l := w.lane; {
 	case l == nil: // the call was removed from the queue, and has been signalled
 	case found.Shared && found.Fair && !w.PoolIsFair: // holding the turn would block the tenants for which the tokens are reserved
-		r.withdrawLocked(l)
-		r.setShortLocked(l, true)
+		q.withdrawLocked(l)
+		q.setShortLocked(l, true)
 	case found.Shared:
-		r.contendLocked(l)
+		q.contendLocked(l)
 	default:
-		r.withdrawLocked(l)
+		q.withdrawLocked(l)
 	}
-	return max(found.RetryAfter, retryMin+time.Duration(len(r.lanes))*retryPerLane)
+	return max(found.RetryAfter, retryMin+time.Duration(len(q.lanes))*retryPerLane)
 }
 
-func (r *Queue) leave(w *waiter) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (q *Queue) leave(w *waiter) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	if w.lane != nil {
-		r.removeLocked(w)
+		q.removeLocked(w)
 	}
 }
 
 // removeLocked removes a call from any position in its lane. If it was the first, the lane's next
 // call takes over.
-func (r *Queue) removeLocked(w *waiter) {
+func (q *Queue) removeLocked(w *waiter) {
 	l, wasHead := w.lane, w.lane.head() == w
 	if l.calls.Len() == 1 {
-		r.withdrawLocked(l)
-		delete(r.lanes, w.LaneKey)
-		r.leaveTurnLocked(w.LaneKey)
+		q.withdrawLocked(l)
+		delete(q.lanes, w.LaneKey)
+		q.leaveTurnLocked(w.LaneKey)
 	} else if l.short {
-		r.short[w.Pool]--
+		q.short[w.Pool]--
 	}
 	l.calls.Remove(w.inLane)
 	l.forecast.needed.add(w, -1)
 	w.lane = nil
-	r.occupancy.remove(w)
-	r.waiting.Add(-1)
+	q.occupancy.remove(w)
+	q.waiting.Add(-1)
 	switch {
 	case !wasHead || l.calls.Len() == 0:
 	case l.turn.holder == l:

@@ -25,43 +25,43 @@ func (l LaneKey) turnKey() LaneKey {
 	return LaneKey{Pool: l.Pool, Large: l.Large}
 }
 
-func (r *Queue) joinTurnLocked(of LaneKey) *turn {
-	t := r.turns[of.turnKey()]
+func (q *Queue) joinTurnLocked(of LaneKey) *turn {
+	t := q.turns[of.turnKey()]
 	if t == nil {
 		t = &turn{last: map[uint64]int64{}}
-		r.turns[of.turnKey()] = t
+		q.turns[of.turnKey()] = t
 	}
 	t.lanes++
 	return t
 }
 
-func (r *Queue) leaveTurnLocked(of LaneKey) {
-	t := r.turns[of.turnKey()]
+func (q *Queue) leaveTurnLocked(of LaneKey) {
+	t := q.turns[of.turnKey()]
 	if t.lanes--; t.lanes == 0 {
-		delete(r.turns, of.turnKey())
+		delete(q.turns, of.turnKey())
 	}
 }
 
 // setShortLocked sets whether a lane's calls count as waiting for their pool's shared limits.
-func (r *Queue) setShortLocked(l *lane, short bool) {
+func (q *Queue) setShortLocked(l *lane, short bool) {
 	if l.short == short {
 		return
 	}
 	pool := l.head().Pool
 	if l.short = short; short {
-		r.short[pool] += l.calls.Len()
-	} else if r.short[pool] -= l.calls.Len(); r.short[pool] == 0 {
-		delete(r.short, pool)
+		q.short[pool] += l.calls.Len()
+	} else if q.short[pool] -= l.calls.Len(); q.short[pool] == 0 {
+		delete(q.short, pool)
 	}
 }
 
 // contendLocked queues a lane for the turn, or gives it the turn if no lane holds it.
-func (r *Queue) contendLocked(l *lane) {
+func (q *Queue) contendLocked(l *lane) {
 	if l.contends {
 		return
 	}
 	l.contends = true
-	r.setShortLocked(l, true)
+	q.setShortLocked(l, true)
 	if t := l.turn; t.holder == nil {
 		t.holder, t.clock, l.tag = l, 0, 0
 		clear(t.last)
@@ -71,8 +71,8 @@ func (r *Queue) contendLocked(l *lane) {
 }
 
 // withdrawLocked removes a lane from contention, and passes the turn on if the lane holds it.
-func (r *Queue) withdrawLocked(l *lane) {
-	if r.setShortLocked(l, false); !l.contends {
+func (q *Queue) withdrawLocked(l *lane) {
+	if q.setShortLocked(l, false); !l.contends {
 		return
 	}
 	t, w := l.turn, l.head()
