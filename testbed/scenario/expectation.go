@@ -24,7 +24,8 @@ type Expectation struct {
 	// Class and Nodes restrict the check to one class and to some nodes. Default all.
 	Class string   `yaml:"class"`
 	Nodes []string `yaml:"nodes"`
-	// Within, Least and Most are the bound. Some kinds have a default.
+	// Within, P95, Least, Most and Count give the bound. Which of them apply depends on the kind,
+	// and some kinds have a default.
 	Within time.Duration  `yaml:"within" default:"0s"`
 	P95    time.Duration  `yaml:"p95" default:"0s"`
 	Least  config.Percent `yaml:"least" default:"0%"`
