@@ -46,17 +46,18 @@ type Config struct {
 	// confirm its configuration. Set it on all nodes, for that start only. With Auto, it has an
 	// effect only on the founder.
 	Bootstrap bool
-	// DataDir is the directory of the state file, with which a restarted node regains its own part
-	// of each budget sooner. With "", a majority of its peers must first confirm the restart.
+	// DataDir is the directory of the state file, which lets a restarted node regain its own part
+	// of each budget sooner. With "", no state is saved, and after a restart the node must wait
+	// until a majority of its peers has confirmed the restart.
 	DataDir string
 	Gossip  Gossip
 	// Admin is the address of the admin interface, IP:PORT or unix:/PATH. ""
 	// means none.
 	Admin string
-	// CoarseClock makes a busy CPU core read the clock for only one in eight units that Class.Allow
-	// admits, which halves the time of a call. Up to seven units per core may then be admitted
-	// after borrowed capacity has expired. Token buckets are that much smaller, so the limit still
-	// holds.
+	// CoarseClock halves the time of a call to Class.Allow on a busy CPU core, by reading the clock
+	// only once for every eight admitted units. As a result, each core may admit up to seven units
+	// after capacity borrowed from a peer has expired. The token buckets are made smaller by that
+	// amount, so the limit still holds.
 	CoarseClock bool
 	Nodes       []Member
 	Budgets     []Budget
@@ -78,13 +79,14 @@ type Auto struct {
 	// If names are not known in advance, use [Options].BootstrapFile.
 	Founder        string
 	Weight         int64 // sets this node's part of each budget; 0 means 1
-	MaxNodes       int   // further nodes wait without a share. 0 means 100
+	MaxNodes       int   // maximum number of members; further nodes wait, and get no capacity. 0 means 100
 	JoinsPerSecond int   // at most 16. 0 means 8
-	// RemoveAfter is how long a node may be cut off before it stops admitting and is removed;
-	// at least 3 terms. 0 means 10 s. If it is negative, only subak forget removes such a node.
+	// RemoveAfter is how long a node may be cut off from the cluster before it stops admitting
+	// requests and is removed. The minimum is 3 times Gossip.Term, and 0 means 10 s. If it is
+	// negative, only the command "subak forget" removes such a node.
 	RemoveAfter time.Duration
-	// WaitForSuccessor is how long Close waits at the last member, so that a new node can
-	// continue the cluster.
+	// WaitForSuccessor is how long Close waits if this node is the last member, so that a new node
+	// can join and keep the cluster running.
 	WaitForSuccessor time.Duration
 }
 
@@ -122,9 +124,11 @@ type Budget struct {
 	Weights map[string]int
 	// TypicalCost is what one call costs, for budgets that are used through limit.Try.
 	TypicalCost int64
-	// Takeover is how much of a dead node's part of the budget the other nodes use after one Term,
-	// such as 50%. A node stops using that much while it cannot reach a majority. With any value,
-	// Close hands over the node's entire part immediately. "" turns both off.
+	// Takeover is the percentage, such as 50%, of a dead node's part of the budget that the other
+	// nodes start to use after one Gossip.Term. To make that safe, a node stops using this
+	// percentage of its own part while it cannot reach a majority. If Takeover is set, Close also
+	// hands the node's entire part to the other nodes immediately. "" turns off both takeover and
+	// handover.
 	Takeover string
 	// Adapt, if set, lowers the admitted rate to what the origin (the protected service) can
 	// currently handle. The middleware reports the outcome of each call; other callers use

@@ -71,8 +71,8 @@ type Options struct {
 	// version, which budget_build_info always reports.
 	Version string
 	// BootstrapFile is the path of a file that bootstraps a new cluster after its nodes have
-	// started, as --bootstrap-file does. Write the founder's name to it, or "true" if the nodes are
-	// listed.
+	// started, as --bootstrap-file does. With automatic membership, write the name of the founding
+	// node to the file. If the configuration lists the nodes, write "true".
 	BootstrapFile string
 }
 

@@ -28,8 +28,8 @@ func TestMain(m *testing.M) {
 
 const key = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
 
-// trio returns the configuration of three nodes that share 3000 units per second, with a base of
-// 1000 each.
+// trio returns the configuration of three nodes that share a limit of 3000 units per second
+// equally.
 func trio(seed string) subak.Config {
 	c := single()
 	c.Single = false

@@ -18,7 +18,7 @@ var (
 // state from one cycle to the next except its ceilings and credits. One
 // goroutine owns it: the methods share scratch memory.
 type Allocator struct {
-	spec    Spec   // the configuration, with private copies of the slices used here
+	spec    Spec   // the configuration; the slices that the Allocator reads are private copies
 	n, k    int    // number of locations, and of configured classes
 	weights []Rate // scaled, see scaledWeights
 
@@ -26,17 +26,17 @@ type Allocator struct {
 	confBase []Rate
 	confPark []Rate // by class
 
-	// The values in force: as configured, or scaled to the ceilings.
+	// The bases, parked capacity and bounds in force: as configured, or scaled by SetCeilings.
 	base            []Rate
 	park            []Rate
 	floors          []Rate // nil if no cell has one
-	limits          []Rate // caps, the largest rate for none; nil if no cell has one
+	limits          []Rate // the cap of each cell (math.MaxInt64 for none); nil if no cell has a cap
 	ceilings        []Rate // nil when the configured bases are in force
 	confFloors      []Rate
 	classes         []class
 	classIndex      []int  // maps a configured class to its index in classes
-	insured         bool   // classes[1] is the insurance of class 0
-	insurance       []Rate // by location: the insurance's demand, later replaced by its allocation
+	insured         bool   // classes[1] is a virtual class that holds the extra headroom (insurance) of class 0
+	insurance       []Rate // by location: the extra headroom that class 0 requests, later replaced by the amount granted
 	clamped         []Rate // demand within floors and caps; nil without them
 	maxSafe         uint64 // demands below this cannot overflow a sum
 	parked          Rate
@@ -48,7 +48,7 @@ type Allocator struct {
 	capacityScratch []Rate      // by location, scratch of addWithinCaps
 	lendScratch     [5][]Rate   // by class, scratch of lendInProportion
 	column          [3][]Rate   // by class, scratch of Split and SetCeilings
-	reservedRates   []Rate      // configured reservations, the fallback proportions
+	reservedRates   []Rate      // by class: configured reservations, used as proportions for a location with no base
 }
 
 // class is the state of one class during the allocation: its limits, which change only with the
@@ -59,8 +59,8 @@ type class struct {
 	preempts bool
 
 	base      []Rate // the bases of the class's cells, a subslice of Allocator.base
-	reserve   Rate   // R
-	baseSum   Rate   // the sum of the cells' bases: R minus the parked capacity
+	reserve   Rate   // R: the class's reservation
+	baseSum   Rate   // the sum of the cells' bases: reserve minus the capacity that does not fit under the caps
 	lendMax   Rate
 	borrowMax Rate
 	protect   Rate // the quota that preemption must leave to the class
@@ -68,7 +68,7 @@ type class struct {
 
 	met          Rate // M: sum of min(demand, base)
 	unmet        Rate // D: sum of (demand - base)+
-	spare        Rate // E = R - M
+	spare        Rate // E: the unused reservation, reserve - met
 	capacityLeft Rate // headroom that the cells can hold above their demand; set only with caps
 
 	want           Rate // how much the class wants to borrow from other classes
@@ -172,8 +172,8 @@ func (a *Allocator) Nodes() int { return a.n }
 // class's reservation by weight, within floor and cap. Ceilings do not change it.
 func (a *Allocator) Base(k, i int) Rate { return a.confBase[k*a.n+i] }
 
-// NodeBase is the configured base of location i over all classes. All node
-// bases and all parks add up to the budget.
+// NodeBase returns the configured base of location i, summed over all classes. The budget is the
+// sum of NodeBase over all locations plus the sum of Park over all classes.
 func (a *Allocator) NodeBase(i int) Rate {
 	var sum Rate
 	for k := range a.k {
@@ -186,8 +186,8 @@ func (a *Allocator) NodeBase(i int) Rate {
 // owns it, but it can be lent to other classes.
 func (a *Allocator) Park(k int) Rate { return a.confPark[k] }
 
-// BaseInForce is the base of a cell in force: as configured, or scaled to the
-// location's ceiling.
+// BaseInForce returns the base that currently applies to class k at location i: the configured one,
+// or its scaled value after SetCeilings.
 func (a *Allocator) BaseInForce(k, i int) Rate { return a.base[k*a.n+i] }
 
 // Parked returns the capacity that the last Allocate could not place in any cell because of caps.
@@ -220,8 +220,8 @@ func (a *Allocator) Allocate(target, demand []Rate) error {
 	return nil
 }
 
-// measure is pass 1: it validates the demand, brings it within floors and caps,
-// and sums it up by class.
+// measure is the first pass of the allocation: it validates the demand, clamps it to the floors and
+// caps, and sums it by class.
 func (a *Allocator) measure(demand []Rate) error {
 	var all uint64
 	cells := demand

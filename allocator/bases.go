@@ -96,7 +96,7 @@ func compareProducts(a, b, c, d Rate) int {
 	return cmp.Or(cmp.Compare(hi1, hi2), cmp.Compare(lo1, lo2))
 }
 
-// restoreBases puts the configured bases in force.
+// restoreBases undoes SetCeilings, so that the configured bases apply again.
 func (a *Allocator) restoreBases() {
 	a.ceilings = a.ceilings[:0]
 	copy(a.base, a.confBase)
@@ -162,8 +162,8 @@ func (a *Allocator) scaleNode(i int, ceiling Rate) {
 	}
 }
 
-// configured copies the configured bases of location i to col and returns their sum. If all are 0,
-// it uses the reservations instead.
+// configured copies the configured bases of location i to col and returns their sum. If all these
+// bases are 0, it copies the classes' reservations instead.
 func (a *Allocator) configured(col []Rate, i int) (sum Rate) {
 	for k := range col {
 		col[k] = a.confBase[k*a.n+i]

@@ -39,8 +39,8 @@ func benchSpec(n, k int, rule func(k int) Rule) Spec {
 	return s
 }
 
-// benchDemand makes one demand vector: class c around scale(c) percent of its
-// base, each cell between 0.2 and 1.8 of that.
+// benchDemand returns one demand vector. The mean demand of class c is scale(c) percent of its
+// base, and each cell demands 0.2 to 1.8 times that mean.
 func benchDemand(r *mixer, a *Allocator, scale func(c int) int64) []Rate {
 	out := make([]Rate, a.n*a.k)
 	for c := range out {

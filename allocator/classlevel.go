@@ -7,7 +7,7 @@ package allocator
 // moves records the transfers between classes, by index into classes: [from*len+to].
 type moves struct {
 	lent, seized []Rate
-	own          []Rate // by class: spare capacity used for the class's own deficits
+	own          []Rate // by class: spare capacity that covered demand above base in other cells of the same class
 }
 
 func newMoves(classes int) *moves {
@@ -32,9 +32,12 @@ func (a *Allocator) setQuotas() {
 	a.repay()
 }
 
-// useOwn covers class k's deficits from the class's own spare capacity, and sets want to the
-// remaining deficit, within the borrowing limit. The insurance has no reservation: it uses the
-// spare capacity of class 0, and the part of class 0's borrowing limit that class 0 leaves unused.
+// useOwn covers class k's deficits (its cells' demand above their bases) from the class's own spare
+// capacity, and sets the class's want to the remaining deficit, within the borrowing limit.
+//
+// The virtual class for class 0's extra headroom (the insurance) has no reservation. It uses the
+// spare capacity of class 0 instead, and may borrow only the unused part of class 0's borrowing
+// limit.
 func (a *Allocator) useOwn(k int) {
 	c := &a.classes[k]
 	own, limit := c, c.borrowMax
@@ -86,10 +89,12 @@ func (a *Allocator) lendByPriority() {
 	}
 }
 
-// lendInProportion implements mode Paper. Every class first covers its own deficits. The remaining
-// spare capacity is taken from the classes in proportion to what each may lend, and given out in
-// proportion to what each may borrow. Spare capacity that the lender's caps keep out of its own
-// cells is lent first; otherwise the allocation would not be a fixed point (law 5).
+// lendInProportion implements mode Paper. Every class first covers its own unmet demand. The
+// remaining spare capacity is taken from the classes in proportion to what each may lend, and given
+// out in proportion to what each may borrow.
+//
+// Spare capacity that a lending class could not use itself, because of its caps, is lent first.
+// Otherwise, feeding the allocation back as demand would change the result (law 5).
 func (a *Allocator) lendInProportion() {
 	can, stuck, want, out, in := a.lendScratch[0], a.lendScratch[1], a.lendScratch[2], a.lendScratch[3], a.lendScratch[4]
 	var cans, stucks, wants Rate

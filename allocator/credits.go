@@ -30,7 +30,8 @@ func (a *Allocator) Lent(k int) Rate {
 	return c.reserve - c.quota - a.insuranceOf(k)
 }
 
-// Repaid reports whether credits changed the last cycle.
+// Repaid reports whether the credits (see SetCredits) changed any class's quota in the last
+// Allocate.
 func (a *Allocator) Repaid() bool { return a.repaid }
 
 func (a *Allocator) insuranceOf(k int) Rate {
@@ -40,8 +41,9 @@ func (a *Allocator) insuranceOf(k int) Rate {
 	return 0
 }
 
-// repay adjusts each quota by the class's credits minus a common price, within the class's bounds.
-// It finds by bisection the price at which the sum of the quotas stays the same.
+// repay applies the credits: it adds to each class's quota the class's credits minus an offset (the
+// price) that is the same for all classes, within the bounds from repayBounds. It finds by
+// bisection the offset at which the sum of the quotas stays the same.
 func (a *Allocator) repay() {
 	if a.repaid = false; len(a.credits) == 0 {
 		return
@@ -74,7 +76,8 @@ func (a *Allocator) repay() {
 	}
 }
 
-// repayBounds returns how much credits can take from class k, and add to it.
+// repayBounds returns the maximum amounts by which credits may lower (give) and raise (take) the
+// quota of class k.
 func (a *Allocator) repayBounds(k int) (give, take Rate) {
 	c := &a.classes[a.classIndex[k]]
 	asked := addSaturating(c.met, c.unmet)

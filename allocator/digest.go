@@ -1,8 +1,8 @@
 package allocator
 
-// Digest hashes rate vectors to a number that operators compare across nodes to
-// see agreement. It is the same on every machine, depends on order and on the
-// lengths, and is not meant to withstand an adversary.
+// Digest hashes rate vectors to a number that operators compare across nodes, to check that the
+// nodes computed the same allocation. The hash is the same on every machine, depends on the order
+// and lengths of the vectors, and is not cryptographic.
 func Digest(rates ...[]Rate) uint32 {
 	const prime = 0x9e3779b97f4a7c15
 	h := uint64(prime)

@@ -169,7 +169,7 @@ func TestWithoutPreemptionAClassKeepsWhatItMayNotLend(t *testing.T) {
 			}
 			keeps := c.reserve - c.lendMax
 			if sc.spec.Mode == Paper {
-				keeps = c.reserve // spare is lent only after the class's own deficits
+				keeps = c.reserve // a class lends only the capacity that remains after its own demand is met
 			}
 			if got := total(a.row(out, k)); uint64(got) < min(asked, uint64(keeps)) {
 				t.Fatalf("class %d holds %d, asked %d and keeps %d of %d", k, got, asked, keeps, c.reserve)

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Reason says why a cell got no more than it did.
+// Reason says why the target rate of a cell (one class at one location) is not higher.
 type Reason uint8
 
 const (
@@ -20,15 +20,17 @@ const (
 	// BudgetUsed: no class has spare capacity, and the quota of the cell's class is fully
 	// distributed.
 	BudgetUsed
-	// Preempted: a higher class took capacity that the cell's class needs of its own reservation.
+	// Preempted: a higher-priority class took a part of this class's reservation that this class
+	// needed.
 	Preempted
-	// Repaying: capacity went to classes with more credits.
+	// Repaying: capacity went to classes that have more credits, because they lent more in the
+	// past.
 	Repaying
 )
 
-// Flow is an amount that comes from or goes to a class.
+// Flow is a rate that a cell received from, or gave to, the named class.
 type Flow struct {
-	Class  int // index of the configured class; its insurance counts as class 0
+	Class  int // index of the configured class; the extra headroom of class 0 (its insurance) counts as class 0
 	Name   string
 	Amount Rate
 }
@@ -54,21 +56,21 @@ type Explanation struct {
 	Borrowed  []Flow // received from other classes' unused base
 	Seized    []Flow // taken from lower classes by preemption
 	Insurance Rate   // extra headroom above the demand of class 0
-	Headroom  Rate   // received from the class's capacity that no cell demands
+	Headroom  Rate   // the cell's part of the class's undemanded capacity
 	Credits   Rate   // added by credits; may be negative. The other parts are computed without credits.
 	Target    Rate
 
 	GivenInClass Rate   // unused base given to other cells in the class
 	Lent         []Flow // unused base lent to other classes
-	Idle         Rate   // unused base that became headroom of the class
+	Idle         Rate   // unused base that was redistributed within the class as headroom
 	Taken        Rate   // needed base that was lost to preemption
 
 	Reason Reason
 }
 
-// Explain computes the allocation for demand and says how the cell of class k
-// at location i came to its target. It returns the errors of Allocate and
-// allocates memory; Parked is as after Allocate with this demand.
+// Explain computes the allocation for demand, and returns a breakdown of the target of class k at
+// location i. It returns the errors of Allocate and allocates memory. Afterwards, Parked returns
+// the same as after Allocate with this demand.
 func (a *Allocator) Explain(k, i int, demand []Rate) (Explanation, error) {
 	if k < 0 || k >= a.k || i < 0 || i >= a.n {
 		return Explanation{}, fmt.Errorf("allocator: explain cell (%d, %d) of %d classes and %d locations", k, i, a.k, a.n)
@@ -126,7 +128,8 @@ func (a *Allocator) explainGains(e *Explanation, j int) {
 	e.Seized = a.flows(parts[1+n:])
 }
 
-// explainLoans splits the cell's unused base into its uses.
+// explainLoans records where the cell's unused base went: to other cells of its class, to other
+// classes, or to headroom.
 func (a *Allocator) explainLoans(e *Explanation, j int) {
 	n := len(a.classes)
 	uses := make([]int64, 2+n)

@@ -41,7 +41,8 @@ func TestExplainAddsUpToTheTargetAndTheBase(t *testing.T) {
 	})
 }
 
-// explained builds two classes over two equal locations, 100/s, 60 to 40.
+// explained returns the Explanation of one cell of a test budget: 100/s, reserved 60 to 40 by two
+// classes, over two equal locations.
 func explained(t *testing.T, change func(*Spec), demand ...Rate) Explanation {
 	t.Helper()
 	s := Spec{Budget: 100 * Unit, Weights: []int64{1, 1}, Classes: []ClassSpec{

@@ -22,8 +22,8 @@ type fillCell struct {
 	cell         int
 }
 
-// addDeficits sets every out[i] to min(demand, base) and its water-filled share
-// of total over (demand-base)+, which must add up to more than total.
+// addDeficits sets every out[i] to min(demand, base) plus a share of total. total is divided by
+// weighted water-filling over the deficits, max(demand-base, 0), whose sum must exceed total.
 func (s *scratch) addDeficits(out, demand, base, weight []Rate, total Rate) {
 	n := len(demand)
 	out, base, weight, list := out[:n], base[:n], weight[:n], s.filling[:n]
@@ -39,8 +39,8 @@ func (s *scratch) addDeficits(out, demand, base, weight []Rate, total Rate) {
 	s.lowerToLevel(out, list[:m], uint64(total), uint64(sum))
 }
 
-// addFill adds to out the water-filled share of total over v, weighted by
-// weight. Cells of weight 0 take no part. It returns the part of total that exceeds v.
+// addFill divides total by weighted water-filling, giving cell i at most v[i], and adds the shares
+// to out. Cells of weight 0 get nothing. It returns the part of total that is left over.
 func (s *scratch) addFill(out, v, weight []Rate, total Rate) Rate {
 	var sum, fits Rate
 	m := 0
@@ -60,10 +60,13 @@ func (s *scratch) addFill(out, v, weight []Rate, total Rate) Rate {
 	return total - fits
 }
 
-// lowerToLevel lowers the listed cells, whose full wants are already in out, to the water-filling
-// level that uses total exactly. sum is the sum of their weights; total is at most the sum of their
-// wants. Both sift and roundLevel drop the cells that the level satisfies. roundLevel also finishes
-// if there is none, so it is tried as soon as a round drops few cells.
+// lowerToLevel finishes a water-filling. On entry, out includes the full want of each listed cell.
+// lowerToLevel reduces those amounts to the water level at which they add up to exactly total. sum
+// is the sum of the cells' weights; total is at most the sum of their wants.
+//
+// Each round removes from the list the cells that the current level satisfies, using sift or
+// roundLevel. roundLevel also writes the final result if it finds no such cell, so it is used as
+// soon as a round removes only a few cells.
 func (s *scratch) lowerToLevel(out []Rate, list []fillCell, total, sum uint64) {
 	for few := false; len(list) > 0; {
 		s.passes++
@@ -113,8 +116,9 @@ func sift(list []fillCell, total, sum uint64) (kept int, taken, weight uint64) {
 	return kept, taken, weight
 }
 
-// roundLevel rounds the listed cells' amounts at the level total/sum exactly and writes them to
-// out. If some cell wants no more than its amount, it instead drops those cells, as sift does.
+// roundLevel computes each listed cell's exactly rounded amount at the water level total/sum, and
+// writes the amounts to out. If the level fully satisfies some cells, it leaves out unchanged and
+// removes those cells from the list instead, as sift does.
 func (s *scratch) roundLevel(out []Rate, list []fillCell, total, sum uint64) (kept int, taken, weight uint64) {
 	whole, part := level(total, sum)
 	round := s.newRounding(part, sum)
@@ -141,7 +145,7 @@ func (s *scratch) roundLevel(out []Rate, list []fillCell, total, sum uint64) (ke
 }
 
 // levels sets level[j] to cell j's weight times the fractional part of the water-filling level,
-// rounded down. Pass the results to correct.
+// rounded down. Pass the results to [rounding.correct].
 func (p *rounding) levels(level []Rate, list []fillCell) (given, overflow uint64) {
 	level, rem := level[:len(list)], p.s.rem[:len(list)]
 	num, den, r := p.num, p.den, p.r

@@ -11,7 +11,7 @@ type scenario struct {
 	demand   []Rate
 }
 
-// shape narrows the scenarios drawn.
+// shape restricts which features the randomly generated scenarios may use.
 type shape struct {
 	maxNodes, maxClasses int
 	modes                []Mode
@@ -119,7 +119,7 @@ func (s *Spec) drawCells(t *rapid.T) {
 	}
 }
 
-// drawDemand draws demand around the fair base, zero, or of any size.
+// drawDemand draws a random demand for each cell: near the cell's base, zero, or of any size.
 func drawDemand(t *rapid.T, s *Spec, maximum Rate) []Rate {
 	n := len(s.Weights)
 	out := make([]Rate, n*len(s.Classes))

@@ -74,8 +74,8 @@ func TestBasesEqualTheSlowReference(t *testing.T) {
 	})
 }
 
-// The selection of the largest remainders, at sizes that use every
-// digit width.
+// The numbers of cells and the weights vary widely, so that the radix selection of the largest
+// remainders runs with every digit width.
 func TestLargestRemainderEqualsTheTextbook(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 400).Draw(t, "n")
@@ -104,7 +104,8 @@ func TestLargestRemainderEqualsTheTextbook(t *testing.T) {
 	})
 }
 
-// inForce is the budget an allocator shares out: configured, or by ceilings.
+// inForce returns the total that the allocator distributes: the sum of the ceilings if the scenario
+// has them, and otherwise the configured budget.
 func (sc *scenario) inForce() Rate {
 	if sc.ceilings != nil {
 		return total(sc.ceilings)

@@ -27,8 +27,8 @@ func (a *Allocator) place(k int, out, demand []Rate) (parked Rate) {
 	return 0
 }
 
-// shareDeficits gives every cell min(demand, base) plus a share of got, which is less than the sum
-// of the class's deficits.
+// shareDeficits gives every cell min(demand, base) plus a share of got. got must be less than the
+// class's total demand above its cells' bases.
 func (a *Allocator) shareDeficits(c *class, out, demand, base []Rate, got Rate) {
 	out, base = out[:len(demand)], base[:len(demand)]
 	if got == 0 { // nothing to share: the usual case in a class that lends
@@ -47,8 +47,9 @@ func (a *Allocator) shareDeficits(c *class, out, demand, base []Rate, got Rate) 
 	round.finish(out)
 }
 
-// shareCut distributes a quota that preemption has cut below the sum of min(demand, base). Each
-// cell keeps its floor, and the rest is divided over the cells' needs above their floors.
+// shareCut distributes a class's quota when preemption has cut it below the sum of min(demand,
+// base) over its cells. Each cell gets its floor, and the rest of the quota is divided according to
+// min(demand, base) - floor.
 func (a *Allocator) shareCut(c *class, k int, out, demand []Rate) {
 	need, base := a.s.vals[:a.n], c.base
 	for i, d := range demand {
@@ -62,8 +63,8 @@ func (a *Allocator) shareCut(c *class, k int, out, demand []Rate) {
 	a.shareBy(c, out, need, c.quota-c.floor, c.met-c.floor)
 }
 
-// shareBy adds to out the shares of total over v by the class's rule. sum is
-// the sum of v, above total.
+// shareBy divides total over the demands in v by the class's Rule (proportional or max-min), and
+// adds the shares to out. sum is the sum of v, and must exceed total.
 func (a *Allocator) shareBy(c *class, out, v []Rate, total, sum Rate) {
 	if c.rule == MaxMin {
 		a.s.addFill(out, v, a.weights, total)
@@ -72,7 +73,8 @@ func (a *Allocator) shareBy(c *class, out, v []Rate, total, sum Rate) {
 	a.s.addShare(out, v, total, sum)
 }
 
-// placeInsurance replaces the insurance's demand in a.insurance by its allocation.
+// placeInsurance distributes the quota for class 0's extra headroom (the insurance) over the
+// locations. It overwrites the requested amounts in a.insurance with the granted ones.
 func (a *Allocator) placeInsurance() {
 	c := &a.classes[1]
 	if c.quota >= c.unmet {

@@ -165,8 +165,8 @@ func (r *reference) selfServe(k int, spare []*big.Int, topWant *big.Int) (want *
 	return bigMin(sub(bigSum(c.unmet()), own), limit)
 }
 
-// spares sets every class's quota to its reservation, and returns the part of each that the class's
-// cells do not need of their bases.
+// spares sets every class's quota to its reservation, and returns each class's spare capacity: its
+// reservation minus the sum of min(demand, base) over its cells.
 func (r *reference) spares() (spare []*big.Int) {
 	for _, c := range r.classes {
 		c.quota = c.reserve
@@ -264,7 +264,7 @@ func (r *reference) preempt() {
 	}
 }
 
-// share splits total over v by the class's level-1 rule.
+// share splits total over the demands in v by the class's Rule (proportional or max-min).
 func (r *reference) share(c *refClass, total *big.Int, v []*big.Int) []*big.Int {
 	if c.rule == MaxMin {
 		out, _ := refFill(total, v, r.weights)
@@ -273,7 +273,8 @@ func (r *reference) share(c *refClass, total *big.Int, v []*big.Int) []*big.Int 
 	return refRemainder(total, v)
 }
 
-// cells returns the cells of a class before headroom, and the spare quota.
+// cells returns the targets of a class's cells before headroom is added, and the part of the
+// class's quota that is left for headroom.
 func (r *reference) cells(c *refClass) (out []*big.Int, spare *big.Int) {
 	out = make([]*big.Int, len(c.asked))
 	switch {

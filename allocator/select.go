@@ -7,7 +7,7 @@ package allocator
 // to attack.
 const (
 	wideBits = 10
-	// Up to smallSet candidates are sorted by insertion.
+	// A set of at most smallSet candidates is sorted by insertion sort instead.
 	smallSet = 12
 )
 
@@ -36,12 +36,13 @@ func (s *scratch) selectLargest(rem []uint64, count uint64) (threshold uint64, c
 	panic("allocator: fewer ties than counted")
 }
 
-// wideDigit finds the digit (the wideBits bits from shift up) of the count-th largest value of rem,
-// comparing only that digit. It also returns how many values with that digit are chosen, and
-// whether that is all of them.
+// wideDigit is one radix selection pass. It compares the values of rem by one digit only (wideBits
+// bits, starting at bit shift), and returns the digit of the count-th largest value. chosen is how
+// many values with that digit are among the count largest, and all reports whether every value with
+// that digit is.
 func (s *scratch) wideDigit(rem []uint64, shift uint, count uint64) (digit, chosen uint64, all bool) {
 	s.passes++
-	var hist [1 << wideBits]uint32 // on the stack, because every budget has its own scratch and this would enlarge each
+	var hist [1 << wideBits]uint32 // on the stack: as a field of scratch, it would take memory once per budget
 	for _, r := range rem {
 		hist[r>>(shift&63)&(1<<wideBits-1)]++
 	}
@@ -70,9 +71,9 @@ func withDigit(out, set []uint64, shift uint, digit uint64) []uint64 {
 	return out[:found]
 }
 
-// nthLargest returns the count-th largest element of set, whose elements are equal from bit shift
-// up. It also returns how many elements equal to it are among the count largest, and how many there
-// are in total. It reorders set.
+// nthLargest returns the count-th largest element of set, whose elements must be equal in all bits
+// from shift up. ties is the number of elements equal to nth, and take is how many of the ties are
+// among the count largest. It reorders set.
 func (s *scratch) nthLargest(set []uint64, shift uint, count uint64) (nth uint64, take, ties int) {
 	for len(set) > smallSet && shift > 0 {
 		shift -= min(shift, wideBits)

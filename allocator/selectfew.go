@@ -29,9 +29,10 @@ const (
 //go:noinline
 func selectFew(rem []uint64, n int, count uint64) (chosen uint64) {
 	var p6, p5, p4, p3, p2, p1, p0 uint64
-	// w holds the leading digits (bits 56 to 62) of 8 cells, one per byte. In a plane, bit g of
-	// byte j is cell 8g+j. So one mask moves a bit of all 8 cells into its plane, and each later
-	// iteration shifts those bits up by one.
+	// w holds the leading digits (bits 56 to 62) of 8 cells, one per byte. Each bit plane p0 to p6
+	// collects one bit of every cell's digit, with cell 8g+j at bit g of byte j. With this layout,
+	// one mask extracts a digit bit of all 8 cells at once, and each later iteration shifts the
+	// collected bits up by one.
 	for at := (n - 1) / 8 * 8; at >= 0; at -= 8 {
 		r := (*[8]uint64)(rem[at:])
 		w := r[0]>>56 | r[1]>>56<<8 | r[2]>>56<<16 | r[3]>>56<<24 |
@@ -53,7 +54,7 @@ func selectFew(rem []uint64, n int, count uint64) (chosen uint64) {
 		return transpose(s.chosen | s.open)
 	}
 
-	cells := uint64(1)<<n - 1 // masks out positions from n on, which had digit 0
+	cells := uint64(1)<<n - 1 // masks out the padding cells (n and above), which were treated as having digit 0
 	return transpose(s.chosen) | largestOf(rem, transpose(s.open)&cells, int(s.count))
 }
 
@@ -64,9 +65,10 @@ type halving struct {
 	count        int64
 }
 
-// by splits the open cells into those in plane, which are larger, and the rest, and decides one of
-// the two groups. The condition is repeated three times so that each assignment compiles to a
-// conditional move.
+// by applies one bit of the radix selection. plane is the set of cells that have the bit set, and
+// so are larger. If enough open cells are in plane, the other open cells are rejected. Otherwise
+// all open cells in plane are chosen. The condition is repeated three times so that each assignment
+// compiles to a conditional move.
 func (s halving) by(plane uint64) halving {
 	high := s.open & plane
 	next := halving{s.chosen | high, s.open &^ plane, s.count - int64(bits.OnesCount64(high))}

@@ -45,11 +45,11 @@ type scratch struct {
 	vals []Rate // proportions built by the caller of addShare
 
 	filling []fillCell // cells that water-filling has not yet satisfied
-	level   []Rate     // the rounded amounts of those cells
+	level   []Rate     // the rounded allocation of each cell in filling
 
 	round rounding // the rounding in progress
 
-	passes int // passes over cells by selection and water-filling, for tests of law 10
+	passes int // counts the passes over the cells, so that tests can check the bound on running time (law 10)
 }
 
 func newScratch(n int) *scratch {
@@ -113,8 +113,8 @@ func (s *scratch) newRounding(total, sum uint64) *rounding {
 	return p
 }
 
-// floors adds the rounded-down share of v[i] to every out[i]. Pass the results
-// to correct.
+// floors adds the rounded-down share of v[i] to every out[i]. Pass the results to
+// [rounding.correct].
 func (p *rounding) floors(out, v []Rate) (given, overflow uint64) {
 	out, rem := out[:len(v)], p.s.rem[:len(v)]
 	num, den, r := p.num, p.den, p.r
@@ -129,8 +129,8 @@ func (p *rounding) floors(out, v []Rate) (given, overflow uint64) {
 	return given, overflow
 }
 
-// deficitFloors sets every out[i] to min(demand, base) and the rounded-down
-// share of (demand-base)+. Pass the results to correct.
+// deficitFloors sets every out[i] to min(demand, base) plus a rounded-down share in proportion to
+// the cell's deficit, max(demand-base, 0). Pass the results to [rounding.correct].
 func (p *rounding) deficitFloors(out, demand, base []Rate) (given, overflow uint64) {
 	n := len(demand)
 	out, base, rem := out[:n], base[:n], p.s.rem[:n]
@@ -148,8 +148,9 @@ func (p *rounding) deficitFloors(out, demand, base []Rate) (given, overflow uint
 	return given, overflow
 }
 
-// correct subtracts given from the units left. If the top bit of overflow is set, it also repairs
-// the quotients that are one too low.
+// correct subtracts given, the sum of the rounded-down shares, from the units that are still
+// unassigned. If the top bit of overflow is set, some quotients are one too low, and correct also
+// increments those.
 func (p *rounding) correct(out []Rate, given, overflow uint64) {
 	p.left -= given
 	if overflow>>63 == 0 {

@@ -2,13 +2,13 @@ package allocator
 
 import "math"
 
-// This file implements the second allocation round, which gives headroom to a second demand of
-// lower priority. It moves only capacity that the first round gave to cells beyond their demand,
-// floor and insurance.
+// This file implements the second allocation round, which serves a second, lower-priority demand
+// (such as early retries) from headroom. Headroom is the capacity that the first round gave to a
+// cell beyond its demand, floor and insurance; no other capacity moves.
 
-// A location keeps a margin of its headroom out of the second round, so that an unexpected request
-// finds a token. The margin is demand/marginOfDemand + base/marginOfBase for each cell without a
-// second demand.
+// Each location withholds a margin of its unused capacity from the second allocation round, so that
+// an unexpected request still finds a token. The margin is demand/marginOfDemand +
+// base/marginOfBase, summed over the cells that have no lower-priority (second) demand.
 const (
 	marginOfDemand = 16
 	marginOfBase   = 64
@@ -16,7 +16,7 @@ const (
 
 // spareRound is the scratch of ShareSpare.
 type spareRound struct {
-	free, want []Rate // by cell: headroom that may move, and unmet second demand
+	free, want []Rate // by cell: headroom that may be redistributed, and unmet lower-priority demand
 	classes    []spareClass
 }
 
@@ -55,8 +55,9 @@ func (a *Allocator) ShareSpare(target, demand, second []Rate) {
 	}
 }
 
-// freeHeadroom removes the headroom above the margin from the targets of location i, and records
-// the unmet second demand of its cells.
+// freeHeadroom subtracts from the targets of location i the headroom that the second round may
+// redistribute, which is all but a safety margin. It also records the unmet lower-priority (second)
+// demand of the location's cells.
 func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
 	capacity, kept := a.column[0], a.column[1]
 	var all, margin Rate
@@ -88,8 +89,8 @@ func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
 				both = min(both, a.limits[c])
 			}
 			r.want[c] = max(0, both-target[c])
-			// A cell first covers its second demand from its own headroom, which is then not
-			// redistributed.
+			// A cell first serves its lower-priority demand from its own headroom. Only the
+			// remaining headroom is redistributed.
 			own := min(r.want[c], r.free[c])
 			target[c], r.free[c], r.want[c] = target[c]+own, r.free[c]-own, r.want[c]-own
 		}
@@ -98,7 +99,8 @@ func (a *Allocator) freeHeadroom(i int, target, demand, second []Rate) {
 	}
 }
 
-// lendSpare lends headroom between classes for the second round.
+// lendSpare lends unused headroom between classes, in priority order, to serve the lower-priority
+// demand of ShareSpare.
 func (a *Allocator) lendSpare() {
 	classes := a.spare.classes
 	for k := range classes {

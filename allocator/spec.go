@@ -41,8 +41,8 @@ const (
 	// HeadroomByBase distributes undemanded capacity in proportion to base, within caps, so that
 	// every location can absorb a sudden increase. It is the default.
 	HeadroomByBase Headroom = iota
-	// HeadroomOwnerKeeps leaves undemanded capacity in the cell whose base it is, as the paper
-	// does. Every target lies between demand and base (law 2), but a busy cell has no headroom.
+	// HeadroomOwnerKeeps leaves each cell's unused base in that cell. Every target then lies
+	// between the cell's demand and its base (law 2), but a busy cell gets no headroom.
 	HeadroomOwnerKeeps
 	// HeadroomByDemand distributes undemanded capacity in proportion to demand, within caps. Busy
 	// locations get headroom, and idle ones get none.

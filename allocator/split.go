@@ -21,10 +21,11 @@ func (a *Allocator) Split(dst []Rate, share Rate, node int, target []Rate) {
 	a.split(dst, share, node, target, false)
 }
 
-// SplitRevocable is like Split, for a node whose classes can use each other's unused tokens.
-// Between steps 1 and 2, each class also gets the rest of its base in force, by priority. A class
-// whose target relies on that base is served from the unused tokens instead. The owning class can
-// then regain its entire base immediately, without waiting for a cycle.
+// SplitRevocable is like Split, for a node whose classes can use each other's unused tokens. It
+// gives each class its entire base, by priority, before any class gets more than its base. A class
+// whose target includes capacity borrowed from another class takes that class's unused tokens
+// instead. The lending class can thus reclaim its entire base immediately, without waiting for the
+// next allocation.
 func (a *Allocator) SplitRevocable(dst []Rate, share Rate, node int, target []Rate) {
 	a.split(dst, share, node, target, true)
 }

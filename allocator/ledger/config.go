@@ -20,8 +20,9 @@ const (
 	MaxIncarnation uint64 = 1<<63 - 1
 	// MaxTerm is the maximum duration of a loan.
 	MaxTerm = 10 * time.Minute
-	// MinEpsPPM is the smallest allowance for clock drift: two clocks that are
-	// each slewed by 500 ppm, (1+rho)/(1-rho) rounded up.
+	// MinEpsPPM is the smallest allowance for clock drift, in parts per million. It covers two
+	// clocks that are slewed in opposite directions by rho = 500 ppm each: (1+rho)/(1-rho) - 1,
+	// rounded up.
 	MinEpsPPM = 1001
 )
 
@@ -47,13 +48,14 @@ type Config struct {
 	// Term.
 	Guard time.Duration
 	// Bootstrap is the operator's confirmation that this is the first start of the entire cluster,
-	// so this node has no earlier incarnation. It is ignored when Stored is present. Setting it
-	// wrongly can exceed the budget. A single node without a disk sets it at every start: it has no
-	// peer to lend to, so no earlier loan can be outstanding.
+	// so this node has no earlier incarnation. It is ignored when Stored is present. If it is set
+	// wrongly, the cluster can exceed the budget. The only node of a one-node cluster without a
+	// disk sets it at every start, which is safe because that node has no peer to which it could
+	// have lent.
 	Bootstrap bool
-	// Doubt makes even a bootstrapping node wait for the restart quarantine, in case the flag was
-	// left in a unit file. A wrong Bootstrap then does harm only if the config epoch has changed
-	// since the real first start.
+	// Doubt makes a node wait out the restart quarantine even if Bootstrap is set, in case the
+	// bootstrap flag was left in a systemd unit file by mistake. A wrong Bootstrap then does harm
+	// only if the config epoch has changed since the real first start.
 	Doubt bool
 	// Durable is set if the caller writes Stored to disk before it sends rows.
 	Durable bool

@@ -80,13 +80,15 @@ func TestACopyIsNoWitness(t *testing.T) {
 	seq := f.publish().Seq
 	vouch := func(id NodeID, n uint64, inc uint64) *Row {
 		r := f.row(id, inc, n, seq, f.epoch)
-		r.Heard[e] = Heard{9000, 0} // a new incarnation of e, so a must ignore the previous one
+		r.Heard[e] = Heard{9000, 0} // the row reports a new incarnation of e, so node a must ignore e's previous one
 		return r
 	}
 	for i, id := range []NodeID{b, c, d} {
 		inc := 2000 + uint64(i)*1000
 		f.merge(onlyFor(vouch(id, 1, inc), a))
-		f.merge(f.row(id, inc, 2, 0, f.epoch)) // a full row, which does not acknowledge a's current incarnation
+		// A row with the full Heard vector, which does not acknowledge node a's current
+		// incarnation.
+		f.merge(f.row(id, inc, 2, 0, f.epoch))
 		f.merge(onlyFor(vouch(id, 3, inc), a))
 	}
 	if f.l.incarnation.Proved() {
@@ -94,7 +96,8 @@ func TestACopyIsNoWitness(t *testing.T) {
 	}
 	f.merge(vouch(b, 4, 2000))
 	f.merge(vouch(c, 4, 3000))
-	f.merge(onlyFor(vouch(c, 5, 3000), a)) // the previous full row still counts as a witness
+	// After this per-peer copy, c's previous full row still counts towards confirming the restart.
+	f.merge(onlyFor(vouch(c, 5, 3000), a))
 	f.merge(vouch(d, 4, 4000))
 	if !f.l.incarnation.Proved() || f.l.peers.Floor(int(e)) != 9000 {
 		t.Errorf("proved %v, floor of e %d", f.l.incarnation.Proved(), f.l.peers.Floor(int(e)))

@@ -38,8 +38,8 @@ type Epoch struct {
 	Root uint64
 	// Roster lists the members in canonical order (by name). BudgetBase.Base has the same order.
 	Roster []Member
-	// ParentRoster lists the members of Parent. It is empty for the cluster's first epoch, and
-	// Roster is then used instead.
+	// ParentRoster lists the members of the Parent epoch. The cluster's first epoch has no parent,
+	// so ParentRoster is empty and Roster stands in for it.
 	ParentRoster []NodeID
 	// Forced maps a node that the operator declared dead to the highest
 	// incarnation the declaration covers (rule "force-one-life").
@@ -48,7 +48,8 @@ type Epoch struct {
 	Budgets []BudgetBase
 	// Auto is set if membership is automatic: the members add and remove nodes themselves.
 	Auto bool
-	// Body is the canonical encoding from which all of the above was derived.
+	// Body is the canonical encoding of the configuration, from which the other fields were
+	// derived.
 	Body []byte
 }
 
@@ -82,9 +83,9 @@ func (e *Epoch) HasTakeover() bool {
 	return slices.ContainsFunc(e.Budgets, func(b BudgetBase) bool { return b.Takeover })
 }
 
-// TieBreaker returns the roster position of the member that has two votes, so that one half of an
-// even roster is a majority. That is the first member with the largest weight. It returns -1 for an
-// odd roster.
+// TieBreaker returns the roster position of the member that has two votes, so that exactly one side
+// has a majority when a cluster splits into equal halves. The tie-breaker is the first member with
+// the largest weight. TieBreaker returns -1 if the number of members is odd.
 func (e *Epoch) TieBreaker() int {
 	if len(e.Roster)%2 == 1 {
 		return -1

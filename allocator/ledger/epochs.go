@@ -19,9 +19,10 @@ var (
 )
 
 // Adopt switches to config epoch e at lease-clock time now, if e is newer than the adopted epoch.
-// Ceilings fall to the new bases immediately and rise only on activation (rule "raise-last").
-// Adopting the same epoch again does nothing. A rejected epoch may still be registered, so that its
-// rows can be read. Save Stored before the next row is sent.
+// If e lowers this node's base, the ceiling falls immediately; a higher base takes effect only when
+// e is activated (rule "raise-last"). Adopting the same epoch again does nothing. Even if Adopt
+// rejects e, it may register e, so that rows published under e can be read. Save Stored before the
+// next row is sent.
 func (l *Ledger) Adopt(now int64, e *Epoch) error {
 	if e == l.epoch {
 		return nil
@@ -85,15 +86,15 @@ func (l *Ledger) check(e *Epoch) error {
 	return err
 }
 
-// learn registers e, which is valid, so that rows under it can be read.
+// learn registers the valid config epoch e, so that gossip rows published under e can be read.
 func (l *Ledger) learn(e *Epoch) {
 	if !l.Knows(e.ID) {
 		l.books.AddLayout(e.model(), l.layoutInUse)
 	}
 }
 
-// layoutInUse reports whether y must not be evicted, because the current epoch or a peer's newest
-// row uses it.
+// layoutInUse reports whether the cached epoch layout y belongs to the current config epoch or to a
+// peer's newest row. Such a layout must not be evicted.
 func (l *Ledger) layoutInUse(y *loanbook.Layout) bool {
 	return EpochID(y.Epoch().ID) == l.epoch.ID || l.peers.UsesLayout(y)
 }
@@ -127,19 +128,19 @@ func (l *Ledger) MayForce() bool {
 	return l.incarnation.Usable() && !l.chain.Strayed()
 }
 
-// DeferAck delays this node's acknowledgement of config epochs until the given time. By then,
-// proxies with delegated capacity must have dropped to this node's lowered ceilings (rule
-// "recall-before-ack").
+// DeferAck delays this node's acknowledgement of config epochs until the given time. The caller
+// chooses a time by which the proxies that enforce part of this node's capacity have applied the
+// new, lower limits (rule "recall-before-ack").
 func (l *Ledger) DeferAck(until int64) { l.chain.DeferAck(until) }
 
-// SeenActive records that some node has activated the adopted epoch. All nodes that the epoch
-// removes have then given up their bases, so this node waits only for the acknowledgements of the
-// remaining members.
+// SeenActive records that some node has activated the adopted config epoch. That proves that the
+// nodes removed by the epoch have given up their capacity, so this node then waits only for the
+// acknowledgements of the remaining members.
 func (l *Ledger) SeenActive() { l.chain.SeenActive() }
 
-// Concerned returns the nodes, this one included, that must acknowledge the adopted epoch before it
-// is activated: the transitive closure of the wait set. Once the epoch is active, they are its
-// members.
+// Concerned returns the nodes, this one included, that must acknowledge the adopted config epoch
+// before it is activated: the nodes that this node waits for and, transitively, the nodes that they
+// wait for. Once the epoch is active, Concerned returns the epoch's members.
 func (l *Ledger) Concerned() []NodeID {
 	var ids []NodeID
 	for k, in := range l.chain.WaitClosure() {
@@ -161,8 +162,9 @@ func (l *Ledger) Concurs(now int64, k NodeID) bool {
 	return l.chain.HasAcked(now, int(k))
 }
 
-// LivesClosed reports whether activation cannot have missed the restart of a node that acknowledged
-// the epoch (rules "stale-ack" and "rival-change").
+// LivesClosed reports whether the acknowledgements of the adopted config epoch are known to be
+// current: no node that acknowledged it can have restarted unnoticed since. The epoch is activated
+// only then (rules "stale-ack" and "rival-change").
 func (l *Ledger) LivesClosed() bool { return l.chain.NoRestartMissed(l.chain.WaitClosure()) }
 
 // LostWitness reports whether activation of the adopted epoch is delayed because k lost its

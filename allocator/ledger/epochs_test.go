@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// child makes epoch 2 of f's epoch.
+// child returns config epoch 2, a child of f's epoch with the given bases.
 func (f *fixture) child(bases map[NodeID]allocator.Rate) *Epoch {
 	return epochOf(2, f.epoch, bases)
 }
@@ -126,7 +126,7 @@ func TestRuleWaitSet_ARosterKnownOnlyToOthersTakesPart(t *testing.T) {
 	f.adopt(e2)
 	r := f.row(b, incB, 1, f.publish().Seq, e2)
 	r.Heard[c].Inc, r.Heard[d].Inc = incC, 4000
-	r.Extra = append(r.Extra, d) // b had adopted a concurrent epoch that added d
+	r.Extra = append(r.Extra, d) // b had adopted a concurrent config epoch that added node d
 	f.merge(r)
 	f.ackedTogether(e2, c)
 	f.wantEnforced(10)
@@ -360,7 +360,7 @@ func TestBudgetsAreMatchedByNameOverEpochs(t *testing.T) {
 	if got := f.l.Steps(f.now, 1, nil)[0].Rate; got != 16*unit {
 		t.Errorf("x enforces %d", got)
 	}
-	f.merge(f.row(b, incB, 3, 1, e2)) // the first section is budget w, and the second has no loan
+	f.merge(f.row(b, incB, 3, 1, e2)) // in this epoch, the row's first section is for budget w, and its second section has no loan
 	f.merge(f.row(c, incC, 3, 1, e2))
 	for i := range 2 {
 		if got := f.l.Steps(f.now, i, nil)[0].Rate; got != 10*unit {

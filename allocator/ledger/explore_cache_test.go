@@ -2,9 +2,10 @@ package ledger
 
 import "github.com/subak-io/subak/allocator/ledger/internal/peers"
 
-// moveCache memoizes moves: the same move of the same process at the same time returns the same
-// actor without recomputation. That pays off because most states differ only in the other
-// processes. It holds the entries of the current and the previous search layer.
+// moveCache memoizes the transitions (moves) of the model checker: the same move of the same
+// process at the same time returns the same resulting process without recomputation. Hits are
+// frequent, because most states differ only in the other processes. The cache holds the entries of
+// the current and the previous layer of the breadth-first search.
 type moveCache struct{ now, last map[cacheKey]cachedResult }
 
 // cacheKey holds all inputs of one process's move.
@@ -58,8 +59,8 @@ func (r *cachedResult) apply(w *smallWorld, n *worldState, who NodeID, m move) {
 	}
 }
 
-// send puts r in flight to every other node. If a queue is full, its oldest row is lost, or its
-// newest row if newer is set.
+// send queues row r for delivery to every other node. If a queue is full, it drops the queue's
+// oldest row, or its newest row if newer is set.
 func (w *smallWorld) send(n *worldState, r *Row, newer bool) {
 	for j := range w.nodes {
 		if NodeID(j) == r.Node {
@@ -80,9 +81,9 @@ func (w *smallWorld) send(n *worldState, r *Row, newer bool) {
 	}
 }
 
-// dropDeadMail removes in-flight rows that can have no effect: the receiver has merged a row at
-// least as new, and cannot crash any more. That frees queue space for other rows and removes no
-// behaviour.
+// dropDeadMail removes in-flight rows that can have no effect, because the receiver has merged a
+// row at least as new and cannot crash any more. Removing them frees queue space for other rows,
+// and hides no behaviour from the search.
 func (w *smallWorld) dropDeadMail(n *worldState) {
 	if n.crashes > 0 || w.replays {
 		return

@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 )
 
-// fieldTreatment lists how the explorer (the model checker) treats each field of the state. ""
-// means that the canonical encoding distinguishes the field's values; any other text is the reason
-// why it need not.
+// fieldTreatment lists, for each field of the state, whether the model checker's canonical encoding
+// must include it. "" means that it must. Any other text is the reason why the field may be
+// omitted.
 //
 // A new field makes TestExplorerClonesAndEncodesEveryField fail until it is listed here, copied in
 // cloneLedger if it holds a pointer, slice or map, and written by the encoder if a rule reads it.

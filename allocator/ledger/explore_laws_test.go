@@ -29,7 +29,8 @@ func (w *smallWorld) sum(s *worldState) (total allocator.Rate) {
 	return total
 }
 
-// limit is the budget in force: that of the greatest activated epoch.
+// limit returns the budget in force, which is the budget of the newest config epoch that any node
+// has activated.
 func (w *smallWorld) limit(s *worldState) allocator.Rate { return limitOf(w.epochs[s.greatest], 0) }
 
 // laws returns the invariant that s violates, or "" if all hold.
@@ -120,8 +121,9 @@ func (w *smallWorld) lawOfCeilings(s *worldState) string {
 	return ""
 }
 
-// activated runs when p activates an epoch. It checks that no affected running node keeps more than
-// its new base, as its acknowledgement promised.
+// activated runs when process p activates a config epoch. It checks that every affected running
+// node uses and lends at most its base in that epoch, as the node promised when it acknowledged the
+// epoch.
 func (w *smallWorld) activated(s *worldState, p *actor) string {
 	e := p.l.Epoch()
 	for i := range w.nodes {

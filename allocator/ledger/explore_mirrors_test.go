@@ -121,7 +121,8 @@ type diskMirror struct {
 	lent, saved model.Set
 }
 
-// lowerParts are the fields with which Tenure, Voter and Manager all begin.
+// lowerParts holds the fields that the types Tenure, Voter and Manager have in common at the start
+// of their structs.
 type lowerParts struct {
 	cfg         model.Config
 	peers       *peers.Table

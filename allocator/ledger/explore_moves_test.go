@@ -10,22 +10,24 @@ import (
 type kind uint8
 
 const (
-	tick      kind = iota // real time advances by one step
-	publish               // node runs Control and Settle, publishes, lowers its data plane, saves and sends
-	replace               // like publish, but a full queue drops its newest row instead of its oldest
-	settle                // node runs Control and Settle without publishing
-	hear                  // to receives a row from node: it adopts, merges, runs Control and updates its data plane
-	hearRaw               // to adopts and merges a row, but pauses before Control
-	hearCopy              // to receives the per-peer copy of a row
-	hearTrial             // to receives a row and registers its epoch without adopting it
-	learn                 // node receives an epoch without a row
-	crash                 // node's process dies
-	reboot                // node restarts, under its stored epoch or any epoch that exists
-	operate               // an operator edits the configuration at node
-	leave                 // node begins a planned stop; used only in a world's initial moves
+	tick    kind = iota // real time advances by one step
+	publish             // node runs Control and Settle, publishes, lowers its data plane, saves and sends
+	replace             // like publish, but a full queue drops its newest row instead of its oldest
+	settle              // node runs Control and Settle without publishing
+	// Node "to" receives a row from "node": it adopts the row's epoch, merges the row, runs Control
+	// and updates its rate limiters.
+	hear
+	hearRaw   // like hear, but the receiver pauses before it runs Control
+	hearCopy  // like hear, but with the copy of the row that is made for that one receiver
+	hearTrial // like hear, but the receiver only registers the row's epoch and does not adopt it
+	learn     // node receives an epoch without a row
+	crash     // node's process dies
+	reboot    // node restarts, under its stored epoch or any epoch that exists
+	operate   // an operator edits the configuration at node
+	leave     // node begins a planned stop; used only in a world's initial moves
 )
 
-// move is one step of a schedule.
+// move is one transition of the model checker, such as a publication, a delivery or a crash.
 type move struct {
 	kind     kind
 	node, to NodeID
@@ -111,8 +113,9 @@ func (w *smallWorld) epochExists(s *worldState, e int) bool {
 	return false
 }
 
-// mayCrash reports whether p may crash under the protocol's assumption: every roster in force keeps
-// another member that is proved or has its persisted state.
+// mayCrash reports whether p may crash without violating the protocol's fault assumption. The
+// assumption is that every membership roster in force has another member that either has its
+// persisted state or has been confirmed by peers (proved) since it lost that state.
 func (w *smallWorld) mayCrash(s *worldState, p *actor) bool {
 	rosters := []*Epoch{p.l.Epoch(), w.epochs[s.greatest]}
 	if k := w.index(p.l.Active()); k != 255 {
@@ -132,7 +135,7 @@ func (w *smallWorld) mayCrash(s *worldState, p *actor) bool {
 }
 
 // applyMove applies m to a copy of s. possible is false if m cannot happen in s. broken names an
-// invariant that the move itself violated. known may be nil.
+// invariant that the move itself violated. The cache, known, may be nil.
 func (w *smallWorld) applyMove(s *worldState, m move, known *moveCache) (n worldState, possible bool, broken string) {
 	n = *s
 	switch m.kind {
@@ -162,7 +165,8 @@ func (w *smallWorld) applyMove(s *worldState, m move, known *moveCache) (n world
 	return n, possible, broken
 }
 
-// turn runs the part of a move in which node who acts, using the cache if possible.
+// turn applies move m to the process of the node given by who, and takes the result from the cache
+// if possible.
 func (w *smallWorld) turn(n *worldState, who NodeID, m move, known *moveCache) (possible bool, broken string) {
 	before := n.actors[who]
 	q := cacheKey{before, n.t, m, nil}
@@ -291,8 +295,8 @@ func (w *smallWorld) receive(n *worldState, p *actor, now int64, r *Row, as kind
 	return true
 }
 
-// operate applies configuration edit k if the product would allow it. A forced removal is applied
-// only if the incarnations that it declares dead really are.
+// operate applies configuration edit k if a real node would allow it. An edit that declares
+// incarnations dead is applied only if those incarnations have really ended.
 func (w *smallWorld) operate(n *worldState, p *actor, now int64, k int) bool {
 	e := w.epochs[w.edits[k].epoch]
 	if !p.l.MayEdit() || p.l.Epoch().ID != e.Parent || len(e.Forced) > 0 && !p.l.MayForce() {

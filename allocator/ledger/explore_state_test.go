@@ -11,12 +11,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Bounds of a small world. They size arrays, so that a state is one flat value.
+// Bounds on the size of a model-checked cluster. They are array lengths, so that a state is one
+// flat value.
 const (
 	maxNodes        = 3
 	maxIncarnations = 8  // a node's incarnations are 1 to maxIncarnations-1
 	mailKept        = 2  // rows in flight from one node to another
-	maxPathSeq      = 62 // this sequence number and its successor fit in a 64-bit mask
+	maxPathSeq      = 62 // the highest sequence number; it and its successor must fit as bit positions in a 64-bit mask
 )
 
 // actor is one running process: its ledger, and the state of its data plane and disk. An actor that
@@ -28,7 +29,8 @@ type actor struct {
 	written uint64 // StoredVersion at the last save
 }
 
-// worldState is one state of a small world: every process, every row in flight and every disk.
+// worldState is one state of the model-checked cluster: every process, every row in flight and
+// every disk.
 type worldState struct {
 	t      int64 // real time in steps
 	actors [maxNodes]*actor
@@ -135,8 +137,9 @@ func (x *encoder) markAll() {
 
 func (x *encoder) mark(node NodeID, inc, seq uint64) { x.used[node][inc] |= 1 << seq }
 
-// markRow marks the sequence numbers in r. It also marks as heard r's own number, which receivers
-// will acknowledge, and the numbers that r acknowledges.
+// markRow records the sequence numbers that occur in row r in x.used. It also records in x.heard
+// the sequence number of r itself, which receivers will acknowledge, and the numbers that r
+// acknowledges.
 func (x *encoder) markRow(r *Row) {
 	if r == nil {
 		return

@@ -2,7 +2,8 @@ package ledger
 
 import "slices"
 
-// withTakeover turns takeover on in all epochs so far, with a soft part of ppm parts per million.
+// withTakeover turns takeover on in all config epochs that the world has so far. ppm is the part of
+// each base that may be taken over, in parts per million.
 func (w *smallWorld) withTakeover(ppm int64) {
 	for _, e := range w.epochs {
 		e.Budgets[0].Takeover, e.Budgets[0].SoftPPM = true, ppm

@@ -41,7 +41,7 @@ type tally struct {
 	states, transitions int64
 	healed              int64
 	full                int64 // states in which the whole budget is enforced
-	lapsed              int64 // time steps at which a loan expired
+	lapsed              int64 // number of time steps at which a loan expired
 	activations, proofs int64
 }
 
@@ -202,7 +202,8 @@ func (h *worker) expand(at *queuedState) {
 	}
 }
 
-// note counts the events that show that the search covers the behaviour under test.
+// note updates the coverage counters for the transition from s to n. They show whether the search
+// reaches the behaviour under test.
 func (h *worker) note(s, n *worldState, m move) {
 	w := h.x.w
 	sum := w.sum(n)
@@ -274,7 +275,8 @@ func TestExploreSmallWorlds(t *testing.T) {
 	}
 }
 
-// mustHaveSeen fails if the search never reached the behaviour that its world is meant to test.
+// mustHaveSeen fails the test if the search never reached the behaviour that the explored scenario
+// is meant to test.
 func (x *explorer) mustHaveSeen(t *testing.T) {
 	t.Helper()
 	for _, s := range []struct {
@@ -293,9 +295,9 @@ func (x *explorer) mustHaveSeen(t *testing.T) {
 	}
 }
 
-// TestExploreLong is the long form. EXPLORE_WORLD names a world or all of them,
-// EXPLORE_DEPTH overrides its depth, EXPLORE_STATES the bound on states (2 million
-// take about 4 GB), EXPLORE_WORKERS the number of workers.
+// TestExploreLong runs the model checker to its full depth. The environment variable EXPLORE_WORLD
+// names one world or all of them, EXPLORE_DEPTH overrides the depth, EXPLORE_STATES the maximum
+// number of states (2 million take about 4 GB), and EXPLORE_WORKERS the number of workers.
 func TestExploreLong(t *testing.T) {
 	name := os.Getenv("EXPLORE_WORLD")
 	if name == "" {

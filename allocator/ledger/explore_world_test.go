@@ -22,13 +22,13 @@ type smallWorld struct {
 	wants [maxNodes][]allocator.Rate
 	// mail is how many rows may be in flight from one node to another, 1 or 2.
 	mail int
-	// epochs[0] is in force at the start. Nodes get the other epochs through edits, directly, or
-	// with rows.
+	// epochs[0] is the config epoch in force at the start. A node gets one of the other epochs when
+	// an operator edits the configuration there, in a message of its own, or together with a row.
 	epochs  []*Epoch
 	edits   []smallEdit
 	crashes int8
-	// pauses lets a process stop between merging a row and running Control, and settle without
-	// publishing.
+	// pauses adds two kinds of move: a process may pause between merging a row and running Control,
+	// and may run Settle without publishing.
 	pauses bool
 	// copies lets a row arrive as the per-peer copy for its receiver.
 	copies bool
@@ -47,7 +47,8 @@ type smallWorld struct {
 	longest   int64 // timestamps older than this have no effect
 }
 
-// smallEdit lets an operator create epochs[epoch] at the node in field by.
+// smallEdit is a configuration edit that an operator may make: it creates epochs[epoch] at node
+// smallEdit.by.
 type smallEdit struct {
 	by    NodeID
 	epoch int
@@ -55,8 +56,9 @@ type smallEdit struct {
 
 const share = 6 * DemandGrain // one node's base
 
-// newSmallWorld returns a world with the usual settings: bases of one share each, a term of two
-// steps for which a lender waits three, and demands of either zero or the entire budget.
+// newSmallWorld returns a model-checking scenario with the default settings. Every node has the
+// same base (the constant share), and demands either nothing or the entire budget. A loan lasts two
+// time steps for the borrower, and the lender waits three.
 func newSmallWorld(name string, nodes int, shows string) *smallWorld {
 	w := &smallWorld{name: name, shows: shows, nodes: nodes, epsPPM: MinEpsPPM, dir: NewDirectory()}
 	for i := range nodes {
@@ -70,8 +72,9 @@ func newSmallWorld(name string, nodes int, shows string) *smallWorld {
 	return w
 }
 
-// steady fixes the demands, so that only node busy demands the entire budget, and allows one row in
-// flight between two nodes. The fewer moves allow a deeper search.
+// steady makes the demands constant: node busy demands the entire budget, and the others nothing.
+// It also allows only one row in flight between two nodes. With fewer possible moves, the search
+// can go deeper.
 func (w *smallWorld) steady(busy NodeID) {
 	w.mail = 1
 	for i := range NodeID(w.nodes) {
@@ -82,7 +85,8 @@ func (w *smallWorld) steady(busy NodeID) {
 	}
 }
 
-// epoch adds an epoch with the given bases in shares, by node; -1 marks a non-member.
+// epoch adds a config epoch. shares gives each node's base as a multiple of the constant share; -1
+// marks a non-member.
 func (w *smallWorld) epoch(version, hash uint64, parent int, shares ...allocator.Rate) *Epoch {
 	e := &Epoch{ID: EpochID{version, hash}, Root: 1}
 	if parent >= 0 {

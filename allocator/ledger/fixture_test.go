@@ -89,14 +89,15 @@ func startFixture(t *testing.T, mod func(*Config), dir *Directory, ep *Epoch) *f
 func bootstrapped(cfg *Config) { cfg.Bootstrap = true }
 func withoutState(*Config)     {}
 
-// three returns a fixture with three members of 10 units each, in which a is bootstrapped.
+// three returns a fixture with three members that have a base of 10 units each. The node under
+// test, a, is started with Bootstrap.
 func three(t *testing.T) *fixture {
 	t.Helper()
 	return newFixture(t, bootstrapped, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 }
 
-// row returns a row of another node that acknowledges epoch ep. heard is the sequence number of a's
-// newest row that it acknowledges, or 0 for none.
+// row returns a peer's gossip row that acknowledges config epoch ep. The row also acknowledges node
+// a's row with the sequence number heard, or none of a's rows if heard is 0.
 func (f *fixture) row(from NodeID, inc, seq, heard uint64, ep *Epoch, loans ...Loan) *Row {
 	r := &Row{Node: from, Inc: inc, Seq: seq, Term: term, Epoch: ep.ID, Acked: true,
 		Heard: make([]Heard, f.dir.Len())}
@@ -135,7 +136,7 @@ func (f *fixture) adopt(ep *Epoch) {
 	f.l.Control(f.now)
 }
 
-// settle sets own demand and all targets, in units, and settles.
+// settle calls Settle with the given targets, in whole units, after it sets the demand of node a.
 func (f *fixture) settle(targets ...allocator.Rate) allocator.Rate {
 	f.Helper()
 	scaled := make([]allocator.Rate, len(targets))
@@ -160,7 +161,7 @@ func (f *fixture) seq() uint64 { return f.l.peers.Own().Seq }
 
 func leaseWait(l *Ledger, term time.Duration) int64 { return mirrorsOf(l).table.cfg.LeaseWait(term) }
 
-// enforced returns the rate that a may enforce, in micro-units.
+// enforced returns the rate that the node under test may enforce, in micro-units.
 func (f *fixture) enforced() allocator.Rate { return f.l.Steps(f.now, 0, nil)[0].Rate }
 
 func (f *fixture) wantEnforced(units allocator.Rate) {
@@ -185,7 +186,7 @@ func (f *fixture) meet() {
 	f.merge(f.row(c, incC, 1, seq, f.epoch))
 }
 
-// lendToB makes a lend units to b in a row, which it returns.
+// lendToB makes node a publish a row that lends the given units to node b, and returns that row.
 func (f *fixture) lendToB(units allocator.Rate) *Row {
 	f.Helper()
 	f.settle(10-units, 10+units, 10)
@@ -210,7 +211,8 @@ func store(t *testing.T, l *Ledger) *Stored {
 	return &s
 }
 
-// witnessed makes the first n of b, c, d, e confirm a's incarnation under epoch ep.
+// witnessed merges rows from the first n of the peers b, c, d and e, which confirm node a's current
+// incarnation under config epoch ep.
 func (f *fixture) witnessed(ep *Epoch, n int) {
 	f.Helper()
 	seq := f.publish().Seq

@@ -9,8 +9,8 @@ import (
 
 func durable(cfg *Config) { cfg.Bootstrap, cfg.Durable = true, true }
 
-// fullDisk returns node a of three. It lent to b while saves still succeeded, and its targets call
-// for a loan to c as well.
+// fullDisk returns the fixture of node a in a cluster of three. The node lent to b while its saves
+// still succeeded, and its targets call for a loan to c as well.
 func fullDisk(t *testing.T) *fixture {
 	t.Helper()
 	f := newFixture(t, durable, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})

@@ -66,8 +66,9 @@ func anyRow(t *rapid.T, f *fixture) *Row {
 	return r
 }
 
-// No merged row causes a panic or an overflow. Steps never rise, the lent and unlent parts stay
-// within the base, and other nodes accept the published rows.
+// Whatever row is merged, the ledger must not panic or overflow. The rates in Steps must never
+// rise, the lent and unlent capacity must stay within the node's base, and other nodes must accept
+// the rows that it publishes.
 func TestAnyRowIsHandledAndWhatIsPublishedIsWellFormed(t *testing.T) {
 	outcomes := map[Outcome]int{}
 	lent, held := 0, 0
@@ -129,7 +130,8 @@ func TestAnyRowIsHandledAndWhatIsPublishedIsWellFormed(t *testing.T) {
 		}
 	}
 	rapid.Check(t, property)
-	// A short random search may miss a case, so fixed seeds show that each can occur.
+	// A short random search may miss an outcome, so use fixed seeds to check that the generator can
+	// produce each one.
 	outcomes, lent, held = map[Outcome]int{}, 0, 0
 	for seed := range 100 {
 		rapid.Custom(func(rt *rapid.T) bool { property(rt); return true }).Example(seed)

@@ -99,9 +99,10 @@ func (l *Ledger) grow() {
 	}
 }
 
-// Control advances the protocol as far as the time and the merged rows allow: it proves a restarted
-// node, ends its quarantine, and acknowledges and activates the adopted epoch. Call it after
-// merging and at [Ledger.NextEvent]. Only Control raises the usable ceiling.
+// Control advances the protocol as far as the time and the merged gossip rows allow. After a
+// restart, it checks whether enough peers have confirmed this node, and ends the restart
+// quarantine. It also acknowledges and activates the adopted config epoch. Call it after merging
+// and at [Ledger.NextEvent]. Only Control raises the usable ceiling.
 func (l *Ledger) Control(now int64) {
 	if l.incarnation.Superseded() {
 		return
@@ -114,8 +115,9 @@ func (l *Ledger) Control(now int64) {
 		l.disk.Changed()
 	}
 	l.voter.Control(now)
-	// During the restart quarantine, the amount that the previous incarnation lent is unknown, so
-	// the node cannot acknowledge (rule "recall-before-ack").
+	// During the restart quarantine, the node does not know how much its previous incarnation lent.
+	// It therefore cannot acknowledge the epoch, which would promise that its loans fit the new
+	// base (rule "recall-before-ack").
 	//mutant:recall-before-ack/quarantine set true at 2
 	if l.chain.AckDue(now) && !l.incarnation.Quarantined() && !l.tenure.Unbound() && l.books.Recalled(now) {
 		l.chain.Acknowledge()
@@ -128,8 +130,9 @@ func (l *Ledger) Control(now int64) {
 	}
 }
 
-// tryProve marks this incarnation as proved if enough peers (witnesses) have confirmed it. It then
-// records the newest incarnation of each node that those witnesses report.
+// tryProve marks this incarnation as proved if enough peers (witnesses) have confirmed its restart.
+// It then copies from the witnesses' rows the newest incarnation number that they know for every
+// other node.
 func (l *Ledger) tryProve(now int64) {
 	witnesses, proved := l.incarnation.TryProve(now)
 	if !proved {
@@ -170,8 +173,9 @@ func (l *Ledger) NextEvent(now int64) int64 {
 var ErrIncarnation = errors.New("incarnation is not above the highest known")
 
 // Restart begins a new incarnation in the same process, after Merge returned [OwnNameHigher]. inc
-// must be above HighestOwn. The new incarnation keeps the epoch but counts as having lost its
-// persisted state: it is in quarantine, and regains its base only by activating the epoch again.
+// must be above HighestOwn. The new incarnation keeps the config epoch, but is treated like a node
+// that lost its persisted state: it waits out the restart quarantine, and regains its base only by
+// activating the epoch again.
 func (l *Ledger) Restart(now int64, inc uint64) error {
 	if inc <= l.HighestOwn() || inc > MaxIncarnation {
 		return fmt.Errorf("restart as %d over %d: %w", inc, l.HighestOwn(), ErrIncarnation)
@@ -208,9 +212,10 @@ func (l *Ledger) HighestOwn() uint64 { return l.incarnation.Highest() }
 // proved), and its restart quarantine is over.
 func (l *Ledger) Usable() bool { return l.incarnation.Usable() }
 
-// Unconfirmed reports whether the restart quarantine could be shortened by a peer's row that still
-// names this node's previous incarnation. If this node publishes first, peers record the new
-// incarnation and no such row arrives.
+// Unconfirmed reports whether this restarted node still waits for a peer's row that names its
+// previous incarnation. Such a row shows that the state file is up to date, which can shorten the
+// restart quarantine. If this node publishes a row first, peers record the new incarnation instead,
+// and the awaited row never arrives.
 func (l *Ledger) Unconfirmed() bool { return l.incarnation.Unconfirmed() }
 
 // MemoryOld reports whether the state file from which this process started turned out to be an

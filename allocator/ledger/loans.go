@@ -36,12 +36,14 @@ func (l *Ledger) Steps(now int64, b int, dst []Step) []Step {
 	return dst
 }
 
-// Settle turns the targets of budget b (node totals by roster position) into loans. It releases
-// capacity borrowed above this node's target, which lowers Steps immediately, and chooses the loans
-// of the next rows with as little change as possible (rule "deterministic"). It returns by how much
-// the next row would differ from the last one, releases included, and how much it released. Publish
-// soon when change is over 1 % of the base. Wrong targets cannot exceed the budget; Settle panics
-// if their number is wrong.
+// Settle turns the target rates of budget b (one total per node, by roster position) into loans. It
+// releases capacity that this node has borrowed beyond its target, which lowers Steps immediately.
+// It also plans the loans for the next rows, changing the current ones as little as possible (rule
+// "deterministic").
+//
+// change is the rate by which the next row would differ from the last one, releases included, and
+// released is the rate released. Publish soon when change is over 1 % of the base. Wrong targets
+// cannot make the cluster exceed the budget. Settle panics unless there is one target per member.
 func (l *Ledger) Settle(now int64, b int, targets []allocator.Rate) (change, released allocator.Rate) {
 	if len(targets) != len(l.epoch.Roster) {
 		panic(fmt.Sprintf("ledger: %d targets for %d members", len(targets), len(l.epoch.Roster)))
@@ -53,10 +55,11 @@ func (l *Ledger) Settle(now int64, b int, targets []allocator.Rate) (change, rel
 // budget b. Steps and Settle may then give different results.
 func (l *Ledger) News(b int) bool { return l.book(b).TakeChanged() }
 
-// Fallback returns the entire ceiling of budget b, and the time by which all loans from it have
-// ended. From then on a watchdog may enforce the ceiling while the goroutine that owns the ledger
-// is stalled (rule "fallback-waits"). Call it again after each Publish. With takeover it returns
-// only the hard part, which needs no votes.
+// Fallback returns the rate of budget b that a watchdog may enforce if the goroutine that owns the
+// ledger stalls. The rate is this node's entire ceiling, and applies from the returned time, when
+// all loans by this node have ended (rule "fallback-waits"). Call Fallback again after each
+// Publish. With takeover, the rate is only the hard part of the ceiling, which needs no votes from
+// peers.
 func (l *Ledger) Fallback(b int) (ceiling allocator.Rate, from int64) {
 	return l.Ceiling(model.Forever, b), l.book(b).LastEnd()
 }
@@ -72,21 +75,22 @@ func (l *Ledger) Own(now int64, b int) (ceiling, unlent allocator.Rate) {
 	return ceiling, max(0, ceiling-l.book(b).Outstanding(now))
 }
 
-// Claim returns how much of its base of budget b this node may be using or have lent: the ceiling,
-// or the outstanding loans if they are larger, as after the budget was lowered. While the base is
-// unusable after a restart, it returns the outstanding loans.
+// Claim returns an upper bound on how much of this node's base of budget b is in use, locally or by
+// borrowers. That is the larger of the ceiling and the outstanding loans; the loans can be larger
+// after the budget was lowered. While the base is unusable after a restart, Claim returns the
+// outstanding loans.
 func (l *Ledger) Claim(now int64, b int) allocator.Rate {
 	return max(l.Ceiling(now, b), l.book(b).Outstanding(now))
 }
 
-// HasBase reports whether the config epochs give this node a part of any budget, regardless of
-// quarantine, proof and takeover votes.
+// HasBase reports whether the config epochs give this node a part of any budget, even if the node
+// cannot use that part yet, after a restart or for lack of takeover votes.
 func (l *Ledger) HasBase() bool {
 	return slices.ContainsFunc(l.books.Listed(), func(b *loanbook.Book) bool { return b.Ceiling() > 0 })
 }
 
-// Lent returns the maximum rate that all incarnations of k together may be using of this node's
-// base of budget b at now. It has no side effects.
+// Lent returns the maximum rate of budget b that node k may be using at now as a loan from this
+// node, summed over all incarnations of k. It has no side effects.
 func (l *Ledger) Lent(now int64, b int, k NodeID) allocator.Rate {
 	if int(k) >= l.peers.Len() {
 		return 0
@@ -107,8 +111,8 @@ func (l *Ledger) Borrowed(now int64, b int, k NodeID) allocator.Rate {
 // HeldFrom returns how much is borrowed from k over all budgets, expired or not.
 func (l *Ledger) HeldFrom(k NodeID) (total allocator.Rate) { return l.books.BorrowedFrom(int(k)) }
 
-// Dealing reports whether a loan or a release is outstanding between k and this node, in either
-// direction. The two nodes then need each other's rows.
+// Dealing reports whether a loan, or the early return of a loan (a release), is outstanding between
+// node k and this node, in either direction. The two nodes then need each other's gossip rows.
 func (l *Ledger) Dealing(k NodeID) bool { return l.books.HasOpenLoans(int(k), int(k)+1) }
 
 // Quiet reports whether this node has no outstanding loan or release, and no peer needs its
@@ -121,10 +125,10 @@ type Leased struct {
 	End    int64 // lease clock
 }
 
-// Foresee returns this node's loan of budget b from the publisher of r, as it is before and as it
-// would be after merging r. Capacity that was delegated to proxies such as Envoy cannot be
-// withdrawn immediately. If r would reduce such a loan, the node delays the row, which is safe
-// because the network could cause the same delay.
+// Foresee returns the loan of budget b that this node holds from the publisher of row r, both now
+// and as it would be after merging r. The caller uses it to delay a row that would reduce a loan
+// which has been delegated to proxies such as Envoy, because delegated capacity cannot be withdrawn
+// immediately. Delaying a row is safe, because the network could cause the same delay.
 func (l *Ledger) Foresee(b int, r *Row) (before, after Leased) {
 	k := int(r.Node)
 	if k < 0 || k >= l.peers.Len() {
@@ -150,10 +154,10 @@ func (l *Ledger) Freeze(on bool) {
 func (l *Ledger) Frozen() bool { return l.books.Frozen() }
 
 // Distrust stops or resumes all loans between this node and k. Use it when k's clock drifts by more
-// than rule "drift-margin" allows. Loans from k are released immediately. Loans to k are recalled
-// and end with k's acknowledgement, which needs no clock. It is enough that one of the two nodes
-// distrusts the other. k stays a member and can still witness restarts. Publish immediately
-// afterwards.
+// than rule "drift-margin" allows. Loans from k are released immediately. Loans to k are recalled,
+// and end when k acknowledges the recall, which does not depend on k's clock. It is enough that one
+// of the two nodes distrusts the other. k stays a member and can still confirm the restarts of
+// other nodes. Publish immediately afterwards.
 func (l *Ledger) Distrust(k NodeID, on bool) {
 	if l.Distrusted(k) == on || int(k) >= l.peers.Len() {
 		return

@@ -106,13 +106,13 @@ func TestRuleCountInFlight_OutstandingIsTheMostThatMayStillArrive(t *testing.T) 
 	f.lendToB(10)
 	second := f.lendToB(5)
 	f.settle(2, 18, 10)
-	f.lendToB(5) // the loan stays 5: the 8 is not free until b acknowledges the newer row
+	f.lendToB(5) // the loan is lowered to 5, but the earlier 8 count as lent until b acknowledges this row
 	f.wantOut(10)
 	f.merge(f.row(b, incB, 2, second.Seq, f.epoch))
 	f.wantOut(5)
 	f.lendToB(8)
 	f.lendToB(4)
-	f.wantOut(8) // the row with 8 may yet arrive
+	f.wantOut(8) // b may still receive the earlier row, which lends 8
 	f.merge(f.row(b, incB, 3, second.Seq, f.epoch))
 	f.wantOut(8)
 	f.wantEnforced(2)
@@ -129,7 +129,7 @@ func TestRuleRelease_AReleaseFreesOnlyRowsPublishedBeforeItWasHeard(t *testing.T
 		r.Sections[0].Caps = []Cap{{a, q, unit}}
 		f.merge(r)
 	}
-	release(4, 3) // b promises to use at most 1 of loans published before a received b's row 3
+	release(4, 3) // b promises to use at most 1 unit of any loan that node a published before receiving b's row 3
 	f.wantOut(6)
 	release(5, 4)
 	f.wantOut(1)
@@ -141,7 +141,7 @@ func TestRuleRelease_ABorrowerKeepsItsPromiseUntilTheLenderHeardIt(t *testing.T)
 	f.meet()
 	f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 6 * unit}))
 	f.wantEnforced(16)
-	if change := f.settle(12, 8, 10); change < 4*unit { // a needs 2 above its own 10
+	if change := f.settle(12, 8, 10); change < 4*unit { // node a needs only 2 units above its own base of 10
 		t.Errorf("change %d", change)
 	}
 	f.wantEnforced(12) // the release takes effect immediately
@@ -196,7 +196,7 @@ func TestRuleTermFromHearing_HearingTheBorrowerProlongsALoan(t *testing.T) {
 	f.now = 1000 * ms
 	f.merge(f.row(b, incB, 2, 2, f.epoch))
 	f.lendToB(6)
-	f.now = leaseWait(f.l, term) + 1 // the first row's expiry
+	f.now = leaseWait(f.l, term) + 1 // the loan in the first row would have expired by now
 	f.wantOut(6)
 	f.now = 1000*ms + leaseWait(f.l, term)
 	f.wantOut(0)
@@ -309,7 +309,8 @@ func TestRuleCountEachLife_ANewIncarnationDoesNotAcknowledgeForTheOld(t *testing
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
-	f.merge(f.row(b, incB+1, 1, f.seq(), f.epoch)) // b's new incarnation also acknowledges the row
+	// The acknowledgement comes from b's new incarnation, not from the one that got the loan.
+	f.merge(f.row(b, incB+1, 1, f.seq(), f.epoch))
 	f.wantOut(6)
 	r := f.row(b, incB+1, 2, f.seq(), f.epoch)
 	r.Sections[0].Caps = []Cap{{a, 2, 0}}

@@ -21,9 +21,10 @@ const (
 	// UnknownEpoch: the row is new, but cannot be read without its config epoch. Pass the epoch to
 	// Adopt, then merge again.
 	UnknownEpoch
-	// OwnNameHigher: the row reports a later incarnation of this node (rule "unique-life"), or an
-	// earlier one that is missing from the state file, which means that the file is an outdated
-	// copy ([Status].MemoryOld). The ledger enforces and publishes nothing until Restart.
+	// OwnNameHigher: the row mentions a later incarnation of this node (rule "unique-life"). Or it
+	// mentions an earlier incarnation that is newer than the state file, which shows that the file
+	// is an outdated copy ([Status].MemoryOld). In both cases the ledger enforces and publishes
+	// nothing until Restart.
 	OwnNameHigher
 	// Unsaved: the row is from a new incarnation of a peer, which cannot be recorded because saves
 	// are failing (see [Ledger.Hold]). The row counts as lost.
@@ -81,8 +82,9 @@ func (l *Ledger) Merge(now int64, r *Row) Outcome {
 	return Applied
 }
 
-// supersede stops this incarnation and returns true if h shows that another incarnation has
-// replaced it. The node then has no base and no loans, and publishes no rows.
+// supersede checks whether the row ID h shows that another incarnation of this node has replaced
+// the current one. If so, it stops the current incarnation and returns true. The node then has no
+// base and no loans, and publishes no rows.
 func (l *Ledger) supersede(h peers.Heard) bool {
 	if !l.incarnation.Supersede(h) {
 		return false
@@ -91,8 +93,9 @@ func (l *Ledger) supersede(h peers.Heard) bool {
 	return true
 }
 
-// raiseFloor records incarnation inc of k, so that rows of earlier incarnations are rejected. The
-// floor is persisted, because those rows must still be rejected after this node restarts.
+// raiseFloor records inc as the minimum accepted incarnation of node k, so that rows of earlier
+// incarnations are rejected. The minimum is persisted, because those rows must still be rejected
+// after this node restarts.
 func (l *Ledger) raiseFloor(k int, inc uint64) {
 	if inc > l.peers.Floor(k) {
 		l.peers.SetFloor(k, inc)
@@ -105,8 +108,8 @@ func (l *Ledger) raiseFloor(k int, inc uint64) {
 // modify it.
 func (l *Ledger) PeerRow(k NodeID) *Row { return unwrapRow(l.peers.Row(int(k))) }
 
-// WholeRow returns the newest merged row of k that carries the full Heard vector, or nil. The
-// caller must not modify it.
+// WholeRow returns the newest merged row of node k that includes its acknowledgements of all nodes
+// (the full Heard vector), or nil. The caller must not modify it.
 func (l *Ledger) WholeRow(k NodeID) *Row { return unwrapRow(l.peers.FullRow(int(k))) }
 
 // Age returns the nanoseconds since the newest row of k was merged, or -1 if this incarnation has
@@ -134,8 +137,9 @@ func (l *Ledger) HighestOf(k NodeID) uint64 {
 	return l.peers.Highest(int(k))
 }
 
-// EchoOf returns the time at which this node published the row that r acknowledges. The time is
-// available for rows of this incarnation, for at least one term.
+// EchoOf returns the time at which this node published its own row that the peer's row r
+// acknowledges. Publication times are kept only for rows of the current incarnation, for at least
+// one loan term.
 func (l *Ledger) EchoOf(r *Row) (published int64, ok bool) {
 	return l.peers.Sent(peers.Heard(r.heardOf(l.cfg.Self)))
 }

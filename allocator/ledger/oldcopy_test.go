@@ -44,8 +44,8 @@ func TestStateOutdatedByALaterIncarnationIsNotUsed(t *testing.T) {
 			if !s.MemoryOld || !s.Recovering || mirrorsOf(f.l).incarnation.shortQuarantine || !f.l.Stored().Recovering {
 				t.Errorf("status %+v, shortcut %v: want a start without persisted state", s, mirrorsOf(f.l).incarnation.shortQuarantine)
 			}
-			// The missing incarnation is recorded, so a second report of it causes no further
-			// restart.
+			// The node has recorded the incarnation that its state file lacked, so a second row
+			// that mentions that incarnation causes no further restart.
 			if got := f.l.Merge(f.now, knowsLater(f.row(b, incB, 6, 0, f.epoch))); got != Applied {
 				t.Errorf("the second time: %v", got)
 			}
@@ -70,8 +70,8 @@ func TestTheStoredIncarnationDoesNotOutdateTheState(t *testing.T) {
 	}
 }
 
-// confirm merges a peer's row that still acknowledges the incarnation in a's state file, and not
-// the current one.
+// confirm merges a peer's row that acknowledges node a's previous incarnation, the one in its state
+// file, and not the current one.
 func (f *fixture) confirm(from NodeID, inc, seq uint64, ep *Epoch) {
 	f.Helper()
 	r := f.row(from, inc, seq, 0, ep)

@@ -17,12 +17,13 @@ type Pressure struct {
 	Repeats []allocator.Rate
 	// Tenants has bit k set while a tenant of class k demands more than its fair share.
 	Tenants uint64
-	// Refusing is set if the node has just refused a request of a budget with a low rate.
+	// Refusing is set if the budget has a low rate and the node has just refused one of its
+	// requests.
 	Refusing bool
 }
 
-// MaxPressures is the maximum number of budgets for which a row reports pressure. Every packet
-// carries all entries, and should still fit in a datagram.
+// MaxPressures is the maximum number of Pressure entries in a row. It is limited because every
+// packet that encodes the row carries all entries, and should still fit in a datagram.
 const MaxPressures = 48
 
 // None reports whether p is empty.

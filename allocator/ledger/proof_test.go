@@ -48,7 +48,7 @@ func TestARestartWithDiskKeepsItsCeilingAfterQuarantineAndProof(t *testing.T) {
 	}
 	g.now = leaseWait(g.l, term)
 	g.witnessed(g.epoch, 1)
-	g.wantEnforced(0) // out of five, a forced removal could cover both the only witness and the previous incarnation
+	g.wantEnforced(0) // one witness is not enough: in a cluster of five, both it and this node could be declared dead
 	g.witnessed(g.epoch, 2)
 	g.wantEnforced(10)
 }
@@ -99,8 +99,9 @@ func TestASingleNodeWithDiskNeedsNoWitness(t *testing.T) {
 	g.wantEnforced(10) // the node had no borrowers, so it needs no quarantine
 }
 
-// A single node adds two members in one epoch, and restarts before it activates that epoch. The
-// parent epoch has no other member, so the joining nodes are enough as witnesses.
+// A single node adds two members in one config epoch, and restarts before it activates that epoch.
+// The parent epoch has no other member, so the two joining nodes are enough to confirm (witness)
+// the restart.
 func TestAJoiningNodeCanWitnessTheOnlyMemberOfTheParent(t *testing.T) {
 	former := newFixture(t, func(c *Config) { c.Bootstrap, c.Durable = true, true }, map[NodeID]allocator.Rate{a: 30})
 	wider := epochOf(2, former.epoch, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
@@ -119,9 +120,11 @@ func TestAJoiningNodeCanWitnessTheOnlyMemberOfTheParent(t *testing.T) {
 	f.wantEnforced(10)
 }
 
-// If the previous incarnation did not activate its epoch, a lower concurrent epoch may declare that
-// incarnation dead and reassign its base. The witnesses may have acknowledged the lower epoch
-// before they moved on, and another node could still activate it from their older rows.
+// A node restarts with a stored config epoch that it never activated, and must get no ceiling from
+// that epoch. The reason: a concurrent epoch with a lower ID may have declared the previous
+// incarnation dead and reassigned its base. The peers that confirm the restart may have
+// acknowledged that lower epoch earlier, and another node could still activate it from their old
+// rows.
 func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewIncarnation(t *testing.T) {
 	former := newFixture(t, func(c *Config) { c.Bootstrap, c.Durable = true, true }, five)
 	next := epochOf(2, former.epoch, five)
@@ -161,7 +164,9 @@ func TestRuleWitnessQuorum_AWitnessMustHaveHadASayInWhatCouldReplaceTheEpoch(t *
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored = incA+1, s }, dir, e2)
 	g.now = leaseWait(g.l, term)
 	seq := g.publish().Seq
-	for i, id := range []NodeID{d, e} { // a quorum of e2, but they are new members, which a concurrent epoch would not wait for
+	// D and e are a quorum of e2, but both are new, so a concurrent epoch would not need their
+	// acknowledgement.
+	for i, id := range []NodeID{d, e} {
 		r := g.row(id, incC+uint64(i), 1, seq, e2)
 		r.Extra = []NodeID{a, b, c, d, e} // this peer has not activated the epoch yet
 		g.merge(r)
@@ -175,8 +180,9 @@ func TestRuleWitnessQuorum_AWitnessMustHaveHadASayInWhatCouldReplaceTheEpoch(t *
 	}
 }
 
-// Node a has lost its state, and may have acknowledged a child of e2. b is a member of the parent
-// epoch only and need not acknowledge that child, so b is not a sufficient witness.
+// Node a has lost its state, and may have acknowledged a child of epoch e2. Node b is a member of
+// e2's parent only, so it need not have seen that child. Its confirmation is therefore not enough
+// to complete a's restart.
 func TestRuleWitnessQuorum_AWitnessOfTheParentAloneDoesNotVouchAgainstChildren(t *testing.T) {
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{a: 20, b: 10})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, c: 20})
@@ -198,8 +204,8 @@ func TestRuleWitnessQuorum_AWitnessOfTheParentAloneDoesNotVouchAgainstChildren(t
 	}
 }
 
-// Once some node has activated an epoch, the members that it removed are not needed as witnesses.
-// They may have stopped.
+// Once some node has activated a config epoch, a restarted node needs no confirmation from the
+// members that the epoch removed, because those members may have stopped.
 func TestThoseWhoLeftNeedNotVouchForAnEpochThatIsActiveSomewhere(t *testing.T) {
 	root := epochOf(1, nil, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	e2 := epochOf(2, root, map[NodeID]allocator.Rate{a: 10, d: 10, e: 10})
@@ -232,8 +238,9 @@ func TestRuleProof_AForcedOutNodeThatReturnsUsesNothing(t *testing.T) {
 	g.wantEnforced(0)
 }
 
-// Only b has recorded a's new incarnation, and b dies. The operator correctly declares b and a's
-// previous incarnation dead. No remaining node has a record of the new incarnation.
+// This shows why one peer's confirmation of a restart is not enough. Only b has recorded node a's
+// new incarnation, and b dies. The operator correctly declares b and a's previous incarnation dead.
+// No remaining node then has a record of a's new incarnation.
 func TestRuleWitnessQuorum_OneWitnessWouldNotSurviveALaterForce(t *testing.T) {
 	f := newFixture(t, bootstrapped, five)
 	s := store(t, f.l)

@@ -10,20 +10,23 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 )
 
-// GuestsMax is the maximum number of non-members (nodes that ask to join) whose rows a row
-// acknowledges. The row must carry their names in full, so further nodes wait until these have
-// joined.
+// GuestsMax is the maximum number of non-members (nodes that ask to join) that one gossip row
+// acknowledges. The limit exists because the row must spell out their names. Further non-members
+// wait until the acknowledged ones have joined.
 const GuestsMax = 16
 
 // guestBytes bounds the total length of the non-members' names in a row, so that the row still fits
 // in a datagram.
 const guestBytes = 448
 
-// Publish returns this node's next row. now must be read from the lease clock before the row is
-// sent (rule "term-from-send"). The row gets the next sequence number, or seqHint if that is higher
-// and within MaxSeq; hints from a shared clock keep the sequence numbers of all nodes close. Steps
-// then excludes the new loans: lower the data plane, save Stored if its version changed, and only
-// then send. A row that is never sent is harmless. Publish returns nil after [OwnNameHigher].
+// Publish returns this node's next gossip row, or nil after [OwnNameHigher]. now must be read from
+// the lease clock before the row is sent (rule "term-from-send"). The row gets the next sequence
+// number, or seqHint if that is higher and within MaxSeq; hints from a shared clock keep the
+// sequence numbers of all nodes close.
+//
+// After Publish, Steps excludes the capacity that the row lends. The caller must lower its rate
+// limiters to Steps, save Stored if its version changed, and only then send the row. A row that is
+// never sent is harmless.
 func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 	if l.incarnation.Superseded() {
 		return nil
@@ -61,8 +64,9 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 // SetDigest sets the digest that the next rows carry.
 func (l *Ledger) SetDigest(d uint32) { l.digest = d }
 
-// rowClock converts a lease-clock time to the value of Row.Clock. Zero means absent, so a zero
-// result is sent as one millisecond less; readers allow for an error of 2 ms.
+// rowClock converts a lease-clock time to the value of Row.Clock, in milliseconds modulo 2^32. The
+// value 0 is reserved for "absent", so it is replaced by the preceding millisecond, 2^32-1. Readers
+// allow for an error of 2 ms.
 func rowClock(now int64) uint32 {
 	if c := uint32(now / 1_000_000); c != 0 {
 		return c
@@ -99,8 +103,9 @@ func (l *Ledger) fillSection(now int64, b *loanbook.Book, r *Row, s *Section) {
 	}
 }
 
-// heardVector lists the newest merged row of every node. It omits nodes that have left, and
-// non-members beyond GuestsMax, which see the same as if their rows were lost.
+// heardVector builds Row.Heard: the ID of the newest merged row of every node. It omits nodes that
+// have left, and non-members beyond GuestsMax. To an omitted node, it looks as if its rows had been
+// lost.
 func (l *Ledger) heardVector(now int64) []Heard {
 	heard := make([]Heard, l.peers.Len())
 	for k := range heard {

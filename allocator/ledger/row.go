@@ -15,10 +15,12 @@ type Row struct {
 	// own term.
 	Term  time.Duration
 	Epoch EpochID
-	// Acked says that the publisher acknowledged Epoch (rule "recall-before-ack").
+	// Acked is set if the publisher has acknowledged Epoch: its use and its loans fit its bases in
+	// that epoch (rule "recall-before-ack").
 	Acked bool
 	// Recovering is set if the publisher lost its persisted state and peers have not yet confirmed
-	// its epoch. Such a node cannot witness the restart of another.
+	// its config epoch. Such a node does not count towards the quorum that confirms another node's
+	// restart.
 	Recovering bool
 	// Clock is the publisher's lease clock when it made the row, in milliseconds, rounded
 	// down, modulo 2^32 (49 days); 0 means absent. Peers use it only to measure drift.
@@ -33,12 +35,12 @@ type Row struct {
 	// nil means that this copy of the row omits it, and the row then counts neither for the proof
 	// of a restart nor for the activation of an epoch.
 	Heard []Heard
-	// Only is set in a copy of the row made for one peer. It holds that peer's entry of Heard, and
-	// Heard is nil. That entry is enough for loans, acknowledgements and liveness between the two
-	// nodes.
+	// Only replaces Heard, which is then nil, in a copy of the row made for a single peer. It holds
+	// just that peer's entry of Heard, which is enough for loans, acknowledgements and liveness
+	// between the two nodes.
 	Only *Entry
 	// Extra is the publisher's wait set: the nodes that must acknowledge Epoch (rule "wait-set").
-	// It omits the members that Epoch adds until the publisher has activated the epoch.
+	// Members that are new in Epoch are listed only after the publisher has activated the epoch.
 	Extra []NodeID
 	// Sections, one for each budget, in the epoch's order.
 	Sections []Section
@@ -72,8 +74,9 @@ type Heard struct{ Inc, Seq uint64 }
 
 // Section is one budget's part of a row.
 type Section struct {
-	// Ceiling is the part of its base that the publisher may use or lend. It is 0 after a restart
-	// until the node is proved, out of quarantine and has an active epoch.
+	// Ceiling is the part of its base that the publisher may use or lend. After a restart it is 0
+	// until peers have confirmed the restart, the quarantine is over, and the node has an active
+	// config epoch.
 	Ceiling allocator.Rate
 	// Demand per class, in steps of 1000 micro-units (DemandGrain).
 	Demand []allocator.Rate
@@ -91,8 +94,9 @@ type Loan struct {
 	Amount allocator.Rate
 }
 
-// Cap is a release: a borrower's promise that returns capacity early (rule "release"). The borrower
-// uses at most Amount of any loan that Lender published before it received the borrower's row Seq.
+// Cap is a release: a borrower's promise to use less of a loan, which returns capacity before the
+// loan expires (rule "release"). The borrower uses at most Amount of any loan that Lender published
+// before Lender received the borrower's row number Seq.
 type Cap struct {
 	Lender NodeID
 	Seq    uint64

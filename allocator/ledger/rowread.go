@@ -83,8 +83,9 @@ func capOn(caps []Cap, lender NodeID) model.Release {
 	return model.Release{}
 }
 
-// wellFormed runs the checks that do not need the row's epoch. n is the number of known node names.
-// An entry of Heard may have an incarnation without a sequence number, but not the reverse.
+// wellFormed runs the checks that do not need the row's config epoch. n is the number of known node
+// names. An entry of Heard may have an incarnation without a sequence number, but not a sequence
+// number without an incarnation.
 func (r *Row) wellFormed(n int) bool {
 	if r.Node < 0 || int(r.Node) >= n || r.Inc == 0 || r.Inc > MaxIncarnation || r.Seq == 0 || r.Seq > MaxSeq {
 		return false
@@ -104,9 +105,10 @@ func (h Heard) wellFormed() bool {
 	return h.Inc <= MaxIncarnation && h.Seq <= MaxSeq && (h.Inc != 0 || h.Seq == 0)
 }
 
-// isFor returns false for a copy of a row that was made for another peer. Such a copy acknowledges
-// no row of this node, so merging it would end every loan from its publisher. The copy for this
-// node would then be rejected as stale.
+// isFor returns false if r is a per-peer copy of a row that was made for a node other than self.
+// Such a copy must not be merged: it acknowledges none of this node's rows, so it would end every
+// loan from its publisher. The correct copy, which has the same sequence number, would then be
+// rejected as stale.
 func (r *Row) isFor(self NodeID) bool {
 	return r.Only == nil || r.Heard == nil && r.Only.Of == self && r.Only.wellFormed()
 }

@@ -44,9 +44,9 @@ func TestALenderBeforeOthersInTheRosterServesFirst(t *testing.T) {
 		r.Heard[b] = Heard{incA, seq}
 		f.merge(r)
 	}
-	f.settle(4, 4, 22) // a lends its 6 first, b the other 6
+	f.settle(4, 4, 22) // node a comes first in the roster and lends 6 to c; b lends the other 6
 	f.wantLoans(Loan{c, 6})
-	f.settle(4, 8, 18) // a still serves c: b has 2 left to lend
+	f.settle(4, 8, 18) // node a keeps its loan to c, because b has only 2 to spare
 	f.wantLoans(Loan{c, 2})
 }
 
@@ -108,7 +108,7 @@ func TestViewDistinguishesNoReportFromZeroDemand(t *testing.T) {
 	}
 	f.now = 1500 * ms
 	f.merge(f.row(c, incC, 2, f.seq(), f.epoch))
-	f.now = int64(term) + 1 // b has sent nothing; c's row is recent, but acknowledges too old a row of a
+	f.now = int64(term) + 1 // b has sent nothing; c's row is recent, but the row of node a that it acknowledges is too old
 	f.l.View(f.now, 0, &v)
 	if v.Live[1] || v.Live[2] || v.Ceilings[1] != 0 || !v.Live[0] || v.Ceilings[0] != 10*unit {
 		t.Errorf("view %+v", v)

@@ -67,7 +67,7 @@ type MemberStatus struct {
 type BudgetStatus struct {
 	Name     string
 	Base     allocator.Rate // in the current epoch
-	Ceiling  allocator.Rate // usable now: 0 in quarantine and before proof
+	Ceiling  allocator.Rate // usable now; 0 after a restart, until peers have confirmed it and the quarantine is over
 	Lent     allocator.Rate // maximum that borrowers may be using
 	Borrowed allocator.Rate // in use now
 }

@@ -25,11 +25,13 @@ type Stored struct {
 	Body  []byte  `json:"body"`
 	// Active is the last activated epoch, zero if none.
 	Active EpochID `json:"active"`
-	// Strayed is set if the node has adopted an epoch, after Active, that is not a child of Active
-	// or does not list this node. The node then may not declare others dead.
+	// Strayed is set if, since activating Active, the node has adopted a config epoch that is not a
+	// child of Active or does not list this node. The node may then have missed an epoch, so it may
+	// not declare other nodes dead.
 	Strayed bool `json:"strayed,omitempty"`
 	// Replaceable is set if Epoch changes the membership, and not all remaining members are known
-	// to have activated it. A forced removal could still replace the epoch.
+	// to have activated it. Such a member could still replace Epoch with an epoch that forcibly
+	// removes dead nodes.
 	Replaceable bool `json:"replaceable,omitempty"`
 	// Recovering is set if the node once lost its persisted state and has not been proved
 	// (confirmed by peers) since. The flag is persisted, because otherwise the next incarnation
@@ -45,8 +47,8 @@ type Stored struct {
 	// may be others, because the restart quarantine is not over.
 	LentTo      []string `json:"lent_to"`
 	LentUnknown bool     `json:"lent_unknown"`
-	// Votes is nil without takeover. A release that does not know this field must not use the
-	// state.
+	// Votes is the takeover state, or nil without takeover. A Subak version that does not know this
+	// field must not use the stored state.
 	Votes *StoredVotes `json:"votes,omitempty"`
 }
 
@@ -66,17 +68,18 @@ type StoredFloor struct {
 type StoredVotes struct {
 	// Term is the longest duration of any vote by this node that may still count.
 	Term time.Duration `json:"term_ns"`
-	// Gone lists the nodes that this node last voted gone or left. Left lists the nodes that have
-	// handed over their base in a planned stop.
+	// Gone lists the nodes on which this node's latest takeover vote was [Gone] or [Left]. The
+	// field Left lists the nodes that have handed over their base in a planned stop.
 	Gone []string `json:"gone,omitempty"`
 	Left []string `json:"left,omitempty"`
 	// Forgotten is set if Gone and Left may be incomplete, because an earlier incarnation lost its
 	// persisted state.
 	Forgotten bool `json:"forgotten,omitempty"`
-	// InForce is set if takeover applies to the stored ceilings, so that a part of each needs a
-	// majority of votes.
+	// InForce is set if takeover applies to the stored ceilings. The node may then use the soft
+	// part of each ceiling only while a majority votes it alive.
 	InForce bool `json:"in_force,omitempty"`
-	// Returning is set if other nodes may be using this node's entire base.
+	// Returning is set if other nodes may be using this node's entire base, as after a planned
+	// stop.
 	Returning bool `json:"returning,omitempty"`
 }
 
@@ -166,9 +169,10 @@ func (l *Ledger) resume(now int64, s *Stored) {
 // under the epoch can still be read.
 var ErrHeld = errors.New("the node's state cannot be saved")
 
-// Hold sets whether saving the state currently fails. While it is on, Merge rejects rows of new
-// incarnations with [Unsaved], Adopt returns [ErrHeld], loans go only to borrowers that are already
-// on disk, and Control does not prove this node, end its quarantine or activate an epoch.
+// Hold sets whether saving the state currently fails. While on is true, the ledger avoids every
+// change that it would have to persist: Merge rejects rows of new incarnations with [Unsaved],
+// Adopt returns [ErrHeld], and loans go only to borrowers that are already on disk. Control neither
+// completes the recovery from a restart (proof and quarantine) nor activates an epoch.
 func (l *Ledger) Hold(on bool) { l.disk.SetSavesFailing(on) }
 
 // NewLife reports whether r is from a new incarnation of a peer, so that merging it would change
@@ -177,9 +181,10 @@ func (l *Ledger) NewLife(r *Row) bool {
 	return r.Node != l.cfg.Self && int(r.Node) < l.peers.Len() && r.Inc > l.peers.Floor(int(r.Node))
 }
 
-// Remember adds the borrowers and votes of the next row to Stored, and reports whether any of them
-// is not yet on disk. If so, save, call [Ledger.Saved] or [Ledger.Hold], then publish. Without
-// Remember, StoredVersion changes in Publish.
+// Remember adds the borrowers and takeover votes of the next row to Stored, and reports whether any
+// of them is not yet on disk. If so, the caller saves Stored, calls [Ledger.Saved] on success or
+// [Ledger.Hold] on failure, and then publishes. If Remember is not called, Publish adds them and
+// changes StoredVersion.
 func (l *Ledger) Remember(now int64) (save bool) {
 	votes, borrowers := l.voter.RecordVotes(now), l.lending.RecordBorrowers(now)
 	return votes || borrowers

@@ -31,14 +31,14 @@ func (l *Ledger) Verdict(now int64, k NodeID) Vote { return Vote(l.tenure.Verdic
 // publish soon.
 func (l *Ledger) VotesDue(now int64) bool { return l.voter.Due(now) }
 
-// RenewOften asks peers to renew their votes for this node at every tick during the next term, as
-// they do while this node has demand. The votes then last long enough for this node to delegate
-// capacity.
+// RenewOften asks peers to renew their takeover votes for this node at every tick during the next
+// loan term, as they do while this node has demand. The votes are then always far enough from
+// expiry that this node can delegate capacity to a proxy.
 func (l *Ledger) RenewOften(now int64) { l.voter.RenewOften(now) }
 
-// AwaitsVotes reports whether this node does not yet require a majority of the adopted epoch's
-// members for takeover, and so cannot acknowledge that epoch (rule "both-rosters"). Steps may fall
-// once it does.
+// AwaitsVotes reports whether this node has yet to make its takeover capacity depend on a majority
+// of the adopted config epoch's members. Until it has, it cannot acknowledge that epoch (rule
+// "both-rosters"). When it does, the rates from Steps may fall.
 func (l *Ledger) AwaitsVotes() bool { return l.tenure.Unbound() }
 
 // Leave begins a planned stop. In the budgets that have takeover, the node recalls its loans and
@@ -50,13 +50,14 @@ func (l *Ledger) Leave() { l.tenure.Leave() }
 // a term, and some live member has not yet confirmed the handover.
 func (l *Ledger) HandingOver(now int64) bool { return l.voter.HandingOver(now) }
 
-// DeferHandover delays the handover until the given time. By then, proxies with delegated capacity
-// must have stopped using this node's base.
+// DeferHandover keeps a leaving node from handing its base to the other nodes until the given time.
+// The caller chooses a time by which proxies have stopped using the capacity delegated to them from
+// that base.
 func (l *Ledger) DeferHandover(until int64) { l.tenure.DeferHandover(until) }
 
-// DeferPortions keeps this node from using absent nodes' bases until the given time. By then,
-// proxies must have stopped using such capacity that the previous incarnation delegated to them.
-// Call it before Control.
+// DeferPortions keeps this node from taking over absent nodes' bases until the given time. The
+// previous incarnation may have delegated taken-over capacity to proxies, so the caller chooses a
+// time by which those delegations have expired. Call it before Control.
 func (l *Ledger) DeferPortions(until int64) { l.tenure.DeferPortions(until) }
 
 // Tenure is the state of the takeover votes on a node. A node has tenure while a majority votes it
@@ -67,8 +68,9 @@ type Tenure struct {
 	// Until is when tenure ends unless votes are renewed, or math.MaxInt64 if the node needs no
 	// votes.
 	Until int64
-	// Votes is the number of alive votes for the node, and Needed the size of a majority. During a
-	// membership change, they refer to the roster with the smallest margin.
+	// Votes is the number of members that vote this node alive, and Needed the size of a majority.
+	// During a membership change, the node needs a majority of several rosters; the numbers then
+	// refer to the roster in which Votes - Needed is smallest.
 	Votes, Needed int
 	// Returning is set after a handover or a start without persisted state. The node then has no
 	// base at all until a majority votes it alive.
@@ -93,7 +95,7 @@ func (l *Ledger) Tenure(now int64) Tenure {
 // Parts breaks down the effect of takeover on one budget at one node. The ceiling in force is Hard
 // + Soft - GivenUp + Taken.
 type Parts struct {
-	Hard, Soft allocator.Rate // the parts of the node's base that need no votes, and that need a majority
+	Hard, Soft allocator.Rate // Hard is the part of the node's base that needs no votes; Soft needs a majority of alive votes
 	GivenUp    allocator.Rate // unusable part of the base, for lack of votes or after a handover
 	Taken      allocator.Rate // taken over from the bases of absent nodes
 }

@@ -25,7 +25,8 @@ type voters struct {
 
 const (
 	round = 100 * time.Millisecond
-	// termAndMargin is one term with its safety margins, plus a few rounds for rows to spread.
+	// termAndMargin is one loan term with its safety margins, plus a few gossip rounds for rows to
+	// spread.
 	termAndMargin = term + 5*round
 )
 
@@ -80,7 +81,8 @@ func (v *voters) adopt(ep *Epoch) {
 	}
 }
 
-// run lets each node publish once a round, and checks the sum after each row.
+// run advances the time by d. Each node publishes a row once a round, and after each row the sum of
+// all shares is checked against the budget.
 func (v *voters) run(d time.Duration) {
 	v.Helper()
 	for range d / round {
@@ -172,7 +174,8 @@ func TestRuleLoanWithinTenure_ALoanInAMinorityEndsWithTheLendersTenure(t *testin
 
 func TestRuleVoteGap_ATermLiesBetweenAliveAndGoneEachWay(t *testing.T) {
 	v := newVoters(t, 3, 100)
-	v.hears = func(_, to NodeID) bool { return to != c } // c receives nothing, but a's votes could still be in flight to it
+	// C receives nothing, but node a cannot rule out that its votes are still in flight to c.
+	v.hears = func(_, to NodeID) bool { return to != c }
 	v.run(2*term + round)
 	v.wantVote(a, c, NoVote)
 	v.run(termAndMargin)

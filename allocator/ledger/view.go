@@ -24,13 +24,14 @@ type View struct {
 	Demand []allocator.Rate
 	// Weights by roster position.
 	Weights []int64
-	// Pressures lists the additional load information of the live nodes that report any, in roster
-	// order.
+	// Pressures lists, in roster order, the Pressure (additional load information) of each live
+	// node that reports one.
 	Pressures []PressureAt
 }
 
-// View fills v with the state of budget b at now, including this node's own entry. A frozen node
-// neither lends nor borrows, so it has ceiling 0 and no demand, as in its rows.
+// View fills v with the state of budget b at now, including this node's own entry. While the kill
+// switch is on (see Freeze), this node neither lends nor borrows, so its entry has ceiling 0 and no
+// demand, as in the rows that it publishes.
 func (l *Ledger) View(now int64, b int, v *View) {
 	bk := l.book(b)
 	v.Self, v.N, v.K = l.chain.Position(), len(l.epoch.Roster), len(bk.Demand)

@@ -35,8 +35,9 @@ type Ballot []byte
 
 // The flags.
 const (
-	// Busy asks idle peers not to reduce their rate of rows, because the publisher needs fresh
-	// votes: it has demand or proxy quotas, or its majority is about to expire.
+	// Busy asks idle peers to keep sending rows at the full rate, because the publisher needs its
+	// takeover votes renewed promptly. It is set while the publisher has demand, has delegated
+	// capacity to proxies, or is about to lose its majority.
 	Busy = 1 << iota
 	Leaving
 	HandedOver
@@ -46,10 +47,12 @@ const (
 	bitmapVoteShift = 6
 )
 
-// FullTerm is the loan term, in 256ths, of a row whose loans are not shortened.
+// FullTerm is the loan duration of a row whose loans are not shortened. Loan durations are given in
+// 256ths of the row's term.
 const FullTerm = 256
 
-// Exception is a vote that differs from the default for its seat (see [Ballot]).
+// Exception is a vote that differs from the default vote for its roster position (seat); see
+// [Ballot].
 type Exception struct {
 	Seat int
 	Vote Vote
@@ -82,7 +85,8 @@ func New(flags byte, loanTerm int, list []Exception) Ballot {
 // Has reports whether the flag is set.
 func (b Ballot) Has(flag byte) bool { return len(b) > 0 && b[0]&flag != 0 }
 
-// LoanTerm returns how long the loans of a row with this term last.
+// LoanTerm returns how long the loans in the ballot's row last, given that row's full term. The
+// ballot may shorten them.
 func (b Ballot) LoanTerm(term time.Duration) time.Duration {
 	if !b.Has(flagShort) || len(b) < 2 {
 		return term

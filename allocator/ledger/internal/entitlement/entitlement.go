@@ -40,22 +40,23 @@ type Tenure struct {
 	count
 }
 
-// count is the state that Begin initializes and End clears. It is zero without takeover.
+// count is the state of the vote count, which Begin initializes and End clears. It is zero without
+// takeover.
 type count struct {
 	nodes []votesOn
 	now   int64 // time of the last Tally
 
-	// rosters lists the epochs whose majorities this node needs: the active epoch, if this
-	// incarnation has a ceiling from it, and the epochs that TryBind has added since (rule
-	// "both-rosters").
+	// rosters lists the config epochs in each of which this node needs a majority of the members'
+	// votes (rule "both-rosters"). The first is the active epoch, if this incarnation got its
+	// ceiling from that epoch. TryBind appends the epochs adopted since.
 	rosters    []electorate
-	returning  bool // even the hard part is unusable until a majority votes this node alive (rule "handover-ends")
-	returned   bool // see Unsaved
+	returning  bool // the entire base is unusable until a majority votes this node alive (rule "handover-ends")
+	returned   bool // returning has become false since the last save
 	handedOver bool
 
 	stale   bool    // Tally must recompute the fields below and each loan book's steps
 	until   int64   // when this node's majority of alive votes expires
-	ends    []int64 // sorted: until, and when each majority against another node expires
+	ends    []int64 // sorted expiry times of all current majorities: the one for this node, and those against absent nodes
 	absent  int     // number of nodes that a majority votes gone
 	horizon int64   // capacity that expires within this duration is not lent
 
@@ -63,11 +64,12 @@ type count struct {
 	steps  []loanbook.Step // scratch space of updateSteps
 }
 
-// votesOn holds the expiry times of the votes by and on one other node.
+// votesOn holds, for one peer, the expiry times of the peer's vote on this node and of all members'
+// votes on the peer.
 type votesOn struct {
-	supports             int64   // expiry of that node's vote that this node is alive
-	goneVotes, leftVotes []int64 // expiry of the votes on that node, by voter
-	goneUntil, leftUntil int64   // expiry of the majorities of those votes
+	supports             int64   // when the peer's vote that this node is alive expires
+	goneVotes, leftVotes []int64 // by voter: when its Gone or Left vote on the peer expires
+	goneUntil, leftUntil int64   // when the majority of Gone or Left votes on the peer expires
 }
 
 // New returns a Tenure that counts nothing before Begin.
@@ -125,8 +127,9 @@ func (t *Tenure) RecordAgainst(voter, k int, v ballot.Vote, end int64) {
 // Recount makes the next Tally recompute its results even if no vote has changed.
 func (t *Tenure) Recount() { t.stale = true }
 
-// Tally computes from the votes each loan book's schedule of usable capacity. Between two changes
-// of epoch a schedule only grows, so loans and proxy quotas that fit it once always fit.
+// Tally computes, from the takeover votes, the schedule of usable capacity in each budget's loan
+// book. As long as the config epoch does not change, new votes only raise or extend a schedule. A
+// loan or proxy quota that fitted the schedule when it was granted therefore keeps fitting.
 func (t *Tenure) Tally(now int64) {
 	if !t.counting() {
 		return
@@ -198,7 +201,8 @@ func (t *Tenure) support(k int) int64 {
 // Until returns when this node must stop using the soft part of its base, unless votes are renewed.
 func (t *Tenure) Until() int64 { return t.until }
 
-// Horizon returns the minimum remaining duration that capacity needs in order to be lent.
+// Horizon returns the minimum time for which capacity must remain usable before this node may lend
+// it. Capacity that depends on takeover votes is usable only until those votes expire.
 func (t *Tenure) Horizon() int64 { return t.horizon }
 
 // TalliedAt returns the time of the last Tally.

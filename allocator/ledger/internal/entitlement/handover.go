@@ -9,9 +9,10 @@ func (t *Tenure) Leaving() bool { return t.leaving }
 // DeferHandover delays the handover until the given time.
 func (t *Tenure) DeferHandover(until int64) { t.handOverFrom = max(t.handOverFrom, until) }
 
-// mayHandOver reports whether this node may give its base to the others. It needs a majority of
-// alive votes, so that a majority has recorded this incarnation, and an active epoch, so that no
-// later incarnation gets a base under an earlier epoch.
+// mayHandOver reports whether this node may give its base to the other nodes in a planned stop. A
+// majority must vote it alive, which guarantees that a majority has recorded this incarnation. Its
+// adopted config epoch must also be active, so that no later incarnation gets a base under an
+// earlier epoch.
 func (t *Tenure) mayHandOver(now int64) bool {
 	//mutant:handover/quarantine set true at 1
 	return t.incarnation.Usable() && t.chain.IsActive() && !t.disk.SavesFailing() && t.InForce() && now < t.until
@@ -44,8 +45,9 @@ func (t *Tenure) HandsOverSoon(now int64) bool {
 // Returning reports whether other nodes may be using this node's entire base.
 func (t *Tenure) Returning() bool { return t.returning }
 
-// Unsaved reports whether Returning has become false since the last call of Saved. A save is then
-// useful, but no row depends on it.
+// Unsaved reports whether this node has regained its base (Returning has become false) since the
+// last call of Saved. Saving the state is then useful, but need not happen before the next row is
+// sent.
 func (t *Tenure) Unsaved() bool { return t.returned }
 
 // Saved records that the state is on disk.

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// updateSteps sets b's schedule of usable capacity from the current majorities.
+// updateSteps sets the schedule of usable capacity in loan book b, from the current majorities of
+// takeover votes.
 func (t *Tenure) updateSteps(now int64, b *loanbook.Book) {
 	own := t.steps[:0]
 	hard, hasTakeover := t.HardPart(b)
@@ -31,8 +32,8 @@ func (t *Tenure) updateSteps(now int64, b *loanbook.Book) {
 	b.SetOwnSteps(now, own, t.horizon)
 }
 
-// HardPart returns the part of b's ceiling that needs no votes. hasTakeover is set if b has
-// takeover in any epoch whose majority this node needs.
+// HardPart returns the part of b's ceiling that this node may use without takeover votes.
+// hasTakeover is set if the budget has takeover in any of the config epochs in t.rosters.
 func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bool) {
 	hard = b.Ceiling()
 	for _, r := range t.rosters {
@@ -49,8 +50,9 @@ func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bo
 // DeferPortions keeps this node from taking over absent nodes' bases until the given time.
 func (t *Tenure) DeferPortions(until int64) { t.portionsFrom = max(t.portionsFrom, until) }
 
-// portion returns how much of absent nodes' bases this node may use at the given time: the minimum
-// of its portions over all epochs whose majority it needs.
+// portion returns how much of absent nodes' bases this node may use at the given time. During a
+// configuration change, it computes the amount for each config epoch in t.rosters and returns the
+// minimum.
 func (t *Tenure) portion(at int64, b *loanbook.Book) allocator.Rate {
 	if t.absent == 0 || t.books.Frozen() || t.now < t.portionsFrom || !t.rostersComplete() {
 		return 0
@@ -67,9 +69,10 @@ func (t *Tenure) portion(at int64, b *loanbook.Book) allocator.Rate {
 	return minimum
 }
 
-// divide returns the capacity that absent members free up, and the sum of all other members' bases
-// (rule "portions"). A node that uses a portion has a majority of alive votes, so every node counts
-// it among the others, and the portions add up to at most the free capacity.
+// divide returns the capacity that may be taken over from absent members (free), and the sum of the
+// remaining members' bases (others). Each remaining member gets free*base/others (rule "portions").
+// A node takes its portion only while a majority votes it alive, so every node includes it in
+// others. The portions therefore add up to at most free.
 func (t *Tenure) divide(at int64, e *model.Epoch, spec *model.Budget) (free, others allocator.Rate) {
 	for i, k := range e.Roster {
 		if t.remains(at, k) {
@@ -98,8 +101,8 @@ func (t *Tenure) freedBy(at int64, k int, spec *model.Budget, position int) allo
 	}
 }
 
-// EachPortion calls visit for each portion of an absent node's base of b that this node or a live
-// peer uses. Call it only while this node uses a portion.
+// EachPortion calls visit for each part of an absent node's base, in budget b, that this node or a
+// live peer has taken over. Call it only while this node itself has taken over such a part.
 func (t *Tenure) EachPortion(now int64, b *loanbook.Book, visit func(from, to int, amount allocator.Rate)) {
 	r := t.rosters[0]
 	spec := r.takeoverOf(b)

@@ -7,13 +7,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// This file implements rule "both-rosters". Before a node acknowledges a config epoch, it binds
-// itself to it: until the next activation it also needs majorities of that epoch's members, and
-// uses the minimum capacity that any of its bound epochs gives it. An activation needs every
-// acknowledgement, so all nodes that rely on votes at the same time have a membership roster in
-// common.
+// This file implements rule "both-rosters", which keeps takeover safe during a membership change.
+// Before a node acknowledges a config epoch, it binds itself to that epoch. Until the next
+// activation, the node then needs a majority of votes in every epoch to which it is bound, and uses
+// the minimum capacity that any of them gives it. An activation needs every node's acknowledgement,
+// so all nodes that rely on votes at the same time have a membership roster in common.
 
-// electorate is a config epoch from whose members this node needs majorities.
+// electorate is a config epoch in which this node needs a majority of the members' takeover votes.
 type electorate struct {
 	epoch *model.Epoch
 	self  int  // roster position, or -1
@@ -27,7 +27,8 @@ func (t *Tenure) currentElectorate() electorate {
 	return electorate{e, self, votes}
 }
 
-// takeoverOf returns the epoch's entry for b, or nil if b has no takeover for this node there.
+// takeoverOf returns the definition of budget b in r's config epoch. It returns nil if the budget
+// has no takeover in that epoch, or the epoch does not list this node.
 func (r electorate) takeoverOf(b *loanbook.Book) *model.Budget {
 	if !r.votes {
 		return nil
@@ -57,8 +58,8 @@ func (t *Tenure) majorityOf(e *model.Epoch, end func(voter int) int64) int64 {
 	return t.sorted[len(t.sorted)/2]
 }
 
-// majority returns the earliest majorityOf over all epochs from whose members this node needs a
-// majority.
+// majority returns the time until which the votes form a majority in every config epoch of
+// t.rosters. end gives the expiry of each voter's vote.
 func (t *Tenure) majority(end func(voter int) int64) int64 {
 	until := int64(model.Forever)
 	for _, r := range t.rosters {
@@ -69,8 +70,9 @@ func (t *Tenure) majority(end func(voter int) int64) int64 {
 	return until
 }
 
-// Votes returns the number of alive votes for this node and the size of a majority, in the
-// membership roster with the smallest margin.
+// Votes returns the number of alive votes for this node and the size of a majority. If the node
+// needs a majority of several membership rosters, the numbers are for the roster in which it has
+// the fewest votes to spare.
 func (t *Tenure) Votes(now int64) (fewest, of int) {
 	for _, r := range t.rosters {
 		votes, needed := 0, len(r.epoch.Roster)/2+1
@@ -98,8 +100,8 @@ func (t *Tenure) rostersComplete() bool {
 	return len(t.rosters) > 0 && t.rosters[0].epoch.ID == t.chain.Active()
 }
 
-// Unbound reports whether the adopted epoch is still missing from the epochs whose majorities this
-// node needs.
+// Unbound reports whether the adopted config epoch has yet to be added to t.rosters, the epochs in
+// which this node needs a majority of takeover votes.
 func (t *Tenure) Unbound() bool {
 	return t.counting() && (len(t.rosters) == 0 || t.rosters[len(t.rosters)-1].epoch != t.chain.Epoch())
 }
@@ -109,8 +111,8 @@ func (t *Tenure) bindRoster() {
 	t.books.MarkChanged()
 }
 
-// TryBind adds the adopted epoch to those whose majorities this node needs, once readyToBind allows
-// it.
+// TryBind makes this node require a majority of takeover votes in the adopted config epoch too, by
+// adding the epoch to t.rosters. It does nothing until readyToBind allows it.
 func (t *Tenure) TryBind(now int64) {
 	if !t.Unbound() || t.incarnation.Quarantined() || !t.readyToBind(now) {
 		return
@@ -124,8 +126,9 @@ func (t *Tenure) TryBind(now int64) {
 	t.bindRoster()
 }
 
-// readyToBind returns false while requiring a majority of the adopted epoch would leave capacity
-// idle, and the epoch could not be activated yet anyway. Safety does not depend on this delay.
+// readyToBind reports whether this node should start to require a majority of takeover votes in the
+// adopted config epoch. It returns false while that would cost the node capacity and the epoch
+// could not be activated yet anyway. Safety does not depend on this delay.
 func (t *Tenure) readyToBind(now int64) bool {
 	r := t.currentElectorate()
 	switch {
@@ -134,8 +137,8 @@ func (t *Tenure) readyToBind(now int64) bool {
 	case len(r.epoch.Forced) > 0 && t.absent > 0 && now < t.chain.ForceEnd():
 		return false
 	}
-	// Turn takeover on only once every member has adopted the epoch, since a member may be unable
-	// to read it.
+	// Turn takeover on only once every member has adopted the config epoch, because a member that
+	// runs an older version may be unable to read an epoch with takeover.
 	known := !slices.ContainsFunc(r.epoch.Roster, func(k int) bool {
 		row := t.peers.Row(k)
 		return k != t.cfg.Self && !t.chain.ForcedOut(k) && (row == nil || row.Epoch != r.epoch.ID)
@@ -143,7 +146,8 @@ func (t *Tenure) readyToBind(now int64) bool {
 	if now < t.majorityOf(r.epoch, t.support) {
 		return known || t.InForce()
 	}
-	return known && now >= t.chain.AdoptedAt()+3*t.cfg.LeaseWait(t.cfg.Term) // the votes may never come
+	// Stop waiting, because a majority of the new epoch may never vote.
+	return known && now >= t.chain.AdoptedAt()+3*t.cfg.LeaseWait(t.cfg.Term)
 }
 
 // Adopt updates the vote counts after a new epoch is adopted.
@@ -152,14 +156,14 @@ func (t *Tenure) Adopt(now int64) {
 		t.rosters = nil // rule "no-carry-over"
 	}
 	for k := range t.nodes {
-		t.nodes[k].leftVotes = nil // a handover counts only under its epoch
+		t.nodes[k].leftVotes = nil // a handover is valid only under the config epoch in which it was made
 	}
 	t.stale = true
 	t.Tally(now)
 }
 
-// Activate must be called when an epoch is activated. Afterwards this node needs majorities only of
-// that epoch's members.
+// Activate must be called when a config epoch is activated. Afterwards this node counts only the
+// takeover votes of that epoch's members, and none from earlier rosters.
 func (t *Tenure) Activate() {
 	if t.counting() {
 		t.rosters = nil

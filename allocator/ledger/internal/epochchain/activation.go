@@ -22,7 +22,8 @@ func (c *Chain) MayActivate(now int64) bool {
 	return c.NoRestartMissed(w)
 }
 
-// NoRestartMissed reports whether activation cannot have missed the restart of a node in w.
+// NoRestartMissed reports whether the acknowledgements of the nodes in w are known to be current:
+// none of those nodes can have restarted unnoticed since it acknowledged the config epoch.
 func (c *Chain) NoRestartMissed(w model.Set) bool {
 	//mutant:stale-ack set false
 	if !c.incarnationsClosed(w) {
@@ -32,11 +33,13 @@ func (c *Chain) NoRestartMissed(w model.Set) bool {
 	return c.IsActive() || !c.rivalMayHideRestart(w)
 }
 
-// WaitClosure returns the nodes that must acknowledge the current epoch: this node's wait set plus,
-// transitively, the wait sets that its members published under that epoch. That adds the members of
-// concurrent epochs which this node never saw (rule "wait-set"). Once a member has activated the
-// epoch, the removed nodes have acknowledged it and may have stopped, so only the members and the
-// nodes declared dead remain.
+// WaitClosure returns the nodes that must acknowledge the current config epoch. It starts with this
+// node's wait set, and transitively adds the wait sets that those nodes published under the same
+// epoch. The result thus includes the members of concurrent epochs that this node never received
+// (rule "wait-set").
+//
+// Once any member has activated the epoch, the result is only the epoch's members and the nodes
+// declared dead. The removed nodes must have acknowledged by then, and may have stopped.
 func (c *Chain) WaitClosure() model.Set {
 	if c.cur.Auto && c.seenActive == c.cur.ID {
 		return slices.Clone(c.cur.Members)
@@ -70,15 +73,17 @@ func (c *Chain) WaitClosure() model.Set {
 	return w
 }
 
-// waitOf returns the wait set that row r carries. The result is valid until the next call.
+// waitOf returns the wait set in row r: the nodes whose acknowledgement of the config epoch r's
+// publisher requires. The result is valid until the next call.
 func (c *Chain) waitOf(r *peers.Row) []int {
 	c.scratch = r.AppendWait(c.scratch[:0])
 	return c.scratch
 }
 
-// Announced returns the wait set in the form that rows carry. New members are listed only after
-// activation, so that peers can detect the activation from the row. Every node under this epoch
-// waits for the new members anyway.
+// Announced returns the wait set (the nodes that must acknowledge the config epoch) for this node's
+// gossip row. Members that the epoch adds are listed only after this node has activated the epoch,
+// so that peers can detect the activation from the row. Omitting them is safe, because every node
+// that adopts the epoch waits for them anyway.
 func Announced[ID ~int32](c *Chain) []ID {
 	ids, active := make([]ID, 0, c.wait.Count()), c.IsActive()
 	for k, in := range c.wait {
@@ -89,8 +94,9 @@ func Announced[ID ~int32](c *Chain) []ID {
 	return ids
 }
 
-// ShowsActive reports whether a row under the current epoch shows that its publisher has
-// activated it: its wait set omits a node that the epoch removes.
+// ShowsActive reports whether r, a row published under the current config epoch, shows that its
+// publisher has activated the epoch. The sign is that the row's wait set omits a node that the
+// epoch removes.
 func (c *Chain) ShowsActive(r *peers.Row) bool {
 	if len(c.cur.Removed) == 0 {
 		return false
@@ -99,8 +105,8 @@ func (c *Chain) ShowsActive(r *peers.Row) bool {
 	return len(wait) > 0 && slices.ContainsFunc(c.cur.Removed, func(k int) bool { return !slices.Contains(wait, k) })
 }
 
-// someMemberShows reports whether ok holds for the newest full row of any member that is under the
-// current epoch.
+// someMemberShows reports whether, for some member, the newest row with a full Heard vector was
+// published under the current config epoch and satisfies ok.
 func (c *Chain) someMemberShows(ok func(*peers.Row) bool) bool {
 	return slices.ContainsFunc(c.cur.Roster, func(k int) bool {
 		r := c.peers.FullRow(k)
@@ -108,9 +114,10 @@ func (c *Chain) someMemberShows(ok func(*peers.Row) bool) bool {
 	})
 }
 
-// HasAcked reports whether k counts as having acknowledged the current epoch. Both its newest row
-// and its newest full row must acknowledge it (rule "exact-epoch"). A node that was declared dead
-// counts once its loans have expired (rule "force-waits").
+// HasAcked reports whether node k counts as having acknowledged the current config epoch. Both k's
+// newest row and its newest row with a full Heard vector must acknowledge the epoch (rule
+// "exact-epoch"). A node that was declared dead counts as having acknowledged once its loans have
+// expired (rule "force-waits").
 func (c *Chain) HasAcked(now int64, k int) bool {
 	if c.ForcedOut(k) {
 		//mutant:force-waits set true
@@ -131,9 +138,10 @@ func (c *Chain) ForcedOut(k int) bool {
 	return forced && c.peers.Floor(k) <= inc
 }
 
-// ForceEnd returns when the loans of the nodes declared dead have expired. This node may not know
-// their terms. But no borrower uses a loan for longer than its own term, and a row of every
-// borrower arrives before activation, so the longest term in those rows is enough.
+// ForceEnd returns the time by which all loans made by the nodes declared dead have expired. This
+// node may not know the loan terms of the dead nodes. But no borrower uses a loan for longer than
+// the borrower's own term, and this node receives a row from every borrower before it activates the
+// epoch. So it is enough to wait for the longest term in any received row.
 func (c *Chain) ForceEnd() int64 { return c.adoptedAt + c.cfg.LeaseWait(c.peers.LongestTerm()) }
 
 // incarnationsClosed reports whether no row mentions a later incarnation of a node in w than the
@@ -153,7 +161,8 @@ func (c *Chain) incarnationsClosed(w model.Set) bool {
 	return true
 }
 
-// knownIncarnation returns the incarnation of x that an activation takes into account.
+// knownIncarnation returns the newest incarnation of node x that either has sent this node a row or
+// was declared dead. For this node, it is the current incarnation.
 func (c *Chain) knownIncarnation(x int) uint64 {
 	if x == c.cfg.Self {
 		return c.peers.Own().Inc
@@ -166,13 +175,15 @@ func (c *Chain) knownIncarnation(x int) uint64 {
 	return inc
 }
 
-// MayHideRestart reports whether k's acknowledgement does not count because k lost its persisted
-// state (rule "lost-witness"). It counts only once k is proved, or once all other nodes in w have
-// recorded k's current incarnation.
+// MayHideRestart reports whether node k's acknowledgement of the config epoch must not be counted
+// yet, because k lost its persisted state (rule "lost-witness"). The acknowledgement counts once
+// peers have confirmed (proved) k, or once all other nodes in w have recorded k's current
+// incarnation.
 //
-// Before it lost its state, k may have been the only node with a record of a restart of some node
-// x. If x has recorded k's current incarnation, any later incarnation of x began too late for that.
-// A node that was declared dead has usually recorded nothing, so in that case k must be proved.
+// The danger is that the lost state held the only record of a restart of some node x. If x has
+// recorded k's current incarnation, then any later restart of x happened after the loss, so its
+// record cannot have been lost. A node that was declared dead has usually not recorded k's current
+// incarnation, so if w has such a node, k must be proved.
 func (c *Chain) MayHideRestart(k int, w model.Set) bool {
 	r := c.peers.FullRow(k)
 	//mutant:lost-witness set # || len($0.cur.Forced) > 0
@@ -188,15 +199,16 @@ func (c *Chain) MayHideRestart(k int, w model.Set) bool {
 	return false
 }
 
-// rivalMayHideRestart implements rule "rival-change": an epoch that replaces a concurrent change
+// rivalMayHideRestart implements rule "rival-change": a config epoch that replaces a concurrent one
 // (its rival) is activated only when all nodes in w have recorded each other's current
-// incarnations.
+// incarnations. It returns true while activation must wait.
 //
-// The rival may be in force somewhere, with different members. A node can acknowledge this epoch,
-// lose its persisted state and restart under the rival. If its witnesses lose their state too, the
-// members of this epoch may prove them without any record of that restart. So their proof is not
-// enough here. But the node's old acknowledgement cannot list the witnesses' new incarnations,
-// which this check detects.
+// The rival may be in force somewhere, with different members. A node x can acknowledge this epoch,
+// lose its persisted state and restart under the rival. If the peers that confirmed x's restart
+// (its witnesses) lose their state too, the members of this epoch may confirm the witnesses'
+// restarts without any record of x's restart. So it is not enough that the witnesses are proved.
+// But x's old acknowledgement cannot list the witnesses' new incarnations, and this check detects
+// that.
 func (c *Chain) rivalMayHideRestart(w model.Set) bool {
 	if !c.hasRival(w) || c.someMemberShows(c.showsNewRoster) {
 		return false

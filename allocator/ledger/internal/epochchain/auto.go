@@ -6,17 +6,17 @@ import "github.com/subak-io/subak/allocator/ledger/internal/model"
 // node names are never reused. This file keeps removed nodes out of wait sets, rows and the state
 // file.
 
-// floorTerms is for how many loan terms the state file keeps the incarnation of a non-member that
-// sends no rows.
+// floorTerms is how long, in loan terms, the state file keeps the incarnation number of a
+// non-member after its last row.
 const floorTerms = 20
 
 // SeenActive records that some node has activated the adopted epoch.
 func (c *Chain) SeenActive() { c.seenActive = c.cur.ID }
 
-// CatchUp uses the fact that the node which created e had activated e's parent (rule
-// "active-parent"). If the adopted epoch is not newer than that parent, its wait set can be
-// cleared. Call it before adopting e. It reports whether the adopted epoch has become the active
-// one.
+// CatchUp must be called before config epoch e is adopted. With automatic membership, it skips the
+// wait for older epochs: the node that created e must have activated e's parent (rule
+// "active-parent"). So if the currently adopted epoch is that parent or older, its wait set is
+// cleared. CatchUp reports whether it also marked the currently adopted epoch as active.
 func (c *Chain) CatchUp(e *model.Epoch, proved bool) bool {
 	if !c.cur.Auto || e.Parent.Less(c.cur.ID) {
 		return false
@@ -29,8 +29,9 @@ func (c *Chain) CatchUp(e *model.Epoch, proved bool) bool {
 	return true
 }
 
-// Outsiders divides the known nodes that the adopted epoch does not involve into guests, which are
-// asking to join, and nodes that are gone. started is when this incarnation began.
+// Outsiders returns the known nodes that are neither members of the adopted config epoch nor needed
+// to activate it. guests are those that are asking to join, and gone are the rest. started is when
+// this incarnation began.
 func (c *Chain) Outsiders(now, started int64) (guests, gone []int) {
 	if !c.cur.Auto {
 		return nil, nil

@@ -27,9 +27,9 @@ type Chain struct {
 	acked     bool
 	adoptedAt int64
 	ackFrom   int64     // no epoch is acknowledged before this time
-	wait      model.Set // nodes whose acknowledgement cur needs
-	// replaceable is set while cur changes the membership and a forced removal could still replace
-	// cur.
+	wait      model.Set // nodes that must acknowledge the current epoch before it is activated
+	// replaceable is set while the current epoch changes the membership, and some member could
+	// still replace it with an epoch that forcibly removes dead nodes.
 	replaceable bool
 	seenActive  model.EpochID // see SeenActive
 	departed    model.Set     // non-members that have sent no row for a long time

@@ -7,17 +7,19 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// This file implements rule "former-roster": after a membership change, half of the previous
-// members must also record a restart, until all remaining members have activated the change.
+// This file implements rule "former-roster": if a node restarts after a membership change, half of
+// the previous members must also record its new incarnation. The rule applies until all remaining
+// members have activated the change.
 //
-// A remaining member that has not activated the change may still replace it by a forced removal
-// (see Strayed). That removal is limited to fewer than half of the previous members, but those
-// could include a restarted node and all its witnesses among the new members.
+// The reason is that a member which has not activated the change may still replace it with a forced
+// removal of dead nodes (see Strayed). A forced removal covers fewer than half of the previous
+// members, but those could include the restarted node and all the peers that confirmed its restart.
 
-// FormerRosterKnows reports whether enough members of the previous roster have recorded this
-// incarnation (rule "former-roster"). If most of them have left, it is enough that all nodes which
-// could replace the change have recorded it. A node that lost its persisted state does not count
-// itself, because it may have acknowledged the forced removal.
+// FormerRosterKnows reports whether at least half of the previous config epoch's members have
+// recorded this node's current incarnation (rule "former-roster"). Since most of them may have
+// left, it also returns true if all members of both epochs have recorded it; only they could still
+// replace the membership change. This node counts towards the half unless it lost its persisted
+// state, in which case it may have acknowledged such a replacement.
 func (c *Chain) FormerRosterKnows(witnesses model.Set, recovering bool) bool {
 	if !c.replaceable {
 		return true
@@ -31,8 +33,9 @@ func (c *Chain) FormerRosterKnows(witnesses model.Set, recovering bool) bool {
 	return 2*know >= c.cur.Former.Count() || c.allRemainingMembers(c.KnowsThisIncarnation)
 }
 
-// TryDropFormerRoster stops applying rule "former-roster" to the current epoch, also for later
-// incarnations, once no node can replace the epoch. It reports whether this call did so.
+// TryDropFormerRoster checks whether any node could still replace the current config epoch. If none
+// can, restarts under this epoch, including future ones, need no confirmation by the previous
+// members (rule "former-roster"). It reports whether this call lifted that requirement.
 func (c *Chain) TryDropFormerRoster() bool {
 	if !c.replaceable || !c.allRemainingMembers(c.cannotReplace) {
 		return false
@@ -41,8 +44,9 @@ func (c *Chain) TryDropFormerRoster() bool {
 	return true
 }
 
-// cannotReplace reports whether the publisher of r has activated the membership change, and did not
-// declare this incarnation dead before that.
+// cannotReplace reports whether the publisher of row r can no longer replace the current membership
+// change: the publisher has activated the change, and did not declare this node's incarnation dead
+// before doing so.
 func (c *Chain) cannotReplace(r *peers.Row) bool {
 	return c.KnowsThisIncarnation(r) && c.showsNewRoster(r)
 }
@@ -53,8 +57,8 @@ func (c *Chain) KnowsThisIncarnation(r *peers.Row) bool {
 	return r != nil && r.Epoch == c.cur.ID && r.Echo.Inc == c.peers.Own().Inc
 }
 
-// showsNewRoster reports whether the wait set in r shows that its publisher has activated the
-// membership change.
+// showsNewRoster reports whether the publisher of row r has activated the current membership
+// change. The row's wait set then omits a removed member or lists a new one.
 func (c *Chain) showsNewRoster(r *peers.Row) bool {
 	return c.ShowsActive(r) || slices.ContainsFunc(c.waitOf(r), c.cur.Joins)
 }

@@ -52,8 +52,9 @@ func (d *Manager) Ceiling(at int64, b *loanbook.Book) allocator.Rate {
 	return b.OwnAt(at)
 }
 
-// Offered returns the ceiling that this node publishes for the allocation. It is 0 while the node
-// is frozen or is handing over its base.
+// Offered returns the ceiling (usable capacity) that this node publishes as input for the
+// allocation. It is 0 while the operator's kill switch is on, or while the node is handing over its
+// base in a planned stop.
 func (d *Manager) Offered(now int64, b *loanbook.Book) allocator.Rate {
 	if d.books.Frozen() || d.tenure.Leaving() && b.HasTakeover() {
 		return 0
@@ -99,8 +100,8 @@ func (d *Manager) mayLend() bool {
 	return d.incarnation.Usable() && !d.books.Frozen() && d.chain.Position() >= 0
 }
 
-// mayBorrow reports whether k may get or keep a loan in a row published at now. Only trusted
-// members from which a row has recently arrived may.
+// mayBorrow reports whether node k may get or keep a loan in a row published at now. k must be a
+// member, must not be distrusted, and must have sent a row recently.
 func (d *Manager) mayBorrow(now int64, k int) bool {
 	return k != d.cfg.Self && d.chain.Epoch().Members.Has(k) && d.peers.Fresh(now, k) && !d.peers.Distrusted(k) &&
 		now < d.peers.MergedAt(k)+d.cfg.LeaseWait(d.cfg.Term)
@@ -123,9 +124,9 @@ func (d *Manager) RecordBorrowers(now int64) (save bool) {
 	return save
 }
 
-// Lend records the loans of the next row in b, whose Published method then returns them. A loan
-// expires relative to the arrival of the borrower's last row, so repeating it to an unresponsive
-// borrower does not prolong it (rule "term-from-hearing").
+// Lend decides the loans of the next row and records them in b; b.Published then returns them. A
+// loan's expiry is counted from the arrival of the borrower's last row, so repeating the loan to an
+// unresponsive borrower does not prolong it (rule "term-from-hearing").
 func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 	plan := d.feasible(now, b)
 	for _, x := range plan {
@@ -165,8 +166,9 @@ func (d *Manager) lendable(now int64, b *loanbook.Book) allocator.Rate {
 	case d.tenure.Leaving():
 		return 0
 	case !d.keepsTakeover(b):
-		// Takeover is being turned off. An older release may read or relay the row and would ignore
-		// a shortened loan term, so lend only capacity that never expires.
+		// Takeover is being turned off. An older Subak version may read or relay the row, and would
+		// ignore a shortened loan term. So lend only capacity that does not depend on expiring
+		// votes.
 		return b.OwnAt(model.Forever)
 	}
 	return b.OwnAt(now + d.tenure.Horizon())
@@ -187,7 +189,7 @@ func (d *Manager) termFor(now int64, b *loanbook.Book, plan []loanbook.Planned) 
 	until := b.CoveredUntil(now, plan)
 	n := sort.Search(ballot.FullTerm, func(n int) bool { return now+d.cfg.LeaseWait(ballot.PartOfTerm(d.cfg.Term, n+1)) > until })
 	if n < ballot.FullTerm && !d.keepsTakeover(b) {
-		return 0 // see lendable
+		return 0 // takeover is being turned off, and an older Subak version would ignore a shortened term
 	}
 	return n
 }
