@@ -146,7 +146,7 @@ func (w *waiter) signal() {
 // SetCold records whether the node is still waiting for its first share.
 func (q *Queue) SetCold(cold bool) { q.cold.Store(cold) }
 
-// Cold reports whether the node is still waiting for its first share, as last set by SetCold. r may
+// Cold reports whether the node is still waiting for its first share, as last set by SetCold. q may
 // be nil.
 func (q *Queue) Cold() bool { return q != nil && q.cold.Load() }
 
