@@ -127,7 +127,7 @@ func filesOfTheManual(t *testing.T, old release) (dirs []string) {
 // filesOfInit runs the release's subak init for each job, if the release has that command, and
 // returns the output directories.
 func filesOfInit(t *testing.T, old release) (dirs []string) {
-	if _, err := os.Stat(old.source + "/internal/admin/scaffold"); err != nil {
+	if _, err := os.Stat(packageDir(old.source, "internal/admin/scaffold", "internal/starter")); err != nil {
 		return nil
 	}
 	for _, job := range []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway"} {
