@@ -75,7 +75,7 @@ func (k kind) StopWaiting() {
 
 func (k kind) HandOver(ctx context.Context) error {
 	d, shared := k.manager, false
-	d.with(func() { d.stopping = true })
+	d.withLock(func() { d.stopping = true })
 	d.await(ctx, durable.HandOverMax, func() bool {
 		shared = d.set.Retained() == 0 || d.node != nil && d.node.Shared()
 		return shared || d.node == nil || len(d.deps.Peers()) == 0
