@@ -33,8 +33,10 @@ const (
 )
 
 // ServeAsk checks a request against both key limits and budgets, on behalf of a proxy that decides
-// its other requests locally. r describes the request in the format of
-// docs/reference/keys-at-frontends.md, and must come from a trusted peer. mayKeep means that the
+// its other requests locally. r is a POST to /v1/quota/ask, with the same access control as a quota
+// request, and must come from a trusted peer. Its body has one line each for the client address,
+// method, request target and host, followed by a "name: value" line for each header. Like a quota
+// request, it carries the digest of the proxy's snippet in X-Subak-Keys. mayKeep means that the
 // proxy knows which parts of a request a refusal depends on, and so may cache refusals.
 func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	if r.Method != http.MethodPost || r.Header.Get("Content-Type") != askType {
