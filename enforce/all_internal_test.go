@@ -17,8 +17,9 @@ import (
 	"github.com/subak-io/subak/enforce/internal/tenant"
 )
 
-// pair is two budgets of two classes each. The reference model of DecideAll is a pair that is
-// rebuilt for every call, replays only the admitted work, and decides one charge at a time.
+// pair is two budgets of two classes each. The reference model of DecideAll is a second pair. That
+// model is rebuilt for every call by replaying only the admitted work, and decides one charge at a
+// time.
 type pair [2]*Limiter
 
 func newPair(revocable, shadow bool) (p pair) {
@@ -27,7 +28,7 @@ func newPair(revocable, shadow bool) (p pair) {
 			Classes: 2, Revocable: revocable, Shadow: shadow && i == 1,
 			Tenants: []TenantConfig{{}, {Share: 400_000, Keys: 10}},
 		}, 0)
-		// The model first sees each tenant in a different call than the real pair does. Create the
+		// The model and the real pair would create a tenant's bucket in different calls. Create the
 		// tenants up front, since their initial tokens are not under test.
 		for _, key := range []uint64{7, 9} {
 			var who tenant.Tenant

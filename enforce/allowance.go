@@ -12,8 +12,8 @@ import (
 // Allowance refuses none. It is safe for concurrent use.
 type Allowance bucket.Allowance
 
-// Window holds the current period of one length, such as today, and the period that follows it.
-// Decisions switch from the first to the second automatically at its Until time.
+// Window holds two consecutive allowance periods of the same length, such as today and tomorrow.
+// Decisions automatically switch to the second period at the first period's Until time.
 type Window [2]struct {
 	Purse *Purse
 	Until int64
@@ -66,6 +66,6 @@ type Whole struct {
 	Sure bool
 }
 
-// SetWhole describes the purse's cluster-wide allowance. Call it after every change of the balance
-// other than Take.
+// SetWhole describes the cluster-wide allowance that the purse belongs to. Call it after every
+// change of the balance, except for changes made by Take.
 func (p *Purse) SetWhole(w Whole) { p.inner().SetWhole(bucket.Whole(w)) }

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// allowed returns a limiter that is limited only by its allowance. The first "day" ends after a
-// minute.
+// allowed returns a limiter whose rate is so high that only its daily and monthly allowances limit
+// it. The first "day" ends after a minute.
 func allowed() (l *Limiter, today, tomorrow, month *Purse) {
 	a, today, tomorrow, month := &Allowance{}, &Purse{}, &Purse{}, &Purse{}
 	a.Set([]Window{{{today, 60e9}, {tomorrow, 120e9}}, {{month, 1000e9}}})

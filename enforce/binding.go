@@ -27,15 +27,16 @@ type Written struct {
 	Limit  allocator.Rate
 	Period time.Duration // the configured period, such as a minute; 0 means a second
 	Unit   string        // requests, bytes or another plural
-	// Most[k] is the maximum rate that class k can get of the limit. nil means the entire limit.
+	// Most[k] is the maximum part of Limit that class k can get, as a rate. If Most is nil, every
+	// class can get the entire limit.
 	Most []allocator.Rate
 	// ForTenant marks a [TenantRule].Limit that was configured explicitly for its tenant. Such a
 	// limit replaces the class's per-tenant limit, and a Limit of 0 blocks the tenant.
 	ForTenant bool
 }
 
-// SetWritten sets the limit that is reported to clients. By default, clients see the size of this
-// node's bucket. A successor limiter does not inherit the setting.
+// SetWritten sets the configured limit that responses report to clients. By default, they report
+// the size of this node's bucket. A limiter created by Succeed does not inherit the setting.
 func (l *Limiter) SetWritten(w Written) {
 	whole := binding.AsWritten(w.Limit, w.Period)
 	classes := make([]binding.Limit, l.Classes())

@@ -7,23 +7,23 @@ import (
 
 // Hold is a rate of one class that is delegated to a proxy, such as Envoy, until a given time. The
 // rate is subtracted ("carved") from the node's share, so delegated and local rates together never
-// exceed the current total. The caller of SetSchedule must not set a total below the delegated
-// rate.
+// exceed that share. The caller of SetSchedule must not set a total below the delegated rate.
 type Hold struct {
 	Until int64 // lease clock, exclusive
 	Rate  allocator.Rate
 }
 
-// HoldsMax is the highest number of holds in one profile.
+// HoldsMax is the maximum number of Hold entries in the profile that is passed to [Limiter.Carve].
 const HoldsMax = delegation.HoldsMax
 
-// Carve delegates part of a class's share to a proxy (the carver), replacing that proxy's previous
-// profile. In a profile, Until must increase and Rate must decrease. When Carve returns true, the
-// local buckets no longer earn the delegated rates.
+// Carve delegates part of a class's share to the proxy named carver. profile gives the delegated
+// rate over time, and replaces that proxy's previous profile. From one entry to the next, Until
+// must increase and Rate must decrease. When Carve returns true, the delegated rates have been
+// subtracted from the refill rates of the local buckets.
 //
-// It changes nothing and returns false if the profile grows beyond the rate that the schedule
+// Carve changes nothing and returns false if the profile grows beyond the rate that the schedule
 // guarantees, is out of order or longer than HoldsMax, or if the class is unknown. The caller must
-// not drop a rate that a proxy may still spend, because the limit could then be exceeded.
+// not remove a rate that the proxy may still be using, because the limit could then be exceeded.
 func (l *Limiter) Carve(now int64, class int, carver string, profile []Hold) bool {
 	return l.schedule.Delegate(now, class, carver, convert(profile, func(h Hold) delegation.Hold { return delegation.Hold(h) }))
 }
@@ -43,28 +43,31 @@ func (l *Limiter) Carved(now int64, dst []allocator.Rate) (total allocator.Rate)
 	return l.schedule.Delegated(now, dst)
 }
 
-// Pin returns the total rate delegated to proxies and prevents it from growing until the next
-// SetSchedule or Unpin. Call it before computing a lower schedule.
+// Pin returns the total rate delegated to proxies, and prevents that total from growing until the
+// next SetSchedule or Unpin. Call Pin before computing a lower schedule, which must still cover the
+// total.
 func (l *Limiter) Pin(now int64) (total allocator.Rate) { return l.schedule.Pin(now) }
 
 // Unpin ends a Pin without changing the schedule.
 func (l *Limiter) Unpin() { l.schedule.Unpin() }
 
-// Lapsed reports whether a delegated rate has expired but has not yet been returned to the local
-// buckets. Setting the same schedule again returns it.
+// Lapsed reports whether a rate delegated to a proxy has expired but has not yet been returned to
+// the local buckets. To return the rate, call SetSchedule again with the same schedule.
 func (l *Limiter) Lapsed(now int64) bool { return l.schedule.Lapsed(now) }
 
-// CarvedProfile returns the sum of the delegation profiles of all proxies.
+// CarvedProfile returns the total rate delegated to all proxies, as steps over time.
 func (l *Limiter) CarvedProfile(now int64) []Hold {
 	return convert(l.schedule.DelegatedProfile(now), func(h delegation.Hold) Hold { return Hold(h) })
 }
 
-// Cover allows schedules below the delegated rate until the given time, because the node owns the
-// difference by other means.
+// Cover permits, until the given time, schedules whose total is below the rate delegated to
+// proxies. The caller guarantees that the node owns the missing rate, although the schedule does
+// not show it.
 func (l *Limiter) Cover(until int64) { l.schedule.Cover(until) }
 
-// Reserve withholds a rate from the local buckets until the given time, because proxies may still
-// spend assignments from the node's previous incarnation. It turns delegation on.
+// Reserve withholds a rate from the local buckets until the given time. It is used after a restart,
+// when proxies may still be using rates that the node delegated before the restart. It also enables
+// delegation (see Carving).
 func (l *Limiter) Reserve(now int64, rate allocator.Rate, until int64) {
 	l.schedule.Reserve(now, rate, until)
 }
@@ -72,10 +75,10 @@ func (l *Limiter) Reserve(now int64, rate allocator.Rate, until int64) {
 // CarveShort returns the number of schedules whose total was below the rate delegated to proxies.
 func (l *Limiter) CarveShort() int64 { return l.schedule.Short() }
 
-// TakeOver moves a rate that was reserved for the node's previous incarnation (see Reserve) to a
-// proxy that is known to be spending it, and returns its expiry time. The delegated total does not
-// change. TakeOver fails if less is reserved, or if the schedule does not cover the reserved rate
-// because the node may not use its base yet.
+// TakeOver assigns to a proxy part of the rate that Reserve withheld after a restart, once that
+// proxy is known to be using it. It returns the time at which the rate expires. The delegated total
+// does not change. TakeOver fails if less than rate is reserved, or if the schedule does not cover
+// the reserved rate because the node may not use its base share yet.
 func (l *Limiter) TakeOver(now int64, class int, carver string, rate allocator.Rate) (until int64, ok bool) {
 	return l.schedule.TakeOver(now, class, carver, rate)
 }
@@ -85,7 +88,7 @@ func (l *Limiter) TakeOver(now int64, class int, carver string, rate allocator.R
 func (l *Limiter) Lasting() allocator.Rate { return l.schedule.Lasting() }
 
 // ShareWithCarved is [Limiter.Share] plus the rates that proxies enforce on behalf of the node. It
-// excludes a rate that is only reserved for a previous incarnation.
+// excludes any rate that [Limiter.Reserve] withholds after a restart.
 func (l *Limiter) ShareWithCarved(now int64, dst []allocator.Rate) allocator.Rate {
 	return l.schedule.ShareWithDelegated(now, dst)
 }

@@ -59,14 +59,14 @@ func TestLapsedReportsAnExpiredDelegation(t *testing.T) {
 	if l.Lapsed(9 * sec) {
 		t.Error("something lapsed though nothing was delegated")
 	}
-	l.Carvable(sec, 0, "a", 2*sec) // a proxy's query comes first
+	l.Carvable(sec, 0, "a", 2*sec) // a proxy queries the limiter before Lapsed is called
 	if !l.Carve(sec, 0, "a", []enforce.Hold{{Until: 2 * sec, Rate: 60 * u}, {Until: 3 * sec, Rate: 10 * u}}) {
 		t.Fatal("refused")
 	}
 	for _, step := range []struct {
 		now    int64
 		before bool
-		total  allocator.Rate // after the schedule was set again
+		total  allocator.Rate // the local share after the schedule was set again
 	}{{2*sec - 1, false, 90 * u}, {2 * sec, true, 140 * u}, {3 * sec, true, 150 * u}, {4 * sec, false, 150 * u}} {
 		if got := l.Lapsed(step.now); got != step.before {
 			t.Errorf("lapsed at %d: %v, want %v", step.now, got, step.before)
@@ -169,7 +169,8 @@ func TestSuccessorSubtractsDelegatedRatesFromClassesAndTotal(t *testing.T) {
 	old.Carve(sec, 0, "a", until(3*sec, 60*u))
 	old.Carve(sec, 1, "a", until(3*sec, 20*u))
 	l := old.Succeed(2*sec, enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, perSecond(50, 100))
-	wantShare(t, l, 2*sec, 70*u, 50*u, 20*u) // class 1 was class 0; the other proxy's 20 belong to a removed class
+	// Class 1 was class 0; the 20/s delegated to the other proxy belong to a removed class.
+	wantShare(t, l, 2*sec, 70*u, 50*u, 20*u)
 	if old.Carvable(2*sec, 0, "a", 3*sec) != 0 || old.Carve(2*sec, 0, "a", until(3*sec, 61*u)) {
 		t.Error("the predecessor can still delegate")
 	}
@@ -369,8 +370,8 @@ func TestConcurrentDecisionsGainNothingFromDelegation(t *testing.T) {
 					if !l.Carve(now, 0, "a", until(now+sec, want)) {
 						want = had
 					}
-					// The other goroutines keep running during the call, when only the lower of the
-					// two rates is certain to be delegated.
+					// The other goroutines keep deciding during the Carve call. For that time,
+					// count only the lower of the old and new rates as delegated.
 					since = clock.Load()
 					carved += float64(min(had, want)) / 1e6 * float64(since-now) / 1e9
 					had = want

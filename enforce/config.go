@@ -21,30 +21,31 @@ type LimiterConfig struct {
 	// to the budget's limit x Burst. 0 means DefaultBurst. A higher value exposes the origin to
 	// higher peaks.
 	Burst time.Duration
-	// LargestCost is the minimum size, in units, of a bucket with a positive rate. 0 means
-	// 1. Raising it lets expensive requests pass small shares, and widens the bound by that
-	// many units per node where rate x Burst is smaller.
+	// LargestCost is the minimum size, in units, of a bucket with a positive rate. 0 means 1. A
+	// higher value lets an expensive request pass on a node with a small share. In exchange, each
+	// node whose rate x Burst is smaller than LargestCost may admit a burst of LargestCost units.
 	LargestCost int64
 	// Revocable lets a class with an empty bucket borrow tokens from another class, as long as the
-	// lender's bucket stays half full. Class buckets then store at least 2 x LargestCost, so that
-	// the lender can still pay for a request. The same minimum applies to the budget's bucket if
-	// several classes have a rate.
+	// lending class's bucket stays half full. Every class bucket then has a size of at least 2 x
+	// LargestCost, so that the remaining half can still pay for a request. The same minimum applies
+	// to the budget's bucket if several classes have a rate.
 	Revocable bool
 	// Lends[k] and Borrows[k] say whether class k may lend and borrow tokens under Revocable. nil
 	// means that every class may.
 	Lends, Borrows []bool
 	// Shadow makes the limiter decide and count as usual, but admit every request.
 	Shadow bool
-	// Clients is the number of refusals that are tracked so that a client's retries do not count as
-	// demand. It is rounded up to a power of two, and each entry takes 8 bytes. 0 means
-	// DefaultClients, and a negative value disables tracking.
+	// Clients is the size of the table of recently refused requests, which keeps a client's early
+	// retries from counting as demand. It is rounded up to a power of two, and each entry takes 8
+	// bytes. 0 means DefaultClients, and a negative value disables the table.
 	Clients int
 	// Cores is the number of goroutines that can decide concurrently without sharing counters. It
 	// is rounded up to a power of two, at most 64, and costs 128 bytes per core and class. 0 means
 	// GOMAXPROCS. With 1, tokens are never leased to individual cores.
 	Cores int
-	// CoarseClock lets Prepaid admit requests without reading the clock. Buckets that are large
-	// enough for per-core leases then hold 7 x Cores fewer units.
+	// CoarseClock lets [Limiter.Prepaid] admit requests without reading the clock. To keep the
+	// burst bound, each bucket that is large enough to lease tokens to individual cores shrinks by
+	// 7 x Cores units.
 	CoarseClock bool
 	// Tenants[k] limits each tenant of class k. nil or a zero entry means no such limit.
 	Tenants []TenantConfig
@@ -115,12 +116,13 @@ func (c LimiterConfig) Validate() error {
 // per-tenant limit. Otherwise exactly one of Share and Rate must be set. A request over the limit
 // takes no tokens from other tenants and does not count as demand.
 type TenantConfig struct {
-	// Share is each tenant's rate in parts per million (1..1,000,000) of the class's current rate
-	// at this node or of Base, whichever is larger. Summed over all nodes, a tenant therefore gets
-	// at most that fraction of the class's rate plus the loans between nodes.
+	// Share is each tenant's rate as a fraction, in parts per million (1..1,000,000). The fraction
+	// applies to the class's current rate at this node or to Base, whichever is larger. Summed over
+	// all nodes, a tenant therefore gets at most that fraction of the sum of the class's rate and
+	// the rate that nodes have lent each other.
 	Share int64
-	// Base is the class's rate at this node in the absence of loans. With 0, Share applies only to
-	// the current rate.
+	// Base is the class's rate at this node when the node neither lends to nor borrows from its
+	// peers. If Base is 0, Share applies only to the class's current rate.
 	Base allocator.Rate
 	// Rate is each tenant's rate at each node.
 	Rate allocator.Rate
@@ -130,9 +132,9 @@ type TenantConfig struct {
 	Burst time.Duration
 	// Period is the period for which Rate was configured, such as a minute; 0 means a second.
 	Period time.Duration
-	// Keys is the number of tenants that the table is sized for, at 64 bytes each. 0 means
-	// DefaultKeys. Beyond that number, the tenants with the fullest buckets are evicted, and are
-	// treated as new when they return.
+	// Keys is the number of tenants that the table of tenant buckets is sized for, at 64 bytes
+	// each. 0 means DefaultKeys. Beyond that number, the tenants with the fullest buckets are
+	// evicted, and are treated as new when they return.
 	Keys int
 }
 

@@ -19,12 +19,14 @@ type Request struct {
 	Cost  int64 // units, 1..MaxCost
 	// Tenant is the hash of the tenant's name, or 0 for none.
 	Tenant uint64
-	// Client is a hash that identifies repeats of this request, or 0 for none.
+	// Client is a hash of the sender and the request, by which retries of the request are
+	// recognised, or 0 for none.
 	Client uint64
 	// Name is the tenant's name. A fair class uses it to look up the tenant's weight and to report
 	// usage. The limiter keeps no reference to the string.
 	Name string
-	// Flow is the request's key, address and priority inside its tenant, for a fair class.
+	// Flow identifies the sender within its tenant, by key and client address, and carries the
+	// request's priority. Only a fair class uses it.
 	Flow Flow
 }
 
@@ -54,16 +56,16 @@ func verdict(v admit.Verdict) Verdict { return Verdict{v.OK, Reason(v.Cause.Reas
 // Decide admits or refuses one request of the given class and cost (1..MaxCost units). It charges
 // both class and budget, or neither. A cost below 1 is refused and not counted.
 //
-// If now is stale, the request can use only the unspent tokens that existed at that time, or when
-// the current rates took effect if that is later. So a goroutine that pauses after reading the
+// If now is stale, the request can use only the unspent tokens that existed at the later of two
+// times: now, and the start of the current rates. So a goroutine that pauses after reading the
 // clock neither gains nor loses tokens.
 func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 	return verdict(l.admitter.Decide(now, class, cost))
 }
 
-// Prepaid admits a request from this core's leased tokens without reading the clock. False
-// is not a refusal: call Decide next. It always returns false without
-// LimiterConfig.CoarseClock.
+// Prepaid admits a request without reading the clock, using tokens that were set aside in advance
+// for this CPU core. False is not a refusal: call Decide next. Prepaid always returns false unless
+// LimiterConfig.CoarseClock is set.
 func (l *Limiter) Prepaid(class int, cost int64) bool { return l.admitter.Prepaid(class, cost) }
 
 // DecideClient is Decide with detection of early retries ("repeats"). client is a hash of the
@@ -80,16 +82,18 @@ func (l *Limiter) DecideRequest(now int64, r Request) Verdict {
 	return verdict(l.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
 }
 
-// Place caches the location of a tenant's bucket. It is only a hint: with another tenant, class or
-// limiter, the bucket is looked up as usual. A Place keeps the last table that it pointed into from
-// being garbage collected. The zero value is ready to use, and is safe for concurrent use.
+// Place caches the location of a tenant's bucket. It is only a hint: if it is used with a different
+// tenant, class or limiter, the bucket is looked up as usual. A Place keeps the tenant table that
+// it last pointed into from being garbage collected. The zero value is ready to use, and is safe
+// for concurrent use.
 type Place keyed.Place
 
-// Fetch prefetches the tenant's bucket. Call it just before reading the clock.
+// Fetch prefetches the tenant's bucket into the CPU cache. Call it just before reading the clock,
+// so that the two delays overlap.
 func (p *Place) Fetch() { (*keyed.Place)(p).Fetch() }
 
-// Fetch prefetches the bucket of a request's tenant, if it has one. Call it just before reading
-// the clock.
+// Fetch prefetches the bucket of the request's tenant, if there is one, into the CPU cache. Call it
+// just before reading the clock, so that the two delays overlap.
 func (l *Limiter) Fetch(r *Request) { l.admitter.Tenants(r.Class).Fetch(r.Tenant) }
 
 // DecideAt is a faster DecideRequest that caches the location of the tenant's bucket in p. p may be
@@ -139,8 +143,9 @@ func (l *Limiter) Peek(now int64, r Request) Verdict {
 // be offered again later.
 func (l *Limiter) Offer(now int64, r Request) (counted bool) { return l.ticket(&r).Offer(now) }
 
-// Again decides on work that was offered or refused before. Admitted work is charged as by
-// DecideRequest and counted as a retry. Refusals are not counted, so it can be polled.
+// Again decides on work that was passed to Offer or was refused before. Admitted work is charged as
+// by DecideRequest and counted as a retry. Refusals are not counted, so Again may be called
+// repeatedly while the work waits.
 func (l *Limiter) Again(now int64, r Request) Verdict {
 	t := l.ticket(&r)
 	t.Again(now)
@@ -156,8 +161,8 @@ type Charge struct {
 	Peek bool
 }
 
-// newTickets returns n empty tickets. It is inlined, so that up to eight stay on the caller's
-// stack.
+// newTickets returns n empty tickets. The function is inlined, so that up to eight tickets stay on
+// the caller's stack.
 func newTickets(n int) []admit.Ticket {
 	switch {
 	case n <= 2:
@@ -181,19 +186,20 @@ func tickets(ts []admit.Ticket, charges []Charge, verdicts []Verdict) []admit.Ti
 	return ts
 }
 
-// DecideAll makes all charges or none, and reports whether the call is admitted. It fills
-// verdicts, which must be as long as charges. A charge that fails only because of another
-// gets the reason Sibling. Each charge counts as demand once, whatever the outcome.
+// DecideAll makes all charges or none, and reports whether the call is admitted. It fills verdicts,
+// which must be as long as charges. A charge that fails only because of another gets the reason
+// Sibling. Each charge counts as demand once, whatever the outcome.
 //
-// Charges of one tenant to fair classes of several budgets count by dominant resource.
+// If the call charges one tenant in fair classes of several budgets, dominant resource fairness
+// applies: the tenant is ranked by the largest fraction that it takes of any of these budgets.
 //
 // A refusal in shadow mode takes no tokens and does not fail the call.
 //
-// All charges are checked before any is taken, so a flood of refused calls cannot take
-// tokens from other requests. If another goroutine wins the tokens in between, the charges
-// made so far are refunded exactly.
+// All charges are checked before any is taken, so a flood of refused calls cannot take tokens from
+// other requests. If another goroutine takes the tokens in between, the charges made so far are
+// refunded exactly.
 //
-// Up to eight charges allocate nothing, here and in [AdjustAll] and [RefundAll].
+// With up to eight charges, DecideAll, [AdjustAll] and [RefundAll] allocate no memory.
 func DecideAll(now int64, charges []Charge, verdicts []Verdict) bool {
 	ts := tickets(newTickets(len(charges)), charges, nil)
 	ok := admit.DecideAll(now, ts)
@@ -233,9 +239,10 @@ func (l *Limiter) Adjust(now int64, r Request, v Verdict, delta int64) {
 	t.Adjust(now, delta)
 }
 
-// AdjustAll is Adjust for a call that [DecideAll] admitted, and keeps its tenant charged by
-// dominant resource. costs[i] is the true cost of charges[i] so far, 0..MaxCost. It becomes
-// that charge's cost, so a stream can call AdjustAll as it goes.
+// AdjustAll is Adjust for a call that [DecideAll] admitted. It also recomputes the tenant's charge
+// under dominant resource fairness. costs[i] is the actual cost of charges[i] so far, 0..MaxCost.
+// That cost is stored in charges[i], so AdjustAll can be called repeatedly while a response
+// streams.
 func AdjustAll(now int64, charges []Charge, verdicts []Verdict, costs []int64) {
 	admit.AdjustAll(now, tickets(newTickets(len(charges)), charges, verdicts), costs)
 	for i := range charges {
@@ -243,17 +250,19 @@ func AdjustAll(now int64, charges []Charge, verdicts []Verdict, costs []int64) {
 	}
 }
 
-// Debt returns the number of units by which a class is overdrawn at this node. It is 0 until a
-// frontend has charged a cost that was reported after the work was done.
+// Debt returns the number of units by which a class is overdrawn at this node. It is always 0 until
+// a frontend has charged the limiter for already completed work, whose cost was reported
+// afterwards.
 func (l *Limiter) Debt(now int64, class int) int64 { return l.admitter.Debt(now, class) }
 
-// NoToken is the result of RetryAfter when the share is 0 or the cost exceeds the bucket.
-// It is finite because shares follow demand within about a second.
+// NoToken is the delay that RetryAfter returns when the node's share is 0 or the cost exceeds the
+// bucket's size. The delay is finite because the share adapts to demand within about a second.
 const NoToken = bucket.NoToken
 
 // RetryAfter returns how long after now a request of this class and cost could pass if no other
-// request took the tokens: the time until both class and budget hold enough under the current
-// schedule. The result is at most one hour, or NoToken if they never will.
+// request took the tokens: the time until both class and budget hold enough tokens under the
+// current schedule. The result is at most one hour. It is NoToken if the buckets will never hold
+// enough.
 func (l *Limiter) RetryAfter(now int64, class int, cost int64) time.Duration {
 	if !l.admitter.Has(class) || !bucket.ValidCost(cost) {
 		return NoToken

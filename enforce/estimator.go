@@ -23,9 +23,9 @@ type EstimatorConfig struct {
 	// before that value changes. 0 means 20,000. A higher value saves messages and reduces
 	// accuracy.
 	BandPPM int64
-	// StaleTicks is how long the published value stays valid without a report; it then halves every
-	// HalfTicks. 0 means 5 and 10. Lower values reduce the share of a source that has stopped
-	// reporting sooner.
+	// StaleTicks is how many ticks the published demand stays valid without an Update. After that,
+	// the demand halves every HalfTicks ticks. The defaults, for 0, are 5 and 10. With lower
+	// values, a source that has stopped reporting loses its share sooner.
 	StaleTicks, HalfTicks int64
 }
 
@@ -53,10 +53,10 @@ type Estimator struct{ meter meter.Meter }
 // NewEstimator returns an estimator that has received no report.
 func NewEstimator(cfg EstimatorConfig) *Estimator { return &Estimator{meter.New(meter.Config(cfg))} }
 
-// Update takes the units offered since the last call. It returns the demand to publish, and
-// whether that jumped and should be sent at once. A jump is published one interval after it
-// appears, when its full size is known, so a spike is never published. The first call only
-// starts the clock. Negative counts are treated as 0.
+// Update takes the units offered since the last call. It returns the demand to publish, and whether
+// the demand jumped and should be sent to peers at once. A jump is published one Update after it
+// first appears, when its full size is known, so a spike within a single interval is never
+// published as a jump. The first call only starts the clock. Negative counts are treated as 0.
 func (e *Estimator) Update(now, offered int64) (demand allocator.Rate, jumped bool) {
 	return e.meter.Update(now, offered)
 }

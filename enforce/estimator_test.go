@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-const sub = 50 * ms // the sub-tick
+const sub = 50 * ms // the sub-tick: the interval between two estimator updates
 
 // arrivals draws Poisson arrivals of equal cost at a rate per second.
 type arrivals struct {
@@ -71,7 +71,8 @@ func TestStepIsPublishedAtOnceAndSettlesWithinTwoTicks(t *testing.T) {
 		off := offBy(got, rate)
 		worst, sum = max(worst, off), sum+off
 	}
-	// Seven complete sub-ticks contain 7000 arrivals, so no estimator can have a sigma below 1.2 %.
+	// Two ticks include seven complete update intervals with 7000 arrivals, so no estimator can
+	// have a standard deviation below 1.2 %.
 	if mean := sum / seeds; mean > 0.012 || worst > 0.045 {
 		t.Errorf("after two ticks off by %.2f %% on average, %.2f %% at worst", 100*mean, 100*worst)
 	}
@@ -141,8 +142,8 @@ func TestASpikeOnlyAffectsThePublishedAverage(t *testing.T) {
 		now += sub
 		e.Update(now, 200)
 	}
-	// A spike of 4800 extra units is 2400 per second over the two-second average, but 96,000 per
-	// second over its own interval.
+	// A spike of 4800 extra units adds 2400 per second to the two-second average, but 96,000 per
+	// second to the rate of the single interval that contains it.
 	for i, n := range []int64{5000, 200, 200} {
 		now += sub
 		if got, _ := e.Update(now, n); got > 6500*allocator.Unit {
@@ -255,8 +256,8 @@ func TestSparseLargeRequestsAreMeteredByTheirMean(t *testing.T) {
 	}
 }
 
-// A sender that stalls briefly just after raising its rate looks like a spike. The resulting noise
-// estimate must not hide the rest of the rate increase.
+// A sender that raises its rate and then stalls briefly looks like a spike, which increases the
+// estimated noise. The estimator must still detect the rate increase when the sender continues.
 func TestAStepThatIsInterruptedIsFollowedAllTheSame(t *testing.T) {
 	const interval = int64(20 * time.Millisecond)
 	for _, begins := range [][]int64{{7, 7}, {7, 0, 14}, {7, 1, 13}, {3, 7, 0, 14}, {7, 0, 14, 0, 14}, {7, 0, 14, 0, 0, 21}, {2, 5, 0, 14, 0, 14}} {
@@ -285,9 +286,9 @@ func TestAStepThatIsInterruptedIsFollowedAllTheSame(t *testing.T) {
 }
 
 // Updates and requests arrive late, sometimes very late, as on a busy machine. After a rate
-// increase, the published demand must exclude the earlier rate and must not be even one request too
-// low. This holds wherever in an interval the increase begins, and whether it takes one interval or
-// several to detect.
+// increase, the published demand must reach the new rate in full: the earlier rate must not be
+// averaged in, and not even one request may be missing. This must hold wherever in an interval the
+// increase begins, and however many intervals it takes to detect.
 func TestAStepIsPublishedInFullDespiteLateUpdates(t *testing.T) {
 	const trials, full = 1000, 340
 	rng := rand.New(rand.NewPCG(1, 2))

@@ -22,7 +22,7 @@ const (
 	MaxNamed   = 1000 // maximum entries in FairConfig.Weights
 	MaxRules   = 2000 // maximum entries passed to Fair.SetRules
 
-	MinRetryBudget = 2_000_000 // clients that obey Retry-After stay below this
+	MinRetryBudget = 2_000_000 // minimum RetryBudget; clients that obey Retry-After stay below it
 	MaxRetryBudget = 100_000_000
 	MaxCredits     = 24 * time.Hour // maximum time for which a node may keep a tenant's credits
 )
@@ -31,19 +31,22 @@ const (
 type FairConfig struct {
 	// Weights are the weights of the named tenants, by [Request].Name.
 	Weights map[string]Weight
-	// Together merges all names that are not in Weights into one tenant, whose name is "". The
-	// merged names divide that tenant's fair share, and its TenantConfig limit, equally.
+	// Together merges all tenants that are not listed in Weights into one tenant, whose name is "".
+	// The merged tenant's fair share and its TenantConfig limit are divided equally among the
+	// original names.
 	Together bool
-	// RetryBudget limits the refused work of one key at one client address, in parts per million of
-	// its tenant's fair share. A client that exceeds the budget is served last. 0 means no limit.
+	// RetryBudget limits the rate of refused requests from one sender (a key at a client address),
+	// in parts per million of the fair share of the sender's tenant. A sender that exceeds this
+	// rate is served last. 0 means no limit.
 	RetryBudget int64
 	// Burst is the duration for which a tenant can accumulate its unused fair share. 0 means the
 	// limiter's burst.
 	Burst time.Duration
 	// Keys is how many tenants the table is made for, at 28 bytes each. 0 means DefaultKeys.
 	Keys int
-	// Capacity is the total rate of the resource. [DecideAll] divides costs by it to compare them
-	// across budgets. 0 means the class's current rate.
+	// Capacity is the total rate of the resource that the budget limits. [DecideAll] divides costs
+	// by Capacity, so that costs in different budgets become comparable. 0 means the class's
+	// current rate.
 	Capacity allocator.Rate
 }
 
@@ -170,7 +173,7 @@ type TenantUse struct {
 	Refusals int64
 	Refused  int64 // units of the refused requests
 	Demand   int64 // units offered, excluding early retries
-	Blocked  int64 // the part of Refused that was refused only because another charge of the call failed
+	Blocked  int64 // the part of Refused that failed only because another charge of the same DecideAll call was refused
 	// Surcharge is the extra cost, beyond Used, that dominant resource fairness charged to the
 	// tenant, in micro-units.
 	Surcharge int64
@@ -186,7 +189,8 @@ func (f *Fair) Collect(visit func(TenantUse)) {
 	}
 }
 
-// Report adds usage that an external proxy decided for a tenant to the next [Fair.Collect]. key is
-// the hash of the tenant's name, as in Request.Tenant. It changes neither the tenant's position in
-// the fair order nor the counts of the class; use.Demand is ignored.
+// Report adds a tenant's usage at an external proxy, which made the decisions itself, to the next
+// [Fair.Collect]. key is the hash of the tenant's name, as in Request.Tenant. Report changes
+// neither the tenant's position in the fair order nor the counts of the class; use.Demand is
+// ignored.
 func (f *Fair) Report(key uint64, use TenantUse) { f.tenants.Report(key, tenant.Use(use)) }

@@ -47,7 +47,7 @@ func TestFairRulesApplyAtOnceAndSurviveASuccessor(t *testing.T) {
 	g.between("refused by the limit, a second", float64(offered(g.l, 0).Excess)/110, 28, 32)
 	setRules(t, g.l, map[string]enforce.TenantRule{"a": {Weight: 1}})
 	g.run(2, s...)
-	setRules(t, g.l, nil) // the service lead accumulated under the tiny weight must not persist
+	setRules(t, g.l, nil) // the tenant got far ahead in the fair order under the tiny weight; that must not persist
 	g.measure(30, s...)
 	g.gets(s[3].got, 2, s[:2]...)
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// batch sends n requests at once every few seconds, and returns the fraction that is admitted.
+// batch sends a burst of n requests every few seconds, and returns the fraction of the requests
+// that is admitted.
 func (g *harness) batch(r enforce.Request, n, times int, every int64, others ...*sender) float64 {
 	passed := 0
 	for range times {
@@ -81,8 +82,8 @@ func TestFairEachSenderTakesOneRetrySlot(t *testing.T) {
 }
 
 func TestFairRepeatsYieldToNewRequests(t *testing.T) {
-	// In a tenant with several keys, an early retry is deprioritised only slightly. Otherwise it
-	// would also lose to the other keys.
+	// In a tenant with several keys, an early retry is deprioritised only slightly. A larger
+	// penalty would also rank the retry behind the requests of the tenant's other keys.
 	for keys, minimum := range map[int]float64{1: 0.99, 2: 0.3} {
 		g := hundred(t, enforce.FairConfig{})
 		fresh := &sender{name: "e", rate: 4}

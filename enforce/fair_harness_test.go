@@ -17,14 +17,14 @@ type sender struct {
 	cost   int64   // 0 means 1
 	class  int
 	client uint64
-	flow   func(n int) enforce.Flow // of its nth request
-	polite bool                     // it waits for the Retry-After, in whole seconds
+	flow   func(n int) enforce.Flow // returns the flow of the sender's nth request
+	polite bool                     // the sender waits for the Retry-After, rounded up to whole seconds
 	active func(now int64) bool
 	decide func(now int64, r enforce.Request) bool // nil means DecideRequest
 
 	next         int64
 	sent, served int
-	got          float64 // units a second in the last run
+	got          float64 // units admitted per second in the last run
 }
 
 func requestOf(name string, cost int64) enforce.Request {
@@ -112,7 +112,7 @@ func (g *harness) between(what string, got, minimum, maximum float64) {
 	}
 }
 
-// gets requires that each sender was served a rate, within some percent of it.
+// gets requires that each sender was served at the given rate, with a tolerance of percent.
 func (g *harness) gets(rate, percent float64, senders ...*sender) {
 	g.Helper()
 	for _, s := range senders {

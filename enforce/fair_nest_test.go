@@ -24,7 +24,7 @@ func withEach(t *testing.T, fair enforce.FairConfig, percent int64) *harness {
 	return newHarness(t, cfg, perSecond(100))
 }
 
-// Tenant e gets 20/s, for a different reason in each case.
+// In every case, tenant e is limited to 20 requests per second, each time by a different mechanism.
 func TestFairTenantOverKeyOverAddress(t *testing.T) {
 	for name, setUp := range map[string]func(*testing.T) (*harness, []*sender){
 		"the class": func(t *testing.T) (*harness, []*sender) {

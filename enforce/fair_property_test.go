@@ -22,7 +22,7 @@ func TestFairOnlyRefusesAndNeverForLong(t *testing.T) {
 			Weights: map[string]enforce.Weight{"a": weight(), "b": weight()}, Together: rapid.Bool().Draw(t, "together"),
 			RetryBudget: 2e6 * rapid.Int64Range(0, 2).Draw(t, "retries"),
 		})
-		cfg.Cores = 1 // Peek does not see the part of a bucket that is set aside for leases
+		cfg.Cores = 1 // Peek does not see the part of a bucket that is set aside for per-core leases
 		fair := limiter(cfg, perSecond(rate))
 		plain, now := limiter(enforce.LimiterConfig{Classes: 1, Cores: 1}, perSecond(rate)), int64(0)
 		for range 100 {

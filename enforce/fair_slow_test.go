@@ -15,7 +15,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// limitCase is a limit under test. Its bucket has the default size for an overloaded node.
+// limitCase is a rate limit under test. Its bucket has the size that an overloaded node uses by
+// default.
 type limitCase struct {
 	rate   float64 // per second
 	period time.Duration
@@ -83,8 +84,9 @@ func TestFairWaitingPaysAtAnyRate(t *testing.T) {
 	})
 }
 
-// Regardless of history, Retry-After covers only the refill time of the request and of its tenant's
-// requests that are still waiting. The first refusals after an idle period are the hard case.
+// Whatever happened before, a Retry-After must not exceed the time needed to earn the tokens for
+// the request and for its tenant's other waiting requests. The hard case is the first refusals
+// after an idle period.
 func TestFairRetryAfterIsNoLongerThanNeededAtAnyRate(t *testing.T) {
 	forLimits(t, func(t *testing.T, p limitCase) {
 		g, r := p.harness(t), requestOf("a", 1)

@@ -187,7 +187,8 @@ func TestFairByDominantResource(t *testing.T) {
 	}
 }
 
-// A node's third of 60 requests and 100,000 tokens a minute, with costs known afterwards.
+// One of three nodes enforces its third of two limits: 60 requests and 100,000 model tokens per
+// minute. The actual costs are known only after admission.
 func TestFairAtSlowRatesWithLargeCosts(t *testing.T) {
 	slow := func(perMinute allocator.Rate, largest int64) *enforce.Limiter {
 		cfg := fairClass(enforce.FairConfig{})

@@ -39,10 +39,10 @@ func ParsePriority(s string) Priority {
 // key and no address at Normal priority.
 type Flow uint64
 
-// FlowOf returns the flow of a key's hash, 0 for none, and a priority.
+// FlowOf returns the Flow for a key and a priority. key is the key's hash, or 0 for none.
 func FlowOf(key uint64, p Priority) Flow {
 	return Flow(tenant.FlowOf(key, int8(min(max(p, Low), High))))
 }
 
-// From returns the flow with the hash of the client's address, 0 for none.
+// From returns f with the client's address added. address is a hash, or 0 for none.
 func (f Flow) From(address uint64) Flow { return Flow(tenant.FlowFrom(uint64(f), address)) }

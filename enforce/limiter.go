@@ -62,16 +62,16 @@ func NewLimiter(cfg LimiterConfig, now int64) *Limiter {
 	return l
 }
 
-// Succeed retires l and returns its successor, which enforces steps under another
-// configuration. Afterwards l refuses everything. Do not call SetSchedule on it again: that
-// would grant the share twice.
+// Succeed retires l and returns its successor, a new limiter with the configuration cfg and the
+// schedule steps. Afterwards l refuses everything. Do not call SetSchedule on l again: that would
+// grant the share twice.
 //
-// No token is duplicated, even while requests run. The new budget bucket starts with the
-// tokens left in l's. Class k starts with those of l's class from[k], or empty if that is
-// -1. Each is clamped to its new cap. Counts carry over in the same way.
+// No token is duplicated, even while requests run. The new budget bucket starts with the tokens
+// left in l's budget bucket. Class k starts with the tokens of l's class from[k], or empty if
+// from[k] is -1. Tokens beyond a bucket's new size are dropped. Counts carry over in the same way.
 //
-// It panics if cfg is invalid, or unless from has one entry for each class of cfg and names
-// no class of l twice.
+// Succeed panics if cfg is invalid, if from does not have one entry for each class of cfg, or if
+// from names a class of l twice.
 func (l *Limiter) Succeed(now int64, cfg LimiterConfig, from []int, steps []Step) *Limiter {
 	checkClassMapping(l.Classes(), cfg.Classes, from)
 	remains := l.schedule.Retire(now)
@@ -116,8 +116,8 @@ func bucketSteps(steps []Step) []bucket.Step {
 	return convert(steps, func(st Step) bucket.Step { return bucket.Step(st) })
 }
 
-// MaxRate is the highest rate a bucket can hold, 10^11 units per second; higher ones are
-// enforced as this one.
+// MaxRate is the highest rate that a bucket supports, 10^11 units per second. Higher rates are
+// reduced to MaxRate.
 const MaxRate = bucket.MaxRate
 
 // SetSchedule applies a new share from now on. It returns once every later Decide obeys that share,
@@ -134,20 +134,22 @@ func (l *Limiter) SetSchedule(now int64, steps []Step) { l.schedule.Set(now, buc
 // Leeway relaxes a limiter's configuration, based on the state of the entire cluster. It does not
 // change the rate of any class or of the budget. The zero value relaxes nothing.
 type Leeway struct {
-	// Deep makes every bucket hold at least DeepRequests of LargestCost. A bucket of
-	// one or two requests overflows in each gap between random arrivals, even while
-	// half of them are refused.
+	// Deep makes every bucket large enough for at least DeepRequests requests of LargestCost. With
+	// random arrivals, a bucket for only one or two requests overflows during long gaps, and so
+	// wastes tokens even while half of the requests are refused.
 	Deep bool
-	// Reach[k] is the rate that class k could obtain at this node. TenantConfig.Share is applied to
-	// Reach[k] if that exceeds the class's current rate. Reach may be nil.
+	// Reach[k] is the rate that class k could obtain at this node if it had more demand.
+	// TenantConfig.Share is applied to Reach[k] if Reach[k] exceeds the class's current rate. Reach
+	// may be nil.
 	Reach []allocator.Rate
 	// Wait, unless 0, caps the retry delay reported to clients. It is set when the node expects its
 	// rate to rise.
 	Wait time.Duration
 }
 
-// DeepRequests is the size of a deep bucket. With random arrivals at twice its rate
-// it loses less than a thousandth of that rate.
+// DeepRequests is the minimum bucket size, in requests, under [Leeway].Deep. If requests arrive at
+// random at twice the refill rate, such a bucket loses less than a thousandth of its tokens to
+// overflow.
 const DeepRequests = bucket.DeepRequests
 
 // Equal reports whether w and o have the same settings.
@@ -159,15 +161,16 @@ func (w Leeway) Equal(o Leeway) bool {
 // bucket.
 func (l *Limiter) SetLeeway(w Leeway) { l.buckets.SetLeeway(w.Deep, w.Reach, w.Wait) }
 
-// Transfer fills the buckets of a class and of the budget up to units, or removes that many if
-// units is negative. It reports whether the buckets had enough capacity or tokens, and counts no
-// request. Added tokens raise the admission bound, unless they were removed at another node.
+// Transfer moves tokens into or out of the buckets of a class and of the budget, without counting a
+// request. A positive units fills the buckets up to that level, and a negative units removes that
+// many tokens. The result is false if the buckets are too small, or hold too few tokens. Added
+// tokens let the cluster exceed its limit, unless they were removed at another node.
 func (l *Limiter) Transfer(now int64, class int, units int64) bool {
 	return uint(class) < uint(l.Classes()) && bucket.ValidCost(max(units, -units)) && l.buckets.Transfer(now, class, units)
 }
 
-// Savings returns the interface through which the node moves the stored tokens of a shared bucket
-// to and from its peers. It is for use by the node only.
+// Savings returns the interface through which the node exchanges stored tokens with its peers, for
+// a budget whose bucket is shared by the cluster. It is for use by the node only.
 func (l *Limiter) Savings() sharedbucket.Buckets { return l.admitter.SharedBuckets() }
 
 // Share returns the total rate enforced at now and puts the class rates in dst.
@@ -182,7 +185,8 @@ func (l *Limiter) Origin() *adapt.Origin { return l.admitter.Origin() }
 // Classes returns the number of classes.
 func (l *Limiter) Classes() int { return l.buckets.Classes() }
 
-// Burst returns the duration for which a bucket can accumulate its rate.
+// Burst returns the bucket size as a duration: a bucket stores the tokens that it earns in this
+// time.
 func (l *Limiter) Burst() time.Duration { return l.buckets.Burst() }
 
 // Shadow reports whether the limiter lets everything pass.
@@ -198,7 +202,7 @@ type Counts struct {
 	Admitted int64
 	Refused  int64 // in shadow mode, the units that would have been refused
 	Borrowed int64 // the part of Admitted that another class's tokens paid for
-	Retries  int64 // the part of Admitted and Refused that was offered before
+	Retries  int64 // the part of Admitted and Refused that retries work already counted in Offered
 	Excess   int64 // the part of Refused that was over a tenant's limit
 }
 
@@ -224,9 +228,9 @@ func (l *Limiter) TenantCounts(class int) TenantCounts {
 	return TenantCounts{refused, evicted}
 }
 
-// Repeats returns the total units of a class's early retries, admitted or not. It equals
-// Counts.Retries minus the queued work admitted through Again, and may be briefly too low while
-// such work is being admitted.
+// Repeats returns the total units of a class's early retries (those sent before their Retry-After),
+// admitted or not. It equals Counts.Retries minus the queued work admitted through Again, and may
+// be briefly too low while queued work is being admitted.
 func (l *Limiter) Repeats(class int) (sum int64) { return l.admitter.Repeats(class) }
 
 // Awaited describes the requests that are, or recently were, waiting for a class in a reverse

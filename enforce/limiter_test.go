@@ -18,7 +18,8 @@ const (
 	ms  = int64(time.Millisecond)
 )
 
-// forever is a schedule of one step: the classes' rates in micro-units/s.
+// forever returns a schedule with a single, endless step. The arguments are the classes' rates in
+// micro-units per second.
 func forever(classes ...allocator.Rate) []enforce.Step {
 	var total allocator.Rate
 	for _, r := range classes {
@@ -27,7 +28,7 @@ func forever(classes ...allocator.Rate) []enforce.Step {
 	return []enforce.Step{{Until: math.MaxInt64, Total: total, Classes: classes}}
 }
 
-// perSecond is forever in whole units.
+// perSecond is like the function forever, but takes the rates in whole units per second.
 func perSecond(units ...int64) []enforce.Step {
 	rates := make([]allocator.Rate, len(units))
 	for k, u := range units {
@@ -50,8 +51,8 @@ func drain(l *enforce.Limiter, now int64, class int) (n int64) {
 	return n
 }
 
-// wantDrain checks how many units a class admits. It adds ten microseconds to now, because credit
-// rounds down.
+// wantDrain checks how many units a class admits. It adds ten microseconds to now, because earned
+// tokens are rounded down.
 func wantDrain(t *testing.T, l *enforce.Limiter, now int64, class int, want int64) {
 	t.Helper()
 	now += min(10_000, math.MaxInt64-now)
@@ -143,7 +144,7 @@ func TestZeroRateAdmitsNothingNew(t *testing.T) {
 
 func TestRefundGivesBackExactlyWhatWasTaken(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(10, 10))
-	drain(l, sec+2000, 0)                // own tokens, and half of class 1's
+	drain(l, sec+2000, 0)                // takes the tokens of class 0, and borrows half of class 1's
 	v := l.Decide(sec+500*ms+2000, 0, 5) // paid from the class's own bucket again
 	if !v.OK || v.From != 0 {
 		t.Fatalf("got %+v", v)
@@ -156,7 +157,7 @@ func TestRefundGivesBackExactlyWhatWasTaken(t *testing.T) {
 	if q := l.Quota(100*sec, 0); q.Tokens != 10 {
 		t.Fatalf("%d tokens when full, want 10", q.Tokens)
 	}
-	l.Refund(v, 5) // never above the cap, even if it were done twice
+	l.Refund(v, 5) // a bucket never exceeds its size, even if a refund is repeated
 	if q := l.Quota(100*sec, 0); q.Tokens != 10 {
 		t.Fatalf("%d tokens, want 10", q.Tokens)
 	}
@@ -222,7 +223,7 @@ func TestSlightlyStaleTimestampsNeitherGainNorLose(t *testing.T) {
 	}
 }
 
-// A flood of one class costs the other nothing.
+// Flooding one class must not reduce the admissions of the other class.
 func TestFloodOfOneClassDoesNotDrainTheOther(t *testing.T) {
 	run := func(flood int) (y int64) {
 		l := limiter(enforce.LimiterConfig{Classes: 2}, perSecond(500, 500))
@@ -412,7 +413,7 @@ func TestFractionalRateCarriesOver(t *testing.T) {
 		step := tc.for_ / 50_000
 		for now := int64(0); now <= tc.for_; now += step {
 			if now%(1000*step) == 0 {
-				l.SetSchedule(now, forever(tc.micro)) // updates must not lose fractional tokens either
+				l.SetSchedule(now, forever(tc.micro)) // schedule updates must not lose fractional tokens either
 			}
 			if l.Decide(now, 0, 1).OK {
 				n++
@@ -515,8 +516,8 @@ func TestMaximumTimestampIsSafe(t *testing.T) {
 	wantDrain(t, l, math.MaxInt64, 0, 0)
 }
 
-// The request passes at RetryAfter, and is refused slightly earlier. The tolerance is a microsecond
-// plus the time in which the slowest rate earns a few micro-units.
+// A request must pass after its RetryAfter delay, and must be refused slightly earlier. "Slightly"
+// is a microsecond plus the time in which the slowest bucket earns a few micro-units.
 func TestRetryAfterIsTheEarliestTimeThatAdmits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const classes = 2
@@ -635,15 +636,15 @@ func TestSharesMovingBetweenNodesKeepTheBound(t *testing.T) {
 	})
 }
 
-// However small the shares are, a flooding class gets all tokens that the lending class leaves, and
-// the lending class gets everything that it requests within its rate.
+// However small the shares are, a flooded class gets all tokens that the lending class does not
+// use. The lending class still has all its requests admitted as long as they stay within its rate.
 func TestFloodOnLentTokensNeverStarvesAnOwnerOfSmallShare(t *testing.T) {
 	for _, tc := range []struct{ micro, asks int64 }{
 		{100_000, 1}, {500_000, 1}, {1_000_000, 1}, {1_000_000, 0}, {2_000_000, 1}, {10_000_000, 1},
 	} {
 		rate := allocator.Rate(tc.micro)
 		l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, forever(rate, rate))
-		every := 1_100_000 / tc.micro * sec // just under its rate
+		every := 1_100_000 / tc.micro * sec // just under the lending class's rate
 		if every == 0 {
 			every = 1_100_000 * sec / tc.micro
 		}
@@ -664,7 +665,7 @@ func TestFloodOnLentTokensNeverStarvesAnOwnerOfSmallShare(t *testing.T) {
 		if got < asked {
 			t.Errorf("%d micro/s: owner got %d of %d", tc.micro, got, asked)
 		}
-		// Both classes together earn 800 in this time.
+		// The two classes together earn 800 tokens during the run.
 		if sum := got + flood; sum < 760 || sum > 800 {
 			t.Errorf("%d micro/s: %d admitted in all (owner asks: %d)", tc.micro, sum, tc.asks)
 		}

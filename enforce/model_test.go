@@ -21,8 +21,9 @@ type model struct {
 	steps     []enforce.Step
 	now       int64
 	tokens    []*big.Rat // [0] the budget, [1+k] class k; in units
-	// loss is how many units less than the model the limiter may hold because
-	// it rounds down: under 2^-36 micro-units per ns, and one per decision.
+	// loss is the tolerance for rounding: the limiter may hold this many units fewer than the
+	// model. It grows by under 2^-36 micro-units per nanosecond, and by one micro-unit per
+	// decision.
 	loss *big.Rat
 }
 
@@ -112,17 +113,19 @@ func (m *model) add(b int, units int64) {
 	m.clamp(b)
 }
 
-// holds reports whether bucket b certainly, and possibly, has cost tokens above reserve. A bucket
-// clamped to its cap may keep the fraction of a micro-unit that is not credited yet.
+// holds reports whether bucket b certainly, and whether it possibly, has cost tokens above reserve.
+// The two results differ only by rounding: for example, a full bucket may keep an extra fraction of
+// a micro-unit.
 func (m *model) holds(b int, cost int64, reserve *big.Rat) (surely, perhaps bool) {
 	left := new(big.Rat).Sub(m.tokens[b], big.NewRat(cost, 1))
 	left.Sub(left, reserve)
 	return left.Cmp(m.loss) >= 0, left.Cmp(big.NewRat(-1, 1e6)) > 0
 }
 
-// backdate records that the last admission used a timestamp that was age old. Since then, a full
-// bucket has earned tokens that would otherwise have overflowed. The model cannot tell how much of
-// age lies in the current segment, so it adds those tokens to its tolerance.
+// backdate records that the last admission used a timestamp that was age nanoseconds old. A full
+// bucket that is charged in the past refills in the meantime, with tokens that would otherwise have
+// overflowed. The model cannot tell exactly how many, so it adds the maximum to its tokens and to
+// its tolerance.
 func (m *model) backdate(age int64, from int) {
 	for _, b := range []int{0, 1 + from} {
 		earned := new(big.Rat).Mul(big.NewRat(age, 1e9), big.NewRat(int64(m.rate(b)), 1e6))

@@ -59,7 +59,7 @@ func TestConcurrentDecisionsKeepTheBoundInAnyWindow(t *testing.T) {
 }
 
 // Shares rise and fall continuously while goroutines decide. A decision's timestamp can be older
-// than the share that it sees; the bound allows for exactly that skew.
+// than the share that the decision uses, so the checked bound is widened by exactly that skew.
 func TestConcurrentDecisionsKeepTheBoundWhileSharesChange(t *testing.T) {
 	const limit = 20_000
 	l := limiter(enforce.LimiterConfig{Classes: 2, Revocable: true}, perSecond(limit/2, limit/2))

@@ -115,7 +115,7 @@ func TestAnyChainOfSuccessorsStaysWithinRateAndBurst(t *testing.T) {
 }
 
 // Goroutines decide on the current limiter while it is repeatedly replaced by a successor. A
-// decision's timestamp may be older than the limiter that it uses.
+// decision's timestamp may be from before its limiter was created.
 func TestConcurrentDecisionsGainNothingAcrossSuccessors(t *testing.T) {
 	const limit = 20_000
 	var current atomic.Pointer[enforce.Limiter]

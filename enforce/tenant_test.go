@@ -39,7 +39,8 @@ func (m *tenantModel) rate(class allocator.Rate) *big.Rat {
 	return big.NewRat(int64(m.cfg.Rate), 1e6)
 }
 
-// begin gives a new tenant the whole units of its burst, and at least its first request.
+// begin fills a new tenant's bucket with rate x burst tokens, rounded down, and with at least
+// enough for the first request.
 func (m *tenantModel) begin(class allocator.Rate, burst time.Duration, cost *big.Rat) {
 	all := m.rate(class)
 	all.Mul(all, big.NewRat(int64(burst), 1e9))
@@ -215,8 +216,8 @@ func TestATenantThatIsRefusedTakesNothingFromOthersAndIsNoDemand(t *testing.T) {
 	}
 }
 
-// The class has a hundredth of the tenant's limit. Requests beyond the tenant's limit are not
-// demand, because no share of the class would admit them.
+// The class's rate is a hundredth of the per-tenant limit. Requests beyond the per-tenant limit
+// must not count as demand, because they would be refused however large the class's share were.
 func TestAStarvedTenantIsDemandUpToItsOwnRate(t *testing.T) {
 	cfg := enforce.LimiterConfig{Classes: 1, Tenants: []enforce.TenantConfig{{Rate: 50 * allocator.Unit}}}
 	l := limiter(cfg, []enforce.Step{{Until: math.MaxInt64, Total: allocator.Unit / 2, Classes: []allocator.Rate{allocator.Unit / 2}}})
@@ -352,9 +353,9 @@ func TestShadowCountsWhatATenantIsRefusedAndLetsItPass(t *testing.T) {
 func TestConcurrentTenantsEachKeepTheirLimit(t *testing.T) {
 	const goroutines, largest = 8, 3
 	t.Run("the class is full", func(t *testing.T) { runConcurrentTenants(t, sec, goroutines, largest, 0) })
-	// A request that the class refuses holds its tenant's tokens until it refunds them. If the
-	// goroutine is paused in between, the refund adds to a bucket that has refilled in the
-	// meantime.
+	// A request takes its tenant's tokens first, and refunds them if the class then refuses it. If
+	// the goroutine is paused between the two steps, the refund adds to a tenant bucket that has
+	// refilled in the meantime.
 	t.Run("the class refuses at first", func(t *testing.T) { runConcurrentTenants(t, 0, goroutines, largest, (goroutines-1)*largest) })
 }
 

@@ -13,8 +13,8 @@ func (t *Ticket) valid() bool {
 	return t.Limiter.Has(t.Request.Class) && bucket.ValidCost(t.Request.Cost)
 }
 
-// refreshTenant updates the tenant state of a valid request, and looks the tenant up if the ticket
-// was never decided. again means that the request is an early retry.
+// refreshTenant reloads the state of the request's tenant, or looks the tenant up if the ticket was
+// never decided. The request must be valid. again means that the request is an early retry.
 func (t *Ticket) refreshTenant(again bool) {
 	t.Limiter.tenants[t.Request.Class].Refresh(&t.tenant, &t.Request, again)
 }
@@ -23,8 +23,9 @@ func (t *Ticket) refreshTenant(again bool) {
 // It is the longest wait among all its limits, whichever of them refused.
 func (t *Ticket) RetryAfter(now int64) time.Duration { return t.wait(now, false) }
 
-// StaggeredRetryAfter is RetryAfter for the client. In a fair class, the refused requests of a
-// tenant get successive times, so that they do not all come back at once.
+// StaggeredRetryAfter is the variant of RetryAfter whose result is sent to the client. In a fair
+// class, the refused requests of a tenant get successive times, so that they do not all come back
+// at once.
 func (t *Ticket) StaggeredRetryAfter(now int64) time.Duration { return t.wait(now, true) }
 
 func (t *Ticket) wait(now int64, staggered bool) time.Duration {
@@ -33,7 +34,8 @@ func (t *Ticket) wait(now int64, staggered bool) time.Duration {
 	}
 	v := t.Limiter.buckets.At(now)
 	wait := v.RetryAfter(t.Request.Class, t.Request.Cost)
-	// During a pause the buckets' rate is 0, so they cannot estimate a wait.
+	// While traffic to the origin is paused, the buckets' rate is 0, so the wait cannot be computed
+	// from the buckets.
 	if left, paused := t.Limiter.origin.Pause(now); paused {
 		return max(left, time.Second)
 	}
@@ -65,7 +67,7 @@ func (t *Ticket) Quota(now int64) bucket.Quota {
 // can be adjusted or refunded.
 func (t *Ticket) Restore(why cause.Cause, from int) { t.why, t.from = why, int8(from) }
 
-// paid reports whether the ticket holds tokens.
+// paid reports whether tokens were taken for the ticket.
 func (t *Ticket) paid() bool {
 	return t.pays() && t.Limiter.Has(int(t.from)) && t.Limiter.Has(t.Request.Class)
 }
@@ -99,8 +101,8 @@ func (t *Ticket) Adjust(now, delta int64) {
 	t.adjust(now, delta, max(-delta, 0)*bucket.Unit, max(delta, 0)*bucket.Unit)
 }
 
-// adjust corrects a charge by delta units, and changes its dominant-resource cost from was to is.
-// If the limiter has been replaced, the correction goes to its successor.
+// adjust corrects a charge by delta units. was and is are the old and the new cost under dominant
+// resource fairness. If the limiter has been replaced, the correction goes to its successor.
 func (t *Ticket) adjust(now, delta, was, is int64) {
 	if !t.paid() || delta == 0 && was == is {
 		return

@@ -29,8 +29,9 @@ func DecideAll(now int64, ts []Ticket) bool {
 		if t.Peek {
 			continue
 		}
-		// Reload the tenant and the retry mark. Counting earlier tickets may have changed them, and
-		// RetryAfter evaluates an early retry as if it were a new request.
+		// Reload the tenant and the record of an earlier refusal. Counting the earlier tickets may
+		// have changed both, and RetryAfter leaves the tenant in the state for a new request, not
+		// for an early retry.
 		if (t.sharesLimiter(ts[:i]) || !ok && t.mark.Repeat()) && t.valid() {
 			t.mark = t.Limiter.markOf(now, &t.Request)
 			t.refreshTenant(t.mark.Repeat())
@@ -48,9 +49,9 @@ func (t *Ticket) Check(now int64, earlier []Ticket) {
 	}
 }
 
-// Probe is Check for a request that a key limit has already refused, and that therefore does not
-// count as demand. The node's share follows demand, so Probe ignores refusals caused by a share
-// that is zero or too small.
+// Probe is Check for a request that a per-key limit has already refused. Such a request does not
+// count as demand, so it cannot make the node's share grow. Probe therefore ignores refusals caused
+// by a share that is zero or too small.
 func (t *Ticket) Probe(now int64, earlier []Ticket) {
 	t.probing = true
 	t.Check(now, earlier)
@@ -90,8 +91,9 @@ func (t *Ticket) giveBack() {
 	}
 }
 
-// refuseAll marks the tickets that passed as refused because of a sibling ticket. It returns the
-// time during which a retry of the call counts as early: until its slowest charge could pass.
+// refuseAll marks the tickets that passed as refused because of another ticket of the call. It
+// returns the longest wait of any refused ticket. A retry of the call within that time counts as
+// early.
 func refuseAll(now int64, ts []Ticket) (wait time.Duration) {
 	marked := false
 	for i := range ts {
@@ -117,8 +119,9 @@ func (t *Ticket) sharesLimiter(earlier []Ticket) bool {
 	return false
 }
 
-// spentBy returns the micro-units that earlier tickets take from class k of t's limiter, or from
-// its budget. They have passed the check, so the sum is no more than a bucket holds.
+// spentBy returns the micro-units that the call's earlier tickets take from class k of t's limiter,
+// or from the budget's bucket if k is bucket.Budget. Those tickets have passed the check, so the
+// sum cannot exceed a bucket's size.
 func (t *Ticket) spentBy(earlier []Ticket, k int) (sum int64) {
 	for i := range earlier {
 		if e := &earlier[i]; e.Limiter == t.Limiter && e.pays() && (k == bucket.Budget || k == int(e.from)) {

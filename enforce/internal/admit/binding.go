@@ -11,7 +11,7 @@ import (
 
 // Binding returns the limit to report to the client of a decided ticket: the limit that refused the
 // request, or else the limit that the client will reach first. A new kind of limit must be added to
-// both choices.
+// both refusing and tightest.
 func (t *Ticket) Binding(now int64) binding.Limit {
 	switch {
 	case t.OK() || t.why == cause.Sibling:
@@ -22,7 +22,8 @@ func (t *Ticket) Binding(now int64) binding.Limit {
 	return t.refusing(t.Limiter.buckets.At(now))
 }
 
-// Left returns the Binding of an admitted request, regardless of the ticket's outcome.
+// Left returns the limit that the client will reach first, with its remaining quota. Unlike
+// Binding, it ignores whether the ticket was refused.
 func (t *Ticket) Left(now int64) binding.Limit {
 	l, r := t.Limiter, &t.Request
 	if !l.Has(r.Class) {
@@ -37,9 +38,9 @@ func (t *Ticket) Left(now int64) binding.Limit {
 	return t.tightest(l.buckets.At(now))
 }
 
-// tightest chooses the limit with the fewest units remaining, with one exception: the tenant's own
-// limit is preferred over a class that refills faster and is still half full, because the tenant
-// will not reach the class's limit.
+// tightest chooses the limit with the fewest units remaining, with one exception. If the class's
+// bucket refills faster than the tenant's and is still half full, the tenant's own limit is chosen,
+// because the tenant will reach that limit first.
 func (t *Ticket) tightest(v bucket.View) binding.Limit {
 	q := t.tenant.Spendable(v, v.Bucket(t.Request.Class))
 	l, rate := t.tenant.Tightest(v)
@@ -84,8 +85,9 @@ func (t *Ticket) preferExhausted(l *binding.Limit, allowance binding.Limit, why 
 }
 
 // Binds reports whether limit a rather than b should be reported to the client, where both belong
-// to charges of one request. A refusal takes precedence over an admission, then the longer wait or
-// the fewer remaining requests.
+// to charges of one request. A limit that refused wins over one that admitted. Of two refusals, a
+// permanent one wins, or else the longer wait. Of two admissions, the limit with fewer remaining
+// requests wins.
 func Binds(a *binding.Limit, costA int64, b *binding.Limit, costB int64) bool {
 	switch {
 	case (a.Cause == cause.None) != (b.Cause == cause.None):
@@ -99,7 +101,7 @@ func Binds(a *binding.Limit, costA int64, b *binding.Limit, costB int64) bool {
 }
 
 // lastRefusals holds the time of a class's last refusal for each cause, or 0. An entry is written
-// at most once per lastRefusalStep, so that a flood of refusals only reads it.
+// at most once per lastRefusalStep, so that a flood of refusals causes almost no contended writes.
 type lastRefusals [cause.Count]atomic.Int64
 
 const lastRefusalStep = int64(time.Second)

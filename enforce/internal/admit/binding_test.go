@@ -25,7 +25,7 @@ func TestClassLimitIsReportedOnlyIfTheTenantReachesItFirst(t *testing.T) {
 	const now = 2 * int64(time.Second)
 	for name, c := range map[string]struct {
 		class        allocator.Rate
-		each, others int64 // the tenant's limit per minute; units that other tenants have just taken
+		each, others int64 // each is the tenant's limit per minute; others is the units that other tenants have just taken
 		limit        string
 		left         int64
 	}{

@@ -9,7 +9,8 @@ import (
 // call, possibly to another node. No ticket links the two calls, so the cost cannot be treated as
 // an adjustment.
 
-// completedCostGain is the inverse weight of one reported cost in its class's moving average.
+// Each newly reported cost has the weight 1/completedCostGain in its class's moving average of
+// costs.
 const completedCostGain = 8
 
 // ChargeCompleted charges work that is already done, even if that overdraws the buckets. The work
@@ -49,9 +50,9 @@ func (t *Ticket) chargeCompleted(now, dominant int64) {
 	l.hasCompletedCosts.Store(true)
 }
 
-// CountCheck is called after DecideAll for a ticket whose actual cost would be reported later to
-// ChargeCompleted. If the ticket was refused, it counts the prevented work as demand, at the
-// class's average reported cost.
+// CountCheck is called after DecideAll for a ticket that only checks the limit before the work, and
+// whose actual cost would be passed to ChargeCompleted later. If the ticket was refused, no cost
+// will be reported, so CountCheck counts the class's average reported cost as demand.
 func (t *Ticket) CountCheck(now int64) {
 	if t.why == cause.None || t.why == cause.Sibling || !t.valid() {
 		return

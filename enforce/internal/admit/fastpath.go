@@ -46,7 +46,9 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 			l.deficits[class].record(now, cost*bucket.Unit)
 		}
 		why = l.attributeToOrigin(now, why)
-		l.recordRefusal(now, class, why) // before counting, since its loads would otherwise stall behind the atomic add
+		// Record before counting: after the counter's atomic add, the loads in recordRefusal would
+		// stall.
+		l.recordRefusal(now, class, why)
 		c.CountRefused(cost, false)
 		return Verdict{l.shadow, why, -1}
 	}
@@ -93,9 +95,10 @@ func (l *Limiter) byTicket(now int64, r *Request) Verdict {
 	return t.Verdict()
 }
 
-// After a client that keeps retrying early is refused, further such retries are refused without a
-// check for 1/backoffParts of the burst, at most backoffMax. That keeps a flood cheap, and is too
-// short for the bucket to overflow. A fair class orders retries by their tenant's position instead.
+// After a client that keeps retrying early is refused, the class refuses all such retries without a
+// check for 1/backoffParts of the burst duration, at most backoffMax. This makes a flood of retries
+// cheap to refuse, and the pause is too short for the bucket to overflow. Fair classes do not use
+// the backoff: they rank a retry by its tenant's position in the fair order.
 const (
 	backoffParts = 1000
 	backoffMax   = time.Millisecond

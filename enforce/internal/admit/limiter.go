@@ -52,8 +52,8 @@ func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, 
 	return l
 }
 
-// Inherit takes over the tenant and retry state of the previous limiter, whose buckets l's buckets
-// have already inherited. from is as for [bucket.Group.Inherit].
+// Inherit takes over the tenant and retry state of the previous limiter, before. Call it after
+// [bucket.Group.Inherit] has moved the tokens to l's buckets, and with the same class mapping from.
 func (l *Limiter) Inherit(before *Limiter, from []int) {
 	same := len(from) == len(before.tenants)
 	for k, old := range from {
@@ -65,7 +65,7 @@ func (l *Limiter) Inherit(before *Limiter, from []int) {
 		}
 	}
 	if same && l.repeats != nil && before.repeats != nil && l.repeats.Size() == before.repeats.Size() {
-		l.repeats = before.repeats // reusable only with unchanged class indexes, on which its keys depend
+		l.repeats = before.repeats // the table's keys depend on the class indexes, so it is reusable only if those are unchanged
 	}
 	l.hasCompletedCosts.Store(before.hasCompletedCosts.Load())
 	l.origin = before.origin

@@ -19,10 +19,10 @@ func (l *Limiter) admitted() (sum int64) {
 	return sum
 }
 
-// Forfeit charges units to the buckets for a call that the origin refused while the rate is
-// lowered, although the call's cost is refunded. Otherwise the buckets would pay only for served
-// calls, never run empty, and forward every call to be refused. Tenants and allowances are not
-// charged.
+// Forfeit charges units to the token buckets for a call that the origin refused, although the
+// call's cost is refunded. It applies only while the rate is lowered because of the origin. Without
+// this charge the buckets would pay only for served calls and never run empty, so every call would
+// be forwarded to the origin and refused there. Tenants and allowances are not charged.
 func (t *Ticket) Forfeit(now, units int64) {
 	if !t.paid() || !t.Limiter.origin.Lowered() {
 		return
@@ -32,8 +32,9 @@ func (t *Ticket) Forfeit(now, units int64) {
 	}
 }
 
-// attributeToOrigin replaces the cause of a token shortage by Origin or Paused while the share is
-// lowered because of the origin. The buckets cannot do this, since they only have their rates.
+// attributeToOrigin replaces the cause of a token shortage by Origin or Paused while the node's
+// share is lowered because of the origin. The buckets cannot set these causes themselves, because
+// they store only a rate and not the reason for it.
 func (l *Limiter) attributeToOrigin(now int64, why cause.Cause) cause.Cause {
 	if !l.origin.Lowered() {
 		return why

@@ -10,22 +10,24 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// In a budget with a shared bucket, the node's buckets must contain a call's entire estimate, as
-// the origin's bucket must. A large call must also leave some tokens for small calls. A refused
-// large call places a claim: the node fetches tokens and bucket capacity from its peers, and
-// smaller calls must leave an earmarked amount that grows over time. So neither kind of call can
-// starve the other.
+// In a budget with a shared bucket (one token bucket divided among the nodes), a call passes only
+// if this node's part contains the call's entire estimated cost, because the origin applies the
+// same rule to its own bucket. A large call must also leave some tokens for small calls. A refused
+// large call places a claim on future tokens: the node fetches tokens and bucket capacity from its
+// peers, and smaller calls must leave an earmarked amount that grows over time. So neither kind of
+// call can starve the other.
 
 const (
 	// A large call must leave 1/leaveParts of its cost in the bucket.
 	leaveParts = 8
-	// A call needs a bucket that exceeds its cost by 1/headroomParts, for the tokens that it must
-	// leave and for the reserve that orders fair tenants.
+	// A call needs a bucket whose size exceeds the call's cost by 1/headroomParts of that cost. The
+	// extra space is for the tokens that the call must leave for small calls and for other tenants
+	// of a fair class.
 	headroomParts = 4
 	// A refused call places a claim on future tokens if it costs at least this many typical calls.
 	claimRequests = 4
-	// shortFor is how long a refusal counts as a current shortage. Queued requests retry more often
-	// than this.
+	// shortFor is how long after a refusal the class is considered short of tokens. Queued requests
+	// retry at shorter intervals, so the shortage lasts as long as they wait.
 	shortFor = int64(300 * time.Millisecond)
 	// A large call's claim on future tokens expires claimGrace after the call's Retry-After.
 	claimGrace = int64(3 * time.Second)
@@ -34,8 +36,8 @@ const (
 )
 
 // deficit records the tokens that the refused calls of one class need from a shared bucket. Its
-// fields are not updated atomically. That is safe because they affect only which call waits, never
-// how much is admitted.
+// fields are not updated together as one atomic operation. That is safe because they affect only
+// which call waits, never how much is admitted.
 type deficit struct {
 	advice            atomic.Pointer[sharedbucket.Advice]
 	short, shortUntil atomic.Int64
@@ -50,8 +52,8 @@ func (w *deficit) claimed(now int64) int64 {
 	return w.claim.Load()
 }
 
-// record stores the cost of a refused call, unless a much smaller call was also just refused. Under
-// a flood of refusals, most calls only read.
+// record stores the cost of a refused call, unless a much smaller call was also just refused. It
+// avoids needless writes, so that a flood of refusals causes little contention.
 func (w *deficit) record(now, micro int64) {
 	left, short := w.shortUntil.Load()-now, w.short.Load()
 	if left <= 0 || micro < short || left < shortFor-shortFor/16 && micro <= claimRequests*short {
@@ -114,8 +116,9 @@ func (s *SharedBuckets) Advise(class int, a sharedbucket.Advice) {
 // succeed after a short wait for tokens from peers.
 func (l *Limiter) HasSharedBucket() bool { return l.buckets.Shared() }
 
-// AccumulatesSlowly reports whether a call of the given cost places a claim on a shared bucket, and
-// could take longer to accumulate its tokens than a small call should queue behind it.
+// AccumulatesSlowly reports whether a call of the given cost is large enough to place a claim on a
+// shared bucket's future tokens, and the entire cluster needs longer than fetchWaitMax to earn that
+// cost. Small calls should not queue behind such a call.
 func (l *Limiter) AccumulatesSlowly(class int, units int64) bool {
 	if !l.HasSharedBucket() || !l.Has(class) || units < claimRequests*l.buckets.Largest() {
 		return false
@@ -141,8 +144,8 @@ func (t *Ticket) need(now int64) need {
 	if n.Advice == nil {
 		n.Advice = &sharedbucket.Advice{Whole: bucket.MaxCost * bucket.Unit}
 	}
-	// The part of the estimate that exceeds the largest bucket this node can obtain is not prepaid,
-	// and becomes a debt.
+	// If the estimated cost exceeds the largest bucket that this node can obtain, the excess is not
+	// charged in advance. It becomes a debt when the cost is corrected.
 	maximum := n.Most / (headroomParts + 1) * headroomParts
 	if n.ahead = min(bucket.BoundCost(t.Extra), max(maximum-n.cost, 0)/bucket.Unit) * bucket.Unit; n.ahead > 0 {
 		n.left = n.call() / leaveParts
@@ -153,7 +156,8 @@ func (t *Ticket) need(now int64) need {
 	return n
 }
 
-// meets reports whether a call costs at least seven eighths of the claimed amount.
+// meets reports whether a call costs at least seven eighths of the amount that a refused large call
+// has claimed. Such a call may use the tokens earmarked for the claim.
 func meets(call, claim int64) bool { return call >= claim-claim/leaveParts }
 
 // required returns the micro-units that a bucket of the given size must contain for the ticket to
@@ -202,8 +206,8 @@ func (t *Ticket) sharedPayer(v bucket.View, n *need, spent func(k int) int64) (f
 	return -1, 0, why
 }
 
-// recordDeficit records a refused ticket's cost, so that the core fetches tokens from peers. A
-// large call also places a claim.
+// recordDeficit records a refused ticket's cost, so that the node fetches tokens from its peers.
+// For a large call, it also places a claim, which earmarks future tokens for that call.
 func (t *Ticket) recordDeficit(v bucket.View, n *need) {
 	l, now := t.Limiter, v.Now()
 	w := &l.deficits[t.Request.Class]
@@ -251,8 +255,9 @@ func (t *Ticket) shortfall(v bucket.View, n *need) int64 {
 	return max(t.required(n, v.Now(), size)-min(v.Tokens(class), v.Tokens(bucket.Budget)), 0)
 }
 
-// sharedWait estimates the time until the ticket could pass. The node's current rate alone is a
-// poor guide, because a node with a full bucket has almost no rate.
+// sharedWait estimates the time until a shared bucket could admit the ticket. It does not rely on
+// the node's current refill rate alone, because a node whose bucket is full is assigned almost no
+// rate.
 func (t *Ticket) sharedWait(v bucket.View, n *need) time.Duration {
 	rate := max(int64(v.Rate(t.Request.Class)), n.Rate)
 	if sizeFor(n.call()) > v.Size(t.Request.Class)/2 { // peers contribute tokens to a call this large
@@ -266,7 +271,8 @@ func (t *Ticket) sharedWait(v bucket.View, n *need) time.Duration {
 
 // FetchWait returns how long after its arrival a refused call may wait for tokens that peers have
 // stored, or that will soon be earned. If the node has a sustained shortage and its peers have no
-// tokens, only a fair tenant that is far behind its share waits.
+// tokens, the result is 0, except for a tenant of a fair class that has received far less than its
+// share.
 func (t *Ticket) FetchWait(now int64) time.Duration {
 	if !t.Limiter.HasSharedBucket() || !t.valid() || !t.why.Shortage() && t.why != cause.NoShare {
 		return 0

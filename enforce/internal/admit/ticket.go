@@ -152,8 +152,9 @@ func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
 	return buckets.Take(t.stripe, now, class, cost)
 }
 
-// yields reports whether the request may have to leave tokens for other requests. In a fair class
-// it yields to tenants that have received less; elsewhere an early retry yields to new requests.
+// yields reports whether the request may have to leave tokens in the bucket for other requests. In
+// a fair class, a request leaves tokens for tenants that have received less service. In other
+// classes, an early retry leaves tokens for new requests.
 func (t *Ticket) yields() bool { return t.tenant.Fair() || t.mark.Repeat() }
 
 // payer returns the class that can pay for a request that must leave a reserve in the bucket, or
@@ -165,8 +166,9 @@ func (t *Ticket) payer(v bucket.View) int {
 	return t.mark.Payer(v, t.Request.Class, t.Request.Cost)
 }
 
-// yieldCause returns the cause of refusal for a request that no class can pay. It blames the
-// reserve (FairShare or Repeat) only if the buckets do hold enough tokens for the request itself.
+// yieldCause returns the cause of refusal for a request that had to leave tokens for other
+// requests, and that no class can pay for. The cause is FairShare or Repeat only if the buckets do
+// hold enough tokens for the request itself.
 func (t *Ticket) yieldCause(v bucket.View) cause.Cause {
 	if why := v.RefusalCause(t.Request.Class, t.Request.Cost); why != cause.Class {
 		return why
@@ -184,7 +186,7 @@ func (t *Ticket) yieldCause(v bucket.View) cause.Cause {
 const ownWait time.Duration = -1
 
 // count records the outcome. dominant is the cost under dominant resource fairness, in micro-units.
-// A retry of a refused request counts as early until wait has passed.
+// If the request was refused, a retry within the duration wait will count as an early retry.
 func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	l, r, again := t.Limiter, &t.Request, t.mark.Repeat()
 	if t.counted = r.Cost; t.why != cause.None {

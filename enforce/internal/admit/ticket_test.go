@@ -85,7 +85,7 @@ func TestARefusalCarriesItsCause(t *testing.T) {
 		{"above the tenant's limit", func() *enforce.Limiter { return fair(none, plain(5, 5)) }, acme(6), cause.TooLargeForTenant, enforce.CostOverBurst},
 		{"tenant's allowance", func() *enforce.Limiter { return fair(none, limiter(allowing(3), 50, 50)) }, acme(1), cause.TenantAllowance, enforce.TenantEmpty},
 	} {
-		for _, n := range []int{1, 2} { // one ticket gets its cause from take; two tickets get it from check
+		for _, n := range []int{1, 2} { // with one ticket the take step sets the cause; with two tickets the check step does
 			ts := []admit.Ticket{{Limiter: admit.Of(tc.l()), Request: tc.r}, {Limiter: admit.Of(plain(1000, 1000)), Request: acme(1)}}[:n]
 			for i := 0; i < 200 && admit.DecideAll(now, ts); i++ {
 			}
@@ -99,12 +99,12 @@ func TestARefusalCarriesItsCause(t *testing.T) {
 	}
 }
 
-// A stream may hold its ticket for minutes.
+// A streaming response may keep its ticket for minutes, during which the tenant can be evicted.
 func TestATicketWhoseTenantWasEvictedChargesNobodyElse(t *testing.T) {
 	l := admit.Of(bounded())
 	held := admit.Ticket{Limiter: l, Request: acme(1)}
 	held.Decide(sec)
-	others := make([]admit.Ticket, 8) // they fill the table
+	others := make([]admit.Ticket, 8) // these tenants fill the table
 	for i := range others {
 		others[i] = admit.Ticket{Limiter: l, Request: admit.Request{Cost: 1, Tenant: uint64(100 + i)}}
 		others[i].Decide(2 * sec)

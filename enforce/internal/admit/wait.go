@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// Work that waits for tokens counts as demand once, when it arrives. Again charges it later.
-// So peers learn of the demand early, and nothing is counted twice.
+// Work that waits for tokens counts as demand once, when it arrives. [Ticket.Again] charges it
+// later, without counting it a second time. Peers therefore receive the demand early.
 
 // Offer counts a request as demand without deciding on it. It counts nothing and returns false if
 // the request is invalid, or if one of the tenant's own limits would refuse it.
@@ -22,8 +22,8 @@ func (t *Ticket) Offer(now int64) (counted bool) {
 	return true
 }
 
-// Again decides on a request that was offered or refused before. It counts only an admission,
-// so it can be polled.
+// Again decides on a request that was passed to Offer or was refused before. It counts only an
+// admission, so it may be called repeatedly while the request waits.
 func (t *Ticket) Again(now int64) bool {
 	t.Request.Client = 0 // queued work is not an early retry
 	if t.resolve(now) {
@@ -37,7 +37,8 @@ func (t *Ticket) countAgain(now int64) {
 	r := &t.Request
 	t.tenant.CountAgain(now, int(t.core), t.why)
 	if t.why == cause.None {
-		// Before the stripe's counter, so that Repeats never counts this as an early retry.
+		// Increment this counter before the stripe's, so that a concurrent call of Repeats never
+		// counts the request as an early retry.
 		t.Limiter.waited[r.Class].units.Add(r.Cost)
 		t.stripe.CountAdmitted(r.Cost, true, int(t.from) != r.Class)
 	}
@@ -47,17 +48,18 @@ func (t *Ticket) countAgain(now int64) {
 // counted only once, with its final outcome. Until then, ReportWaiting counts it as demand.
 
 const (
-	// awaitedFor is how long a queue report stays valid. It spans a few admission attempts, and
-	// gives the demand estimate time to see the clients that retry.
+	// awaitedFor is how long the queue length passed to ReportWaiting stays valid. It spans a few
+	// admission attempts, and lasts until the demand estimate includes the clients that retry.
 	awaitedFor = int64(500 * time.Millisecond)
 	// reportPrecedence is how long a reported backlog cannot be replaced by a smaller one from
 	// another queue.
 	reportPrecedence = awaitedFor / 2
 )
 
-// ReportWaiting counts the queue behind a refused ticket as demand until the next attempt, which
-// follows after rest. Each queued call counts as if it were retried once a second. inLane is the
-// number of the tenant's calls, and inPool the number of all calls.
+// ReportWaiting counts the calls that are queued behind a refused ticket as demand, until the next
+// admission attempt. rest is the time until that attempt. Each queued call counts as if it were
+// retried once a second. inLane is the number of queued calls of the ticket's tenant, and inPool
+// the number of all queued calls.
 func (t *Ticket) ReportWaiting(now int64, rest time.Duration, inLane, inPool int) {
 	if !t.valid() {
 		return

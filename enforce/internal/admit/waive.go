@@ -1,8 +1,8 @@
 package admit
 
-// Waive removes units that a ticket has paid from the caller's accounts: allowances, the tenant's
-// own limit and its usage. The token buckets and the tenant's fair position stay charged, because
-// the capacity was consumed.
+// Waive credits units that a ticket has paid back to the allowances, to the tenant's own limit and
+// to the tenant's reported usage. The token buckets and the tenant's position in the fair order
+// stay charged, because the capacity was consumed.
 func (t *Ticket) Waive(now, units int64) {
 	if units = min(units, t.Request.Cost); units <= 0 || !t.paid() {
 		return

@@ -80,12 +80,12 @@ func OfBucket(rate allocator.Rate, size int64) Limit {
 	return Limit{Quota: size, Window: time.Duration(min(max(seconds, 1), maxSeconds)) * time.Second}
 }
 
-// maxSeconds caps a duration in seconds, far below overflow.
+// maxSeconds is the maximum of a reported duration, in seconds. It is far too small to overflow.
 const maxSeconds = math.MaxInt32
 
-// With returns l for a bucket that holds units and will be full after the given time. Reset is at
-// least the time in which the limit earns those units, so that a client that spreads them over
-// Reset does not exceed the limit.
+// With returns l with Remaining and Reset set for a bucket that holds the given units and will be
+// full after the duration full. Reset is at least the time in which the limit earns that many
+// units. A client that spreads its Remaining evenly over Reset therefore stays within the limit.
 func (l Limit) With(units int64, full time.Duration) Limit {
 	l.Remaining, l.Reset = units, full
 	if l.Quota > 0 && units > 0 {

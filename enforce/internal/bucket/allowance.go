@@ -11,7 +11,7 @@ import (
 // Purse) in each long window. A nil Allowance refuses nothing.
 type Allowance struct{ windows atomic.Pointer[[]Window] }
 
-// Window holds the current period of one length, such as today, and the period that follows it.
+// Window holds two consecutive allowance periods of the same length, such as today and tomorrow.
 type Window [2]struct {
 	Purse *Purse
 	Until int64
@@ -41,8 +41,8 @@ func (a *Allowance) load() []Window {
 
 var unsetWindows = make([]Window, 1) //nolint:gochecknoglobals // read only; a refusal must not allocate
 
-// covers reports whether the balance of every window covers cost. A balance that does not records
-// the refusal.
+// covers reports whether the balance of every window covers cost. If a balance is too low, the
+// refusal is recorded in that purse (see [Purse.Denied]).
 func (a *Allowance) covers(now, cost int64) bool { return a == nil || a.allCover(now, cost) }
 
 func (a *Allowance) allCover(now, cost int64) bool {
@@ -107,8 +107,8 @@ func (a *Allowance) wait(now, cost int64) (wait time.Duration) {
 	return wait
 }
 
-// wait returns how long a request should wait for one window, which ends after the given duration.
-// p may be nil.
+// wait returns how long a request should wait until the purse may cover its cost. ends is the time
+// until the purse's window ends. p may be nil.
 func (p *Purse) wait(cost int64, ends time.Duration) time.Duration {
 	if p == nil {
 		return refillTime
@@ -136,8 +136,8 @@ func (a *Allowance) Spent(now int64) bool {
 // Open reports whether the group's allowance has at least one unit left in every window.
 func (g *Group) Open(now int64) bool { return g.allowance.wait(now, 1) == 0 }
 
-// untimed replaces now in calls that have no timestamp. It selects the periods that were current at
-// the last Set.
+// untimed is passed as the current time by callers that have no timestamp. It selects the allowance
+// periods that were current at the last Set.
 const untimed = math.MinInt64
 
 // Purse is a node's local balance for one allowance window: the units that the node may spend

@@ -2,8 +2,8 @@ package bucket
 
 import "sync/atomic"
 
-// CountAdmitted counts admitted units. again means that they already counted as demand, and
-// borrowed that another class paid for them.
+// CountAdmitted counts admitted units. again means that the units were already counted as demand.
+// borrowed means that another class's tokens paid for them.
 func (c *Stripe) CountAdmitted(cost int64, again, borrowed bool) {
 	if again {
 		c.again.admitted.Add(cost)
@@ -70,8 +70,9 @@ func (g *Group) FirstAdmitted(class int) (sum int64) {
 	return sum
 }
 
-// correction is the sum of a class's cost adjustments. Counts includes that sum but must never
-// decrease, so after a refund it reports its previous maximum until later work exceeds it.
+// correction is the sum of a class's cost adjustments. Counts includes this sum, but its counters
+// must never decrease. So after a refund, Counts keeps reporting its previous maximum until later
+// work exceeds that maximum.
 type correction struct {
 	sum               atomic.Int64
 	offered, admitted atomic.Int64 // the highest values that Counts has reported

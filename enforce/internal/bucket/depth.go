@@ -7,17 +7,20 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// A bucket normally stores rate x burst. If that is only a request or two, it stores one of these
-// numbers of maximum-cost requests instead.
+// A bucket's size is normally rate x burst. If that is too small, the size is raised to a minimum,
+// which the following constants give as a number of maximum-cost requests.
 const (
-	// pairRequests lets a lending class keep half its bucket and still pay for a request, in its
-	// own bucket and in the budget's. This stays within the admission bound: if the budget's burst
-	// is below two requests, some class's burst is below one. A tenant's bucket has the same
-	// minimum, so that it does not overflow when the tenant's next request is slightly late.
+	// pairRequests is the minimum size of a lending class's bucket, and of the budget's bucket.
+	// With space for two requests, the half that is never lent can still pay for one. The larger
+	// budget bucket does not break the admission bound: if the budget's burst is below two
+	// requests, some class's burst is below one, and the bound allows an extra request for that
+	// case. A tenant's bucket has the same minimum, so that it does not overflow when the tenant's
+	// next request is slightly late.
 	pairRequests = 2
-	// DeepRequests is the size of a deep bucket. With random arrivals at twice its rate, such a
-	// bucket loses less than a thousandth of that rate to overflow. It is also large enough to
-	// prioritise requests by the tokens that they must leave.
+	// DeepRequests is the minimum size, in requests, of a deep bucket (see enforce.Leeway). If
+	// requests arrive at random at twice the refill rate, such a bucket loses less than a
+	// thousandth of its tokens to overflow. It is also large enough to prioritise requests, by
+	// making low-priority requests leave more tokens in it.
 	DeepRequests = 8
 )
 
@@ -26,15 +29,17 @@ type shape struct {
 	burst   time.Duration
 	largest int64 // units of the largest request
 	cores   int   // number of per-core stripes of each class
-	coarse  bool  // leases may pay without reading the clock
+	coarse  bool  // per-core token leases may be spent without reading the clock
 }
 
 // role lists the purposes of a bucket that affect its minimum size.
 type role struct {
 	lends  bool // the bucket lends to other classes, or is the budget's bucket of such classes
 	tenant bool // the bucket limits one tenant, and keeps its tokens while the rate is 0
-	sorts  bool // the bucket orders the keys of a fair tenant, and has no configured burst
-	deep   bool // the cluster allows deep buckets; see [Group.SetLeeway]
+	// The bucket limits a tenant of a fair class, has no configured burst, and must be large enough
+	// to prioritise the tenant's keys.
+	sorts bool
+	deep  bool // the cluster allows deep buckets; see [Group.SetLeeway]
 }
 
 // depth returns the size, in micro-units, of a bucket with rate r. It applies to the buckets of
@@ -60,8 +65,9 @@ func (sh shape) depth(r allocator.Rate, as role) uint64 {
 
 // line returns the credit function of a bucket with rate r, starting from the given credit.
 func (sh shape) line(r allocator.Rate, from point, as role) line {
-	// A lending class keeps half of its normal bucket size. A deep bucket does not raise that
-	// amount, because an idle class would then withhold tokens that a busy class needs.
+	// A lending class never lends half of its normal bucket size. That amount does not grow when
+	// the bucket is enlarged (deep), because an idle class would then withhold tokens that a busy
+	// class needs.
 	shallow := sh.depth(r, role{lends: as.lends})
 	return line{c0: from.credit, frac: from.frac, mult: slope(r), cap: sh.depth(r, as), kept: shallow - shallow/2, rate: r}
 }

@@ -47,14 +47,14 @@ type Group struct {
 
 	_       [64]byte
 	changes atomic.Uint64 // incremented to invalidate cached refusals; see refusal_cache.go
-	lost    atomic.Int64  // leased units that expired with their segment and were not refunded
+	lost    atomic.Int64  // units that were still leased to cores when their segment ended, and were not refunded
 	_       [64]byte
 
 	setting sync.Mutex // serialises changes of the share and guards what follows
 	steps   []Step     // the current schedule
 	newest  int64      // the latest timestamp passed to SetSchedule
 	last    int64      // the timestamp of the most recent SetSchedule call
-	behind  int        // consecutive SetSchedule calls with ascending timestamps before newest
+	behind  int        // number of consecutive SetSchedule calls whose timestamps ascended but were all earlier than newest
 }
 
 // spentCounter counts the credit that one bucket has spent. A group's counters are adjacent, so
@@ -89,7 +89,7 @@ func New(cfg Config, now int64) *Group {
 	for k, c := range cfg.TenantRates {
 		g.tenantRates[k] = newTenantRate(c, k, g.shape, now)
 	}
-	g.changes.Store(1) // 0 marks an invalid emptyPeriod
+	g.changes.Store(1) // start at 1, because 0 marks a cached refusal (emptyPeriod) as invalid
 	g.seg.Store(g.chain(make([]point, 1+cfg.Classes), now, Clean(now, nil, cfg.Classes)))
 	return g
 }
@@ -97,7 +97,8 @@ func New(cfg Config, now int64) *Group {
 // Classes returns the number of classes.
 func (g *Group) Classes() int { return g.classes }
 
-// Burst returns the duration for which a bucket can accumulate its rate.
+// Burst returns the bucket size as a duration: a bucket stores the tokens that it earns in this
+// time.
 func (g *Group) Burst() time.Duration { return g.shape.burst }
 
 // Largest returns the minimum size, in units, of every bucket with a positive rate.
@@ -190,8 +191,8 @@ func (g *Group) advance(now int64) *segment {
 	}
 }
 
-// clamp limits the tokens carried from s to n to the smaller of the two caps. Every
-// goroutine calls it before it tries to install n; it is idempotent.
+// clamp limits the tokens carried from segment s to its successor n to the smaller of the two
+// bucket sizes. Every goroutine calls clamp before it tries to install n; the call is idempotent.
 // See rules "no-fresh-burst" and "scaled-burst".
 func (g *Group) clamp(s, n *segment) {
 	for b := range g.spent {

@@ -3,18 +3,19 @@ package bucket
 // This file starts and ends the per-core token leases that stripe.go spends.
 
 const (
-	// A class's leases total at most 1/leaseShare of its bucket. A lower value makes
-	// refills rarer and the shared bucket smaller.
+	// The per-core leases of a class total at most 1/leaseShare of its bucket. With a lower value,
+	// leases are refilled less often, but fewer tokens remain in the bucket that all cores share.
 	leaseShare = 64
-	// Leases start only while the bucket is at least 1/leaseSpare full. A higher value
-	// makes them start and end more often.
+	// Per-core leases start only while the bucket is at least 1/leaseSpare full. With a higher
+	// value, leases start and end more often.
 	leaseSpare = 8
 	// leaseMin and leaseMax bound the size of a lease, in units. A lease must cover at least
 	// leaseCosts decisions.
 	leaseMin, leaseMax, leaseCosts = 64, 1 << 30, 8
 
-	// A core is busy with a class while it admits busyRun decisions within busyRun x
-	// busyEach nanoseconds. Contention then costs more than the smaller shared bucket does.
+	// A core counts as busy with a class while it admits busyRun requests within busyRun x busyEach
+	// nanoseconds. At that rate, avoiding contention is worth moving some of the bucket's tokens
+	// into per-core leases.
 	busyRun, busyEach = 1024, 1000
 )
 
@@ -61,8 +62,9 @@ func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) 
 	if g.seg.Load() == s {
 		return ok
 	}
-	// The share changed meanwhile, and endLeases may have missed this lease. End it here
-	// and drop its tokens, since a refund could credit the new share.
+	// The node's share changed in the meantime, and endLeases may have missed this lease. End the
+	// lease here and drop its tokens, because a refund could add them to the buckets of the new
+	// share.
 	left, _ = c.end()
 	g.lost.Add(left)
 	if ok {
@@ -74,7 +76,8 @@ func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) 
 // spare returns the minimum tokens that a bucket must hold for leases to begin.
 func (ln *line) spare() uint64 { return ln.cap / leaseSpare }
 
-// leaseIfBusy checks once in busyRun decisions whether the class should get leases.
+// leaseIfBusy checks, once every busyRun decisions, whether the class is busy enough for per-core
+// token leases, and starts them if so.
 func (c *Stripe) leaseIfBusy(g *Group, s *segment, now int64, class int, cost int64) {
 	n := c.admitted.Load()
 	if n-c.mark.Load() < busyRun*cost {
@@ -92,8 +95,9 @@ func (c *Stripe) leaseIfBusy(g *Group, s *segment, now int64, class int, cost in
 	}
 }
 
-// recall ends the leases of a set of classes and reports whether to try again. It returns
-// false if g.setting is taken, because the lock's owner is about to end all leases.
+// recall ends the per-core leases of the classes in a bit set, and reports whether the caller
+// should retry its decision. It returns false if g.setting is locked, because the lock's holder is
+// about to end all leases.
 func (g *Group) recall(now int64, s *segment, classes uint64) bool {
 	return s.leased&classes != 0 && g.recallSlow(now, s, classes)
 }
@@ -123,12 +127,12 @@ func (g *Group) changeLeases(now int64, more, less uint64) {
 	}
 }
 
-// endLeases ends every lease, refunds the valid ones and returns the current segment. g.setting
-// must be held.
+// endLeases ends every per-core lease, refunds the tokens of the unexpired ones, and returns the
+// current segment. g.setting must be held.
 //
 // Bucket sizes stay reduced until all leased tokens are back, so the total never exceeds the normal
-// size. If the segment ends first, the next one still starts on time, and late tokens act as a
-// Refund.
+// size. If the segment ends during the call, the next segment still starts on time, and tokens that
+// come back after that are treated like a Refund.
 func (g *Group) endLeases(now int64) *segment {
 	for {
 		s := g.advance(now)
@@ -145,7 +149,7 @@ func (g *Group) endLeases(now int64) *segment {
 			case left == 0:
 			case of == s:
 				g.giveBack(i&(1<<g.shift-1), left)
-			default: // the lease expired with its segment, whose tokens were clamped
+			default: // the lease expired with its segment; drop its tokens, since the next segment may have smaller buckets
 				g.lost.Add(left)
 			}
 		}

@@ -1,15 +1,16 @@
 package bucket
 
-// Reading the clock is the most expensive part of a decision. With Config.Coarse, a core
-// reads it for only one in eight leased units.
+// Reading the clock is the most expensive part of a decision. With Config.Coarse, a core that
+// spends leased tokens reads the clock for only one unit in eight.
 //
-// The other seven may be spent any time after their segment has ended. No rate is exceeded,
-// since they were charged in advance. No burst is exceeded, since the buckets of later
-// segments are smaller by that much. If a later bucket is too small for this, every
-// decision reads the clock.
+// The other seven units may therefore be spent at any time, even after their segment (an interval
+// of constant rates) has ended. No rate is exceeded, since the units were charged in advance. No
+// burst is exceeded, since the buckets of later segments are smaller by seven units per core. If a
+// later bucket is too small to shrink, every decision reads the clock.
 
-// clocklessMax is the maximum number of units that a lease pays between two clock readings. It is
-// one less than a power of two, so that the low bits of the lease's remainder count them.
+// clocklessMax is the maximum number of leased units that a core spends between two clock readings.
+// It is one less than a power of two, so that it can mask the lease's remaining units to give the
+// number left until the next reading.
 const clocklessMax = 7
 
 // Prepaid admits and counts a request from this core's leased tokens, without reading the clock.
@@ -56,7 +57,7 @@ func (s *segment) shrunkAfter(k int) bool {
 			return false
 		}
 	}
-	for i := range s.rest { // steps without a segment yet are safe only if their rates are unchanged
+	for i := range s.rest { // a future step that has no segment yet is known to be shrunk only if it has the same rates as s
 		if st := &s.rest[i]; st.Total != s.lines[0].rate || st.Classes[k] != s.lines[1+k].rate {
 			return false
 		}

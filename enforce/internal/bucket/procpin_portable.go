@@ -7,7 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// ProcPin imitates the runtime's with a sync.Pool. It is slower, and its numbers have gaps.
+// ProcPin imitates runtime.procPin with a sync.Pool. It is slower, and the processor numbers that
+// it returns have gaps.
 func ProcPin() int {
 	n := numbers.Get().(*int)
 	c := *n

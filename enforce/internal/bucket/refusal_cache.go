@@ -10,18 +10,19 @@ import (
 // class is certain to be empty. The cache is valid as long as tokens accrue only with time. Every
 // refund and change of share increments Group.changes, which invalidates the cache.
 
-// emptyPeriod is a cached refusal. Writers hold Stripe.filling, and set at to 0 during the update.
+// emptyPeriod is a cached refusal. A writer must hold Stripe.filling, and sets the field at to 0
+// while it updates the other fields.
 type emptyPeriod struct {
 	until   atomic.Int64  // the earliest time at which there may be a token
-	maximum atomic.Uint64 // the highest cost that it applies to << 8 | its cause
+	maximum atomic.Uint64 // packed as cost<<8 | cause: the highest cost to which the refusal applies, and its cause
 	at      atomic.Uint64 // the value of Group.changes when the entry was computed
 }
 
 // emptyPeriodMin is the shortest period without tokens that is worth caching, in nanoseconds.
 const emptyPeriodMin = 200
 
-// CachedRefusal returns the cached cause to refuse, or None if there is none. It may run before the
-// core's lease is tried, because no lease has tokens while the class is empty.
+// CachedRefusal returns the cause of a cached refusal that still applies, or None. It may be called
+// before the core's leased tokens are tried, because no lease has tokens while the class is empty.
 //
 // c.at must be read first. If a newer entry then overwrites the other fields, the result is still
 // valid.
@@ -36,8 +37,9 @@ func (c *Stripe) CachedRefusal(g *Group, now, cost int64) cause.Cause {
 	return cause.Cause(maximum)
 }
 
-// refuseEmpty returns and caches the cause of a refusal by k, the request's class or [Budget].
-// changes is the value of Group.changes from before the buckets were read.
+// refuseEmpty returns and caches the cause of a refusal. k is the bucket that lacked tokens: the
+// request's class or [Budget]. changes is the value of Group.changes from before the buckets were
+// read.
 func (c *Stripe) refuseEmpty(v View, class, k int, cost int64, changes uint64) cause.Cause {
 	why, maximum := v.RefusalCause(k, cost), int64(v.s.lines[1+k].cap)/Unit
 	switch why {
@@ -66,7 +68,8 @@ func (c *Stripe) refuseEmpty(v View, class, k int, cost int64, changes uint64) c
 	return why
 }
 
-// unitAt returns a time before which class k cannot have a full unit above kept.
+// unitAt returns a lower bound on the time at which class k's bucket holds a whole unit more than
+// kept micro-units.
 func (v View) unitAt(k int, kept uint64) int64 {
 	mult, lack := v.s.lines[1+k].mult, Unit+int64(kept)-v.Tokens(k)
 	switch {

@@ -18,8 +18,8 @@ type Step struct {
 }
 
 const (
-	// MaxRate is the highest rate a bucket can hold, 10^11 units per second;
-	// higher ones are enforced as this one.
+	// MaxRate is the highest rate that a bucket supports, 10^11 units per second. Higher rates are
+	// reduced to MaxRate.
 	MaxRate allocator.Rate = 100_000_000_000 * allocator.Unit
 
 	// MaxCost is the highest cost that a request can have, in units. No bucket can hold more.
@@ -33,9 +33,9 @@ const (
 	shift    = 36
 	fracMask = 1<<shift - 1
 
-	// gainMax bounds the credit one segment can grant and capMax a bucket's
-	// size. C-U is at most gainMax+capMax plus the refunds in flight: well
-	// within a signed word.
+	// gainMax is the maximum credit that a bucket can earn in one segment, and capMax is the
+	// maximum bucket size, both in micro-units. So earned minus spent credit is at most
+	// gainMax+capMax plus the refunds in flight, which easily fits in an int64.
 	gainMax = 1 << 61
 	capMax  = 1 << 60
 
@@ -59,8 +59,8 @@ type line struct {
 	clockless            uint64 // clocklessMax if leases may pay without reading the clock, else 0
 }
 
-// at returns the credit dt nanoseconds after the segment's start. It leaves the
-// carried fraction out: at most one micro-unit too little.
+// at returns the credit dt nanoseconds after the segment's start. It ignores ln.frac, so the result
+// is at most one micro-unit too low.
 func (ln *line) at(dt int64) uint64 {
 	hi, lo := bits.Mul64(ln.mult, uint64(dt))
 	return ln.c0 + (hi<<(64-shift) | lo>>shift)
@@ -87,11 +87,11 @@ type segment struct {
 	t0, until int64
 	lines     []line
 	next      *segment
-	// rest holds the remaining steps of the schedule if the chain was cut short (next is nil). Its
-	// first step applies at until.
+	// rest holds the steps of the schedule that have no segment yet. It is set only in the last
+	// segment of a chain (next is nil), and its first step begins at this segment's until.
 	rest []Step
-	// leased is the set of classes with leases. If there are any, exact is the same segment
-	// without leases.
+	// leased is the bit set of the classes that have per-core token leases. If it is not empty,
+	// exact is the same segment without leases, and so with the full bucket sizes.
 	leased uint64
 	exact  *segment
 }
@@ -111,9 +111,9 @@ func slope(r allocator.Rate) uint64 {
 	return q
 }
 
-// chain links the segments of a cleaned schedule, starting at t0 with the given
-// credit. It stops where the credit granted could grow past gainMax, and leaves
-// the remaining steps in the last segment.
+// chain builds the linked list of segments for a schedule returned by [Clean], starting at t0 with
+// the given credit. It stops before the credit earned could exceed gainMax, and stores the
+// remaining steps in the last segment's rest field.
 func (g *Group) chain(from []point, t0 int64, steps []Step) *segment {
 	sh, deep, capacity := g.shape, g.deep.Load(), g.capacity.Load()
 	steps = splitAtBorrowedExpiry(steps, capacity, t0)

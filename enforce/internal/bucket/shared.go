@@ -8,9 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// With a shared bucket, a node's buckets are sized by an assigned capacity instead of by their
-// rate. Package internal/gateway/sharedbucket keeps the sum of all nodes' capacities within the
-// limit, and moves tokens between the nodes.
+// With a shared bucket (one token bucket divided among the nodes), a node's bucket size is a
+// capacity assigned to the node, instead of rate x burst. Package internal/gateway/sharedbucket
+// keeps the sum of all nodes' capacities within the limit, and moves tokens between the nodes.
 
 // Shared reports whether the group is part of a shared bucket, and so is sized by an assigned
 // capacity.
@@ -122,8 +122,9 @@ func (v View) Deposit(class int, micro int64) {
 	g.changes.Add(1)
 }
 
-// PayAhead charges cost as Take does, and prepays ahead more units from the buckets of class k and
-// of the budget. Both must retain kept micro-units. It takes all or nothing.
+// PayAhead charges cost as Take does, and also takes a further amount, ahead units, from the
+// buckets of class k and of the budget. Both buckets must retain kept micro-units. It takes all or
+// nothing.
 func (v View) PayAhead(k int, cost, ahead, kept int64) bool {
 	if ahead > 0 && !v.draw(k, ahead*Unit, kept+cost*Unit, kept+cost*Unit) {
 		return false

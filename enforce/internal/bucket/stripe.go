@@ -5,24 +5,25 @@ import (
 	"sync/atomic"
 )
 
-// The fast path. To avoid contention on the shared buckets, each core counts on its own
-// stripe. For a busy class with a large bucket, each core also gets a lease: a batch of
-// tokens charged to class and budget in advance. A decision is then one compare-and-swap
+// This file has the fast path. To avoid contention between CPU cores, each core has its own
+// counters, called a stripe. For a busy class with a large bucket, each core also gets a lease: a
+// batch of tokens charged to class and budget in advance. A decision is then one compare-and-swap
 // and one add on the core's own cache line.
 //
 // Invariants:
 //
-//   - A lease is valid from the time it was charged to the end of its segment, and only
-//     while that segment is in force. Every change of share replaces the segment, so a
-//     lower share applies at once. prepaid.go has the one exception.
-//   - A segment with leases has its caps lowered by their maximum size, so leases do not
-//     widen the bound. Only a clock reading that goes back across the start of a lease can
-//     move tokens between windows, by that much time.
-//   - Leases are recalled before anything is refused, so no request fails for a token in
-//     another core's stripe.
-//   - Each lease has a new generation. If a goroutine reads the word, then from, span and
-//     seg, and then swaps the word successfully, all four belonged to one lease.
-//   - The goroutine that swaps a lease's remainder for zero is the only owner of those
+//   - A lease is valid from the time it was charged to the end of its segment (an interval of
+//     constant rates), and only while that segment is in force. Every change of share replaces the
+//     segment, so a lower share applies at once. prepaid.go has the one exception.
+//   - In a segment with leases, the bucket sizes are reduced by the maximum size of the leases, so
+//     leases do not increase the burst. There is one small error: if a timestamp goes back to
+//     before the start of a lease, tokens can shift in time by that difference.
+//   - Leases are recalled before anything is refused, so no request fails while another core's
+//     stripe has a token.
+//   - Each lease has a new generation number in Stripe.lease. If a goroutine reads Stripe.lease,
+//     then from, span and seg, and then swaps Stripe.lease successfully, all four values belonged
+//     to one lease.
+//   - The goroutine that swaps a lease's remaining units for zero is the only owner of those
 //     tokens.
 
 // Stripe holds one core's counters and token lease for one class. It fills two cache lines, because
@@ -30,7 +31,7 @@ import (
 type Stripe struct {
 	lease     atomic.Uint64           // generation << leftBits | units left
 	from      atomic.Int64            // the time at which the lease was charged
-	span      atomic.Uint64           // nanoseconds from then to the end of its segment
+	span      atomic.Uint64           // nanoseconds from the time in the field from to the end of the lease's segment
 	seg       atomic.Pointer[segment] // the segment under which the lease was charged
 	clockless atomic.Uint64           // clocklessMax if the lease may pay without reading the clock (prepaid.go), else 0
 	tally
@@ -38,7 +39,7 @@ type Stripe struct {
 
 	filling  atomic.Bool  // try-lock of refill and refuseEmpty
 	mark     atomic.Int64 // the admitted count at the last check by leaseIfBusy
-	markedAt atomic.Int64 // the time of that check
+	markedAt atomic.Int64 // the time of the last check by leaseIfBusy
 }
 
 // tally counts units. It shares the lease's cache line, which the core already owns.
@@ -76,13 +77,14 @@ func (g *Group) Stripe(class int) *Stripe {
 	return g.StripeOf(core, class)
 }
 
-// StripeOf is called directly by the fast paths, because the compiler cannot inline Stripe.
+// StripeOf returns the given core's stripe of a class. The fast paths call it directly, because the
+// compiler cannot inline [Group.Stripe].
 func (g *Group) StripeOf(core, class int) *Stripe {
 	return &g.stripes[(core&g.mask)<<(g.shift&63)+class]
 }
 
-// CanPay reports whether the stripe's lease is valid and covers cost, in units. It also returns the
-// lease word, which Pay must find unchanged.
+// CanPay reports whether the stripe's leased tokens are valid and cover cost, in units. It also
+// returns the value of c.lease, to be passed to Pay.
 func (c *Stripe) CanPay(g *Group, now, cost int64) (w uint64, ok bool) {
 	w = c.lease.Load()
 	return w, uint64(cost-1) < w&leftMask && // enough left, and cost is positive
@@ -97,7 +99,8 @@ func (c *Stripe) Spend(g *Group, now, cost int64) bool {
 		c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
 }
 
-// Pay takes cost from the lease word w that CanPay returned, unless the lease has changed since.
+// Pay takes cost from the stripe's leased tokens. It fails if c.lease no longer has the value w
+// that CanPay returned.
 func (c *Stripe) Pay(w uint64, cost int64) bool {
 	return c.lease.CompareAndSwap(w, w-uint64(cost))
 }

@@ -88,8 +88,8 @@ func (g *Group) Retire(now int64) Remains {
 			continue
 		}
 		g.changes.Add(1)
-		// Subtract what was spent after t while s was still in force. Later decisions find
-		// s replaced and undo their charge.
+		// Subtract the tokens that concurrent decisions spent after t, while segment s was still in
+		// force. Any later decision sees that s was replaced, and undoes its own charge.
 		for b := range left {
 			if late := int64(g.spent[b].used.Load() - n.lines[b].c0); late > 0 {
 				left[b] -= late

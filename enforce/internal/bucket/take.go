@@ -54,7 +54,7 @@ func (g *Group) TakeSlow(c *Stripe, now int64, class int, cost int64) (from int,
 			if from < 0 {
 				return -1, c.refuseEmpty(v, class, class, cost, changes)
 			}
-			kept = s.lines[1+from].kept // the budget must also retain the tokens that the lender keeps
+			kept = s.lines[1+from].kept // the budget's bucket must also retain the amount that the lending class may not lend
 		}
 		if !s.lines[0].has(&g.spent[0], dt, need+kept) {
 			if g.recall(now, s, math.MaxUint64) {
@@ -120,9 +120,9 @@ func (v View) Payer(class int, can func(k int, kept int64) bool) int {
 	return v.lender(class, can)
 }
 
-// lender returns the class of lowest priority that can pay and still keep half its bucket, or
-// -1. An idle class that becomes busy thus finds half its burst and its whole rate at once, and
-// nothing has to be recalled.
+// lender returns the lowest-priority class that can pay for the request and still keep its bucket
+// half full, or -1. Because of that half, an idle class that becomes busy immediately has half its
+// burst and its entire rate, and no lent tokens have to be taken back.
 func (v View) lender(class int, can func(k int, kept int64) bool) int {
 	g := v.g
 	if g.borrows == nil || !g.borrows[class] {
@@ -153,8 +153,8 @@ func (v View) pay(from int, cost int64, kept uint64) bool {
 		g.untake(1+from, need)
 		return false
 	}
-	// If the share changed meanwhile, undo the charge: the difference may already be lent to
-	// a peer.
+	// If the node's share changed in the meantime, undo the charge, because the rate that the node
+	// gave up may already be lent to a peer.
 	if g.seg.Load() != v.s || !g.allowance.take(v.now, cost) {
 		g.giveBack(from, cost)
 		return false
@@ -213,8 +213,8 @@ func (g *Group) Refund(from int, cost int64) {
 // is adjusted instead.
 func (g *Group) Adjust(now int64, class, from int, delta int64) { g.Settle(now, class, from, delta, 0) }
 
-// Settle is Adjust for a request that has already prepaid ahead units of delta with
-// [View.PayAhead].
+// Settle is Adjust for a request that has already paid part of delta through [View.PayAhead]. ahead
+// is that part, in units.
 func (g *Group) Settle(now int64, class, from int, delta, ahead int64) {
 	for s := g.successor.Load(); s != nil; s = g.successor.Load() {
 		g, class, from = s.next, s.follow(class), s.follow(from)

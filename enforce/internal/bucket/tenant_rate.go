@@ -26,8 +26,9 @@ type TenantRateConfig struct {
 // percentage of the class's rate. The caller tracks each tenant's spent credit in a [keyed.Table].
 //
 // A percentage applies to the largest of the class's current share, its base rate and the rate that
-// it could obtain (reach). With the current share alone, a lone tenant's limit would cap the
-// class's demand, the share would follow that demand, and both would shrink to zero.
+// it could obtain (reach). The current share alone would not do. If the class had a single tenant,
+// that tenant's limit would cap the class's demand, the share would fall to that demand, and both
+// would shrink to zero.
 type TenantRate struct {
 	line    atomic.Pointer[tenantLine] // the credit function for the newest segment
 	reach   atomic.Int64               // enforce.Leeway.Reach of the class
@@ -46,9 +47,9 @@ type tenantLine struct {
 	start uint64 // the initial tokens of a new tenant
 }
 
-// lateMax is the longest that a caller may be paused between reading the clock and deciding without
-// mistaking a tenant's empty bucket for a full one. A tenant's debt is also limited to this
-// duration's worth of its rate.
+// lateMax is the maximum tolerated delay between reading the clock and deciding. With an older
+// timestamp, a tenant's empty bucket could be mistaken for a full one. A tenant's debt is also
+// limited to the tokens that it earns in lateMax.
 const lateMax = time.Hour
 
 func newTenantRate(c TenantRateConfig, class int, sh shape, now int64) *TenantRate {
@@ -66,8 +67,8 @@ func newTenantRate(c TenantRateConfig, class int, sh shape, now int64) *TenantRa
 	return p
 }
 
-// newLine completes ln with a new tenant's initial tokens, which are the configured burst. The
-// extra size that [shape.depth] adds to small buckets starts empty.
+// newLine returns ln together with the initial tokens of a new tenant, which are rate x burst. If
+// [shape.depth] made a small bucket larger than that, the extra space starts empty.
 func (p *TenantRate) newLine(s *segment, ln line) *tenantLine {
 	units, _ := wide.Earned(int64(ln.rate), p.shape.burst)
 	start := uint64(min(units, capMax/Unit) * Unit)
@@ -101,8 +102,9 @@ func (p *TenantRate) Terms(v View, cost int64) keyed.Terms {
 	return keyed.Terms{Credit: ln.at(max(v.now-t0, 0)), Cap: ln.cap, Late: ln.late, Start: ln.start, Need: uint64(cost * Unit)}
 }
 
-// Current and Credit together replace Terms on the fast path; they are split so that the compiler
-// can inline them. dt is negative if the line does not apply at now.
+// Current returns the tenants' credit function and the time since its start. dt is negative if the
+// function does not apply at now. On the fast path, Current and Credit together replace Terms; they
+// are separate so that the compiler can inline them.
 func (p *TenantRate) Current(g *Group, now int64) (ln *tenantLine, dt int64) {
 	if ln = p.line.Load(); ln.seg == nil {
 		return ln, now
@@ -117,8 +119,8 @@ func (p *TenantRate) Current(g *Group, now int64) (ln *tenantLine, dt int64) {
 // TenantRate.Current.
 func (ln *tenantLine) Credit(dt int64) (credit, size uint64) { return ln.at(dt), ln.cap }
 
-// follow installs and returns the line of segment s. If s is outdated, it returns the
-// current line.
+// follow installs and returns the tenants' credit function for segment s. If s is outdated, it
+// returns the credit function that is already installed.
 func (p *TenantRate) follow(g *Group, s *segment) *tenantLine {
 	for {
 		old := p.line.Load()
@@ -182,16 +184,16 @@ func (p *TenantRate) TimeAtFixedRate(amount int64) time.Duration {
 	return time.Duration(timeFor(amount, p.line.Load().mult))
 }
 
-// Quota describes a tenant's bucket of the given size that holds have micro-units. The reported
-// tokens are capped at maximum units.
+// Quota describes a tenant's bucket. size is the bucket's size and have is its content, both in
+// micro-units. The reported tokens are capped at maximum, in units.
 func (p *TenantRate) Quota(v View, size uint64, have, maximum int64) Quota {
 	ln := p.lineAt(v.Rate(p.class), point{})
 	ln.cap = size
 	return ln.quota(have, maximum)
 }
 
-// Continues reports whether p has the same settings as the predecessor's old, so that the tenants'
-// buckets stay valid. Either may be nil.
+// Continues reports whether p has the same settings as old, the per-tenant rate of the previous
+// limiter. If so, the tenants' buckets stay valid. Either may be nil.
 func (p *TenantRate) Continues(old *TenantRate) bool {
 	return p != nil && old != nil && p.shape.burst == old.shape.burst && p.cfg.Rate == old.cfg.Rate && p.cfg.Share == old.cfg.Share
 }

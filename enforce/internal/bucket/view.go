@@ -11,8 +11,8 @@ import (
 // Budget stands for the budget's own bucket where a method takes a class k.
 const Budget = -1
 
-// NoToken is the wait when the share is 0 or the cost exceeds the bucket. It is finite because
-// shares follow demand within about a second.
+// NoToken is the retry delay when the node's share is 0 or the cost exceeds the bucket's size. The
+// delay is finite because the share adapts to demand within about a second.
 const NoToken = 10 * time.Second
 
 // waitMax caps every wait that is reported to a client.
@@ -31,8 +31,8 @@ func (g *Group) At(now int64) View { return View{g, g.at(now), now} }
 // Now returns the view's timestamp.
 func (v View) Now() int64 { return v.now }
 
-// Fresh advances a stale view to the start of its segment, so that no wait is reported for tokens
-// that are already available.
+// Fresh returns the view with its timestamp raised to the start of the current rates (segment), if
+// it is older. Otherwise a wait could be reported for tokens that are already available.
 func (v View) Fresh() View { return View{v.g, v.s, max(v.now, v.s.t0)} }
 
 // dt returns the nanoseconds since the segment's start, or 0 for a stale timestamp.
@@ -56,8 +56,8 @@ func (v View) Has(k int, amount int64) bool {
 	return v.s.lines[1+k].has(&v.g.spent[1+k], v.dt(), uint64(amount))
 }
 
-// NearFullParts defines the top 1/NearFullParts of a bucket. No fairness reserve extends into that
-// part, so a request that can be paid from it needs no fairness check.
+// The top 1/NearFullParts of a bucket is never reserved for other tenants of a fair class. A
+// request that can be paid from that part therefore needs no fairness check.
 const NearFullParts = 32
 
 // NearlyFull reports whether a class and the budget can both pay cost from the top 1/NearFullParts
@@ -69,8 +69,8 @@ func (g *Group) NearlyFull(now int64, class int, cost int64) bool {
 	return ln.has(&g.spent[1+class], dt, need) && s.lines[0].has(&g.spent[0], dt, need)
 }
 
-// Recall ends the per-core leases of a class, which reduce its bucket size, and reports whether the
-// caller should retry.
+// Recall ends the per-core token leases of a class, which restores the full size of its bucket. It
+// reports whether the caller should retry its decision.
 func (v View) Recall(class int) bool { return v.g.recall(v.now, v.s, 1<<class) }
 
 // Quota is enforce.Quota.
@@ -100,8 +100,8 @@ func (v View) Quota(class int) Quota {
 	return q
 }
 
-// quota describes a bucket that holds have micro-units. The reported tokens are capped at maximum
-// units.
+// quota describes a bucket whose content is have, in micro-units. The reported tokens are capped at
+// maximum, in units.
 func (ln *line) quota(have, maximum int64) Quota {
 	q := Quota{Rate: ln.rate, Cap: int64(ln.cap) / Unit, Tokens: max(0, min(have/Unit, maximum)), Full: NoToken}
 	if ln.mult > 0 {

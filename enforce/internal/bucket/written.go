@@ -42,7 +42,8 @@ func (v View) Limit(class int, q Quota) binding.Limit {
 	return binding.OfBucket(q.Rate, q.Cap).With(q.Tokens, q.Full)
 }
 
-// asWritten returns the limit of the first class, for its unit and window.
+// asWritten returns the configured limit of the first class. Callers use only its unit and window,
+// which are the same for all classes.
 func (g *Group) asWritten() binding.Limit {
 	if w := g.written.Load(); w != nil {
 		return w.Classes[0]
