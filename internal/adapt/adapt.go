@@ -76,10 +76,13 @@ type Settings struct {
 	// threshold is derived from the latency without load.
 	Latency time.Duration
 
-	// Only a Tracker sets the remaining fields. slack is the minimum delay that counts as a queue.
-	// trialDelay is how long latency must be high before the rate is lowered as a trial. weight is
-	// the number of requests that each observed request represents. hurry means that a queue seems
-	// to be forming, so steps are shortened.
+	// Only a Tracker sets the remaining fields:
+	//
+	//   - slack is the minimum delay that counts as a queue.
+	//   - trialDelay is how long latency must be high before the rate is lowered to test for a
+	//     queue.
+	//   - weight is the number of requests that each observed request represents.
+	//   - hurry means that a queue seems to be forming, so the estimator's steps are shortened.
 	slack, trialDelay time.Duration
 	weight            int64
 	hurry             bool
@@ -112,7 +115,7 @@ func (w Reason) String() string {
 	return [numReasons]string{"unlimited", "throttling", "queueing", "stated", "loaded", "paused", "recovering"}[w]
 }
 
-// Words completes "the limit is lowered because ...".
+// Words returns a clause that completes the sentence "the limit is lowered because ...".
 func (w Reason) Words() string {
 	return [numReasons]string{
 		"", "the origin throttles requests", "requests queue up at the origin",

@@ -1,18 +1,19 @@
 package adapt
 
 // callers detects throttling that affects only some tenants or models, using a few counters that
-// can be summed over nodes. Each bit of a [HashCaller] result splits all callers into two sides. If
-// only one caller is throttled, some bit almost certainly has a side that is served and never
-// throttled.
+// can be summed over nodes. Each bit of a [HashCaller] result splits all callers into two groups.
+// If only one caller is throttled, then for some bit, the group without that caller almost
+// certainly has served requests and no throttled ones.
 //
-// Entry 0 counts all callers, and entry b+1 counts those with bit b set, in sixteenths of a
-// response.
+// Entry 0 counts the responses of all callers, and entry b+1 those of the callers with bit b set.
+// The unit is a sixteenth of a response.
 type callers [1 + callerBits]struct{ served, throttled int64 }
 
 const (
 	callerBits, callerUnit = 8, 16
-	// A side counts as spared if it got less than a tenth of its expected throttled responses, and
-	// at least sparedThrottles were expected.
+	// A group of callers counts as exempt from throttling (spared) if it got less than a tenth of
+	// the throttled responses that its traffic would predict, and at least sparedThrottles were
+	// predicted.
 	sparedThrottles = 10
 )
 
@@ -44,9 +45,10 @@ func (c *callers) fade() {
 	}
 }
 
-// someSpared reports whether the origin serves some callers while it throttles others. With
-// unproven, it is enough that a side had no throttled response although one was expected. That is
-// for decisions which would remove the traffic that could supply stronger evidence.
+// someSpared reports whether the origin serves some callers while it throttles others. If unproven
+// is set, weaker evidence suffices: a group of callers had no throttled response although one was
+// expected. Set unproven before a decision that would stop the traffic, since no stronger evidence
+// could then arrive.
 func (c *callers) someSpared(unproven bool) bool {
 	all := c[0]
 	spared := func(served, throttled int64) bool {

@@ -8,14 +8,16 @@ import (
 const (
 	// clockSlack is added to every interval, because an observer's clock moves only once a tick.
 	clockSlack = time.Second
-	// After the rate limit headers have contradicted each other, they are ignored for minIgnore.
-	// Each further contradiction quadruples that time, up to maxIgnore. So a quota that the origin
-	// has raised once has little effect.
+	// After the rate limit headers of two responses have contradicted each other, such headers are
+	// ignored for minIgnore. Each further contradiction quadruples that time, up to maxIgnore. So a
+	// single contradiction, as when the origin raises a quota, has little effect.
 	minIgnore, maxIgnore = 2 * time.Second, 5 * time.Minute
-	// compareFor is how long one response serves as the reference for later ones.
+	// compareFor is how long the quota reported in one response is kept for comparison with later
+	// responses.
 	compareFor = 10 * time.Second
-	// In a window of up to shortWindow, a reset could explain nearly any remaining count. Such a
-	// quota is used only after spentResponses consecutive responses have shown it exhausted.
+	// If an origin's quota resets at least every shortWindow, nearly any remaining count is
+	// plausible, so the headers cannot be checked against each other. Such a quota is used only
+	// after spentResponses consecutive responses have shown it exhausted.
 	shortWindow, spentResponses = 2 * time.Second, 8
 	// unstatedWindow is the assumed refill time of a quota whose headers have no reset time.
 	unstatedWindow = 10 * time.Second
@@ -34,7 +36,8 @@ type Mark struct{ ended, served int64 }
 type coverage struct {
 	reference reference
 	window    time.Duration // the longest reset time seen together with the reference's limit
-	// refilled is how much the quota has risen beyond its refill rate, as of the reference.
+	// refilled is how much more the quota has risen than its refill rate explains, up to the
+	// response in the field reference.
 	refilled int64
 	spentRun int // consecutive responses that showed the quota nearly empty
 	ranOut   bool
@@ -45,12 +48,14 @@ type coverage struct {
 	refusedAt    int64
 }
 
-// reference is the reported quota that later ones are compared with.
+// reference is the quota from one response's rate limit headers, with which later responses are
+// compared.
 type reference struct {
 	Quota
 	sent, answered int64
-	// after counts the responses up to this one. after.served includes the requests that were in
-	// flight then, because the origin may have charged them earlier.
+	// after holds the observer's response counts when this response arrived. after.served also
+	// includes the requests that were still in flight, because the origin may already have charged
+	// them.
 	after Mark
 }
 
@@ -59,8 +64,9 @@ type statement struct {
 	reference
 	began  Mark
 	served bool
-	// tokens means that the origin's charge varies between requests. alike means that the recent
-	// requests have identical attributes.
+	// tokens means that the quota counts model tokens, so the origin's charge varies between
+	// requests. alike means that the recent requests have identical attributes, such as caller and
+	// route.
 	tokens, alike bool
 }
 
@@ -99,20 +105,23 @@ func (c *coverage) refusedSome(now int64) {
 	c.spentRun, c.ranOut, c.sawRefusal, c.refusedAt = 0, false, true, now
 }
 
-// contradicted reports whether a recent contradiction still counts.
+// contradicted reports whether the rate limit headers are being ignored because they recently
+// contradicted each other.
 func (c *coverage) contradicted(now int64) bool { return c.ignoredFor > 0 && now < c.ignoredUntil }
 
 func (c *coverage) restart(s *statement) {
 	c.reference, c.window, c.refilled, c.ranOut = s.reference, s.Reset, 0, false
 }
 
-// contradicts reports whether the reference and s cannot both come from a single counter. It also
-// makes s the reference if that makes the next comparison more precise.
+// contradicts reports whether the quota in s and the earlier one in c.reference cannot both come
+// from a single counter at the origin. It also makes s the new reference if that makes the next
+// comparison more precise.
 func (c *coverage) contradicts(s *statement) bool {
 	old := &c.reference
 	elapsed := time.Duration(s.answered - old.sent)
 	stale := time.Duration(s.answered-old.answered) > compareFor
-	// The headers describe a different policy, which has become the tightest.
+	// The limit has changed, so the headers now describe another of the origin's policies. The two
+	// reports cannot be compared.
 	if s.Limit != old.Limit && (s.Fixed || s.Limit == 0 || old.Limit == 0) {
 		if stale {
 			c.restart(s)

@@ -3,14 +3,17 @@ package adapt
 import "time"
 
 const (
-	// A step lasts between shortestStep and longestStep. Within that range, it lasts until it has
-	// stepResponses responses and, while the origin is queueing, for two latencies.
+	// One step of the estimator collects responses for between shortestStep and longestStep. Within
+	// that range, it lasts until it has stepResponses responses. While the origin is queueing, it
+	// also lasts at least twice the baseline latency.
 	shortestStep, longestStep = 950 * time.Millisecond, 20 * time.Second
 	stepResponses             = 20
-	// Each step without a sign of overload raises the growth per step, from minGrowth up to
-	// maxGrowth. At boldGrowth, the origin's capacity has clearly changed.
+	// Growth is the fraction by which the rate rises in one step. Each step without a sign of
+	// overload raises the growth, from minGrowth up to maxGrowth. Once the growth reaches
+	// boldGrowth, the origin's capacity has clearly risen.
 	minGrowth, boldGrowth, maxGrowth = percent / 2, 8 * percent, One
-	// idleGrowth is the maximum growth per second of a rate of which less than half is used.
+	// idleGrowth is the maximum growth of the rate per second while traffic uses less than half of
+	// the rate.
 	idleGrowth = 5 * percent
 )
 
@@ -77,8 +80,8 @@ func (e *Estimator) State(now, stepped int64, set Settings) State {
 	return s
 }
 
-// Due reports whether the sums already had enough data for a step at the duration ago before their
-// end.
+// Due reports whether the next step is due. With ago above 0, it reports whether the sums already
+// had enough data that long before their end.
 func (e *Estimator) Due(s *Sums, ago time.Duration) bool {
 	length := s.length - ago
 	switch {
@@ -96,13 +99,13 @@ func (e *Estimator) Due(s *Sums, ago time.Duration) bool {
 	return mulDiv(max(s.responses(), s.counts[begun]), int64(length), int64(s.length)) >= enough
 }
 
-// tooShort reports whether a step of this length is too short to show the effect of the previous
-// step on a queue.
+// tooShort reports whether a step of this length is too short to show how the previous change of
+// the rate affected the origin's queue.
 func (e *Estimator) tooShort(length time.Duration) bool {
 	return e.phase > trying && length < 2*duration(e.baseline)
 }
 
-// step is the input of the rules. Its rates are in the budget's units.
+// step is the input of the estimator's rules for one step. Its rates are in the budget's units.
 type step struct {
 	*Sums
 	Settings
@@ -170,8 +173,8 @@ func (e *Estimator) measure(sums *Sums, set Settings) step {
 	}
 	s := step{
 		Sums: sums, Settings: set, weight: cost, sent: Scale(sums.sent, cost), served: Scale(sums.served, cost),
-		// A rejection arrives immediately, whereas a response may take a minute, so accepted is
-		// known sooner than served.
+		// accepted is the rate sent minus the rate rejected. It is known sooner than served,
+		// because a rejection arrives immediately, whereas a successful response may take a minute.
 		accepted: Scale(sums.sent-sums.throttled, cost),
 	}
 	s.rate = Scale(s.Limit, e.factor(set))
@@ -204,12 +207,12 @@ func (e *Estimator) grow(s *step) proposal {
 	return proposal{s.rate + Scale(s.rate, e.growth) + 1, reason}
 }
 
-// gain returns how much a step without overload adds to the growth. The effect of a new rate shows
-// up to two seconds later, because the origin's bucket or queue must fill and the reports must
-// arrive. So near the known capacity, the growth doubles at most once in that time; otherwise each
-// probe would overshoot badly.
+// gain returns how much a step without overload adds to the rate's growth per step. The effect of a
+// new rate shows up to two seconds later, because the origin's bucket or queue must fill and the
+// nodes' reports must arrive. So near the known capacity, the growth doubles at most once in two
+// seconds; otherwise each attempt to raise the rate would overshoot badly.
 func (e *Estimator) gain(s *step) int64 {
-	if e.growth >= boldGrowth || s.slack > 0 { // a tracker's growth is small anyway
+	if e.growth >= boldGrowth || s.slack > 0 { // slack is set only by a Tracker, whose growth is capped at a small value anyway
 		return e.growth
 	}
 	return min(e.growth, mulDiv(e.growth, int64(s.length), int64(2*time.Second)))

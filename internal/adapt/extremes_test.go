@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Without a capacity or a budget, one millionth of a backend's ceiling is about a request a second.
+// A backend without a configured capacity or a budget has a maximum of a million requests per
+// second, so one millionth of it, the resolution of the factor, is about one request per second.
 func TestABackendFarBelowItsCeilingRecovers(t *testing.T) {
 	set := Settings{Limit: 1e6 * One, Written: 1e6 * One, Min: 1}
 	tracker := NewTracker(0, 1)
@@ -39,7 +40,8 @@ func TestAWindowOfRequestsCountsForABudgetInBytes(t *testing.T) {
 	}
 }
 
-// A step may last 20 s, and a peer's reports may be a minute apart.
+// The counters must not wrap between two readings, although a step may last 20 s and a peer's
+// reports may be a minute apart.
 func TestAmpleQuotaHeadersLowerNothingHoweverManyResponsesAStepHas(t *testing.T) {
 	plenty := Quota{Known: true, Limit: 1e9, Remaining: 1e9 - 1, Reset: time.Second, Fixed: true}
 	o := NewObserver(false)

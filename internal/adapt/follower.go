@@ -9,8 +9,8 @@ const (
 	// A peer that stops reporting is assumed to continue at its last rates until lateAfter, and is
 	// evicted after evictAfter.
 	lateAfter, evictAfter = 3 * time.Second, time.Minute
-	// A node waits authorGrace for the author of the last step to compute the next one, so that two
-	// nodes rarely compute the same step.
+	// A node waits authorGrace before it computes the estimator's next step, unless it computed the
+	// last step itself. So two nodes rarely compute the same step.
 	authorGrace = 700 * time.Millisecond
 	// minLatencyWindow is the minimum time for which a node's lowest latency stays in its report.
 	minLatencyWindow = 400 * time.Millisecond
@@ -75,8 +75,9 @@ func (f *Follower) Receive(now int64, peer uint64, r Report) {
 	}
 }
 
-// take computes the next step. The start of a queue drain advances the step number by several, so
-// that steps which other nodes compute before they receive it do not undo it.
+// take computes the estimator's next step. If that step begins to drain the origin's queue, the
+// step number advances by four. The decision then wins over the steps that other nodes compute
+// before they receive it.
 func (d *decision) take(sums *Sums, set Settings, author int64) {
 	e, steps := &d.estimator, int64(1)
 	wasCalm := e.phase == calm
@@ -171,7 +172,7 @@ func (f *Follower) sums(now int64) Sums {
 	return sums
 }
 
-// open starts counting for the next step.
+// open starts a new step: later sums include only the responses from this time on.
 func (f *Follower) open(now int64) {
 	f.opened = now
 	f.observer.fade()

@@ -87,7 +87,7 @@ func (r headers) tightest(families ...family) (q Quota) {
 
 func (r headers) quota(f family) (q Quota) {
 	if q.Remaining, q.Known = count(r.value(f.remaining)); q.Known {
-		limit, _, _ := strings.Cut(r.value(f.limit), ",") // early IETF drafts add the policies
+		limit, _, _ := strings.Cut(r.value(f.limit), ",") // early IETF drafts append the policies after a comma
 		q.Limit, _ = count(limit)
 		q.Reset = r.reset(r.value(f.reset))
 	}
@@ -109,9 +109,10 @@ func (r headers) window() Quota {
 	return q
 }
 
-// structured reads `RateLimit: "name";r=5;t=30` or the later `RateLimit: "name";a=5;w=30`, with
-// `RateLimit-Policy: "name";q=100;w=60`, and the earlier `RateLimit: limit=100, remaining=5, reset=30`.
-// Of several, the slowest counts.
+// structured parses the IETF's RateLimit header, in any of three forms: `"name";r=5;t=30`, the
+// later `"name";a=5;w=30`, and the earlier `limit=100, remaining=5, reset=30`. The first two take
+// their limit from `RateLimit-Policy: "name";q=100;w=60`. If the header lists several quotas,
+// structured returns the one that allows the lowest rate.
 func (r headers) structured() (q Quota) {
 	field := r.list("Ratelimit")
 	if field == "" {
@@ -137,7 +138,8 @@ func (r headers) structured() (q Quota) {
 	return q
 }
 
-// policy returns the item of RateLimit-Policy that has the name of an item of RateLimit.
+// policy returns the item of the RateLimit-Policy header whose name matches the given item of the
+// RateLimit header.
 func (r headers) policy(item string) string {
 	name, _, _ := strings.Cut(item, ";")
 	for policy := range strings.SplitSeq(r.list("Ratelimit-Policy"), ",") {
@@ -190,8 +192,9 @@ func (r headers) reset(v string) time.Duration {
 	return d
 }
 
-// until returns the time until at. It uses our clock, which has sub-second precision, unless the
-// origin's Date header differs from it by more than two seconds.
+// until returns the time until at. It uses this node's clock, which has sub-second precision. If
+// the response's Date header differs from that clock by more than two seconds, it uses the Date
+// header instead.
 func (r headers) until(at time.Time) time.Duration {
 	now := r.wall
 	if v := r.value("Date"); v != "" {

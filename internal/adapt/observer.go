@@ -20,16 +20,17 @@ const (
 	left
 	size
 	paced   // responses that report the remainder of a fixed window
-	pace    // in thousandths of a request per second; in bytes it would overflow the counter
+	pace    // sum of the rates that those windows allow, in thousandths of a request per second; rates in bytes would overflow
 	loads   // responses with a load report
 	load    // sum of their utilizations, in thousandths
 	untimed // responses that count as served, but have no latency
 	counters
 )
 
-// counts holds an Observer's counters. They wrap at countMask, which keeps a report short. A
-// difference is correct as long as less than half of that range was added: eight million responses
-// at one node, even if each reports the maximum remainder.
+// counts holds an Observer's counters. They wrap at countMask, which keeps a report short. The
+// difference between two readings is correct as long as less than half of that range was added in
+// between. That allows eight million responses at one node, even if each reports the largest
+// possible remaining quota.
 type counts [counters]uint64
 
 const countMask = 1<<56 - 1
@@ -85,7 +86,7 @@ func (o *Observer) End(out Outcome) {
 		ours, other = other, ours
 	}
 	if out.Verdict == Throttled && ours.ample() && other.spent() {
-		out.Verdict = Nothing // the other quota (requests or tokens) is exhausted, so the budget for that quota adapts
+		out.Verdict = Nothing // the origin rejected it under its other quota (requests or tokens), which another budget follows
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -133,8 +134,8 @@ func (o *Observer) serve(out *Outcome, cost int64) {
 	if o.minLatency == 0 || out.Latency < o.minLatency {
 		o.minLatency = max(out.Latency, 1)
 	}
-	// Do not count small requests as evidence of spared callers: they slip through a token limit
-	// that stops large requests, whoever sends them.
+	// Do not count a small served request as evidence that its caller is exempt from throttling.
+	// Small requests slip through a token limit that stops large ones, whoever sends them.
 	if 2*cost >= o.refusedCost {
 		o.callers.add(out.CallerHash, served)
 		o.refusals.Served(o.now, &out.Scope)
@@ -158,8 +159,8 @@ func (o *Observer) throttle(out *Outcome, cost int64) {
 	}
 }
 
-// state adds a quota from the response headers to the counters. One unit of the quota equals worth
-// units of the budget.
+// state adds a quota from the response headers to the counters. The parameter worth is the number
+// of budget units in one unit of the quota.
 func (o *Observer) state(q Quota, worth int64) {
 	// Cap the values at far more than any step can use, so that the sums do not wrap.
 	const plenty = 1 << 32

@@ -51,8 +51,8 @@ func (o *Origin) Pause(now int64) (left time.Duration, paused bool) {
 	return time.Duration(max(until-now, 0)), until != 0
 }
 
-// Follow counts an admitted request whose attempts a frontend will report. paid is its initial
-// charge in units.
+// Follow counts an admitted request for which a frontend will report the origin's responses. paid
+// is the request's initial charge in units.
 func (o *Origin) Follow(paid int64) {
 	o.calls.Add(1)
 	o.paid.Add(paid)
@@ -104,8 +104,8 @@ func (o *Origin) NoteCost(cost int64) {
 // UsualCost returns the average cost of recently served requests, or 0 before the first.
 func (o *Origin) UsualCost() int64 { return (o.usualCost.Load() + costScale/2) / costScale }
 
-// Probed records the response to a health probe, but only if no frontend sees real responses. Mixed
-// with real responses it would mislead, because a probe is much faster.
+// Probed records the response to a health probe, but only if no frontend sees the responses to real
+// requests. Mixing the two would distort the latency, because a probe is much faster.
 func (o *Origin) Probed(out Outcome) {
 	if o.unobserved.Load() {
 		out.Cost = o.UsualCost()

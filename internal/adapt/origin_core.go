@@ -28,9 +28,9 @@ func (o *Origin) Observe(observer *Observer) {
 	o.counted.admitted, o.counted.calls, o.counted.paid = o.admitted(), o.calls.Load(), o.paid.Load()
 }
 
-// Tally reports to the observer how many requests were admitted since the last call. It estimates
-// that number from the admitted units for frontends that see no responses, so that adapt adds no
-// cost to their decisions.
+// Tally reports to the observer how many requests were admitted since the last call. Frontends that
+// see no responses do not count their requests, so that adapt adds no cost to their decisions.
+// Tally estimates the number of those requests from the admitted units.
 func (o *Origin) Tally(now int64) {
 	was, is := o.counted, &o.counted
 	is.admitted = o.admitted() // read first, or a concurrent request would appear unobserved
@@ -51,7 +51,7 @@ func (o *Origin) Tally(now int64) {
 }
 
 // Alarm returns, for a budget without adapt, the fraction of units that the origin has recently
-// throttled and since when. The fraction is 0 if it is too small for an alarm.
+// throttled, and the time when throttling began. The fraction is 0 if it is too small for an alarm.
 func (o *Origin) Alarm(now int64) (fraction, since int64) { return o.alarm.Tick(now, o.admitted()) }
 
 // Enforce records whether the node's share is lowered because of the origin, and when the current

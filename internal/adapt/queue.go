@@ -10,7 +10,7 @@ const (
 	calm     = iota // no queue is known
 	trying          // latency is high but steady; the rate is lowered to test whether latency falls
 	draining        // less is sent than the origin can serve, until its queue is gone
-	holding         // the rate is kept where a queue begins
+	holding         // the rate is kept just below the point at which a queue forms
 	phases
 )
 
@@ -18,36 +18,40 @@ const (
 	// A delay below slack never counts as a queue, because scheduling and garbage collection cause
 	// that much.
 	slack = 20 * time.Millisecond
-	// A queue must grow for risingSteps steps, because a longer network path or a pause looks like
-	// a growing queue for two.
+	// A queue counts as growing only after risingSteps consecutive steps, because a longer network
+	// path or a pause looks like a growing queue for two steps.
 	risingSteps = 3
-	// If latency is high for suspectSteps steps, the rate is lowered as a trial. If that finds no
-	// queue, there is no further trial for minTrust, or for thirty times the trial's duration if
-	// that is longer.
+	// If latency is high for suspectSteps steps, the rate is lowered as a trial, to see whether
+	// latency falls. If latency does not fall, there is no queue, and no further trial is made for
+	// minTrust, or for thirty times the trial's duration if that is longer.
 	suspectSteps, minTrust = 4, 3 * time.Minute
-	// trialRate and drainRate are fractions of the rate that the origin served. A long queue is
-	// drained faster, with a fraction as low as minDrain.
+	// trialRate is the rate during a test for a queue, and drainRate is the rate while a queue
+	// drains. Both are fractions of the rate that the origin served. To drain a long queue faster,
+	// the fraction may be as low as minDrain.
 	trialRate, drainRate, minDrain = 85 * percent, 80 * percent, 20 * percent
-	// After drainSteps steps of draining, a latency that has not fallen is accepted as normal, even
-	// if throughput has not fallen.
+	// If the rate has been lowered for drainSteps steps to drain a queue and latency has not
+	// fallen, the latency is accepted as normal. That holds even if the origin's throughput still
+	// shows no spare capacity.
 	drainSteps = 30
 	// holdRate is the fraction of its estimated capacity that an origin gets after its queue has
 	// drained.
 	holdRate = 96 * percent
-	// After holdSteps steps of holding, the queue is drained again to remeasure the baseline
-	// latency.
+	// After the rate has been held near the origin's capacity for holdSteps steps, it is lowered to
+	// drain the queue again, so that the latency without a queue can be remeasured.
 	holdSteps = 90
 )
 
 type queueState struct {
-	phase, steps          int64 // steps counts the steps in this phase; while calm or trying, it is a duration instead
+	// Steps is the number of steps spent in this phase; in the phases calm and trying it is
+	// microseconds instead.
+	phase, steps          int64
 	latency, baseline     int64
 	floor, lastMinLatency int64 // the lowest latency without a queue, and the lowest in the last step
 	firstMinLatency       int64 // the lowest latency in the first step with high latency
 	capacity              int64 // the rate served while there was a queue
 	rising                int64 // consecutive steps in which a queue seemed to grow
 	highSteps             int64 // consecutive steps of high latency
-	trusted               int64 // the time until the next trial
+	trusted               int64 // microseconds until the rate may next be lowered to test for a queue
 	suspect               int64 // the latency that triggered a trial or a drain; 0 if a queue is proven
 	before                int64 // the factor when latency became high
 	lastServed            int64
@@ -137,7 +141,8 @@ func (e *Estimator) watch(s *step) proposal {
 	if e.highSteps <= 1 {
 		e.firstMinLatency = s.fastestLatency().Microseconds()
 	}
-	// A single shortened step has too little data, so compare with the first step of high latency.
+	// While steps are shortened, two consecutive ones have too little data to show a growing queue.
+	// So compare with the first step that had high latency.
 	hurried := s.hurry && e.highSteps >= risingSteps && s.fastestLatency() > duration(e.firstMinLatency)+max(duration(e.steps)/25, slack)
 	switch rising := e.rose(s); {
 	case rising >= risingSteps && !s.hurry || hurried:
@@ -164,8 +169,8 @@ func (e *Estimator) updateBaseline(s *step) {
 	}
 }
 
-// try lowers the rate for two latencies and two steps, which is how long the responses need to show
-// the effect.
+// try tests for a queue by keeping the rate lowered and watching whether latency falls. The test
+// lasts twice the latency plus two steps, which is how long the responses need to show the effect.
 func (e *Estimator) try(s *step) proposal {
 	suspect := duration(e.suspect)
 	e.steps = min(e.steps+s.length.Microseconds(), maxField)
@@ -233,13 +238,16 @@ func (e *Estimator) drain(s *step) proposal {
 	return e.drainage(s)
 }
 
-// hold keeps the queueing delay between a third and a half of the tolerated delay.
+// hold keeps the rate near the origin's capacity after a queue has drained. It aims for a queueing
+// delay between a third and a half of the delay at which latency counts as high.
 func (e *Estimator) hold(s *step) proposal {
 	e.steps++
 	atLeast, _ := s.bounds()
 	delay, tolerated := s.latency()-duration(e.baseline), e.tolerated(s)
 	if s.slack > 0 && s.fastestLatency() < duration(e.floor)+min(s.slack/4, slack) {
-		atLeast, delay = 0, 0 // the typical latency of a steered backend depends on which nodes use it
+		// For a steered backend trust only the fastest response, since typical latency depends on
+		// which nodes send.
+		atLeast, delay = 0, 0
 	}
 	if e.highSteps++; !e.high(s) {
 		e.highSteps = 0

@@ -3,16 +3,19 @@ package adapt
 import "time"
 
 const (
-	// After each 429, the next sampled served requests are recorded. So a request counts as spared
-	// only if it was served while others were rejected, and not because a window was reset.
+	// After each 429, the next few served requests are recorded; sampled is their number. A served
+	// request thus counts as evidence of a separate quota only if other requests were being
+	// rejected at the time, and not merely because the origin's window was reset.
 	sampled = 4
 	// An attribute value that was rejected is tracked for refusedLasts. At most maxValues values
 	// are tracked per attribute.
 	refusedLasts, maxValues = 5 * time.Minute, 256
-	// With up to fewValues rejected values, other values are assumed to be unaffected. With more,
-	// that needs statistical evidence.
+	// If the origin has rejected at most fewValues values of a request attribute (such as the
+	// tenant), other values are assumed to be unaffected. With more rejected values, that
+	// conclusion needs statistical evidence.
 	fewValues = 4
-	// An attribute counts as varying if it changes in at least one of minorityOf requests.
+	// A request attribute counts as varying if it differs from the previous request's in at least
+	// the fraction 1/minorityOf of requests.
 	minorityOf = 100
 	// requestUnit is the fixed-point value of one request in the decaying counters.
 	requestUnit = 256
@@ -47,7 +50,8 @@ type episode struct {
 type attribute struct {
 	refusedAt map[uint32]int64
 	servedOf  map[uint32]int64 // each spared value's part of spared.served
-	// A request is counted under the category that its value had before the response.
+	// refused counts the responses for values that had already been rejected when the response
+	// arrived, and spared counts those for all other values.
 	refused, spared struct{ served, throttled int64 }
 }
 
@@ -90,8 +94,9 @@ func (r *Refusals) Refused(now int64, s *Scope) (partial bool) {
 	return partial
 }
 
-// Untried reports whether a request differs from all rejected requests in some attribute that has
-// only a few rejected values.
+// Untried reports whether the origin might accept a request although it is rejecting others. That
+// is so if, for some attribute such as the tenant, only a few values have been rejected and the
+// request has another value.
 func (r *Refusals) Untried(s *Scope) bool {
 	for i := 0; r.episode != nil && i < attributes; i++ {
 		refused := r.episode.attributes[i].refusedAt
@@ -102,7 +107,8 @@ func (r *Refusals) Untried(s *Scope) bool {
 	return false
 }
 
-// undecided reports whether the refusals began too recently to show if other requests are spared.
+// undecided reports whether the origin's 429s began too recently to show if they apply to all
+// requests or only to some.
 func (r *Refusals) undecided(now int64) bool {
 	const evidenceTakes = 3 * time.Second
 	if r.episode == nil || time.Duration(now-r.episode.began) >= evidenceTakes {
@@ -169,16 +175,16 @@ func (a *attribute) refuse(now int64, value uint32) {
 		a.refused.throttled += requestUnit
 		return
 	}
-	// This value has now been rejected, so its earlier served requests are not evidence that any
-	// value is spared.
+	// The origin has rejected this attribute value for the first time. Its earlier served requests
+	// therefore no longer count as evidence that some values are exempt from the quota.
 	a.spared.served, a.spared.throttled = max(0, a.spared.served-a.servedOf[value]), a.spared.throttled+requestUnit
 	if delete(a.servedOf, value); len(a.refusedAt) < maxValues {
 		a.refusedAt[value] = now
 	}
 }
 
-// sparesOthers reports whether the spared values have had far fewer 429s than a common quota would
-// cause.
+// sparesOthers reports whether requests with previously unrejected attribute values have had far
+// fewer 429s than they would get if one quota applied to all values.
 func (a *attribute) sparesOthers() bool {
 	due := Scale(a.spared.served+a.spared.throttled, ratio(a.refused.throttled, a.refused.served+a.refused.throttled))
 	return due >= 5*requestUnit+3*a.spared.throttled

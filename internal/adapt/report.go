@@ -28,8 +28,8 @@ type Report struct {
 // decision is the result of one estimator step, computed by any node.
 type decision struct {
 	step int64
-	// If two nodes computed the same step, the one that saw more responses wins, and then the
-	// higher author.
+	// If two nodes computed the same step, the decision that is based on more responses wins. On a
+	// tie, the higher author (the id of the computing process) wins.
 	responses, author int64
 	estimator         Estimator
 }

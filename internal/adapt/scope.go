@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// The attributes of a [Scope]. Headers and query parameters are hashed by name into the slots from
-// firstField on, so that one which differs in every request masks few others.
+// The attributes of a [Scope]. Headers and query parameters are spread by name over the slots from
+// firstField on. A header that differs in every request then makes only its own slot useless.
 const (
 	byTenant = iota
 	byKey
@@ -103,6 +103,6 @@ func hash(h uint32, s string) uint32 {
 	return h ^ h>>16
 }
 
-// WithCredentials refines a result of [HashCaller] by the credentials of a request, for callers that have
-// no tenant and may share an address.
+// WithCredentials mixes a request's credentials into a result of [HashCaller], to distinguish
+// callers that have no tenant and may share an address.
 func WithCredentials(caller uint64, s *Scope) uint64 { return caller ^ uint64(s[byCredential]) }

@@ -3,10 +3,12 @@ package adapt
 import "time"
 
 const (
-	// An origin's bucket that is at least fullAbove full does not limit the rate.
+	// While the origin's headers show that its token bucket is at least fullAbove full, they do not
+	// limit the rate.
 	fullAbove = 85 * percent
-	// The rate is chosen so that the origin's bucket reaches its reserve within statedSteps steps.
-	// The reserve is reserveSteps steps of traffic, and at most half of the bucket.
+	// The rate is chosen so that the origin's token bucket drains to a safety reserve within
+	// statedSteps estimator steps. The reserve holds the traffic of reserveSteps steps, and is at
+	// most half of the bucket.
 	statedSteps, reserveSteps = 5, 3
 	// paceMargin is the fraction of a fixed window's quota that is left unused.
 	paceMargin = percent
@@ -32,10 +34,11 @@ func (e *Estimator) headerRule(s *step) proposal {
 	return proposal{rate, Stated}
 }
 
-// bucketRate returns the refill rate of the origin's bucket that is available to this cluster, plus
-// a part of the tokens above its reserve. The refill rate is our consumption plus the bucket's
-// gain. It is measured rather than read from the headers, because other clients may use the same
-// API key, and several keys may serve one budget.
+// bucketRate returns the rate that the origin's token bucket can sustain for this cluster: its
+// refill rate, plus a part of the tokens above a safety reserve. The refill rate is computed as
+// this cluster's consumption plus the change in the bucket's level. The limit in the headers cannot
+// be used instead, because other clients may use the same API key, and several keys may serve one
+// budget.
 func (e *Estimator) bucketRate(s *step) (rate int64, ok bool) {
 	before, took := e.left-1, e.took
 	e.headerState = headerState{}

@@ -10,8 +10,8 @@ const (
 	// rejections show that the origin's limit still exists. Below that limit the origin's bucket
 	// would fill, and the next probe would overshoot badly before it was rejected.
 	overshoot = percent / 2
-	// If less than half of the rate is used, the rate is reduced by the throttled fraction, and
-	// then multiplied by unusedCut.
+	// If the origin throttles while traffic uses less than half of the allowed rate, the allowed
+	// rate is reduced by the throttled fraction, and then multiplied by unusedCut.
 	unusedCut = 80 * percent
 	// Rejections that persist at a lower rate are ignored as background, up to the fraction
 	// maxBackground of all requests.
@@ -25,13 +25,13 @@ type throttleState struct {
 	throttled        int64 // the throttled fraction in the last step
 	pendingThrottles int64 // throttled requests in consecutive steps that were too few to act on
 	accepted         int64 // the rate that the origin accepted, averaged over recent steps; 0 if unknown
-	// background is the fraction of requests that is rejected at any rate. To detect it during a
-	// run of reductions, runAccepted holds a rate that the origin has accepted, runFalls counts how
-	// often it still rejected requests well below that rate, and runThrottled is the mean throttled
-	// fraction.
+	// background is the fraction of requests that the origin rejects regardless of the rate. The
+	// other fields detect it while the rate is being reduced step by step. runAccepted is a rate
+	// that the origin has accepted. runFalls counts how often the origin still rejected requests
+	// well below runAccepted. runThrottled is the mean throttled fraction.
 	background, runAccepted, runFalls, runThrottled int64
 
-	pause, resume int64 // the remaining pause, and the factor to resume with
+	pause, resume int64 // the remaining microseconds of a Retry-After pause, and the factor to resume with
 	unpaused      int64 // the time until the next pause may begin
 }
 
@@ -75,11 +75,13 @@ func (e *Estimator) throttlingRule(s *step) proposal {
 	return proposal{Scale(min(e.accepted, s.rate), One+overshoot), Throttling}
 }
 
-// acceptedBefore returns the rate that the origin accepted in the last step if that step may
-// distort this one, and otherwise 0. A step with many rejections may have used up the origin's
-// window early, so that the next step shows far less than the origin's capacity. A low rate would
-// need half a minute to recover from that. A high rate recovers faster, and waiting for a second
-// step would cause many rejections.
+// acceptedBefore returns the rate that the origin accepted in the last step, if that step may
+// distort the current one, and otherwise 0. A step with many rejections may have used up the
+// origin's window early, so that the current step shows far less than the origin's capacity.
+//
+// This guard applies only at low request rates, where the estimate would need half a minute to
+// recover from such a step. At high rates the estimate recovers faster, and delaying a reduction by
+// one step would cause many rejections.
 func (e *Estimator) acceptedBefore(requests int64) int64 {
 	const lowRate = 100 // requests in a step
 	if e.throttled > maxBackground && requests < lowRate {
@@ -88,25 +90,26 @@ func (e *Estimator) acceptedBefore(requests int64) int64 {
 	return 0
 }
 
-// average updates e.accepted with the rate that the origin accepted in a step with the given number
-// of requests. That rate is noisy, because of chance, process pauses and the boundaries of the
-// origin's windows. So it replaces the average only after a large change. For a fall, many requests
-// must have been rejected, and the previous step's rate (before) must be low too.
+// average updates e.accepted, the moving average of the rate that the origin accepts, with the
+// result of one step. A single step is noisy, because of chance, process pauses and the boundaries
+// of the origin's windows. So the step's rate replaces the average outright only if the two differ
+// greatly. A lower rate must meet two more conditions: many requests were rejected, and the
+// previous step's rate (before) was low too.
 func (e *Estimator) average(accepted, requests, before int64) {
 	far := Scale(e.accepted, max(25*percent, 2*One/max(isqrt(requests), 1)))
 	if e.accepted == 0 || accepted > e.accepted+2*far || max(accepted, before) < e.accepted-min(far, e.accepted/2) && e.throttled > 25*percent {
 		e.accepted = accepted
 		return
 	}
-	// Limit the fall to what the rejections explain. Any further fall only means that fewer
-	// requests were sent.
+	// Lower the average only by as much as the rejections explain. Any further fall in the accepted
+	// rate only means that fewer requests were sent.
 	accepted = max(accepted, Scale(e.accepted, One-3*e.throttled-2*overshoot))
 	weight := clamp(ratio(requests, requests+200), One/8, One/3)
 	e.accepted = Scale(e.accepted, One-weight) + Scale(accepted, weight)
 }
 
-// beyondBackground returns how many of n throttled requests exceed the expected background
-// rejections.
+// beyondBackground returns how many of n throttled requests are in excess of those that the origin
+// rejects regardless of the rate.
 func (e *Estimator) beyondBackground(n, all int64) int64 {
 	if e.background == 0 {
 		return n
@@ -121,8 +124,9 @@ func (e *Estimator) beyondBackground(n, all int64) int64 {
 	return n - (expected + 4*isqrt(expected) + 2)
 }
 
-// isBackground reports whether the origin has, twice in a row, kept rejecting requests well below a
-// rate that it had accepted. Reacting to such rejections would lower the rate to the minimum.
+// isBackground reports whether the origin's rejections do not depend on the rate: twice in a row,
+// it kept rejecting requests well below a rate that it had accepted. Reacting to such rejections
+// would lower the rate to the minimum.
 func (e *Estimator) isBackground(s *step) bool {
 	accepted := min(s.accepted, s.rate, maxField)
 	if e.runAccepted == 0 || e.throttled > maxBackground {

@@ -6,8 +6,9 @@ const (
 	// While a queue seems to be forming, a tracker computes a step as soon as it has hurryResponses
 	// responses.
 	hurryResponses = 8
-	// trackTrialDelay gives steering time to move traffic away from a slow link before the rate is
-	// lowered as a trial.
+	// trackTrialDelay is how long a backend's latency must be high before its rate is lowered to
+	// test for a queue. The delay gives steering time to move traffic away from a link that is
+	// merely slow.
 	trackTrialDelay = 10 * time.Second
 	// trackGrowth is a tracker's maximum growth per step. It is small because traffic follows a
 	// backend's estimated rate only loosely.
@@ -26,8 +27,8 @@ type Tracker struct {
 	follower    *Follower
 	inFlight    int64 // requests in flight, in millionths
 	reportUntil int64 // reports are published until this time
-	// all and reported are the sums of Tally.Load and Tally.Reported over the current step, which
-	// began at opened.
+	// all and reported are the sums of Tally.Load and Tally.Reported over the estimator's current
+	// step. opened is the time when that step began.
 	all, reported, opened int64
 }
 
@@ -43,15 +44,15 @@ type Tally struct {
 	// Sum are the minimum and the sum of the latencies of the successful responses.
 	Sent, Answered, Timed int64
 	Least, Sum            time.Duration
-	// Load is the request rate from all nodes. Reported is the rate from this node and the peers
-	// whose reports are included in the sums.
+	// Load is the request rate that all nodes send to the backend. Reported is the part of Load
+	// that the estimator has responses for: from this node, and from the peers that send reports.
 	Load, Reported int64
 	// Slack is the queueing delay that is normal for the backend below its capacity.
 	Slack time.Duration
 }
 
-// Receive records a peer's report. It returns whether the peer's traffic is included in the sums,
-// which requires two consecutive reports.
+// Receive records a peer's report. It returns whether the estimate now includes the peer's traffic.
+// That requires two consecutive reports, because reports carry cumulative counts.
 func (t *Tracker) Receive(now int64, peer uint64, r Report) (counts bool) {
 	s := t.follower.peers[peer]
 	if counts = s != nil && time.Duration(now-s.receivedAt) < lateAfter; !counts {

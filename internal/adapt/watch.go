@@ -31,7 +31,8 @@ func (w *throttleWatch) Throttled(units int64) {
 }
 
 // Tick takes the total units that this node has admitted. It returns the fraction that the origin
-// has recently throttled and since when, or 0 if that is too small for an alarm.
+// has recently throttled, and the time when throttling began. Both are 0 if the fraction is too
+// small for an alarm.
 func (w *throttleWatch) Tick(now, admitted int64) (fraction, since int64) {
 	if !w.started || admitted < w.admitted {
 		w.started, w.from, w.admitted = true, now, admitted

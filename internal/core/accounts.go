@@ -30,8 +30,9 @@ type Usage struct {
 	Stored   *allowance.Stored
 	Save     func(allowance.Stored) error
 	SetAside func() error
-	// Inherited holds results of [Accounts.Counts] from any processes and lineages, in any order.
-	// If it is not nil, the node is not treated as starting for the first time.
+	// Inherited holds allowance counts to merge at startup: results of [Accounts.Counts] from any
+	// processes and lineages, in any order. If Inherited is not nil, the node is not treated as
+	// starting for the first time.
 	Inherited [][]byte
 }
 
@@ -76,9 +77,10 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunk
 	return a
 }
 
-// replaceBudgets puts a document's drafted budgets in force, with their credits, tenants and allowances.
+// replaceBudgets puts the budgets that were drafted from doc in force, with their credits, tenants
+// and allowances.
 func (a *Accounts) replaceBudgets(now int64, doc *epoch.Document, budgets []*Budget) {
-	a.tenants.Collect(now)         // collect first, because the new epoch may remove a class
+	a.tenants.Collect(now)         // record tenant usage first, because the new epoch may remove a class
 	days, _ := doc.Calendar.Load() // the epoch was validated
 	a.allowances.SetCalendar(days)
 	a.notifyCalendar()
@@ -138,7 +140,7 @@ func (a *Accounts) Close(now int64) {
 	a.allowances.Close()
 }
 
-// Collect records the requests so far, without waiting for a tick.
+// Collect passes the tenants' usage so far to the recorder, without waiting for a tick.
 func (a *Accounts) Collect(now int64) { a.tenants.Collect(now) }
 
 // Tenants calls [tenants.Tracker.Classes].
@@ -169,10 +171,13 @@ func (a *Accounts) HandedOver() bool { return a.allowances.HandedOver() }
 // CopiedTo calls [allowance.Tracker.CopiedTo].
 func (a *Accounts) CopiedTo(members int) bool { return a.allowances.CopiedTo(members) }
 
-// missing reports whether the node is unready for lack of allowance: it has not yet obtained its
-// first part of the allowances, or it has spent its part for every budget while too few members
-// confirm the next part. If a member is unreachable, either state may last long. So a node that
-// also has a budget without an allowance is ready in those cases, and serves that budget.
+// missing reports whether the node is unready because it lacks units of its allowances (daily or
+// monthly totals). There are two cases: the node has not yet obtained its first units, or it has
+// spent its units in every budget and too few members have confirmed its claim for more.
+//
+// While a member is unreachable, either case may last long. So a node that also has a budget
+// without an allowance is unready only in the first case, and only while all members are reachable.
+// That lets it serve the budget without an allowance.
 func (a *Accounts) missing(now int64) bool {
 	unlimited := func(b *Budget) bool { return b.Allowance() == nil && b.Doc.Tenant == nil }
 	if slices.ContainsFunc(a.shares.Budgets(), unlimited) {

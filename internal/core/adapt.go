@@ -48,13 +48,15 @@ type adaptiveBudget struct {
 	observer *adapt.Observer
 	follower *adapt.Follower
 	state    adapt.State
-	// canaryOnly means that only this node has adapt, as the canary of a config change. It then
-	// compensates for the load of all nodes, so its factor is far too low for the cluster. The
-	// factor is not published, and is discarded when the trial ends.
+	// canaryOnly means that adapt is enabled only at this node, which is the canary of a config
+	// change. The node alone then sheds the excess load of the entire cluster, so its factor is far
+	// lower than all nodes together would need. The factor is therefore not published, and is
+	// discarded when the trial ends.
 	canaryOnly bool
 }
 
-// newAdaptiveBudgets returns an empty set, and registers its extension field of the node's rows.
+// newAdaptiveBudgets returns an empty set, and registers the extension field that carries its
+// reports in the node's gossip rows.
 func newAdaptiveBudgets(node *local.Node, shares *share.Set, record func(ledger.EpochID) *epoch.Record) *AdaptiveBudgets {
 	s := &AdaptiveBudgets{node: node, shares: shares, record: record, throttled: map[string]Throttling{}}
 	node.Attach(ledger.TagAdapt, s.appendPart)
@@ -95,7 +97,8 @@ func (s *AdaptiveBudgets) replace(now int64, rec *epoch.Record, budgets []*share
 	s.nextThrottleCheck = 0
 }
 
-// OffUnder reports whether the given epoch is known and contains the budget b without adapt.
+// OffUnder reports whether the config epoch id is cached here and has adapt turned off for the
+// budget b.
 func (s *AdaptiveBudgets) OffUnder(id ledger.EpochID, b *share.Budget) bool {
 	r := s.record(id)
 	return r != nil && slices.ContainsFunc(r.Doc.Budgets, func(x epoch.Budget) bool { return x.Name == b.Name }) &&
@@ -124,8 +127,9 @@ func (s *AdaptiveBudgets) tick(now int64) {
 	}
 }
 
-// settings returns the estimator's settings. Their limit is the sum of the ceilings of the live
-// nodes only, because the reports cover only the requests of those nodes.
+// settings returns the settings for the estimator of the origin's capacity. Settings.Limit counts
+// only the live nodes' parts of the budget (their ceilings), because the estimator sees only the
+// requests of live nodes.
 func (o *adaptiveBudget) settings() adapt.Settings {
 	b := o.budget
 	var live allocator.Rate

@@ -13,12 +13,12 @@ import (
 // other nodes still share one estimate.
 
 // maxAdaptBytes is the size of the extension field at which no further report is added, so that the
-// row fits in one datagram. The budgets then rotate, which delays their reports but loses no
-// counts.
+// gossip row fits in one datagram. If not all reports fit, the budgets take turns, which delays
+// their reports but loses no counts.
 const maxAdaptBytes = 512
 
-// appendPart appends the reports of the busy budgets. The report of an idle budget has no new
-// information.
+// appendPart appends the adapt reports to the extension field of a gossip row. It skips idle
+// budgets, whose reports have no new information.
 func (s *AdaptiveBudgets) appendPart(_ int64, dst []byte) []byte {
 	end := len(dst) + maxAdaptBytes
 	for range s.budgets {

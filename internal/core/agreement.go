@@ -50,8 +50,9 @@ func (a *agreementTracker) recordOwn(r *ledger.Row) (changed bool) {
 	return t.hash != before
 }
 
-// merge records a peer's row and checks its digest. If some of the rows that it lists have not
-// arrived, the check is repeated when that peer's next row arrives.
+// merge records a peer's gossip row and checks the row's digest. The check needs the rows of other
+// nodes that the peer had received. If some of those have not arrived here, the check is repeated
+// when the peer's next row arrives.
 func (a *agreementTracker) merge(now int64, r *ledger.Row) {
 	t := a.historyOf(r.Node)
 	own := a.rowHash(r)
@@ -65,7 +66,8 @@ func (a *agreementTracker) merge(now int64, r *ledger.Row) {
 	}
 }
 
-// agrees reports whether a peer's digest matched within the last loan term.
+// agrees reports whether a peer's digest of its allocation inputs matched this node's within the
+// last loan term.
 func (a *agreementTracker) agrees(now int64, id ledger.NodeID) bool {
 	at := a.historyOf(id).agreed
 	return at != 0 && now-at <= a.node.Term.Nanoseconds()
@@ -77,8 +79,8 @@ type pendingRow struct {
 	hash uint32
 }
 
-// compare checks a row's digest against this node's copies of the rows that it lists. It returns
-// false if one of those copies is missing.
+// compare recomputes the digest of row r from this node's copies of the rows that r's publisher had
+// received, and records a match. It returns false if one of those copies is missing.
 func (a *agreementTracker) compare(now int64, r *ledger.Row, sum uint32) (decided bool) {
 	if len(a.shares.Budgets()) == 0 { // a cluster with only key limits allocates nothing
 		a.historyOf(r.Node).agreed = now
@@ -119,8 +121,8 @@ func (a *agreementTracker) sumViews() (sum uint32) {
 	return sum
 }
 
-// rowHash returns the hash of a row's content. It caches the result for rows that share their
-// sections.
+// rowHash returns the hash of a row's content. It reuses the previous hash if the row shares its
+// Sections slice with the same node's previous row.
 func (a *agreementTracker) rowHash(r *ledger.Row) uint32 {
 	t := a.historyOf(r.Node)
 	if t.sections != nil && share.SameMemory(t.sections, r.Sections) {
@@ -158,7 +160,8 @@ const rowHistoryLen = 64
 type rowHistory struct {
 	rows [rowHistoryLen]rowHashEntry
 	next int
-	// agreed is when a digest of the node last matched, on the lease clock; 0 for never.
+	// agreed is when the node's digest last matched the one computed here, on the lease clock; 0
+	// for never.
 	agreed   int64
 	waiting  pendingRow
 	sections []ledger.Section // sections of the newest row; hash is their hash
@@ -183,8 +186,8 @@ func (w *rowHistory) add(h ledger.Heard, hash uint32) {
 	w.next++
 }
 
-// find returns the hash of a row. If the row never arrived but the rows before and after it have
-// equal hashes, it is assumed to have that hash too.
+// find returns the hash of the row h. If that row never arrived, but the rows before and after it
+// have the same hash, find returns that hash.
 func (w *rowHistory) find(h ledger.Heard) (uint32, bool) {
 	after := w.at(1)
 	for i := 1; i <= rowHistoryLen; i++ {

@@ -17,7 +17,7 @@ import (
 // wait. Both still publish their demand, so they use the same meters, gossip and views as the
 // product.
 const (
-	// BaselineStatic enforces the node's base, whatever the demand.
+	// BaselineStatic enforces the node's fixed base share, whatever the demand.
 	BaselineStatic = "static"
 	// BaselineNaive immediately enforces the target computed from the node's own view, and
 	// redistributes the bases of unreachable nodes. Nodes whose views differ exceed the budget.
@@ -39,8 +39,8 @@ type baseline struct {
 	naive bool
 }
 
-// View implements [share.Source]. A static node sees only itself. For a naive node, the entire
-// budget is spread over the live nodes.
+// View implements [share.Source]. Under BaselineStatic the view contains only this node. Under
+// BaselineNaive it spreads the entire budget over the live nodes.
 func (s baseline) View(b *Budget) *ledger.View {
 	view := b.View
 	view.Pressures = nil

@@ -52,8 +52,8 @@ func (c *Core) Freeze(now int64, wallMillis uint64, on bool) {
 // bucket whose rate falls to zero loses its tokens.
 func (c *Core) Stow(now int64) Stowed { return c.shares.Stow(now) }
 
-// Leave makes the node publish zero demand, which releases all borrowed capacity. With takeover, it
-// also starts handing the node's base over to its peers.
+// Leave makes the node publish zero demand, which releases all borrowed capacity. If takeover is
+// configured, Leave also starts handing the node's base share over to its peers.
 func (c *Core) Leave(now int64, wallMillis uint64) {
 	c.leaving = true
 	c.node.Ledger.Leave()
@@ -79,9 +79,10 @@ func (c *Core) SetFile(now int64, file epoch.File) error {
 	return nil
 }
 
-// ReserveKnown reserves, for ttl, only the quotas that the previous incarnation is known to have
-// delegated to proxies, instead of the entire base. It returns the rate of each budget that the
-// proxies may keep using. Call it before the first Turn.
+// ReserveKnown takes the quotas that a restarted node is known to have delegated to proxies before
+// the restart. The node then withholds only those quotas from its own requests for ttl, instead of
+// its entire base share. ReserveKnown returns the rate of each budget that the proxies may keep
+// using. Call it before the first Turn.
 func (c *Core) ReserveKnown(now int64, former map[string]FormerQuotas, ttl time.Duration) map[string]allocator.Rate {
 	return c.quotas.reserveKnown(now, former, ttl)
 }

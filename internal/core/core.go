@@ -89,7 +89,7 @@ type (
 	Change = change.Change
 	// Plan describes the effect of a Change.
 	Plan = change.Plan
-	// Stowed holds the stored tokens that a stopping node passes to its next incarnation.
+	// Stowed holds the unspent bucket tokens that a stopping node passes to its next incarnation.
 	Stowed = share.Stowed
 	// EachOutbox is an Outbox that can send each peer a different packet.
 	EachOutbox = rows.EachNetwork
@@ -122,22 +122,23 @@ type Config struct {
 	Bootstrap  bool
 	Durable    bool
 	Stored     *ledger.Stored
-	// Stowed is a result of [Core.Stow], and must not be given to any other core. It is ignored
-	// unless it comes from the incarnation that saved Stored.
+	// Stowed holds the bucket tokens that the previous process saved with [Core.Stow]. The same
+	// value must not be given to a second core. It is ignored unless it comes from the incarnation
+	// that saved Stored.
 	Stowed Stowed
 	// KeepsBase lets a node whose membership lease has expired keep using its base until it reaches
 	// its peers again.
 	KeepsBase bool
 	// NewIncarnation returns an incarnation above floor that no other process with this name uses.
 	NewIncarnation func(floor uint64) (uint64, error)
-	// DelegatedBefore is how long Envoys may still spend quotas that a previous incarnation
-	// delegated to them. The node does not use its base during that time.
+	// DelegatedBefore is how long Envoys may still spend the quotas that this node's previous
+	// incarnation delegated. The node does not use its base share during that time.
 	DelegatedBefore time.Duration
 	// Baseline replaces the loan protocol with a simpler one, for comparisons (baseline.go). It
 	// must be empty unless the build has the tag baseline.
 	Baseline string
-	// File is this node's own configuration file. Its periods and costs apply if the epoch
-	// specifies none.
+	// File is this node's own configuration file. The budgets' periods and request costs are taken
+	// from File if the cluster's config epoch does not specify them.
 	File epoch.File
 	// CoarseClock is passed to the limiters.
 	CoarseClock bool
@@ -238,7 +239,8 @@ func (c *Core) replaceBudgets(now int64, rec *epoch.Record, budgets []*Budget) {
 	c.adapting.replace(now, rec, budgets, func() { c.accounts.replaceBudgets(now, rec.Doc, budgets) })
 }
 
-// prepare is the core's [change.Prepare].
+// prepare implements [change.Prepare]: it drafts the budgets of the epoch rec, and returns a
+// function that puts them in force.
 func (c *Core) prepare(now int64, rec *epoch.Record) (install func(), err error) {
 	budgets, err := c.shares.Draft(now, rec)
 	return func() {

@@ -90,7 +90,8 @@ func TestMalformedPacketsChangeNothing(t *testing.T) {
 			packet = packet[:rng.IntN(len(packet))]
 		}
 		to := p.boxes[rng.IntN(5)].core
-		// A packet that still decodes would be a forgery, which the gossip key prevents.
+		// Deliver only packets that fail to decode. A damaged packet that still decodes would be a
+		// forgery, which the gossip key prevents.
 		if _, ok := to.rows.Decode(p.now, "n004", packet); !ok {
 			to.Receive(p.now, "n004", packet)
 		}

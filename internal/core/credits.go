@@ -26,13 +26,14 @@ import (
 // the epoch's order.
 
 const (
-	// A balance is expressed as the time that the entire budget needs to earn it. It is sent in
-	// multiples of creditGrain.
+	// A credit balance is expressed as a duration: the time that the budget's full rate needs to
+	// earn that many tokens. Gossip rows carry it in multiples of creditGrain.
 	creditGrain   = 100 * time.Microsecond
 	maxCreditCode = 1 << 34
 
-	// A class may claim its balance at a rate that repays it in repayTicks. That is slow compared
-	// with the delay of gossip and loans, so repayment does not overshoot.
+	// A class that has lent capacity is repaid at a rate that would clear its balance in repayTicks
+	// ticks. That is slow compared with the delay of gossip and loans, so repayment does not
+	// overshoot.
 	repayTicks = 16
 )
 
@@ -42,8 +43,8 @@ type classCredits struct {
 	shares    *share.Set
 	accounts  []creditAccount
 	countedAt int64
-	// A node that has just started publishes no balances until it has copied them from a peer, or
-	// has waited for one loan term.
+	// initialized means that the node may publish its balances. A node that has just started must
+	// first copy the balances from a peer, or wait for one loan term.
 	initialized bool
 	waited      time.Duration
 }
@@ -80,8 +81,8 @@ func (b *classCredits) replace(now int64, budgets []*share.Budget) {
 	b.apply()
 }
 
-// tick adds the capacity lent since the last tick to the balances, unless this node copies them
-// from a peer.
+// tick adds the capacity that each class has lent since the last tick to its balance. It does
+// nothing on a node that copies the balances from a peer.
 func (b *classCredits) tick(now int64) {
 	if len(b.accounts) == 0 {
 		return
@@ -120,7 +121,7 @@ func (b *classCredits) source(now int64) *ledger.Row {
 	return nil
 }
 
-// merge copies the balances from a peer's row, if that peer is this node's source.
+// merge copies the credit balances from a peer's row, if source selects that peer.
 func (b *classCredits) merge(now int64, row *ledger.Row) {
 	if len(b.accounts) == 0 {
 		return
@@ -165,8 +166,8 @@ func (b *classCredits) appendPart(_ int64, dst []byte) []byte {
 	return dst
 }
 
-// apply passes the balances to the allocators, rounded as on the wire so that all nodes use the
-// same values.
+// apply passes the balances to the allocators. It rounds them as gossip rows do, so that all nodes
+// use the same values.
 func (b *classCredits) apply() {
 	for _, a := range b.accounts {
 		rates := make([]allocator.Rate, len(a.balances))

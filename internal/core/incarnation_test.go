@@ -7,9 +7,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// A node without persisted state whose clock was set back sees several of its earlier incarnations
-// in turn, each higher than its own (timed adversary, seed 1110). One of those incarnations had
-// itself jumped above an earlier one, as this node does (seeds 1224, 1695).
+// A node restarts without persisted state and with its clock set back, so its incarnation number is
+// too low. Peers then report several of its earlier incarnations in turn, each higher than the
+// current one (timed adversary, seed 1110). One of those may itself have jumped above an earlier
+// one (seeds 1224, 1695). The node must not mistake them for another running process.
 func TestEarlierIncarnationsAreNotMistakenForADuplicateNode(t *testing.T) {
 	t.Parallel()
 	const step = time.Hour // how far a new incarnation starts above the one that was seen

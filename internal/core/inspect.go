@@ -20,10 +20,10 @@ func (c *Core) Epoch() *ledger.Epoch { return c.node.Epoch }
 // Document returns the configuration of the adopted epoch. The caller must not modify it.
 func (c *Core) Document() *epoch.Document { return c.changes.Document() }
 
-// Active returns the epoch that this node activated last.
+// Active returns the newest config epoch that is in force at this node.
 func (c *Core) Active() ledger.EpochID { return c.node.Ledger.Active() }
 
-// Position returns the node's position in the roster, or -1 for an observer.
+// Position returns the node's position in the membership roster, or -1 if the node is not a member.
 func (c *Core) Position() int { return c.node.Pos }
 
 // NodeName returns the name of a roster member.
@@ -40,10 +40,11 @@ func (c *Core) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traff
 // Accounts returns the node's accounting of tenants, credits and allowances.
 func (c *Core) Accounts() *Accounts { return c.accounts }
 
-// Steering returns the node's steered listeners.
+// Steering returns the state of the listeners that choose among several backends.
 func (c *Core) Steering() *steering.Set { return c.steering }
 
-// Adapting returns the state of the origins behind the budgets.
+// Adapting returns the component that lowers each budget's limit to the rate that its origin server
+// can serve.
 func (c *Core) Adapting() *AdaptiveBudgets { return c.adapting }
 
 // Frozen reports whether the kill switch is on.
@@ -54,7 +55,7 @@ func (c *Core) Clock(now int64, id ledger.NodeID) drift.Bounds {
 	return c.clocks.drift.Bounds(now, int(id))
 }
 
-// Duplicate returns the sightings of another process with this node's name.
+// Duplicate returns how often and when another process with this node's name was detected.
 func (c *Core) Duplicate() local.Duplicate { return c.identity.Duplicate() }
 
 // Record returns the epoch with the given id if it is cached here, whether or not it is in force.

@@ -34,13 +34,14 @@ func (c *Core) Withdraw(now int64) membership.Departure {
 	c.accounts.allowances.Withdraw()
 	stage := c.members.Departure(now)
 	if stage == membership.Last && c.disk.Behind() {
-		c.disk.Save() // otherwise the next incarnation would wait for members that have already left
+		c.disk.Save() // save that this is the only member, or the next incarnation would wait for members that have left
 	}
 	return stage
 }
 
-// StandAside sets whether the node temporarily admits nothing. The node keeps running the protocol,
-// so that its lineage (its side of the cluster) can regain a majority.
+// StandAside suspends or resumes admission. A node stands aside while its lineage (its side of a
+// split cluster) has no majority and another lineage is serving. It keeps running the protocol
+// meanwhile, so that its lineage can regain a majority.
 func (c *Core) StandAside(now int64, aside bool) {
 	if c.node.Aside != aside {
 		c.node.Aside = aside

@@ -21,21 +21,22 @@ const (
 	Fenced                 // the node's membership lease has expired
 	Outside                // the node is not in the roster, or the change that adds it is pending
 	StateOutdated          // the node's state file was an outdated copy
-	Quarantined            // loans of the previous incarnation may not have expired yet
+	Quarantined            // the node waits for the loans of its previous incarnation to expire
 	Unproved               // too few peers have confirmed the node's start
-	Returning              // with takeover: no majority has voted for the node since it started
-	ChangePending          // the node gets its base only when the adopted epoch becomes active
+	Returning              // with takeover: since the node started, no majority has voted that it may use its base
+	ChangePending          // the node gets its base share only when the pending config change takes effect
 	NothingLeft            // neither the node nor any reachable peer has capacity
-	CountsUnsaved          // the node cannot save its use of the allowances, and cannot continue without saving
-	CountsMissing          // the node has not yet obtained its first part of the allowances
+	CountsUnsaved          // the node cannot save how much of the allowances it has spent, and may not spend more without saving
+	CountsMissing          // the node has not yet obtained its first units of the allowances
 )
 
 // Obstacle returns why the node should get no traffic, or NoObstacle. It first checks whether the
 // node has capacity, and only then looks for a cause, so that an unforeseen cause cannot make the
 // node appear ready.
 //
-// A node that lacks its base and could only borrow is not ready either. That halts a rolling
-// restart before the lenders have lost their bases too.
+// A node that may not use its base share yet is not ready, even if it could borrow. A rolling
+// restart therefore pauses at this node, instead of also restarting the nodes that would lend to
+// it.
 func (c *Core) Obstacle(now int64) Obstacle {
 	switch o := c.rateObstacle(now); {
 	case o != NoObstacle:
@@ -78,21 +79,22 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 	case pending && !c.keptBase():
 		return ChangePending
 	case c.canBorrow() || !c.hasLimits():
-		return NoObstacle // the node has no base by configuration or because of takeover
+		return NoObstacle // having no base is intended here: none is configured, or peers have taken it over
 	}
 	return NothingLeft
 }
 
-// HasCapacity reports whether the node has capacity in at least one budget. One is enough, because
-// a budget that is added by a pending change has no capacity at any node.
+// HasCapacity reports whether the node has capacity in at least one budget. It does not require all
+// budgets, because a budget that a pending config change adds has no capacity at any node yet.
 func (c *Core) HasCapacity(now int64) bool {
 	return now < c.node.ScheduleEnd() && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool {
 		return b.Doc.Tenant == nil && c.node.Ledger.Ceiling(now, b.Index) > 0
 	})
 }
 
-// keptBase reports whether the node still has a base from before the pending config change, or gets
-// no base under that change anyway.
+// keptBase reports whether the node still has a base share from before the pending config change.
+// It is also true if the change gives the node no base share, since there is then nothing to wait
+// for.
 func (c *Core) keptBase() bool {
 	return c.node.Ledger.HasBase() ||
 		!slices.ContainsFunc(c.node.Epoch.Budgets, func(b ledger.BudgetBase) bool { return b.Base[c.node.Pos] > 0 })

@@ -9,7 +9,8 @@ func (c *Core) Turn(now int64, wallMillis uint64, hasInput bool) (next int64) {
 	tick := c.timing.takeTick(now)
 	c.node.WallMillis = wallMillis
 
-	// 1. Measure demand. It comes first so that this turn's row carries it.
+	//   1. Measure demand. This step comes first so that the gossip row of this turn carries the
+	//     new demand.
 	jumped := c.timing.sampleIfDue(now, tick, c.leaving)
 
 	if tick || hasInput || jumped || now >= min(c.wakeDue, c.node.Until) {
@@ -39,21 +40,22 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 	}
 	c.quotas.advance(now, c.shares, c.merge)
 
-	//   3. Advance the confirmation of this node's start, its quarantine, takeover votes and epoch
-	//     activation. They determine the ceiling that step 4 distributes.
+	//   3. Update the ledger's control state: the peers' confirmation of this node's start, the
+	//     restart quarantine, takeover votes and epoch activation. That state determines the node's
+	//     ceiling, the capacity that step 4 distributes.
 	c.node.Ledger.Control(now)
 	c.timing.noteStanding()
 	c.node.Urgent = c.node.Urgent || c.node.Ledger.VotesDue(now)
 
-	// 4. Turn demand into targets, and targets into loans. The size of the change
-	// decides whether a row is due.
+	//   4. Turn demand into target rates, and targets into loans. If the loans change enough, a
+	//     gossip row is due immediately.
 	c.shares.Settle(now)
 
 	due, wake := c.timing.rowDue(now, tick, c.hasReports())
 	if due {
 		c.publish(now, wallMillis)
 	} else {
-		c.shares.Install(now) // only step 7, since no row is sent
+		c.shares.Install(now) // no row is sent, so only update the limiters (step 7)
 	}
 	return max(min(wake, c.node.Ledger.NextEvent(now)), now+1)
 }
@@ -64,14 +66,14 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 	led, urgent := c.node.Ledger, c.node.Urgent
 	c.node.Urgent, c.timing.published = false, now
 
-	// 5. Save the names of new borrowers, and changed votes. If that fails, step 6
-	// leaves them out, and the row can still be sent.
+	//   5. Save the names of new borrowers and any changed takeover votes to disk. If saving fails,
+	//     step 6 omits the new loans and votes from the row, so the row can still be sent.
 	if led.Remember(now) {
 		c.disk.Save()
 	}
 
-	//   6. Build the row. The ledger counts the row's loans as granted only from this point, so
-	//     step 7 must come afterwards to take them into account.
+	//   6. Build the gossip row. The ledger counts the row's loans as granted only from this point,
+	//     so the limiters must be updated (step 7) afterwards.
 	led.SetDigest(c.agreement.currentDigest())
 	row := led.Publish(now, wallMillis/uint64(c.cfg.Tick.Milliseconds()))
 	quiet := led.Quiet()

@@ -48,7 +48,8 @@ type quotaGuard struct {
 // newQuotaGuard returns the guard of a node whose previous incarnation's quotas last until
 // formerEnd.
 func newQuotaGuard(node *local.Node, source share.Source, formerEnd int64) *quotaGuard {
-	node.Ledger.DeferPortions(formerEnd) // the capacity reserved for those quotas covers only the base
+	// Only the base is reserved for those quotas, so take over no peer's base until they expire.
+	node.Ledger.DeferPortions(formerEnd)
 	return &quotaGuard{node: node, source: source, formerEnd: formerEnd, delayed: map[ledger.NodeID]delayedRow{}}
 }
 
@@ -77,7 +78,9 @@ func (g *quotaGuard) Floor(now int64, b *share.Budget) allocator.Rate {
 	}
 	steps := g.allowed(now, b)
 	ceiling, _ := g.node.Ledger.Fallback(b.Index)
-	// The node keeps borrowed capacity only while its target is above its ceiling.
+	// The ledger keeps borrowed capacity only while the node's target is above its ceiling (its own
+	// capacity). So raise the floor above the ceiling by as much borrowed capacity as the quotas
+	// need.
 	if borrowed := steps[0].Rate - steps[len(steps)-1].Rate; borrowed > 0 {
 		keep = ceiling + borrowed - spareAboveQuotas(now, steps, b.Limiter.CarvedProfile(now))
 	}
@@ -90,11 +93,11 @@ func roundingMargin(b *share.Budget, ceiling allocator.Rate) allocator.Rate {
 	return max(ceiling>>16, b.Doc.Spec.Budget>>20) + 1
 }
 
-// spareAboveQuotas returns by how much all steps of the schedule could fall and still cover the
-// delegated quotas.
+// spareAboveQuotas returns the largest rate that could be subtracted from every step of the
+// limiter's schedule without falling below the quotas that are delegated to proxies.
 func spareAboveQuotas(now int64, steps []ledger.Step, profile []enforce.Hold) allocator.Rate {
 	minSpare, from := allocator.Rate(math.MaxInt64), now
-	for _, s := range steps { // quotas only expire, so a step's margin is smallest at its start
+	for _, s := range steps { // quotas only shrink over time, so a step's margin is smallest at its start
 		minSpare = min(minSpare, s.Rate-delegatedAt(profile, from))
 		from = s.Until
 	}
@@ -155,8 +158,9 @@ func (g *quotaGuard) Replace(now int64, old, budgets []*share.Budget) {
 		case share.Named(old, b.Name) != nil:
 			g.deferAck(now, b.Limiter, g.own(now, b))
 		case now < g.formerEnd && g.node.Pos >= 0:
-			// The previous incarnation delegated at most its base, plus borrowed capacity. The
-			// lenders wait for their loans to expire, so only the base must be reserved.
+			// The previous incarnation may have delegated its base and any borrowed capacity to
+			// proxies. Lenders do not reuse the borrowed capacity until their loans expire, so only
+			// the base must be reserved here.
 			b.Limiter.Reserve(now, g.node.Base(b.Index), g.formerEnd)
 		}
 	}

@@ -36,8 +36,8 @@ func (g *quotaGuard) shouldDelay(now int64, row *ledger.Row, packet []byte, set 
 
 func isNewerRow(a, b *ledger.Row) bool { return a.Inc > b.Inc || a.Inc == b.Inc && a.Seq > b.Seq }
 
-// freeze sets the kill switch. Turning it on takes effect in the ledger only in advance, once no
-// quota depends on a loan.
+// freeze sets the kill switch. Turning it on returns borrowed capacity, so [quotaGuard.advance]
+// applies it to the ledger later, once no proxy's quota depends on a loan.
 func (g *quotaGuard) freeze(on bool) {
 	g.frozen, g.freezing = on, on
 	if !on {
@@ -48,8 +48,8 @@ func (g *quotaGuard) freeze(on bool) {
 // isFrozen reports whether the kill switch is on.
 func (g *quotaGuard) isFrozen() bool { return g.frozen }
 
-// advance retries the delayed rows and a pending kill switch. It also marks the budgets that have
-// quotas as stale, because quotas change without any row arriving.
+// advance tries again to merge the delayed rows and to apply a pending kill switch. It also marks
+// every budget with proxy quotas for recomputation, because quotas change without any row arriving.
 func (g *quotaGuard) advance(now int64, set *share.Set, merge func(now int64, row *ledger.Row, packet []byte)) {
 	if len(g.delayed) > 0 { // avoid the allocation of sorting in the common case
 		for _, id := range slices.Sorted(maps.Keys(g.delayed)) {
@@ -89,7 +89,7 @@ func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Ro
 		return false
 	}
 	if after.Amount < before.Amount || after.End < before.End {
-		b.Limiter.Pin(now) // the limiter's schedule includes the loan until the next turn, so stop quotas from growing
+		b.Limiter.Pin(now) // until the next turn the limiter still counts on the recalled loan, so stop quotas from growing
 	}
 	profile := b.Limiter.CarvedProfile(now)
 	if len(profile) == 0 {
@@ -104,7 +104,7 @@ func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Ro
 		}
 		return false
 	}
-	// The share falls only when a loan ends, so it is enough to check those times.
+	// From now on, the share falls only when a loan ends, so it is enough to check those times.
 	if check(now) || after.End > now && check(after.End) {
 		return true
 	}
@@ -125,7 +125,8 @@ func (g *quotaGuard) recalled(now int64, b *share.Budget) (sum allocator.Rate) {
 	return sum
 }
 
-// loanReductionAt returns by how much the loan after is smaller than the loan before, at time t.
+// loanReductionAt returns by how much a loan's rate at time t falls when its terms change from
+// before to after.
 func loanReductionAt(t int64, before, after ledger.Leased) allocator.Rate {
 	at := func(x ledger.Leased) allocator.Rate {
 		if t < x.End {

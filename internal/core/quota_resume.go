@@ -10,16 +10,18 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// If a restarted node knows the quotas of its previous incarnation, it reserves only those and lets
-// the Envoys renew them. That is safe even during the restart quarantine: the quarantine waits for
-// capacity that the previous incarnation lent, and base capacity that it delegated was not lent.
+// If a restarted node knows which quotas its previous incarnation delegated to Envoys, it reserves
+// only those quotas and lets the Envoys renew them. That is safe even during the restart
+// quarantine. The quarantine protects capacity that the previous incarnation may have lent to
+// peers, and capacity that was delegated to an Envoy cannot also have been lent.
 
 // FormerQuotas describes the quotas of one budget that the previous incarnation had delegated to
 // proxies when it ended.
 type FormerQuotas struct {
 	Delegated allocator.Rate // an upper bound on their total
-	// Own is a lower bound on the part of Delegated that was still being renewed and did not depend
-	// on a loan. Proxies must not carry over more than this.
+	// Own is a lower bound on the part of Delegated that came from the node's own base rather than
+	// from a loan, and that proxies were still renewing. Proxies must not keep more than Own across
+	// the restart.
 	Own allocator.Rate
 }
 
@@ -53,10 +55,13 @@ func (g *quotaGuard) reserveKnown(now int64, former map[string]FormerQuotas, ttl
 	return own
 }
 
-// Extend implements [share.Quotas] for a restarted node that peers have confirmed but that is still
-// in quarantine. While the reservation lasts, the steps include all of it, because the limiter
-// subtracts it again. With takeover nothing is added, because the previous incarnation may have
-// lent the hard part of its base and delegated the soft part.
+// Extend implements [share.Quotas]. It adds the previous incarnation's quotas to the schedule of a
+// restarted node that peers have confirmed but that is still in quarantine. Until the reservation
+// ends, it adds the entire reserved rate, because the limiter subtracts the reservation from the
+// schedule.
+//
+// For a budget with takeover it adds nothing. The previous incarnation may have delegated the soft
+// part of its base, which depends on the peers' votes, and lent the rest.
 func (g *quotaGuard) Extend(now int64, b *share.Budget, steps []ledger.Step) []ledger.Step {
 	r := &g.resumed
 	f := r.former[b.Name]

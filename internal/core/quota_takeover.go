@@ -9,18 +9,20 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// With takeover, the soft part of a node's base and the portions that it has taken over from other
-// nodes expire like loans, so no quota lasts beyond them. This file handles the cases in which that
-// capacity could end sooner.
+// With takeover, some of a node's capacity depends on its peers' votes: the soft part of its base,
+// and the portions that it has taken over from other nodes. That capacity expires like a loan, and
+// no proxy quota is granted beyond the expiry. This file handles the cases in which the capacity
+// could end before its expiry.
 
 // hasVotes reports whether the node's own part of the budget depends on takeover votes.
 func (g *quotaGuard) hasVotes(now int64, b *share.Budget) bool {
 	return g.node.Ledger.Parts(now, b.Index) != ledger.Parts{}
 }
 
-// awaitQuotas delays, until the quotas have expired, the two ledger actions that lower the share
-// immediately: acknowledging a new roster, and handing over the base at shutdown. The limiter stays
-// pinned until this pass has installed the new schedule.
+// awaitQuotas delays two ledger actions until the proxies' quotas have expired: acknowledging a new
+// roster, and handing over the base at shutdown. Both would lower the node's share immediately. It
+// also pins the limiter, so that no quota grows until this control pass has installed the new
+// schedule.
 func (g *quotaGuard) awaitQuotas(now int64, b *share.Budget) {
 	led := g.node.Ledger
 	if led.AwaitsVotes() {
@@ -39,8 +41,9 @@ func (g *quotaGuard) handsOver(now int64, b *share.Budget) bool {
 	return b.Doc.TakeoverPPM != nil && g.node.Ledger.Tenure(now).Leaving
 }
 
-// floorWithVotes implements Floor for a budget with takeover. A new loan lowers every step of the
-// schedule, and a quota may last into a late step that has only the hard part of the base.
+// floorWithVotes implements Floor for a budget with takeover. It checks every step of the limiter's
+// schedule that a quota lasts into, because a new loan lowers all steps. A late step may contain
+// only the hard part of the base, which needs no votes.
 func (g *quotaGuard) floorWithVotes(now int64, b *share.Budget) allocator.Rate {
 	steps, profile := g.allowed(now, b), b.Limiter.CarvedProfile(now)
 	ceiling, keep := g.node.Ledger.Own(now, b.Index)
@@ -66,9 +69,9 @@ func (g *quotaGuard) exceedsFrozenShare(now int64, b *share.Budget) bool {
 	})
 }
 
-// delegableWithVotes returns how much of a schedule step may be delegated as quotas, up to maxRate.
-// Each step excludes the capacity that the node still has to lend, because long quotas would
-// otherwise block that loan forever.
+// delegableWithVotes returns how much of a schedule step may be delegated to proxies as quotas, up
+// to maxRate. It subtracts the capacity that the node should lend but has not lent yet. Otherwise,
+// long quotas could occupy that capacity and block the loan forever.
 func (g *quotaGuard) delegableWithVotes(now int64, b *share.Budget, st *enforce.Step, maxRate allocator.Rate) allocator.Rate {
 	switch {
 	case g.handsOver(now, b):

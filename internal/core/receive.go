@@ -82,7 +82,7 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 			c.node.Urgent = true // the peer discarded the rows that arrived before it had the epoch
 		}
 		if back {
-			c.node.Urgent = true // a returning peer is waiting for confirmation that its row arrived
+			c.node.Urgent = true // the peer has just returned, and needs a row that acknowledges its own
 		}
 		if delta := c.rows.Unblocked(row); delta != nil {
 			c.Receive(now, c.node.Dir.Name(row.Node), delta)
@@ -118,7 +118,7 @@ func (c clockMonitor) observe(now int64, row *ledger.Row) {
 }
 
 // check suspends loans with each peer whose clock drifts by more than rule "drift-margin" allows,
-// until the evidence is a minute old. Such peers remain members.
+// until a minute after the last proof of drift. Such peers remain members.
 func (c clockMonitor) check(now int64) {
 	for _, m := range c.node.Epoch.Roster {
 		bad := c.drift.Verdict(now, int(m.ID)) != drift.Within

@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Remedy is the action that ends a wait for unreachable nodes. All advice to operators is based on
-// it.
+// Remedy is the action that unblocks a cluster that is waiting for unreachable nodes. All advice to
+// operators about such nodes is derived from it.
 type Remedy uint8
 
 // The remedies.
@@ -23,7 +23,7 @@ func (c *Core) Silent(now int64) (names []string, r Remedy) {
 	led, e := c.node.Ledger, c.node.Epoch
 	silent := slices.DeleteFunc(led.Concerned(), func(id ledger.NodeID) bool { return led.Live(now, id) })
 	roster := led.Concerned()
-	if led.Active() != e.ID { // a removal would replace the pending change, so the parent roster applies
+	if led.Active() != e.ID { // a removal would replace the pending change, so count against the roster from before that change
 		roster = e.ParentRoster
 	}
 	lost := 0

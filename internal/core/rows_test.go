@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// The intervals of package rows, in ticks.
+// Copies of two intervals from package rows, in ticks: between full rows, and between an idle
+// node's rows.
 const fullEvery, quietEvery = 12, 5
 
 // testNetwork delivers packets between cores at the end of each tick.
@@ -280,8 +281,8 @@ func TestAnIdleNodeSendsEveryFifthRowAndEveryRowWhileItHasLoans(t *testing.T) {
 	}
 }
 
-// A node whose rows differ slightly each tick reaches every peer within five ticks, and the first
-// peers at the next tick.
+// If a node's row changes slightly at every tick, some peers get the change at the next tick, and
+// all peers get it within five ticks.
 func TestANodeWithoutLoansSendsEachChangedRowToAFifthOfItsPeers(t *testing.T) {
 	t.Parallel()
 	const nodes = 6
@@ -360,7 +361,7 @@ func TestADeltaThatOvertakesItsBaseIsHeldBack(t *testing.T) {
 	p := newTestNetwork(t, documentWith(4, 300))
 	p.ticks(12)
 	var late [][]byte
-	take := func() []byte { // no time passes, so the row's byte budget has no space to repeat older changes
+	take := func() []byte { // no time passes, so the row has no spare bandwidth in which to repeat older changes
 		for k := range 60 {
 			p.demand(1, (len(late)*60+k)%300, 50)
 		}

@@ -121,10 +121,10 @@ func BenchmarkManyBudgets(b *testing.B) {
 	})
 }
 
-// BenchmarkScaleBytes measures the size of a row with 22 nodes and 1,000 budgets of two classes,
-// including 60 bytes of frame, encryption and label. Every tick, a fraction of the budgets gets a
-// new demand at one node each, which causes loans and releases at all nodes. ns/op is meaningless
-// here.
+// BenchmarkScaleBytes measures the size of a row with 22 nodes and 1,000 budgets of two classes.
+// The size includes 60 bytes of framing, encryption and label. At every tick, some of the budgets
+// each get a new demand at one node, which causes loans and releases at all nodes. ns/op is
+// meaningless here.
 func BenchmarkScaleBytes(b *testing.B) {
 	for _, share := range []int{1, 5} {
 		b.Run(fmt.Sprintf("changing=%d%%", share), func(b *testing.B) {

@@ -11,7 +11,8 @@ import (
 )
 
 // sampleEvery is the interval between two readings of the demand meters. A sudden change in demand
-// shows after the first complete interval, which is on average one and a half intervals later.
+// is fully visible only after the first complete interval that follows it, on average 1.5 intervals
+// after the change.
 const sampleEvery = int64(20 * time.Millisecond)
 
 // After idleAfter without demand, the meters are read only every idleEvery (or every half tick, if
@@ -100,8 +101,8 @@ func (t *timing) listening(now int64) bool {
 	return t.published == 0 && now < t.listenEnd && t.node.Ledger.Unconfirmed()
 }
 
-// epochStage is the node's progress in a change of config epoch. Peers wait for each stage, so a
-// change is published immediately.
+// epochStage is the node's progress in a change of config epoch. Peers wait for each stage, so the
+// node sends a row as soon as it reaches a new one.
 type epochStage struct {
 	epoch, active ledger.EpochID
 	acked         bool
@@ -111,8 +112,8 @@ func (t *timing) currentStage() epochStage {
 	return epochStage{t.node.Epoch.ID, t.node.Ledger.Active(), t.node.Ledger.Concurs(0, t.node.ID)}
 }
 
-// noteStanding marks all budgets as stale if the node's epoch stage or its standing in the ledger
-// has changed.
+// noteStanding marks all budgets for recomputation if the node's progress in a config change, or
+// its status in the ledger (such as quarantine), has changed.
 func (t *timing) noteStanding() {
 	if s := t.currentStage(); s != t.stage {
 		if s.active != t.stage.active {

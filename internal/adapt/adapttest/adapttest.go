@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// Adapt enables adaptation for an origin, as the core does. step returns the state after one
-// estimator step over all outcomes reported since; call it once.
+// Adapt enables adaptation for an origin, as the core does. The returned function runs one
+// estimator step over all outcomes reported in the meantime, and returns the resulting state. Call
+// that function only once.
 func Adapt(o *adapt.Origin) (step func() adapt.State) {
 	observer := adapt.NewObserver(false)
 	o.Observe(observer)

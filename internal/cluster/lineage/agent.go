@@ -52,7 +52,8 @@ type Config struct {
 	Term, Wait time.Duration
 	// RemoveAfter is how long a majority may be missing before the processes regroup.
 	RemoveAfter time.Duration
-	// Single means that the process is a cluster of its own, and never yields to another lineage.
+	// Single means that the process is a single-node cluster, and never stops in order to join
+	// another lineage.
 	Single bool
 	// File returns the document of this node's configuration. With automatic membership its
 	// roster is this node alone.
@@ -65,7 +66,8 @@ type Config struct {
 type Process interface {
 	// Core returns the running core, or nil while the process is stopped.
 	Core() *core.Core
-	// Stop drops the core, which the agent has retired. It leaves the data directory as it is.
+	// Stop discards the core, whose limiters the agent has already stopped. It leaves the data
+	// directory as it is.
 	Stop(now int64)
 	// Begin creates the core for a new incarnation.
 	Begin(now int64, s Start) error
@@ -87,7 +89,8 @@ type Start struct {
 	Stored *ledger.Stored
 	// Bootstrap means that the lineage is new, and this node has never run in it.
 	Bootstrap bool
-	// Above is the highest incarnation that this process has used so far.
+	// Above is the highest incarnation number that this process has used so far. The new one must
+	// be higher.
 	Above uint64
 	// Inherited holds allowance counts from earlier lineages, for [core.Usage].
 	Inherited [][]byte
@@ -97,7 +100,7 @@ type Start struct {
 type Peer struct {
 	Name, Addr string
 	Lineage    uint64 // as the peer announces it; 0 while the peer is stopped
-	HasAgent   bool   // false for a release that has no agent
+	HasAgent   bool   // false if the peer runs an older release without this package
 }
 
 // Environment is the input that the I/O layer supplies at each turn.
@@ -105,8 +108,9 @@ type Environment struct {
 	WallMillis uint64 // used only to order lineages by age
 	Addr       string // this process's gossip address
 	Peers      []Peer
-	// Services holds the addresses of each seed name that resolves to several. Such a name is
-	// assumed to list the running processes.
+	// Services holds, for each seed name that resolves to several addresses, the list of those
+	// addresses. Such a name is assumed to list all running processes, as a Kubernetes Service
+	// does.
 	Services [][]string
 	// Founder means that the operator has told this process to bootstrap a cluster.
 	Founder bool
@@ -144,9 +148,10 @@ type retained struct {
 // or with none.
 func New(now int64, cfg Config, p Process) *Agent {
 	a := &Agent{cfg: cfg, process: p, neighbours: newNeighbours(cfg.Random()), majority: majority{lostAt: now}, founder: founder{since: now}}
-	// With a witness, a node does not trust its disk until it has seen that lineage running (rule
-	// "witness-disk"). A static node list is exempt: its lineage is replaced only with all nodes
-	// present, so no disk is left with an old lineage.
+	// With a witness, a node does not resume from its disk until it has seen a peer running the
+	// same lineage, because the lineage may have been replaced (rule "witness-disk"). A static node
+	// list is exempt: its lineage is replaced only with all nodes present, so no disk is left with
+	// an old lineage.
 	//mutant:witness-disk set false
 	if c := p.Core(); c != nil && cfg.Mode == Witness && c.Document().Auto != nil {
 		a.stop(now)
@@ -155,7 +160,7 @@ func New(now int64, cfg Config, p Process) *Agent {
 	return a
 }
 
-// Interval is the time between two turns.
+// Interval returns the time between two calls of [Agent.Turn].
 func (a *Agent) Interval() time.Duration { return a.cfg.Term / 6 }
 
 // Turn acts on the peers' responses so far, and polls the peers for their state.
@@ -208,7 +213,7 @@ func (a *Agent) begin(now int64, s Start) error {
 	return nil
 }
 
-// resume continues in the retained lineage, like a restart from persisted state.
+// resume restarts a stopped process in the lineage that it last ran, as if from persisted state.
 func (a *Agent) resume(now int64) error {
 	dir := ledger.NewDirectory()
 	r, err := epoch.Load(a.retained.state, dir)
@@ -228,7 +233,7 @@ func (a *Agent) Accepts(now int64, lineage uint64) bool {
 		return best.Lineage == lineage
 	}
 	switch {
-	case a.group.pledge != 0: // rule "stop-first": the peer may have stopped since it last responded
+	case a.group.pledge != 0: // rule "stop-first": a pledged process joins only a lineage that a peer has just reported as running
 		return false
 	case a.rival.yielded != 0 && a.rival.yielded == lineage:
 		return true

@@ -8,7 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// minFounderWait is three times the longest interval at which peers retry an unreachable seed.
+// minFounderWait is the minimum time for which a process waits for an existing cluster to contact
+// it before it bootstraps one. It is three times the longest interval at which peers retry an
+// unreachable seed.
 const minFounderWait = 6 * time.Second
 
 // founder records whether the process has seen an existing cluster since it started.
@@ -22,8 +24,9 @@ func (f *founder) observe(env *Environment) {
 }
 
 // foundIfRequested bootstraps a cluster at the operator's request. The request may be left over
-// from an earlier start. So the process first waits long enough for an existing cluster to contact
-// it, and for the loans of a previous incarnation to expire (rule "founder-looks").
+// from an earlier start, so a cluster may already exist. The process therefore first waits long
+// enough for an existing cluster to contact it, and for the loans of a previous incarnation to
+// expire (rule "founder-looks").
 func (a *Agent) foundIfRequested(now int64) {
 	if !a.env.Founder || a.env.Leaving || a.cfg.Mode == Witness || a.process.Core() != nil || a.retained.state != nil || a.group.pledge != 0 {
 		return

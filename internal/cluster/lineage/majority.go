@@ -2,8 +2,8 @@ package lineage
 
 // majority tracks whether the process's lineage has a majority.
 type majority struct {
-	// since is the wall time from which the lineage has continuously had a majority, according to
-	// the earliest of its processes. It is 0 while this process sees no majority.
+	// since is the wall time from which the lineage has continuously had a majority: the earliest
+	// such time that any of its processes reports. It is 0 while this process sees no majority.
 	since uint64
 	// before is the last nonzero value of since. It survives a short loss of the majority.
 	before uint64
@@ -23,7 +23,7 @@ func (a *Agent) followMajority(now int64) {
 		if m.since = 0; c == nil || now-m.seenAt > int64(a.cfg.RemoveAfter) {
 			m.before = 0
 		}
-		if now < m.lostAt && a.pledgeBroken() { // waiting would only keep two lineages running
+		if now < m.lostAt && a.pledgeBroken() { // an invited peer runs another lineage, so regroup again without the usual wait
 			m.lostAt = now - int64(a.cfg.RemoveAfter)
 		}
 		return

@@ -5,8 +5,9 @@ package lineage
 // The process retains its state until it has joined: if the winner has disappeared or yielded by
 // then, the process resumes its old lineage.
 
-// rank orders lineages: the longer unbroken majority wins, and then the smaller nonce. All
-// processes compare the same two numbers, so clocks that differ cannot make both yield.
+// rank decides which of two lineages survives when they meet. The one that has had a majority for
+// longer wins, and on a tie the one with the smaller id. All processes compare the same two
+// numbers, so even with clocks that differ, only one lineage gives way.
 type rank struct{ since, lineage uint64 }
 
 func (r rank) beats(o rank) bool {
@@ -22,12 +23,13 @@ type rival struct {
 	from    int64
 	yielded uint64 // the lineage that the process has stopped in order to join
 	aside   bool   // the process admits nothing, but stays in its lineage
-	// Until unsureUntil, a process that has just bootstrapped assumes that any other lineage is an
-	// existing cluster that it missed.
+	// Until unsureUntil, a process that has just bootstrapped a cluster assumes that any other
+	// lineage is an older cluster that it failed to find.
 	unsureUntil int64
 }
 
-// yieldTerms is how many loan terms a process that has yielded tries to join the winning lineage.
+// yieldTerms is for how many loan terms a process that has stopped for a higher-ranked lineage
+// tries to join it, before it resumes its own lineage.
 const yieldTerms = 4
 
 func (a *Agent) merge(now int64) {
@@ -42,7 +44,8 @@ func (a *Agent) merge(now int64) {
 	if winner != r.lineage {
 		r.lineage, r.from = winner, now
 	}
-	// The wait lets the processes of each lineage agree on its rank.
+	// Wait half a loan term before yielding, so that the processes of each lineage can agree on its
+	// rank.
 	//mutant:one-yields set false
 	if winner != 0 && now-r.from >= int64(a.cfg.Term/2) && !a.env.Leaving {
 		a.stop(now)
@@ -60,7 +63,7 @@ func (a *Agent) winner(now int64) uint64 {
 	if best := a.neighbours.best(0); best != nil && best.Lineage != own.lineage && (rank{best.Since, best.Lineage}).beats(own) {
 		return best.Lineage
 	}
-	for _, p := range a.env.Peers { // a release without an agent can neither yield nor report its rank
+	for _, p := range a.env.Peers { // a peer with an older release can neither yield nor report its rank
 		if !p.HasAgent && p.Lineage != 0 && p.Lineage != own.lineage && now < a.rival.unsureUntil {
 			return p.Lineage
 		}
@@ -68,9 +71,10 @@ func (a *Agent) winner(now int64) uint64 {
 	return 0
 }
 
-// standAside applies rule "one-yields" when neither lineage has a majority, so that no node can
-// join the winner. The process admits nothing but stays in its lineage, which may yet regain its
-// majority and win. Nodes of a static list, and nodes in mode Regroup, keep using their bases.
+// standAside applies rule "one-yields" when two lineages meet and neither has a majority, so that
+// no node can join the higher-ranked one. A process of the lower-ranked lineage then admits
+// nothing, but stays in its lineage, which may yet regain its majority and win. Nodes of a static
+// list, and nodes in mode Regroup, are exempt and keep admitting requests.
 func (a *Agent) standAside(now int64) {
 	c := a.process.Core()
 	if c == nil {
@@ -79,7 +83,8 @@ func (a *Agent) standAside(now int64) {
 	own, aside := rank{lineage: a.lineage()}, false
 	lost := a.majority.since == 0 && a.majority.without(now) >= int64(a.cfg.RemoveAfter)
 	for _, n := range a.neighbours.byName {
-		if n.Serves && n.Lineage != own.lineage { // once it stands aside, the process waits until the other lineage stops serving
+		// A process that has stopped admitting resumes only when the other lineage stops serving.
+		if n.Serves && n.Lineage != own.lineage {
 			aside = aside || a.rival.aside || lost && (rank{n.Since, n.Lineage}).beats(own)
 		}
 	}

@@ -11,9 +11,12 @@ import (
 )
 
 // A process polls all its peers for their state while it knows of another lineage, or may have to
-// regroup. After it gains a majority, it polls a few peers in rotation for the age of that
-// majority. Otherwise it sends no requests. A response echoes the request's timestamp, so it shows
-// a state that the peer had after that time.
+// regroup (bootstrap a new lineage with its peers). Just after its lineage gains a majority, it
+// polls a few peers in rotation, to find out since when that majority has existed. Otherwise it
+// sends no requests.
+//
+// A response echoes the request's timestamp, so the requester knows that the reported state is
+// newer than that time.
 
 // message is a request for a peer's state, or the response. Peers ignore unknown fields.
 type message struct {
@@ -23,7 +26,8 @@ type message struct {
 	State       *peerState    `msgpack:"s,omitempty"` // nil in a request
 }
 
-// chunkRequest requests the snapshot that belongs to a pledge (see regroup.go), starting at Offset.
+// chunkRequest requests a chunk of a stopped peer's snapshot, starting at Offset. Pledge identifies
+// the peer's promise to stay stopped (see regroup.go), with which the snapshot was taken.
 type chunkRequest struct {
 	Pledge uint64 `msgpack:"p"`
 	Offset int    `msgpack:"o"`
@@ -35,8 +39,8 @@ type peerState struct {
 	Pod     string `msgpack:"pod,omitempty"`
 	Leaving bool   `msgpack:"x,omitempty"`
 	Lineage uint64 `msgpack:"l"`
-	Since   uint64 `msgpack:"s"` // see majority.since
-	Without int64  `msgpack:"w"` // see majority.without
+	Since   uint64 `msgpack:"s"` // wall time since which the lineage has had a majority; 0 for none
+	Without int64  `msgpack:"w"` // nanoseconds for which the process has known of no lineage with a majority
 	// Welcome means that the requester could join this lineage.
 	Welcome bool `msgpack:"h,omitempty"`
 	Serves  bool `msgpack:"v,omitempty"` // the process has capacity in some budget
@@ -47,8 +51,9 @@ type peerState struct {
 	// Obstacle is what the leader of a regrouping is waiting for, so that every process in its
 	// group can report it.
 	Obstacle *Obstacle `msgpack:"y,omitempty"`
-	// Invites is the requester's pledge, if the responding process has just bootstrapped its
-	// lineage on the basis of that pledge.
+	// Invites is set if the responding process has just bootstrapped a lineage for a group that
+	// included the requester. It is the id of the pledge (the promise to stay stopped) that the
+	// requester had made.
 	Invites  uint64 `msgpack:"i,omitempty"`
 	FromFile bool   `msgpack:"f,omitempty"` // the lineage was bootstrapped from a file, because no process had an epoch
 
@@ -102,9 +107,9 @@ func (ns *neighbours) since(lineage uint64) (since uint64) {
 	return since
 }
 
-// best returns a peer of the lineage that this process should join: the highest-ranked lineage with
-// a majority, or else one that was bootstrapped on the given pledge. It returns nil if there is
-// none.
+// best returns a peer of the lineage that this process should join. That is the highest-ranked
+// lineage with a majority, or else one that a regrouping has just bootstrapped for this process,
+// identified by the process's pledge. It returns nil if there is none.
 func (ns *neighbours) best(pledge uint64) (best *neighbour) {
 	var inviting *neighbour
 	for _, n := range ns.sorted() {
@@ -121,7 +126,8 @@ func (ns *neighbours) best(pledge uint64) (best *neighbour) {
 	return best
 }
 
-// invites reports whether the lineage has just been bootstrapped on the basis of the given pledge.
+// invites reports whether the lineage has just been bootstrapped by a regrouping in which this
+// process took part with the given pledge.
 func (ns *neighbours) invites(lineage, pledge uint64) bool {
 	best := ns.best(pledge)
 	return pledge != 0 && best != nil && best.Lineage == lineage && best.Invites == pledge
@@ -190,8 +196,9 @@ func (a *Agent) stateFor(now int64, requester string, w *chunkRequest) *peerStat
 		}
 		return s
 	}
-	// A process that may be about to bootstrap a lineage hides its pledge, so that another leader
-	// cannot count on it (rule "witness-swap").
+	// A process that may be about to bootstrap a lineage does not report its pledge to stay
+	// stopped. Otherwise another leader could rely on the pledge and bootstrap a second lineage
+	// (rule "witness-swap").
 	if a.witness.founding == nil {
 		s.Pledge = a.group.pledge
 	}

@@ -20,10 +20,11 @@ import (
 //     from the newest epoch and all allowance counts (rule "stop-first"). The other processes join
 //     it.
 
-// group is a process's state in a regrouping.
+// group is a process's state in a regrouping, in which processes without a majority stop and
+// bootstrap a new lineage together.
 type group struct {
 	leader string // "" while the process is in no group
-	pledge uint64 // random id of this process's pledge; 0 for none
+	pledge uint64 // random id of this process's pledge to stay stopped; 0 for none
 	own    []byte // this process's encoded snapshot, while it has pledged
 
 	// The remaining fields are used only by the leader.
@@ -31,12 +32,14 @@ type group struct {
 	obstacle Obstacle
 	pledged  map[string]*collected
 	attempt  *attempt
-	// invited holds, by peer name, the pledges on which the leader bootstrapped its lineage.
+	// invited holds the peers for which the leader bootstrapped its lineage, with the id of each
+	// peer's pledge to stay stopped.
 	invited     map[string]uint64
 	inviteUntil int64
 }
 
-// collected is a peer's pledge and as much of its snapshot as has arrived.
+// collected holds the id of a peer's pledge to stay stopped, and as much of the peer's snapshot as
+// has arrived.
 type collected struct {
 	pledge uint64
 	size   int
@@ -45,14 +48,15 @@ type collected struct {
 
 func (c *collected) complete() bool { return c.size > 0 && len(c.bytes) == c.size }
 
-// attempt is a set of pledges that has been unchanged since the time from.
+// attempt is the leader's current attempt to regroup: the peers' pledges to stay stopped, and the
+// time since which that set has been unchanged.
 type attempt struct {
 	pledges map[string]uint64
 	from    int64
 }
 
-// inviteTerms is how many loan terms the group has to join a new lineage, before that counts as
-// having no majority.
+// inviteTerms is how many loan terms the processes of a regrouping have to join the new lineage.
+// Only after that time does a missing majority count towards another regrouping.
 const inviteTerms = 4
 
 func (g *group) want(peer string) *chunkRequest {
@@ -143,8 +147,9 @@ func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 			incompatible = append(incompatible, p.Name)
 		}
 	}
-	// If no process is running, the witness's confirmation is enough, and waiting would protect
-	// nothing.
+	// Normally the group first waits for the missing majority to return. With a witness and no
+	// running process it need not wait, because the witness confirms that the missing nodes are
+	// dead.
 	patient := a.group.pledge == 0 && (running || a.cfg.Mode != Witness)
 	switch absent := a.absent(a.document(), peers); {
 	case incompatible != nil:
@@ -183,8 +188,8 @@ func (a *Agent) absent(d *epoch.Document, peers []*neighbour) (names []string) {
 	return names
 }
 
-// outnumbered returns an obstacle unless the group has a majority of the addresses of each seed in
-// Environment.Services. So only one side of a partition can regroup.
+// outnumbered returns an obstacle to regrouping unless the reachable processes include a majority
+// of the addresses that each seed name resolves to. So only one side of a partition can regroup.
 func (a *Agent) outnumbered(peers []*neighbour) Obstacle {
 	here := map[string]bool{a.env.Addr: true}
 	for _, p := range a.env.Peers {
@@ -200,8 +205,8 @@ func (a *Agent) outnumbered(peers []*neighbour) Obstacle {
 	return Obstacle{}
 }
 
-// pledgesStand reports whether all peers have pledged, have sent their snapshots, and still had the
-// same pledges one loan term later.
+// pledgesStand reports whether the leader may bootstrap a new lineage: all peers have pledged to
+// stay stopped, have sent their snapshots, and still had the same pledges one loan term later.
 func (a *Agent) pledgesStand(now int64, peers []*neighbour) bool {
 	g, pledges, heard := &a.group, map[string]uint64{}, now
 	for _, n := range peers {
@@ -231,8 +236,8 @@ type founding struct {
 	served   uint64 // the wall time at which the group last saw a majority, or 0
 }
 
-// headStartMax is the maximum by which the age of a regrouped lineage is backdated, in
-// milliseconds.
+// headStartMax is how far, in milliseconds, a lineage that was created by regrouping may backdate
+// the start of its majority. An earlier start ranks it higher against other lineages.
 const headStartMax = 60_000
 
 func (a *Agent) found(now int64, peers []*neighbour) error {
@@ -298,9 +303,9 @@ func (a *Agent) beginFounded(now int64, f *founding) error {
 		return err
 	}
 	a.regrouped(now, f.fromFile)
-	// The surviving processes have the applied configuration changes. So their lineage is backdated
-	// to the loss of the majority, and outranks a lineage that a replacement node has meanwhile
-	// bootstrapped from its file.
+	// Backdate the new lineage to the time when the old one lost its majority. It then outranks any
+	// lineage that a replacement node has meanwhile bootstrapped from its file. That matters
+	// because only the surviving processes have the configuration changes that operators applied.
 	if f.served != 0 {
 		a.majority.before, a.majority.seenAt = max(f.served, a.env.WallMillis-min(a.env.WallMillis, headStartMax)), now
 	}

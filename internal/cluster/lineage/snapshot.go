@@ -27,8 +27,9 @@ type snapshot struct {
 }
 
 const (
-	// snapshotFormat is the first byte of an encoded snapshot. The witness stores one, so a
-	// change that older releases must not ignore needs a new number.
+	// snapshotFormat is the first byte of an encoded snapshot. The witness keeps a snapshot across
+	// upgrades, so any change of the encoding that older releases must not ignore needs a new
+	// format number.
 	snapshotFormat = 1
 	snapshotMax    = 16 << 20
 )

@@ -9,9 +9,9 @@ type ObstacleKind uint8
 const (
 	NoObstacle   ObstacleKind = iota
 	Waiting                   // no names: the majority may still come back
-	Incompatible              // nodes with another mode, or of a release without one
-	Absent                    // listed nodes that are not in the group
-	Outnumbered               // addresses of a seed that are not in the group
+	Incompatible              // nodes with a different Mode, or with an older release that cannot regroup
+	Absent                    // nodes of the static list that are not in the group
+	Outnumbered               // addresses that a seed name resolves to, and that are not in the group
 	NoWitness                 // no names: the witness has not responded
 	PodsRun                   // pods that may be running, and are not in the group
 )

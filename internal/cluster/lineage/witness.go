@@ -48,8 +48,8 @@ type witness struct {
 	observation *observation
 	recorded    uint64 // the lineage in the record at the last read
 	err         error  // error of the last request
-	// swapErr is the error of the last swap. It is kept separately, because a successful read does
-	// not show that a swap would succeed.
+	// swapErr is the error of the last compare-and-swap of the witness's record. It is kept apart
+	// from err, because a successful read does not show that a write would succeed.
 	swapErr error
 	// failingFrom is when requests began to fail.
 	failingFrom int64
@@ -64,7 +64,7 @@ type witness struct {
 func (a *Agent) readWitness(now int64) {
 	if w := &a.witness; !w.busy && now >= w.next {
 		w.busy, w.requestedAt, w.next = true, now, now+2*int64(a.Interval())
-		// A save needs the pods only to replace the record of another lineage.
+		// A save needs the list of pods only if it replaces the record of another lineage.
 		w.withPods = w.saving == nil || w.recorded != a.lineage()
 		a.process.ReadWitness(w.withPods)
 	}
@@ -131,8 +131,8 @@ func (a *Agent) OnSwapped(now int64, err error) {
 // the group.
 func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
 	w := &a.witness
-	// Each attempt needs one read that began after the attempt did. Without an attempt, keep
-	// polling the list of pods.
+	// Each attempt to regroup needs a read of the witness that began after the attempt did. While
+	// there is no attempt, keep polling the list of pods.
 	if at := a.group.attempt; at == nil || w.observation == nil || w.observation.requestedAt < at.from {
 		a.readWitness(now)
 	}
@@ -152,8 +152,9 @@ func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
 	return Obstacle{}
 }
 
-// witnessed returns when the witness confirmed the pledges that have been unchanged since from. The
-// list of pods has already been checked in this turn.
+// witnessed returns the time of a read of the witness that began at or after from, which is when
+// the peers' pledges last changed. If there is no such read yet, it starts one and returns false.
+// [Agent.unwitnessed] has already checked the read's list of pods in this turn.
 func (a *Agent) witnessed(now, from int64) (at int64, ok bool) {
 	if w := &a.witness; !w.busy && w.observation != nil && w.observation.requestedAt >= from {
 		return w.observation.receivedAt, true
@@ -162,8 +163,9 @@ func (a *Agent) witnessed(now, from int64) (at int64, ok bool) {
 	return 0, false
 }
 
-// swapFor writes the new lineage to the witness's record. The merged allowance counts follow with
-// the lineage's first save.
+// swapFor writes the lineage that is about to be bootstrapped to the witness's record, by
+// compare-and-swap. The record keeps its old allowance counts until the lineage's first save, which
+// writes the merged counts.
 func (a *Agent) swapFor(f *founding, counts []byte) {
 	w, e := &a.witness, f.start.Record.Epoch
 	w.busy, w.founding, w.saved = true, f, nil
@@ -187,7 +189,8 @@ func (a *Agent) saves(now int64) bool {
 }
 
 const (
-	// saveTurns is the number of turns between two saves of counts. A new epoch is saved sooner.
+	// saveTurns is the number of calls of [Agent.Turn] between two saves of the allowance counts at
+	// the witness. A new config epoch is saved sooner.
 	saveTurns = 4
 	// saveAgain is the interval after which an unchanged record is saved again, in case it was
 	// deleted.
@@ -212,9 +215,9 @@ func (a *Agent) keepRecord(now int64) {
 	}
 }
 
-// Record returns the record that this process would save at the witness, or nil if it is not
-// responsible for that. The I/O layer saves it once more after the last request, so that a shutdown
-// loses no count.
+// Record returns the record that this process would save at the witness, or nil if another process
+// is responsible for saving. At shutdown, the I/O layer saves the record once more after it has
+// served the last request, so that no allowance count is lost.
 func (a *Agent) Record(now int64) []byte {
 	if !a.saves(now) {
 		return nil

@@ -33,9 +33,10 @@ const (
 )
 
 // Fallback makes a call by RPC if possible, and otherwise in the format of v0.3.0, which uses
-// unreliable messages with a different framing for each method. It numbers, retries and times out
-// such requests. The user of a Fallback does the framing, in Send and before [Fallback.Deliver],
-// and serves the requests of older peers. It is safe for concurrent use.
+// unreliable messages with a different framing for each method. For the old format, Fallback
+// numbers, retries and times out the requests. Its user must encode requests in Send, decode
+// responses for [Fallback.Deliver], and serve the requests of older peers. A Fallback is safe for
+// concurrent use.
 type Fallback struct {
 	Method    string
 	Numbering Numbering
@@ -73,8 +74,9 @@ type pendingResponse struct {
 	complete  chan<- []byte
 }
 
-// Call is [RPC.Call], but uses the old format if the peer does not support the call. It also does so
-// for a message over MaxMessage, which an old format may allow.
+// Call is like [RPC.Call], but uses the old format if the peer does not support the call. It also
+// uses the old format if the request or response exceeds MaxMessage, because an old format may
+// allow that size.
 func (f *Fallback) Call(ctx context.Context, rpc *RPC, peer string, request []byte, t Timing) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()

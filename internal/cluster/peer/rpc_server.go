@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// maxServed limits the number of accepted streams. Above half of the limit, streams are closed
-	// after one call.
+	// maxServed limits the number of accepted streams. While more than half that many are open,
+	// each stream is closed after one call instead of being kept for reuse.
 	maxServed = 512
 	// maxRunning is how many calls of one method are served at once, which bounds the memory for their
 	// messages. Further calls wait, and do not delay those of other methods.
@@ -26,9 +26,10 @@ type method struct {
 	running chan struct{}
 }
 
-// Handle sets the handler of a method. It must be idempotent, because calls are retried, and safe for
-// concurrent use. It may keep the request. Its context ends when the caller gives up or this node stops,
-// and it must return then. Its error reaches the caller as a [RemoteError].
+// Handle sets the handler of a method. The handler must be safe for concurrent use, and idempotent
+// because calls are retried. It may keep the request. It must return when its context ends, which
+// happens when the caller gives up or this node stops. Its error reaches the caller as a
+// [RemoteError].
 func (r *RPC) Handle(name string, h func(ctx context.Context, from string, request []byte) ([]byte, error)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// rawMax limits the uncompressed bytes collected for one kind. More data could not be
-	// compressed enough to fit into the Secret.
+	// rawMax limits the uncompressed bytes collected for one kind of state. More data could not be
+	// compressed enough to fit into the Kubernetes Secret.
 	rawMax = 16 << 20
 	// trailerReserve is the space in the Secret, in bytes, that is reserved for the header and the
 	// trailer.
 	trailerReserve = 24 << 10
 )
 
-// CheckpointState is the part of a trailer that only the snapshot in the Kubernetes Secret has.
+// CheckpointState holds the fields of a snapshot's trailer that are set only in the checkpoint,
+// which is the snapshot stored in the Kubernetes Secret.
 type CheckpointState struct {
 	// Version rises with each write. It is the wall clock in ms, unless that has stepped back.
 	Version int64 `json:"version"`
@@ -29,8 +30,9 @@ type CheckpointState struct {
 	// nodes that have added their final state.
 	Running []string `json:"running,omitempty"`
 	Stopped []string `json:"stopped,omitempty"`
-	// Spare is the number of chunks at the end whose facts are also held by running nodes. They are
-	// dropped first if the Secret is full. Trimmed is true if some were dropped.
+	// Spare is the number of chunks, at the end of the checkpoint, whose data running nodes also
+	// hold. Those chunks are dropped first if the Secret is full. Trimmed is true if some were
+	// dropped.
 	Spare   int  `json:"spare,omitempty"`
 	Trimmed bool `json:"trimmed,omitempty"`
 }
@@ -162,8 +164,8 @@ func (c *collector) overflowed() bool { return c.size > rawMax }
 // witnessManifest records what the Secret should contain, so that its loss can be detected. It is
 // stored as JSON in the ConfigMap, and contains no keys or secrets.
 type witnessManifest struct {
-	// Version is the minimum checkpoint version that the Secret should have. After a failed write,
-	// it exceeds the Secret's version.
+	// Version is the minimum checkpoint version that the Secret should have. After a failed write
+	// of the Secret, Version is higher than the version in the Secret.
 	Version int64 `json:"version"`
 	// Since and Until are as in a snapshot.
 	Since time.Time            `json:"since"`
@@ -203,8 +205,8 @@ type witnessState struct {
 	manifest witnessManifest
 	stored   checkpoint
 	version  string // the Secret's resource version
-	// damage says why the snapshot in the Secret was unusable. denied is set if the Secret must not
-	// or cannot be written either.
+	// damage is why the snapshot in the Secret was unusable. denied is also set if this node must
+	// not or cannot overwrite the Secret.
 	damage, denied error
 }
 
@@ -230,8 +232,8 @@ func (k kind) mayHaveTotals() bool {
 	return (k.Name == durable.Bill || k.Name == durable.Usage) && ok && totals.InUse()
 }
 
-// gaps returns the gaps that remain after a cluster that has lost its state has merged the
-// checkpoint. All nodes derive the same gap IDs.
+// gaps returns the gaps (periods of possible data loss) that remain after a cluster that has lost
+// its state has restored the checkpoint. All nodes derive the same gap IDs.
 func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (gaps []durable.Gap) {
 	until, s := r.until(now), &r.stored
 	for _, k := range kinds {
@@ -251,7 +253,9 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 			g.Cause = secret + " is empty"
 		case lacking || !final && s.Trimmed && k.Copies > 0:
 			g.Cause = "not all of them fit into " + secret
-		case final || k.Name == durable.Secrets: // a hash secret matters only to the kinds that use it
+		// A lost hash secret is no gap by itself; it matters only to the kinds of state that use
+		// it.
+		case final || k.Name == durable.Secrets:
 			continue
 		default:
 			g.From = s.Taken

@@ -42,11 +42,12 @@ const (
 	storeEvery = 10 * time.Second
 	// recheckEvery is how often an idle cluster checks that the Secret still has its snapshot.
 	recheckEvery = 5 * time.Minute
-	// pollEvery is the interval of Run's checks, which determines how soon the first state of a
-	// kind is saved.
+	// pollEvery is the interval of Run's checks. It determines how soon a kind of state is saved
+	// after it first gets any data.
 	pollEvery = time.Second
-	// shortWait is the timeout for Kubernetes API calls at a start or stop if the state is also
-	// available elsewhere. lastSaveMax is the timeout for the final save if it is not.
+	// shortWait is the timeout for Kubernetes API calls when a node starts or stops, if the state
+	// is also available elsewhere. lastSaveMax is the timeout for a stopping node's final save if
+	// the state is available nowhere else.
 	shortWait   = 3 * time.Second
 	lastSaveMax = 8 * time.Second
 )
@@ -79,7 +80,7 @@ type Checkpointer struct {
 	*Service
 	witness CheckpointerConfig
 	failure atomic.Pointer[string]
-	// turn is a semaphore that serializes writers. The goroutine that has taken its token owns the
+	// turn is a semaphore that serializes writers. The goroutine that has received from it owns the
 	// fields below.
 	turn  chan struct{}
 	since time.Time // the earliest Driver.Since that any node has reported
@@ -166,7 +167,8 @@ func (k *Checkpointer) Run(ctx context.Context) error {
 		if ctx.Err() == nil {
 			k.recordResult(err)
 		}
-		// A large state is saved less often.
+		// Wait 20 times as long as the save took, within limits, so that a large state is saved
+		// less often.
 		due = time.Now().Add(min(max(storeEvery, 20*time.Since(began)), time.Minute))
 	}
 	return nil
@@ -207,8 +209,8 @@ func (k *Checkpointer) checkpointKinds() []kind {
 	return all
 }
 
-// ownUntil returns the expiry of each checkpointed kind that has unexpired state at any node,
-// according to the reports that this node has received.
+// ownUntil returns, for each kind of state in the checkpoint, when its last data expires at any
+// node. It uses the reports that this node has received, and omits kinds without unexpired data.
 func (k *Checkpointer) ownUntil() map[string]time.Time {
 	until := k.cfg.Driver.Until()
 	delete(until, durable.Allowances)
@@ -240,8 +242,9 @@ func (k *Checkpointer) readManifest(ctx context.Context) (version string, m witn
 	return version, m, err
 }
 
-// read reads the manifest and the Secret. It returns only errors that a retry may fix, and records
-// permanent ones in the result. Writers change the Secret first, so it is read last.
+// read reads the manifest and then the Secret. Writers update the two in the opposite order, so the
+// Secret that is read is never older than the manifest unless a write was lost. read returns only
+// errors that a retry may fix, and records permanent errors in the result.
 func (k *Checkpointer) read(ctx context.Context) (r *witnessState, err error) {
 	r = &witnessState{}
 	if _, r.manifest, err = k.readManifest(ctx); err != nil && !isDenied(err) {

@@ -87,9 +87,9 @@ type Config struct {
 	Stored *Stored
 	// Save returns when the state is durable. It is nil for a node without a disk.
 	Save func(Stored) error
-	// SetAside, if not nil, is called after Save has failed. It returns nil once it has ensured
-	// that, until the next Save, a restart finds either no saved state or one marked
-	// [Stored].Outdated.
+	// SetAside, if not nil, is called after Save has failed, to keep a restart from trusting the
+	// old file. A nil result guarantees that, until the next Save, a restart finds either no saved
+	// state or one marked [Stored].Outdated.
 	SetAside func() error
 	// First means that this node has never run before, so it cannot have lost any state.
 	First bool
@@ -120,9 +120,9 @@ type Tracker struct {
 	calendars
 
 	tables map[uint64]*table // by StoredTable.key
-	open   []*table          // two tables for each allowance: the current window and the next
+	open   []*table          // two tables for each allowance: one for the current day or month, and one for the next
 
-	day, dayEnd time.Time // the day for which open was built
+	day, dayEnd time.Time // start and end of the day for which the open tables were selected
 
 	unsaved bool
 	disk    Disk
@@ -151,8 +151,8 @@ func New(cfg Config) *Tracker {
 func (b *Tracker) Configure(budgets []Budget, roster Roster) {
 	b.budgets, b.day, b.auto = budgets, time.Time{}, roster.Auto
 	b.open, b.part = nil, nil
-	// A roster change may wait a long time for a crashed node, and claims must be able to rise
-	// meanwhile. So keep the old members until the change is in force.
+	// A roster change may wait a long time for a crashed node, and nodes must be able to claim more
+	// units meanwhile. So the old members keep voting until the change is in force.
 	stays := b.peers.members[b.self] && slices.Contains(roster.Names, b.cfg.Self)
 	if stays && b.sinceUnder == b.roster && roster.hash() != b.roster {
 		b.adopted, b.peers.staying = &roster, setOf(roster.Names)
@@ -181,9 +181,10 @@ func (b *Tracker) clearVotes() {
 	}
 }
 
-// Step runs one round: it confirms, raises and lowers claims, saves them, refills the purses,
-// prepares the row's extension field and sends sync messages. active means that the adopted epoch
-// is in force. Step reports whether peers are waiting for this node's next row.
+// Step runs one round of the protocol. It confirms, raises, lowers and saves this node's claims,
+// refills the purses that requests spend from, prepares the extension field of the next gossip row,
+// and sends sync messages. active means that the adopted config epoch is in force. Step reports
+// whether peers are waiting for this node's next row.
 func (b *Tracker) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	if b.adopted != nil && active {
 		b.enter(*b.adopted)
@@ -227,8 +228,8 @@ func (b *Tracker) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	return urgent
 }
 
-// followRoster marks all tables as incomplete after a change of the roster, because a majority of
-// the new roster need not overlap a majority of the old one.
+// followRoster marks all tables as incomplete after a change of the roster. A majority of the new
+// roster need not overlap a majority of the old one, so it could miss a confirmed claim.
 func (b *Tracker) followRoster(wall time.Time, active bool) {
 	if b.sinceUnder == b.roster {
 		return
@@ -269,12 +270,14 @@ func (b *Tracker) openTable(budget *Budget, a epoch.Allowance, at time.Time) *ta
 	s := StoredTable{Budget: budget.Name, Per: a.Per, Start: start}
 	t := b.tables[s.key()]
 	if t == nil {
-		s.Complete = b.since.Before(former) // the window opened after since, so none of its claims can have been lost
+		// The node has lost no state since this window's table first opened, so no claim is
+		// missing.
+		s.Complete = b.since.Before(former)
 		t = newTable(s)
 		b.tables[t.id] = t
 	}
 	if before := b.tables[(&StoredTable{Budget: s.Budget, Per: s.Per, Start: former}).key()]; t.Amount == 0 && before != nil {
-		t.Amount = before.Amount // keep the old amount, because a config change may be pending for longer than a window
+		t.Amount = before.Amount // start from the previous window's amount, because a config change may stay pending across windows
 	}
 	t.setEnd(end)
 	t.budget, t.adoptedAmount = budget, a.Amount
@@ -295,17 +298,17 @@ func (b *Tracker) followAmount(t *table, active bool) {
 	}
 }
 
-// pruneEnded drops the windows that ended before the last day on which a majority agreed with this
-// node. So a clock that jumps ahead does not erase any count.
+// pruneEnded drops the tables of windows that have ended, but only if a majority has agreed with
+// this node on a currently open table. So a node whose clock jumps ahead does not erase any count.
 func (b *Tracker) pruneEnded() {
 	if slices.ContainsFunc(b.open, func(t *table) bool { return t.synced }) {
 		maps.DeleteFunc(b.tables, func(_ uint64, t *table) bool { return t.end().Before(b.day) })
 	}
 }
 
-// pruneEndedOnce prunes ended windows once per process. Otherwise, processes that never run across
-// midnight would pass old windows on forever. It waits until a peer agrees on an open window,
-// because a node cannot check its own clock.
+// pruneEndedOnce drops the tables of ended windows once per process. They are otherwise dropped
+// only at midnight, so processes that never run across midnight would keep them forever. It waits
+// until a peer agrees on an open window, which shows that this node's clock is not far off.
 func (b *Tracker) pruneEndedOnce() {
 	if !b.pruned && slices.ContainsFunc(b.open, func(t *table) bool { return t.agreed.majority && t.agreed.others > 0 }) {
 		b.pruned = true
@@ -313,7 +316,8 @@ func (b *Tracker) pruneEndedOnce() {
 	}
 }
 
-// install gives the limiters their purses, and the end of each window on the lease clock.
+// install gives each limiter the purses (counters of spendable units) for its allowances, and the
+// time on the lease clock at which each purse's window ends.
 func (b *Tracker) install(now int64, wall time.Time) {
 	open := b.open
 	for _, budget := range b.budgets {

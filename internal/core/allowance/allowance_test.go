@@ -96,7 +96,8 @@ func (l *testCluster) spend(m *member, cost int64) {
 	}
 }
 
-// rounds runs n steps of a group of nodes without loss. The first busy nodes receive requests.
+// rounds runs n steps on a group of nodes, and delivers all their rows. The first nodes of the
+// group receive requests; busy is their number.
 func (l *testCluster) rounds(n int, group []*member, busy int) {
 	for range n {
 		for i, m := range group {
@@ -205,7 +206,7 @@ func TestAChangedAmountCountsWhatWasSpent(t *testing.T) {
 }
 
 func TestACleanRestartLosesNothingAndACrashLittle(t *testing.T) {
-	for clean, lost := range map[bool]int64{true: 0, false: 500} { // two seconds of requests
+	for clean, lost := range map[bool]int64{true: 0, false: 500} { // a crash loses the units for two seconds of requests
 		l := newTestCluster(1, 3, 5000)
 		l.rounds(30, l.nodes, 1)
 		if clean {

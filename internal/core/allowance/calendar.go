@@ -8,11 +8,11 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// A new calendar has different windows. So that a change of calendar does not reset the counts,
-// each node moves the claims of the running windows into the new calendar's current window before
-// it votes on that window (rule "count-follows-calendar"). Any majority there then has every claim
-// that was confirmed before. The claims are moved in the same way as between lineages (counts.go),
-// so each counts once, however many nodes move it.
+// A change of calendar moves the boundaries of the daily and monthly windows, but must not reset
+// the counts. So before a node votes on the new calendar's current window, it copies the claims of
+// the old calendar's running windows into that window (rule "count-follows-calendar"). Any majority
+// in the new window then has every claim that was confirmed before. The claims are copied in the
+// same way as between lineages (counts.go), so each claim counts once, however many nodes copy it.
 
 // calendars holds the calendar in force and the calendar of the adopted epoch.
 type calendars struct {
@@ -48,8 +48,8 @@ func (s *StoredTable) end() time.Time {
 	return end
 }
 
-// setEnd sets the end of the window. It leaves End zero for a UTC day or month, which all versions
-// understand.
+// setEnd sets the end of the window. For a UTC day or month it leaves End zero, which is the form
+// that releases without calendars understand.
 func (s *StoredTable) setEnd(end time.Time) {
 	if s.End = end; s.in(calendar.Calendar{}) {
 		s.End = time.Time{}
@@ -62,9 +62,9 @@ func (s *StoredTable) in(c calendar.Calendar) bool {
 	return start.Equal(s.Start) && end.Equal(s.end())
 }
 
-// migrateWindows moves the claims of running windows that are not in the current calendar into its
-// current window. Such windows result from a change of calendar, from another lineage, or from new
-// rules for the same time zone.
+// migrateWindows finds the running windows whose boundaries do not match the current calendar, and
+// moves their claims into the calendar's current window. Such windows result from a change of
+// calendar, from another lineage, or from new rules for the same time zone.
 func (b *Tracker) migrateWindows(wall time.Time) {
 	for _, key := range slices.Sorted(maps.Keys(b.tables)) {
 		from := b.tables[key]
@@ -78,8 +78,9 @@ func (b *Tracker) migrateWindows(wall time.Time) {
 		delete(b.tables, key)
 		from.lower(0)
 		b.unsaved = true
-		// Skip the table if this node has had no contact with peers since before the new window
-		// began. The peers have already moved its claims into an earlier window.
+		// Drop the table without moving its claims if this node has had no contact with peers since
+		// before the new window began. The peers have already counted those claims in an earlier
+		// window.
 		//mutant:count-follows-calendar set false
 		if from.Shared.IsZero() || !from.Shared.Before(to.Start) {
 			b.migrate(from, to)
@@ -100,11 +101,12 @@ func (b *Tracker) migrate(from, to *table) {
 	b.mergeClaims(to, claims)
 	to.Complete = to.Complete && from.Complete
 	for _, p := range b.peers.byNode {
-		p.due = true // only a sync message can carry foreign claims
+		p.due = true // claims of another lineage travel only in sync messages, not in rows
 	}
 }
 
-// noteShared updates [StoredTable].Shared. The change does not trigger a save.
+// noteShared records in [StoredTable].Shared that a peer has just voted on the table, or that the
+// node has no peers. The change does not trigger a save.
 func (m *membership) noteShared(t *table, wall time.Time) {
 	if t.voted || m.peers.others(m.self) == 0 {
 		t.Shared, t.voted = wall.UTC().Truncate(time.Second), false

@@ -18,15 +18,16 @@ type Claim struct {
 	Node    uint64 `json:"node"` // hash of the node's name
 	Version uint64 `json:"version"`
 	Units   int64  `json:"units"`
-	// Lineage identifies the lineage in which a foreign claim was made (counts.go). It is 0 if the
-	// claim passed through a version without this field.
+	// Lineage identifies the lineage (bootstrap of the cluster) in which the claim was made, if
+	// that is not the current one; see counts.go. It is 0 if the claim passed through a release
+	// without this field.
 	Lineage uint64 `json:"lineage,omitempty"`
 }
 
 // Reserved node ids, for claims that belong to no node. facts.go has one more, originID.
 const (
-	floorID   = 1 + iota // claims with a lower version than this one are not confirmed (fold.go)
-	foldID               // holds the sum of the compacted claims, whose versions are below its own
+	floorID   = 1 + iota // its Version is the floor: claims with a lower version are not confirmed (fold.go)
+	foldID               // its Units are the sum of the compacted claims, which are those with a lower version
 	addedID              // units added by operators, in both Units and Version (correct.go)
 	removedID            // units removed by operators, in Version only
 )
@@ -34,8 +35,8 @@ const (
 const (
 	// foreignBit is set in the version of a claim that was made in another lineage.
 	foreignBit = 1 << 61
-	// claimsMax is the maximum number of claims in one window. Beyond it, the nodes' tables cannot
-	// converge, and no claim can rise.
+	// claimsMax is the maximum number of claims in one window. If there are more, the nodes' tables
+	// cannot converge, and no node can claim more units.
 	claimsMax = 1 << 14
 	// unitsMax caps a single claim, including overspent units, and the sum of all claims.
 	unitsMax = 2 * epoch.MaxAllowance
@@ -48,7 +49,7 @@ func (c Claim) correction() bool { return c.Node == addedID || c.Node == removed
 // ofNode reports whether a node of this lineage made the claim for itself.
 func (c Claim) ofNode() bool { return c.Node > removedID && !c.foreign() }
 
-// append encodes the claim without its lineage. All versions read and hash this form.
+// append encodes the claim without its lineage. All releases read and hash this form.
 func (c Claim) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, c.Node)
 	return binary.AppendUvarint(binary.AppendUvarint(dst, c.Version), uint64(c.Units))

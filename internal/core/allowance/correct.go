@@ -6,9 +6,10 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 )
 
-// Operators' corrections are stored as two sums that only grow: units added and units removed. So
-// the same correction made at two nodes counts once. Older versions count the added units and
-// ignore the removed ones, so they still never exceed the allowance.
+// Operators' corrections of the spent count are stored as two sums that only grow: units added and
+// units removed. Merging keeps the higher sum, so the same correction made at two nodes counts
+// once. Older releases count the added units and ignore the removed ones, so they too never exceed
+// the allowance.
 
 // Reasons for refusing a correction.
 var (
@@ -75,9 +76,9 @@ func (b *Tracker) Correcting(budget string, per calendar.Period) bool {
 	return t == nil || t.correcting || b.disk == Blocking
 }
 
-// allReported reports whether every member with a claim has reported its spent units. Otherwise the
-// count includes a member's unspent claim, and lowering the count would give those units out a
-// second time.
+// allReported reports whether every member that has claimed units has also reported how many it
+// spent. Without a report, a member's entire claim counts as spent although the member can still
+// spend the rest. Lowering the count would then make those units available twice.
 func (m *membership) allReported(t *table) bool {
 	for node := range m.peers.members {
 		if _, ok := t.votes[node]; !ok && t.claimOf(node).Units > 0 {

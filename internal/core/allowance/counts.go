@@ -123,8 +123,8 @@ func readCounts(counts []byte) (s Stored, ok bool) {
 	return s, format == countsFormat && !r.Failed
 }
 
-// join merges only the claims of s, without marks, so this node's own claims in s count as fully
-// spent.
+// join merges the claims of s into the tables. It ignores the saved bounds on spending (marks), so
+// this node's own claims in s count as fully spent.
 func (b *Tracker) join(s *Stored) {
 	for _, from := range s.Tables {
 		t := b.tables[from.key()]
@@ -146,8 +146,9 @@ func (b *Tracker) join(s *Stored) {
 	}
 }
 
-// moved converts a claim from a table of lineage from for use in a table of lineage to. Corrections
-// belong to no lineage, so a correction made on both sides of a split counts once.
+// moved converts a claim so that it can be copied from a table of lineage from into a table of
+// lineage to. Operators' corrections are copied unchanged, so a correction made on both sides of a
+// split cluster counts once.
 func (c Claim) moved(from, to uint64) Claim {
 	switch {
 	//mutant:count-once set true at 1

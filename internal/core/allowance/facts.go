@@ -25,8 +25,8 @@ import (
 
 const (
 	originID = 0
-	// originBit keeps the version of an origin claim above that of any compaction (fold.go), which
-	// would otherwise drop it.
+	// originBit keeps the version of an origin claim higher than the version of any compaction
+	// (fold.go). A compaction drops all claims with lower versions.
 	originBit = 1 << 60
 )
 
@@ -36,7 +36,9 @@ var (
 	ErrUnsynced = errors.New("too few members are reachable to determine which allowance counts the cluster already has; start them, and try again")
 )
 
-// writeOrigin adds the origin claim to a table, once a majority agrees that the table has none.
+// writeOrigin adds an origin to a table, once a majority agrees that the table has none. The origin
+// is a claim of zero units whose unique version identifies this bootstrap of the cluster in
+// snapshots.
 func (b *Tracker) writeOrigin(t *table, now int64, wall time.Time) {
 	if b.auto || !t.agreed.majority || t.Start.Sub(wall) >= claimAhead || t.claimOf(originID).Version != 0 {
 		return
@@ -47,11 +49,12 @@ func (b *Tracker) writeOrigin(t *table, now int64, wall time.Time) {
 	}
 }
 
-// isOrigin reports whether c is the origin claim of its lineage, which may be a foreign lineage.
+// isOrigin reports whether c is an origin: the claim that identifies one bootstrap of a cluster. It
+// may belong to this lineage or to another.
 func (c Claim) isOrigin() bool { return c.Node == originID^c.Lineage && c.Version&originBit != 0 }
 
-// source returns the id under which a snapshot stores one of the table's lineages. Lineage 0 means
-// the Tracker's own.
+// source returns the id that a backup snapshot uses for the claims that table t has from the given
+// lineage. Lineage 0 means the Tracker's own.
 func (b *Tracker) source(t *table, lineage uint64) uint64 {
 	//mutant:restore-by-origin set false
 	if origin := t.claimOf(originID ^ lineage); origin.isOrigin() {
@@ -97,17 +100,18 @@ func (b *Tracker) Facts(now int64, wall time.Time) (chunks [][]byte) {
 	return chunks
 }
 
-// MergeFacts merges a chunk of any Tracker's Facts, skipping the units that are already counted,
-// and saves the result. It returns the windows that received counts but have no configured
-// allowance. Those counts are kept, and apply if the allowance is added.
+// MergeFacts restores spent units from a backup: it merges one chunk returned by any Tracker's
+// Facts, skips the units that are already counted, and saves the result. It returns the windows
+// that received counts but have no configured allowance. Those counts are kept, and apply if the
+// allowance is added.
 func (b *Tracker) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err error) {
 	s, ok := readCounts(chunk)
 	grants := func(c Claim) bool { return !c.foreign() && !c.correction() }
 	if !ok || slices.ContainsFunc(s.Tables, func(t StoredTable) bool { return slices.ContainsFunc(t.Claims, grants) }) {
 		return nil, ErrNotFacts
 	}
-	// Until it has synchronized, a node that has lost its disk would mistake its own cluster's
-	// counts for another cluster's.
+	// A node that has lost its disk must first get its cluster's tables from a majority. Otherwise
+	// it could not tell which counts in the snapshot the cluster already has.
 	if len(b.budgets) > 0 && (len(b.open) == 0 || slices.ContainsFunc(b.open, func(t *table) bool { return !t.synced })) {
 		return nil, ErrUnsynced
 	}
@@ -120,7 +124,7 @@ func (b *Tracker) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err
 			unused = append(unused, Status{Budget: from.Budget, Per: from.Per, Ends: from.end()})
 		}
 		for _, p := range b.peers.byNode {
-			p.due = true // only a sync message can carry foreign claims
+			p.due = true // claims of another lineage travel only in sync messages, not in rows
 		}
 	}
 	b.save() // Step does not save while there are no budgets; a failure shows in [Tracker.Disk]
@@ -128,12 +132,14 @@ func (b *Tracker) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err
 }
 
 // newFacts returns the claims of a snapshot's table, except those that this cluster has counted
-// itself. It converts their lineages to the ids that this Tracker uses.
+// itself. It converts the lineage ids of the returned claims to the ids that this Tracker uses.
 func (b *Tracker) newFacts(from *StoredTable) (claims []Claim) {
 	const own = 0
 	known := map[uint64]uint64{b.cfg.Root: own}
 	if !b.auto {
-		known[b.cfg.Root] = scrambled(b.cfg.Root) // without an origin, the claim may be from an earlier bootstrap
+		// A static cluster reuses its lineage id, so treat the claim as one from an earlier
+		// bootstrap.
+		known[b.cfg.Root] = scrambled(b.cfg.Root)
 	}
 	for _, t := range b.tables {
 		for _, c := range t.Claims {
@@ -142,7 +148,9 @@ func (b *Tracker) newFacts(from *StoredTable) (claims []Claim) {
 			}
 		}
 	}
-	if t := b.tables[from.key()]; t != nil { // origins in other tables date from before a change of calendar
+	// Only this window's origins can name other lineages; origins elsewhere predate a change of
+	// calendar.
+	if t := b.tables[from.key()]; t != nil {
 		for _, c := range t.Claims {
 			if c.isOrigin() {
 				known[b.source(t, c.Lineage)] = c.Lineage

@@ -135,7 +135,7 @@ func TestASnapshotCountsTheEntireClaimOfAnUnreachableMember(t *testing.T) {
 func TestFactsAreRefusedUntilTheNodeKnowsItsClustersTables(t *testing.T) {
 	l := busyCluster(10_000)
 	chunk, m := l.snapshot()[1], l.nodes[0]
-	// Counts is rejected because its claims would allow nodes to spend.
+	// The output of Counts is rejected too, because its claims would allow nodes to spend.
 	for _, bad := range [][]byte{chunk[:len(chunk)-1], m.Counts()} {
 		if _, err := m.MergeFacts(l.wall(), bad); !errors.Is(err, ErrNotFacts) {
 			t.Errorf("got %v, want %v", err, ErrNotFacts)

@@ -65,7 +65,7 @@ func (b *Tracker) dropFolded(t *table) {
 		t.lower(0)
 		t.issued, t.counted = t.issued-t.spent(), 0
 		t.inherited, t.Granted, t.Mark = 0, 0, 0
-		t.synced = false // wait for a majority, or the next claim could replace the old one at a peer without the fold
+		t.synced = false // claim again only after a majority agrees: a peer without the compacted sum would overwrite the old claim
 	}
 	t.Claims = slices.DeleteFunc(slices.Clone(t.Claims), t.folded)
 	t.totals, b.unsaved = totals{}, true

@@ -18,8 +18,8 @@ func busyPair() *testCluster {
 	return l
 }
 
-// checkTables runs a few more rounds, and checks that the node's own parser would accept its
-// tables.
+// checkTables runs a few more rounds, and checks that every table is still valid: sorted by node,
+// with units in range.
 func (l *testCluster) checkTables(t *testing.T) {
 	l.rounds(3, l.nodes, 2)
 	for _, m := range l.nodes {

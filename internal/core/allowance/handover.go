@@ -4,16 +4,18 @@ package allowance
 // until it has received the tables, and a leaving node does not stop until other nodes have its
 // claims.
 
-// handover is a table's progress in being received by a new node, or passed on by a leaving one.
+// handover tracks the transfer of one table to this node when it joins, and from this node when it
+// leaves.
 type handover struct {
 	initialized bool // the node's first claim is confirmed, or there was nothing to claim
-	shared      bool // all members of this roster have had the same table since the node withdrew
+	shared      bool // since this node requested its removal, all members have at some point had the same table
 	left        bool // a majority of the other members has received the leaving node's current claim
 	leftAs      Claim
 }
 
 // Initialized reports whether the node has received the tables and has a first confirmed claim in
-// each. It stays true, so that adding an allowance later does not make all nodes unready at once.
+// each. Once true, the result stays true, so that adding an allowance later does not make all nodes
+// unready at once.
 func (b *Tracker) Initialized() bool { return b.initialized || len(b.budgets) == 0 }
 
 // MemberUnreachable reports whether some member has sent nothing recently, in which case waiting
@@ -34,8 +36,9 @@ func (b *Tracker) Leave() { b.leaving = true }
 // Withdraw records that the node has requested its removal from the roster.
 func (b *Tracker) Withdraw() { b.leaving, b.withdrawing = true, true }
 
-// MayBeRemoved reports whether every member has received all claims that this node holds or stores,
-// so that no count is lost whichever member remains (rule "tables-before-removal").
+// MayBeRemoved reports whether every member has received all claims in this node's tables, both its
+// own and other nodes'. No count is then lost, whichever member remains (rule
+// "tables-before-removal").
 func (b *Tracker) MayBeRemoved() bool {
 	//mutant:tables-before-removal set true at 1
 	return !b.peers.members[b.self] || b.everyOpen(func(t *table) bool { return t.shared })

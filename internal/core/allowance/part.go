@@ -62,8 +62,8 @@ func (m *membership) entryOf(t *table) entry {
 	return e
 }
 
-// AppendPart appends the row's extension field, as prepared by the last Step. It contains only
-// tables that have been saved.
+// AppendPart appends the allowance extension field that the last Step prepared for the gossip row.
+// The field contains only tables that have been saved.
 func (b *Tracker) AppendPart(_ int64, dst []byte) []byte {
 	b.nextRotate++
 	return append(dst, b.part...)
@@ -72,15 +72,15 @@ func (b *Tracker) AppendPart(_ int64, dst []byte) []byte {
 // awaitsPeers reports whether this node is waiting for its peers' digests of a table.
 func (m *membership) awaitsPeers(t *table) bool {
 	if !m.peers.members[m.self] && !m.leaving {
-		return false // a non-member could wait forever, and gets the tables from sync messages
+		return false // peers may never respond to a non-member, which gets the tables from sync messages instead
 	}
 	return !t.Complete && m.peers.members[m.self] || m.unconfirmed(t) || t.correcting || m.handingOver(t)
 }
 
 func (m *membership) needsSending(t *table) bool { return t.due || t.short || m.awaitsPeers(t) }
 
-// writePart builds the row's extension field. It reports whether peers are waiting for it, and
-// whether some pending tables did not fit.
+// writePart builds the allowance extension field of the next gossip row. It reports whether peers
+// are waiting for the field, and whether some tables that need sending did not fit.
 func (b *Tracker) writePart() (urgent, full bool) {
 	b.summary = 0
 	for _, t := range b.open {
@@ -99,7 +99,7 @@ func (b *Tracker) writePart() (urgent, full bool) {
 		b.writeTable(b.open[at])
 		b.nextDue, urgent = at, true
 	}
-	if len(b.part) < partBytes { // use spare bytes to repair the loss of rows that no node is waiting for
+	if len(b.part) < partBytes { // use spare bytes to resend the tables in rotation, in case earlier rows were lost
 		b.writeTable(b.open[b.nextRotate%len(b.open)])
 	}
 	return urgent, false
@@ -114,8 +114,9 @@ func (b *Tracker) writeTable(t *table) {
 	}
 	for n := 0; t.differs && n < min(claimsPer, len(t.Claims)) && (n == 0 || len(p) < partBytes); n++ {
 		t.nextClaim = (t.nextClaim + 1) % len(t.Claims)
-		// A row cannot carry a claim's lineage, so it includes foreign claims only if a member runs
-		// an older version.
+		// Claims of other lineages normally travel in sync messages, because a row cannot carry a
+		// claim's lineage. Put them in the row only if some member runs a release without sync
+		// messages.
 		if c := t.Claims[t.nextClaim]; c.Node != b.self && (!c.foreign() || b.peers.mixed) {
 			p = c.append(p)
 			p[count]++

@@ -19,7 +19,8 @@ type membership struct {
 	adopted *Roster // the pending roster, which replaces the members once it is in force; nil for none
 	auto    bool
 
-	// The node has lost no state since the time since, under the roster whose hash is sinceUnder.
+	// This node has lost no state since the time in the field since. sinceUnder is the hash of the
+	// roster for which that time holds.
 	since      time.Time
 	sinceUnder uint64
 
@@ -88,7 +89,7 @@ func (b *Tracker) recordPeer(now int64, name string, inc uint64) (node uint64, p
 func (b *Tracker) dropVotes(node uint64) {
 	for _, t := range b.tables {
 		delete(t.votes, node)
-		if b.peers.members[node] { // the node may have passed a claim to a member that had already matched
+		if b.peers.members[node] { // the node may have passed a claim to a member after that member's table matched ours
 			clear(t.matched)
 		}
 	}

@@ -9,25 +9,27 @@ import "time"
 const Lookahead = 2 * time.Second
 
 const (
-	// A node keeps a reserve of unclaimed/(nodes*reserveParts) units. Its saved mark is
-	// allowance/(nodes*markParts) units ahead of its spending. Both cover at least minRequests
-	// requests.
+	// Without demand, a node keeps unclaimed/(nodes*reserveParts) units claimed as a reserve. The
+	// bound on its spending that it saves to disk (its mark) is allowance/(nodes*markParts) units
+	// ahead of its actual spending. Both amounts are enough for at least minRequests requests.
 	reserveParts = 4
 	markParts    = 100
 	minRequests  = 16
-	// A node that may not survive a crash keeps a reserve only as large as the lead of its mark.
-	// Its minimum of minRequests requests is capped at 1/minParts of the allowance.
+	// A node whose claim would be wasted by a crash keeps a smaller reserve,
+	// allowance/(nodes*markParts) units. That reserve is raised to cover minRequests requests, but
+	// not beyond 1/minParts of the allowance.
 	minParts = 200
 
-	// claimAhead is how long before the start of a window a node makes its first claim in it. A
-	// node that is lost before then wastes none of that window.
+	// claimAhead is how long before the start of a day or month a node first claims units for it. A
+	// node that disappears earlier than that wastes none of the new window's units.
 	claimAhead = time.Hour
 
 	// policyWindow is how long a request, a conflict between claims, or a peer's shortage affects
 	// this node's claims.
 	policyWindow = int64(5 * time.Second)
-	// pauseSteps is the maximum backoff after a conflict between claims. It is counted in steps,
-	// because with a backoff shorter than a step the same nodes could collide forever.
+	// pauseSteps is the maximum backoff after two nodes have claimed the same units. It is counted
+	// in calls of Step rather than in time, because with a backoff shorter than one step the same
+	// nodes could collide forever.
 	pauseSteps = 6
 	// peerTimeout is how long a node waits for its peers before it reports them as unresponsive.
 	peerTimeout = int64(3 * time.Second)
@@ -47,9 +49,9 @@ type demandState struct {
 	shown, shownAt               int64 // the count of spent units last sent to peers, and when
 }
 
-// need returns the number of units that requests are expected to use within Lookahead. If
-// minimizesClaims is set, the demand of a single step is treated as the start of a surge only if a
-// request was refused.
+// need returns the number of units that requests are expected to use within Lookahead. It normally
+// assumes that the demand of the last step is the start of a surge, and extrapolates it. If
+// minimizesClaims is set, it does so only if a request was refused.
 func (t *table) need(now, spent int64, minimizesClaims bool) int64 {
 	denied, cost := t.purse.Denied()
 	asked := max(spent-t.counted, 0) + denied
@@ -68,8 +70,8 @@ func (t *table) need(now, spent int64, minimizesClaims bool) int64 {
 	return max(int64(min(max(t.recent, ahead*float64(asked)), float64(t.budget.MaxUnits))), t.cost)
 }
 
-// anticipate copies the demand of the current window to the next window shortly before that one
-// begins.
+// anticipate gives t, the table of the next window, the demand estimate of the current window
+// shortly before the next window begins.
 func (t *table) anticipate(present *table, wall time.Time) {
 	if t.Start.Sub(wall) < time.Duration(policyWindow) {
 		t.recent, t.busyUntil = present.recent, present.busyUntil
@@ -97,8 +99,8 @@ func (b *Tracker) plan(t *table, now int64, wall time.Time) {
 	}
 }
 
-// nextClaim returns the size of the node's next claim. If the claim shrinks, it first lowers
-// Granted to match.
+// nextClaim returns the number of units that the node should claim next. If that is less than
+// before, it first lowers Granted, so that the node cannot spend the units that it gives up.
 func (b *Tracker) nextClaim(t *table, now, need, stride int64) int64 {
 	own, free := t.claimOf(b.self).Units, t.free()
 	reserve, stopping := b.reserve(t), b.leaving && !b.auto
@@ -128,8 +130,9 @@ func (b *Tracker) nextClaim(t *table, now, need, stride int64) int64 {
 }
 
 // minimizesClaims reports whether the node keeps its claim small, because a crash would probably
-// waste it. It is false while a member runs an older version: those take seconds to confirm claims,
-// which requires the larger reserve.
+// waste the unspent units. The result is false while a member runs an older release, because such
+// members take seconds to confirm a claim, and the node needs the larger reserve to bridge that
+// delay.
 func (b *Tracker) minimizesClaims() bool { return (!b.durable() || b.auto) && !b.peers.mixed }
 
 // reserve returns the unspent units that a node keeps claimed even without demand.

@@ -51,11 +51,12 @@ func (m *membership) reported(t *table) (sum int64) {
 	return sum
 }
 
-// updatePurseTotals gives the purse the cluster-wide remainder of its allowance, for responses to
-// clients. Once all nodes have reported the entire allowance as spent, those responses need not
-// wait for [table.final].
+// updatePurseTotals stores in the purse how much of the allowance remains in the entire cluster,
+// which responses to clients report. Once all nodes have reported the entire allowance as spent,
+// the responses can say so without waiting for the timeout in [table.final].
 func (b *Tracker) updatePurseTotals(t *table) {
-	unspent := t.Amount - t.corrected(b.reported(t)-t.votes[b.self].spent+t.issued) // the purse's content is counted as spent here
+	// The unspent units of all nodes, excluding those in this purse.
+	unspent := t.Amount - t.corrected(b.reported(t)-t.votes[b.self].spent+t.issued)
 	t.purse.SetWhole(enforce.Whole{
 		Per: string(t.Per), Amount: cmp.Or(t.Amount, t.adoptedAmount), Length: t.end().Sub(t.Start), Outside: max(unspent, 0),
 		Sure: t.synced && t.Amount == t.adoptedAmount && b.settled() && b.allReported(t),

@@ -11,17 +11,17 @@ import (
 
 // Stored is the persisted state of a Tracker.
 type Stored struct {
-	// Root identifies the lineage. Files of older versions have none, and are assumed to belong to
-	// the Tracker's lineage.
+	// Root identifies the lineage (the bootstrap of the cluster) that saved the state. Files of
+	// older releases have no Root, and are assumed to belong to the Tracker's lineage.
 	Root   uint64        `json:"root,omitempty"`
 	Since  time.Time     `json:"since"`
 	Roster uint64        `json:"roster"`
 	Tables []StoredTable `json:"tables"`
 	// Calendar is the calendar that was in force.
 	Calendar calendar.Spec `json:"calendar,omitzero"`
-	// Outdated means that the node may have continued after it saved this state. The claims are
-	// then merged, the node's own claim counts as fully spent, and the node is treated like one
-	// without a disk.
+	// Outdated means that the node may have kept spending after it saved this state. A restart then
+	// merges the claims, counts the node's own claim as fully spent, and otherwise proceeds as for
+	// a node without a disk.
 	Outdated bool `json:"-"`
 }
 
@@ -55,7 +55,8 @@ const (
 	Blocking             // saving fails, and the node spends only up to its saved marks
 )
 
-// retryEvery is the interval between attempts to save to a bypassed disk.
+// retryEvery is the interval between attempts to save while the disk is failing and the node
+// continues without it.
 const retryEvery = int64(time.Second)
 
 func (b *Tracker) restore(s Stored) {
@@ -78,7 +79,8 @@ func (b *Tracker) restore(s Stored) {
 // durable reports whether the node's count of spent units would survive a restart.
 func (b *Tracker) durable() bool { return b.cfg.Save != nil && b.disk != Bypassed }
 
-// saveIfDue calls save, but retries a bypassed disk only every retryEvery.
+// saveIfDue calls save. While the node is continuing without its failing disk, it tries only every
+// retryEvery.
 func (b *Tracker) saveIfDue(now int64) bool {
 	if b.disk == Bypassed && now < b.retryAt {
 		return true
@@ -87,9 +89,10 @@ func (b *Tracker) saveIfDue(now int64) bool {
 	return b.save()
 }
 
-// save persists the state, and reports whether the node may act on it: either the state is durable,
-// or no restart will trust an older state (rule "set-aside-first"). A node without peers never
-// continues unsaved, because no other node would have its count.
+// save persists the state, and reports whether the node may spend according to it. That is so if
+// the state is durable, or if saving failed but the older state on disk has been invalidated (rule
+// "set-aside-first"). A node without peers never continues unsaved, because no other node would
+// have its count.
 func (b *Tracker) save() bool {
 	if !b.unsaved || b.cfg.Save == nil {
 		return true

@@ -22,13 +22,13 @@ const (
 	syncFormat = 1
 	differsFor = int64(600 * time.Millisecond)
 
-	// Each sync message uses a stream. These constants limit the messages per step, and the
-	// bandwidth per peer.
+	// Sync messages are costly, because each opens a stream connection. These constants limit the
+	// messages per step, and the bandwidth per peer.
 	syncsPerStep   = 8
 	backoffPerByte = int64(time.Microsecond)
 
-	// lateSteps is how many steps a sync message may lag behind its sender's newest row and still
-	// count as a vote.
+	// A sync message counts as a vote only if it was built at most lateSteps steps before its
+	// sender's newest gossip row.
 	lateSteps = 10
 )
 

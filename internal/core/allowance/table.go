@@ -21,18 +21,20 @@ type table struct {
 	issued    int64 // units spent, plus the units in the purse
 	inherited int64 // units counted as spent by earlier incarnations
 
-	votes    map[uint64]vote // by node
-	matched  map[uint64]bool // the nodes whose table has at some time been equal to this one
-	agreed   agreement       // as of the current step
-	synced   bool            // a majority has matched this incarnation's table, so the table has the node's last claim
-	claimed  bool            // this incarnation has written a claim
-	voted    bool            // a peer has voted on this table since the last step
-	withdraw bool            // the claim must be lowered to Granted
+	votes   map[uint64]vote // the latest report on this table from each node
+	matched map[uint64]bool // the nodes whose table has at some time been equal to this one
+	agreed  agreement       // as of the current step
+	// Since this process started, a majority has had the same table, so it includes the node's own
+	// last claim.
+	synced   bool
+	claimed  bool // this incarnation has written a claim
+	voted    bool // a peer has voted on this table since the last step
+	withdraw bool // the claim must be lowered to Granted
 
 	demandState
 	handover
 	correcting   bool // a correction made at this node has not reached a majority
-	due, differs bool // a peer needs this node's digest (due), or its claims (differs)
+	due, differs bool // a peer needs this table's digest (due), or the table's claims (differs)
 	nextClaim    int  // where the rotation of claims in rows continues
 }
 
@@ -95,8 +97,9 @@ func (m *membership) countVotes(t *table) (a agreement) {
 // settled reports whether the roster is in force and no roster change is pending.
 func (m *membership) settled() bool { return m.sinceUnder == m.roster && m.adopted == nil }
 
-// hasAllTables reports whether this table has matched each member's table at some time under this
-// roster. The members need not all agree at the same time, which busy nodes may never do.
+// hasAllTables reports whether, for every member of the current roster, this table has at some time
+// been equal to that member's table. It then contains all their claims. The members need not all
+// agree at the same time, which busy nodes may never do.
 func (m *membership) hasAllTables(t *table) bool {
 	for node := range m.peers.members {
 		if !t.matched[node] {
@@ -106,7 +109,7 @@ func (m *membership) hasAllTables(t *table) bool {
 	return m.settled()
 }
 
-// confirm grants the node's claim if enough members have the same table.
+// confirm allows the node to spend its claim if enough members have the same table.
 func (b *Tracker) confirm(t *table) {
 	t.agreed = b.countVotes(t)
 	if !t.Complete && b.hasAllTables(t) {
@@ -128,14 +131,17 @@ func (b *Tracker) confirm(t *table) {
 	}
 }
 
-// claim changes the node's own claim, or rewrites a claim whose version is below the floor. An
-// incarnation's first version is taken from the wall clock, so that it also exceeds versions that
-// an earlier incarnation sent to only a few peers before losing its state.
+// claim sets the node's own claim to units. It also rewrites an unchanged claim whose version is
+// below the compaction floor (fold.go).
+//
+// The first version that a process writes is taken from the wall clock. An earlier process may have
+// sent higher versions to only a few peers before losing its state, and the new version must exceed
+// those too.
 func (b *Tracker) claim(t *table, units int64, wall time.Time) {
 	own := t.claimOf(b.self)
 	old := own.Version != 0 && own.Version < t.floor()
 	if old && !t.agreed.majority || !old && units == own.Units {
-		return // the old claim may be in a compacted sum that has not arrived, and would count twice
+		return // the old claim may already be part of a compacted sum that has not arrived, so a new one could count twice
 	}
 	version := max(own.Version+1, t.floor())
 	if !t.claimed {
@@ -173,9 +179,9 @@ func (b *Tracker) mergeClaims(t *table, claims []Claim) {
 	}
 }
 
-// yieldIfOverdrawn gives up the unspent part of the node's claim if the table exceeds the
-// allowance. That happens when units are added that were not in the table when the claim was
-// confirmed.
+// yieldIfOverdrawn gives up the unspent part of the node's claim if all claims together exceed the
+// allowance. That happens if a correction, or counts from another lineage, arrive after the claim
+// was confirmed.
 func (t *table) yieldIfOverdrawn() {
 	if t.free() < 0 && t.Granted > t.spent() {
 		t.lower(0)
@@ -198,7 +204,8 @@ func (t *table) lower(keep int64) {
 	t.Mark = min(t.Mark, max(t.Granted, t.spent()))
 }
 
-// fund refills the purse, up to the confirmed claim and the saved mark.
+// fund refills the purse that requests spend from. The node's total may exceed neither its
+// confirmed claim nor the bound on its spending that is saved on disk (Mark).
 func (t *table) fund() {
 	t.purse.Trim(t.issued) // discard refunds for requests of the previous window
 	if more := min(t.Granted, t.Mark) - t.issued; more > 0 {

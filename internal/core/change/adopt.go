@@ -20,7 +20,7 @@ type Tracker struct {
 	edited  ledger.EpochID            // the newest epoch that this node created
 	watch   trialWatch
 	stalled stalled
-	offered bool // an epoch has included the sizes from this node's file; see offerSizes
+	offered bool // this node's file has no periods or costs left to add to the config; see offerSizes
 }
 
 // Peers sends epochs, best effort.
@@ -57,7 +57,8 @@ func (c *Tracker) ForJoiner() *ledger.Epoch {
 	return c.node.Epoch
 }
 
-// triedElsewhere reports whether r is on trial at another node. This node never adopts it.
+// triedElsewhere reports whether the epoch r is a canary trial at another node. This node never
+// adopts such an epoch.
 func (c *Tracker) triedElsewhere(r *epoch.Record) bool {
 	return r.Canary != "" && r.Canary != c.node.Name
 }
@@ -115,8 +116,8 @@ func (c *Tracker) refuse(now int64, id ledger.EpochID, err error) {
 	c.lineage.refused = refusal{id, err, now + refuseFor}
 }
 
-// consider stores an epoch, and adopts it if it is greater than the current one. Its parent need
-// not be known: a node that missed epochs skips to the newest.
+// consider stores an epoch, and adopts it if its id is greater than the current epoch's. The new
+// epoch's parent need not be known here: a node that missed epochs skips to the newest.
 func (c *Tracker) consider(now int64, r *epoch.Record) error {
 	if c.lineage.known[r.Epoch.ID] != nil {
 		return nil
@@ -156,9 +157,13 @@ func (c *Tracker) adopt(now int64, r *epoch.Record, install func()) {
 	}
 }
 
-// Tick does the periodic work: it retries a postponed adoption, ends an orphaned canary trial,
-// unblocks a member that cannot get confirmed, adds missing sizes, and resends the epoch to peers
-// that are behind.
+// Tick does the periodic work:
+//
+//   - It retries an adoption that was postponed.
+//   - It ends a canary trial whose initiator is gone.
+//   - It unblocks a restarted member that its peers cannot confirm (repeat.go).
+//   - It adds this node's periods and costs to a configuration that has none (sizes.go).
+//   - It resends the epoch to peers that are behind.
 func (c *Tracker) Tick(now int64) {
 	if top := c.lineage.top; top != c.lineage.cur && !c.triedElsewhere(top) {
 		if install, err := c.prepare(now, top); err == nil {

@@ -44,7 +44,8 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	p.Differences = epoch.Diff(c.sized(c.Document()), doc)
 	same := c.hasContent(c.lineage.cur, doc, content) || c.hasContent(top, doc, content)
-	if c.Document().Sizes == nil && len(doc.Sizes) > 0 && c.maySize(now) { // the other nodes' files may have different sizes
+	// Publishing the periods and costs is a change, since other nodes' files may differ.
+	if c.Document().Sizes == nil && len(doc.Sizes) > 0 && c.maySize(now) {
 		p.Differences, same = append(p.Differences, firstSizes), false
 	}
 	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
@@ -60,7 +61,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary}
 	if ch.Document != nil && c.node.Epoch.Auto {
-		edit.Above = top.Epoch.ID.Version + 1 // to win against a concurrent change of the roster
+		edit.Above = top.Epoch.ID.Version + 1 // skip a version, so that this change wins against a concurrent change of the roster
 	}
 	r, err := c.derive(now, edit, ch.Replace || len(dead) > 0)
 	if err != nil {
@@ -117,9 +118,9 @@ func (c *Tracker) concerns(id ledger.NodeID) bool {
 	return slices.Contains(top.ParentRoster, id) || slices.Contains(c.node.Ledger.Concerned(), id)
 }
 
-// derive creates the epoch for an edit. It is a child of the epoch that this node activated last
-// (rule "active-parent"), with a version above every known epoch. It replaces a pending change only
-// if mayReplace is set.
+// derive creates the config epoch for an edit. The new epoch is a child of the epoch that this node
+// activated last (rule "active-parent"), and its version is above that of every known epoch. If
+// another change is pending, derive fails unless mayReplace is set.
 func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Record, error) {
 	cur, top, active := c.lineage.cur, c.lineage.top, c.node.Ledger.Active()
 	switch {
@@ -151,8 +152,9 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	return r, err
 }
 
-// stillDead returns the nodes that are declared dead by an edit or by the pending changes that it
-// replaces. A node from a replaced change is excluded if the new configuration lists it again.
+// stillDead returns the nodes that the edit e declares dead, plus those declared dead by the
+// pending changes that e replaces. A node of the second kind is omitted if the new configuration
+// lists it again.
 func (c *Tracker) stillDead(e *epoch.Edit) map[string]uint64 {
 	dead := map[string]uint64{}
 	for _, r := range []*epoch.Record{c.lineage.top, c.lineage.cur} {
@@ -163,7 +165,7 @@ func (c *Tracker) stillDead(e *epoch.Edit) map[string]uint64 {
 	for _, n := range e.Document.Nodes {
 		delete(dead, n.Name)
 	}
-	if c.node.Epoch.Auto { // exclude restarted nodes, since fewer than half of the roster can be declared dead
+	if c.node.Epoch.Auto { // omit nodes that have restarted since, because only a minority of the roster can be declared dead
 		maps.DeleteFunc(dead, func(name string, incarnation uint64) bool {
 			return c.node.Ledger.HighestOf(c.node.Dir.Intern(name)) > incarnation
 		})
@@ -196,9 +198,9 @@ func (c *Tracker) complete(p *Plan, r *epoch.Record) {
 	}
 }
 
-// commit adopts, saves and distributes an epoch that this node created. Once it succeeds, the
-// change survives a crash of this node. A trial at another node survives only once its canary has
-// received it.
+// commit adopts, saves and distributes an epoch that this node created. Once commit succeeds, the
+// change survives a crash of this node. The exception is a trial with another node as its canary,
+// which survives only once the canary has received it.
 func (c *Tracker) commit(now int64, r *epoch.Record) error {
 	if !c.disk.Save() { // test the disk before changing anything
 		return ErrNotSaved
@@ -247,8 +249,8 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 
 func (c *Tracker) endTrial(now int64, doc *epoch.Document) (Plan, error) {
 	p := Plan{Parent: c.lineage.top.Epoch.ID, Differences: epoch.Diff(c.sized(c.Document()), c.sized(doc))}
-	// On a node that is behind, the new epoch would be the child of an older roster, which may have
-	// no majority.
+	// Do not end the trial on a node that has not activated the trial's parent epoch. The new epoch
+	// would descend from an older epoch, whose roster may no longer have a running majority.
 	if name := c.remoteEvaluator(now); name != "" && c.node.Ledger.Active().Less(c.lineage.top.Epoch.Parent) {
 		return p, fmt.Errorf("%w: it is behind %s, which can end the trial", ErrNotReady, name)
 	}

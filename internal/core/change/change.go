@@ -26,7 +26,8 @@ import (
 // Change is an operator's request to change the configuration.
 type Change struct {
 	// Document is the desired configuration, with its lists in any order; nil keeps the current
-	// one. A document without sizes keeps the current sizes.
+	// one. If Document has no Sizes (the budgets' periods, costs and adapt settings), the current
+	// ones are kept.
 	Document *epoch.Document
 	// Forget declares nodes dead up to an incarnation (rule "force-one-life"); 0 means the highest
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
@@ -40,7 +41,7 @@ type Change struct {
 	// Replace lets this change replace a pending one. Forget implies Replace, because the pending
 	// change may be waiting for the dead nodes.
 	Replace bool
-	// Expect, if set, rejects the change unless it is the id of the newest epoch at this node.
+	// Expect, if set, must be the id of the newest epoch at this node, or the change is rejected.
 	Expect *ledger.EpochID
 	// DryRun computes the plan without applying it.
 	DryRun bool
@@ -60,7 +61,8 @@ type Plan struct {
 	// force or pending. Bases lists the base shares that change.
 	Differences []epoch.Difference
 	Bases       []epoch.BaseChange
-	// MustAck are the nodes that must acknowledge before any base rises, sorted.
+	// MustAck lists, in sorted order, the nodes that must acknowledge the change before any node's
+	// base share is raised.
 	MustAck []string
 	// Forgotten lists the nodes that are declared dead. Their bases become available one loan term
 	// after a node has adopted the change.

@@ -46,7 +46,8 @@ func (l *Lineage) Refuses(now int64, id ledger.EpochID) bool {
 	return l.refused.id == id && now < l.refused.until
 }
 
-// add stores r. If the cache is full, it evicts the oldest epochs that are neither in use nor keep.
+// add stores r. If the cache is full, it evicts the oldest epochs, except for r, the adopted epoch,
+// the greatest epoch and the epoch with the id keep.
 func (l *Lineage) add(r *epoch.Record, keep ledger.EpochID) {
 	id := r.Epoch.ID
 	l.known[id] = r

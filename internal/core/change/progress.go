@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Progress describes how far the newest configuration change has come. Nodes refers to the epoch on
-// trial if there is one, and otherwise to the adopted epoch.
+// Progress describes how far the newest configuration change has come. The field Nodes describes
+// the epoch on trial if there is one, and otherwise the adopted epoch.
 type Progress struct {
 	// Epoch is the adopted epoch. Active is the newest epoch whose bases are in force at this node.
 	Epoch, Active ledger.EpochID
@@ -28,8 +28,8 @@ type Progress struct {
 	Refused string
 }
 
-// NodeProgress is one node's progress in a configuration change. Nodes that the change removes are
-// listed until it is in force at this node.
+// NodeProgress is one node's progress in a configuration change. A node that the change removes is
+// still listed until the change is in force at the reporting node.
 type NodeProgress struct {
 	Node     string
 	Member   bool // the node is in the epoch's roster
@@ -103,8 +103,8 @@ func (c *Tracker) nodeProgress(now int64, r *epoch.Record, id ledger.NodeID) Nod
 	return n
 }
 
-// hasBases reports whether the ceilings in a row equal its publisher's bases under epoch e. It is
-// true for a non-member, which has no bases.
+// hasBases reports whether a gossip row shows that its publisher uses its full base shares under
+// epoch e. The result is true for a non-member, which has no base shares.
 func hasBases(e *ledger.Epoch, row *ledger.Row) bool {
 	at := e.Position(row.Node)
 	if at < 0 {
@@ -152,8 +152,8 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	return "waits for the others, or is frozen or starting" + silent
 }
 
-// awaitsAdoption reports whether r turns on takeover or automatic membership, which nobody
-// acknowledges while some member has not adopted it.
+// awaitsAdoption reports whether acknowledgements of the epoch r are being withheld. If r turns on
+// takeover or automatic membership, no node acknowledges r until all members have adopted it.
 func (c *Tracker) awaitsAdoption(r *epoch.Record) bool {
 	e, parent := r.Epoch, c.lineage.Epoch(r.Epoch.Parent)
 	turnsOn := parent != nil && (e.Auto && !parent.Auto || e.HasTakeover() && !parent.HasTakeover())
@@ -192,10 +192,10 @@ func (c *Tracker) waiting(now int64) []string {
 // rounded formats nanoseconds for a message.
 func rounded(ns int64) string { return time.Duration(ns).Round(100 * time.Millisecond).String() }
 
-// Superseded describes an epoch that lost against a concurrent one, for an operator who is waiting
-// for it. Winner is in force, pending or on trial at this node, and does not descend from the
-// loser. Differs lists how the winner's configuration differs from the loser's; it is empty if they
-// are equal.
+// Superseded explains why a config change will not take effect: its epoch lost against a concurrent
+// epoch. Winner is that other epoch. It is in force, pending or on trial at this node, and does not
+// descend from the loser. Differs lists how the winner's configuration differs from the loser's,
+// and is empty if they are equal.
 type Superseded struct {
 	Winner  ledger.EpochID
 	Differs []epoch.Difference

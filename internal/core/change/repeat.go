@@ -7,23 +7,25 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// After a roster change, a member without persisted state must also be confirmed by members of the
-// previous roster (rule "former-roster"). If too many of those have lost their state, that never
-// happens. The rule applies only until the next epoch, so the members then create an epoch with
-// unchanged configuration.
+// After a roster change, a member that starts without persisted state must also be confirmed by
+// members of the previous roster (rule "former-roster"). If too many of those members have lost
+// their own state, the confirmation never comes. The rule applies only until the next epoch, so the
+// members end the wait by creating an epoch with unchanged configuration.
 
-// stalledTerms is how many loan terms a member may stay unconfirmed before the epoch is repeated.
-// Confirmation normally takes one round trip.
+// stalledTerms is how many loan terms a restarted member may wait for its peers' confirmation
+// before a new epoch is created to unblock it. Confirmation normally takes one round trip.
 const stalledTerms = 2
 
-// stalled records since when a reachable member has stayed unconfirmed under an epoch.
+// stalled records since when, and under which epoch, a reachable member has been waiting for its
+// peers to confirm its start.
 type stalled struct {
 	epoch ledger.EpochID
 	since int64
 }
 
-// repeatIfStalled creates an epoch with unchanged configuration if a member has stayed unconfirmed
-// for too long. All members that do so create the same epoch. An error is retried at the next tick.
+// repeatIfStalled creates an epoch with unchanged configuration if a member has waited too long for
+// its peers to confirm its start. All members that do so create the same epoch. After an error it
+// tries again at the next tick.
 func (c *Tracker) repeatIfStalled(now int64) {
 	if id := c.node.Epoch.ID; c.stalled.epoch != id || !c.proofStalls(now) {
 		c.stalled = stalled{id, now}

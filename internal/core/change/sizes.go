@@ -7,13 +7,16 @@ import (
 )
 
 // Sizes are the periods, costs and adapt settings of the budgets. The first epoch of a static node
-// list has no sizes, nor does an epoch created by an earlier release. Each node then uses the sizes
-// from its own file. A member whose file matches the epoch ends that state by creating an epoch
-// that adds its sizes. It also raises costs that its own rules exceed, but only once, so that a
-// cost which the operator lowers later stays low.
+// list has no sizes, nor does an epoch created by an earlier release. Under such an epoch, each
+// node uses the sizes from its own file. To make the nodes agree, a member whose file matches the
+// epoch creates a new epoch that adds the file's sizes.
+//
+// A member also raises the epoch's costs if the rules in its own file charge more. It does so only
+// once, so that a cost which the operator lowers later stays low.
 
-// offerSizes creates an epoch that adds the sizes from this node's file, if needed. Members with
-// the same file create the same epoch. An error is retried at the next tick.
+// offerSizes creates an epoch that adds the sizes (periods, costs and adapt settings) from this
+// node's file, if the configuration lacks them. Members with the same file create the same epoch.
+// After an error it tries again at the next tick.
 func (c *Tracker) offerSizes(now int64) {
 	present, file := c.Document(), c.node.File
 	if c.offered = c.offered && present.Sizes != nil; c.offered || file.Content != c.lineage.cur.Content || !c.maySize(now) {
@@ -28,14 +31,15 @@ func (c *Tracker) offerSizes(now int64) {
 	}
 }
 
-// maySize reports whether an epoch that only adds sizes would be useful and could be activated
-// immediately.
+// maySize reports whether this is a good time for an epoch that only adds periods and costs: the
+// cluster has several members, and all of them could activate the epoch immediately.
 func (c *Tracker) maySize(now int64) bool {
 	heard, recovering := c.allLive(now)
 	return heard && !recovering && len(c.node.Epoch.Roster) > 1
 }
 
-// sized returns d, with the sizes of this node's file if it has none.
+// sized returns d. If d has no sizes (periods, costs and adapt settings), it returns a copy with
+// the sizes from this node's file.
 func (c *Tracker) sized(d *epoch.Document) *epoch.Document {
 	if d.Sizes != nil {
 		return d
@@ -43,11 +47,12 @@ func (c *Tracker) sized(d *epoch.Document) *epoch.Document {
 	return d.WithSizes(c.node.File.Sizes.Raised(nil))
 }
 
-// hasContent reports whether epoch r has the configuration d, whose hash is content. Sizes that r
-// lacks are taken from this node's file.
+// hasContent reports whether epoch r has the configuration d, whose hash is content. If r specifies
+// no periods and costs, those of this node's file are compared with d's.
 func (c *Tracker) hasContent(r *epoch.Record, d *epoch.Document, content uint64) bool {
 	return r.Content == content && (d.Sizes == nil || maps.Equal(d.Sizes, c.sized(r.Doc).Sizes))
 }
 
-// firstSizes is the difference that is shown for the first epoch with sizes.
+// firstSizes is the difference that operators are shown when the budgets' periods, costs and adapt
+// settings first become part of the cluster's configuration.
 var firstSizes = epoch.Difference{Subject: "budgets", What: "periods, costs and adapt", Before: "from each node's file", After: "the same at all nodes"}

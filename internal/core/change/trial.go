@@ -18,11 +18,12 @@ import (
 const TrialMax = time.Hour
 
 const (
-	// A trial is abandoned after all members have reported for orphanTerms loan terms that they are
-	// not its evaluator.
+	// A canary trial is abandoned once every member has reported, for orphanTerms loan terms, that
+	// it is not the process that evaluates the trial.
 	orphanTerms = 2
-	// trialDeadline ends a trial whose evaluator may be unreachable, or may run a version that does
-	// not report its role.
+	// trialDeadline is the age at which a canary trial is abandoned in any case. It is needed if
+	// the process that evaluates the trial is unreachable, or runs a release that does not report
+	// its role.
 	trialDeadline = TrialMax + 5*time.Minute
 )
 
@@ -48,14 +49,14 @@ func (c *Tracker) appendRole(_ int64, dst []byte) []byte {
 	return append(dst, bystander)
 }
 
-// endOrphanedTrial ends a trial that has no evaluator or is past its deadline. An error is retried
-// at the next tick.
+// endOrphanedTrial ends a canary trial that no process is evaluating, or that is past its deadline.
+// After an error it tries again at the next tick.
 func (c *Tracker) endOrphanedTrial(now int64) {
 	top := c.lineage.top
 	if top.Canary == "" {
 		return
 	}
-	if c.onTrial() == nil { // the trial is in force because the canary is the only member, but it prevents nodes from joining
+	if c.onTrial() == nil { // the canary is the only member, so the trial is already in force; end it so that nodes can join
 		_, _ = c.endTrial(now, top.Doc)
 		return
 	}

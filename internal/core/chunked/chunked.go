@@ -88,9 +88,9 @@ func New(send func(to string, part wire.Parcel)) *Transport {
 // Handle registers h for messages with the given tag. Messages without a handler are dropped.
 func (p *Transport) Handle(tag Tag, h Handler) { p.handlers[tag] = h }
 
-// Send queues a message of 1 to wire.MaxParcel bytes, and returns false for any other size. It
-// replaces a queued message with the same peer and tag if no chunk of that has been sent. The
-// caller must not modify value afterwards.
+// Send queues a message of 1 to wire.MaxParcel bytes, and returns false for any other size. If a
+// message with the same peer and tag is queued and its transmission has not begun, the new message
+// replaces it. The caller must not modify value afterwards.
 func (p *Transport) Send(to string, tag Tag, value []byte) bool {
 	if len(value) == 0 || len(value) > wire.MaxParcel {
 		return false

@@ -9,17 +9,19 @@ import (
 
 // class estimates the rates of one class.
 type class struct {
-	fresh             *gauge
-	repeat            *gauge // measures repeats (early retries); nil while there are none
-	freshRate         allocator.Rate
-	rateBeforeStarved allocator.Rate // freshRate before the process ran short of CPU, as long as requests keep arriving
+	fresh     *gauge
+	repeat    *gauge // measures repeats (early retries); nil while there are none
+	freshRate allocator.Rate
+	// FreshRate from before the process ran short of CPU; kept while the shortage lasts and
+	// requests arrive.
+	rateBeforeStarved allocator.Rate
 	repeatRate        allocator.Rate
 	debtRate          allocator.Rate // the rate that would repay the class's token debt in one second
 	queueRate         allocator.Rate // the rate that would serve the class's queued requests soon
 	repeats           int64          // the limiter's count of repeats at the last reading
 	readAt            int64
 	claiming          bool // the class demands its entire base because it refused a request
-	cold              bool // requests are waiting for the class's first share, which hides the demand behind them
+	cold              bool // requests are queued until the class first gets a share, so its real demand is not visible yet
 	refills           bool // the class's demand depends on its bucket level; see refill.go
 	full              bool // the class's bucket is full
 
@@ -28,8 +30,8 @@ type class struct {
 	offeredAt, repeatedAt, refusedAt, tenantAt int64
 }
 
-// repeatsWindow is how long repeats (early retries) count as demand after the last one: in ticks
-// or, for a slow budget, in intervals.
+// repeatsWindow is how long repeats (early retries) still count as demand after the last repeat.
+// The unit is ticks, or Pace.interval for a low-rate budget if that is longer.
 const repeatsWindow = 10
 
 // readClass updates the estimates of class k from the difference between the last two readings.
@@ -81,8 +83,8 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 // is about the time to obtain and return a loan, so a short queue wastes little capacity.
 const queuesPerSecond = 4
 
-// readQueue reads the queued requests of class k, which count like refused ones. It reports whether
-// the queue has more than doubled.
+// readQueue adds the queued requests of class k to its demand estimates, as if they had been
+// refused. It reports whether the queue has more than doubled.
 func (m *Meter) readQueue(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c, q := m.classes[k], l.Awaited(now, k)
 	was := c.queueRate
@@ -109,8 +111,9 @@ func (m *Meter) hasQueue(now int64, l *enforce.Limiter) bool {
 // within reports whether the timestamp at is at most d before now. A timestamp of 0 means never.
 func within(now, at int64, d time.Duration) bool { return at != 0 && now-at <= int64(d) }
 
-// gauge turns counts into a rate. The fast estimate covers ten ticks, in which a slow
-// budget sees at most a request or two, so slow budgets get a second, longer estimate.
+// gauge turns request counts into a rate. Its fast estimate averages over ten ticks. A budget with
+// a low rate sees at most a request or two in that time, so it also gets a slow estimate, which
+// averages over a longer time.
 type gauge struct {
 	fast, slow *enforce.Estimator // slow is nil unless the budget is slow
 	pace       Pace

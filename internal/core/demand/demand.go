@@ -27,12 +27,13 @@ type Config struct {
 	Tick    time.Duration
 }
 
-// Meter measures one budget at one node. Call Read, and then Claim unless the meter is idle.
+// Meter measures the demand for one budget at one node. Call Read to take a reading, and then,
+// unless the meter is idle, Claim to update Demand and Pressure.
 type Meter struct {
 	Demand   []allocator.Rate // by class, as of the last Claim
 	Pressure ledger.Pressure  // as of the last Claim
-	// RepeatsHold is set by the caller. It means that repeats (early retries) at some node are
-	// using capacity that would otherwise be headroom.
+	// RepeatsHold is set by the caller. It means that spare capacity, which would otherwise be
+	// spread over the nodes as headroom, is allocated to repeats (early retries) at some node.
 	RepeatsHold bool
 	// Eased is set by the caller. It means that this node's part of a shared bucket covers its own
 	// requests, while peers are short of tokens.
@@ -85,7 +86,7 @@ func (m *Meter) Continue(old *Meter, from []int, sameLimiter bool) {
 // Classes returns the number of classes.
 func (m *Meter) Classes() int { return len(m.classes) }
 
-// Pace returns the budget's time scale.
+// Pace returns the time scales on which the budget is measured and enforced.
 func (m *Meter) Pace() Pace { return m.cfg.Pace }
 
 // Fresh returns the rate of new requests in class k.
@@ -98,9 +99,9 @@ func (m *Meter) Decided() (requested, admitted int64) {
 	return c.Admitted + c.Refused - c.Excess, c.Admitted
 }
 
-// Read updates the estimates from the limiter's counters. lending means that the node's target is
-// below its ceiling. Read reports whether the result should be gossiped immediately, and whether
-// there is any demand.
+// Read updates the demand estimates from the limiter's counters. lending means that the node's
+// target rate is below its own capacity (its ceiling). Read reports whether demand changed enough
+// to be gossiped immediately, and whether there is any demand.
 func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt, lending bool) (jumped, busy bool) {
 	if m.stalls.skip(now, m.cfg.Tick) && !m.Idle() {
 		return false, true
@@ -147,10 +148,11 @@ func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bo
 	return true
 }
 
-// split divides the demand into m.first and the lower-priority m.second. New requests are first
-// demand. Repeats (early retries) are first demand too as far as the node's own base covers them,
-// because a node must not lend capacity while it refuses requests. They use the base of their own
-// class first, and then the unused base of other classes.
+// split divides each class's demand into two priorities, m.first and the lower m.second. New
+// requests always go into m.first. Repeats (early retries) go into m.first as far as the node's own
+// base share covers them, because a node must not lend capacity while it refuses requests. Repeats
+// are counted against the base of their own class first, and then against the unused base of other
+// classes. The remaining repeats go into m.second.
 func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 	var unused allocator.Rate
 	for k, c := range m.classes {
@@ -167,7 +169,7 @@ func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 			m.first[k] = max(m.first[k], min(c.freshRate+c.queueRate, m.cfg.Limit))
 		}
 		if c.cold && pos >= 0 {
-			m.first[k] = max(m.first[k], alloc.Base(k, pos)) // even if peers have taken the base over
+			m.first[k] = max(m.first[k], alloc.Base(k, pos)) // demand the configured base, even if peers have taken it over
 		}
 		unused += base - m.first[k]
 	}
@@ -182,15 +184,19 @@ func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 	}
 }
 
-// claimTicks is how long a class demands its base back after a refusal, while repeats at other
-// nodes are using it. It is long enough for the loans to return and the bucket to fill.
+// claimTicks is for how many ticks a class demands its entire base share after it refused a
+// request, if repeats (early retries) at other nodes have borrowed that capacity. The time is long
+// enough for the loans to return and the bucket to fill.
 const claimTicks = 2
 
-// claimSpan returns how long a class demands its entire base after it refused a request. The rate
-// estimate needs many requests to show a shortage, which is too slow if requests are rare or
-// repeats have taken the headroom. If repeats hold no capacity, such a claim would only take
-// capacity from new requests elsewhere. A claim that has already begun continues, because it may be
-// the reason why they hold none.
+// claimSpan returns how long a class demands its entire base share after it refused a request. This
+// shortcut exists because the rate estimate needs many requests to show a shortage. That is too
+// slow if requests are rare, or if repeats (early retries) have taken all spare capacity.
+//
+// A high-rate budget uses the shortcut only while repeats hold capacity, since it would otherwise
+// take capacity from new requests at other nodes. If the class has already begun to demand its
+// base, it continues while any node has repeats, because its own demand may be why they hold no
+// capacity.
 func (m *Meter) claimSpan(cluster []ledger.PressureAt, begun bool) time.Duration {
 	repeats := func(p ledger.PressureAt) bool { return p.Repeats != nil }
 	if !m.cfg.Pace.slow() && (m.RepeatsHold || begun && slices.ContainsFunc(cluster, repeats)) {
@@ -203,7 +209,8 @@ func (m *Meter) claimSpan(cluster []ledger.PressureAt, begun bool) time.Duration
 // request. It must be long, because the refusals stop as soon as the tenant has enough.
 const tenantWindow = time.Minute
 
-// pressureAt returns the node's pressure. Its Repeats share memory with m.second.
+// pressureAt returns the signs of shortage that the node gossips with its demand: early retries,
+// tenants that need more, and recent refusals. The result's Repeats shares memory with m.second.
 func (m *Meter) pressureAt(now int64) ledger.Pressure {
 	p := ledger.Pressure{Section: m.cfg.Section}
 	for k, c := range m.classes {
@@ -218,9 +225,10 @@ func (m *Meter) pressureAt(now int64) ledger.Pressure {
 	return p
 }
 
-// Deep reports whether the limiter may use larger (deep) buckets: this node has refused a request
-// recently, and some node is still refusing. So a gap in one node's traffic loses no tokens, and a
-// pause at all nodes does not build up a burst.
+// Deep reports whether the limiter may use larger (deep) buckets. That is so if this node has
+// refused a request recently and some node is still refusing. A gap in one node's traffic then
+// wastes no tokens, while a pause at all nodes does not build up a burst. Budgets whose demand
+// depends on the bucket level (refill.go) also use deep buckets.
 func (m *Meter) Deep(now int64, cluster []ledger.PressureAt) bool {
 	return m.refillsAmong(cluster) || m.cfg.Pace.refusing > 0 && someRefuse(cluster) &&
 		slices.ContainsFunc(m.classes, func(c *class) bool { return within(now, c.refusedAt, slowWindow*m.cfg.Pace.interval) })

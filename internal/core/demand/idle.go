@@ -16,8 +16,8 @@ const replayed = 16
 // Idle reports whether the last Read found no change, so that Claim can be skipped.
 func (m *Meter) Idle() bool { return m.idle != idleRun{} }
 
-// idleIfSettled makes the meter idle if none of its figures can change without new requests. Slow
-// budgets never go idle, because their figures can.
+// idleIfSettled makes the meter idle if none of its estimates can change without new requests. The
+// meter of a low-rate budget never goes idle, because its estimates keep changing between requests.
 func (m *Meter) idleIfSettled(now int64) {
 	unsettled := func(c *class) bool {
 		return c.freshRate != 0 || c.debtRate != 0 || c.repeat != nil || within(now, max(c.offeredAt, c.refusedAt, c.tenantAt), tenantWindow)

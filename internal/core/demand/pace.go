@@ -31,8 +31,12 @@ type Pace struct {
 	refusing time.Duration  // how long a node reports a refusal; 0 if the burst is configured explicitly
 	recent   time.Duration  // the minimum time over which displayed traffic is averaged
 	refills  bool           // see refill.go
-	fair     bool           // demand depends on the bucket level while some node refuses requests
-	enough   int64          // units at which a fair class's bucket counts as full; it can keep that many at any rate
+	// The budget has a class with fair sharing, so demand depends on the bucket level while some
+	// node refuses requests.
+	fair bool
+	// Tokens at which the bucket of a class with fair sharing counts as full; it can hold that many
+	// at any rate.
+	enough int64
 }
 
 const (
@@ -43,19 +47,21 @@ const (
 	pauseRequests  = 16 // Pace.refusing is the time in which the cluster earns this many requests
 )
 
-// A budget is scarce, and its nodes take turns, if an average node needs at least scarceEach to
-// earn one request and a turn lasts at least turnMin. That is long compared with the gossip rounds
-// that start a turn.
+// If a limit is very low, the nodes take turns to receive its rate. That happens if an average node
+// needs at least scarceEach to earn one request, and the entire cluster needs at least turnMin.
+// turnMin is long compared with the gossip rounds that pass the turn to the next node.
 const (
 	scarceEach = 5 * time.Second
 	turnMin    = 2 * time.Second
 )
 
-// turnTicks is the minimum length of a pooled turn, in ticks.
+// turnTicks is the minimum length of a turn, in ticks, at which the node whose turn it is gets the
+// budget's entire rate.
 const turnTicks = 25
 
-// WithTick adjusts the pace to a node's tick. Passing a turn to another node takes about one tick,
-// during which the rate is lost, so short turns are not pooled.
+// WithTick adjusts the pace to a node's tick. If turns are short, it stops giving the entire rate
+// to one node at a time (Pooled). Passing the rate to the next node takes about one tick, during
+// which no node can use it.
 func (p Pace) WithTick(tick time.Duration) Pace {
 	p.Pooled = p.Pooled && p.Turn >= turnTicks*tick
 	return p
@@ -90,13 +96,14 @@ func PaceOf(doc *epoch.Budget, period time.Duration, largest int64) Pace {
 			p.refusing = max(earn(pauseRequests), time.Second)
 			p.fair = slices.ContainsFunc(doc.Tenants, func(t epoch.Tenants) bool { return t.Fair != nil })
 		}
-		if p.fair { // at 1/min, refusals are more than a period apart
+		if p.fair { // at 1/min, refusals are more than a period apart, so report each for longer
 			p.refusing = max(p.refusing, pauseRequests/2*earn(1))
 			p.enough = enforce.DeepRequests * largest
 		}
 		if spec := &doc.Spec; each >= scarceEach && earn(1) >= turnMin && len(spec.Classes) == 1 && spec.Floors == nil && spec.Caps == nil {
-			// A bucket with no rate keeps only one request, so pooling would lose a longer burst.
-			// Fair classes use bucket levels (refill.go) instead of pooling.
+			// Pooling gives the entire rate to one node at a time. The other nodes' buckets then
+			// keep only one request, so do not pool if the burst should be larger. Classes with
+			// fair sharing use bucket levels (refill.go) instead of pooling.
 			p.Turn, p.Pooled = earn(1), p.Burst <= 2*each && !p.fair
 		}
 	}

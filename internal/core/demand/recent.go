@@ -7,9 +7,9 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// recent measures the growth rate of counters, for display only. The rate is measured from the
-// older of two readings. The newer reading replaces it after one second, or after Pace.recent if
-// that is longer.
+// recent measures the growth rate of counters, for display only. It keeps two readings, and
+// measures from the older one. The newer reading becomes the older one after one second, or after
+// Pace.recent if that is longer.
 type recent struct{ older, newer reading }
 
 type reading struct {

@@ -19,8 +19,9 @@ import (
 // node of a small tenant would lend everything above its mean to the node of a heavy tenant, and
 // refuse a third of its requests.
 
-// WithRefill returns the pace for a budget whose requests have variable costs. It changes the pace
-// only for a slow budget with the default burst, whose bound already allows deep buckets.
+// WithRefill returns the pace for a budget whose requests have variable costs: its demand depends
+// on the bucket level. Only a low-rate budget with the default burst is affected, because only its
+// documented bound on admissions allows the larger buckets that this needs.
 func (p Pace) WithRefill() Pace {
 	p.refills = p.refusing > 0
 	p.Pooled = p.Pooled && !p.refills
@@ -51,12 +52,13 @@ func (m *Meter) Refills() bool {
 // would lose its tokens.
 const trickle = 256
 
-// A node with Meter.Eased set demands 1/easedMargin more than its mean rate.
+// If Meter.Eased is set, a node demands its mean request rate plus 1/easedMargin of that rate,
+// instead of its entire base.
 const easedMargin = 8
 
-// refillWindow is the number of intervals after its last request during which a class of a fair
-// budget demands enough to refill its bucket. After that, an idle node would only withhold its base
-// from busy nodes.
+// refillWindow applies to low-rate budgets with fair sharing. It is how long after its last request
+// a class still demands enough to refill its bucket, in multiples of Pace.interval. Beyond that
+// time, the idle node would only withhold its base share from busy nodes.
 const refillWindow = 4 * slowWindow
 
 // readBucket reports whether the bucket of class k has changed between full and not full.
@@ -74,7 +76,8 @@ func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int) (changed bool) 
 	return changed
 }
 
-// refill adjusts the demand from split for the classes whose demand depends on the bucket level.
+// refill adjusts the demand that [Meter.split] computed, for the classes whose demand depends on
+// the bucket level.
 func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 	if pos < 0 {
 		return
@@ -98,9 +101,10 @@ func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 	}
 }
 
-// repay adds a class's token debt to its demand. A debt arises as a spike that the rate estimate
-// does not show. If the node lent its share while in debt, it would refuse its next request,
-// however late that arrived.
+// repay raises the demand of a class whose bucket has a negative balance (a debt). A debt arises
+// all at once, so the rate estimate does not show it. If the node lent its share while in debt, the
+// bucket would not refill, and the node would refuse its next request however late that request
+// arrived.
 func (m *Meter) repay(alloc *allocator.Allocator, pos int) {
 	for k, c := range m.classes {
 		if c.debtRate > 0 && pos >= 0 {

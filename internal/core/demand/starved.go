@@ -10,8 +10,9 @@ type StarvationDetector struct {
 }
 
 const (
-	// A node is starved if its readings are more than starvedLate late on average. A single delay
-	// counts as at most twice that, so it takes three late readings in a row.
+	// A node is starved of CPU if its meter readings are more than starvedLate late on average. A
+	// single delay counts as at most twice starvedLate, so it takes three late readings in a row to
+	// exceed the threshold.
 	starvedLate = 25 * time.Millisecond
 	// starvedFor is how long the starved state lasts, to bridge readings that are on time by
 	// chance.

@@ -41,15 +41,15 @@ const (
 	// nor alarms.
 	slots    = 8
 	slotSpan = int64(75 * time.Second)
-	// slack is the error in the difference of two readings without any drift: 2 ms for
-	// rounding (readings are rounded down, and zero is sent as one less), and 1 ms for each
-	// clock that notices a suspend late.
+	// slack is the maximum measurement error in the difference of two clock readings, in
+	// nanoseconds. It allows 2 ms for rounding (readings are rounded down, and zero is sent as one
+	// less), and 1 ms for each of the two clocks, which may notice a system suspend late.
 	slack = 4_000_000
 	// alarmLinger is how long an alarm lasts after the last proof of drift, so that it does not
 	// flap.
 	alarmLinger = int64(time.Minute)
-	// clockMax limits differences of a peer's readings so that no product overflows. It is
-	// longer than the history.
+	// clockMax caps the difference between two readings of a peer's clock, in nanoseconds, so that
+	// no product overflows. The cap is longer than the history that is kept.
 	clockMax = 1 << 42
 	million  = 1_000_000
 )
@@ -127,12 +127,13 @@ type peer struct {
 	proven  int64 // time of the latest proof
 }
 
-// slot keeps the two observations of one period that give the tightest bounds at a rate
-// near 1.
+// slot keeps two observations from one period of slotSpan: those that give the tightest bounds if
+// the two clocks run at nearly the same rate.
 type slot struct {
 	start int64
-	// The peer read after.clock no earlier than after.at, and before.clock no later than
-	// before.at. after has the smallest lead in the period, and before the largest.
+	// The peer's clock showed after.clock no earlier than after.at on our clock, and showed
+	// before.clock no later than before.at. Of the period's observations, after has the smallest
+	// value of clock minus at, and before has the largest.
 	after, before point
 }
 

@@ -36,7 +36,7 @@ type arrival struct {
 func (p *pair) run(span time.Duration) Verdict {
 	p.heard, p.d = -1, New(p.eps)
 	phase := p.rng.Int64N(int64(p.tick)) / 1e6 * 1e6
-	micros := uint64(p.bootMillis) * 1000 // the peer's clock, scaled by 10^6 below
+	micros := uint64(p.bootMillis) * 1000 // the peer's clock in microseconds
 	part, newest := int64(0), int64(-1)
 	for now := int64(0); now < int64(span); now += 1e6 {
 		part += 1000 * (1_000_000 + p.ratePPM(now))
@@ -183,7 +183,7 @@ func TestBoundsAreKnownFromTheSecondRowOnAndNarrow(t *testing.T) {
 	}
 	for s := range int64(600) {
 		d.Observe(Observation{Peer: 0, Inc: 1, Clock: uint32(1 + s*1000), Sent: s*1e9 - 2e8, Merged: s * 1e9})
-		switch { // 0.2 s between P and R of either row, and twice the slack
+		switch { // each row's time is uncertain by 0.2 s, and the bounds include the slack twice
 		case s == 2 && width(s) > 250_000, s == 60 && width(s) > 7_000, s == 599 && width(s) > 800:
 			t.Errorf("after %d s the bounds are %d ppm apart", s, width(s))
 		}
@@ -239,7 +239,8 @@ func TestAnAlarmForAMissedPauseEndsWhenItLeavesTheHistory(t *testing.T) {
 			t.Fatalf("a second was lost at 30 s, verdict %v at %s", v, time.Duration(at))
 		}
 	}
-	// The missed second stays above 1 % for 100 s, and the alarm lingers for a minute after that.
+	// The missed second amounts to more than 1 % of the elapsed time for 100 s, and the alarm lasts
+	// another minute after that.
 	if got := time.Duration(ended); got > 4*time.Minute {
 		t.Errorf("the alarm stood until %s", got)
 	}

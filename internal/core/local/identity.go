@@ -41,7 +41,7 @@ type Duplicate struct {
 // Recent reports whether the duplicate was seen within duplicateWindow.
 func (t Duplicate) Recent(now int64) bool { return t.Seen > 0 && now-t.Last < duplicateWindow }
 
-// Duplicate returns the sightings of another process with this node's name.
+// Duplicate returns how often and when another process with this node's name was detected.
 func (i *Identity) Duplicate() Duplicate { return i.duplicate }
 
 // StateOutdated reports whether the state file was recently found to be an outdated copy.
@@ -49,11 +49,11 @@ func (i *Identity) StateOutdated(now int64) bool {
 	return i.stateOutdatedAt != 0 && now-i.stateOutdatedAt < duplicateWindow
 }
 
-// incarnationJump is how far a new incarnation starts above the higher one that was seen: an hour's
-// worth of incarnation numbers. A node without a state file whose clock was set back may see
-// several of its earlier incarnations in turn, and must not mistake them for a duplicate node. One
-// jump passes most of them, and only an incarnation that is at least one jump higher counts as the
-// reaction of a duplicate.
+// incarnationJump is how far a new incarnation number starts above the higher one that a peer
+// reported: an hour's worth of numbers. A node without a state file whose clock was set back may
+// see several of its own earlier incarnations in turn, and must not mistake them for a duplicate
+// node. One jump passes most of them. A running duplicate would jump too, so only an incarnation
+// that is at least one jump higher counts as evidence of a duplicate.
 const incarnationJump = uint64(time.Hour/time.Millisecond) << ledger.IncarnationRandomBits
 
 // Overtaken starts a new incarnation or yields, after a peer has reported a higher incarnation of

@@ -37,8 +37,8 @@ type Node struct {
 	// KeepsBase lets limiter schedules continue after Until, for operators who prefer availability
 	// to a strict limit.
 	KeepsBase bool
-	// Aside ends all limiter schedules immediately, while another lineage of the cluster is
-	// serving.
+	// Aside makes the node admit nothing. It is set while another lineage of the cluster (the other
+	// side of a split) is serving.
 	Aside bool
 
 	// WallMillis is the wall clock at the last turn. It may be used to order peers, but no safety
@@ -74,8 +74,9 @@ type part struct {
 	write PartWriter
 }
 
-// Attach registers write to be called for every row of this node. An idle node sends few rows, so
-// set Urgent when the extension field has an update.
+// Attach registers write, which is called for every gossip row of this node to fill the extension
+// field with the given tag. An idle node sends few rows, so set Urgent when the field has an
+// update.
 func (n *Node) Attach(tag ledger.Tag, write PartWriter) { n.parts = append(n.parts, part{tag, write}) }
 
 // WriteParts adds the registered extension fields to a row that has not been sent yet.

@@ -57,10 +57,10 @@ func (m *Manager) Adopted(now int64) {
 	m.task = task{}
 }
 
-// turnOn starts the lease for an epoch that switches from a static node list to automatic
-// membership, once every member has adopted that epoch. An older version cannot adopt it, and would
-// not renew leases. Until then this node does not acknowledge the epoch, so no member can declare
-// it dead.
+// turnOn starts the membership lease after a switch from a static node list to automatic
+// membership. It waits until every member has adopted the new epoch, because a member with an older
+// release cannot adopt the epoch and would not renew leases. While it waits, this node does not
+// acknowledge the epoch, so no member can declare this node dead.
 func (m *Manager) turnOn(now int64) bool {
 	for _, x := range m.node.Epoch.Roster {
 		if row := m.node.Ledger.PeerRow(x.ID); x.ID != m.node.ID && (row == nil || row.Epoch != m.node.Epoch.ID) {
@@ -117,8 +117,9 @@ func (m *Manager) Expired(now int64) {
 	m.beginIncarnation(now)
 }
 
-// beginIncarnation grants an incarnation its first lease. That needs no peer, because an
-// incarnation can be declared dead only remove_after after peers first saw it.
+// beginIncarnation grants a new incarnation its first membership lease. No peer has to confirm that
+// lease, because peers can declare an incarnation dead only once remove_after has passed since they
+// first saw it.
 func (m *Manager) beginIncarnation(now int64) {
 	m.incarnation = m.node.Ledger.Incarnation()
 	m.echoedAt, m.silent, m.lapsedUnder = map[ledger.NodeID]int64{}, nil, ledger.EpochID{}
@@ -127,9 +128,10 @@ func (m *Manager) beginIncarnation(now int64) {
 	}
 }
 
-// renew extends the membership lease, and reports whether its expiry moved. Until peers have
-// confirmed this incarnation, its rosters may be outdated, so it counts only confirmed peers under
-// its own epoch.
+// renew extends the membership lease from the peers' acknowledgements, and reports whether the
+// expiry moved. Until peers have confirmed this node's start, the node's rosters may be outdated.
+// During that time, renew accepts acknowledgements only from peers that are themselves confirmed
+// and are under the same epoch.
 func (m *Manager) renew(now int64) (moved bool) {
 	led := m.node.Ledger
 	proved := led.Standing().Proved
@@ -153,7 +155,8 @@ func (m *Manager) renew(now int64) (moved bool) {
 	return true
 }
 
-// grantedBy returns when a member last granted the lease.
+// grantedBy returns when a member last renewed this node's membership lease: the send time of the
+// newest row from this node that the member has acknowledged.
 func (m *Manager) grantedBy(id ledger.NodeID) int64 {
 	if sent, ok := m.echoedAt[id]; ok {
 		return sent
@@ -161,16 +164,16 @@ func (m *Manager) grantedBy(id ledger.NodeID) int64 {
 	return math.MinInt64
 }
 
-// Outlives reports whether the incarnation continues although its lease has expired, because the
-// node is configured to keep its base. That ends as soon as the node reaches enough members again,
-// or adopts another epoch.
+// Outlives reports whether the incarnation continues although its membership lease has expired,
+// because the node is configured to keep its base share. The incarnation ends as soon as the node
+// reaches enough members again, or adopts another epoch.
 func (m *Manager) Outlives(now int64) bool {
 	if !m.node.KeepsBase || m.node.Pos < 0 || !m.node.Ledger.Usable() {
 		return false
 	}
 	end := m.leaseEnd(m.grantedBy)
 	if !m.outliving() {
-		if end > now { // the lease was renewed, by too little to have updated the limiters
+		if end > now { // the lease was renewed, but the extension was too small for renew to pass it to the limiters
 			m.node.Until = end
 			return true
 		}

@@ -27,7 +27,8 @@ type Config struct {
 	EpsPPM int64
 	Guard  time.Duration
 	// MayLeave reports whether the other members have copies of all state that this node must hand
-	// over. Until then, a node that has withdrawn does not announce that it is leaving.
+	// over. A node that has requested its removal announces that to its peers only once MayLeave
+	// returns true.
 	MayLeave func() bool
 }
 
@@ -37,14 +38,14 @@ type Manager struct {
 	changes *change.Tracker
 	cfg     Config
 
-	// rosters holds the rosters of all adopted epochs starting at base, which is the newest epoch
-	// known to be active at any node.
+	// rosters holds the rosters of the adopted epochs, from the epoch in the field base onwards.
+	// base is the newest epoch known to be active at any node.
 	rosters    []roster
 	base       ledger.EpochID
 	baseAt     int64
 	undeclared []string       // dead members that no running member is allowed to declare dead
-	first      ledger.EpochID // the first epoch that this process adopted; earlier ones are unknown to it
-	turningOn  bool           // see turnOn
+	first      ledger.EpochID // the first epoch that this process adopted; it does not know the rosters of earlier ones
+	turningOn  bool           // the switch to automatic membership is waiting for all members to adopt it
 
 	incarnation uint64
 	echoedAt    map[ledger.NodeID]int64 // by peer: when this incarnation sent the newest row that the peer has acknowledged
@@ -94,7 +95,7 @@ func (m *Manager) Tick(now int64) (moved bool) {
 // Status is the state of automatic membership, for operators.
 type Status struct {
 	Joining, Leaving []string
-	Unready          []string // reachable members that may not use their bases yet, which blocks new members
+	Unready          []string // reachable members that may not use their base shares yet; no node can join meanwhile
 	Removed          []string // nodes that have left the roster but still send rows
 	Fenced           bool     // this node's lease has expired, and peers have not confirmed it since
 	Expired          int      // how many times this node's lease has expired
@@ -123,13 +124,13 @@ func (m *Manager) Status(now int64) Status {
 	return s
 }
 
-// Majority reports whether the reachable nodes can keep the cluster running on their own: those
-// that have their persisted state are more than half of each roster.
+// Majority reports whether the reachable nodes can keep the cluster running on their own. That
+// requires more than half of each roster to be reachable and to have kept its persisted state.
 func (m *Manager) Majority(now int64) bool {
 	led := m.node.Ledger
 	return m.undeclared == nil && m.majority(func(id ledger.NodeID) bool {
-		// A canary and the other nodes are under different epochs, so they cannot confirm each
-		// other's start.
+		// Do not count a peer under another epoch while this node's start is unconfirmed. A canary
+		// and the other nodes are under different epochs, and cannot confirm each other's start.
 		if row := led.PeerRow(id); id != m.node.ID && row != nil && row.Epoch != m.node.Epoch.ID && !led.Standing().Proved {
 			return false
 		}

@@ -21,7 +21,8 @@ const (
 // CrashTolerant is the size of the smallest roster that can remove a crashed member.
 const CrashTolerant = 3
 
-// task identifies a roster change that is due, so that the time it has been due can be measured.
+// task identifies a pending roster change by its numbers of dead nodes and of resulting members, so
+// that the manager can measure how long the same change has been due.
 type task struct{ dead, nodes int }
 
 // changeRoster creates the next epoch if a roster change is due and it is this node's turn. Dead
@@ -32,8 +33,8 @@ func (m *Manager) changeRoster(now int64) {
 	}
 	dead := m.dead(now)
 	if m.changes.OnTrial() && m.missesMember(now) {
-		// The canary's rows cannot prove that an unreachable node is dead, so the trial must end
-		// first.
+		// The canary's rows belong to another epoch, so they cannot prove that an unreachable node
+		// is dead. End the canary trial first.
 		_, _ = m.changes.Abandon(now) // on an error another member may succeed, and this node retries
 		return
 	}
@@ -59,13 +60,14 @@ func (m *Manager) changeRoster(now int64) {
 	var err error
 	switch {
 	case m.changes.OnTrial():
-		// Joining nodes can wait for the end of the trial, but stopping nodes cannot.
+		// Abandon the canary trial only if the roster shrinks: joining nodes can wait for the trial
+		// to end, but stopping nodes cannot.
 		if len(nodes) < len(m.node.Epoch.Roster) {
 			_, err = m.changes.Abandon(now)
 		}
 	case len(dead) > 0:
-		// Leave the removal to a member that has activated the pending change, which need not
-		// replace that change.
+		// If another member has already activated the pending config change, leave the removal to
+		// that member. A removal made here would replace the pending change.
 		if m.node.Ledger.MayEdit() || !m.someMember(now, activated|mayForce) {
 			_, err = m.changes.Apply(now, change.Change{Forget: dead})
 		}
@@ -78,7 +80,8 @@ func (m *Manager) changeRoster(now int64) {
 	}
 }
 
-// rank returns the number of members whose turn comes before this node's.
+// rank returns how many members come before this node in the order in which members take turns to
+// change the roster.
 func (m *Manager) rank(now int64) (before int) {
 	own := m.ownState().flags & (activated | mayForce)
 	for _, x := range m.node.Epoch.Roster[:m.node.Pos] {
@@ -89,9 +92,9 @@ func (m *Manager) rank(now int64) (before int) {
 	return before
 }
 
-// allPresent reports whether every member has activated the epoch and has responded since this
-// node's turn began. Otherwise a smaller roster could depend on a node that has just crashed, which
-// is likely if that node missed its own turn.
+// allPresent reports whether every member has activated the epoch, and has responded since it
+// became this node's turn to change the roster. Without that check, the next roster could depend on
+// a member that has just crashed. Such a crash is likely if an earlier member has missed its turn.
 func (m *Manager) allPresent(now, turn int64) bool {
 	return !slices.ContainsFunc(m.node.Epoch.Roster, func(x ledger.Member) bool {
 		n, _ := m.stateOf(now, x.ID)
@@ -131,8 +134,9 @@ func (m *Manager) nextRoster(now int64) []epoch.Node {
 	return nodes
 }
 
-// joining returns the nodes that the next epoch may add. They are already confirmed by their peers.
-// They are also fewer than the members, so the members can remove them again if they all crash.
+// joining returns the nodes that the next epoch may add to the roster. It includes only nodes whose
+// start the peers have confirmed. It returns fewer nodes than there are members (but at least one),
+// so that the members keep a majority and can remove the new nodes if those all crash.
 func (m *Manager) joining(now int64) (nodes []epoch.Node) {
 	for id := range ledger.NodeID(m.node.Dir.Len()) {
 		n, _ := m.stateOf(now, id)

@@ -19,18 +19,18 @@ type silence struct {
 	reports     map[ledger.NodeID]report
 }
 
-// report records the newest row of the silent node that one incarnation of a member has received,
-// and since when that has been unchanged.
+// report records which row of the unreachable node is the newest that one member has received, and
+// since when that has been unchanged. It applies to one incarnation of the member.
 type report struct {
 	incarnation uint64
 	heard       ledger.Heard
 	since       int64
 }
 
-// Ignores reports whether a row should be treated as lost, because its sender's lease has expired
-// and the sender does not receive this node's rows. A node that can only send would otherwise never
-// be removed, and would block every change. Unconfirmed nodes ignore nothing, so that nodes with
-// expired leases can find each other.
+// Ignores reports whether a gossip row should be treated as lost, because its sender's membership
+// lease has expired and the sender does not receive this node's rows. A node that can send but not
+// receive would otherwise never be removed, and would block every config change. A node whose own
+// start is unconfirmed ignores no rows, so that nodes with expired leases can find each other.
 func (m *Manager) Ignores(row *ledger.Row) bool {
 	if !m.node.Epoch.Auto || row.Node == m.node.ID {
 		return false
@@ -57,7 +57,7 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 			continue
 		}
 		if led.Active() == m.node.Epoch.ID && m.node.Epoch.Position(id) < 0 {
-			continue // a peer that is behind still lists the node, but it has already left the roster
+			continue // the node has already left the roster, and only an outdated peer still lists it
 		}
 		incarnation, s := max(led.HighestOf(id), 1), before[id]
 		if m.node.Epoch.Forced[id] >= incarnation {
@@ -122,7 +122,9 @@ func (m *Manager) ended(now int64, s *silence) bool {
 	//mutant:silence-proved/early set # / 2
 	wait := int64(longest+m.cfg.Guard) + (int64(longest)/1_000_000+1)*m.cfg.EpsPPM // rule "drift-margin"
 
-	// A member's report was still true when this node sent the row that the member acknowledges.
+	// For each member, find a time at which it had still received nothing new from the silent node.
+	// If the member's row acknowledges a row of this node, the send time of the acknowledged row is
+	// such a time.
 	instant, from := now, map[ledger.NodeID]int64{m.node.ID: s.since + wait}
 	if s.own == nil || s.own.Inc != s.incarnation || s.own.Epoch.Less(m.base) {
 		from[m.node.ID] = max(s.since, m.baseAt) + wait // the silent node may hold a lease from an earlier roster
@@ -144,7 +146,8 @@ func (m *Manager) ended(now int64, s *silence) bool {
 	return counts(m.node.ID) && m.majority(counts)
 }
 
-// majority reports whether counts is true for more than half of each roster (rule "every-roster").
+// majority reports whether the predicate counts is true for more than half of the members of each
+// roster (rule "every-roster").
 func (m *Manager) majority(counts func(ledger.NodeID) bool) bool {
 	//mutant:every-roster set #[:1]
 	for _, r := range m.rosters {

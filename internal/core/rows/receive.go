@@ -10,16 +10,20 @@ import (
 )
 
 const (
-	maxRequested = 256                           // maximum number of tracked requests for vectors and epochs
-	requestGap   = int64(time.Second)            // minimum interval between requests for the same vector
-	epochGap     = 3 * requestGap / 10           // the same for an epoch, which many peers can supply
-	responseGap  = 8 * int64(time.Millisecond)   // minimum interval between responses that may take many packets
-	repairGap    = 300 * int64(time.Millisecond) // minimum interval between requests for one peer's row
-	repairRest   = 100 * int64(time.Millisecond) // minimum interval between row repairs sent to one peer
+	// Maximum number of tracked requests for missing acknowledgement vectors and epochs.
+	maxRequested = 256
+	requestGap   = int64(time.Second) // minimum interval between requests for the same acknowledgement vector
+	// Minimum interval between requests for the same epoch; shorter, since many peers can supply
+	// it.
+	epochGap    = 3 * requestGap / 10
+	responseGap = 8 * int64(time.Millisecond)   // minimum interval between responses that may take many packets
+	repairGap   = 300 * int64(time.Millisecond) // minimum interval between requests for one peer's row
+	repairRest  = 100 * int64(time.Millisecond) // minimum interval between row repairs sent to one peer
 )
 
-// Decode decodes a packet. If that fails, it counts a drop and requests any missing base row,
-// vector or epoch from the sender.
+// Decode decodes a packet. If that fails, it counts a drop. If the packet depends on data that is
+// missing here (the base row of a delta, an acknowledgement vector or an epoch), Decode also
+// requests that data.
 func (x *Exchange) Decode(now int64, from string, packet []byte) (m wire.Message, ok bool) {
 	m, err := x.dec.Decode(packet)
 	if err != nil && wire.ReasonOf(err) != wire.ReasonStale {
@@ -61,8 +65,8 @@ func (x *Exchange) mayRequest(now int64, what uint64, gap int64) bool {
 	return true
 }
 
-// awaitBase buffers a delta in case its base row is merely delayed, and requests the row from its
-// publisher.
+// awaitBase handles a delta whose base row has not arrived. It buffers the delta, in case the base
+// row is merely delayed, and requests the complete row from its publisher.
 func (x *Exchange) awaitBase(now int64, packet []byte, e *wire.LostBaseError) {
 	if e.Node < 0 || e.Node == x.node.ID {
 		return
@@ -90,8 +94,8 @@ func (x *Exchange) Unblocked(row *ledger.Row) []byte {
 	return nil
 }
 
-// ServeRow sends a repair to a peer whose newest row from this node has incarnation inc and
-// sequence number have.
+// ServeRow sends this node's current row to a peer that could not decode a delta. inc and have are
+// the incarnation and sequence number of the newest row that the peer has from this node.
 func (x *Exchange) ServeRow(now int64, from string, inc, have uint64) {
 	if at, ok := x.rowServedAt[from]; x.own == nil || ok && now-at < repairRest {
 		return
@@ -109,7 +113,7 @@ func (x *Exchange) ServeRow(now int64, from string, inc, have uint64) {
 	}
 }
 
-// ServeVector sends a peer the vector that it requested.
+// ServeVector sends a peer the acknowledgement vector with the requested digest.
 func (x *Exchange) ServeVector(now int64, to string, digest uint64) {
 	x.respond(now, to, x.enc.Vector(digest))
 }

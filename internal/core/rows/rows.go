@@ -28,8 +28,9 @@ type Network interface {
 // EachNetwork is a [Network] that can send each peer a different packet. Without it,
 // every row goes to every peer.
 type EachNetwork interface {
-	// PublishEach is like Publish, but without relay. It sends each live peer the result of packet,
-	// unless that is nil. lossy means that rows to this peer are often lost.
+	// PublishEach is like Publish, but without relay. It calls packet for each live peer, and sends
+	// that peer the result unless the result is nil. lossy means that rows to the peer are often
+	// lost.
 	PublishEach(changed bool, packet func(name string, lossy bool) []byte)
 	// Lossy reports whether rows to any live peer are often lost.
 	Lossy() bool

@@ -41,7 +41,8 @@ const (
 // Overhead is the number of bytes that framing, encryption and the label add to a packet.
 const Overhead = 60
 
-// rowBudget is the target bandwidth in bytes per peer and tick, as long as each change is small.
+// rowBudget is the target bandwidth of a node's gossip rows, in bytes per peer and tick. A single
+// large change may exceed it.
 const rowBudget = 850
 
 // Send sends the node's row. changed means that the row is urgent, and quiet that the node has no
@@ -127,8 +128,8 @@ func (x *Exchange) MaySkip(now int64) bool {
 // idle reports whether the node has had no update and no loan for a liveness window.
 func (x *Exchange) idle(now int64) bool { return now-x.activeAt >= x.node.Live.Nanoseconds() }
 
-// maySendLess reports whether the liveness window is long enough for a node without loans to send
-// fewer rows.
+// maySendLess reports whether a node without loans may send fewer rows. The timeout after which
+// peers consider the node down must be long enough to cover three of the rarer rows.
 func (x *Exchange) maySendLess() bool { return x.node.Live >= 3*quietEvery*x.node.Tick }
 
 // ticksSince returns the time since at, rounded to the nearest tick.
@@ -137,8 +138,8 @@ func (x *Exchange) ticksSince(now, at int64) int64 {
 	return (now - at + tick/2) / tick
 }
 
-// Gap returns the minimum interval between rows that keeps their bandwidth within rowBudget. It
-// matters with many budgets, where some change is always urgent.
+// Gap returns the minimum interval between gossip rows that keeps their bandwidth within rowBudget.
+// The limit matters with many budgets, because some budget then always has an urgent change.
 func (x *Exchange) Gap() int64 {
 	return (x.node.Tick.Nanoseconds() * int64(x.size+Overhead) / rowBudget)
 }

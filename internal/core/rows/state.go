@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 )
 
-// Keep records a merged row.
+// Keep stores a peer's merged row, so that [Exchange.State] can pass it on.
 func (x *Exchange) Keep(now int64, row *ledger.Row, packet []byte) {
 	if l := x.incarnations[row.Node]; l.inc != row.Inc {
 		x.incarnations[row.Node] = incarnation{row.Inc, now}
@@ -25,16 +25,17 @@ func (x *Exchange) Keep(now int64, row *ledger.Row, packet []byte) {
 	x.rebuilt[row.Node] = row
 }
 
-// DropLeavers drops the rows of nodes outside the roster. Call it only when an epoch is activated,
-// because until then peers need the acknowledgements in those rows.
+// DropLeavers drops the stored rows of nodes outside the roster. Call it only when an epoch is
+// activated, because until then peers need the departing nodes' rows, which acknowledge the epoch.
 func (x *Exchange) DropLeavers() {
 	left := func(id ledger.NodeID) bool { return id != x.node.ID && x.node.Epoch.Position(id) < 0 }
 	maps.DeleteFunc(x.packets, func(id ledger.NodeID, _ []byte) bool { return left(id) })
 	maps.DeleteFunc(x.rebuilt, func(id ledger.NodeID, _ *ledger.Row) bool { return left(id) })
 }
 
-// State returns the newest full row of every node, for push/pull. Rows that do not fit are omitted.
-// The list starts at this node, so each node omits different rows.
+// State returns the newest full row of every node, for the periodic full state exchange
+// (push/pull). Rows beyond the size limit are omitted. Each node starts the list with its own row,
+// so different nodes omit different rows.
 func (x *Exchange) State() []byte {
 	for id, row := range x.rebuilt {
 		x.packets[id] = x.encodeFull(row)

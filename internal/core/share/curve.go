@@ -8,10 +8,10 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// The allocator divides a class over nodes, so a tenant would gain by sending to more nodes or by
-// requesting more. An overloaded fair class is therefore divided again, by water-filling: all
-// tenants in the cluster are capped at one common level, and each node gets the sum for its
-// tenants.
+// The allocator divides a class's rate among nodes without regard to tenants, so a tenant would
+// gain by sending to more nodes or by requesting more. The rate of an overloaded class with fair
+// sharing is therefore divided again, by water-filling: all tenants in the cluster are capped at
+// one common level, and each node gets the sum of its tenants' capped rates.
 
 // Curve describes how much the tenants of one class at one node would use at any per-tenant cap
 // (level). It lists groups of tenants in ascending order of demand per weight.
@@ -44,8 +44,8 @@ type cell struct {
 	capped         bool // ceiling is the node's configured cap
 }
 
-// OverCap returns the total fair share of a node's tenants as a multiple of the node's cap, or 0 if
-// the node's demand is within the cap.
+// OverCap applies to a node whose demand exceeds its configured cap. It returns the sum of the fair
+// shares of the node's tenants, divided by that cap. For any other node it returns 0.
 func (d *Division) OverCap(position int) float64 {
 	if c := d.cells[position]; c.capped {
 		return float64(d.Curves[position].at(d.Level)) / float64(max(c.ceiling, 1))
@@ -71,8 +71,9 @@ func newDivisions(fair []*enforce.FairConfig, nodes int) []*Division {
 	return divisions
 }
 
-// at returns the tenants' total use at the given level. The last group is not capped at its demand,
-// because the node's own demand figure caps the sum, and follows an increase much sooner.
+// at returns the tenants' total use if each is capped at level. The group with the highest demand
+// is not capped at its reported demand. The caller caps the total at the node's overall demand
+// instead, which reflects an increase much sooner than the curve does.
 func (c Curve) at(level allocator.Rate) (sum allocator.Rate) {
 	if len(c) == 0 {
 		return level
@@ -90,7 +91,8 @@ func (c Curve) at(level allocator.Rate) (sum allocator.Rate) {
 	return sum
 }
 
-// divideByTenants adjusts b.Target in the fair classes. Each class's total and headroom, and its
+// divideByTenants moves target rate between nodes in b.Target, so that the tenants of each class
+// with fair sharing get equal treatment at all nodes. Each class's total and headroom, and its
 // floors and caps at each node, are preserved.
 func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
 	if len(b.Divisions) == 0 {
@@ -116,7 +118,7 @@ func (s *Set) divideByTenants(b *Budget, demand []allocator.Rate) {
 			d.cells[i] = cell{c.floor, max(c.ceiling, c.floor), c.capped}
 		}
 		d.divide(target)
-		if b.shed.alloc != nil { // the level then comes from the lowered allocation
+		if b.shed.alloc != nil { // adapt has lowered the limit, so compute Level from the lowered targets
 			moved := slices.Clone(d.Moved)
 			d.divide(b.shed.target[k*n : k*n+n])
 			d.Moved = moved

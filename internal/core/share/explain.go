@@ -17,8 +17,10 @@ type Explanation struct {
 	ForTenants allocator.Rate // the rate that the division by tenants added to Target; may be negative
 
 	// The following fields are set only for the local node.
-	Held  allocator.Rate // the part of Demand that is not new requests
-	Reach allocator.Rate // the rate from which tenants' parts are computed, if that is not the share
+	Held allocator.Rate // the part of Demand that is not new requests, such as the base that a node demands after a refusal
+	// The rate that the class could obtain here, if tenants' parts are computed from that instead
+	// of its share.
+	Reach allocator.Rate
 }
 
 // Explain refreshes the view and says how a class at a roster position got its target.

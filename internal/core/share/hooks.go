@@ -20,12 +20,14 @@ type Source interface {
 // Quotas protects the part of a node's share that is delegated to proxies. quota.go in package core
 // implements it.
 type Quotas interface {
-	// Floor returns the lowest target that the node may trade towards. It pins the
-	// limiter, so no quota grows until the next schedule is installed.
+	// Floor returns the lowest target rate that still covers the proxies' quotas; the node must not
+	// lend or release capacity below it. Floor also pins the limiter, so no quota grows until the
+	// next schedule is installed.
 	Floor(now int64, b *Budget) allocator.Rate
 	// Extend adds the quotas carried over from a previous incarnation to the allowed steps.
 	Extend(now int64, b *Budget, steps []ledger.Step) []ledger.Step
-	// Entitle sets how much of each step may be handed out as quotas.
+	// Entitle sets, in each step of a limiter's schedule, how much of the rate may be delegated to
+	// proxies as quotas.
 	Entitle(now int64, b *Budget, plan []enforce.Step)
 	// Replace is called with the new budgets of an epoch, before any limiter is lowered.
 	Replace(now int64, old, budgets []*Budget)

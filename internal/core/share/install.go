@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// Install programs the limiter of each stale budget with its new schedule, and clears the stale
-// marks.
+// Install programs the limiter of each budget that is marked for recomputation (stale) with its new
+// schedule, and clears the marks.
 func (s *Set) Install(now int64) {
 	for i, b := range s.budgets {
 		if s.aged || s.isStale(i) {
@@ -53,13 +53,13 @@ func (s *Set) installOne(now int64, b *Budget) {
 	s.sizeShared(now, b)
 }
 
-// longestWait returns the maximum wait for tokens that is reported to clients, or 0 if the wait
-// follows from the current rate.
+// longestWait returns the maximum wait for tokens that is reported to clients, or 0 if the wait can
+// be computed from the current rate.
 //
-// A schedule never rises, so it does not show that lent capacity returns when it is needed. A node
-// that has lent most of its base can run into a token debt that would take minutes to repay at the
-// remaining rate. Such a node instead reports the wait of a node without any share, plus the time
-// in which its base earns one request.
+// The limiter's schedule does not show that lent capacity returns when the node needs it. So if a
+// node has lent most of its base and its bucket is in debt, the remaining rate would suggest a wait
+// of minutes. Such a node instead reports a fixed wait (enforce.NoToken), plus the time in which
+// its full base earns one request.
 func (s *Set) longestWait(b *Budget) time.Duration {
 	if wait := b.waitForTurn(); wait > 0 || s.node.Pos < 0 || len(b.steps) == 0 {
 		return wait
@@ -72,7 +72,7 @@ func (s *Set) longestWait(b *Budget) time.Duration {
 	return enforce.NoToken + time.Duration(earn)
 }
 
-// fallBack records the share that the watchdog uses if the loop stalls.
+// fallBack records the share that the watchdog installs if the control loop stalls.
 func (s *Set) fallBack(now int64, b *Budget) {
 	if s.node.Pos < 0 {
 		clear(b.static)
@@ -96,14 +96,17 @@ func (s *Set) schedule(now int64, b *Budget) {
 		return
 	}
 	b.steps = s.quotas.Extend(now, b, s.source.Allowed(now, b, b.steps))
-	// A canary whose lease expired may have been removed, and the limit divided among the others.
+	// The canary of a tenant's first limit allows the entire limit, but only while it may use its
+	// base. Once its membership lease has expired, the other nodes may have removed it and divided
+	// the limit.
 	if b.firstTried && s.node.Ledger.Usable() {
 		b.steps = append(b.steps[:0], ledger.Step{Until: math.MaxInt64, Rate: b.Doc.Spec.Budget})
 	}
 	for _, step := range b.steps {
 		b.plan = appendStep(b.plan, step, b.Classes())
 		classes := b.plan[len(b.plan)-1].Classes
-		// During repayment, a revocable split would let a class keep the base that it must give up.
+		// While credits are being repaid between classes, use the plain split. The revocable split
+		// would let a class keep the base that it must give up.
 		if b.Doc.Revocable && !b.Alloc.Repaid() {
 			b.Alloc.SplitRevocable(classes, step.Rate, s.node.Pos, b.Target)
 		} else {

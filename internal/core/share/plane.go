@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Plane guards a limiter's schedule, which both the control loop and the watchdog set.
+// Plane serializes changes to a limiter's schedule. Both the control loop and the watchdog, which
+// steps in if the loop stalls, set that schedule.
 type Plane struct {
 	mu sync.Mutex
 	// The limiter's schedule may be set only while mu is held.
@@ -63,9 +64,11 @@ func (p *Plane) overridden() bool {
 	return p.byWatchdog
 }
 
-// TakeOver lets the watchdog install the static fallback share, if that is safe and stalled returns
-// true. stalled is called with the lock held. When the control loop resumes, it installs its own
-// schedule before it sends a row; a row built before the stall contains only expired loans.
+// TakeOver lets the watchdog install the static fallback share, if that is safe and the function
+// stalled returns true. stalled is called with the lock held.
+//
+// When the control loop resumes, it installs its own schedule before it builds another row. A row
+// that it built before the stall is harmless, because the loans in that row have expired.
 func (p *Plane) TakeOver(now int64, stalled func() bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -73,7 +76,8 @@ func (p *Plane) TakeOver(now int64, stalled func() bool) {
 		return
 	}
 	p.limiter.SetLeeway(enforce.Leeway{})
-	p.limiter.Origin().Enforce(p.limiter.Origin().Lowered(), 0) // clear any pause, since the stalled loop could not end it
+	// Clear any pause that the origin requested, since the stalled control loop could not end it.
+	p.limiter.Origin().Enforce(p.limiter.Origin().Lowered(), 0)
 	p.limiter.SetSchedule(now, cut([]enforce.Step{{Until: math.MaxInt64, Total: p.staticTotal, Classes: p.static}}, p.leaseEnd))
 	p.byWatchdog = true
 }

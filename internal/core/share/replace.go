@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Draft builds the budgets of an epoch from the present ones. It changes nothing, so
-// everything that can fail does so before the epoch is adopted.
+// Draft builds the budgets for a new config epoch from the current budgets, without putting them in
+// force. All steps that can fail happen here, so that errors occur before the epoch is adopted.
 func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 	budgets := make([]*Budget, len(rec.Doc.Budgets))
 	for i := range budgets {
@@ -137,9 +137,9 @@ func tenants(file epoch.File, all *epoch.Document, doc *epoch.Budget, alloc *all
 	return out
 }
 
-// follow takes over the demand estimates and the limiter from the same budget in the previous
-// epoch. If the limiter's configuration has changed, its replacement inherits its tokens (rule
-// "no-fresh-burst").
+// follow gives b the demand estimates and the limiter of old, which is the same budget in the
+// previous epoch. If the limiter's configuration has changed, a new limiter is created later and
+// inherits the old one's tokens (rule "no-fresh-burst").
 func (b *Budget) follow(old *Budget) {
 	b.Plane, b.Limiter, b.turn = old.Plane, old.Limiter, old.turn
 	b.turn.queue, b.turn.first.until = queue{}, 0 // roster positions are valid only within one epoch

@@ -34,12 +34,14 @@ type Set struct {
 	// Sample.
 	SendMessage func(to string, note []byte)
 
-	allStale    bool
-	stale       []bool // by budget
-	aged        bool   // all schedules are due for a periodic refresh
-	agedAt      int64  // when a tick last triggered a refresh of all budgets
-	wasQuiet    bool   // the node had no loans at the last tick
-	live        []bool // by roster position, as of the last Settle; kept apart from the views, which Explain also refreshes
+	allStale bool
+	stale    []bool // by budget
+	aged     bool   // all schedules are due for a periodic refresh
+	agedAt   int64  // when a tick last triggered a refresh of all budgets
+	wasQuiet bool   // the node had no loans at the last tick
+	// Which nodes were live at the last Settle, by roster position; a copy, because Explain also
+	// refreshes the views.
+	live        []bool
 	viewChanges uint64
 	second      []allocator.Rate // buffer for secondDemand
 	before      []allocator.Rate // buffer for shareSpare
@@ -58,28 +60,30 @@ type Budget struct {
 
 	demand.Meter
 
-	Divisions []*Division // by class; nil for a class that is not fair, and empty if no class is
+	Divisions []*Division // by class; nil for a class without fair sharing between tenants, and empty if no class has it
 
 	Alloc        *allocator.Allocator
 	View         ledger.View      // as of the last Settle or Explain
-	Target       []allocator.Rate // class-major, by roster position
-	Total        []allocator.Rate // node totals of Target
+	Target       []allocator.Rate // target rate of class k at roster position i, at index k*nodes+i
+	Total        []allocator.Rate // sum of Target over all classes, by roster position
 	previousView ledger.View      // the previous value of View
 	due          bool             // View has changed since Target was computed
 	satisfied    bool             // no node's target is above its ceiling, so no loan is needed
-	reach        []allocator.Rate // for Leeway; replaced, never modified
-	shed         shed
-	turn         turn
-	shared       sharedState
-	peerQueue    queue // buffer for takeTurns
+	// By class: the rate that the class could obtain here, for Leeway.Reach; replaced, never
+	// modified.
+	reach     []allocator.Rate
+	shed      shed
+	turn      turn
+	shared    sharedState
+	peerQueue queue // buffer for takeTurns
 
 	Credits []allocator.Rate // by class, as given to Alloc
 
 	// Returning lists the roster positions of nodes that have demand but are waiting for takeover
 	// votes to get their base back.
 	Returning []int
-	// InTurn is the roster position of the node that gets the entire rate of a scarce budget
-	// (turns.go), or -1.
+	// InTurn applies to a budget whose limit is so low that the nodes take turns (turns.go). It is
+	// the roster position of the node that currently gets the entire rate, or -1.
 	InTurn int
 
 	shape         enforce.LimiterConfig

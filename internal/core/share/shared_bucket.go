@@ -20,16 +20,16 @@ type sharedState struct {
 	counts      []enforce.Counts
 }
 
-// Stowed holds the stored tokens that a stopping node passes to its next incarnation.
+// Stowed holds the unspent bucket tokens that a stopping node passes to its next incarnation.
 type Stowed struct {
 	Incarnation uint64             `json:"life"`
 	Epoch       string             `json:"epoch"`
 	Tokens      map[string][]int64 `json:"tokens"` // micro-units, by budget and class
 }
 
-// Stow removes the stored tokens from the shared buckets and returns them. It does not do so on a
-// node that is about to be removed from the roster, because that node's bucket capacity goes to
-// other nodes.
+// Stow removes this node's unspent tokens from the shared buckets and returns them, for use after a
+// restart. It returns no tokens on a node that is about to be removed from the roster, because
+// other nodes take over that node's part of each bucket.
 func (s *Set) Stow(now int64) Stowed {
 	e := s.node.Epoch
 	out := Stowed{Incarnation: s.node.Ledger.Incarnation(), Epoch: e.ID.String(), Tokens: map[string][]int64{}}
@@ -41,8 +41,8 @@ func (s *Set) Stow(now int64) Stowed {
 	return out
 }
 
-// Unstow makes the first drafted budgets of an incarnation start with the tokens that the previous
-// incarnation stowed.
+// Unstow makes the budgets of a restarted node start with the tokens that [Set.Stow] saved before
+// the restart. Call it on the first drafted budgets.
 func (s *Set) Unstow(budgets []*Budget, left Stowed) {
 	for _, b := range budgets {
 		if tokens := left.Tokens[b.Name]; left.Epoch == s.node.Epoch.ID.String() && len(tokens) == b.Classes() {
@@ -51,14 +51,15 @@ func (s *Set) Unstow(budgets []*Budget, left Stowed) {
 	}
 }
 
-// draftShared sets up the shared bucket account of a drafted budget. A restart does not count as a
-// new budget and does not fill the bucket, because the previous incarnation may have just spent its
-// tokens (rule "full-once").
+// draftShared sets up this node's account in the shared bucket of a drafted budget. Only a new
+// budget starts with a full bucket. A restart does not refill the bucket, because the previous
+// incarnation may have just spent the tokens (rule "full-once").
 func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 	j := &b.shared
 	if old != nil {
 		*j = old.shared
-		// If the weights changed, a peer may already have filled that capacity.
+		// Cancel a pending initial fill if the nodes' weights changed. This node's part of the
+		// bucket may have grown at the expense of a peer that has already filled it with tokens.
 		j.fills = j.fills && slices.Equal(b.Doc.Spec.Weights, old.Doc.Spec.Weights)
 		j.fills = j.fills && (j.stowed == nil || len(j.stowed) == b.Classes())
 	} else {
@@ -71,9 +72,10 @@ func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 	j.maxRuleCost, j.counts = max(s.node.File.SizeOf(rec.Doc, b.Doc).Largest, 1), make([]enforce.Counts, b.Classes())
 }
 
-// sizeShared sets the capacity of this node's part of a shared bucket. The capacity depends on the
-// node's base only, not on loans or takeover, because a paused node still holds its tokens after
-// those have moved to other nodes.
+// sizeShared sets how many tokens this node's part of a shared bucket can hold. The size depends
+// only on the node's base share, and does not follow loans or takeover. A paused node still holds
+// its tokens after its rate has moved to other nodes, so growing their parts would enlarge the
+// bucket.
 func (s *Set) sizeShared(now int64, b *Budget) {
 	j, pos := &b.shared, s.node.Pos
 	if !b.Pace().Shared {
@@ -135,7 +137,8 @@ func (s *Set) stepShared(now int64, b *Budget) (busy bool) {
 		j.offered += c.Offered
 	}
 	busy = j.account.Step(now, s.node.WallMillis, j.offered != before, s.sendMessage)
-	// Otherwise token transfers divide the rate as well as loans would.
+	// Lower this node's demand only for a budget with several classes or with fair sharing. For
+	// other budgets, token transfers between nodes divide the rate as well as loans would.
 	b.Eased = j.account.Yielding() && (b.Classes() > 1 || len(b.Divisions) > 0)
 	return busy
 }

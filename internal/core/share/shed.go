@@ -8,19 +8,21 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// shed is a second allocation, for the lower rate that an overloaded origin can serve. A node
-// enforces the smaller of its two allocations, so the bound on admissions does not depend on this
-// one. Loans continue to follow the first allocation, so the full limit is available as soon as the
-// origin recovers.
+// shed is a second allocation of a budget, for the lower rate that an overloaded origin can serve.
+// A node enforces the smaller of its two allocations, so the second can never cause the limit to be
+// exceeded. Loans continue to follow the first allocation, so the full limit is available as soon
+// as the origin recovers.
 //
-// The lower rate is reserved from the highest class down: a class loses none of its reservation
-// while a lower class has some left. The usual allocation rules then apply.
+// The lower rate covers the classes' reservations in order of priority: a class loses none of its
+// reservation while a lower class has some left. The usual allocation rules then apply.
 type shed struct {
 	steered     allocator.Rate // the rate that the steered backends can serve, or 0
 	adapted     allocator.Rate // the rate that package adapt has estimated, or 0
 	pausedUntil int64          // end of a pause that the origin requested; 0 if there is none
 
-	alloc                    *allocator.Allocator // allocates the rate in the field to; nil unless the budget is lowered
+	// The allocator for the lowered rate, which is in the next field; nil unless the budget is
+	// lowered.
+	alloc                    *allocator.Allocator
 	to                       allocator.Rate
 	ceilings, demand, target []allocator.Rate
 }
@@ -38,8 +40,8 @@ func (s *Set) Shed(b *Budget, to allocator.Rate) {
 }
 
 // Adapt multiplies the shares of a budget by factor, in parts per million. If pausedUntil is not 0,
-// the budget admits nothing. If steering also lowers the budget, the lower rate applies. b may be a
-// draft.
+// the budget admits nothing. If backend steering also lowers the budget, the lower of the two rates
+// applies. b may be a budget from [Set.Draft] that is not in force yet.
 func (s *Set) Adapt(b *Budget, factor, pausedUntil int64) {
 	var to allocator.Rate
 	if factor < allocator.Whole {
@@ -63,8 +65,9 @@ func scale(r, part, whole allocator.Rate) allocator.Rate {
 	return allocator.Rate(wide.MulDiv(int64(r), int64(part), int64(whole), int64(r)))
 }
 
-// lowerSpec returns the specification of the second allocation. It needs no limits on lending and
-// borrowing, because each demand is capped at the result of the first allocation.
+// lowerSpec returns the budget's specification with its limit lowered to the given rate, for an
+// overloaded origin. It drops the classes' limits on lending and borrowing. The allocation of the
+// full limit has already applied those, and each demand is capped at that allocation's result.
 func lowerSpec(spec allocator.Spec, to allocator.Rate) allocator.Spec {
 	spec.Budget, spec.Classes, spec.Floors = to, slices.Clone(spec.Classes), slices.Clone(spec.Floors)
 	for k := range spec.Classes {
@@ -81,7 +84,8 @@ func lowerSpec(spec allocator.Spec, to allocator.Rate) allocator.Spec {
 	return spec
 }
 
-// allocateShed computes the second allocation. Call it after the first.
+// allocateShed divides the lowered rate of a budget whose origin is overloaded. Call it after
+// b.Target has been computed for the full limit.
 func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.View) {
 	sh := &b.shed
 	if to := sh.wanted(); to != sh.to {
@@ -100,8 +104,8 @@ func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.Vi
 		sh.demand = append(sh.demand, min(demand, b.Target[cell]))
 	}
 	sh.target = slices.Grow(sh.target[:0], len(b.Target))[:len(b.Target)]
-	// These calls cannot fail, because the first allocation accepted larger values of the same
-	// shape.
+	// These calls cannot fail, because the allocator for the full limit has accepted slices of the
+	// same lengths with larger values.
 	_ = sh.alloc.SetCredits(b.Credits)
 	_ = sh.alloc.SetCeilings(sh.ceilings)
 	_ = sh.alloc.Allocate(sh.target, sh.demand)
@@ -110,7 +114,8 @@ func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.Vi
 	}
 }
 
-// shedTurn gives the lower rate of a scarce budget to the node whose turn it is.
+// shedTurn handles a budget whose nodes take turns and whose origin is overloaded: it gives the
+// entire lowered rate to the node whose turn it is.
 func (b *Budget) shedTurn() {
 	if b.shed.alloc != nil && b.Pace().Pooled {
 		for i, target := range b.Target {
@@ -147,7 +152,8 @@ func (b *Budget) ShedTo() allocator.Rate {
 // Paused reports whether the node admits nothing because the origin has requested a pause.
 func (b *Budget) Paused() bool { return b.shed.pausedUntil != 0 }
 
-// ShedTargets returns the second allocation, or Target if the budget is not shed.
+// ShedTargets returns the targets for the lowered rate if the budget's origin is overloaded, and
+// otherwise Target.
 func (b *Budget) ShedTargets() []allocator.Rate {
 	if b.shed.alloc == nil {
 		return b.Target
@@ -155,7 +161,8 @@ func (b *Budget) ShedTargets() []allocator.Rate {
 	return b.shed.target
 }
 
-// ShedTarget returns a node's total of ShedTargets, or 0 in a pause.
+// ShedTarget returns the sum of ShedTargets over all classes of one node, or 0 while the origin has
+// requested a pause.
 func (b *Budget) ShedTarget(pos int) (total allocator.Rate) {
 	if b.Paused() {
 		return 0
@@ -178,7 +185,8 @@ func (b *Budget) shedAlloc() *allocator.Allocator {
 	return b.shed.alloc
 }
 
-// lowerPlan applies the second allocation to b.plan.
+// lowerPlan lowers the limiter's schedule in b.plan to the node's part of the rate that an
+// overloaded origin can serve.
 func (s *Set) lowerPlan(now int64, b *Budget) {
 	sh, pos := &b.shed, s.node.Pos
 	if sh.alloc == nil && !b.Paused() {

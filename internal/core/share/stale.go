@@ -7,9 +7,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Between ticks, Settle and Install process only the budgets that are marked stale, so a peer's row
-// is cheap however many budgets there are. The renewal of a loan does not mark its budget, because
-// it need not reach the limiter before the next tick.
+// Between ticks, Settle and Install process only the budgets that are marked stale (in need of
+// recomputation), so handling a peer's row is cheap however many budgets there are. The renewal of
+// a loan does not mark its budget, because the new expiry need not reach the limiter before the
+// next tick.
 
 // idleSettleInterval is how often a node without loans refreshes all limiter schedules.
 const idleSettleInterval = int64(time.Second)
@@ -45,9 +46,9 @@ func (s *Set) Mark(b int) {
 
 func (s *Set) isStale(b int) bool { return s.allStale || b < len(s.stale) && s.stale[b] }
 
-// MarkRow marks as stale the budgets in which a peer's row differs from its previous row. A budget
-// with releases is always marked, because their validity depends on which rows the peer had
-// received.
+// MarkRow marks for recomputation the budgets in which a peer's row differs from the peer's
+// previous row. A budget for which the peer is releasing borrowed capacity is always marked,
+// because the validity of a release depends on which rows the peer had received.
 func (s *Set) MarkRow(before, row *ledger.Row) {
 	if before == nil || before.Inc != row.Inc || before.Epoch != row.Epoch || row.Epoch != s.node.Epoch.ID || len(before.Sections) != len(row.Sections) {
 		s.allStale = true
@@ -68,8 +69,8 @@ func (s *Set) MarkRow(before, row *ledger.Row) {
 	}
 }
 
-// SameMemory reports whether two rows share their sections. The decoder arranges that
-// for equal rows without loans or releases.
+// SameMemory reports whether two rows' sections are the same slice. The decoder reuses the slice if
+// a row has the same content as its predecessor, and has no loans or releases.
 func SameMemory(a, b []ledger.Section) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// entitled returns the per-node ceilings that the allocator protects. They equal the view's
-// ceilings, except that taken-over capacity is first attributed to nodes that have demand but lack
-// their own base. Otherwise a node that has just returned could not borrow its base back from busy
-// peers.
+// entitled returns the capacity that the allocator guarantees to each node. That is the node's
+// ceiling in the view, except under takeover. There, capacity that was taken over from absent nodes
+// is first attributed to nodes that have demand but lack their own base. Otherwise a node that has
+// just returned could not borrow its base back from busy peers.
 func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 	if b.Doc.TakeoverPPM == nil {
 		return view.Ceilings
@@ -34,10 +34,13 @@ func (s *Set) entitled(b *Budget, view *ledger.View) []allocator.Rate {
 	return c
 }
 
-// advanceToReturning shifts ceilings to the returning nodes, up to their bases, from the nodes that
-// have their full bases. No node gives more than half of its ceiling. Taken-over portions end a
-// round trip and a tick before a returning node gets its base back. The shifted amounts stay
-// constant during that gap, so no loan is recalled.
+// advanceToReturning shifts capacity in c from the nodes that have their full base shares to the
+// nodes that are returning after a takeover, up to their bases. No node gives more than half of its
+// capacity.
+//
+// Peers stop using a returning node's base a round trip and a tick before that node may use the
+// base again. The shifted amounts stay constant during that gap, so the returning node's loans are
+// not recalled.
 func advanceToReturning(c, base []allocator.Rate, returning []int) {
 	lenders, borrowers := make([]int64, len(c)), make([]int64, len(c))
 	var lacking, given allocator.Rate

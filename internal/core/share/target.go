@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Settle computes the targets of the stale budgets, and has the ledger lend, recall and release
-// capacity to move towards them.
+// Settle recomputes the target rates of the budgets whose inputs have changed. It then has the
+// ledger lend, recall and release capacity to move towards those targets.
 func (s *Set) Settle(now int64) {
 	for i, b := range s.budgets {
 		// The first budget is always settled: its view shows whether the live nodes changed.
@@ -93,9 +93,10 @@ func (s *Set) allocate(b *Budget) bool {
 	return true
 }
 
-// shareSpare gives unused capacity to repeats (early retries). It also computes how much each class
-// could get at this node if its tenants need more. No capacity moves for those tenants yet: their
-// admitted requests count as demand, and the share then follows.
+// shareSpare gives unused capacity to repeats (early retries). For a class with a tenant that needs
+// more, it also computes b.reach, the rate that the class could obtain at this node. That raises
+// only the tenants' own limits and moves no capacity yet. The extra requests that are then admitted
+// count as demand, which raises the node's share.
 func (s *Set) shareSpare(b *Budget, demand []allocator.Rate) {
 	if b.Pressure.Tenants != 0 && s.node.Pos >= 0 {
 		could := slices.Clone(b.Target)
@@ -110,8 +111,9 @@ func (s *Set) shareSpare(b *Budget, demand []allocator.Rate) {
 	b.RepeatsHold = !slices.Equal(s.before, b.Target)
 }
 
-// secondDemand returns the demand of repeats for each class at each node, in a reused buffer. Where
-// tenants need more, the demand is at least forTenants.
+// secondDemand returns the low-priority demand of each class at each node, in a reused buffer. That
+// is the demand of repeats (early retries), raised to at least forTenants in a class with a tenant
+// that needs more.
 func (s *Set) secondDemand(b *Budget, forTenants allocator.Rate) []allocator.Rate {
 	s.second = append(s.second[:0], b.zero...)
 	for _, p := range b.View.Pressures {

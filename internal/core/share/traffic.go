@@ -9,9 +9,9 @@ import (
 	"github.com/subak-io/subak/internal/core/demand"
 )
 
-// The traffic that operators see for a peer is estimated from the peer's demand. That fails for
-// budgets whose demand depends on the bucket level, so rows carry the measured traffic of those
-// budgets, for display only.
+// The traffic that operators see for a peer is normally estimated from the peer's demand. That
+// estimate is wrong for budgets whose demand depends on the bucket level, so gossip rows carry the
+// measured traffic of those budgets, for display only.
 //
 // The row's extension field has three varints per class: an index for the budget and class, the
 // admitted rate, and the refused rate.

@@ -25,21 +25,23 @@ import (
 // first request.
 
 const (
-	// turnSteps is the increment between two tickets of a node whose base is the entire limit.
-	// Nodes with smaller bases use larger increments, so turns are proportional to the weights.
+	// Nodes take turns in the order of their ticket numbers. turnSteps is the increment between two
+	// tickets of a node whose base is the entire limit. Nodes with smaller bases use larger
+	// increments, so each node's number of turns is proportional to its weight.
 	turnSteps = 16
 	ticketMax = 1 << 48
 	// ticketsMax limits the number of budgets in which a node holds a ticket, and thus the size of
 	// its row.
 	ticketsMax = 16
-	// keepAlive is the rate of a node while it is not its turn. At a rate of 0 its bucket would
-	// lose its tokens. It is omitted if it would add up to more than 1/keepAliveWithin of the
-	// limit.
+	// keepAlive is the tiny rate that a node gets while it is another node's turn, because at a
+	// rate of 0 its bucket would lose its tokens. Nodes get no such rate if it would add up to more
+	// than 1/keepAliveWithin of the limit.
 	keepAlive       = allocator.Rate(1)
 	keepAliveWithin = 32
 )
 
-// turn is one node's state in the queue of a budget.
+// turn is this node's state in a budget whose limit is so low that the nodes queue for turns at the
+// entire rate.
 type turn struct {
 	ticket, last        uint64 // the current ticket and the previous one; 0 for none
 	requested, admitted int64  // the limiter's counts at the last sample
@@ -50,7 +52,8 @@ type turn struct {
 	first firstRequest
 }
 
-// queue summarizes the tickets of the live nodes.
+// queue summarizes which live nodes are waiting for a turn at a budget's rate. Each of them holds a
+// numbered ticket.
 type queue struct {
 	length, ahead int // number of tickets in total, and ahead of this node's
 	head          incarnation
@@ -68,7 +71,8 @@ func (q *queue) add(l incarnation, ticket uint64) {
 	}
 }
 
-// firstRequest tracks the tokens for the one request that a new scarce budget starts with.
+// firstRequest tracks the initial tokens of a new budget whose nodes take turns. The tokens are
+// enough for one request in the entire cluster.
 type firstRequest struct {
 	had   bool        // this node has received the tokens, and cannot receive them again
 	due   bool        // this node has the tokens, but has not yet put them into its bucket
@@ -77,15 +81,16 @@ type firstRequest struct {
 	until int64       // rows announce the handover until this time
 }
 
-// beginsHere reports whether this node gets the initial tokens of a budget that it did not have
-// before. A restart does not count, because the budget is then new only to this process.
+// beginsHere reports whether this node gets the initial tokens of a new budget. Only the first node
+// of the roster does, and not after a restart, when the budget is new only to this process.
 func (s *Set) beginsHere(rec *epoch.Record) bool {
 	//mutant:one-first-request set true
 	isNew := s.node.Founds && s.budgets == nil || s.node.Epoch.ID == rec.Epoch.Parent
 	return isNew && rec.Epoch.Position(s.node.ID) == 0
 }
 
-// takeTurns updates the ticket queues, and reports whether a change should be gossiped immediately.
+// takeTurns updates the queues of the budgets whose nodes take turns, and reports whether a change
+// should be gossiped immediately.
 func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 	tickets, peersRead := 0, false
 	for _, b := range s.budgets {
@@ -155,9 +160,9 @@ func (s *Set) ownIncarnation() incarnation {
 	return incarnation{s.node.Pos, s.node.Ledger.Incarnation()}
 }
 
-// passFirstRequest puts a new budget's initial tokens into the bucket, or hands them to a waiting
-// peer. They leave the bucket before a row announces the handover, and only the incarnation named
-// in the row accepts them.
+// passFirstRequest puts a new budget's initial tokens into this node's bucket, or hands them to a
+// peer that is waiting for its turn. So that the tokens are spent only once, they leave the bucket
+// before a row announces the handover, and only the incarnation named in the row accepts them.
 func (s *Set) passFirstRequest(now int64, b *Budget) {
 	t, cost := &b.turn, b.LargestCost()
 	first := &t.first
@@ -174,11 +179,13 @@ func (s *Set) passFirstRequest(now int64, b *Budget) {
 	}
 }
 
-// drawTicket keeps, renews or gives up this node's ticket, and adds it to the queue.
+// drawTicket keeps, renews or gives up this node's ticket, which is its position in the queue for a
+// turn at the budget's rate.
 func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 	t := &b.turn
 	requested, admitted := b.Decided()
-	// A turn also times out, because the bucket never fills while its rate is delegated to proxies.
+	// A turn ends when the bucket holds one request, or after a timeout. The timeout is needed
+	// because the bucket never fills while its rate is delegated to proxies.
 	done := b.Limiter.Quota(now, 0).Tokens >= b.LargestCost() || t.since != 0 && now-t.since > 2*b.Pace().Turn.Nanoseconds()
 	t.wants = may && !done && (t.wants || requested != t.requested)
 	if t.ticket != 0 && (!t.wants || admitted != t.admitted) {
@@ -187,7 +194,8 @@ func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 	t.requested, t.admitted = requested, admitted
 	if t.wants && t.ticket == 0 {
 		step := turnSteps * uint64(b.Doc.Spec.Budget) / uint64(max(s.node.Base(b.Index), 1))
-		// Queue behind the head, so that no turn is cut short, but at most one round behind it.
+		// Take a higher ticket than the node whose turn it is, so that its turn is not cut short.
+		// Exceed that ticket by at most one step, so that this node waits at most one round.
 		t.ticket = min(max(t.last+step, t.queue.ticket+1), t.queue.ticket+step, ticketMax)
 	}
 	if t.ticket != 0 {
@@ -201,12 +209,15 @@ func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 	}
 }
 
-// poolForTurn moves the targets of a scarce budget to the node whose turn it is.
+// poolForTurn gives the entire target rate to the node whose turn it is, if the budget's limit is
+// so low that the nodes take turns.
 func (b *Budget) poolForTurn() {
 	if b.InTurn = -1; !b.Pace().Pooled {
 		return
 	}
-	to := slices.Index(b.Target, slices.Max(b.Target)) // with an empty queue, this node only supplies the others' keepAlive rates
+	// If no node is waiting, the one with the largest target only supplies the others' keepAlive
+	// rates.
+	to := slices.Index(b.Target, slices.Max(b.Target))
 	if q := &b.turn.queue; q.length > 0 && b.View.Live[q.head.pos] {
 		to, b.InTurn = q.head.pos, q.head.pos
 	}
@@ -232,7 +243,8 @@ func (b *Budget) waitForTurn() time.Duration {
 	return b.Pace().Turn * time.Duration(1+b.turn.queue.ahead)
 }
 
-// AppendTurns appends this node's tickets and handovers to a row's extension field.
+// AppendTurns appends to a row's extension field this node's tickets for turns, and its handovers
+// of a new budget's initial tokens.
 func (s *Set) AppendTurns(now int64, dst []byte) []byte {
 	handovers := 0
 	for _, b := range s.budgets {

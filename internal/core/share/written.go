@@ -38,8 +38,8 @@ func nounOf(unit string) string {
 	return cmp.Or(strings.TrimSpace(strings.TrimSuffix(unit, "/s")), "requests")
 }
 
-// rewritten reports whether the node's file states the budget's tenant limits differently from when
-// the budget was built.
+// rewritten reports whether the budget's tenant limits, as written in the node's configuration
+// file, have changed since the budget was built.
 func (b *Budget) rewritten(file epoch.File, all *epoch.Document, pos int) bool {
 	return file.WrittenForTenant(all, b.Doc) != b.written.ForTenant || !slices.Equal(tenants(file, all, b.Doc, b.Alloc, pos), b.shape.Tenants)
 }

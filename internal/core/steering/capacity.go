@@ -21,23 +21,24 @@ import (
 const (
 	// A backend counts as queueing once its delay reaches longQueue times its delay at half load.
 	longQueue = 20
-	// Without a configured capacity, a backend's ceiling is defaultCeilingFactor times the budget's
-	// limit, so that its price is low until it queues. Without a budget, the ceiling is the rate
+	// The ceiling is the upper bound on a backend's estimated capacity. Without a configured
+	// capacity, it is defaultCeilingFactor times the budget's limit, so that the backend counts as
+	// lightly loaded until it queues. If the listener has no budget either, it is the constant
 	// unlimited.
 	defaultCeilingFactor, unlimited = 4, 1e6
 	// A capacity estimate is at least minRate per second, or minFraction of the ceiling if that is
 	// less.
 	minRate, minFraction = 1, 0.02
-	// minCapacity is the lower bound on a peer's capacity estimate, which is sent as a one-byte
-	// fraction of the ceiling.
+	// minCapacity is the lowest capacity estimate that is accepted from a peer, as a fraction of
+	// the backend's maximum capacity (its ceiling).
 	minCapacity = 0.25
 	// maxAdaptRate keeps rates within the integer range of package adapt.
 	maxAdaptRate = 1e9
-	// Once the extension field has trackedMax bytes, no further report is added, and the backends
-	// rotate.
+	// Once the row's extension field has trackedMax bytes, no further capacity report is added. The
+	// remaining backends are reported in later rows.
 	trackedMax = 512
-	// A peer's traffic counts as included in a tracker's sums for countsFor after the peer's
-	// report.
+	// For countsFor after a peer's capacity report, the peer's traffic to that backend is assumed
+	// to be included in this node's capacity estimate.
 	countsFor = time.Second
 )
 
@@ -56,8 +57,8 @@ func (p *pool) newTracker(now int64, j int) *adapt.Tracker {
 	return adapt.NewTracker(now, xxhash.Sum64String(fmt.Sprint(p.node.Name, p.node.Ledger.Incarnation(), now, j)))
 }
 
-// settings returns the estimator's settings for backend j. They refer to the rate that nodes admit,
-// which is a little below the capacity.
+// settings returns the capacity estimator's settings for backend j. Their limits are the rate that
+// the nodes would send at most, which is a little below the backend's capacity.
 func (p *pool) settings(j int) adapt.Settings {
 	maxAdmitted := steer.MaxUtilization * p.ceiling(j)
 	return adapt.Settings{Limit: millionths(p.part * maxAdmitted), Written: millionths(maxAdmitted), Min: max(1, millionths(min(minRate/maxAdmitted, minFraction)))}

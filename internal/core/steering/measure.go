@@ -22,12 +22,12 @@ type meter struct {
 	sent  uint64
 
 	capacity *adapt.Tracker
-	lowered  bool // the nodes agree on less than lowCapacity of the configured capacity
+	lowered  bool // the capacity that the nodes estimate is below the fraction lowCapacity of the configured one
 	queue    queueFit
 	errors   errorRate
 
-	// utilization is from the last load report. gap is how far reported utilization is above the
-	// modelled one, on average.
+	// utilization is from the backend's last load report. gap is how far the reported utilization
+	// is, on average, above the utilization that the nodes' traffic explains.
 	utilization, gap   float64
 	reported           timedFlag
 	badReport          timedFlag
@@ -55,7 +55,7 @@ const (
 	// reportSmoothing is the averaging time for load reports. It is longer than the one second over
 	// which servers usually average their utilization.
 	reportSmoothing = 2 * time.Second
-	// problemLasts is how long a problem shows after it was last seen.
+	// problemLasts is how long a backend's problem stays in the status after it was last seen.
 	problemLasts = 30 * time.Second
 )
 
@@ -92,7 +92,8 @@ func (m *meter) latency(now int64, service float64) float64 {
 	return max(minimum, time.Duration(now-m.stuckSince).Seconds())
 }
 
-// readReport compares a load report with the utilization that the nodes' loads explain.
+// readReport processes a backend's load report. It compares the reported utilization with modelled,
+// the utilization that the nodes' own traffic explains.
 func (m *meter) readReport(now int64, metric orca.Metric, s *route.Sample, modelled float64) {
 	if s.Report == (orca.Report{}) {
 		m.unreported += s.Timed
@@ -118,8 +119,9 @@ func (m *meter) readReport(now int64, metric orca.Metric, s *route.Sample, model
 // fade returns the weight of a new value in an exponential average over the given time.
 func fade(elapsed float64, over time.Duration) float64 { return elapsed / (elapsed + over.Seconds()) }
 
-// latencyWindow keeps a route's most recent latency samples. Every route keeps the same number,
-// because a minimum over all responses would favor the route that is in use.
+// latencyWindow keeps a route's most recent latency samples. Every route keeps the same number of
+// samples. A minimum over all responses would favor the busiest route, because more samples give a
+// lower minimum.
 type latencyWindow struct {
 	values [16]float64
 	count  int
@@ -142,8 +144,8 @@ func (r *latencyWindow) minimum() float64 {
 	return slices.Min(r.values[:min(max(r.count, 1), len(r.values))])
 }
 
-// smoothRate averages a rate over about 200 requests, but follows a change at once if chance
-// cannot explain it.
+// smoothRate updates a moving average of a rate over about 200 requests. It adopts the new rate at
+// once if the difference is too large to be random.
 func smoothRate(rate, count, elapsed float64) float64 {
 	const requests, deviations, longest, minimum = 200, 3.5, 2 * time.Second, 0.01
 	expected := rate * elapsed

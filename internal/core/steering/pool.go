@@ -17,11 +17,13 @@ import (
 )
 
 const (
-	// Routes with fewer than warmAfter latency samples get extra requests: the fraction warmUp,
-	// divided by the number of usable backends.
+	// A backend with fewer than warmAfter latency samples gets extra requests, so that it is
+	// measured. Its extra fraction of the traffic is warmUp divided by the number of usable
+	// backends.
 	warmAfter, warmUp = 4, 0.1
-	// The weights are updated to the traffic split's average over weightSmoothing once that has
-	// moved by weightStep. They follow a change of weightJump immediately.
+	// The weights follow a moving average, over weightSmoothing, of the planned traffic split. They
+	// are updated only when that average differs from them by more than weightStep. If the split
+	// itself jumps by more than weightJump, they adopt it immediately.
 	weightSmoothing, weightStep, weightJump = 3 * time.Second, 0.02, 0.2
 	driftSmoothing                          = time.Second
 )
@@ -37,21 +39,21 @@ type pool struct {
 	measured int64 // time of the last measurement
 	meters   []meter
 	own      report
-	admitted int64 // the budget's count of admitted units at that time; -1 if unknown
+	admitted int64 // the budget's count of admitted units at the last measurement; -1 if unknown
 	refused  uint64
 	refusing timedFlag
 
 	epoch *ledger.Epoch
 	peers []peer // indexed like view.Sources
 	view  steer.View
-	part  float64   // see reachablePart
+	part  float64   // the fraction of each backend that this node and its live peers may use
 	load  []float64 // total from all nodes
 
 	solver           steer.Node
 	plan             *steer.Plan // nil before the first tick
 	average, weights []float64   // nil until all routes are known
 	replicas         route.Set   // empty unless requests are sticky
-	inForce          []float64   // see levelled
+	inForce          []float64   // the weights after levelled has redistributed them among equivalent backends
 
 	// Scratch space.
 	samples       []route.Sample
@@ -63,8 +65,9 @@ type pool struct {
 
 func newPool(now int64, node *local.Node, l Listener) *pool {
 	if l.Sticky || l.Exported {
-		// The other method moves load in steps by price, and expects it to follow within a tick.
-		// With weights, which change slowly, it would oscillate.
+		// Sticky and exported listeners route by weights, which change slowly, so they must use the
+		// market method. The other method expects traffic to follow each adjustment within a tick,
+		// and would oscillate.
 		l.Method = steer.Market
 	}
 	n := len(l.Backends)
@@ -109,10 +112,11 @@ func (p *pool) tick(now int64) {
 	p.plan = p.solver.Step(p.view)
 	p.moveWeights(elapsed)
 	p.install(now)
-	p.expectLoads() // publish the new plan's loads a tick before they could be measured
+	p.expectLoads() // publish the loads that the new plan will cause, a tick before they could be measured
 }
 
-// measureTraffic updates the node's rate and its loads under the last plan.
+// measureTraffic updates this node's request rate, and the load that it sends to each backend under
+// the last routing plan.
 func (p *pool) measureTraffic(now int64, elapsed float64) {
 	count := p.Table.Collect(p.samples)
 	if p.refused += uint64(count); count > 0 {
@@ -136,13 +140,15 @@ func (p *pool) measureTraffic(now int64, elapsed float64) {
 	p.expectLoads()
 }
 
-// newlyAdmitted returns the requests admitted since the last tick for the external proxy that the
-// weights are exported to.
+// newlyAdmitted returns the number of requests that the budget has admitted since the last tick, if
+// an external proxy routes them. Those requests bypass the routing table, so the table does not
+// count them. For other listeners it returns 0.
 func (p *pool) newlyAdmitted(elapsed float64) float64 {
 	if !p.Exported || p.budget == nil {
 		return 0
 	}
-	if p.budget.Limiter.Carving() && p.node.Pos >= 0 { // a proxy with quotas reports its counts in batches
+	// A proxy with quotas reports its counts in batches, so estimate from the demand instead.
+	if p.budget.Limiter.Carving() && p.node.Pos >= 0 {
 		p.admitted = -1
 		return elapsed * p.admittedBy(p.node.Pos)
 	}
@@ -169,8 +175,9 @@ func (p *pool) divide(rate float64, into []float64) {
 	}
 }
 
-// expectLoads computes each backend's load from the node's rate and plan. The counts of a single
-// tick are too noisy to set prices, so they enter only through meter.drift.
+// expectLoads computes the load that this node sends to each backend from its request rate and
+// routing plan. The measured counts of a single tick are too noisy for the solver, so they
+// contribute only a smoothed correction, meter.drift.
 func (p *pool) expectLoads() {
 	p.divide(p.own.rate, p.own.load)
 	for j, planned := range p.own.load {
@@ -180,7 +187,8 @@ func (p *pool) expectLoads() {
 	}
 }
 
-// measureBackends evaluates the responses against the view under which their requests were sent.
+// measureBackends updates each backend's measurements from the responses since the last tick. It
+// uses the previous tick's capacities and loads, which applied when the requests were sent.
 func (p *pool) measureBackends(now int64, elapsed float64) {
 	for j, b := range p.view.Backends {
 		m, s := &p.meters[j], &p.samples[j]
@@ -219,8 +227,8 @@ func (p *pool) describeRoutes(now int64) {
 	}
 }
 
-// moveWeights updates the weights from the plan. It ignores small changes, because each change
-// moves sticky keys or reloads a proxy.
+// moveWeights updates the backends' weights from the routing plan. It ignores small changes,
+// because each change moves sticky keys to other backends or makes an external proxy reload.
 func (p *pool) moveWeights(elapsed float64) {
 	split := p.plan.Split
 	if p.weights == nil {
@@ -277,8 +285,9 @@ func (p *pool) admissible() (total float64) {
 	return total / p.part
 }
 
-// shedTo returns the argument for [share.Set.Shed]. With all backends down it is 0, which sheds
-// nothing: clients should then see an outage (503), not a rate limit (429).
+// shedTo returns the rate to which the budget is lowered so that the healthy backends can serve it.
+// With all backends down it returns 0, which leaves the budget unchanged: clients should then see
+// an outage (503), not a rate limit (429).
 func (p *pool) shedTo() allocator.Rate {
 	return allocator.Rate(math.Round(min(p.admissible(), maxRate) * float64(allocator.Unit)))
 }

@@ -14,9 +14,11 @@ type queueFit struct{ weight, x, y, xx, xy float64 }
 
 const (
 	fitWindow = time.Minute
-	// fitPrior is the variance of x at which data and default count equally.
+	// fitPrior is the variance of the regression's input, u/(1-u), at which the measured slope and
+	// the default delay have equal weight.
 	fitPrior = 0.5
-	// Utilizations above fitBelow are skipped, because a small error in them is a large one in x.
+	// Utilizations u above fitBelow are skipped, because a small error in u is then a large error
+	// in u/(1-u).
 	fitBelow = 0.85
 	fitRange = 20
 )
@@ -31,8 +33,8 @@ func (f *queueFit) observe(elapsed float64, s *route.Sample, u float64) {
 	f.xx, f.xy = f.xx+w*(x*x-f.xx), f.xy+w*(x*y-f.xy)
 }
 
-// delay returns the fitted delay in seconds. It is never below the default, which leaves headroom
-// for bursts at a fast backend.
+// delay returns the backend's estimated queueing delay at half load, in seconds. The result is
+// never below the default delay, so that even a fast backend keeps headroom for bursts.
 func (f *queueFit) delay(capacity float64) float64 {
 	usual := max(steer.DefaultQueue, 1/capacity)
 	if f.weight == 0 {
@@ -42,8 +44,9 @@ func (f *queueFit) delay(capacity float64) float64 {
 	return clamp((covariance+fitPrior*usual)/(variance+fitPrior), usual, fitRange*usual)
 }
 
-// errorRate is the fraction of recent requests that failed. Errors count as latency and never
-// lower a capacity: a bug on all backends must not make the nodes refuse good requests too.
+// errorRate is the fraction of a backend's recent requests that failed. Errors add a penalty to the
+// backend's latency, but never lower its estimated capacity. Otherwise a bug on all backends would
+// make the nodes refuse good requests too.
 type errorRate float64
 
 const (

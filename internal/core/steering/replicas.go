@@ -12,14 +12,14 @@ import (
 // distance. Replicas divide their keys by configured capacity, which is the same at all nodes.
 
 const (
-	// sameRegion is how much further than the nearest backend a replica may be. Zones of a region
-	// are a few milliseconds apart.
+	// sameRegion is how much more latency than the nearest backend a backend may have and still
+	// share the sticky keys. Zones of a region are a few milliseconds apart.
 	sameRegion = 20 * time.Millisecond
 	// A backend is strained if its reported utilization is at least strainedUtilization, or if it
 	// has not responded for strainedSilence plus ten times its usual latency.
 	strainedUtilization, strainedSilence = 0.9, 2 * time.Second
-	// strainLasts is how long a backend stays strained, so that keys do not move back as soon as
-	// its load drops.
+	// strainLasts is how long a backend stays marked as strained (close to overload), so that
+	// sticky keys do not move back as soon as its load drops.
 	strainLasts = 10 * time.Second
 )
 
@@ -55,8 +55,9 @@ func (m *meter) isStrained(now int64) bool {
 		silence > strainedSilence.Seconds()+10*m.responses.minimum()
 }
 
-// levelLatencies assigns all replicas their minimum latency, so that the solver plans and allots
-// the load that their sticky keys will actually cause.
+// levelLatencies gives all replicas (the healthy backends at about the same distance) the lowest
+// latency among them. Sticky keys are spread over replicas regardless of latency, so the solver
+// must treat them as equally near to predict their load.
 func (p *pool) levelLatencies() {
 	minLatency := math.Inf(1)
 	for j, latency := range p.own.latency {
@@ -71,8 +72,9 @@ func (p *pool) levelLatencies() {
 	}
 }
 
-// levelled returns the weights in force, in which the replicas' total weight is divided in
-// proportion to their capacities.
+// levelled returns the routing weights to put in force. It takes the combined weight of the
+// replicas (the healthy backends at about the same distance), and divides it among them in
+// proportion to their configured capacities.
 func (p *pool) levelled() []float64 {
 	weights := p.weights
 	if weights == nil && p.Sticky && !p.Exported {

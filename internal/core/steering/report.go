@@ -127,7 +127,8 @@ func (l *layout) decode(data []byte, r *report) {
 	}
 }
 
-// delays tabulates steer.DecodeDelay, which would otherwise take a third of a tick.
+// delays is a lookup table for steer.DecodeDelay, which would otherwise take a third of the CPU
+// time of a steering tick.
 var delays = func() (table [256]float64) {
 	for code := range table {
 		table[code] = steer.DecodeDelay(uint8(code))

@@ -78,7 +78,8 @@ func shown(seconds float64) float64 {
 	return millis * seconds
 }
 
-// problem completes "backend NAME ...", or is empty.
+// problem describes what is wrong with backend j, in words that complete the sentence "backend NAME
+// ...". It returns "" for a healthy backend.
 func (p *pool) problem(now int64, j int) string {
 	m, configured := &p.meters[j], p.Backends[j].Capacity
 	switch capacity := p.view.Backends[j].Capacity / p.part; {

@@ -27,22 +27,25 @@ type peer struct {
 	standing standing
 	row      *ledger.Row // the last row read
 	fresh    timedFlag   // set while the report is recent
-	counts   []timedFlag // by backend: the peer's traffic is included in the tracker's sums
+	counts   []timedFlag // by backend: set while the peer's traffic is included in the capacity estimate
 }
 
 const (
-	// After silentTicks without a row from a busy peer, the peer's allotments are frozen.
+	// After silentTicks ticks without a row from a busy peer, the peer's allotments (its parts of
+	// the backends' capacities) stop changing.
 	silentTicks = 6
 	// transitTicks is the assumed network delay of a row, in ticks.
 	transitTicks = 0.5
-	// A node that sends this fraction of a backend's load is among the first to see it fail.
+	// mainUser is the fraction of a backend's load above which a node counts as one of its main
+	// users. Such a node is among the first to see the backend fail.
 	mainUser = 0.1
 	// maxOtherLoad caps the fraction of a backend's capacity that is attributed to outside traffic.
 	// So a backend that reports full load still gets a few requests, and its reports keep arriving.
 	maxOtherLoad = 0.85
 )
 
-// followRoster gives the view one source for each node. An observer adds itself at the end.
+// followRoster gives the solver's view one traffic source for each node of the roster. If this node
+// is not a member, it is added at the end.
 func (p *pool) followRoster() {
 	if p.epoch == p.node.Epoch {
 		return
@@ -124,9 +127,9 @@ func (p *pool) readPeer(now int64, x *peer) (age float64) {
 	return float64(p.node.Ledger.Age(now, x.id)) / float64(p.node.Tick)
 }
 
-// followEjections ejects a backend at this node too if one of its main users has just ejected it.
-// Otherwise its falling price would attract this node's traffic. A probe will show whether it works
-// from here.
+// followEjections ejects a backend at this node too if the peer x, which sent it much traffic, has
+// just ejected it. Otherwise the backend would appear lightly loaded, and would attract this node's
+// traffic. A later probe shows whether the backend works from here.
 func (p *pool) followEjections(x *peer, before []float64) {
 	for j, load := range before {
 		lost := math.IsInf(x.latency[j], 1) && load > mainUser*p.load[j]
@@ -136,7 +139,8 @@ func (p *pool) followEjections(x *peer, before []float64) {
 	}
 }
 
-// admittedBy estimates a node's traffic from the budget's figures.
+// admittedBy estimates the rate that the node at a roster position admits: the lower of its demand
+// and its target in the budget.
 func (p *pool) admittedBy(position int) float64 {
 	b := p.budget
 	if b == nil || position >= b.View.N {
@@ -165,7 +169,7 @@ func (p *pool) reachablePart() float64 {
 		return 1 / float64(len(p.peers))
 	}
 	part := present / all
-	if b := p.budget; b != nil && b.Doc.Spec.Budget > 0 { // ceilings need not follow the weights
+	if b := p.budget; b != nil && b.Doc.Spec.Budget > 0 { // the live nodes may hold more of the budget than their weights imply
 		var ceilings allocator.Rate
 		for _, c := range b.View.Ceilings {
 			ceilings += c
@@ -190,8 +194,8 @@ func (p *pool) agreeOnBackends() {
 		if !ok {
 			continue // no node reaches it
 		}
-		// Earlier releases use only the median of the reported estimates. It applies here too,
-		// unless package adapt has lowered the backend's capacity.
+		// Use the median of the nodes' reported capacity estimates, as earlier releases do, unless
+		// the shared estimate of package adapt has lowered the backend's capacity.
 		if found := p.estimatedFraction(j); found < 1 {
 			fraction = found
 		}
@@ -203,9 +207,10 @@ func (p *pool) agreeOnBackends() {
 	}
 }
 
-// applyLoadReport makes a backend's price match the utilization that it reports. If that is above
-// the modelled utilization, it returns the difference as outside load. If it is below, the price
-// curve is flattened, and the capacity remains the limit.
+// applyLoadReport adjusts the solver's model of a backend to the utilization that the backend
+// reports. gap is the reported utilization minus the one that the nodes' traffic explains. A
+// positive gap is returned as load from other clients. A negative gap lowers the modelled queueing
+// delay, but does not raise the capacity.
 func applyLoadReport(b *steer.Backend, load, gap float64) (other float64) {
 	if gap < 0 && load > 0 {
 		b.Queue *= max(b.Price(load+gap*b.Capacity)/b.Price(load), 1.0/fitRange)

@@ -9,16 +9,18 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Using the rates in the gossip rows, every node compares a tenant's cluster-wide service with its
-// fair share. The difference changes the tenant's weight in two cases: the class has credits, or
-// the tenant moves between nodes, so that the nodes' shares lag behind it.
+// Using the rates in the gossip rows, every node compares the service that a tenant gets in the
+// entire cluster with the tenant's fair share. The difference changes the tenant's weight in two
+// cases: the class has credits, or the tenant moves between nodes faster than the nodes' shares can
+// follow.
 //
-// Nodes need not agree on the difference. Each applies its own figure to its own part of the
+// Nodes need not agree on the difference. Each node applies its own figure to its own part of the
 // tenant's weight and publishes the result in its demand curve, so all nodes still compute the same
 // targets.
 
-// balance compares a tenant's cluster-wide service with its fair share. Service is measured in
-// units per unit of weight, counted by dominant resource.
+// balance compares the service that a tenant gets in the entire cluster with its fair share.
+// Service is the units admitted, divided by the tenant's weight. A request that is charged to
+// several budgets counts by the one of which it uses the largest fraction (its dominant resource).
 type balance struct {
 	credit float64 // service due to the tenant; negative if it got more than its fair share
 	served float64 // the rate of service at the last update
@@ -38,8 +40,8 @@ func (c *class) updateBalances(now int64, tick time.Duration) {
 	}
 }
 
-// noteMoves charges a tenant for the share that stays behind when it leaves a node. Otherwise
-// the other tenants would pay for its moves.
+// noteMoves charges a tenant for the capacity that stays unused for a moment at a node to which the
+// tenant has stopped sending. Otherwise the other tenants would pay for its moves between nodes.
 func (c *class) noteMoves(x *tenant, elapsed, level float64, tick time.Duration) {
 	waste := 0.0
 	if x.moving = max(x.moving-elapsed, 0); x.move() > slightMove {
@@ -76,15 +78,17 @@ func (c *class) updateBalance(x *tenant, elapsed, level float64) {
 	}
 }
 
-// credits is the state of a class with credits, apart from the balances of its active tenants.
+// credits is the class-wide state for repaying tenants that got less than their fair share. The
+// balances of active tenants are stored with those tenants.
 type credits struct {
 	span      float64 // seconds; 0 without credits
 	total     float64 // cumulative service of a hypothetical tenant that was always busy
-	maxCredit float64 // the part of total from roughly the last span
+	maxCredit float64 // the maximum credit of a tenant: the growth of total during roughly the last span seconds
 	absent    map[epoch.TenantID]absence
 }
 
-// absence holds a tenant's balance, and credits.total, from when the tenant was last active.
+// absence records an inactive tenant's credit, and the value of credits.total, at the time when the
+// tenant was last active.
 type absence struct{ credit, total float64 }
 
 func (c *credits) configure(span time.Duration) {

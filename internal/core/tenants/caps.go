@@ -10,8 +10,9 @@ import (
 // can be served there, so their weight is shifted away from the capped node until the remaining
 // tenants fit.
 
-// crowding is, by node, the natural logarithm of the factor by which demand at that node is
-// discounted when a tenant's weight is split. Only nodes at their cap have an entry.
+// crowding shifts tenants' weights away from nodes that are at their configured cap. When a
+// tenant's weight is split over its nodes, its demand at such a node is divided by exp of the
+// node's entry. Other nodes have no entry.
 type crowding map[ledger.NodeID]float64
 
 func (c crowding) discount(node ledger.NodeID) float64 {

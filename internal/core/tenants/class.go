@@ -51,12 +51,12 @@ type rates struct{ requested, used, refused float64 }
 
 // detail holds the per-node attributes that are zero for most tenants.
 type detail struct {
-	surcharge float64 // a unit counts as 1+surcharge units by dominant resource
+	surcharge float64 // each unit counts as 1+surcharge units, because the tenant uses a larger fraction of another budget
 	silent    bool    // the tenant has stopped sending to the node
 }
 
-// counted scales a rate by the surcharge, which gives the amount that counts against the tenant's
-// fair share.
+// counted returns how much a rate counts against the tenant's fair share. It adds the surcharge for
+// a tenant that uses a larger fraction of another budget.
 func (d detail) counted(rate float64) float64 { return rate * (1 + d.surcharge) }
 
 type tenant struct {
@@ -67,7 +67,7 @@ type tenant struct {
 	presence
 	balance
 	blocked  float64 // the part of refused that was refused only by other budgets
-	dominant float64 // used, counted by dominant resource
+	dominant float64 // used, plus the surcharge for the tenant's heavier use of other budgets
 	weight   float64 // as configured
 	requests float64 // count of recent requests, decaying like the rates; 0 unless the tenant is in class.local
 	sentAt   int64
@@ -110,7 +110,8 @@ func (c *class) weightOf(id epoch.TenantID) float64 { return cmp.Or(c.weights[id
 
 func units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Unit) }
 
-// level is [share.Division].Level in units per second.
+// level returns the fair share of a tenant of weight 1, in units per second, or 0 if the class is
+// not overloaded.
 func (c *class) level() float64 { return units(c.budget.Divisions[c.index].Level) }
 
 // collect adds the limiter's new counts to the rates.

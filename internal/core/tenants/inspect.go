@@ -5,7 +5,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Class is a fair class as this node sees it. Rates are in units per second.
+// Class is this node's view of a class that is shared fairly between tenants. Rates are in units
+// per second.
 type Class struct {
 	Budget, Name, Unit string
 	Level              float64 // the fair share of a tenant of weight 1; 0 unless the class is overloaded
@@ -29,7 +30,7 @@ type Tenant struct {
 type NodeRates struct {
 	Node          string
 	Used, Refused float64
-	Counted       float64 // Used, counted by dominant resource
+	Counted       float64 // Used, scaled up if the tenant uses a larger fraction of another budget
 }
 
 // Classes returns a copy of the present figures.
@@ -72,8 +73,9 @@ func (t *Tracker) Name(id epoch.TenantID) string {
 	return ""
 }
 
-// shownLevel returns the level for display, or 0 if it exceeds the budget. That happens when other
-// budgets keep the tenants from using this one.
+// shownLevel returns the fair share of a tenant of weight 1, for display. It returns 0 if that
+// share exceeds the entire budget, which happens when other budgets keep the tenants from using
+// this one.
 func (c *class) shownLevel() float64 {
 	if c.level() > 1.01*units(c.budget.Doc.Spec.Budget) {
 		return 0

@@ -16,8 +16,9 @@ func (p *presence) wait(seconds, perSecond float64) {
 	p.missed += seconds * perSecond
 }
 
-// resume records that requests have arrived. A pause of about the burst duration is not a move,
-// because the bucket stores the tenant's share in the meantime.
+// resume records that the tenant's requests have arrived again. If the gap lasted no longer than
+// about the bucket's burst duration, the tenant is treated as sending in batches rather than as
+// having left the node, because the bucket stores its share during such a gap.
 func (p *presence) resume(burst float64, wasSilent bool) {
 	if wasSilent {
 		if p.pause = p.silence; p.pause > pauseBursts*burst {

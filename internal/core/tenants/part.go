@@ -29,7 +29,8 @@ const (
 	roundsMax     = 1 << 10
 	withDetails   = 32
 
-	// A surcharge is sent in multiples of 1/surchargeSteps, and fits in 15 bits after shorten.
+	// A tenant's surcharge (see detail) is sent in multiples of 1/surchargeSteps. It is capped at
+	// surchargeMax, so that the result of shorten fits in 15 bits.
 	surchargeSteps = 1 << 10
 	surchargeMax   = 1 << 16
 
@@ -106,7 +107,8 @@ func detailOf(code uint16) detail {
 	return detail{float64(expand(code>>1)) / surchargeSteps, code&1 != 0}
 }
 
-// validUntil returns when a reported figure expires. It survives the loss of two consecutive
+// validUntil returns when a reported tenant rate or demand curve expires, given that it is repeated
+// once in the given number of rows. The time is long enough to survive the loss of two consecutive
 // updates.
 func (t *Tracker) validUntil(now int64, rounds int) int64 {
 	return now + int64(t.node.Live) + 3*int64(rounds-1)*int64(t.node.Tick)

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A node allocates from its own curve as its peers read it, so rounding must be idempotent.
+// Peers decode a node's demand curve from its 16-bit encoding, and the node itself uses the same
+// rounded values. So encoding a decoded value must not change it.
 func TestShortNumbersAreCloseAndStable(t *testing.T) {
 	for x := 1000.0; x < 1e18; x *= 1.003 {
 		v := expand(shorten(x))

@@ -11,11 +11,13 @@ const (
 	// their random error is about an eighth. That time is the class's window.
 	windowRequests       = 64
 	minWindow, maxWindow = 2 * time.Second, time.Hour
-	// maxDemandParts caps a tenant's demand, as a multiple of its fair share. A higher value would
-	// have no effect, and would take long to decay.
+	// maxDemandParts caps a tenant's measured demand, as a multiple of its fair share. Higher
+	// demand would not raise the tenant's share, and would take long to decay from the moving
+	// average.
 	maxDemandParts = 2
-	// For that cap, a fair share is at least minPartRequests requests per window, so that a single
-	// request does not reach the cap.
+	// When a tenant's demand is capped by maxDemandParts, its fair share counts as at least
+	// minPartRequests requests per averaging window, so that a single request does not reach the
+	// cap.
 	minPartRequests = 2
 	// minRequestWeight is the decayed request count below which a tenant counts as inactive.
 	minRequestWeight = 0.02
@@ -30,29 +32,32 @@ const (
 	// A tenant that returns within pauseBursts times the burst duration has not moved: it sends in
 	// batches.
 	pauseBursts = 1.5
-	// A batching tenant's next pause may be pauseMargin times as long as its last, because readings
-	// fall anywhere between batches.
+	// A tenant that sends in batches counts as having left a node only after pauseMargin times its
+	// last pause. The margin is needed because pauses are measured only to the nearest reading.
 	pauseMargin = 1.25
-	// A move of up to this fraction of a tenant's demand does not affect its balance: only one of
-	// its many nodes has gone idle.
+	// If a tenant leaves a node with at most this fraction of its demand, it is not charged for
+	// moving: only one of its many nodes has gone idle.
 	slightMove = 0.1
 	// wastedTicks is how long capacity stays at a node that its tenant has left: one tick, plus the
 	// network delay of rows.
 	wastedTicks = 1.25
 	// A tenant counts as moving for movingFor averaging windows after it has left a node.
 	movingFor = 4
-	// A tenant keeps 1/returning of its weight at a node that it has left, for its first requests
-	// when it returns. With more, it would take capacity from the tenants there.
+	// A tenant keeps 1/returning of its weight at a node that it has left, so that its first
+	// requests are served when it returns. A larger weight would take capacity from the tenants
+	// that stayed at that node.
 	returning = 2
 )
 
 // Balances.
 const (
-	// A tenant whose credit equals its fair share over ramp averaging windows has twice its weight.
-	// The rise is gradual, so that a balance near zero does not make the weight flap.
+	// A tenant's weight is doubled when its credit equals its fair share of ramp averaging windows.
+	// The weight rises gradually up to that point, so that a balance near zero does not make it
+	// flap.
 	ramp = 1
-	// A moving tenant whose debt is that large loses the fraction debtCut of its weight. The
-	// remaining weight keeps it from starving.
+	// A tenant that moves between nodes loses up to the fraction debtCut of its weight while it is
+	// in debt. The maximum is reached at a debt of its fair share of ramp averaging windows. The
+	// remaining weight keeps the tenant from starving.
 	debtCut = 0.75
 	// Without credits, a balance decays over this many averaging windows, so that small errors do
 	// not accumulate.
@@ -61,31 +66,35 @@ const (
 
 // Nodes at their cap.
 const (
-	// crowdingMax limits the discount: demand at a capped node still counts for a fiftieth, so that
-	// weight can return to it.
+	// crowdingMax limits how far tenants' weights are shifted away from a node that is at its cap.
+	// Demand at that node still counts for exp(-crowdingMax), about a fiftieth, so that weight can
+	// return to the node.
 	crowdingMax = 4
-	// Crowding decays, so that the nodes' values converge. As a result, tenants at a capped node
-	// fall short by 1/crowdingFade of the crowding.
+	// The crowding value of a capped node (see caps.go) decays, so that all nodes converge on the
+	// same value. The price is that the tenants at the capped node stay below their fair shares by
+	// the fraction crowding/crowdingFade.
 	crowdingFade = 128
-	// Each tick, crowding grows by crowdingGain for each multiple of the cap by which a node is
-	// over it. Demand counts up to overCapMax times the cap. Larger values would overshoot before
-	// peers' rows show the effect.
+	// Each tick, a capped node's crowding value (see caps.go) grows by crowdingGain*(x-1), where x
+	// is its tenants' total fair share divided by its cap. x counts as at most overCapMax. With
+	// larger constants, the value would overshoot before peers' rows show the effect.
 	crowdingGain, overCapMax = 0.5, 2
 )
 
 // Tenants that other budgets refuse.
 const (
-	// A tenant that other budgets refuse keeps 1/blockedMargin of its weight beyond its use, so
-	// that otherwise unused capacity is available to it.
+	// If other budgets refuse a tenant's requests, its demand in this budget is cut to the rate
+	// that it can use. It still competes for more with 1/blockedMargin of its weight, so that it
+	// can get capacity that no other tenant uses.
 	blockedMargin = 64
-	// Such a tenant's use may be undercounted by one request. The correction is at most
-	// 1/usableErrorParts of its use.
+	// The rate that other budgets let a tenant use may be undercounted by one request per averaging
+	// window. The estimate is raised by that much, but by at most 1/usableErrorParts of the
+	// tenant's use.
 	usableErrorParts = 4
 )
 
-// A demand curve has groupsMax groups; that number is part of the wire format. The group boundaries
-// are close together around the current level, where the curve must be exact, and far apart below
-// it.
+// A demand curve sorts a node's tenants into groupsMax groups by demand per weight; that number is
+// part of the wire format. The group boundaries are close together around the current fair share
+// (the level), where the curve must be exact, and far apart below it.
 const (
 	groupsMax         = 6
 	edgeNear, edgeFar = 1.5, 4

@@ -10,14 +10,15 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// effectiveWeight returns the tenant's current cluster-wide weight, including its boost.
+// effectiveWeight returns the tenant's current cluster-wide weight: its configured weight, adjusted
+// for its credit or debt.
 func (x *tenant) effectiveWeight() float64 {
 	return min(x.weight*(1+x.boost), float64(enforce.MaxWeight/enforce.UnitWeight))
 }
 
-// localWeight returns the tenant's weight at this node, chosen so that it gets its fair share minus
-// its use at other nodes. The demand at each node is capped at the fair share, so the split does
-// not follow the fluctuations of a flood.
+// localWeight returns the tenant's weight at this node. The weight is chosen so that the tenant
+// gets its fair share minus its use at other nodes. Its demand at each node is capped at the fair
+// share, so that the fluctuations of a flood do not shift weight between nodes.
 func (c *class) localWeight(x *tenant, m move) float64 {
 	part, elsewhere := x.effectiveWeight()*c.level(), 0.0
 	for _, r := range x.reports {
@@ -53,9 +54,9 @@ func (c *class) setRules() error {
 	return c.fair.SetRules(rules)
 }
 
-// usable estimates the maximum rate that other budgets let a tenant use at this node. The estimate
-// rises as more of the refusals come from this budget, and allows for the error of counting few
-// requests.
+// usable estimates the maximum rate that a tenant can use in this budget, given that other budgets
+// also refuse its requests. The estimate rises as more of the refusals come from this budget, and
+// includes a margin for the error of counting few requests.
 func (c *class) usable(x *tenant) float64 {
 	if x.blocked <= x.refused/2 {
 		return math.Inf(1)
@@ -63,8 +64,9 @@ func (c *class) usable(x *tenant) float64 {
 	return x.used*x.refused/x.blocked + min(float64(c.budget.LargestCost())/c.window, x.used/usableErrorParts)
 }
 
-// curve groups the tenants by demand per weight. One group boundary is the current level, so the
-// curve is exact there. A level that is far from correct converges with each row.
+// curve summarizes this node's tenants for its peers, by grouping them by demand per weight. One
+// group boundary is the current fair share (the level), so the curve is exact there. If the level
+// is far from correct, it gets closer with each exchange of rows.
 func (c *class) curve() (curve share.Curve) {
 	level := c.level()
 	around := level
