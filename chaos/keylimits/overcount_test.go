@@ -38,6 +38,32 @@ func TestRuleRepeatWhereHeard_ANodeThatHearsNobodyHasARequestCountedTwiceAtMost(
 	}
 }
 
+// The requester takes the owner for dead before the replica does.
+func TestARepeatedRequestIsNotForwardedToTheOwnerThatLeftItUnanswered(t *testing.T) {
+	t.Parallel()
+	for at := 900 * time.Millisecond; at < 1300*time.Millisecond; at += 50 * time.Millisecond {
+		w := NewWorld(1, 3)
+		w.Slots = 64
+		w.startAll()
+		keys := make([]*client, 8)
+		for i := range keys {
+			keys[i] = w.clientOf(w.Nodes[0], perHour(20))
+			w.After(at, func() { keys[i].call(w.Nodes[1]) })
+		}
+		w.cut(func(from, to int) bool { return from == 0 && to == 1 })
+		w.Run(600 * time.Millisecond)
+		w.cut(func(from, _ int) bool { return from == 0 })
+		w.Run(5 * second)
+		w.cut(func(_, _ int) bool { return false })
+		w.Run(3 * second)
+		for _, c := range keys {
+			if used := c.used(w.Nodes[1]); used > 2 {
+				t.Fatalf("a request %v after the cut took %v, and was counted %d times", at, c.slowest, used)
+			}
+		}
+	}
+}
+
 func TestTheRefundOfARequestThatCountedTwiceErasesNoOtherRequest(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 3)

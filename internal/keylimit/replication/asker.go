@@ -152,7 +152,9 @@ func (a *asker) ask(h *holder) {
 		return
 	}
 	a.giveBack(h)
-	ask := wire.Ask{Number: a.number(), ID: h.id, Rule: h.rule, Owed: h.owed, Forwarded: substitute}
+	// The receiver of a repeated ask may not have noticed the owner's failure yet, and must not pass it on.
+	repeated := h.resentNumber != 0 && h.resentNumber == h.ask.number
+	ask := wire.Ask{Number: a.number(), ID: h.id, Rule: h.rule, Owed: h.owed, Forwarded: substitute || repeated}
 	cost := h.addNeeds(&ask)
 	ask.Want, h.hasAdvanced = a.spareWanted(h, to, ask.Need, cost), false
 	ask.Stay = max(h.ask.stay, stayLeast+2*time.Duration(to.link.RTT()))
