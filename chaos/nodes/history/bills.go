@@ -2,12 +2,12 @@ package history
 
 import "time"
 
-// billLag is the documented time after which a call is on the node's disk and at two peers.
-const billLag = 6 * time.Second
+// billLag is the documented time after which a call is on the node's disk and at two peers. They save it within billSave.
+const billLag, billSave = 6 * time.Second, 5 * time.Second
 
 // checkBills compares each bill with the calls that the provider has served, at $1 each.
 func (c *checker) checkBills() {
-	k := durability{copies: 3, spread: billLag, save: billLag}
+	k := durability{copies: 3, spread: billLag, save: billLag, relay: billSave}
 	for _, b := range c.Bills {
 		month := monthOf(b.Sent)
 		if !b.within(month) {

@@ -168,6 +168,9 @@ func (k *counter) reach(q Request, answer Span, node int) fate {
 	}
 	d := e.until(answer.Done)
 	replicated := e.replicated(k.kind, made)
+	if k.kind.quorum && k.Auto && (d.unready & d.emptied).Has(node) && d.left|d.emptied == k.All() && d.destroyed != 0 {
+		return lostSilently // the roster had shrunk to nodes that lost their state, and the others have yet to rejoin it
+	}
 	if k.kind.quorum {
 		// Without a majority the node must refuse. Only regroup and witness go on with what they have.
 		ownCopy := (replicated || q.Node == node && q.Sent.After(e.begin)) && !d.ended.Has(node)

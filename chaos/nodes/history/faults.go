@@ -164,6 +164,8 @@ type durability struct {
 	copies int           // in a calm time
 	spread time.Duration // until a new fact has them
 	save   time.Duration // until it is on their disks
+	// relay is added to save for the disks of other nodes than the one that made the fact.
+	relay time.Duration
 	// quorum says that a majority has recorded the fact before the client is answered.
 	quorum bool
 	// moves says that the copies are on some nodes only, so one that leaves may not keep its own.
@@ -223,6 +225,9 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 		return kept
 	}
 	erased := d.destroyed
+	if d.destroyed != 0 {
+		k.save += k.relay
+	}
 	saved := k.save == 0 || replicated && made.Done.Add(k.save).Before(e.begin) && e.calmSince.Add(k.save).Before(e.begin)
 	if !saved || k.moves && d.left != 0 { // a node may have got its copy only just now
 		erased |= d.crashed
