@@ -2,10 +2,10 @@ package gossip
 
 import "time"
 
-// memberlist announces a new node to a few random members, which do the same. In a small cluster
-// that misses a member in about one start of fifty, and that member sends no gossip rows to the new
-// node until its next push/pull, up to a minute later. So the node repeats the announcement, and
-// each repetition takes a different random path.
+// memberlist announces a new node to a few random members, which pass the announcement on in the
+// same way. In a small cluster, some member is missed in about one start out of fifty. That member
+// sends no gossip rows to the new node until its next push/pull, up to a minute later. So the new
+// node repeats the announcement, and each repetition takes a different random path.
 const (
 	arrivalRepeats = 3
 	arrivalEvery   = 600 * time.Millisecond

@@ -172,8 +172,9 @@ func TestAllRestartedNodesSeeEachOtherWithin30s(t *testing.T) {
 	})
 }
 
-// A row from a peer that is marked dead triggers an immediate contact, although the peer itself
-// contacts nobody and the next rejoin is far off.
+// When a gossip row arrives from a peer that is marked dead, the receiver must contact that peer
+// immediately. The test rules out other ways to reconnect: the peer contacts nobody, and the next
+// periodic rejoin is far off.
 func TestRowFromADeadPeerBringsItBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 6)
@@ -264,7 +265,7 @@ func TestLossDoublesChangedRowsAndOnlyThose(t *testing.T) {
 			t.Errorf("a changed row went out %v times more, want 1 (to the lossy peer only)", got-before)
 		}
 		c.net.setRule(func(string, string) link { return link{delay: 20 * time.Millisecond} })
-		c.tick(160, 10000) // the window is 128 rows; pings need longer
+		c.tick(160, 10000) // loss is estimated over 128 rows, and the estimate from pings takes longer still
 		time.Sleep(3 * time.Minute)
 		if m, _ := n.member(nameOf(1)); m.Lossy {
 			t.Errorf("still lossy after the loss is over: %d ppm", m.LossPPM)

@@ -98,8 +98,9 @@ type Config struct {
 	Seeds []string
 	// Lookup resolves the host names in Seeds. It must be safe for concurrent use. Nil: DNS.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Keys is the AES-256 key ring, 32 bytes each. All decrypt, and the first one that all
-	// live peers have encrypts. Empty means unencrypted. SetKeys replaces them.
+	// Keys is the AES-256 key ring; each key has 32 bytes. Any of the keys may decrypt. The node
+	// encrypts with the first key that all live peers also have. Empty means unencrypted. SetKeys
+	// replaces the keys.
 	Keys [][]byte
 	// Profile selects memberlist's timing. The zero value is LAN.
 	Profile Profile
@@ -107,10 +108,11 @@ type Config struct {
 	// wait is drawn from 2/3 to 4/3 of it. Zero means 7.5 s, so 5 to 10 s.
 	// Shorter heals partitions sooner and costs one push/pull each time.
 	RejoinInterval time.Duration
-	// Fingerprint identifies the lineage: the cluster's first config epoch, from which its
-	// configuration descends. Peers with another fingerprint are refused. Zero means unknown: every
-	// peer accepts such a provisional node as a member, but it exchanges only unicast packets until
-	// SetFingerprint.
+	// Fingerprint identifies the cluster's lineage. It is derived from the cluster's first config
+	// epoch, so separately bootstrapped clusters have different fingerprints. Peers with another
+	// fingerprint are refused. Zero means that the node does not know its fingerprint yet. Every
+	// peer accepts such a (provisional) node as a member, but exchanges only unicast packets with
+	// it until it calls SetFingerprint.
 	Fingerprint uint64
 	// QueueLen bounds the inbox, in messages. Zero means 1024. A longer queue absorbs longer stalls
 	// of the reader, and costs up to 1.2 kB per message.
@@ -187,7 +189,7 @@ func (c *Config) memberlist() *memberlist.Config {
 	m.Label = c.Cluster
 	m.UDPBufferSize = datagramBytes
 	m.EnableCompression = false // rows are small and already dense
-	// A node that died and comes back elsewhere may take its name again.
+	// Allow a node that died to rejoin under the same name at another address.
 	m.DeadNodeReclaimTime = 5 * time.Second
 	return m
 }

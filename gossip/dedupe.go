@@ -9,21 +9,24 @@ import (
 const (
 	// maxSeen bounds the duplicate table. Evicting a key only causes a repeated delivery.
 	maxSeen = 4096
-	// seenFor is how long an entry suppresses packets with a lower order if no newer packet
-	// arrives. It spans many gossip ticks.
+	// seenFor is how long the duplicate table suppresses packets that are not newer than the last
+	// one delivered with the same key. It spans many gossip ticks.
 	seenFor = 5 * time.Second
 )
 
 type dedupeResult uint8
 
 const (
-	verdictFresh     dedupeResult = iota // newer than all packets seen with this key
-	verdictRevived                       // not newer, but the entry has expired: deliver, and do not relay a relayed packet
-	verdictDuplicate                     // already seen, or older than a packet seen
-	verdictRefused                       // the inbox was full, so the packet was not recorded
+	verdictFresh dedupeResult = iota // newer than all packets seen with this key
+	// Not newer, but the table's entry has expired: deliver it, and relay it only if it came
+	// directly.
+	verdictRevived
+	verdictDuplicate // already seen, or older than a packet seen
+	verdictRefused   // the inbox was full, so the packet was not recorded
 )
 
-// seenTable records the highest order seen for each key, to detect duplicates.
+// seenTable detects duplicate packets. For each key (usually the publisher), it records the highest
+// (incarnation, sequence number) pair seen.
 type seenTable struct {
 	mu   sync.Mutex
 	max  int

@@ -42,7 +42,7 @@ func (d delegate) NotifyMsg(buf []byte) {
 	case kindReach:
 		g.reach.takeReach(&f)
 	default:
-		if len(f.packet) > MaxPacket { // an oversized packet would stay in the relay queue forever
+		if len(f.packet) > MaxPacket { // a packet too large for a datagram could never leave the relay queue
 			g.metrics.dropped.WithLabelValues(reasonOversize).Inc()
 			return
 		}

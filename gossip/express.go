@@ -31,12 +31,14 @@ const (
 	sessionBytes  = 12
 	expressHeader = 1 + saltBytes + 4
 	expressFixed  = 8 + 1
-	// packetsPerSalt keeps the data under one key far below the bounds of AES-GCM.
+	// packetsPerSalt is the number of packets after which a sender changes its salt, and so its
+	// derived key. It keeps the data encrypted under one key far below the limits of AES-GCM.
 	packetsPerSalt = 1 << 24
 	kindShift      = 28
 )
 
-// expressKind is the type of an express packet. Peers without flagProves get only expressData.
+// expressKind is the type of an express (low-latency) packet. Peers on an older release, whose
+// metadata lacks flagProves, are sent only expressData.
 type expressKind uint32
 
 const (
@@ -65,8 +67,9 @@ type express struct {
 	number uint32
 	out    []byte
 
-	// Datagrams with an unknown salt wait here for their key to be derived. Those from the address of
-	// a live peer have their own queue, so that a flood from elsewhere does not keep a new peer out.
+	// Received datagrams with an unknown salt wait in these queues until their decryption key has
+	// been derived. Datagrams from the address of a live peer have their own queue, so that a flood
+	// from other addresses cannot crowd out a new peer's first packets.
 	fromPeers, fromOthers chan []byte
 
 	receiveMu sync.Mutex // guards the rest, and is held while the handler runs

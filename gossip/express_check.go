@@ -27,27 +27,30 @@ const probeBytes = 1 + 8
 const (
 	// The first round of a path check lasts directTimeout plus one round trip.
 	directTimeout = 30 * time.Millisecond
-	// The first fastRounds rounds of a relay search last searchEvery each. The interval then
-	// doubles up to searchEveryMax.
+	// While searching for a peer that can relay, each of the first fastRounds rounds of probes
+	// lasts searchEvery. The interval then doubles with each round, up to searchEveryMax.
 	searchEvery    = 100 * time.Millisecond
 	fastRounds     = 6
 	searchEveryMax = 2 * time.Second
-	// rankedPerRound is the number of relays probed per round. With more than one, a lost packet or
-	// a bad estimate causes no delay.
+	// rankedPerRound is the number of candidate relays probed in each round. Probing more than one
+	// keeps a lost packet or a wrong latency estimate from delaying the search.
 	rankedPerRound = 2
-	// A relay in use is probed every keepEvery. It has failed after relayTimeout and a round trip without a
-	// reply, which allows for one lost probe.
+	// A relay that is in use is probed every keepEvery. It counts as failed if it has not replied
+	// for relayTimeout plus one round trip, which allows for one lost probe.
 	keepEvery    = 200 * time.Millisecond
 	relayTimeout = 2*keepEvery + 50*time.Millisecond
-	// healedAfter direct replies in a row end the use of a relay. A single one may be luck on a bad link.
+	// healedAfter is the number of consecutive replies on the direct path after which the node
+	// stops using a relay. A single reply may be luck on a bad link.
 	healedAfter = 3
-	// A check ends when no data has been sent to the peer for checkIdle.
+	// The node stops probing the paths to a peer when it has sent no data to that peer for
+	// checkIdle.
 	checkIdle = 10 * time.Second
 	// maxProbeEvents is the length of a path check's event queue.
 	maxProbeEvents = 16
 )
 
-// pathCheck is the state of a running path check that other goroutines access.
+// pathCheck is the shared state of a running search for a working path (direct or relayed) to one
+// peer. The rest of the state is private to the goroutine that runs the search; see pathSearch.
 type pathCheck struct {
 	target target
 	used   atomic.Bool // data was sent since the last round
@@ -62,7 +65,8 @@ type probeEvent struct {
 	rtt   time.Duration // of a reply
 }
 
-// startCheck starts a path check to the peer unless one is running. It never blocks.
+// startCheck starts probing for a working path to the peer, direct or through a relay, unless such
+// a check is already running. It never blocks.
 func (g *Gossip) startCheck(t target) {
 	if t.route.check.Load() != nil || !t.relays() {
 		return
@@ -73,7 +77,7 @@ func (g *Gossip) startCheck(t target) {
 	}
 	select {
 	case g.express.checks <- c:
-	default: // the next packet tries again
+	default: // the queue is full; the next packet sent to the peer starts the check again
 		t.route.check.Store(nil)
 	}
 }
@@ -82,7 +86,7 @@ func (r *route) report(s probeEvent) {
 	if c := r.check.Load(); c != nil {
 		select {
 		case c.events <- s:
-		default: // as if the packet had been lost
+		default: // the queue is full, so drop the event as if the probe had been lost
 		}
 	}
 }
@@ -169,8 +173,8 @@ func (g *Gossip) setRelay(t target, relay string) {
 	}
 }
 
-// pathSearch is the state machine of one path check. It gets the time as an argument, and does no
-// I/O.
+// pathSearch is the state machine that chooses between the direct path to one peer and a relay. It
+// gets the time as an argument, and does no I/O.
 type pathSearch struct {
 	directRTT time.Duration
 	rank      func() []string // the possible relays, the best first
@@ -214,8 +218,10 @@ func (s *pathSearch) round(now time.Duration, used bool) (paths []string, next t
 	return append([]string{""}, s.candidates()...), min(searchEvery<<slowdown, searchEveryMax)
 }
 
-// candidates returns the relays for a round of the search. When the link between two sites is cut, the
-// relays that look best are in those sites and are cut off too. So later rounds add a random one.
+// candidates returns the relays to probe in one round of the search. It takes the next ones by
+// estimated latency, and after the first round adds a random one. The random one is needed when the
+// link between two sites is cut: the relays with the lowest latency are in those two sites, and
+// cannot cross the cut either.
 func (s *pathSearch) candidates() (relays []string) {
 	first := s.ranked == nil
 	if s.next >= len(s.ranked) {

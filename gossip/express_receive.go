@@ -21,7 +21,8 @@ const (
 )
 
 // receiveExpress handles an untrusted datagram that begins with expressMark. It runs on the
-// goroutine that reads the socket, so it leaves key derivation to deriveLoop.
+// goroutine that reads the socket and must be fast. So if the datagram's key has yet to be derived,
+// it queues the datagram for deriveLoop.
 func (g *Gossip) receiveExpress(b []byte, from netip.AddrPort) {
 	e := g.express
 	switch {
@@ -121,7 +122,7 @@ func (e *express) derive(b []byte) bool {
 }
 
 // unseal appends the decrypted content of datagram b to a buffer. It does not decrypt in place,
-// because a failure wipes the output.
+// because a failed attempt wipes the output, and the caller may want to try another key.
 func (l *sealKey) unseal(to, b []byte) (plain []byte, ok bool) {
 	if l.aead == nil {
 		return append(to, b[expressHeader:]...), true

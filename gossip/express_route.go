@@ -22,10 +22,10 @@ import (
 const relayHeader = 8 + 1
 
 const (
-	// A path check starts when suspectAfterPackets packets in a row were followed by nothing from
-	// the peer, and the first of them was sent more than suspectDelay plus two round trips ago.
-	// Counting packets adapts to their rate: healthy peers that only exchange heartbeats, however
-	// slowly, never trigger a check.
+	// The node starts probing for a relay to a peer when it has sent suspectAfterPackets packets
+	// without receiving any from that peer, and the first was sent more than suspectDelay plus two
+	// round trips ago. Counting packets rather than only time adapts to the sending rate: healthy
+	// peers that only exchange heartbeats, however slowly, never trigger the probing.
 	suspectAfterPackets = 3
 	suspectDelay        = 50 * time.Millisecond
 )
@@ -43,9 +43,9 @@ func nodeIDOf(name string) nodeID {
 type route struct {
 	unanswered atomic.Int64 // data packets sent since the last packet that came directly from the peer
 	firstSent  atomic.Int64 // when the first unanswered packet was sent, by express.now
-	rtt        atomic.Int64 // of the direct path, as last measured
+	rtt        atomic.Int64 // round-trip time of the direct path, as last measured
 
-	check atomic.Pointer[pathCheck] // nil while the direct path is trusted
+	check atomic.Pointer[pathCheck] // the running search for a working path; nil while the direct path works
 	relay atomic.Pointer[string]    // nil while packets go directly; set by the check
 }
 
@@ -143,10 +143,10 @@ func (g *Gossip) dispatchLocked(from target, relay string, kind expressKind, pac
 	return ""
 }
 
-// relaysTo returns the peers that could relay to the named peer, with the shortest estimated round
-// trip first. This node measures its own distance to each relay. The distance from a relay to the
-// target comes from Vivaldi coordinates (Dabek et al., SIGCOMM 2004). Without coordinates, it
-// assumes the worst that the triangle inequality allows.
+// relaysTo returns the peers that could relay packets to the named peer, sorted by the estimated
+// round trip through each. The round trip from this node to a relay is measured. The round trip
+// from the relay to the target is estimated from Vivaldi coordinates (Dabek et al., SIGCOMM 2004)
+// or, without coordinates, as the maximum that the triangle inequality allows.
 func (g *Gossip) relaysTo(name string) []string {
 	type candidate struct {
 		name string

@@ -13,7 +13,8 @@ import (
 const (
 	// heartbeat is how often the key limit subsystem sends a packet to an idle peer.
 	heartbeat = 200 * time.Millisecond
-	// relayWithin is the documented bound from a cut until packets pass again, on a LAN.
+	// relayWithin is the documented maximum time, on a LAN, from the failure of a direct link until
+	// packets flow again through a relay.
 	relayWithin = 3*heartbeat + 200*time.Millisecond
 	lanDelay    = time.Millisecond
 )
@@ -87,7 +88,7 @@ func (m *mesh) receive(from, to string, packet []byte) {
 	m.seen[id], m.gaps[pair], m.heard[pair] = true, max(m.gaps[pair], time.Since(m.heard[pair])), time.Now()
 }
 
-// cut blocks the given directions, and no others.
+// cut blocks traffic for each given (sender, receiver) pair of nodes, and unblocks all other pairs.
 func (m *mesh) cut(directions ...[2]int) {
 	m.locked(func() {
 		clear(m.cuts)
@@ -114,7 +115,7 @@ func (m *mesh) expectFlow(maximum time.Duration) {
 	}
 }
 
-// relay returns the relay of node 0 for node 1.
+// relay returns the name of the node through which node 0 currently sends to node 1, or "".
 func (m *mesh) relay() string {
 	member, _ := m.nodes[0].member(nameOf(1))
 	return member.Relay
@@ -214,8 +215,8 @@ func TestProbesEndWhenNothingIsSent(t *testing.T) {
 }
 
 func TestTheRelayNearestToBothEndsIsChosen(t *testing.T) {
-	// Positions on a line. Nodes 2 and 3 are the nearest to node 0, but on the side away from node
-	// 1.
+	// The nodes are placed on a line, and distance is latency. Nodes 2 and 3 are the nearest to
+	// node 0, but lie in the opposite direction from node 1, so they are poor relays.
 	at := []int{0, 100, -10, -15, 160, 50, 190}
 	distance := func(a, b int) time.Duration { return time.Duration(max(at[a]-at[b], at[b]-at[a])) * time.Millisecond }
 	inMesh(t, len(at), distance, func(t *testing.T, m *mesh) {

@@ -22,11 +22,11 @@ const (
 	// windowSize is the replay window: by how many sequence numbers a packet may be reordered. A
 	// sender uses one sequence for all its peers.
 	windowSize = 4096
-	// maxHeld is how many packets of a session are buffered until it responds to the challenge,
-	// which takes one round trip.
+	// maxHeld is how many packets from a new sender process (session) are buffered until that
+	// process responds to the anti-replay challenge, which takes one round trip.
 	maxHeld = 32
-	// A challenge is resent when a packet arrives at least challengeEvery after it, and expires
-	// after challengeFor.
+	// An unanswered anti-replay challenge is resent when another packet of the session arrives, at
+	// most once per challengeEvery. It expires after challengeFor.
 	challengeEvery = 50 * time.Millisecond
 	challengeFor   = 5 * time.Second
 	// maxSessions bounds the session table, which also holds the sessions of processes that have
@@ -62,7 +62,7 @@ func (e *express) sessionLocked(id sessionID, name []byte) *session {
 	s := e.sessions[id]
 	if s == nil && validName(string(name)) {
 		if len(e.sessions) >= maxSessions {
-			clear(e.sessions) // running senders pass a new challenge
+			clear(e.sessions) // senders that are still running only have to pass a new challenge
 		}
 		s = &session{name: string(name)}
 		e.sessions[id] = s
@@ -82,7 +82,9 @@ func (g *Gossip) admitLocked(s *session, kind expressKind, sequence uint64, pack
 		return reasonUnknownPeer
 	case !s.seen.add(sequence):
 		return reasonReplay
-	case kind == expressChallenge: // respond even to an unproven session, or two new peers would wait for each other
+	// Respond even if the sender has not passed this node's challenge, or two new peers would
+	// deadlock.
+	case kind == expressChallenge:
 		g.sendExpress(peer, expressProof, packet)
 	case kind == expressProof:
 		g.takeProofLocked(s, peer, packet)
@@ -102,7 +104,8 @@ func (e *express) deliver(from string, packet []byte) {
 	}
 }
 
-// holdLocked buffers the newest packets of an unproven session, and sends the peer a challenge.
+// holdLocked buffers a packet from a sender process that has not yet passed the anti-replay
+// challenge, and sends the challenge. If the buffer is full, the oldest packet is dropped.
 func (g *Gossip) holdLocked(s *session, peer target, p heldPacket) {
 	now := time.Now()
 	if s.pending == nil || now.Sub(s.pending.made) > challengeFor {
@@ -120,9 +123,10 @@ func (g *Gossip) holdLocked(s *session, peer target, p heldPacket) {
 	}
 }
 
-// takeProofLocked handles the response to a challenge, and delivers the buffered packets that are
-// still within the replay window. A peer runs one process at a time, so its other sessions are
-// deleted and must pass a new challenge.
+// takeProofLocked handles a peer's response to the anti-replay challenge, and delivers the buffered
+// packets that are still within the replay window. It deletes the peer's other sessions, because a
+// peer runs only one process at a time. Further packets of those sessions would need a new
+// challenge.
 func (g *Gossip) takeProofLocked(s *session, peer target, nonce []byte) {
 	c := s.pending
 	if c == nil || !bytes.Equal(nonce, c.nonce[:]) || time.Since(c.made) > challengeFor {

@@ -72,7 +72,9 @@ func TestExpressPacketsOfAnEarlierProcessOrOfAStrangerAreNotDelivered(t *testing
 	r := recordAt(t, b)
 	earlier, stranger := expressNode(t, "a", "k", 1), expressNode(t, "stranger", "k", 1)
 	r.send(sealedBy(earlier, "old secret"), sealedBy(stranger, "foreign secret"), lockedSeal(a, "first"))
-	r.expect("first") // by now the current process has also responded to the challenge for the earlier one
+	// By now the sender's current process has also responded to the challenge that the earlier
+	// process's packet caused.
+	r.expect("first")
 	r.send(sealedBy(earlier, "old override"), lockedSeal(a, "last"))
 	r.expect("last")
 }
@@ -118,7 +120,7 @@ func TestUnknownSaltsCostTheSocketNoKeyAndDoNotCrowdOutAPeer(t *testing.T) {
 	for range maxUnopened {
 		flood()
 	}
-	if n := testing.AllocsPerRun(100, flood); n > 1 { // a derivation takes over ten
+	if n := testing.AllocsPerRun(100, flood); n > 1 { // deriving a key would take over ten allocations
 		t.Errorf("a datagram with an unknown salt takes %v allocations", n)
 	}
 	b.receiveExpress(sealedBy(a, "hello"), netip.MustParseAddrPort(a.Addr()))

@@ -18,8 +18,9 @@ type fakeNet struct {
 	rng   *rand.Rand
 	hosts map[string]*fakeTransport
 	rule  func(src, dst string) link
-	// shut reports which inbound traffic is blocked at a host, from any sender. It does not affect
-	// the packets and streams that the host originates. nil blocks nothing.
+	// shut reports whether a host's firewall blocks inbound packets and inbound streams, from any
+	// sender. Packets and streams that the host originates are not affected. If shut is nil,
+	// nothing is blocked.
 	shut func(dst string) (packets, streams bool)
 }
 

@@ -15,7 +15,7 @@ const (
 	frameVersion = 1
 	frameFixed   = 1 + 1 + 8 + 2 + 1
 	frameCopy    = 0x80 // second copy of a row, sent 25 ms after the first
-	frameOnly    = 0x40 // a row encoded for one receiver: never relayed, never a duplicate
+	frameOnly    = 0x40 // a row encoded for one receiver, which neither relays it nor checks it for duplicates
 	frameKind    = 0x0f
 )
 
@@ -24,11 +24,11 @@ type kind uint8
 const (
 	kindRow      kind = iota + 1 // a published row, straight from its publisher
 	kindRelay                    // a published row, relayed by broadcast
-	kindUnicast                  // to this node alone: never relayed, never a duplicate
+	kindUnicast                  // a packet for one receiver, which neither relays it nor checks it for duplicates
 	kindState                    // the blob of a push/pull
 	kindLeave                    // the sender is shutting down; no packet
 	kindReach                    // a network test, see reach.go
-	kindGreeting                 // delivered even between different lineages, see greeting.go
+	kindGreeting                 // a packet that is delivered even between separately bootstrapped clusters; see greeting.go
 )
 
 var (
@@ -108,7 +108,7 @@ const (
 	metaBytes   = 1 + 8
 	flagGreets  = 1
 	flagHeld    = 2  // the IDs of the node's keys follow, see keys.go
-	flagExpress = 4  // the node reads express packets; an older release would report them as another cluster's
+	flagExpress = 4  // the node accepts express packets; an older release would log them as traffic from another cluster
 	flagProves  = 8  // the node responds to challenges, see express_session.go
 	flagStreams = 16 // the node accepts streams, see stream.go
 	flagRelays  = 32 // the node responds to path probes and acts as a relay, see express_route.go

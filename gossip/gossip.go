@@ -28,13 +28,15 @@ var (
 )
 
 const (
-	// resendAfter is the delay of the second copy of a changed row.
+	// resendAfter is the delay after which a changed gossip row is sent a second time to peers with
+	// high packet loss.
 	resendAfter = 25 * time.Millisecond
 	maxResends  = 64
 	// reconnectEvery is the minimum interval between contacts to a peer that is marked dead but
 	// sends rows.
 	reconnectEvery = 2 * time.Second
-	// reconnectRetry replaces reconnectEvery after a failed contact.
+	// reconnectRetry is the shorter interval that applies instead of reconnectEvery after an
+	// attempt to reconnect has failed.
 	reconnectRetry = 200 * time.Millisecond
 	maxReconnects  = 32
 	// maxStreams bounds SendReliable calls in flight.
@@ -50,7 +52,7 @@ const (
 	Direct   Via = iota // directly from the sender
 	Relay               // through another node
 	Sync                // the state of a push/pull
-	Greeting            // sent with Greet, possibly from another lineage
+	Greeting            // sent with Greet, possibly by a node of a separately bootstrapped cluster
 )
 
 func (v Via) String() string {
@@ -93,7 +95,7 @@ type Gossip struct {
 	moveMu     sync.Mutex     // guards bound and adv once New is done
 	bound      netip.AddrPort // invalid with a custom transport
 	adv        netip.AddrPort // the advertised address
-	offline    atomic.Bool    // ml is shut down, see move
+	offline    atomic.Bool    // memberlist is shut down for an address change; see move
 	running    atomic.Bool
 	announcing chan struct{} // a lock, held while metadata is announced
 }
@@ -127,8 +129,8 @@ type sharedState struct {
 	pingWG     sync.WaitGroup // waits for pings, which must end before the network is shut down
 }
 
-// joiner contacts the nodes that memberlist would not: seeds, members marked dead, and nodes with
-// conflicting names.
+// joiner contacts the nodes that memberlist does not contact by itself: seeds, members marked dead,
+// and nodes with conflicting names.
 type joiner struct {
 	*sharedState
 	seeds      seedTable

@@ -23,13 +23,15 @@ func (g *Gossip) Greet(name string, packet []byte) {
 	}
 }
 
-// Overheard reports whether a frame from an existing cluster arrived while this node had no
-// fingerprint. Peers that have not noticed a restart keep sending rows, but do not open a
+// Overheard reports whether this node received a frame from an existing cluster while it had no
+// cluster fingerprint of its own. That is evidence of a running cluster even before any peer has
+// joined: peers that have not noticed this node's restart keep sending it rows, but do not start a
 // push/pull.
 func (g *Gossip) Overheard() bool { return g.overheard.Load() }
 
-// takeGreeting delivers a greeting. If memberlist has missed that the sender or this node changed
-// its fingerprint, it requests a push/pull to fix that.
+// takeGreeting delivers a packet sent with Greet to the inbox. If the greeting shows that the peer
+// table has missed a change of cluster fingerprint, by the sender or by this node, it also requests
+// a push/pull to update the table.
 func (g *Gossip) takeGreeting(f *frame) {
 	if f.from != g.cfg.Name && g.peers.greeted(f.from, f.fingerprint, time.Now()) {
 		g.joiner.requestReconnect(f.from)

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A test packet: key length, key, incarnation, sequence, padding.
+// row returns a test packet in the format: key length, key, incarnation, sequence number, padding.
 func row(key string, inc, seq uint64) []byte {
 	b := append([]byte{byte(len(key))}, key...)
 	b = binary.BigEndian.AppendUint64(b, inc)

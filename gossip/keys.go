@@ -15,14 +15,16 @@ import (
 )
 
 // Keys can be rotated while the cluster runs. Every node announces the IDs of its keys, and
-// encrypts with the first of its keys that all live peers have. So a new key can be put first at
-// one node after another, and comes into use when the last node has it.
+// encrypts with the first of its keys that all live peers have. So an operator can add a new key at
+// the front of the list on one node after another. The new key comes into use once the last node
+// has it.
 
 // ErrEncryption means that encryption cannot be turned on or off while the node runs.
 var ErrEncryption = errors.New("gossip: encryption is turned on or off only at the start")
 
-// idBytes is the length of a key's ID and of a stamp. It is enough to distinguish a few secrets,
-// and too short to help in guessing a random one.
+// idBytes is the length of the hash (ID) by which a node announces a gossip key or another secret.
+// It is long enough to distinguish a few secrets, and too short to help in guessing a random
+// secret.
 const idBytes = 3
 
 type keyID [idBytes]byte
@@ -34,8 +36,8 @@ func idOf(secret []byte) keyID {
 
 func (id keyID) String() string { return hex.EncodeToString(id[:]) }
 
-// Held identifies the secrets that a node has, as the node announces them. It is empty for an older
-// release.
+// Held lists the IDs (short hashes) of the secrets that a node announces it has. It is empty for a
+// node on an older release.
 type Held struct {
 	// Keys are the IDs of the node's gossip keys, separated by spaces. The node encrypts with the
 	// first.
@@ -108,7 +110,7 @@ func (k *keyring) open(keys [][]byte) (err error) {
 	return nil
 }
 
-// inUse returns the keys, with the one that encrypts first.
+// inUse returns all keys of the ring. The first key in the result is the one used for encryption.
 func (k *keyring) inUse() [][]byte {
 	if k.ring == nil {
 		return nil
@@ -153,7 +155,8 @@ func (k *keyring) replace(keys [][]byte, peers []target) {
 	for _, key := range keys {
 		_ = k.ring.AddKey(key)
 	}
-	// RemoveKey writes to a slice that readers may hold, unless the key is the last one.
+	// Move the obsolete keys to the end of the ring, and remove them from the end. Removing any
+	// other key would make memberlist modify a slice that concurrent readers may hold.
 	for _, key := range slices.Backward(keys) {
 		_ = k.ring.UseKey(key)
 	}
@@ -188,8 +191,9 @@ func (k *keyring) update(peers []target) bool {
 	return k.announced.Swap(now).export() != now.export()
 }
 
-// tryOthers switches to each key except the one in use and calls try, until try succeeds. A node
-// that has no live peers has no announcements from which to choose a key.
+// tryOthers switches encryption to each of the other keys in turn and calls try, until try
+// succeeds. It is for a node without live peers, which cannot see from their announcements which
+// key they have.
 func (k *keyring) tryOthers(try func() bool) {
 	defer k.changed()
 	for i, key := range k.inUse() {
@@ -202,9 +206,9 @@ func (k *keyring) tryOthers(try func() bool) {
 	}
 }
 
-// Keys returns the current keys, which the caller must not modify. Decrypt with any of them, and
-// encrypt with the first, which the live peers have. Call Keys for each use, because a reload
-// replaces them.
+// Keys returns the current gossip keys, which the caller must not modify. Decrypt with any of them.
+// Encrypt with the first, which is the key that the live peers also have. Call Keys for each use,
+// because a configuration reload replaces the keys.
 func (g *Gossip) Keys() [][]byte { return g.keys.inUse() }
 
 // SetKeys replaces Config.Keys at a running node.
@@ -238,8 +242,8 @@ func (g *Gossip) warnOfPeersWithoutKey() {
 	}
 }
 
-// SetStamp announces an ID of secrets that are used outside gossip, so that an operator can see
-// which nodes have the same ones. An empty secret has no ID.
+// SetStamp announces a short hash (ID) of a secret that is used outside gossip, so that an operator
+// can see which nodes have the same secret. For an empty secret, no ID is announced.
 func (g *Gossip) SetStamp(secret []byte) {
 	g.keys.mu.Lock()
 	defer g.keys.mu.Unlock()
@@ -252,7 +256,8 @@ func (g *Gossip) SetStamp(secret []byte) {
 // Held returns the IDs of the secrets that this node announces.
 func (g *Gossip) Held() Held { return g.keys.announced.Load().export() }
 
-// keysLoop keeps the choice of the key and its announcement up to date.
+// keysLoop chooses the encryption key again whenever the peers or the keys change, and announces
+// any change to the peers.
 func (g *Gossip) keysLoop() {
 	for {
 		select {

@@ -10,9 +10,10 @@ import (
 type relation uint8
 
 const (
-	// foreign: both are known and differ. Nothing is exchanged.
+	// foreign: both nodes have a fingerprint, and the two differ. The nodes exchange no rows, state
+	// or unicast packets.
 	foreign relation = iota
-	// sameLineage: everything is exchanged.
+	// sameLineage: the fingerprints are equal, so the nodes exchange all kinds of frame.
 	sameLineage
 	// provisional: one of the two nodes has no fingerprint yet. They accept each other as members
 	// and exchange unicast packets, but no rows and no state.
@@ -35,15 +36,16 @@ func (r relation) carries(k kind) bool {
 	return r == sameLineage || r == provisional && (k == kindUnicast || k == kindLeave || k == kindReach)
 }
 
-// announceWait is the timeout for memberlist's broadcasts when we need not wait for
-// them. They stay queued and are sent anyway.
+// announceWait is a minimal timeout for memberlist broadcasts whose completion the caller need not
+// wait for. A broadcast that times out stays queued and is still sent.
 const announceWait = time.Millisecond
 
 // Fingerprint returns the fingerprint that this node currently announces, see Config.Fingerprint.
 func (g *Gossip) Fingerprint() uint64 { return g.peers.own.Load() }
 
-// SetFingerprint sets and announces the node's lineage (cluster identity). Members with another
-// fingerprint, which the node had to accept while it had none, are refused from then on.
+// SetFingerprint sets and announces the node's lineage (cluster identity). While the node had no
+// fingerprint, it accepted members of any cluster. From now on, it refuses those whose fingerprint
+// differs from fp.
 func (g *Gossip) SetFingerprint(fp uint64) {
 	foreignPeers, changed := g.peers.setOwn(fp)
 	if !changed {

@@ -45,7 +45,8 @@ func reportKinds() []reportKind {
 		{"o installed keys could decrypt", "key", reasonKey, keyHint, w, refuseEvery},
 		{"encryption is configured but", "key", reasonKey, keyHint, w, refuseEvery},
 		{"remote state is encrypted and", "key", reasonKey, keyHint, w, refuseEvery},
-		// These two are logged and counted by our own delegates.
+		// The delegate callbacks already log and count these two events, so log them only at debug
+		// level here.
 		{"Conflicting address", "conflict", "", "", d, reportEvery},
 		{"gnoring alive message for", "refused_alive", "", "", d, reportEvery},
 		{"handler queue full", "handoff_full", "", "memberlist drops messages: this process is starved of CPU", w, reportEvery},
@@ -124,7 +125,8 @@ func splitLevel(p []byte) (slog.Level, string) {
 	return level, strings.ToValidUTF8(string(p[:min(len(p), maxLine)]), "?")
 }
 
-// logLimit allows one log line per key and period. Keys beyond maxLimitKeys share one entry.
+// logLimit allows one log line per key and period. Once it tracks maxLimitKeys keys, all further
+// keys share one limit.
 type logLimit struct {
 	mu   sync.Mutex
 	last map[string]*limited

@@ -13,11 +13,12 @@ const (
 	resultFailed     = "failed"
 	resultUnresolved = "unresolved"
 
-	// firstDelayMax spreads the first contact after a restart of all nodes.
+	// firstDelayMax is the maximum random delay before a node first contacts a seed. It spreads the
+	// contacts when all nodes restart at once.
 	firstDelayMax = 250 * time.Millisecond
-	// eagerEvery is the mean interval between contacts to seeds while no peer is live, and for the
-	// first eagerTries contacts. When all nodes start at once, disconnected groups form around the
-	// seeds.
+	// eagerEvery is the shorter mean interval between contacts to seeds that applies while no peer
+	// is live. It also applies to the first eagerTries contacts in any case, because nodes that all
+	// start at once form disconnected groups around different seeds.
 	eagerEvery  = 1500 * time.Millisecond
 	eagerTries  = 5
 	seedTimeout = time.Second
@@ -92,8 +93,9 @@ func (k *joiner) rejoinSeed() {
 	}
 }
 
-// contactSeed is like contact, but a node without peers waits only seedTimeout. A machine that is
-// gone does not refuse connections, and would cost a full TCP timeout.
+// contactSeed does a push/pull with a seed, like contact. If this node has no peers yet, it waits
+// only seedTimeout, because a connection to a machine that is gone would otherwise block for the
+// full TCP timeout.
 func (k *joiner) contactSeed(seed string, addrs []string) bool {
 	if len(*k.peers.reach.Load()) > 0 {
 		return k.contact(seed, addrs)
@@ -207,8 +209,8 @@ func (k *joiner) requestReconnect(name string) {
 	}
 }
 
-// reconnectLoop contacts peers that are marked dead but send rows. The push/pull shows them that
-// they were declared dead, which they refute with a higher memberlist incarnation.
+// reconnectLoop contacts peers that are marked dead but still send rows. From the push/pull, such a
+// peer sees that it was declared dead, and refutes that with a higher memberlist incarnation.
 func (k *joiner) reconnectLoop() {
 	for {
 		select {
@@ -252,8 +254,8 @@ func (g *Gossip) ping(t target) {
 	g.peers.pinged(t.name, rtt, err == nil)
 }
 
-// resendLoop sends second copies when they are due; all have the same delay, so
-// the queue is in order.
+// resendLoop sends the second copy of changed rows to peers with high packet loss. All copies have
+// the same delay, so the queue is already ordered by due time.
 func (g *Gossip) resendLoop() {
 	for {
 		select {

@@ -4,12 +4,12 @@ import "math/bits"
 
 const (
 	rowWindow  = 128 // number of recent rows in the estimate
-	rowMin     = 40  // fewer expected rows give no estimate
+	rowMin     = 40  // minimum number of rows that the peer must have sent for an estimate
 	pingWindow = 32
 	pingMin    = 16
 	ppm        = 1_000_000
 	lossyFrom  = 50_000 // 5 %
-	lossyUntil = 30_000 // hysteresis, so that a borderline link does not flap
+	lossyUntil = 30_000 // a peer stays lossy until its loss is below 3 %, so that a borderline link does not flap
 )
 
 // rowLoss estimates how many published rows of one peer never arrive directly,
@@ -88,7 +88,8 @@ func (l *pingLoss) estimate() (lost int) {
 	return bits.OnesCount32(l.failed) * ppm / l.width / 2
 }
 
-// lossy applies the threshold with hysteresis to both estimates.
+// lossy returns the higher of the two loss estimates, in parts per million, and whether the peer
+// counts as lossy. was is the previous result, for hysteresis.
 func lossy(was bool, rows *rowLoss, pings *pingLoss) (lost int, is bool) {
 	r, _ := rows.estimate()
 	p := pings.estimate()

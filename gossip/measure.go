@@ -16,7 +16,9 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 	if p == nil {
 		return false
 	}
-	if p.member && p.fingerprint == 0 { // the peer's row arrived before its new metadata
+	// The peer sends rows, so it has this node's fingerprint, although its new metadata has not
+	// arrived yet.
+	if p.member && p.fingerprint == 0 {
 		p.fingerprint = t.own.Load()
 		t.publishLocked()
 	}
@@ -31,9 +33,9 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 	return true
 }
 
-// reconnectFailed allows the next reconnect attempt after only reconnectRetry. The last row of a
-// stopping node triggers an attempt that fails, which must not delay the contact after that node
-// restarts.
+// reconnectFailed shortens the wait before the next attempt to reconnect to the peer, to
+// reconnectRetry. The last row of a stopping peer often triggers an attempt that fails. That
+// failure must not delay the reconnection when the peer has restarted.
 func (t *peerTable) reconnectFailed(name string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 const (
 	viaRowOut      = "row"      // published rows, straight to peers
 	viaCopyOut     = "copy"     // second copies to lossy peers
-	viaRelayOut    = "relay"    // piggybacked on memberlist's own traffic
+	viaRelayOut    = "relay"    // rows relayed along with memberlist's own packets
 	viaUnicastOut  = "unicast"  // SendTo
 	viaReliableOut = "reliable" // SendReliable
 )
@@ -20,13 +20,13 @@ const (
 	reasonFull        = "full"        // the inbox is full
 	reasonMalformed   = "malformed"   // not a frame
 	reasonOversize    = "oversize"    // over MaxPacket or MaxState
-	reasonFingerprint = "fingerprint" // from another lineage
+	reasonFingerprint = "fingerprint" // from a separately bootstrapped cluster
 	reasonProvisional = "provisional" // rows and state from or to a node that has no fingerprint yet
 	reasonPanic       = "panic"       // a recovered panic, which is a bug to report
 	reasonMeta        = "meta"        // node metadata that cannot be read
 	reasonName        = "name"        // node name that cannot be accepted
 	reasonTable       = "table_full"  // peer table at its bound
-	reasonLabel       = "label"       // of another cluster
+	reasonLabel       = "label"       // from a cluster with another name
 	reasonKey         = "key"         // cannot be decrypted
 	reasonReplay      = "replay"      // an express packet that was seen before, or is older than the replay window
 	reasonUnproven    = "unproven"    // an express packet of a process that has not yet passed the replay challenge
@@ -46,7 +46,8 @@ type metrics struct {
 	sendFailed  *prometheus.CounterVec // reason
 	wireBytes   *prometheus.CounterVec // direction, proto
 	relayQueued prometheus.Counter
-	// datagramBytes caches the series of wireBytes that every received datagram updates.
+	// datagramBytes is the series of wireBytes for incoming UDP. It is cached because every
+	// received datagram updates it.
 	datagramBytes prometheus.Counter
 	relayDropped  prometheus.Counter
 	resendQueued  prometheus.Counter

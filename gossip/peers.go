@@ -19,9 +19,11 @@ const (
 	// forgetAfter is how long departed peers stay in the table: long enough to rejoin them after an
 	// outage, and short enough that a recycled address does not join two clusters together.
 	forgetAfter = 10 * time.Minute
-	// refusedFor is how long a member stays refused after it showed another fingerprint.
+	// refusedFor is how long a member stays refused after it last announced the fingerprint of
+	// another cluster.
 	refusedFor = 30 * time.Second
-	// suspectAfter unanswered direct pings in a row make a live peer suspect.
+	// suspectAfter is the number of consecutive unanswered direct pings after which a live peer is
+	// shown as Suspect.
 	suspectAfter = 2
 	// leftFor is how long a leave message is valid: a peer that memberlist removes within that time
 	// counts as Left, not Dead.
@@ -67,9 +69,11 @@ type Member struct {
 // peer is one entry of the table; guarded by the table's lock unless said
 // otherwise.
 type peer struct {
-	node        *memberlist.Node // an immutable copy of memberlist's entry, replaced as a whole
-	successor   *memberlist.Node // a node with the same name at a new address, which has replaced node; usually nil
-	state       State            // Alive, Dead or Left; Suspect is computed only for Member
+	node *memberlist.Node // an immutable copy of memberlist's entry, replaced as a whole
+	// A new node that has taken over this name at another address, before memberlist accepts it;
+	// usually nil.
+	successor   *memberlist.Node
+	state       State // Alive, Dead or Left; Suspect is computed only for Member
 	since       time.Time
 	fingerprint uint64 // as announced when it became a member
 	refused     string
@@ -91,7 +95,8 @@ type peer struct {
 	route         route         // not guarded
 }
 
-// target is where a row is sent; immutable except for rows and route.
+// target is the send state of one peer, such as its address. It is immutable, except for the values
+// that rows and route point to.
 type target struct {
 	name  string
 	node  *memberlist.Node
@@ -101,7 +106,8 @@ type target struct {
 	route *route
 }
 
-// peerTable contains all peers. Senders read the snapshots without a lock.
+// peerTable holds all known peers. Senders use reach and targets, which are immutable snapshots
+// that need no lock.
 type peerTable struct {
 	mu      sync.Mutex
 	byName  map[string]*peer
@@ -225,9 +231,9 @@ const (
 	refusedClash               // another node uses a live member's name: the member stays
 )
 
-// refuse marks a node as refused. n may be nil if only the name is known. A live member
-// is refused only if n has its address: another node with the same name, say in a test
-// copy of the cluster, must not cut it off.
+// refuse marks a node as refused. n may be nil if only the name is known. If the name belongs to a
+// live member, the member is refused only if n also has the member's address. Otherwise an
+// unrelated node with the same name, say in a test copy of the cluster, could cut the member off.
 func (t *peerTable) refuse(name string, n *memberlist.Node, fingerprint uint64, reason string, now time.Time) refusalResult {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -243,7 +249,9 @@ func (t *peerTable) refuse(name string, n *memberlist.Node, fingerprint uint64, 
 		p.since = now
 	}
 	p.refused, p.refusedAt, p.refusedFP = reason, now, fingerprint
-	if p.member && p.fingerprint == 0 { // the peer has joined another lineage; unlike the refusal, this does not expire
+	// The peer has joined another cluster; record its fingerprint, because the refusal alone would
+	// expire.
+	if p.member && p.fingerprint == 0 {
 		p.fingerprint = fingerprint
 	}
 	if n != nil && !p.member {
@@ -287,8 +295,8 @@ func (t *peerTable) evictLocked() bool {
 	return true
 }
 
-// expire removes peers that have been gone for forgetAfter, and lifts refusals of members that were
-// not renewed. It returns the names removed.
+// expire removes peers that have been gone for forgetAfter, and returns their names. It also
+// accepts refused members again if nothing has caused a new refusal for refusedFor.
 func (t *peerTable) expire(now time.Time) (forgotten []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

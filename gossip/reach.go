@@ -26,13 +26,13 @@ import (
 const (
 	reachSeedWait = 6500 * time.Millisecond // two ping timeouts of the slowest profile
 	reachPeerWait = 4 * time.Second
-	reachAgain    = time.Second // interval at which a request to a peer is repeated
+	reachAgain    = time.Second // interval between repeats of a request to connect back
 	maxReachSeeds = 16
 	maxReachPings = 3
 	maxReachPeers = 3
 	maxReachText  = 200
 
-	maxDialBacks   = 4 // maximum in progress
+	maxDialBacks   = 4 // maximum number of concurrent connections back to requesters
 	dialBackEvery  = 250 * time.Millisecond
 	dialBacksKnown = 32
 )
@@ -118,8 +118,9 @@ func newReach(s *sharedState, k *joiner) *reach {
 	}
 }
 
-// admit reports whether a request is new (fresh), and whether the limits allow serving it (ok). If
-// so, it takes a slot.
+// admit decides whether to serve a peer's request to connect back. fresh reports that the nonce is
+// new, and ok that the request is also within the rate and concurrency limits. If ok is set, admit
+// has taken one of x.slots, which the caller must free.
 func (x *reach) admit(nonce uint64) (fresh, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

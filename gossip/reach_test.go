@@ -129,8 +129,9 @@ func TestReachRunsOneAtATimeAndEndsWithTheNode(t *testing.T) {
 	})
 }
 
-// Connecting back must not turn a peer into a port scanner. It connects only to a node of the
-// cluster, at that node's announced address, and at a limited rate.
+// In the network test, a node connects back to a peer on request. That must not make the node
+// usable as a port scanner: it connects only to a member of the cluster, at that member's announced
+// address, and at a limited rate.
 func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 15)
@@ -152,8 +153,9 @@ func TestCallsBackGoToAnnouncedAddressesAndAreLimited(t *testing.T) {
 			ask("n01", 2+nonce) // the request arrives over both UDP and TCP
 			time.Sleep(10 * time.Millisecond)
 		}
-		// The limiter allows 4 requests at once, and 4 more in the second that this took. Their
-		// duplicates do not count as new requests.
+		// The rate limiter allows a burst of 4 requests, and 4 more during the second that sending
+		// them took. Each request is sent twice, and the duplicate of a served request is not
+		// dropped as busy.
 		if got, maximum := 200-dropped(reasonBusy), 2.0*(maxDialBacks+4); got > maximum || got < maxDialBacks {
 			t.Errorf("%v of 200 requests were served, want at most %v", got, maximum)
 		}

@@ -8,9 +8,10 @@ import (
 // the number of keys whose newest packet can wait for relay.
 const maxRelay = 2048
 
-// relayQueue keeps the newest packet per key until it has been passed on as
-// often as memberlist's transmit limit says (multiplier x log10 of the number of
-// nodes). memberlist piggybacks its content on its own traffic.
+// relayQueue holds the rows that this node relays for other nodes and for itself, at most one (the
+// newest) per key. memberlist piggybacks the queued rows on its own packets. A row stays queued
+// until it has been sent as often as memberlist's transmit limit says: a multiplier times log10 of
+// the number of nodes.
 type relayQueue struct {
 	q       memberlist.TransmitLimitedQueue
 	metrics *metrics

@@ -23,12 +23,14 @@ import (
 // distinguishes the processes of one name by their incarnation numbers.
 
 const (
-	// holderPings is the number of pings sent to each node in a name conflict, so that one lost
-	// datagram does not make it look dead. The node must respond to one of them within holderWait.
+	// holderPings is the number of pings sent to each of two nodes that claim the same name, so
+	// that one lost datagram does not make a node look dead. A node counts as alive if it responds
+	// to any of them within holderWait.
 	holderPings = 3
 	holderWait  = 1500 * time.Millisecond
-	// mergeWait gives memberlist time to merge the rest of the member list in which this node's
-	// name appeared.
+	// mergeWait is how long a node waits before it contacts all members, after it has found its own
+	// name at another address in a peer's member list. memberlist needs that time to merge the rest
+	// of the list.
 	mergeWait = 200 * time.Millisecond
 	// conflictCheckEvery is the minimum interval between two checks of the same name conflict, and
 	// between two rounds in which a replacement node contacts all members.
@@ -54,9 +56,10 @@ func (k *joiner) queueConflict(holder, other *memberlist.Node) {
 	}
 }
 
-// NotifyMerge looks for this node's name at another address in a peer's member list, before a join
-// merges that list. memberlist reports a conflict only while the old node counts as alive, but also
-// reserves the name while that node is suspect or dead.
+// NotifyMerge runs before a join merges a peer's member list. It checks whether that list has this
+// node's name at another address. NotifyConflict is not enough for that: memberlist calls it only
+// while the old node counts as alive, but keeps the name reserved while that node is suspect or
+// dead too.
 func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 	self := d.g.self.Load()
 	for _, n := range nodes {
@@ -107,10 +110,13 @@ func (k *joiner) introduce() {
 	}
 }
 
-// resolveConflict pings both nodes, and redirects rows to the new one if only that one responds.
+// resolveConflict pings both nodes that claim the same name. If only the new node responds, gossip
+// rows for that name are sent to the new node from then on.
 func (k *joiner) resolveConflict(c nameConflict) {
 	if to, ok := k.peers.find(c.holder.Name); ok {
-		c.holder = to.node // use an earlier replacement, which memberlist may not have accepted yet
+		// Ping the address to which rows go now, which may be an earlier replacement that
+		// memberlist has not accepted yet.
+		c.holder = to.node
 	}
 	if k.anyResponds(holderWait, holderPings, c.holder) || !k.anyResponds(holderWait, holderPings, c.other) || k.ctx.Err() != nil {
 		return

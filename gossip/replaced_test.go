@@ -98,7 +98,8 @@ func TestASuccessorThatStopsAnsweringIsGivenUp(t *testing.T) {
 	}
 }
 
-// memberlist reports a name conflict to the new node only while the old node counts as alive.
+// A node that replaces a dead node of the same name must get rows whenever it starts, although
+// memberlist reports the name conflict only while the old node still counts as alive.
 func TestAReplacementIsFoundWheneverItStarts(t *testing.T) {
 	for _, profile := range []Profile{Local, LAN, WAN} {
 		for _, after := range []time.Duration{3 * time.Second, 8 * time.Second, 20 * time.Second, 45 * time.Second} {

@@ -9,7 +9,8 @@ import (
 )
 
 // A seed that has just restarted may have no record of any other node, and may be about to
-// bootstrap a new cluster. So its peers contact it every 1 to 2 s while it is missing.
+// bootstrap a new cluster. To prevent that, every node contacts a seed every 1 to 2 s while that
+// seed is not a live member.
 
 // maxCalls bounds the concurrent contacts to missing seeds.
 const maxCalls = 8
@@ -18,8 +19,9 @@ const maxCalls = 8
 type seedTable struct {
 	mu    sync.Mutex
 	addrs map[string][]netip.AddrPort
-	// skipped holds the addresses that are being contacted, or that responded but belong to no
-	// member, such as a load balancer's. The regular contacts of rejoinLoop are enough for those.
+	// skipped holds the seed addresses that need no extra contact: those with a contact in
+	// progress, and those that responded but belong to no member, such as a load balancer's. For
+	// the latter, the regular contacts of rejoinLoop are enough.
 	skipped map[netip.AddrPort]bool
 	calls   int
 }

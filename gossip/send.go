@@ -57,11 +57,11 @@ func (g *Gossip) Publish(packet []byte, changed bool) {
 	}
 }
 
-// PublishEach sends this node's row to every live peer now, encoded for that peer by
-// packet. A nil result skips the peer; one over MaxPacket goes over TCP. lossy says
-// that rows to the peer are often lost (see "Loss"). Nothing is relayed, since only
-// that peer can use the encoding. changed is as in Publish. packet may reuse its
-// buffer.
+// PublishEach sends this node's row to every live peer immediately, in a separate encoding for each
+// peer. It calls packet to get each encoding; the argument lossy says that rows to that peer are
+// often lost (see "Loss" in the package comment). packet may reuse its buffer. If packet returns
+// nil, the peer is skipped, and a result over MaxPacket is sent over TCP. Nothing is relayed, since
+// only the one peer can use its encoding. changed is as in Publish.
 func (g *Gossip) PublishEach(changed bool, packet func(name string, lossy bool) []byte) {
 	if g.Fingerprint() == 0 {
 		return
@@ -95,8 +95,9 @@ func (g *Gossip) Lossy() bool {
 	return slices.ContainsFunc(*g.peers.targets.Load(), func(t target) bool { return t.lossy })
 }
 
-// sendRow sends a frame with each peer's own row counter, so that a row that skipped a
-// peer does not look lost. The frame is not kept.
+// sendRow sends the encoded frame b to each peer, stamped with a per-peer counter from which the
+// peer estimates packet loss. The counter is per peer so that a row that was deliberately not sent
+// to a peer does not look lost. b is not kept.
 func (g *Gossip) sendRow(b []byte, to []target) {
 	for i, t := range to {
 		setCounter(b, uint16(t.rows.Add(1)))

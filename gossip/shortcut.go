@@ -58,8 +58,8 @@ func (s *shortcut) aead() cipher.AEAD {
 	return l.aead
 }
 
-// newCipher returns the cipher for key, which was derived from the gossip key from. Both must have
-// a valid length.
+// newCipher returns the AES-GCM cipher for key. The argument from is the gossip key from which key
+// was derived. Both must have a valid length.
 func newCipher(key, from []byte) *sealKey {
 	block, _ := aes.NewCipher(key)
 	aead, _ := cipher.NewGCM(block)

@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// The shortcut must use exactly memberlist's format, which released nodes read and write.
+// The fast path around memberlist (type shortcut) must use exactly memberlist's datagram format,
+// because released versions read and write that format.
 func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
 	a, b := expressPair(t)
 	to, _ := a.peers.nodeOf("b")

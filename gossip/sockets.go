@@ -30,13 +30,13 @@ const (
 type sockets struct {
 	tcp    *net.TCPListener
 	udp    *net.UDPConn
-	direct udp.Conn // faster access to the socket in udp
+	direct udp.Conn // the same socket as the field udp, accessed through faster system calls
 	logger *log.Logger
 	// received, once set, counts the bytes of received datagrams.
 	received atomic.Pointer[prometheus.Counter]
-	sent     prometheus.Counter // counts the bytes of send; must be set before send is called
-	// first, once set, gets each datagram before memberlist, and reports whether it handled the
-	// datagram.
+	sent     prometheus.Counter // counts the bytes that the method send writes; must be set before send is called
+	// first, once set, is called with each datagram before memberlist sees it. If it returns true,
+	// the datagram is not passed to memberlist.
 	first   atomic.Pointer[func([]byte, netip.AddrPort) bool]
 	packets chan *memberlist.Packet
 	streams chan net.Conn

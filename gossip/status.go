@@ -38,9 +38,9 @@ type Join struct {
 	// Isolated means that seeds are configured but no peer is live, not even a provisional
 	// one.
 	Isolated bool
-	// Health is memberlist's own score of this node: 0 is healthy, up to 7 when
-	// it is too slow to keep its own timing and should distrust its view of
-	// others.
+	// Health is memberlist's health score for this node, from 0 (healthy) to 7. A high score means
+	// that the node is too slow to meet its own probe deadlines, so its view of other nodes is
+	// unreliable.
 	Health int
 }
 

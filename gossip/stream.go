@@ -94,7 +94,9 @@ func (g *Gossip) OpenStream(ctx context.Context, name string) (io.ReadWriteClose
 	return s, nil
 }
 
-// introduceAlong makes the handshake with the only hop, or with a relay and then with the target.
+// introduceAlong performs the stream handshake on conn. If hops has two entries, the first is a
+// relay: it does one handshake with the relay, and then a second with the target, inside the
+// relayed stream.
 func (g *Gossip) introduceAlong(conn io.ReadWriteCloser, hops []target) (*secureStream, error) {
 	if len(hops) == 1 {
 		return g.introduce(conn, hops[0].name, "")
@@ -106,7 +108,8 @@ func (g *Gossip) introduceAlong(conn io.ReadWriteCloser, hops []target) (*secure
 	return g.introduce(outer, hops[1].name, "")
 }
 
-// introduce is the caller's half of the handshake. suffix follows the caller's name.
+// introduce performs the connecting side of the stream handshake. suffix is appended to the
+// introduction: it is empty, or a space and the name of the node to which the callee should relay.
 func (g *Gossip) introduce(conn io.ReadWriteCloser, callee, suffix string) (*secureStream, error) {
 	var ours, theirs salt
 	_, _ = rand.Read(ours[:]) // it never fails
@@ -116,7 +119,7 @@ func (g *Gossip) introduce(conn io.ReadWriteCloser, callee, suffix string) (*sec
 	if _, err := io.ReadFull(conn, theirs[:]); err != nil {
 		return nil, err
 	}
-	if theirs == ours { // both directions would have one key, so the caller would accept its own records
+	if theirs == ours { // both directions would use the same key, so this node's own records could be reflected back to it
 		return nil, errOwnSalt
 	}
 	s := g.newStream(conn, g.keys.orPlaintext()[0], ours, theirs)
@@ -124,7 +127,9 @@ func (g *Gossip) introduce(conn io.ReadWriteCloser, callee, suffix string) (*sec
 	return s, err
 }
 
-// introductionTo returns an introduction without the caller's name. Names contain no spaces.
+// introductionTo returns the first part of a stream's opening record: the fingerprint, the cluster
+// name and the callee's name. The caller's name is appended to it. Spaces can separate the fields
+// because names contain none.
 func (s *sharedState) introductionTo(callee string, fingerprint uint64) []byte {
 	return fmt.Appendf(binary.BigEndian.AppendUint64(nil, fingerprint), "%s %s ", s.cfg.Cluster, callee)
 }
@@ -167,9 +172,12 @@ func (g *Gossip) relayStream(s *secureStream, name string) {
 	copying.Wait()
 }
 
-// authenticate is the callee's half of the handshake. It returns the introduction from the caller's
-// name on, or the reason for refusing the stream. The caller need not be a live peer: the handshake
-// proves that it is running, and a node that has announced its leave may still hand over state.
+// authenticate performs the accepting side of the stream handshake. names is the connecting node's
+// name, followed by the target's name if this node is to relay. reason is set if the stream is
+// refused.
+//
+// The connecting node need not be a live peer. The handshake proves that it is running, and a node
+// that has announced its leave may still need to hand over state.
 func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, names, reason string) {
 	var ours, theirs salt
 	_, _ = rand.Read(ours[:]) // it never fails

@@ -17,11 +17,13 @@ import (
 )
 
 const (
-	// maxInbound bounds accepted streams. Push/pulls last a few round trips, and
-	// a refused peer tries again within seconds.
+	// maxInbound is the maximum number of concurrent inbound TCP connections. A limit does little
+	// harm: a push/pull lasts only a few round trips, and a refused peer tries again within
+	// seconds.
 	maxInbound = 128
-	// maxStreamBytes bounds the bytes read from one stream: the state blob and
-	// the list of members fit, and an unauthenticated length of 20 MB does not.
+	// maxStreamBytes is the maximum number of bytes read from one TCP connection. It is large
+	// enough for the state blob and the member list, but far below the 20 MB that memberlist would
+	// read from an unauthenticated sender.
 	maxStreamBytes = MaxState + 2<<20
 )
 
@@ -185,9 +187,9 @@ func (t *transport) dial(addr string, timeout time.Duration) (net.Conn, error) {
 	return t.inner.DialTimeout(addr, timeout)
 }
 
-// Shutdown closes all streams and the inner transport. It drains that transport
-// meanwhile: its listeners block until they are read, and memberlist has no readers if
-// it failed to start.
+// Shutdown closes all streams and the inner transport. While the inner transport shuts down,
+// Shutdown drains its channels. Its listener goroutines block until those channels are read, and
+// memberlist does not read them if it failed to start.
 func (t *transport) Shutdown() error {
 	t.mu.Lock()
 	conns := t.conns
@@ -247,9 +249,9 @@ type trackedConn struct {
 	unread   []byte // the bytes that dispatch has already read
 }
 
-// trust exempts an authenticated stream from maxStreamBytes and maxInbound, which protect
-// memberlist. The users of streams have their own limits, and must not use up the connections that
-// a push/pull needs.
+// trust exempts an authenticated stream from maxStreamBytes and maxInbound, which exist to protect
+// memberlist. Code that uses OpenStream or OnStream has its own limits, and its streams must not
+// use up the inbound connections that memberlist's push/pull needs.
 func (c *trackedConn) trust() {
 	c.left = math.MaxInt64
 	c.t.mu.Lock()

@@ -2,19 +2,22 @@ package steer
 
 import "gonum.org/v1/gonum/floats"
 
-// allotments divides each backend's capacity among the sources. Nodes with the same view get
-// allotments that sum to at most AllowedUtilization of the capacity, regardless of their splits.
+// allotments divides each backend's capacity among the traffic sources. An allotment is the maximum
+// rate that one source may send to one backend. If all nodes have the same view, a backend's
+// allotments sum to at most AllowedUtilization of its capacity, however each node splits its
+// traffic.
 //
 // The division starts from the loads that the market solver plans. Starting from the reported loads
 // would create a feedback loop, which oscillates near full load when gossip is delayed.
 type allotments struct {
-	// of holds every source's allotments as fractions of the capacities, so that they are still
-	// known if a source stops reporting.
+	// of holds the allotment of every source at every backend, as a fraction of the backend's
+	// capacity. It is kept between steps, so that a source that stops reporting can keep its last
+	// allotments.
 	of [][]float64
-	// free is each backend's remaining capacity, and kept is the fraction of its planned load that
-	// fits.
+	// By backend: free is the capacity that remains after the planned load, kept is the fraction of
+	// the planned load that fits the capacity, and own is this node's allotment.
 	free, kept, own []float64
-	// totals and wanted are the sums from the last call of divide.
+	// totals and wanted (the sum of source.want) are saved by divide, for reuse by [Node.Peer].
 	totals []backendTotals
 	wanted float64
 }
@@ -27,9 +30,10 @@ func newAllotments(sources, backends int) allotments {
 // backendTotals sums the inputs of the division over all sources that have a route to one backend.
 type backendTotals struct{ want, load, rate, count float64 }
 
-// divide returns this node's allotments. Each source keeps its planned load, reduced in proportion
-// if a backend is overloaded. The remaining capacity goes first to sources that may admit more than
-// they keep. The rest is divided partly by load, partly by rate and partly evenly.
+// divide computes the maximum rate of each source at each backend, and returns this node's rates.
+// Each source first gets its planned load, reduced in proportion if the backend is overloaded. The
+// remaining capacity goes first to sources whose rate limit exceeds what they have got so far. The
+// rest is divided partly by planned load, partly by total rate and partly evenly.
 func (a *allotments) divide(c *cluster) []float64 {
 	a.reserve(c)
 	a.wanted = 0
@@ -64,7 +68,8 @@ func (a *allotments) want(s *source) float64 {
 	return max(0, max(s.Limit, s.Rate)-floats.Dot(a.kept, s.planned))
 }
 
-// urgent returns the fraction of the free capacity that is divided in proportion to source.want.
+// urgent returns the fraction of the free capacity that goes to the sources whose rate limit
+// exceeds their planned load. wanted is the sum of those excesses.
 func (a *allotments) urgent(wanted float64) float64 {
 	return min(0.95, ratio(wanted, floats.Sum(a.free)))
 }
@@ -75,9 +80,10 @@ func (a *allotments) allot(s *source, j int, all backendTotals, urgent float64) 
 	return a.kept[j]*s.planned[j] + weight*a.free[j]
 }
 
-// reserve computes free and kept. A source that has stopped reporting may still be sending behind a
-// partition, so it keeps its last allotments. A source that never reported is assumed to split by
-// capacity.
+// reserve computes a.free and a.kept for each backend, after setting aside capacity for the sources
+// that are not reporting. Such a source may still be sending from behind a partition, so it keeps
+// its last allotments. A source that has never reported is assumed to split its traffic in
+// proportion to the backends' capacities.
 func (a *allotments) reserve(c *cluster) {
 	var limits float64
 	for i := range c.sources {

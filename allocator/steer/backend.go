@@ -3,14 +3,17 @@ package steer
 import "math"
 
 const (
-	// DefaultQueue is the queueing delay at half load of a backend that states none.
+	// DefaultQueue is the value of Backend.Queue, the queueing delay at half load in seconds, that
+	// is used if the field is 0.
 	DefaultQueue = 0.005
 	// MaxUtilization is the part of the backends' capacity that may be admitted.
 	MaxUtilization = 0.90
-	// AllowedUtilization is the part of a backend's capacity that is divided into allotments.
+	// AllowedUtilization is the fraction of a backend's capacity that all traffic sources together
+	// may use.
 	AllowedUtilization = 0.95
-	// Knee is the utilization above which a price grows linearly, so that an overloaded backend has
-	// a finite price whose slope steers traffic away.
+	// Knee is the utilization above which a backend's price (its marginal delay) grows only
+	// linearly with load. An overloaded backend thus has a finite price, which still rises with
+	// load and so steers traffic away.
 	Knee = 0.98
 )
 
@@ -71,8 +74,9 @@ func (b Backend) LoadAt(price float64) float64 {
 	}
 }
 
-// curve returns load*Delay(load) and its first two derivatives. It continues as a parabola
-// below 0 and above the knee, so that the solvers see a strictly convex function everywhere.
+// curve returns load*Delay(load) and its first two derivatives. Below zero load and above the
+// utilization Knee, the function is extended as a parabola, so that it is strictly convex
+// everywhere, as the solvers require.
 func (b Backend) curve(load float64) (total, price, slope float64) {
 	within := min(max(load, 0), Knee*b.Capacity)
 	stretch, q := b.Capacity/(b.Capacity-within), b.queue()

@@ -7,29 +7,32 @@ import (
 )
 
 const (
-	// maxSoftness is the difference in cost over which a source's preference for a route falls by
-	// the factor e. With a hard choice, nodes whose views differ slightly would disagree on where
-	// all of a source's traffic goes.
+	// maxSoftness is the maximum temperature, in seconds, of the softmax by which a source chooses
+	// routes: a route that costs this much more is preferred less by the factor e. If sources chose
+	// only the cheapest route, nodes whose views differ slightly would disagree on where all of a
+	// source's traffic goes.
 	maxSoftness = 0.004
 	// cleared is the tolerance of the price search: the excess demand, as a fraction of a backend's
 	// capacity, at which it stops.
 	cleared = 1e-3
-	// negligible is the exponent beyond which a route gets no traffic.
+	// negligible is the softmax cutoff: a route gets no traffic if its cost exceeds the cheapest
+	// route's by this many times the softness.
 	negligible = 16
 )
 
-// market finds the equilibrium prices, at which the load that the sources choose for each backend
-// produces exactly that backend's price. They maximize the smoothed dual, which is concave and has
-// one variable for each backend.
+// market finds the equilibrium prices (marginal delays) of the backends. At these prices, the
+// sources choose routes so that the load on each backend produces exactly that backend's price. The
+// prices maximize the smoothed dual problem, which is concave and has one variable for each
+// backend.
 type market struct {
 	price, trial, step []float64
-	// fixed is the load that does not follow prices.
+	// fixed is, by backend, the load from senders that do not react to prices.
 	fixed []float64
 	// excess and curvature are the dual's gradient and negated Hessian at the last evaluation.
 	excess, curvature []float64
 	choice            []float64
-	// shed is the factor that scales the sources' rates down to the total that the allotments can
-	// carry.
+	// shed is the factor, at most 1, by which the sources' rates are scaled down so that their sum
+	// fits the backends' free capacity.
 	shed float64
 	// softness is the smoothing parameter of the last solution, see maxSoftness.
 	softness float64
@@ -83,7 +86,8 @@ func (m *market) solve(c *cluster, split []float64) {
 	}
 }
 
-// search takes damped Newton steps and reports whether the market cleared.
+// search improves the prices by damped Newton steps, and reports whether they reached equilibrium
+// within the tolerance.
 func (m *market) search(c *cluster, softness float64, steps int) bool {
 	value, worst := m.evaluate(c, m.price, softness)
 	for ; worst > cleared; steps-- {
@@ -145,8 +149,9 @@ func (m *market) evaluate(c *cluster, price []float64, softness float64) (value,
 	return value, worst
 }
 
-// choose writes a source's split at some prices and returns the soft minimum of its costs.
-// Routes of equal cost share by capacity.
+// choose writes to split the fraction of a source's traffic for each backend, as a softmax over
+// route delay plus backend price. Routes of equal cost share the traffic in proportion to capacity.
+// It returns the soft minimum of the route costs.
 func choose(split []float64, backends []Backend, delay, price []float64, softness float64) float64 {
 	minimum, sum := math.Inf(1), 0.0
 	for j, d := range delay {

@@ -6,13 +6,15 @@ import (
 	"slices"
 )
 
-// Method is a way in which a node finds its split. Allotments always come from the market.
+// Method is the algorithm by which a node splits its traffic over the backends. It does not affect
+// the maximum rates (Plan.Allotment), which always come from the solution of method Market.
 type Method int
 
 const (
-	// Price moves the split towards the routes that are cheaper at the reported loads. A node uses
-	// Market instead for its first step, for one step when sources, routes or capacities change or
-	// the split exceeds an allotment, and always with more than 50 sources.
+	// Price moves the node's traffic gradually towards the routes that are cheaper at the reported
+	// loads. A node falls back to Market for a single step when it starts, when sources, routes or
+	// capacities change, and when its traffic to a backend exceeds its allotment. With more than 50
+	// sources it always uses Market.
 	Price Method = iota
 	// Market solves the entire cluster's problem and takes this node's part of the solution.
 	Market
@@ -30,7 +32,8 @@ const (
 	DefaultExplore = 0.005
 	// manySources is the number of sources above which the steps of method Price are too small.
 	manySources = 50
-	// capacityJump is the relative change of a capacity in one tick that triggers method Market.
+	// capacityJump is the relative change in a backend's capacity, within one tick, that makes a
+	// node use method Market for that tick.
 	capacityJump = 0.1
 	// usedRoute is the minimum fraction of a source's traffic at which a route counts for
 	// Plan.Spread.
@@ -44,8 +47,9 @@ type Plan struct {
 	Split []float64
 	// Allotment is the highest rate that the node may send to each backend.
 	Allotment []float64
-	// Order lists the reachable backends, cheapest first. Traffic above an allotment goes to
-	// the first one with allotment left, and is refused if there is none.
+	// Order lists the reachable backends, cheapest first. Traffic that exceeds a backend's
+	// Allotment goes to the first listed backend that is still below its own, and is refused if
+	// there is none.
 	Order []int
 	// Load is the load from all sources, and Price the price at that load.
 	Load, Price []float64
@@ -58,7 +62,8 @@ type Plan struct {
 	Method Method
 }
 
-// Route divides a rate by the plan, writes each backend's part, and returns the rest.
+// Route divides rate over the backends according to the plan, and writes each backend's part to
+// into. It returns the rate that fits no backend's allotment.
 func (p *Plan) Route(rate float64, into []float64) (refused float64) {
 	if len(p.Order) == 0 {
 		refused = rate
@@ -85,7 +90,8 @@ type Node struct {
 	history    ownHistory
 	market     market
 	allotments allotments
-	// split is the plan's split before exploration, and target is scratch space.
+	// split is the fraction of traffic for each backend, before the Explore traffic is added.
+	// target is scratch space.
 	split, target []float64
 	plan          Plan
 }
@@ -133,7 +139,8 @@ func (p *Plan) follow(split []float64, explore float64) {
 	}
 }
 
-// outgrown reports whether the split no longer fits into the allotments.
+// outgrown reports whether the current split would send more to some backend than this node's
+// allotment there.
 func (n *Node) outgrown() bool {
 	rate := n.cluster.sources[n.cluster.self].Rate
 	for j, f := range n.split {

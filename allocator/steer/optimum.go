@@ -6,7 +6,8 @@ import (
 	"gonum.org/v1/gonum/floats"
 )
 
-// Solution is a flow with a certificate: the least possible total is between Bound and Total.
+// Solution is an assignment of traffic to routes, with bounds on its quality: the minimum possible
+// total delay lies between Bound and Total.
 type Solution struct {
 	Flow         [][]float64
 	Total, Bound float64
@@ -36,9 +37,11 @@ func (p *Problem) Optimum() (Solution, error) {
 	if s.Total == 0 {
 		return s, nil
 	}
-	// The gap can close while marginal costs still differ, so ten rounds always run.
+	// The gap between Total and Bound can close while the routes' marginal costs still differ, so
+	// always run at least ten rounds.
 	for round := 0; round < 10 || round < 20 && s.Gap() > wantedGap; round++ {
-		// With the curvature of the previous weight, the first step follows the central path.
+		// Use the previous barrier weight for the curvature of the first Newton step, so that the
+		// step follows the central path.
 		curved := b.weight
 		b.weight /= 10
 		for step := 0; step < 100 && b.direction(curved) && b.advance(); step++ {
@@ -84,8 +87,9 @@ func (b *barrier) direction(curved float64) bool {
 				gradient[j], compliance[j] = price+prices[j]-b.weight/x, 1/(slope+curved/(x*x))
 			}
 		}
-		// Only differences matter. Keeping the numbers small, and summing over pairs of routes,
-		// prevents a huge compliance from amplifying a rounding error.
+		// Only the differences between gradients matter, so shift them towards zero. Small numbers,
+		// and summing over pairs of routes, keep a huge compliance (inverse curvature) from
+		// amplifying a rounding error.
 		floats.AddConst(-gradient[floats.MaxIdx(compliance)], gradient)
 		sum := floats.Sum(compliance)
 		for j := range n {
@@ -115,8 +119,9 @@ func (b *barrier) direction(curved float64) bool {
 	return true
 }
 
-// advance moves as far as the objective falls, and reports whether another step is worthwhile.
-// It compares slopes, because near the optimum the values differ by less than their rounding.
+// advance does a line search along the Newton direction, moves the flow by the resulting step, and
+// reports whether another step is worthwhile. The search compares the objective's slopes rather
+// than its values, because near the optimum the values differ by less than their rounding error.
 func (b *barrier) advance() bool {
 	length, fall := 1.0, 0.0
 	for i, row := range b.flow {

@@ -2,17 +2,22 @@ package steer
 
 import "gonum.org/v1/gonum/floats"
 
-// byLoad is the fraction of a source's weight at a backend that is proportional to its load there.
-// The rest is proportional to its total rate, which lets it start to use a new route.
+// byLoad is the fraction of a source's weight at a backend (see followPrices) that is proportional
+// to the source's load on that backend. The rest of the weight is proportional to the source's
+// total rate, so that a source with no load on a backend can still start to use it.
 const byLoad = 0.8
 
-// followPrices moves the split towards the best response to the reported loads.
+// followPrices moves this node's traffic split towards its best response to the reported backend
+// loads.
 //
-// If every source took prices as fixed, all would move to the cheapest backend at once. So a
-// source of weight w assumes that a backend's load changes by 1/w times its own change. A
-// backend's weights sum to at most 1, so by convexity the sources together minimize an upper
-// bound of the total delay, which therefore cannot rise. With rows that are k ticks old, a
-// source reacts k+1 times to the same loads, and takes that fraction of the step.
+// If every source took the backends' prices as fixed, all would move to the cheapest backend at
+// once. So each source has a weight w at each backend, and assumes that the backend's load changes
+// by 1/w times the source's own change. The weights at a backend sum to at most 1. By convexity,
+// the sources together then minimize an upper bound of the total delay, so the total delay cannot
+// rise.
+//
+// If the reports are k ticks old, a source reacts k+1 times to the same loads, so it takes only
+// 1/(k+1) of the step each time.
 func (n *Node) followPrices() {
 	c, p := &n.cluster, &n.plan
 	own := c.sources[c.self]

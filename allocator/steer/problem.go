@@ -131,8 +131,8 @@ func (p *Problem) Costs(flow [][]float64) [][]float64 {
 	return costs
 }
 
-// Used reports whether a source's route with the rate x counts as used. The solvers never reach
-// exactly 0, so a route counts only above a thousandth of the source's rate.
+// Used reports whether a route on which the source sends the rate x counts as used. The solvers
+// never produce a rate of exactly 0, so x must exceed a thousandth of the source's total rate.
 func (p *Problem) Used(source int, x float64) bool { return x > p.Rate[source]/1000 }
 
 // Wardrop measures how far a flow is from the optimum, for the worst source and relative to

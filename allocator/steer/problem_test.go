@@ -39,7 +39,8 @@ func generate(seed uint64, sources, backends int, load float64, links bool) *Pro
 	return p
 }
 
-// eachProblem checks a law on seeded problems of up to 12 x 6, at loads from 0.1 to 0.9.
+// eachProblem checks a property on random problems with fixed seeds, of up to 12 sources and 6
+// backends, at utilizations from 0.1 to 0.9.
 func eachProblem(t *testing.T, count int, links bool, law func(p *Problem)) {
 	t.Helper()
 	if testing.Short() {
@@ -152,7 +153,8 @@ func TestTheCertificateCloses(t *testing.T) {
 	}
 }
 
-// disturbed iterates from near the optimum and returns the factor by which the gap has changed.
+// disturbed perturbs the optimal flow slightly and runs Problem.Iterate from there. It returns the
+// factor by which the distance from the optimum has changed, and the final flow.
 func disturbed(p *Problem, s Solution, stale int, step float64) (float64, [][]float64) {
 	flow := p.ByCapacity()
 	for i, row := range flow {

@@ -8,18 +8,19 @@ import (
 
 // Source is the latest report from one source of traffic.
 type Source struct {
-	// Rate is the traffic that the source has to place. It counts as at least the sum of Load.
+	// Rate is the total traffic that the source has to send. If it is less than the sum of Load,
+	// that sum is used instead.
 	Rate float64
 	// Limit is the maximum rate that the source may admit, or 0 if that is unknown.
 	Limit float64
-	// Load is the rate that it sends to each backend, or nil if that is unknown.
+	// Load is the rate that the source currently sends to each backend, or nil if that is unknown.
 	Load []float64
 	// Delay is the unloaded delay of each of the source's routes, +Inf for a route that is down, or
 	// nil if unknown. A node passes its own delays as it published them, so that all nodes solve
 	// the same problem.
 	Delay []float64
-	// Silent marks a source that has not reported for several ticks. Its last allotment stays
-	// reserved, unless it has neither a Limit nor a Rate.
+	// Silent marks a source that has not reported for several ticks. The backend capacity last
+	// allotted to it stays reserved, unless its Limit and Rate are both 0.
 	Silent bool
 }
 
@@ -39,10 +40,11 @@ type View struct {
 // source is a Source whose numbers have been sanitized.
 type source struct {
 	Source
-	// followsPrices is set if the source can be expected to react to prices.
+	// followsPrices is set if the source is expected to move its traffic to cheaper backends: it is
+	// reporting, and has a known usable route.
 	followsPrices bool
-	// bid is the source's rate as the market solver sees it, and planned is the resulting load by
-	// backend.
+	// bid is the source's total rate as input to the equilibrium solver (type market), and planned
+	// is the load that the solution puts on each backend.
 	bid     float64
 	planned []float64
 	// want is how much the source may admit beyond its planned load.
@@ -72,7 +74,8 @@ func newCluster(sources, backends int) cluster {
 	return c
 }
 
-// read copies a view, and reports whether a source or one of the node's routes came or went.
+// read copies and sanitizes a View. It reports whether any source started or stopped following
+// prices, or one of this node's routes went down or came up.
 func (c *cluster) read(v View) (changed bool) {
 	c.self, c.stale, c.rate = v.Self, sanitize(v.Stale), 0
 	for j, b := range v.Backends {

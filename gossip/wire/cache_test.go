@@ -70,8 +70,8 @@ func TestRowsWithEqualContentShareTheirSections(t *testing.T) {
 	if third := read(asks); &third.Sections[0] == &first.Sections[0] || third.Sections[0].Demand[0] != ledger.DemandGrain {
 		t.Error("a row that asks for more shares what one before said")
 	}
-	// Loans and releases also depend on the row's refs and seq, so equal bytes do not imply equal
-	// sections.
+	// How loans and releases decode also depends on the row's node list and sequence number, so
+	// rows that have them must not share sections even if the bytes are equal.
 	lends := *fullRow(22)
 	lends.Seq += 5
 	a := read(lends)

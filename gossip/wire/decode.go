@@ -18,8 +18,8 @@ type Message struct {
 	Digest uint64
 	// ID is set for KindEpoch and KindEpochWanted.
 	ID ledger.EpochID
-	// Epoch is set by the last missing part of a KindEpoch. It stays nil for
-	// other parts and for an epoch that is known already.
+	// Epoch is set for the KindEpoch packet that completes a config epoch, which is sent in several
+	// parts. It is nil for the other parts, and for an epoch that is already known.
 	Epoch *EpochBody
 	// Parcel is set for KindParcel.
 	Parcel *Parcel
@@ -43,11 +43,13 @@ type Decoder struct {
 	cells   []allocator.Rate // preallocated space for the demand of the row being decoded
 	names   refCache
 	parts   assemblies
-	learned int                              // names added to the directory, at most MaxLearned
-	cache   map[ledger.NodeID]cachedSections // by publisher: the sections of the newest row decoded, at most MaxPacket each
+	learned int // names added to the directory, at most MaxLearned
+	// By publisher: the decoded sections of its newest row, if their encoding is at most MaxPacket
+	// bytes.
+	cache map[ledger.NodeID]cachedSections
 
 	// Scratch space for decoding one row.
-	ids    []ledger.NodeID // by ref
+	ids    []ledger.NodeID // maps the row's node indices (refs) to node IDs
 	width  int             // length of the directory after the row's new names are added
 	extras [][]byte        // slices of the packet
 	short  bool            // the row's amounts use the compact encoding of deltas

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// base reads a delta's base, as its distance from the row's sequence number.
+// base reads the field that identifies a delta's base row, as the difference between seq and the
+// base row's sequence number. If needed is set, 0 (no base) is an error.
 func (r *reader) base(seq uint64, needed bool) uint64 {
 	base := r.uint(MaxValue, "base")
 	if base == 0 && needed || base >= max(seq, 1) {
@@ -80,21 +81,22 @@ func (d *Decoder) stale(row *ledger.Row) bool {
 	return m != nil && m.Inc == row.Inc && m.Seq >= row.Seq
 }
 
-// baseOf returns a row to which the delta can be applied: the publisher's newest merged row, if it
-// has the same incarnation and epoch, and is neither older than the delta's base nor newer than the
-// delta.
+// baseOf returns the row to which a delta can be applied, which is the publisher's newest merged
+// row. That row must have the delta's incarnation and config epoch, and must be at least as new as
+// the base row that the delta names. Otherwise baseOf returns an error.
 func (d *Decoder) baseOf(row *ledger.Row, f *rowFrame) (*ledger.Row, error) {
 	m := d.mergedOf(row)
 	lost := &LostBaseError{Node: row.Node, Inc: row.Inc, Base: row.Seq - f.base, Seq: row.Seq}
 	switch {
-	case int(row.Node) >= d.dir.Len(): // a rejected row adds no name to the directory
+	// The publisher is not in the directory, and a rejected row does not add it, so it has no ID.
+	case int(row.Node) >= d.dir.Len():
 		lost.Node = -1
 		return nil, lost
 	case m == nil || m.Inc < row.Inc:
 		return nil, lost
 	case m.Inc > row.Inc:
 		return nil, StaleError{}
-	case m.Epoch != row.Epoch: // sections are in the order of the epoch
+	case m.Epoch != row.Epoch: // a delta cannot be applied across epochs, because each epoch orders the sections differently
 		return nil, lost
 	case m.Seq < lost.Base:
 		lost.Have = m.Seq

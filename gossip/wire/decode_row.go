@@ -28,8 +28,9 @@ type rowFrame struct {
 	tagged      []byte
 }
 
-// row decodes a row: it reads the fields, resolves the refs, then decodes the binary fields. It
-// stores an inline vector and adds new names to the directory only if the entire row is valid.
+// row decodes a gossip row in three steps: it reads the msgpack fields, translates the row's node
+// indices (refs) to IDs, and decodes the binary fields. Only if the entire row is valid does it
+// store the incarnation vector that the packet carries, and add new names to the directory.
 func (d *Decoder) row(r *reader, h Header, fields int) (*ledger.Row, error) {
 	f := d.frame(r, h, fields)
 	if err := r.err(); err != nil {
@@ -163,8 +164,9 @@ func (d *Decoder) readExtras(r *reader) {
 	}
 }
 
-// resolve fills d.ids. Names that the directory lacks get the IDs that it would assign next; learn
-// adds them once the row has been validated.
+// resolve fills d.ids, which maps the row's node indices to node IDs. A name that is not yet in the
+// directory provisionally gets the ID that the directory would assign to it. learn adds such names
+// once the row has been validated.
 func (d *Decoder) resolve(n *refTable) error {
 	d.ids = append(d.ids[:0], n.ids...)
 	next := d.dir.Len()
@@ -186,8 +188,9 @@ func (d *Decoder) resolve(n *refTable) error {
 	return nil
 }
 
-// learn adds the row's new names to the directory. A name outside the membership rosters comes from
-// an epoch that this node never saw, and rule "wait-set" needs it.
+// learn adds the row's new node names to the directory. Such a name belongs to a member of a config
+// epoch that this node never received. The ledger must know it, because it may have to wait for
+// that node's acknowledgement (rule "wait-set").
 func (d *Decoder) learn(n *refTable) error {
 	before := d.dir.Len()
 	for k, name := range d.extras {
@@ -249,12 +252,13 @@ func heardOf(seq, inc, code uint64) (h ledger.Heard, ok bool) {
 
 func (d *Decoder) unknownVector(node ledger.NodeID, digest uint64) error {
 	if int(node) >= d.dir.Len() {
-		node = -1 // a rejected row adds no name to the directory
+		node = -1 // the publisher is not in the directory, and a rejected row does not add it, so it has no ID
 	}
 	return &UnknownVectorError{Node: node, Digest: digest}
 }
 
-// wait decodes the row's wait set into row.Extra, in the order of refs.
+// wait decodes the row's wait set (the nodes that must acknowledge its config epoch) into
+// row.Extra. The set is run-length encoded over the row's node indices.
 func (d *Decoder) wait(row *ledger.Row, b []byte) error {
 	r := reader{b: b}
 	for ref := 0; r.left() > 0 && r.why == ReasonNone; {
@@ -287,8 +291,9 @@ func (d *Decoder) amount(r *reader, field string) allocator.Rate {
 	return allocator.Rate(v << shift)
 }
 
-// cachedSections are the decoded sections of a row without loans or caps (releases). Such sections
-// do not depend on the row's names or sequence number, so equal bytes mean equal sections.
+// cachedSections holds the encoded and the decoded budget sections of a row that has no loans or
+// releases. Without those, decoding does not depend on the row's node names or sequence number, so
+// a later row with the same bytes can reuse the result.
 type cachedSections struct {
 	bytes    []byte
 	sections []ledger.Section

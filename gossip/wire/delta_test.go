@@ -351,8 +351,8 @@ func TestACopyHasTheSizeOfARowOfTwo(t *testing.T) {
 	}
 }
 
-// deltaRow is the fields of a delta by node 1 of three, whose base has two
-// sections of two classes.
+// deltaRow returns the fields of a delta packet with the given changes, sent by node 1 of three.
+// The delta's base row has two budgets of two classes each.
 func deltaRow(changes []byte) []any {
 	return append(append(goodRow()[:atSections:atSections], changes), uint64(4))
 }

@@ -148,8 +148,9 @@ const (
 	// IPv6 MTU) minus IP, UDP, label, encryption, MAC and the frame around a packet, with names of
 	// up to 30 bytes.
 	MaxPacket = 1100
-	// MaxDelta is the target maximum size of a delta, in bytes. With frame, encryption and label,
-	// it makes a datagram of 1000 bytes.
+	// MaxDelta is the size in bytes that the encoder tries not to exceed for a delta (a row sent as
+	// its changes since an earlier row). With frame, encryption and label, that makes a datagram of
+	// 1000 bytes.
 	MaxDelta = 920
 	// MaxLong is the maximum size in bytes of any packet. A packet above MaxPacket must be sent by
 	// stream.
@@ -166,8 +167,8 @@ const (
 	MaxNodes  = 4096
 	MaxExtras = 256
 	MaxRefs   = 2*MaxNodes + MaxExtras
-	// MaxLearned bounds the names that a decoder adds to the directory from
-	// rows alone. Config epochs are not counted.
+	// MaxLearned is the maximum number of node names that a decoder adds to the directory because
+	// rows mention them. Names that come from config epochs do not count.
 	MaxLearned = 1024
 	// MaxClasses bounds the classes of a budget, MaxSections the budgets of a row.
 	MaxClasses  = 64

@@ -24,7 +24,7 @@ type Encoder struct {
 	out *msgpack.Encoder // into buf
 
 	// Scratch space for encoding one row.
-	extras   []ledger.NodeID // sorted by name; refs after the epoch's names
+	extras   []ledger.NodeID // nodes that the row mentions but its epoch does not list, sorted by name
 	incs     []byte
 	heard    []byte
 	wait     []byte
@@ -43,8 +43,8 @@ type vectorState struct {
 	rows   uint64
 }
 
-// A changed incarnation vector is sent with the next few rows, in case some are lost, and then
-// periodically, for nodes that have joined since.
+// An incarnation vector that has changed is sent with the next freshRows rows, in case some are
+// lost. After that it is sent with every repeatRows-th row, for nodes that have joined since.
 const (
 	freshRows  = 3
 	repeatRows = 16
@@ -59,8 +59,9 @@ func NewEncoder(root uint64, dir *ledger.Directory, vectors *Vectors) *Encoder {
 	return e
 }
 
-// SetLimit sets the size in bytes, at most MaxDelta, up to which deltas also repeat older changes.
-// The changes since the previous row are always sent.
+// SetLimit sets the target size of a delta in bytes, at most MaxDelta. A delta always has the
+// changes since the previous row. As far as this size allows, it also repeats older changes, so
+// that receivers that missed some rows can still apply it.
 func (e *Encoder) SetLimit(bytes int) { e.limit = min(bytes, MaxDelta) }
 
 // SetRoot sets the cluster's root hash, for a node that did not have it at startup.

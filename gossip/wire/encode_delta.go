@@ -7,20 +7,21 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// history records in which of this node's rows each part of each section last changed.
+// history is the state for encoding deltas. For each field of each budget's section, it records the
+// row of this node in which the field last changed.
 type history struct {
 	last    *ledger.Row
 	seq     uint64       // of last
 	first   uint64       // seq of the first row of this incarnation and epoch
 	changed []changeSeqs // by section
-	seqs    []uint64     // of the rows before last, ascending: the possible bases of a delta
+	seqs    []uint64     // sequence numbers of the rows before last, ascending; a delta can be based on any of them
 }
 
 // changeSeqs holds the sequence numbers of the rows in which each part of a section last changed.
 type changeSeqs struct{ ceiling, demand, loans, caps uint64 }
 
-// historyMax is how many rows back a delta's base may be: 12 s of ticks. A peer that has missed
-// more requests the row.
+// historyMax is how many rows back a delta's base row may be, which is about 12 s at the default
+// tick. A peer that has missed more rows than that requests the current row from the publisher.
 const historyMax = 64
 
 // note records this node's next row. A row of another incarnation or epoch, or one that is out of
@@ -111,9 +112,9 @@ func (e *Encoder) putChanges(r *ledger.Row, n *refTable, self int, base uint64) 
 	return nil
 }
 
-// tryFullRow writes the row with all sections and reports whether it fits in a datagram. It skips a
-// row that is certainly too large. Without a base for a delta, it always writes the row and returns
-// true.
+// tryFullRow tries to encode r with all its sections, and reports whether the packet fits in a
+// datagram. If the row is certainly too large, it returns false without encoding it. If there is no
+// earlier row on which to base a delta, it encodes the row whatever its size, and returns true.
 func (e *Encoder) tryFullRow(r *ledger.Row, n *refTable, self int, digest uint64) (fits bool, err error) {
 	alone := len(e.history.seqs) == 0
 	minimum := len(e.heard)
@@ -130,8 +131,9 @@ func (e *Encoder) tryFullRow(r *ledger.Row, n *refTable, self int, digest uint64
 	return alone || e.buf.Len() <= MaxPacket, nil
 }
 
-// oldestBase encodes a delta from the oldest base row for which write returns a size within the
-// limit. A newer base never gives a larger packet, so it uses binary search.
+// oldestBase encodes r as a delta from the oldest earlier row that keeps the packet within e.limit.
+// write encodes the packet and returns its size. A newer base row never gives a larger packet, so
+// oldestBase uses binary search.
 func (e *Encoder) oldestBase(r *ledger.Row, n *refTable, self int, write func() int) error {
 	low, high := 0, len(e.history.seqs)-1 // falls back to the newest base if none fits
 	for {
@@ -151,10 +153,13 @@ func (e *Encoder) oldestBase(r *ledger.Row, n *refTable, self int, write func() 
 	}
 }
 
-// Repair encodes this node's newest row for a peer that has row have of incarnation inc: as a delta
-// from that row, or in full. The packet is valid until the next call. If it is over MaxPacket, send
-// it by stream. It is nil if no row was encoded yet or the peer is up to date. The caller limits
-// how often it responds.
+// Repair encodes this node's newest row for a peer that has requested it. inc and have are the
+// incarnation and sequence number of the newest row that the peer has from this node. The result is
+// a delta from that row if possible, and otherwise the full row. It is nil if no row was encoded
+// yet or the peer is up to date.
+//
+// The packet is valid until the next call. If it is over MaxPacket, send it by stream. The caller
+// limits how often it responds.
 func (e *Encoder) Repair(ep *ledger.Epoch, inc, have uint64) ([]byte, error) {
 	h := &e.history
 	r := h.last
@@ -199,9 +204,10 @@ func (e *Encoder) StartCopies(r *ledger.Row, ep *ledger.Epoch) error {
 	return nil
 }
 
-// Copy returns the copy of the row for one peer, valid until the next call. Send a copy over
-// MaxPacket by stream. The result is nil for a peer that is a member of neither the epoch nor its
-// parent; such a peer gets the row itself.
+// Copy returns the row passed to StartCopies, encoded for one peer: it carries only the
+// acknowledgement of that peer's rows. The packet is valid until the next call. If it is over
+// MaxPacket, send it by stream. The result is nil for a peer that is a member of neither the row's
+// config epoch nor its parent; send such a peer the ordinary row.
 func (e *Encoder) Copy(to ledger.NodeID) []byte {
 	r, ref := e.copied.row, e.copied.names.ref(to)
 	if ref < 0 {

@@ -57,8 +57,9 @@ func (e *Encoder) Row(r *ledger.Row, ep *ledger.Epoch) (packet []byte, extra [][
 	return limited(packet, extra)
 }
 
-// limited returns the result of [Encoder.Row] for a packet, with a TooLargeError if it exceeds
-// MaxPacket or MaxLong.
+// limited checks the size of an encoded row. Over MaxLong it returns only a TooLargeError. Over
+// MaxPacket it returns the packets together with a TooLargeError, since they can still be sent by
+// stream.
 func limited(packet []byte, extra [][]byte) ([]byte, [][]byte, error) {
 	switch size := len(packet); {
 	case size > MaxLong:
@@ -69,9 +70,9 @@ func limited(packet []byte, extra [][]byte) ([]byte, [][]byte, error) {
 	return packet, extra, nil
 }
 
-// Whole encodes any node's row with all its sections, and with its incarnation vector if the
-// cluster is small. It is for a push/pull state, whose receiver may have no earlier data. The
-// packet is valid until the next call, and may be over MaxPacket.
+// Whole encodes any node's row in full, never as a delta, and includes the row's incarnation vector
+// if the cluster is small. It is meant for the state of a memberlist push/pull, whose receiver may
+// have no earlier rows. The packet is valid until the next call, and may be over MaxPacket.
 func (e *Encoder) Whole(r *ledger.Row, ep *ledger.Epoch) ([]byte, error) {
 	names, self, err := e.prepare(r, ep)
 	if err != nil {
@@ -98,8 +99,8 @@ func (e *Encoder) writeLong(r *ledger.Row, self int, inline bool) ([]byte, error
 	return e.buf.Bytes(), nil
 }
 
-// inlineMax is the maximum size in bytes of an incarnation vector that is repeated in each row of a
-// push/pull state: 64 names.
+// inlineMax is the maximum size in bytes of an incarnation vector that [Encoder.Whole] includes in
+// a row. It is enough for 64 nodes.
 const inlineMax = 64 * 8
 
 // vectorOf returns the digest of the row's incarnation vector, and whether the vector must be sent
@@ -155,7 +156,8 @@ func (e *Encoder) prepare(r *ledger.Row, ep *ledger.Epoch) (n *refTable, self in
 	return n, self, e.putPressures(r)
 }
 
-// gatherExtras collects the names the row mentions that the epoch does not.
+// gatherExtras collects in e.extras the nodes that the row mentions but that are in neither its
+// config epoch nor the parent epoch. The packet must spell out their names.
 func (e *Encoder) gatherExtras(r *ledger.Row, n *refTable) error {
 	e.extras = e.extras[:0]
 	ok := e.mention(n, r.Node)
@@ -207,7 +209,8 @@ func (e *Encoder) mention(n *refTable, id ledger.NodeID) bool {
 	return true
 }
 
-// ref returns the ref of a node that the epoch lists or that was passed to mention.
+// ref returns the index by which the packet refers to a node. The node must be listed in the row's
+// config epoch or its parent, or be in e.extras.
 func (e *Encoder) ref(n *refTable, id ledger.NodeID) int {
 	if ref := n.ref(id); ref >= 0 {
 		return ref
@@ -215,7 +218,7 @@ func (e *Encoder) ref(n *refTable, id ledger.NodeID) int {
 	return len(n.ids) + slices.Index(e.extras, id)
 }
 
-// id returns the node ID of a ref.
+// id is the inverse of ref: it returns the node ID for an index used in the packet.
 func (e *Encoder) id(n *refTable, ref int) ledger.NodeID {
 	if ref < len(n.ids) {
 		return n.ids[ref]
@@ -241,7 +244,7 @@ func (e *Encoder) putHeard(r *ledger.Row, n *refTable) error {
 		}
 		e.heard = binary.AppendUvarint(e.heard, heardCode(r.Seq, h))
 		if h == (ledger.Heard{}) && id == r.Node {
-			h.Inc = r.Inc // so that all nodes of a stable cluster have the same vector
+			h.Inc = r.Inc // include the publisher's own incarnation, so that all nodes of a stable cluster have the same vector
 		}
 		e.incs = binary.BigEndian.AppendUint64(e.incs, h.Inc)
 	}
@@ -262,7 +265,7 @@ func heardCode(seq uint64, h ledger.Heard) uint64 {
 const (
 	heardNever       = 0 // the publisher has no record of the node
 	heardIncarnation = 1 // the incarnation is known, but no row of it was merged
-	heardRow         = 2 // this and higher codes: a merged row, by the distance of its seq from the publisher's
+	heardRow         = 2 // this and higher codes: a row was merged, and the code gives its seq relative to the publisher's
 )
 
 // zigzag returns the difference own - other of two numbers up to MaxValue as an
@@ -277,8 +280,9 @@ func unzigzag(own, code uint64) uint64 {
 	return own - (code>>1 ^ -(code & 1))
 }
 
-// putWait encodes the row's wait set as run lengths over the refs, alternately outside and inside
-// the set. The last run is inside.
+// putWait encodes the row's wait set (the nodes that must acknowledge its config epoch) as run
+// lengths over the node indices. Runs alternate between nodes outside and inside the set, and the
+// last run is inside.
 func (e *Encoder) putWait(r *ledger.Row, n *refTable) {
 	e.wait = e.wait[:0]
 	if len(r.Extra) == 0 {
@@ -302,7 +306,8 @@ func (e *Encoder) putWait(r *ledger.Row, n *refTable) {
 	}
 }
 
-// writeRow writes a row or a delta from the scratch.
+// writeRow writes the packet for a full row or, if e.base is set, for a delta. Its binary fields
+// must already be encoded in the scratch space.
 func (e *Encoder) writeRow(r *ledger.Row, self int, digest uint64, inline bool) {
 	tail := e.tailFields(r)
 	if e.base == 0 {
@@ -324,7 +329,8 @@ func (e *Encoder) writeRow(r *ledger.Row, self int, digest uint64, inline bool) 
 	e.writeTail(r, tail-2)
 }
 
-// startRow writes what every form of a row begins with, its sections included.
+// startRow writes the fields, up to and including the sections, with which full rows, deltas and
+// per-peer copies all begin.
 func (e *Encoder) startRow(r *ledger.Row, self int, k Kind, fields int) {
 	e.start(k, fields-headFields)
 	e.epochID(r.Epoch)
@@ -337,7 +343,8 @@ func (e *Encoder) startRow(r *ledger.Row, self int, k Kind, fields int) {
 	e.bin(e.sections)
 }
 
-// writeTail writes the first n of the fields that every form of a row ends with.
+// writeTail writes the first n of the optional fields wait, extras and clock, and then the pressure
+// and the extension fields if the row has them.
 func (e *Encoder) writeTail(r *ledger.Row, n int) {
 	if n > 0 {
 		e.bin(e.wait)
@@ -389,7 +396,7 @@ func marksOf(r *ledger.Row) (marks uint64) {
 	return marks
 }
 
-// Bits of marks.
+// Bits of a row's marks field.
 const (
 	markAcked      = 1
 	markRecovering = 2

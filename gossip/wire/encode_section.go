@@ -75,7 +75,8 @@ func appendDemand(b []byte, demand []allocator.Rate) ([]byte, error) {
 	return b, nil
 }
 
-// Bits of a section's shape.
+// Flag bits in the first varint (the shape) of an encoded section. The higher bits hold the number
+// of classes.
 const (
 	hasCaps  = 1
 	hasLoans = 2
@@ -114,12 +115,14 @@ func (e *Encoder) putAmount(a allocator.Rate) {
 	e.sections = binary.AppendUvarint(e.sections, v)
 }
 
-// amountShifts is the number of possible shifts (0 to 3 bytes) of an amount in a delta. Amounts up
-// to MaxValue still fit in 64 bits when multiplied by it.
+// amountShifts is the number of ways to encode a loan or release amount in a delta: with 0 to 3
+// low-order zero bytes omitted. The encoding multiplies the amount by amountShifts, which still
+// fits in 64 bits for amounts up to MaxValue.
 const amountShifts = 4
 
-// putPairs appends the pairs of the row seq, sorted by ref, since the order by NodeID differs
-// between nodes. It refuses a name that occurs twice or is the publisher's.
+// putPairs appends the loans or releases in e.pairs, for the row with sequence number seq. It sorts
+// them by the node's index in the packet (ref), because the order of NodeIDs differs between
+// processes. It returns an error if a node occurs twice or is the publisher.
 func (e *Encoder) putPairs(seq uint64, self int, field string) error {
 	slices.SortFunc(e.pairs, func(a, b pair) int { return cmp.Compare(a.ref, b.ref) })
 	e.sections = binary.AppendUvarint(e.sections, uint64(len(e.pairs)))

@@ -27,9 +27,9 @@ const (
 	ReasonDirectory     // the limit on names added to the directory is reached
 	ReasonTooLarge      // larger than may be sent or read
 	ReasonForeignRoot   // the packet belongs to another cluster
-	ReasonUnknownEpoch  // request the epoch
-	ReasonUnknownVector // request the incarnation vector
-	ReasonLostBase      // request the row
+	ReasonUnknownEpoch  // the row's config epoch is unknown; the receiver should request it
+	ReasonUnknownVector // the row's incarnation vector is unknown; the receiver should request it
+	ReasonLostBase      // the row on which a delta is based is missing; the receiver should request the current row
 	ReasonStale         // a row that was merged already
 	ReasonOther         // an error from another package
 	reasonEnd
@@ -117,8 +117,8 @@ func (e *UnknownVectorError) Error() string {
 // Reason returns ReasonUnknownVector.
 func (e *UnknownVectorError) Reason() Reason { return ReasonUnknownVector }
 
-// LostBaseError is a delta or copy whose base was not merged here. The receiver
-// treats the row as lost and sends [Encoder.RowWanted] to the publisher.
+// LostBaseError means that a row was sent as changes since an earlier (base) row that this node has
+// not merged. The receiver treats the row as lost and sends [Encoder.RowWanted] to the publisher.
 type LostBaseError struct {
 	Node      ledger.NodeID // the publisher
 	Inc       uint64

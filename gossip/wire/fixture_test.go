@@ -174,7 +174,8 @@ func decodeRow(t fataler, from, to *side, packet []byte) *ledger.Row {
 	return m.Row
 }
 
-// answer delivers to's request for a vector to from, and from's response to to.
+// answer delivers a request for an incarnation vector from the side "to" to the side "from", and
+// delivers the response back.
 func answer(t fataler, from, to *side, question []byte) {
 	t.Helper()
 	q, err := from.dec.Decode(question)

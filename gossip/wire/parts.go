@@ -19,8 +19,9 @@ type assemblyKey struct {
 	total  int // bytes
 }
 
-// Bounds on partly received values: their number, and their age, measured as the number of other
-// parts that have arrived since their last part.
+// Limits on the reassembly of values that arrive in several parts. maxAssemblies is the number of
+// incomplete values kept. An incomplete value may be dropped once maxAssemblyAge parts of other
+// values have arrived since its own last part.
 const (
 	maxAssemblies  = 16
 	maxAssemblyAge = 4096
@@ -85,7 +86,8 @@ func (a *assemblies) drop(as *assembly) {
 
 func partCount(total int) int { return (total + PartSize - 1) / PartSize }
 
-// partFits reports whether a part of n bytes belongs at offset of total bytes.
+// partFits reports whether offset and the length n are valid for one part of a value of total
+// bytes.
 func partFits(total, offset, n int) bool {
 	return offset%PartSize == 0 && offset < total && n == min(PartSize, total-offset)
 }

@@ -22,7 +22,7 @@ func TestPressureComesAndGoesInEveryFormOfARow(t *testing.T) {
 		for i, want := range [][]ledger.Pressure{nil, nil, somePressures, somePressures[1:], nil} {
 			r = next(r, rand.New(rand.NewPCG(1, 1)), 0)
 			r.Pressures = want
-			packet, extra, _ := from.enc.Row(r, ep) // the first of 200 budgets is too large for a datagram
+			packet, extra, _ := from.enc.Row(r, ep) // with 200 budgets, the first row is too large for a datagram
 			if kind == KindCopy {
 				if err := from.enc.StartCopies(r, ep); err != nil {
 					t.Fatal(err)

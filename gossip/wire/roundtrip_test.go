@@ -16,8 +16,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// world is two sides that have the same epoch, with different node IDs. Some of the names outside
-// the epoch are unknown to the receiver.
+// world is a sender and a receiver that have the same config epoch, but different IDs for the same
+// nodes. The receiver does not know some of the node names outside the epoch.
 type world struct {
 	from, to *side
 	ep       *ledger.Epoch
@@ -131,7 +131,7 @@ func TestRowsArriveAsTheyWereSent(t *testing.T) {
 	})
 }
 
-// A relay's copy of a decoded row, encoded again, means the same.
+// Encoding a decoded row again, as a relay may, must give a packet that decodes to an equal row.
 func TestWhatDecodesEncodesToAnEqualRow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := drawWorld(t)

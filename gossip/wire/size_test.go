@@ -61,7 +61,7 @@ func TestLargerRostersStayWithinADatagram(t *testing.T) {
 func TestEncodingARowDoesNotAllocate(t *testing.T) {
 	for _, n := range []int{22, 100, 330} {
 		e, r, ep := settled(t, n)
-		allocs := testing.AllocsPerRun(200, func() { // many repeats of the inline vector included
+		allocs := testing.AllocsPerRun(200, func() { // enough rows to include several periodic repeats of the incarnation vector
 			r.Seq++
 			if _, _, err := e.Row(r, ep); err != nil {
 				t.Fatal(err)

@@ -6,16 +6,16 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// writeTagged writes a row's extension fields as a msgpack str. The type distinguishes them from
-// the pressure field (a bin), which can then be omitted, and a short str has a header of only one
-// byte.
+// writeTagged writes a row's extension fields as a msgpack str. Using str rather than bin lets the
+// decoder tell them from the preceding pressure field, which is a bin and can therefore be omitted.
+// A short str also has a header of only one byte.
 func (e *Encoder) writeTagged(t ledger.Tagged) {
 	switch n := len(t); {
 	case n <= int(msgpcode.FixedStrMask):
 		e.buf.WriteByte(msgpcode.FixedStrLow | byte(n))
 	case n < 1<<8:
 		e.buf.Write([]byte{msgpcode.Str8, byte(n)})
-	default: // a longer value makes the packet too large anyway
+	default: // 16 bits of length are enough, because a longer value would exceed the maximum packet size
 		e.buf.Write([]byte{msgpcode.Str16, byte(n >> 8), byte(n)})
 	}
 	e.buf.Write(t)

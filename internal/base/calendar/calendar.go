@@ -64,7 +64,8 @@ func (s Spec) Load() (Calendar, error) {
 	return Calendar{s, zone}, nil
 }
 
-// Calendar is a loaded [Spec], and has the same zero value.
+// Calendar is a [Spec] with its time zone loaded. The zero value is UTC, with months that begin on
+// the first.
 type Calendar struct {
 	spec Spec
 	zone *time.Location // nil for UTC

@@ -9,17 +9,18 @@ import "net/netip"
 // assigned to a site.
 const DefaultBits = 64
 
-// Unwrap returns the IPv4 address embedded in an IPv6 address, or else the address itself. Without
-// unwrapping, all clients behind one NAT64 translator would share a /64, and one 6to4 host would
-// have 65,536 of them.
+// Unwrap returns the IPv4 address embedded in an IPv6 address, or else the address itself. IPv6
+// clients are identified by their /64 prefix. Without unwrapping, all clients behind one NAT64
+// translator would count as one client, and one 6to4 host could pose as 65,536 clients.
 func Unwrap(a netip.Addr) netip.Addr {
 	if a = a.Unmap(); !a.Is6() {
 		return a
 	}
 	b := a.As16()
 	switch {
-	// NAT64 has a well-known prefix (RFC 6052), and 64:ff9b:1::/48 for local use (RFC 8215). In the
-	// latter, the zeros show that the translator's prefix is a /96; other lengths place the address elsewhere.
+	// NAT64 uses the well-known prefix 64:ff9b::/96 (RFC 6052), or a prefix within 64:ff9b:1::/48
+	// (RFC 8215). The latter is unwrapped only if bytes 8 to 11 are zero, which shows that the
+	// prefix is a /96. Other prefix lengths put the IPv4 address elsewhere.
 	case [12]byte(b[:12]) == [12]byte{0, 0x64, 0xff, 0x9b},
 		[6]byte(b[:6]) == [6]byte{0, 0x64, 0xff, 0x9b, 0, 1} && [4]byte(b[8:12]) == [4]byte{}:
 		return netip.AddrFrom4([4]byte(b[12:]))

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// BootError is the maximum difference between a reading extrapolated from the CPU counter and a
-// full reading of the OS clock: the rate error over anchorSpan, plus a preemption.
+// BootError is the maximum difference between a time extrapolated from the CPU counter and the time
+// that the OS clock would return. It covers the counter's rate error over one extrapolation period
+// (anchorSpan), plus a preemption.
 const BootError = 2 * time.Microsecond
 
 const (
@@ -26,12 +27,14 @@ const (
 	// maximum slew.
 	agreeBits = 10
 
-	// Extrapolation deliberately runs slow by 1/2^slowBits, so that it rarely overtakes the next
-	// full reading. If it does, it runs slow by 1/2^slewBits until it is behind again.
+	// Extrapolation from the CPU counter deliberately runs slow by the fraction 1/2^slowBits, so
+	// that it rarely gets ahead of the OS clock. If it does get ahead, it runs slow by the larger
+	// fraction 1/2^slewBits until it is behind again.
 	slowBits, slewBits = 13, 9
 
-	// deviationMax is how far a full reading may be from the counter's prediction, in
-	// nanoseconds, beyond the tolerance of the rate.
+	// deviationMax is how far, in nanoseconds, the OS clock may differ from the time predicted by
+	// the CPU counter, in addition to the rate tolerance (agreeBits). A larger difference triggers
+	// recalibration.
 	deviationMax = int64(10 * time.Microsecond)
 )
 
@@ -39,11 +42,11 @@ const (
 // are extrapolated. It is immutable.
 type anchor struct {
 	ticks uint64 // the counter's value
-	span  uint64 // ticks for which extrapolation is valid; 0 means full readings only
+	span  uint64 // number of counter ticks for which extrapolation is valid; 0 means always read the OS clock
 	boot  int64  // the clock reading at ticks; later readings are never lower
 	mult  uint64 // nanoseconds per tick for extrapolation, with 32 fraction bits
 
-	counts   bool   // the counter may be used
+	counts   bool   // the CPU counter is reliable on this machine, and may be used once calibrated
 	rate     uint64 // measured nanoseconds per tick, with 32 fraction bits; 0 if unmeasured
 	from     uint64 // counter value at the start of the rate measurement
 	fromBoot int64  // clock reading at the start of the rate measurement; 0 if not started
@@ -65,7 +68,8 @@ func (b *Boot) renew() int64 {
 		before, t, after := b.bracketedRead(old.rate)
 		n := old.follow(before, after, t)
 		if b.anchor.CompareAndSwap(old, n) {
-			// An anchor that starts extrapolation is slightly ahead of t.
+			// The first anchor after calibration is set slightly ahead of t. Return the later time,
+			// so that readings never decrease.
 			return max(n.boot, t)
 		}
 		if a := b.anchor.Load(); a.span > 0 {
@@ -76,8 +80,8 @@ func (b *Boot) renew() int64 {
 	}
 }
 
-// bracketedRead takes a full reading between two CPU counter reads. It retries if it was preempted
-// in between.
+// bracketedRead reads the OS clock between two reads of the CPU counter. It retries if the two
+// counter values are so far apart that the goroutine was probably preempted.
 func (b *Boot) bracketedRead(rate uint64) (before uint64, t int64, after uint64) {
 	for range measureTries {
 		before = b.ticksInOrder()
@@ -90,11 +94,12 @@ func (b *Boot) bracketedRead(rate uint64) (before uint64, t int64, after uint64)
 	return before, t, after
 }
 
-// follow returns the anchor that succeeds a, given a full reading t taken between the counter
-// values before and after. It returns a itself if nothing changes.
+// follow returns the next anchor (the base for extrapolating from the CPU counter), given an OS
+// clock reading t that was taken between the counter values before and after. It returns the
+// receiver itself if nothing changes.
 //
-// It pairs t with the later counter value, so that extrapolated readings never run ahead. They lag
-// by at most the time that reading t took.
+// It pairs t with the later counter value, so that extrapolated times never run ahead of the OS
+// clock. They lag by at most the time that reading the OS clock took.
 func (a *anchor) follow(before, after uint64, t int64) *anchor {
 	if a.span == 0 {
 		return a.calibrate(before, after, t)
@@ -139,7 +144,8 @@ func (a *anchor) calibrate(before, after uint64, t int64) *anchor {
 	}
 	n.ticks, n.mult = after, slower(r, slowBits)
 	n.span, _ = bits.Div64(uint64(anchorSpan)>>32, uint64(anchorSpan)<<32, r)
-	// Start above any full reading that another goroutine is taking concurrently.
+	// Start the extrapolation later than any OS clock reading that another goroutine may be taking
+	// right now, so that readings never decrease.
 	n.boot = max(a.boot, t+readMax+readMax/2)
 	return n
 }
@@ -166,8 +172,9 @@ func took(before, after, rate uint64) int64 {
 	return int64(hi<<32 | lo>>32)
 }
 
-// counted returns ticks, or the fake counter's value in tests. Callers read the CPU counter
-// themselves, because a function that did both would not be inlined.
+// counted returns its argument, a value of the CPU counter, unless a test has installed a fake
+// counter. Callers read the CPU counter themselves, because a function that both read it and
+// checked for the fake would be too large to inline.
 func (b *Boot) counted(ticks uint64) uint64 {
 	if b.count != nil {
 		return b.count()

@@ -144,7 +144,8 @@ func TestACounterWithAnotherRateIsFoundOutAndMeasuredAnew(t *testing.T) {
 			}
 			c.last, worst = got, max(worst, got-c.now, c.now-got)
 		}
-		// The old rate is used for one more span.
+		// The error may be large only briefly, because the old counter rate is used for one more
+		// extrapolation period.
 		if worst > 3*anchorSpan {
 			t.Errorf("off by %d ns in between", worst)
 		}
@@ -154,8 +155,9 @@ func TestACounterWithAnotherRateIsFoundOutAndMeasuredAnew(t *testing.T) {
 	})
 }
 
-// A preempted reading must not be mistaken for a counter jump, nor be attributed to the time at
-// which it finished.
+// If a goroutine is preempted while it reads the OS clock, the delay must not be mistaken for a
+// jump of the CPU counter. Nor may the stale reading be treated as the time at which the goroutine
+// resumed.
 func TestAPreemptedReadingIsSurvived(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawCounter(t)

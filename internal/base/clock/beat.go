@@ -7,7 +7,7 @@ import "time"
 // for all of them. Waking up costs more than the tasks themselves.
 func UntilBeat(period time.Duration) time.Duration {
 	wait := period - time.Duration(time.Now().UnixNano())%period
-	if wait < period/2 { // the wall clock may run a little slower than timers do
+	if wait < period/2 { // the previous timer may have fired just before its multiple of period, so skip that one
 		wait += period
 	}
 	return wait

@@ -42,15 +42,17 @@ const refreshEvery = int64(10 * time.Millisecond)
 // lease safety margin (protocol.guard) covers smaller steps.
 const stepMin = int64(time.Millisecond)
 
-// An offset measurement that takes as long as preempted is repeated, up to measureTries attempts.
-// The system call normally takes under a microsecond.
+// A measurement of the CLOCK_BOOTTIME offset that takes longer than the constant preempted is
+// assumed to have been interrupted, and is repeated, up to measureTries attempts. The system call
+// normally takes under a microsecond.
 const (
 	preempted    = 100 * time.Microsecond
 	measureTries = 5
 )
 
-// jumpMin is the smallest increase of the offset, in nanoseconds, that counts as a suspend rather
-// than as a more precise measurement.
+// jumpMin is the smallest increase, in nanoseconds, of the offset between CLOCK_BOOTTIME and Go's
+// monotonic clock that counts as a machine suspend. A smaller increase is taken to be a more
+// precise measurement.
 const jumpMin = int64(time.Millisecond)
 
 // Boot is a monotonic clock that includes time spent suspended. It is safe for concurrent use.
@@ -63,9 +65,11 @@ type Boot struct {
 	next   atomic.Int64 // time since base of the next measurement
 	jumps  atomic.Uint64
 	jumped atomic.Int64
-	lead   atomic.Int64 // wall clock minus time since base, not newer than offset
-	read   func() (int64, bool)
-	wall   func(time.Time) int64
+	// Wall clock minus time since base, as of the last offset measurement or earlier; a change
+	// suggests a suspend.
+	lead atomic.Int64
+	read func() (int64, bool)
+	wall func(time.Time) int64
 }
 
 // NewBoot returns a clock that follows CLOCK_BOOTTIME on systems that have it.
@@ -127,8 +131,9 @@ func (b *Boot) full() int64 {
 	lead := b.wall(t) - m
 	if step := lead - b.lead.Load(); step >= stepMin || step <= -stepMin {
 		b.measure()
-		// Store lead only after measuring, so that concurrent readers measure too. If a slow caller
-		// stores an outdated value, the next caller measures again.
+		// Store the new wall clock difference only after measuring the offset, so that concurrent
+		// callers also see the step and measure. If a slow caller stores an outdated value, the
+		// next caller just measures again.
 		b.lead.Store(lead)
 	} else if due := b.next.Load(); m >= due && b.next.CompareAndSwap(due, m+refreshEvery) {
 		b.measure() // only one caller per interval wins the swap
@@ -136,9 +141,9 @@ func (b *Boot) full() int64 {
 	return m + b.offset.Load()
 }
 
-// measure raises the offset to its current value. It reads the monotonic clock after
-// CLOCK_BOOTTIME, so the result never exceeds the true offset. A preemption between the two reads
-// makes the result too low, so measure then retries.
+// measure updates b.offset, the difference between CLOCK_BOOTTIME and Go's monotonic clock, but
+// never lowers it. It reads the monotonic clock second, so the result never exceeds the true
+// offset. A preemption between the two reads makes the result too low, so measure then retries.
 func (b *Boot) measure() {
 	for range measureTries {
 		before := time.Since(b.base)

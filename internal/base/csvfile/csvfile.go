@@ -63,9 +63,10 @@ type Reader struct {
 // Score rates how much a row looks like the header, given the rows below it. 0 means not at all.
 type Score func(cells []string, below []Row) int
 
-// Open takes the row and the separator with the best score as the header. If no row
-// scores, it takes the first row with the most cells, so that the caller can say what
-// is missing from it. The error is [io.EOF] if there are no rows.
+// Open finds the header of a CSV file, and returns a Reader for the rows below it. It tries every
+// separator on each of the first rows, and takes the combination with the highest score. If all
+// scores are 0, it takes the first row with the most cells, so that the caller can report which
+// columns that row lacks. The error is [io.EOF] if there are no rows.
 func Open(r io.Reader, score Score) (*Reader, error) {
 	src := &source{lines: textfile.NewLines(r, maxLineBytes)}
 	top, err := src.top()

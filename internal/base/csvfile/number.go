@@ -26,9 +26,9 @@ type Numbers struct {
 	Mark byte
 	// Unit may follow a number, as in "12 ms".
 	Unit string
-	// Assumed describes an ambiguous number such as 1.500 that was read with a decimal point only
-	// because the file is comma-separated. It is cleared once another number confirms the decimal
-	// point.
+	// Assumed is set if the decimal mark was guessed: it names an ambiguous cell, such as 1.500,
+	// that was read with a decimal point only because the file is comma-separated. It is cleared
+	// once another number confirms the decimal point.
 	Assumed string
 
 	table   *Reader

@@ -10,15 +10,16 @@ import (
 
 const dateFix = "write dates with the year first, such as 2026-11-30 12:00:00"
 
-// Times collects the timestamps of a column and sorts them. Only their order is exposed, so a date
-// like 03/11/2026 may stay ambiguous unless the order depends on it.
+// Times collects the timestamps of a CSV column and sorts them. Only their chronological order is
+// exposed. So it need not decide whether 03/11/2026 is in March or in November, unless that changes
+// the order.
 type Times struct {
 	numbers *Numbers
 	column  int
 	ids     map[string]int
 	all     []writtenTime
 	form    form
-	valid   [orders]bool // the date orders that fit all timestamps so far
+	valid   [orders]bool // which orders of day, month and year fit all timestamps so far
 }
 
 type writtenTime struct {
@@ -55,8 +56,8 @@ func (t *Times) Add(row Row) (id int, err error) {
 	return len(t.all) - 1, nil
 }
 
-// admit rules out the date orders that do not fit m. It returns an error and a fix if m is
-// inconsistent with earlier timestamps.
+// admit rules out the orders of day, month and year under which timestamp m is invalid. It returns
+// an error text and a fix if m is inconsistent with the earlier timestamps.
 func (t *Times) admit(m parsedTime, f form) (what, fix string) {
 	t.form = cmp.Or(t.form, f)
 	for order := range t.valid {

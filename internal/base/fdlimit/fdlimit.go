@@ -17,8 +17,9 @@ import (
 	"syscall"
 )
 
-// The number of descriptor reserves that a new connection must leave free. Clients leave more, so
-// that connected clients can still reach a backend.
+// The number of reserves (an eighth of the descriptor limit each, at most 64 descriptors) that a
+// new backend or client connection must leave free. A new client must leave more, so that clients
+// that are already connected can still reach a backend.
 const (
 	backendReserves = 1
 	clientReserves  = 2
@@ -66,8 +67,9 @@ func canAcceptClient(c syscall.Conn) bool {
 	return err != nil || leavesReserves(raw, clientReserves)
 }
 
-// leavesReserves reports whether the descriptor's number is at least that many reserves below the
-// limit.
+// leavesReserves reports whether the socket's descriptor number is low enough to leave the given
+// number of reserves free below the process's limit. One reserve is an eighth of the limit, at most
+// 64 descriptors.
 func leavesReserves(raw syscall.RawConn, reserves uint64) bool {
 	limit, ok := Limit(), true
 	_ = raw.Control(func(fd uintptr) { // fails only if it is closed

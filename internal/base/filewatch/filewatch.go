@@ -37,8 +37,9 @@ func Listed(list func() ([]string, error)) *Set {
 	return s
 }
 
-// Mark records the current content as known, and reports whether it differs from the previously
-// known content. Call it before reading the files for any reason other than Changed.
+// Mark records the files' current content as known, and reports whether it differs from the
+// previously known content. Call it before reading the files on your own initiative, rather than
+// after Changed returned true, so that Changed does not report the same content again.
 func (s *Set) Mark() (changed bool) {
 	s.last = s.digest()
 	changed, s.known = s.last != s.known, s.last

@@ -14,7 +14,7 @@ import "strings"
 // Pattern is a compiled pattern. The zero value is unusable: use [New].
 type Pattern struct {
 	all   bool     // matches everything
-	parts []string // between the stars; one part means no star
+	parts []string // the literal text between the stars; a pattern without a star has one part
 }
 
 // New compiles a pattern. Every string is a valid pattern.

@@ -6,7 +6,7 @@ import "bytes"
 // affect the next.
 type events struct {
 	to      *Scanner
-	mark    int  // how many leading bytes were checked for a byte order mark
+	mark    int  // how many bytes at the start of the stream have been checked for a byte order mark
 	column  int  // bytes of the line that were compared with dataField
 	other   bool // the line is not data
 	afterCR bool

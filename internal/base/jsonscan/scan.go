@@ -18,7 +18,8 @@ type Scanner struct {
 	Found func(path, head []byte, weight int64)
 	// Documents counts the outermost values that have ended.
 	Documents int64
-	// Elements makes each element of an outermost array a document, as it is in a stream.
+	// Elements makes Documents also count each object or array that is an element of a top-level
+	// array, as if the elements had arrived as separate events of a stream.
 	Elements bool
 	// Objects counts the objects opened so far, which lets callers distinguish the objects of an
 	// array.
@@ -43,7 +44,7 @@ type container struct {
 
 const (
 	depthMax = 32
-	headMax  = 128 // longer keys match no field
+	headMax  = 128 // bytes kept of each key and value; a longer key is truncated, and so matches no field
 )
 
 // Write reads the next piece.
@@ -136,9 +137,10 @@ func (s *Scanner) escapePart(c byte) {
 
 func isHex(c byte) bool { return c-'0' <= 9 || c|0x20-'a' <= 5 }
 
-// Weight estimates the amount of text in a character, relative to a Latin letter. Tokenizers treat
-// alphabets such as Cyrillic much like English, so counting bytes would count them twice. A Chinese
-// character weighs 2, and an emoji 4. Each half of a surrogate pair weighs 2.
+// Weight estimates how much a character contributes to a language model's token count, relative to
+// a Latin letter. Counting UTF-8 bytes instead would count Cyrillic and similar alphabets twice,
+// although tokenizers treat them much like English. A Chinese character weighs 2, and an emoji 4.
+// Each half of a surrogate pair weighs 2.
 func Weight(c rune) int64 {
 	switch {
 	case c < 0x800:

@@ -11,19 +11,20 @@ import (
 	"unsafe"
 )
 
-// Bytes is the recommended page size. With smaller pages, the directory would not fit in the CPU
-// cache.
+// Bytes is the recommended page size. With smaller pages, the table of page pointers would not fit
+// in the CPU cache.
 const Bytes = 4096
 
-// growth is the factor by which an array's memory grows when its spare pages run out. Even a large
-// array therefore allocates only about ten times.
+// growth is the factor by which an Array's total memory grows when its preallocated pages run out.
+// With this factor, even a large Array allocates only about ten times.
 const growth = 3
 
 // Array is a fixed number of pages of type P. The zero value has none. It must not be copied.
 type Array[P any] struct {
 	length uint64
-	// directory points to the first element of an array of length page pointers, or is nil before
-	// the first write. A pointer to a slice would cost each lookup another load.
+	// directory points to the first element of the table of page pointers, which has Array.length
+	// entries. It is nil before the first write. A pointer to a slice would cost each lookup
+	// another load.
 	directory atomic.Pointer[atomic.Pointer[P]]
 	prepare   func(page *P, index uint64)
 

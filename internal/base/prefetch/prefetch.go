@@ -9,7 +9,7 @@ import "unsafe"
 //go:noescape
 func Line(at unsafe.Pointer)
 
-// Span loads a line for every 64 bytes of size, from an offset on.
+// Span prefetches the size bytes that start at base+offset, one cache line for every 64 bytes.
 //
 //go:noescape
 func Span(base unsafe.Pointer, offset, size int)

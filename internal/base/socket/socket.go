@@ -54,7 +54,8 @@ func Listen(ctx context.Context, path string) (net.Listener, error) {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	private := filepath.Join(dir, "s")
-	// Too long, so bind in place; only the umask protects the socket until the chmod.
+	// If the temporary path is too long for a socket, bind at the final path instead. Only the
+	// umask then protects the socket until the chmod.
 	if len(private) > pathMax && len(private) > len(path) {
 		private = path
 		_ = os.Remove(path) // a stale socket would make the bind fail

@@ -18,9 +18,10 @@ func MulDiv(a, b, c, limit int64) int64 {
 	return int64(min(q, uint64(limit)))
 }
 
-// Earned returns the whole units that a rate, in micro-units per second, accumulates in d. Rates
-// such as 5/min are rounded down when parsed, so a unit that is short only by that rounding is
-// counted. exact is true if no fraction of a unit remains.
+// Earned returns how many whole units accumulate during d at the given rate, in micro-units per
+// second. A rate such as 5/min is rounded down when it is parsed, and would give slightly less than
+// 5 units in a minute. Earned rounds up if the shortfall is within that rounding error. exact is
+// true if no fraction of a unit is left over.
 func Earned(rate int64, d time.Duration) (units int64, exact bool) {
 	const perUnit = uint64(time.Second) * 1e6
 	hi, lo := bits.Mul64(uint64(rate), uint64(d))

@@ -73,8 +73,9 @@ func (d *decoder) value(path string, n ast.Node, v reflect.Value) {
 	}
 }
 
-// decodeSwitch decodes an [OrSwitch] section that is written as a boolean, and reports whether n
-// has that form. v points to the section's defaults.
+// decodeSwitch handles a section that may be written as just true or false (see [OrSwitch]), and
+// reports whether n has that form. On entry, v points to a struct with the section's defaults;
+// false sets v to nil.
 func (d *decoder) decodeSwitch(path string, n ast.Node, v reflect.Value) bool {
 	if _, ok := v.Interface().(OrSwitch); !ok {
 		return false

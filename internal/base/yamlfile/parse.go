@@ -116,9 +116,10 @@ func checkLineLimits(data []byte) (line int, why string) {
 // checkStructureLimits rejects pathological input before parsing: deep nesting, which the parser
 // follows recursively, and mappings with thousands of keys, which take quadratic time.
 func checkStructureLimits(tokens token.Tokens) (at *token.Token, why string) {
-	var open [maxNesting + 2]int // keys so far of the mapping at each depth of brackets
-	// nested tracks all blocks that enclose a token, and blocks tracks only mappings. The scanner's
-	// own indentation level is unusable, because it grows each time the text dedents by two levels.
+	var open [maxNesting + 2]int // number of keys so far in the open flow mapping, by bracket depth
+	// nested tracks all indented blocks that enclose the current token, and the variable blocks
+	// tracks only the mappings among them. The scanner's own indentation level cannot be used,
+	// because it wrongly grows each time the text dedents by two levels.
 	var blocks, nested keyCounter
 	flow, line, opened := 0, 0, 0
 	for i, t := range tokens {
@@ -158,9 +159,10 @@ func checkStructureLimits(tokens token.Tokens) (at *token.Token, why string) {
 	return nil, ""
 }
 
-// tooManyEmpty returns a token if more than maxEmpty fields have no value, as when a template
-// variable is unset. The parser shifts all later tokens for each such field, which takes quadratic
-// time.
+// tooManyEmpty checks whether more than maxEmpty fields have no value, as when a template variable
+// is unset. If so, it returns the key of the field at which it stopped, and otherwise nil. The
+// limit exists because the parser shifts all later tokens for each empty field, which takes
+// quadratic time.
 func tooManyEmpty(tokens token.Tokens) *token.Token {
 	tokens = slices.DeleteFunc(slices.Clone(tokens), isComment)
 	empty := 0

@@ -44,7 +44,8 @@ type References struct {
 	texts  map[string]string          // by source
 }
 
-// referencedValue is the original text of a value with references, and their sources.
+// referencedValue describes a value that contains ${env:} or ${file:} references: its unexpanded
+// text, and the variables and files that it refers to.
 type referencedValue struct {
 	written string
 	sources []string
@@ -53,8 +54,9 @@ type referencedValue struct {
 // Escape escapes s so that it is not expanded as a reference.
 func Escape(s string) string { return opening.ReplaceAllString(s, "$$$0") }
 
-// expand replaces the references of a value, and reports whether it had any. ok is false if the
-// field is to stay as it is.
+// expand replaces the ${env:} and ${file:} references in a value. refers reports whether the value
+// had any. ok is false if the caller must leave the field unchanged, because a reference failed or
+// this field's references are not to be resolved.
 func (d *decoder) expand(path, written string) (text string, refers, ok bool) {
 	delete(d.refs.fields, path)
 	var sources []string
@@ -114,8 +116,9 @@ func (r *Report) References() *References {
 	return &r.refs
 }
 
-// CopyReferences records that the fields below one path were copied to another, so that their
-// referenced values stay hidden.
+// CopyReferences must be called when the fields below the path from are copied to the path to. It
+// marks the copies of values that came from ${env:} or ${file:} references, so that messages hide
+// those possible secrets under the new path too.
 func (r *Report) CopyReferences(from, to string) {
 	for path, field := range maps.Clone(r.refs.fields) {
 		if rest, ok := strings.CutPrefix(path, from+"."); ok {
@@ -146,8 +149,9 @@ func (f *References) Files() (files []string) {
 	return files
 }
 
-// The minimum lengths at which a referenced value is hidden in all messages, and in messages about
-// its own field. Shorter values occur in messages by chance, and are not secrets.
+// A value from an ${env:} or ${file:} reference may be a secret. It is hidden in all messages if it
+// has at least hiddenAnywhere bytes, and in messages about its own field if it has at least
+// hiddenAtField. Shorter values would match message text by chance, and are not secrets.
 const (
 	hiddenAnywhere = 8 // bytes
 	hiddenAtField  = 4
@@ -184,8 +188,8 @@ func (f *References) Hide(path, message string) string {
 	})
 }
 
-// replaceWord replaces old in s except where a letter follows it, so that hiding 1M/m does not
-// corrupt the advice 1M/min.
+// replaceWord replaces each occurrence of old in s, except where a letter follows it. For example,
+// hiding the invalid value 1M/m must not corrupt the suggested fix 1M/min in the same message.
 func replaceWord(s, old, with string) string {
 	parts := strings.Split(s, old)
 	for i := 1; i < len(parts); i++ {

@@ -93,7 +93,7 @@ type Report struct {
 	origins      map[string]Origin // by field path
 	bad          map[string]bool   // fields with an error
 	broken       map[string]bool   // fields whose value could not be read at all
-	misspelt     map[string]bool   // fields that an unknown field is probably a typo of
+	misspelt     map[string]bool   // fields whose name was probably meant by an unknown, misspelt key
 	faults       Faults
 	warnings     []string
 	emptyFileFix string // the fix suggested for an empty file
@@ -218,8 +218,9 @@ func Nearest(word string, known []string) string {
 }
 
 // distance returns the edit distance between two short words, counting substitutions, insertions,
-// deletions and transpositions (optimal string alignment). It stops at enough, because a file may
-// compare thousands of names with thousands.
+// deletions and transpositions (optimal string alignment). It returns early once the distance
+// reaches the argument enough, because one file may need thousands of names compared with thousands
+// of others.
 func distance(a, b string, enough int) int {
 	const longest = 64
 	if len(a) > longest || len(b) > longest || max(len(a)-len(b), len(b)-len(a)) >= enough {

@@ -9,10 +9,10 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// Inside braces, the library's scanner ends a key at almost any colon, as in {seeds: [a:7946]},
-// although YAML requires a space after the colon. The braces of ${env:NAME} are not valid plain
-// text there either. These characters are therefore replaced by Unicode noncharacters during
-// scanning.
+// Inside braces, the YAML library's scanner treats almost any colon as the end of a key, as in
+// {seeds: [a:7946]}, although YAML requires a space after the colon. It also rejects the braces of
+// ${env:NAME} there. So these colons and braces are replaced with Unicode noncharacters before
+// scanning, and restored afterwards.
 const colonStandIn, openStandIn, closeStandIn = "\ufdd0", "\ufdd1", "\ufdd2"
 
 var (
@@ -51,8 +51,9 @@ func hideColons(s string) string {
 	return rest
 }
 
-// hasTightKey detects a key without a space after its colon, as in {name:api}. YAML treats that as
-// one key without a value, but released versions read it as a key and a value.
+// hasTightKey detects a key without a space after its colon, as in {name:api}. The YAML standard
+// treats that as one key without a value, but released versions of Subak read it as a key and a
+// value, so such files must keep working.
 func hasTightKey(tokens token.Tokens) bool {
 	var open []token.Type
 	atKey := false

@@ -52,8 +52,8 @@ func TestAnEmptyFileSaysWhereToStart(t *testing.T) {
 	}
 }
 
-// A long list whose entries each dedent by two levels must not count as deep nesting. Real nesting
-// must.
+// A long list in which the indentation drops by two levels after each entry must not be rejected as
+// deeply nested. A file that really is deeply nested must be rejected.
 func TestNestingIsDepthNotLength(t *testing.T) {
 	type class struct {
 		Name string `yaml:"name"`

@@ -7,21 +7,22 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Market turns the target rates of one budget into loans, changing as few of the existing loans as
-// it can (rule "deterministic"). It identifies nodes by roster position. Its results are only
-// requests, so they cannot make the cluster exceed the budget.
+// Market turns the target rates of one budget into loans of capacity between nodes, changing as few
+// of the existing loans as it can (rule "deterministic"). It identifies nodes by roster position.
+// The resulting loans are only proposals, which the loan book checks, so they cannot make the
+// cluster exceed the budget.
 //
 // Call Reset, then Join for every live node, Add for every loan between them, then CancelUnneeded
 // and Match.
 type Market struct {
 	live     []bool
-	surplus  []allocator.Rate // a node's ceiling above its target
-	need     []allocator.Rate // a node's target above its ceiling
+	surplus  []allocator.Rate // by node: how far its own capacity (ceiling) exceeds its target rate
+	need     []allocator.Rate // by node: how far its target rate exceeds its own capacity
 	in, lent []allocator.Rate
 	loans    [][]model.Loan // by lender, sorted by borrower
 }
 
-// Reset empties the market for a roster of n.
+// Reset clears all nodes and loans, and sizes the market for n members.
 func (m *Market) Reset(n int) {
 	m.live = model.Sized(m.live, n)
 	m.surplus = model.Sized(m.surplus, n)
@@ -41,7 +42,7 @@ func (m *Market) Join(i int, ceiling, target allocator.Rate) {
 	m.live[i], m.surplus[i], m.need[i] = true, max(0, ceiling-target), max(0, target-ceiling)
 }
 
-// Live reports whether i has joined.
+// Live reports whether Join was called for the node at roster position i.
 func (m *Market) Live(i int) bool { return m.live[i] }
 
 // Need returns by how much node i's target exceeds its ceiling.
@@ -80,8 +81,8 @@ func (m *Market) reduce(i, x int, amount allocator.Rate) {
 	m.lent[i] -= amount
 }
 
-// cancelExcess reduces the loans of borrowers that have more than they need. It starts with lenders
-// that have lent more than their surplus.
+// cancelExcess reduces the loans to borrowers that have borrowed more than they need. It first
+// reduces loans from lenders that have lent more than they can spare.
 func (m *Market) cancelExcess() {
 	for _, onlyOver := range [...]bool{true, false} {
 		//mutant:deterministic shuffle
@@ -112,8 +113,9 @@ func (m *Market) recall() {
 	}
 }
 
-// Match pairs the remaining surplus with the remaining need in roster order (the north-west corner
-// rule). It stops after lender self, since later lenders do not affect this node's loans.
+// Match creates loans from the nodes with unlent surplus to the nodes with unmet need, pairing both
+// in roster order (the north-west corner rule). It stops after the lender at position self, because
+// later lenders do not affect this node's loans.
 func (m *Market) Match(self int) {
 	j := 0
 	for i := 0; i <= self; i++ {

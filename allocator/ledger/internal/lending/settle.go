@@ -7,9 +7,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// Settle turns the targets of b, by roster position, into releases and requested loans. last is
-// this node's newest row. It returns by how much the next row would differ from last, and how much
-// it released.
+// Settle compares the target rates of budget b, by roster position, with the current loans. It
+// releases borrowed capacity that this node does not need, and records in b the loans that this
+// node should make. last is this node's newest row. Settle returns the rate by which the next row
+// would differ from last, and the rate released.
 func (d *Manager) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) (change, released allocator.Rate) {
 	before, self := b.Released(), d.chain.Position()
 	if b.ResetRequests(0); d.incarnation.Superseded() {
@@ -29,8 +30,9 @@ func (d *Manager) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, 
 	return b.PendingChange(d.Offered(now, b), d.feasible(now, b)), b.Released() - before
 }
 
-// loadMarket fills the market from the newest rows: the live members, their ceilings and targets,
-// and the loans between them. Announced releases are already subtracted.
+// loadMarket fills d.market from the newest gossip rows: the live members, their ceilings and
+// targets, and the loans between them. It reduces each loan by the amount that its borrower has
+// announced it is returning.
 func (d *Manager) loadMarket(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) {
 	e, m := d.chain.Epoch(), &d.market
 	m.Reset(len(e.Roster))
@@ -64,8 +66,9 @@ func (d *Manager) loadMarket(now int64, b *loanbook.Book, targets []allocator.Ra
 	}
 }
 
-// unreleased returns how much of loan x, from the lender's newest row, remains after the borrower's
-// release. The borrower must be live.
+// unreleased returns how much of loan x is still in use, given that the borrower may have announced
+// that it returns (releases) a part. x comes from row, the lender's newest row. The borrower must
+// be live.
 func (d *Manager) unreleased(b *loanbook.Book, lender int, row peers.Lists, x model.Loan) allocator.Rate {
 	c, inc := b.Releases()[lender], d.peers.Own().Inc
 	if x.To != d.cfg.Self {
@@ -79,8 +82,9 @@ func (d *Manager) unreleased(b *loanbook.Book, lender int, row peers.Lists, x mo
 	return x.Amount
 }
 
-// release returns capacity borrowed above this node's target. It starts with the loans that the
-// market cancels, so that borrower and lenders usually choose the same ones.
+// release returns to the lenders the capacity that this node has borrowed beyond its target. It
+// starts with the loans that d.market has cancelled. Lenders run the same computation, so both
+// sides usually reduce the same loans.
 func (d *Manager) release(now int64, b *loanbook.Book) {
 	e, self, m := d.chain.Epoch(), d.chain.Position(), &d.market
 	over, next := b.Borrowed(now), d.peers.Own().Seq+1

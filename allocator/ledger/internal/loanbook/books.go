@@ -9,8 +9,9 @@ import (
 
 // Books holds the loan books of all budgets. The zero value is empty.
 type Books struct {
-	// books[:listed] are the budgets of the current epoch, in its order. The rest belong to budgets
-	// that the epoch removed, and are kept until their loans end.
+	// books[:listed] are the loan books of the current config epoch's budgets, in the epoch's
+	// order. The remaining books belong to budgets that the epoch removed, and are kept until their
+	// loans end.
 	books   []*Book
 	listed  int
 	nodes   int
@@ -42,9 +43,10 @@ func (s *Books) Grow(n int) {
 	}
 }
 
-// Adopt makes e the current epoch, with this node at roster position self or -1. Books are matched
-// by name; those of budgets that e lacks stay until it is activated. Ceilings fall to the new bases
-// immediately and rise only on activation (rule "raise-last").
+// Adopt makes e the current config epoch. self is this node's roster position in e, or -1. Existing
+// loan books are matched to e's budgets by name, and the book of a budget that e removes is kept
+// until e is activated. A lower base reduces the ceiling immediately; a higher base takes effect
+// only on activation (rule "raise-last").
 func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 	books := make([]*Book, 0, len(e.Budgets)+len(s.books))
 	for i := range e.Budgets {
@@ -81,8 +83,8 @@ func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 	}
 }
 
-// Recalled reports whether no budget has more lent than its ceiling, now or when votes end
-// (rules "recall-before-ack" and "both-rosters").
+// Recalled reports whether, in every budget, this node's outstanding loans fit its ceiling, both
+// now and after the current takeover votes expire (rules "recall-before-ack" and "both-rosters").
 func (s *Books) Recalled(now int64) bool {
 	for _, b := range s.books {
 		//mutant:recall-before-ack set false
@@ -99,7 +101,7 @@ func (s *Books) Recalled(now int64) bool {
 
 // Activate raises the ceilings to the bases of the current epoch.
 func (s *Books) Activate() {
-	s.books = s.Listed() // the epoch is acknowledged, so removed budgets have no loans
+	s.books = s.Listed() // drop the books of removed budgets; their loans ended before this node acknowledged the epoch
 	s.bind(s.layouts...)
 	for _, b := range s.books {
 		b.ceiling = b.base
@@ -131,8 +133,8 @@ func (s *Books) DropBorrowed() {
 	}
 }
 
-// Freeze stops or resumes all lending and borrowing. When it stops them, the row with sequence
-// number next releases all borrowed capacity.
+// Freeze stops or resumes all lending and borrowing. Stopping also releases all borrowed capacity,
+// which this node announces in its next row. next is that row's sequence number.
 func (s *Books) Freeze(on bool, next uint64) {
 	if s.frozen = on; on {
 		for k := range s.nodes {
@@ -144,7 +146,8 @@ func (s *Books) Freeze(on bool, next uint64) {
 // Frozen reports whether lending and borrowing are stopped.
 func (s *Books) Frozen() bool { return s.frozen }
 
-// Release releases all loans from lender, starting with this node's row with sequence number next.
+// Release gives up all capacity borrowed from lender, in every budget. next is the sequence number
+// of this node's next row, which will announce the release.
 func (s *Books) Release(lender int, next uint64) {
 	for _, b := range s.books {
 		b.Release(lender, 0, next)

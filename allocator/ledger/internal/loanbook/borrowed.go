@@ -14,7 +14,7 @@ type borrowed struct {
 // Lease says until when the loans in a lender's row may be used.
 type Lease struct {
 	Heard uint64 // sequence number of this incarnation's row that the lender acknowledged, or 0
-	Valid bool   // the send time of that row is still known, so End is set
+	Valid bool   // this node still has the send time of the acknowledged row, so End is set
 	End   int64
 }
 
@@ -53,9 +53,9 @@ func (b *Book) Borrowed(now int64) (total allocator.Rate) {
 	return total
 }
 
-// Release immediately lowers the loan from lender to rest, if it is larger. This node's row with
-// sequence number next will promise to use at most rest of any loan that the lender published
-// before receiving that row (rule "release").
+// Release immediately reduces the capacity borrowed from lender to rest, if the loan is larger.
+// This node's next row, with sequence number next, will announce the reduction. It promises to use
+// at most rest of any loan that the lender published before receiving that row (rule "release").
 func (b *Book) Release(lender int, rest allocator.Rate, next uint64) {
 	if x := &b.in[lender]; x.amount > rest {
 		b.releasedNow = model.AddSat(b.releasedNow, x.amount-rest)
@@ -64,8 +64,9 @@ func (b *Book) Release(lender int, rest allocator.Rate, next uint64) {
 	}
 }
 
-// Trim releases up to over of the loan from lender, but keeps at least rest. The kept amount is
-// then rounded down to the loan granularity. It returns how much of over remains to be released.
+// Trim reduces the capacity borrowed from lender by up to over, but not below rest. The remaining
+// loan is then rounded down to the loan granularity. Trim returns the part of over that still has
+// to be released from other loans.
 func (b *Book) Trim(now int64, lender int, over, rest allocator.Rate, next uint64) allocator.Rate {
 	x := b.in[lender]
 	if over <= 0 || x.amount <= rest || now >= x.end {

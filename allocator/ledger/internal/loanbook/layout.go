@@ -6,13 +6,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// layoutsMax is how many epochs' layouts are cached, in addition to those that the peers' newest
-// rows need.
+// layoutsMax is the number of config epochs whose Layout is cached, in addition to the layouts that
+// the peers' newest rows need.
 const layoutsMax = 64
 
-// Layout maps the sections of a gossip row to loan books. A row lists its sections in the order of
-// its own config epoch. Books are matched by name, because a budget's index may differ between
-// epochs.
+// Layout maps the per-budget sections of a gossip row to this node's loan books. There is one
+// Layout for each config epoch, because a row lists budgets in the order of its own epoch, and that
+// order may differ between epochs. Sections and books are matched by budget name.
 type Layout struct {
 	epoch *model.Epoch
 	books []*Book // by section; nil for a budget that has no book here

@@ -8,7 +8,7 @@ import (
 // lentRow is one published loan that the borrower may be using. It counts as lent until end.
 type lentRow struct {
 	seq                      uint64 // of this node's row that listed the loan
-	borrowerInc, borrowerSeq uint64 // the borrower's row that this node's row acknowledged
+	borrowerInc, borrowerSeq uint64 // identify the borrower's row that was acknowledged together with the loan
 	amount                   allocator.Rate
 	end                      int64
 }
@@ -28,7 +28,8 @@ func (b *Book) Outstanding(now int64) allocator.Rate {
 	return b.outTotal
 }
 
-// outTo prunes the expired loans to j, and returns LentAt.
+// outTo deletes the expired loans to borrower j, and returns the maximum rate that j may still be
+// using (see LentAt).
 func (b *Book) outTo(j int, now int64) allocator.Rate {
 	kept := b.out[j][:0]
 	for _, e := range b.out[j] {
@@ -41,9 +42,10 @@ func (b *Book) outTo(j int, now int64) allocator.Rate {
 	return b.LentAt(now, j)
 }
 
-// LentAt returns the maximum rate that borrower j may be using at the given time. For each of j's
-// incarnations it counts the largest unexpired loan, because any of those rows may still arrive
-// (rules "count-in-flight" and "count-each-life").
+// LentAt returns the maximum rate that borrower j may be using at the given time. It sums, over j's
+// incarnations, the largest unexpired loan to each. The largest counts rather than the newest,
+// because j may still receive any of the rows that listed those loans (rules "count-in-flight" and
+// "count-each-life").
 func (b *Book) LentAt(at int64, j int) (total allocator.Rate) {
 	var inc uint64
 	var maximum allocator.Rate
@@ -113,9 +115,9 @@ func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
 	b.outKnown = false
 }
 
-// Acknowledge records that incarnation inc of borrower j has merged this node's row seq and
-// announces release c (zero for none). Loans to other incarnations of j can only expire (rule
-// "count-each-life").
+// Acknowledge records that incarnation inc of borrower j has merged this node's row seq, which ends
+// the loans in earlier rows. It also applies the borrower's release c (zero for none). Loans to
+// other incarnations of j are unaffected, and end only by expiring (rule "count-each-life").
 func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
 	list := b.out[j]
 	if len(list) == 0 {

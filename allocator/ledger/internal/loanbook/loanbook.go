@@ -27,13 +27,13 @@ type Book struct {
 	granularity allocator.Rate // loans are multiples of it
 	index       int            // position in the current epoch; -1 if that epoch removed the budget
 	base        allocator.Rate // this node's base in the current epoch
-	ceiling     allocator.Rate // base that may be used or lent once proved and out of quarantine
+	ceiling     allocator.Rate // the part of base that may be used or lent, once the node has recovered from any restart
 
-	// own is the schedule that replaces ceiling while takeover is in force: the part of the base
-	// that needs no votes, plus the capacity that depends on votes until those expire. Otherwise it
-	// is empty.
+	// own is this node's usable capacity over time while takeover is in force, and then replaces
+	// ceiling. It consists of the part of the base that needs no votes, plus the capacity that
+	// depends on takeover votes, until those votes expire. Without takeover it is empty.
 	own         []Step
-	ownReported Step // the first step of own when it last set changed
+	ownReported Step // the value of own[0] when SetOwnSteps last reported a change
 
 	in   []borrowed      // by lender
 	caps []model.Release // by lender
@@ -47,7 +47,7 @@ type Book struct {
 	loans       []model.Loan   // listed in this node's newest row, sorted by To
 	pubCeiling  allocator.Rate // the ceiling in this node's newest row
 	want        []model.Loan   // the loans that Settle requested, in roster order
-	keep        allocator.Rate // this node's target; new loans leave this much unlent
+	keep        allocator.Rate // this node's own target rate; new loans must leave at least this much unlent
 	releasedNow allocator.Rate // released since this node's newest row
 	changed     bool           // see TakeChanged
 }
@@ -102,7 +102,8 @@ func (b *Book) Base() allocator.Rate { return b.base }
 // takeover votes.
 func (b *Book) Ceiling() allocator.Rate { return b.ceiling }
 
-// TakeChanged reports whether Steps or Settle may give different results since the last call.
+// TakeChanged reports whether the book has changed since the last call in a way that may affect
+// Steps or Settle. It resets that flag.
 func (b *Book) TakeChanged() bool {
 	changed := b.changed
 	b.changed = false
@@ -112,9 +113,12 @@ func (b *Book) TakeChanged() bool {
 // HasTakeover reports whether takeover is in force for this budget.
 func (b *Book) HasTakeover() bool { return len(b.own) > 0 }
 
-// SetOwnSteps replaces the ceiling by a copy of own, the schedule that the takeover votes allow. An
-// empty schedule restores the ceiling. Every row renews votes, so a mere extension makes
-// TakeChanged true only a few times per horizon.
+// SetOwnSteps replaces the fixed ceiling with a copy of own, the schedule of rates that the
+// takeover votes allow. An empty schedule restores the fixed ceiling.
+//
+// Every received row renews votes and so extends the schedule slightly. To avoid needless work,
+// such an extension is reported by TakeChanged only a few times per horizon, a duration in
+// nanoseconds.
 func (b *Book) SetOwnSteps(now int64, own []Step, horizon int64) {
 	if b.own = append(b.own[:0], own...); len(own) == 0 {
 		return
@@ -153,15 +157,15 @@ func (b *Book) Steps(now int64, usable bool, dst []Step) []Step {
 	//mutant:own-base-only set #2
 	total := max(0, hard-b.Outstanding(now))
 	dst = append(dst, Step{model.Forever, total})
-	for i := len(dst) - 2; i >= 0; i-- { // amounts become running totals
+	for i := len(dst) - 2; i >= 0; i-- { // convert each step's own amount into the total rate that applies until that step ends
 		total = model.AddSat(total, dst[i].Rate)
 		dst[i].Rate = total
 	}
 	return dst
 }
 
-// appendOwn adds to dst the unlent amounts that expire with a majority of takeover votes (rule
-// "soft-part-expires").
+// appendOwn adds to dst a step for each unlent amount that depends on takeover votes. Each step
+// ends when the majority behind that amount expires (rule "soft-part-expires").
 func (b *Book) appendOwn(now int64, dst []Step) []Step {
 	for i := 1; i < len(b.own); i++ {
 		s, out := b.own[i-1], b.Outstanding(now)

@@ -14,24 +14,26 @@ type Planned struct {
 	want, give allocator.Rate
 }
 
-// ResetRequests clears the requested loans, and sets the rate that new loans must leave to this
-// node.
+// ResetRequests clears the list of loans that this node intends to make. target is this node's own
+// target rate, which new loans must leave unlent.
 func (b *Book) ResetRequests(target allocator.Rate) { b.want, b.keep = b.want[:0], target }
 
-// RequestLoan requests a loan in the next rows, rounded down to the loan granularity.
+// RequestLoan records that this node should lend amount, rounded down to the loan granularity, to
+// the given node. Plan decides how much of it the next rows really lend.
 func (b *Book) RequestLoan(to int, amount allocator.Rate) {
 	if amount -= amount % b.granularity; amount > 0 {
 		b.want = append(b.want, model.Loan{To: to, Amount: amount})
 	}
 }
 
-// Requested returns the requested loans. The caller must not modify them.
+// Requested returns the loans that this node intends to make (see RequestLoan). The caller must not
+// modify them.
 func (b *Book) Requested() []model.Loan { return b.want }
 
-// Plan appends to dst[:0] the part of the requested loans that the next row may list. New loans
-// never raise the outstanding total above limit (rule "own-base-only"). Renewals come first,
-// because they add nothing to that total. borrower returns the incarnation of a node that may
-// borrow, and 0 for any other node.
+// Plan appends to dst[:0] the loans for this node's next row: those from RequestLoan, reduced so
+// that new loans never raise the outstanding total above limit (rule "own-base-only"). Renewals of
+// existing loans are granted first, because they add nothing to that total. The function borrower
+// returns the incarnation of a node that may borrow, and 0 for any other node.
 func (b *Book) Plan(now int64, limit allocator.Rate, borrower func(k int) uint64, dst []Planned) []Planned {
 	dst = dst[:0]
 	//mutant:own-base-only add $0.Borrowed($1)
@@ -58,8 +60,9 @@ func (b *Book) Plan(now int64, limit allocator.Rate, borrower func(k int) uint64
 	return kept
 }
 
-// CoveredUntil returns the first time, from now on, at which the outstanding loans plus the planned
-// ones (taken as permanent) would exceed the capacity that the takeover votes allow.
+// CoveredUntil returns the first time, from now on, at which this node would have lent more than
+// the takeover votes allow it to use. It counts the outstanding loans until they expire, and the
+// planned loans as if they never expired. It returns model.Forever if there is no such time.
 func (b *Book) CoveredUntil(now int64, plan []Planned) int64 {
 	from := now
 	for _, s := range b.own {
@@ -81,8 +84,8 @@ func (b *Book) CoveredUntil(now int64, plan []Planned) int64 {
 	return model.Forever
 }
 
-// PendingChange returns by how much a row with this ceiling and plan would differ from this node's
-// newest row.
+// PendingChange returns the total rate by which a new row with this ceiling and these planned loans
+// would differ from the last row that this node published.
 func (b *Book) PendingChange(ceiling allocator.Rate, plan []Planned) allocator.Rate {
 	change := model.AddSat(b.releasedNow, distance(ceiling, b.pubCeiling))
 	var renewed, listed allocator.Rate

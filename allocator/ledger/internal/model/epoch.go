@@ -20,7 +20,7 @@ type Epoch struct {
 	Auto, Takeover       bool
 	Tie                  int // the roster position that has two votes, or -1
 
-	// Set by Index.
+	// The following fields are derived from the rosters by [Epoch.Index].
 	Members Set
 	Former  Set   // the members of the parent epoch, or of this epoch if it is the first
 	Removed []int // the nodes in Former that are not in Members

@@ -14,7 +14,7 @@ import (
 
 // Special values of the lease clock.
 const (
-	Never   = math.MinInt64 / 4 // before every real time, and far enough from the minimum for subtraction
+	Never   = math.MinInt64 / 4 // earlier than every real time, but large enough that subtracting from it does not overflow
 	Forever = math.MaxInt64
 )
 

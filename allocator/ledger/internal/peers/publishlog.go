@@ -2,8 +2,9 @@ package peers
 
 import "sort"
 
-// publishLogMax bounds the log. Dropping the oldest entry is safe: this node then does not use a
-// loan that acknowledges the dropped row.
+// publishLogMax is the maximum number of entries in a publishLog. Dropping the oldest entry is
+// safe: this node then cannot compute the expiry of a loan that acknowledges the dropped row, and
+// so does not use that loan.
 const publishLogMax = 4096
 
 // publishLog records the lease-clock time just before each of this node's rows was sent. A borrower
@@ -26,7 +27,8 @@ func (p *publishLog) add(seq uint64, at, keep int64) {
 	if len(p.entries) == publishLogMax {
 		stale = max(stale, publishLogMax/2)
 	}
-	// Shift only once half is stale, so that the cost per row is constant.
+	// Compact the slice only when half of its entries are stale, so that the amortized cost per row
+	// is constant.
 	if stale > 0 && stale >= len(p.entries)/2 {
 		p.entries = p.entries[:copy(p.entries, p.entries[stale:])]
 	}

@@ -32,7 +32,8 @@ type Row struct {
 type Lists interface {
 	HeardOf(k int) Heard
 	AppendWait(dst []int) []int
-	// Offer returns the ceiling, and whether there are loans.
+	// Offer returns the publisher's ceiling (usable capacity) for the budget in the given section,
+	// and whether the publisher lends any of it.
 	Offer(section int) (ceiling allocator.Rate, lends bool)
 	AppendLoans(section int, dst []model.Loan) []model.Loan
 	// Between returns the publisher's loan to k, and the publisher's release of a loan from k.

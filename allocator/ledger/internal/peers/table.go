@@ -29,8 +29,9 @@ type peer struct {
 	full  Row    // newest row of the same incarnation that carries the full Heard vector
 	at    int64  // clock reading when row was merged
 	floor uint64 // rows of lower incarnations are refused
-	// refusedUntil is set when a row of the peer is below floor. Until then, this node's rows
-	// report the floor to the peer.
+	// refusedUntil is set to a future time when a row of the peer is rejected because its
+	// incarnation is below floor. Until that time, this node's rows report floor to the peer, so
+	// that the peer can restart with a higher incarnation.
 	refusedUntil int64
 }
 
@@ -71,8 +72,10 @@ func (t *Table) Sent(h Heard) (at int64, ok bool) {
 	return t.log.at(h.Seq)
 }
 
-// Lease returns until when the loans in r may be used. current is set if r acknowledges this node's
-// current incarnation; a sequence number of another incarnation is meaningless (rule "same-life").
+// Lease returns until when this node may use the loans in the peer's row r. The term starts when
+// this node sent the row that r acknowledges. current is set if that row belongs to this node's
+// current incarnation; otherwise its sequence number is meaningless, and the loans are unusable
+// (rule "same-life").
 func (t *Table) Lease(r *Row) (s loanbook.Lease, current bool) {
 	//mutant:same-life set true
 	if r.Echo.Inc == t.inc {
@@ -94,9 +97,9 @@ func (t *Table) Refuse(now int64, k int, inc uint64) bool {
 	return inc < p.floor
 }
 
-// RefusedLately reports whether k recently sent a row with an incarnation below its highest known
-// one. k's clock was probably set back. k restarts with a higher number once a row reports the
-// known incarnation to it.
+// RefusedLately reports whether node k recently sent a row with an incarnation number below the
+// highest one known for k. That usually means that k's wall clock was set back. Once k receives a
+// row that reports the higher number, it restarts with a number above it.
 func (t *Table) RefusedLately(now int64, k int) bool {
 	return t.peers[k].refusedUntil != 0 && now < t.peers[k].refusedUntil
 }
@@ -146,8 +149,9 @@ func (t *Table) Floor(k int) uint64 { return t.peers[k].floor }
 // SetFloor records that all incarnations of k below inc have ended.
 func (t *Table) SetFloor(k int, inc uint64) { t.peers[k].floor = inc }
 
-// HeardOf identifies the newest merged row of k. If a later incarnation of k is known only from
-// disk or from a peer, it returns that incarnation with sequence number 0 (rule "stale-ack").
+// HeardOf returns the incarnation and sequence number of node k's newest merged row. If this node
+// knows of a later incarnation of k, from its state file or from a peer, but has no row of it,
+// HeardOf returns that incarnation with sequence number 0 (rule "stale-ack").
 func (t *Table) HeardOf(k int) Heard {
 	p := &t.peers[k]
 	if p.row.Inc < p.floor {
@@ -171,7 +175,8 @@ func (t *Table) Highest(k int) uint64 {
 	return high
 }
 
-// LongestTerm returns the longest of this node's term and those in the rows.
+// LongestTerm returns the longest loan term among this node's own and those in the peers' newest
+// rows.
 func (t *Table) LongestTerm() time.Duration {
 	term := t.cfg.Term
 	for k := range t.peers {

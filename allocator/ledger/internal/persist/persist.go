@@ -47,9 +47,9 @@ func (s *State) Resume(lent model.Set) {
 // Version rises with each call of Changed.
 func (s *State) Version() uint64 { return s.version }
 
-// Changed records that the state must be saved before the next row is sent. It also drops borrowers
-// whose loans have ended. Dropping them does not justify a write by itself, since a longer list is
-// safe.
+// Changed records that the state must be saved before the next row is sent. It also removes from
+// the state the borrowers whose loans have ended. That cleanup waits for such a save and never
+// causes one, because listing too many borrowers is safe.
 func (s *State) Changed() {
 	s.version++
 	if s.incarnation.Quarantined() {

@@ -30,10 +30,10 @@ type Incarnation struct {
 	// published until StartWithoutState.
 	superseded bool
 	proved     bool
-	recovering bool       // the persisted state was lost, and the node has not been proved since
+	recovering bool       // the persisted state was lost, and peers have not confirmed (proved) the node since
 	former     *Persisted // nil if there is no persisted state
 	// stateOutdated is set if the state file from which this process started turned out to be an
-	// outdated copy, and the node has not been proved since.
+	// outdated copy, and peers have not confirmed (proved) the node since.
 	stateOutdated bool
 
 	quarantine     bool
@@ -63,14 +63,15 @@ func New(cfg model.Config, durable bool, t *peers.Table, c *epochchain.Chain) *I
 // that no state is missing and nothing is lent.
 func (l *Incarnation) Bootstrap(now int64) { l.proved, l.startedAt = true, now }
 
-// Resume starts an incarnation from the persisted state m, which must not change afterwards. The
-// epoch chain must have resumed already. It reports whether the stored ceilings will apply once the
-// quarantine is over and the node is proved.
+// Resume starts an incarnation from the persisted state m, which must not change afterwards. Call
+// it after [epochchain.Chain.Resume]. It reports whether the node may use the stored ceilings once
+// its quarantine is over and peers have confirmed the restart.
 //
-// The ceilings are dropped if the previous incarnation had not activated its epoch (rule
-// "no-carry-over"). The witnesses may have acknowledged a lower concurrent epoch that declares the
-// previous incarnation dead, and their old rows could still activate it. That cannot happen if the
-// parent epoch has one or two members, since neither can be declared dead.
+// The stored ceilings are dropped if the previous incarnation had not activated its config epoch
+// (rule "no-carry-over"). A concurrent epoch with a lower ID may have declared that incarnation
+// dead. The peers that confirm the restart may have acknowledged the concurrent epoch earlier, and
+// another node could still activate it from their old rows. That cannot happen if the parent epoch
+// has only one or two members, because a member of such a cluster cannot be declared dead.
 func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 	l.former, l.recovering = m, m.Recovering
 	//mutant:quarantine/own-term drop
@@ -84,27 +85,30 @@ func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 	return l.chain.IsActive() || parent.Has(l.cfg.Self) && parent.Count() <= 2
 }
 
-// StartWithoutState starts the peer table's current incarnation without any persisted state.
+// StartWithoutState starts an incarnation that has no persisted state. The peer table must already
+// hold the new incarnation number.
 func (l *Incarnation) StartWithoutState(now int64) {
 	l.highest, l.former, l.shortQuarantine = l.peers.Own().Inc, nil, false
 	l.superseded, l.proved, l.recovering = false, false, true
 	l.BeginQuarantine(now)
 }
 
-// Usable reports whether the base may be used or lent (rules "proof" and "quarantine").
+// Usable reports whether this node may use or lend its base: peers have confirmed its restart, its
+// quarantine is over, and no other incarnation has replaced it (rules "proof" and "quarantine").
 func (l *Incarnation) Usable() bool { return l.proved && !l.quarantine && !l.superseded }
 
 // Proved reports whether enough peers (witnesses) have recorded this incarnation.
 func (l *Incarnation) Proved() bool { return l.proved }
 
-// Recovering reports whether the persisted state was lost and the node has not been proved since.
+// Recovering reports whether this node lost its persisted state, and peers have not confirmed
+// (proved) it since.
 func (l *Incarnation) Recovering() bool { return l.recovering }
 
 // Superseded reports whether another incarnation of this node has replaced this one.
 func (l *Incarnation) Superseded() bool { return l.superseded }
 
-// StateOutdated reports whether the state file was an outdated copy and the node has not been
-// proved since.
+// StateOutdated reports whether the state file was an outdated copy, and peers have not confirmed
+// (proved) this node since.
 func (l *Incarnation) StateOutdated() bool { return l.stateOutdated }
 
 // Highest returns the highest known incarnation of this node's name.
@@ -113,10 +117,13 @@ func (l *Incarnation) Highest() uint64 { return l.highest }
 // StartedAt returns when this incarnation began.
 func (l *Incarnation) StartedAt() int64 { return l.startedAt }
 
-// Supersede ends this incarnation and returns true if h identifies a row of this node that its own
-// history does not contain (rule "unique-life"). Such a row came from a later incarnation, from
-// this one before a snapshot was restored, or from an incarnation that is missing from the state
-// file. In the last case the file is an outdated copy, such as a restored backup.
+// Supersede checks h, the ID of a row published under this node's name. If neither this process nor
+// its state file accounts for that row, Supersede ends this incarnation and returns true (rule
+// "unique-life").
+//
+// Such a row has one of three sources: a later incarnation; this incarnation, before its machine
+// was restored from a snapshot; or an earlier incarnation that is newer than the state file. In the
+// last case the file is an outdated copy, such as a restored backup.
 func (l *Incarnation) Supersede(h peers.Heard) bool {
 	own := l.peers.Own()
 	outdated := l.former != nil && h.Inc > l.former.Incarnation && h.Inc < own.Inc
@@ -127,8 +134,8 @@ func (l *Incarnation) Supersede(h peers.Heard) bool {
 	return true
 }
 
-// NextEvent returns when the quarantine ends, or when a member of a two-node cluster stops waiting
-// for a witness.
+// NextEvent returns when the restart quarantine ends or, in a two-node cluster, when this node
+// stops waiting for its peer to confirm the restart, whichever is earlier.
 func (l *Incarnation) NextEvent(now int64) int64 {
 	next := int64(model.Forever)
 	if l.quarantine {

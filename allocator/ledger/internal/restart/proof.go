@@ -7,10 +7,13 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// TryProve marks the node as proved once enough peers under the current epoch (its witnesses) have
-// recorded this incarnation (rule "proof"). Any later epoch needs the acknowledgement of some
-// witness, and that row then reports this incarnation. It returns the witnesses; the caller must
-// record the other nodes' incarnations that they report.
+// TryProve marks this restarted node as proved once enough peers have recorded its new incarnation
+// under the current config epoch (rule "proof"). Those peers are its witnesses. Any later epoch
+// needs the acknowledgement of at least one witness, and the row that acknowledges it also reports
+// this incarnation, so the restart cannot be missed.
+//
+// TryProve returns the witnesses. The caller must record the incarnations of other nodes that the
+// witnesses' rows report.
 func (l *Incarnation) TryProve(now int64) (witnesses model.Set, proved bool) {
 	witnesses = l.withoutReplaced(l.currentWitnesses())
 	if alone := l.aloneInPair(now) && l.chain.FormerRosterKnows(witnesses, l.recovering); !alone && !l.enoughWitnesses(witnesses) {
@@ -33,8 +36,10 @@ func (l *Incarnation) currentWitnesses() (w model.Set) {
 	return w
 }
 
-// isWitness reports whether k confirms this incarnation. k's newest row may be a per-peer copy,
-// which omits the other nodes' incarnations, so its newest full row must confirm it too.
+// isWitness reports whether peer k confirms this node's current incarnation. Both k's newest row
+// and its newest row with a full Heard vector must confirm it. The full row is needed because a
+// per-peer copy omits the other nodes' incarnations, which this node must take over from its
+// witnesses.
 func (l *Incarnation) isWitness(k int) bool {
 	return l.confirms(l.peers.Row(k)) && l.confirms(l.peers.FullRow(k))
 }
@@ -44,13 +49,13 @@ func (l *Incarnation) confirms(r *peers.Row) bool {
 	return l.chain.KnowsThisIncarnation(r) && !r.Recovering
 }
 
-// withoutReplaced removes each witness for which another witness reports a later incarnation (rule
-// "replaced-witness").
+// withoutReplaced returns the witnesses (the peers that confirm this node's restart), except those
+// that have restarted since, according to another witness (rule "replaced-witness").
 //
-// A witness may confirm this incarnation, lose its persisted state, and be proved by a majority
-// that has not yet recorded this incarnation. Fewer nodes then have a record of it than have
-// confirmed it. But one node of that majority is among the later witnesses, and reports the first
-// witness's restart.
+// A witness W may confirm this incarnation and then lose its persisted state. W may then recover
+// with the help of a majority that has not yet recorded this incarnation, so W's confirmation no
+// longer stands for a record. But one node of that majority is also among this node's later
+// witnesses, and its row reports W's restart.
 func (l *Incarnation) withoutReplaced(witnesses model.Set) model.Set {
 	kept := slices.Clone(witnesses)
 	for k := range witnesses {
@@ -64,11 +69,14 @@ func (l *Incarnation) withoutReplaced(witnesses model.Set) model.Set {
 	return kept
 }
 
-// enoughWitnesses implements rule "witness-quorum". It requires a quorum of the epoch's members,
-// which must acknowledge any child epoch, and a quorum of the parent's members, which must
-// acknowledge any concurrent epoch. The first is enough once some node has activated the epoch: all
-// affected nodes have then moved past the lower concurrent epochs, and add this epoch's members to
-// the wait sets of higher ones.
+// enoughWitnesses reports whether enough peers (witnesses) have confirmed this node's restart (rule
+// "witness-quorum"). It requires two quorums: one of the current config epoch's members, who must
+// acknowledge any child epoch, and one of the parent epoch's members, who must acknowledge any
+// concurrent epoch.
+//
+// Once some node has activated the current epoch, the first quorum is enough. All affected nodes
+// have then abandoned the concurrent epochs with lower IDs, and will wait for the current epoch's
+// members before they activate one with a higher ID.
 func (l *Incarnation) enoughWitnesses(witnesses model.Set) bool {
 	e := l.chain.Epoch()
 	//mutant:former-roster set false at 2

@@ -26,8 +26,9 @@ func (l *Incarnation) FormerTerm() time.Duration { return l.quarantineTerm }
 // QuarantineEnd returns when the previous incarnation's loans have expired.
 func (l *Incarnation) QuarantineEnd() int64 { return l.startedAt + l.cfg.LeaseWait(l.quarantineTerm) }
 
-// LengthenQuarantine extends the quarantine to a peer's term, in case the previous incarnation lent
-// for that long. No borrower uses a loan for longer than its own term, which its rows carry.
+// LengthenQuarantine extends the restart quarantine to a peer's loan term, in case the previous
+// incarnation made loans of that length. That is long enough, because no borrower uses a loan for
+// longer than the borrower's own term, which its rows carry.
 func (l *Incarnation) LengthenQuarantine(term time.Duration) {
 	if l.quarantine {
 		//mutant:quarantine/own-term drop
@@ -35,23 +36,25 @@ func (l *Incarnation) LengthenQuarantine(term time.Duration) {
 	}
 }
 
-// Confirm allows the quarantine to end early if inc, a peer's record of this node's incarnation, is
-// not newer than the state file. That is evidence that the file's list of borrowers is complete.
+// Confirm takes inc, this node's incarnation as a peer last recorded it. If inc is not newer than
+// the incarnation in the state file, the file is evidently up to date and lists all borrowers. The
+// restart quarantine may then end as soon as those borrowers have dropped their loans.
 func (l *Incarnation) Confirm(inc uint64) {
 	if l.Unconfirmed() && inc != 0 && inc <= l.former.Incarnation {
 		l.shortQuarantine = true
 	}
 }
 
-// Unconfirmed reports whether Confirm could still allow the quarantine to end early.
+// Unconfirmed reports whether the restart quarantine could still be shortened by a peer's
+// confirmation that the state file is up to date (see Confirm).
 func (l *Incarnation) Unconfirmed() bool {
 	m := l.former
 	return l.quarantine && !l.shortQuarantine && m != nil && l.durable && !m.LentUnknown && l.chain.Epoch().ID == m.Epoch
 }
 
-// Unconfirm prevents an early end of the quarantine after a new epoch is adopted. If the state file
-// is an outdated copy, the previous incarnation may have run that epoch and lent to members that
-// the file does not list.
+// Unconfirm undoes Confirm, so that the restart quarantine runs its full length. It is called when
+// a new config epoch is adopted. If the state file is an outdated copy, the previous incarnation
+// may already have run that epoch, and lent to members that the file does not list.
 func (l *Incarnation) Unconfirm() { l.shortQuarantine = false }
 
 // LentUnknown reports whether nodes that the persisted state does not list may be using loans from
@@ -78,8 +81,8 @@ func (l *Incarnation) formerLoansDropped() bool {
 	return true
 }
 
-// mayUseFormerLoan reports whether k may still use a loan from the previous incarnation, because it
-// has not acknowledged a row of this one.
+// mayUseFormerLoan reports whether node k may still be using a loan from this node's previous
+// incarnation. That is possible until k acknowledges a row of the current incarnation.
 func (l *Incarnation) mayUseFormerLoan(k int) bool {
 	var h peers.Heard
 	if r := l.peers.Row(k); r != nil && r.Inc >= l.peers.Floor(k) {

@@ -18,9 +18,10 @@ func (v *Voter) voteOn(now int64, k int) ballot.Vote {
 	return vote
 }
 
-// desiredVote returns the vote on k, regardless of the disk. Alive and Gone each wait until the
-// opposite vote has expired on every node (rule "vote-gap"). That wait depends on clocks, so a peer
-// with a distrusted clock gets neither vote.
+// desiredVote returns the takeover vote that this node would cast on node k if saving its state
+// always succeeded. It changes between Alive and Gone only after its previous vote has expired on
+// every node (rule "vote-gap"). That wait depends on clocks, so a peer with a distrusted clock gets
+// neither vote.
 func (v *Voter) desiredVote(now int64, k int) ballot.Vote {
 	c, member := &v.nodes[k], v.chain.Epoch().Members.Has(k)
 	switch {
@@ -39,8 +40,9 @@ func (v *Voter) desiredVote(now int64, k int) ballot.Vote {
 	return ballot.NoVote
 }
 
-// votesOn reports whether this node votes on k. That includes nodes that a pending epoch removes,
-// so that others can take over their capacity while a forced removal waits.
+// votesOn reports whether this node casts a takeover vote on node k. It votes on all other members,
+// and also on nodes that the adopted config epoch removes, until that epoch is active. The capacity
+// of a dead node can thus be taken over while its forced removal is still pending.
 func (v *Voter) votesOn(k int) bool {
 	e := v.chain.Epoch()
 	return k != v.cfg.Self && (e.Members.Has(k) || e.Former.Has(k) && !v.chain.IsActive())
@@ -69,20 +71,21 @@ func (v *Voter) record(now int64) (save bool) {
 		if vote := v.voteOn(now, k); vote != ballot.NoVote && c.gone != (vote != ballot.Alive) {
 			c.gone, c.unsaved = vote != ballot.Alive, true
 		} else if c.gone && !v.votesOn(k) && now >= c.aliveFrom {
-			c.gone, c.unsaved = false, true // otherwise the persisted list would grow with every former member
+			c.gone, c.unsaved = false, true // clear the vote on a former member, or the persisted list would keep growing
 		}
 		save = save || c.unsaved
 	}
 	return save
 }
 
-// Cast decides the votes of the next row. This node counts its own votes too, from the next Control
-// on.
+// Cast decides the takeover votes for this node's next row, and returns the ballot's flags and the
+// votes that differ from the default. This node's own tally includes these votes from the next call
+// of Control on.
 func (v *Voter) Cast(now int64) (flags byte, list []ballot.Exception) {
 	e, wait := v.chain.Epoch(), v.cfg.LeaseWait(v.cfg.Term)
 	if !v.disk.SavesFailing() && v.record(now) {
 		v.disk.Changed()
-		v.Saved() // no row is sent before this version is on disk
+		v.Saved() // mark the votes as saved now, since the caller saves the state before it sends the row
 	}
 	for k := range v.nodes {
 		c := &v.nodes[k]
@@ -129,7 +132,8 @@ func (v *Voter) flagsAt(now int64) (flags byte) {
 	return flags
 }
 
-// RenewOften sets ballot.Busy in this node's rows for one term.
+// RenewOften asks peers to renew their takeover votes at every tick, by setting ballot.Busy in this
+// node's rows for one loan term.
 func (v *Voter) RenewOften(now int64) { v.renewOftenUntil = now + int64(v.cfg.Term) }
 
 // Busy reports whether, at the last tally, some node needed votes renewed at every tick.

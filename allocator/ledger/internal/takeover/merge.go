@@ -32,8 +32,9 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 	if alive {
 		v.tenure.RecordAlive(voter, end)
 	}
-	// Count votes against others only from rows that vote this node alive. A majority against
-	// another node then implies a majority for this one (rule "portions").
+	// Count a row's votes against other nodes only if the row also votes this node alive. Whenever
+	// this node sees a majority against another node, it then also has a majority of alive votes
+	// itself (rule "portions").
 	//mutant:portions/no-tenure set true
 	if alive {
 		r.Ballot.Each(e, func(k int, vote ballot.Vote) {
@@ -45,12 +46,13 @@ func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 	}
 }
 
-// mergeHandover records that the publisher of r is leaving or has handed over its base. A handover
-// counts only if r acknowledges this node's current incarnation, because an earlier incarnation may
-// already have voted the restarted publisher alive (rule "handover-ends").
+// mergeHandover records that node k, the publisher of r, is making a planned stop or has handed
+// over its base. A handover counts only if r acknowledges this node's current incarnation.
+// Otherwise r may be outdated: k may have restarted since, and an earlier incarnation of this node
+// may already have voted it alive (rule "handover-ends").
 func (v *Voter) mergeHandover(k int, r *peers.Row) {
 	if r.Ballot.Has(ballot.Leaving) && v.books.BorrowedFrom(k) > 0 && !v.tenure.Leaving() {
-		v.rowDue = true // the leaving peer is waiting for this node to acknowledge its recall
+		v.rowDue = true // the leaving peer has recalled its loans, and waits for this node's acknowledgement
 	}
 	//mutant:handover-ends/old-row set true at 3
 	if r.Ballot.Has(ballot.HandedOver) && r.Epoch == v.chain.Epoch().ID && r.Echo.Inc == v.peers.Own().Inc {
@@ -58,7 +60,8 @@ func (v *Voter) mergeHandover(k int, r *peers.Row) {
 	}
 }
 
-// NewIncarnation records that k has restarted, which ends its handover.
+// NewIncarnation records that node k has restarted. If k had handed over its base in a planned
+// stop, that handover ends.
 func (v *Voter) NewIncarnation(k int) {
 	if v.begun() {
 		v.nodes[k].left = false

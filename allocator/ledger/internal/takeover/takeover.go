@@ -32,33 +32,35 @@ type Voter struct {
 	votes
 }
 
-// votes is the voting state. It exists from the adoption of an epoch with takeover until an epoch
-// without takeover is active and this node's votes have expired. Otherwise it is zero.
+// votes is the state of takeover voting. It is set up when a config epoch with takeover is adopted.
+// It is reset to zero once an epoch without takeover is active and this node's last votes have
+// expired.
 type votes struct {
 	nodes []candidate
 
-	// The votes of earlier incarnations have expired at formerEnd. Until then formerTerm is their
-	// term, and the node casts no vote if votesUnknown is set.
+	// formerEnd is when the votes cast by earlier incarnations of this node have expired, and
+	// formerTerm is how long those votes last. votesUnknown is set if their content was lost; the
+	// node then casts no vote before formerEnd.
 	formerEnd       int64
 	formerTerm      time.Duration
 	votesUnknown    bool
 	votesEnd        int64 // when all votes cast so far have expired
-	unsaved         bool  // a save is useful, but no row depends on it
+	unsaved         bool  // the state has changed and should be saved, but rows may be sent before that
 	flags           byte  // the ballot flags of this node's newest row
-	busyUntil       int64 // until then some node needs votes renewed at every tick, see ballot.Busy
+	busyUntil       int64 // until this time, some node needs its votes renewed at every tick; see ballot.Busy
 	renewOftenUntil int64 // see RenewOften
 	rowDue          bool  // a peer is waiting for the next row
 }
 
-// candidate is this node's vote on one other node.
+// candidate is the state of this node's takeover vote on one peer.
 type candidate struct {
 	cast      ballot.Vote // the vote in this node's newest row
 	echo      int64       // send time of this node's newest row that the peer has acknowledged
 	goneFrom  int64       // earliest time for a Gone vote (rule "vote-gap")
 	aliveFrom int64       // earliest time for an Alive vote
-	gone      bool        // the last vote was Gone or Left (stored)
+	gone      bool        // the last vote was Gone or Left; persisted
 	unsaved   bool        // the field gone may differ from its saved value
-	left      bool        // the peer's newest incarnation has handed over under the current epoch (stored)
+	left      bool        // the peer's newest incarnation has handed over its base under the current epoch; persisted
 }
 
 // Persisted is the state that a Voter keeps across a restart (rule "votes-remembered").
@@ -76,8 +78,9 @@ func New(cfg model.Config, p *peers.Table, c *epochchain.Chain, l *restart.Incar
 
 func (v *Voter) begun() bool { return v.nodes != nil }
 
-// begin starts voting. It assumes that the votes of earlier incarnations had at most the given term
-// or the quarantine's term.
+// begin initializes takeover voting. It assumes that the votes of earlier incarnations last no
+// longer than term, the term used for the restart quarantine, or the configured term, whichever is
+// longest.
 func (v *Voter) begin(now int64, term time.Duration, votesUnknown, returning bool) {
 	term = max(term, v.incarnation.FormerTerm(), v.cfg.Term)
 	end := v.incarnation.StartedAt() + v.cfg.LeaseWait(term)
@@ -129,7 +132,7 @@ func (v *Voter) resume(now int64, m *Persisted) {
 	}
 	if m.InForce && !v.chain.IsActive() {
 		for _, b := range v.books.All() {
-			v.books.Restore(b.Name(), 0) // the active epoch's roster, whose votes this ceiling needs, is not stored
+			v.books.Restore(b.Name(), 0) // drop the ceiling: it needs votes from the last active epoch's members, who are not in the state file
 		}
 	}
 }
@@ -181,8 +184,8 @@ func (v *Voter) Adopt(now int64, before *model.Epoch) {
 	v.tenure.Adopt(now)
 }
 
-// Control recounts the votes, and advances epoch changes and the handover as far as the time and
-// the votes allow.
+// Control recounts the takeover votes. As far as the time and the votes allow, it then starts to
+// require a majority of a newly adopted config epoch, and completes the handover of a leaving node.
 func (v *Voter) Control(now int64) {
 	if !v.begun() {
 		return
