@@ -7,34 +7,34 @@ import (
 	"time"
 )
 
-// Countable is an optional interface of a kind, for showing an operator how many items a snapshot
-// holds.
+// Countable is an optional interface for a [Kind]. It lets a snapshot show an operator how many
+// items it holds.
 type Countable interface {
 	// Items returns the number of items in a chunk from Export.
 	Items(chunk []byte) int
 }
 
-// Digester is an optional interface for a kind whose exported bytes vary even when its state is
+// Digester is an optional interface for a [Kind] whose exported bytes vary even when its state is
 // unchanged. It lets a caller detect real changes.
 type Digester interface {
-	// Digest returns the sum of the hashes of the facts in a chunk from Export.
+	// Digest returns the sum of the hashes of the items in a chunk from Export.
 	Digest(chunk []byte) uint64
 }
 
-// Sharded is an optional interface for a kind whose facts move between nodes when the membership
+// Sharded is an optional interface for a [Kind] whose data moves between nodes when the membership
 // changes. A snapshot uses it to detect such moves during a save or restore.
 type Sharded interface {
 	Placement() Placement
 }
 
-// Placement is one node's view of which nodes hold which facts.
+// Placement is one node's view of which nodes hold which data.
 type Placement struct {
-	// Holders is a hash of the assignment of facts to nodes. Nodes that agree on the assignment
-	// have the same value.
+	// Holders is a hash of the assignment of data to nodes. Nodes that agree on the assignment have
+	// the same value.
 	Holders uint64
 	// Version changes whenever the assignment changes, even back to an earlier one.
 	Version int64
-	// Moving is true if this node may have facts that have not yet reached the nodes they are
+	// Moving is true if this node may have data that has not yet reached the nodes that it is
 	// assigned to.
 	Moving bool
 }
@@ -47,8 +47,8 @@ func (d *Driver) Since() time.Time {
 	return time.UnixMilli(d.tracker.since)
 }
 
-// Until returns, for each kind, when the last fact at any node expires, according to the latest
-// peer reports.
+// Until returns, for each kind of state, when its last data expires at any node, according to the
+// latest peer reports.
 func (d *Driver) Until() map[string]time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -74,7 +74,8 @@ func (d *Driver) SaveNow(ctx context.Context) error {
 
 var errClosed = errors.New("the node has stopped")
 
-// save saves one kind. It serializes the saves of that kind, and rejects any after the final one.
+// save saves one kind of state to disk. It serializes the saves of that kind, and rejects any save
+// after the one at shutdown (final).
 func (d *Driver) save(ctx context.Context, kind int, final bool) error {
 	select {
 	case _, open := <-d.saveTurns[kind]:

@@ -15,8 +15,8 @@ import (
 
 // The deadlines of the life cycle.
 const (
-	// CatchUpMax is how long a kind may fetch state from its peers before the node serves without
-	// the rest.
+	// CatchUpMax is how long a starting node may spend fetching one kind of state from its peers.
+	// After that, the node serves with the state that it has.
 	CatchUpMax = time.Minute
 	// HandOverMax is how long a stopping node waits for its peers to confirm that they have its
 	// state.
@@ -56,8 +56,9 @@ type Config struct {
 	SaveOutside func(handedOver bool) (saved bool)
 }
 
-// Driver takes the kinds through their life cycle. Call Load, Start, Run, Leave, HandOver and Close,
-// in that order. The other methods are safe for concurrent use at any time.
+// Driver loads, saves and hands over all kinds of durable state at one node. Call Load, Start, Run,
+// Leave, HandOver and Close, in that order. The other methods are safe for concurrent use at any
+// time.
 type Driver struct {
 	cfg   Config
 	kinds []Kind // fixed after Load
@@ -75,7 +76,8 @@ type Driver struct {
 	saved  savedManifest
 }
 
-// New returns a driver without kinds. Gaps can be reported to it even before Load.
+// New returns a driver without any kinds of state. [Driver.Report] may be called on it even before
+// Load.
 func New(cfg Config) *Driver {
 	return &Driver{
 		cfg: cfg, inbox: make(chan inbound, inboxSize), wake: make(chan struct{}, 1),
@@ -122,7 +124,8 @@ func (d *Driver) Load(kinds ...Kind) error {
 // Start runs the first check for losses, so that the node's first status already reports them.
 func (d *Driver) Start() { d.step() }
 
-// Kinds returns the kinds in the order of Load, which is also that of a restore.
+// Kinds returns the kinds of state in the order in which they were passed to Load. Snapshots
+// restore them in the same order.
 func (d *Driver) Kinds() []Kind { return d.kinds }
 
 // Unready describes the state that a starting node must still fetch from its peers, or returns "".
@@ -188,8 +191,9 @@ func (d *Driver) keepSaving(ctx context.Context, kind int) {
 	}
 }
 
-// step passes each kind's progress to the tracker, ends overdue catch-ups, and sends a report to
-// the peers if one is due. It reports whether any unexpired facts or gaps exist.
+// step passes each kind's progress to the tracker, ends catch-ups that have timed out, and sends a
+// report to the peers if one is due. It reports whether any node has unexpired data or records of
+// loss (gaps).
 func (d *Driver) step() (active bool) {
 	progress, view := d.progress(), d.cfg.View()
 	var overdue []int
@@ -252,7 +256,7 @@ func (d *Driver) Leave() {
 	d.step()
 }
 
-// InUse reports whether any node has unexpired facts or gaps.
+// InUse reports whether any node has unexpired durable data or records of loss (gaps).
 func (d *Driver) InUse() (active bool) {
 	d.step()
 	d.update(func(t *tracker) { active = t.active(time.Now()) })
@@ -293,9 +297,9 @@ func (d *Driver) HandOver() {
 	}
 }
 
-// handedOver records the result of one kind's handover. A failure is no loss for a node with a
-// disk. Such a node stays on its peers' lists of holders, so they report a gap if its copy turns
-// out to be needed.
+// handedOver records the result of handing one kind of state over to the peers at shutdown. A
+// failed handover is not a loss if the node has a disk. The peers then keep the node on their lists
+// of nodes with a copy, and report a loss only if that copy turns out to be needed.
 func (d *Driver) handedOver(t *tracker, k *trackedKind, err error, savedOutside bool) {
 	now := time.Now()
 	switch k.handedOver = err == nil; {

@@ -15,8 +15,8 @@ const (
 	gapMessage
 )
 
-// inboxSize is large enough for a peer's entire log of gaps, plus the reports that arrive
-// meanwhile.
+// inboxSize is the number of received datagrams that can be queued. It is enough for a peer's
+// entire log of gaps, at one datagram per gap, plus the reports that arrive meanwhile.
 const inboxSize = 4 * maxGaps
 
 // reportEvery is the time between two reports. It grows with the cluster, so that a node sends at

@@ -2,8 +2,8 @@ package durable
 
 import "time"
 
-// Gap is a record of possible data loss: some facts of one kind may be missing. The same field
-// names are used in the manifest and on the wire. Times are wall clock times.
+// Gap is a record of possible data loss: some data of one kind may be missing. The same field names
+// are used in the manifest and on the wire. Times are wall clock times.
 type Gap struct {
 	// ID is the same at all nodes that report the same event. It has at most 64 bytes.
 	ID   string `json:"id"`
@@ -19,8 +19,9 @@ type Gap struct {
 	// Accepted is when an operator accepted the loss, and Recovered when the facts came back.
 	Accepted  time.Time `json:"accepted,omitzero"`
 	Recovered time.Time `json:"recovered,omitzero"`
-	// Missing lists the copies whose absence caused the gap, if any. The gap counts as recovered
-	// once fewer than Fatal of them are absent.
+	// Missing lists the nodes' copies of the state whose absence caused the gap, if any. Fatal is
+	// how many copies must be absent at once for data to be lost. The gap counts as recovered once
+	// fewer are absent.
 	Missing []Copy `json:"missing,omitempty"`
 	Fatal   int    `json:"fatal,omitempty"`
 }
@@ -34,8 +35,8 @@ func (g *Gap) Open(now time.Time) bool {
 // Closed reports whether the missing facts have come back.
 func (g *Gap) Closed() bool { return !g.Recovered.Before(g.To) }
 
-// Gaps lets a kind report a loss that the driver cannot detect by itself. Driver implements it. The
-// methods are cheap and safe for concurrent use.
+// Gaps lets a [Kind] report a data loss that the [Driver] cannot detect by itself. Driver
+// implements it. The methods are cheap and safe for concurrent use.
 type Gaps interface {
 	// Report records a gap. A zero To means the current time. A second report with the same ID
 	// extends the first, and reopens it if it was accepted or recovered before the new To.

@@ -86,7 +86,7 @@ type cluster struct {
 	mu    sync.Mutex
 	nodes map[string]*member // the running nodes
 	cut   []string           // one side of a partition
-	old   []string           // live nodes of a release without a driver
+	old   []string           // live nodes that run an older release without this package
 }
 
 type member struct {

@@ -43,16 +43,17 @@ const (
 // Copy identifies the state of one kind at one node.
 type Copy struct {
 	Generation uint64 `json:"generation,string" msgpack:"g"`
-	// Version is the version of the node's manifest in the last report of this copy.
+	// Version is the version of that node's manifest when the node last reported this copy.
 	Version int64 `json:"version" msgpack:"v"`
 }
 
-// observation is the information about one kind in one node's report.
+// observation is the information about one kind of state in one node's report.
 type observation struct {
 	node string
 	Copy
-	// loaded is the version of the manifest that the reporting process loaded from disk. started is
-	// the first version that the process itself assigned.
+	// loaded is the manifest version that the reporting process found on disk at startup. started
+	// is the first manifest version that the process wrote itself. Together they show whether it
+	// restarted from an old disk.
 	loaded, started int64
 	holds           bool // the node has facts of the kind, and has caught up
 	handedOver      bool
@@ -65,7 +66,7 @@ func (s *observation) continues(c Copy) bool {
 	return s.Generation == c.Generation && (s.started <= c.Version || s.loaded >= c.Version)
 }
 
-// holder is a node that has facts of a kind.
+// holder is a node that has data of one kind.
 type holder struct {
 	Node string `json:"node"`
 	Copy
@@ -73,13 +74,14 @@ type holder struct {
 	replaced bool // the node is running, but has lost this copy
 }
 
-// holders is the list of holders of one kind. It does no I/O. Callers pass in the time, which must
-// never go backwards.
+// holders tracks which nodes have data of one kind. It does no I/O. Callers pass in the time, which
+// must never go backwards.
 type holders struct {
 	copies int // see Description.Copies
 	list   []holder
-	// candidates are nodes that have caught up, but are not listed until it is certain that all
-	// facts were still available when they did so.
+	// candidates are nodes that have fetched the data from their peers, but do not count as holders
+	// yet. A candidate is added to list once it is certain that no data had been lost when it
+	// fetched.
 	candidates []holder
 	// unlisted is the number of live nodes that send no reports. They run an older release, and are
 	// assumed to have their facts.
@@ -110,7 +112,7 @@ func (h *holders) observe(now time.Time, s *observation) {
 	}
 }
 
-// fatal returns the smallest number of holders whose simultaneous absence may lose facts.
+// fatal returns the smallest number of nodes whose simultaneous absence may lose data.
 func (h *holders) fatal() int {
 	all := len(h.list) + h.unlisted
 	if h.copies == 0 {
@@ -119,7 +121,7 @@ func (h *holders) fatal() int {
 	return min(h.copies, all)
 }
 
-// safeAt reports whether enough holders have reported since t to prove that every fact had a copy
+// safeAt reports whether enough nodes have reported since t to prove that all data still had a copy
 // at t.
 func (h *holders) safeAt(t time.Time) bool {
 	unseen := 0
@@ -131,8 +133,9 @@ func (h *holders) safeAt(t time.Time) bool {
 	return len(h.list) == 0 || unseen < h.fatal()
 }
 
-// step updates the list. If too many holders are absent, it removes them and returns them as lost.
-// It also returns the threshold, h.fatal().
+// step updates the list of nodes that hold the data. If so many are absent at once that data may be
+// lost, it removes them and returns them as lost. It also returns the number of absent nodes at
+// which that happens.
 func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fatal int) {
 	silentBefore := now.Add(-silence)
 	absent := func(x holder) bool { return x.replaced || x.lastSeen.Before(silentBefore) }
@@ -160,8 +163,8 @@ func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fat
 	return lost, fatal
 }
 
-// gapOf returns the gap for the loss of some holders. damage is the error, if any, that this node
-// found in its own files.
+// gapOf returns the record of possible data loss for nodes whose copies are gone. damage is the
+// error, if any, that this node found in its own files.
 func gapOf(d Description, lost []holder, fatal int, self string, damage error) Gap {
 	slices.SortFunc(lost, func(a, b holder) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Generation, b.Generation))

@@ -96,7 +96,8 @@ type Kind interface {
 	HandOver(ctx context.Context) error
 }
 
-// Facts is the part of a kind that snapshots use.
+// Facts is the part of [Kind] that snapshots use: exporting and merging its data. A fact is one
+// item of that data, such as a key's count.
 type Facts interface {
 	// Export yields this node's facts while the node keeps serving. Each chunk is self-contained,
 	// uses wall clock times, and has at most about ChunkSize bytes. The caller may keep it. Chunks
@@ -114,8 +115,8 @@ const ChunkSize = 256 << 10
 
 // Scope selects the facts to export. The zero value selects all that the node has.
 type Scope struct {
-	// Owned excludes the facts that this node holds only as a replica for a live owner. Together,
-	// the nodes still export every fact, but most facts only once.
+	// Owned excludes the data that this node holds only as a replica for a live owner. Together,
+	// the nodes still export all data, but most of it only once.
 	Owned bool
 }
 
@@ -124,8 +125,8 @@ type Description struct {
 	Name string // one of the constants above
 	// Noun names the facts in a message, such as "the counts of keys".
 	Noun string
-	// Copies is how many nodes hold each fact, or 0 if all do. Facts may be lost if that many nodes
-	// lose their state at once.
+	// Copies is how many nodes hold each item of the data, or 0 if all nodes do. Data may be lost
+	// if that many nodes lose their state at once.
 	Copies int
 	// SaveEvery is the minimum interval between periodic saves, and therefore how much recent data
 	// is lost if all nodes crash.
@@ -156,8 +157,8 @@ type Progress struct {
 	// Waiting describes what the node must still fetch from its peers, for the readiness check. It
 	// is empty once the kind has caught up, and while the kind is unused.
 	Waiting string
-	// Background is true if the catch-up does not block readiness, as when a running node gets its
-	// first key limits.
+	// Background is true if fetching from the peers does not make the node unready, as when a
+	// running node gets its first key limits.
 	Background bool
 	// Until is when the last of the node's facts expires, such as the end of the longest window. It
 	// is zero if there are no facts, and Forever if some never expire.
@@ -168,5 +169,5 @@ type Progress struct {
 	Extent Extent
 }
 
-// Forever is the Until of facts that never expire.
+// Forever is the value of [Progress].Until for data that never expires.
 var Forever = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -34,7 +34,7 @@ type manifest struct {
 
 type manifestKind struct {
 	Generation uint64    `json:"generation,string"`
-	Stored     bool      `json:"stored,omitempty"` // see Progress
+	Stored     bool      `json:"stored,omitempty"` // the kind has files that the next start must find
 	Extent     Extent    `json:"extent,omitzero"`
 	Until      time.Time `json:"until,omitzero"` // when the last fact at any node expires
 	Holders    []holder  `json:"holders,omitempty"`
@@ -77,9 +77,9 @@ func writeManifest(dir string, m *manifest) error {
 	return atomicfile.Replace(atomicfile.File{Path: filepath.Join(dir, manifestFile), Data: append(text, '\n')})
 }
 
-// manifestEvery is the interval at which an unchanged manifest is saved again, as long as a kind
-// that is not replicated to all nodes has files. The rising version lets peers detect a restart
-// from an old disk.
+// manifestEvery is the interval at which even an unchanged manifest is saved again. Each save
+// raises the version, which lets peers detect a restart from an old disk. That is needed only while
+// the node has files of a kind that is not replicated to all nodes.
 const manifestEvery = 10 * time.Second
 
 // savedManifest describes the driver's last attempt to save the manifest.
@@ -114,7 +114,8 @@ func (d *Driver) keepManifest(ctx context.Context, dirty <-chan struct{}) {
 }
 
 // saveManifest writes the manifest if it has changed or force is set, and logs a failure. Most
-// callers ignore the error, because the kinds use the same disk and raise their own alarms.
+// callers ignore the error, because the data files are on the same disk, and a failure to save
+// those raises its own alarm.
 func (d *Driver) saveManifest(force bool) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()

@@ -22,8 +22,8 @@ type report struct {
 	Since   int64                 `msgpack:"b"` // see Driver.Since
 	Kinds   map[string]kindReport `msgpack:"k"`
 	Gaps    uint64                `msgpack:"g"` // digest of the sender's log of gaps
-	// Active is true if the sender tracks unexpired facts or gaps, and therefore needs reports from
-	// its peers.
+	// Active is true if the sender knows of unexpired data or gaps. The sender then needs reports
+	// from its peers, to detect losses.
 	Active  bool `msgpack:"a"`
 	Leaving bool `msgpack:"x"`
 }
@@ -84,12 +84,14 @@ func newTracker(now time.Time, self string, m *manifest) *tracker {
 	return t
 }
 
-// addKind registers a kind, and compares its loaded state with the manifest to detect damage. fresh
-// is a random number, used if the kind needs a new generation.
+// addKind registers a kind of state, and compares what was loaded with the manifest to detect
+// damage. fresh is a random number. It becomes the generation (the id of this node's copy) if the
+// copy is new or damaged.
 func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh uint64) *trackedKind {
 	k := &trackedKind{Description: d, generation: saved.Generation, damage: found.Damage, until: saved.Until}
 	k.holders = holders{copies: d.Copies, list: saved.Holders}
-	// No holder has reported to this process yet, so measure their silence from the start.
+	// The nodes in the saved list have not reported to this process yet, so count them as silent
+	// since the process started.
 	beforeStart := t.began.Add(-time.Nanosecond)
 	for i := range k.list {
 		k.list[i].lastSeen = beforeStart
@@ -112,8 +114,8 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 			k.until = t.began.Add(unknownFor)
 		}
 	}
-	// The previous process may have stopped before it listed itself as a holder. Its files still
-	// count as a copy.
+	// The previous process may have saved data and then stopped before it added itself to the list
+	// of nodes with a copy. Its files still count as a copy.
 	if k.damage == nil && saved.Stored && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == t.self || x.Generation == k.generation }) {
 		k.list = append(k.list, holder{Node: t.self, Copy: Copy{k.generation, t.loaded}, lastSeen: beforeStart})
 	}
@@ -124,8 +126,8 @@ func (t *tracker) addKind(d Description, saved manifestKind, found Loaded, fresh
 	return k
 }
 
-// active reports whether any unexpired facts or gaps exist. If none do, the node sends and saves
-// nothing.
+// active reports whether any node has unexpired data or gaps. If none has, this node sends no
+// reports and saves no manifest.
 func (t *tracker) active(now time.Time) bool {
 	return slices.ContainsFunc(t.kinds, func(k *trackedKind) bool { return now.Before(k.until) }) ||
 		slices.ContainsFunc(t.gaps, func(g Gap) bool { return now.Before(g.Expires) })
@@ -146,8 +148,9 @@ func (t *tracker) report(now time.Time) *report {
 	return r
 }
 
-// receive processes a report. A leaving node does not update its lists of holders, because peers
-// that stop at the same time may not have handed their facts to any node.
+// receive processes a node's report. While this node is leaving, it does not update its lists of
+// nodes with a copy, because peers that stop at the same time may not have handed their data to any
+// node.
 func (t *tracker) receive(now time.Time, from string, r *report) {
 	t.peers[from] = receivedReport{r, now}
 	if r.Since > 0 {
@@ -216,7 +219,7 @@ func (t *tracker) timedOut(now time.Time, k *trackedKind, why string) {
 	}
 }
 
-// unlisted counts the live peers that have never reported.
+// unlisted counts the live peers that have never sent a report, which indicates an older release.
 func (t *tracker) unlisted(now time.Time, k *trackedKind, live []string) (n int) {
 	if now.Sub(t.began) < discoveryTime {
 		return 0
@@ -276,8 +279,8 @@ func (t *tracker) manifest(cluster string) *manifest {
 	return m
 }
 
-// listSelfAtStop adds this node as the holder of facts that arrived so shortly before shutdown that
-// no step has seen them.
+// listSelfAtStop records in the manifest that this node has a copy of data that arrived just before
+// shutdown, too late for [tracker.step] to notice.
 func (t *tracker) listSelfAtStop(now time.Time) {
 	for _, k := range t.kinds {
 		if len(k.list) == 0 && now.Before(k.progress.Until) {

@@ -8,7 +8,7 @@ import (
 const header = "month,node,budget,class,tenant,name,requests,used,refusals,refused"
 
 // CSV formats the totals with one line per tenant and class. No field needs quoting. The last line
-// of each class is the one for Other.
+// of each class is the overflow account, [Other].
 func (b *Totals) CSV(node string) []byte {
 	out := bytes.NewBufferString(header + "\n")
 	for _, c := range b.classes() {

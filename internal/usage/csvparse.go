@@ -145,8 +145,8 @@ func (s *csvParser) checkTruncation() error {
 }
 
 var (
-	// wholePattern matches an integer with optional thousands separators. A group of three zeros is
-	// never read as a decimal fraction.
+	// wholePattern matches an integer with optional thousands separators, optionally followed by a
+	// decimal fraction of one or two zeros. So "1.000" is read as a thousand, never as one.
 	wholePattern   = regexp.MustCompile(`^([-+]?(?:\d+|[1-9]\d{0,2}(?:[,.'’ \x{a0}\x{202f}]\d{3})+|[1-9]\d?(?:,\d\d)+,\d{3}))(?:[.,]00?)?$`)
 	numericPattern = regexp.MustCompile(`^\d[\d.,]*(?:e[-+]?\d+)?$`)
 	digitsPattern  = regexp.MustCompile(`\d+`)
@@ -179,7 +179,8 @@ func sameMonth(cell, month string) bool {
 	if cell == month || cell == first.Format("20060102") || cell == strconv.FormatInt(first.Unix()/86400+serial1970, 10) {
 		return true
 	}
-	year, number := false, strings.ContainsFunc(strings.ReplaceAll(cell, "T", ""), unicode.IsLetter) // letters are taken as the month's name, in any language
+	// Treat any letters as the month's name, since it may be in any language.
+	year, number := false, strings.ContainsFunc(strings.ReplaceAll(cell, "T", ""), unicode.IsLetter)
 	for _, digits := range digitsPattern.FindAllString(cell, -1) {
 		switch n, _ := strconv.Atoi(digits); {
 		case !year && (n == first.Year() || n == first.Year()%100):

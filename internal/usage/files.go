@@ -18,15 +18,15 @@ import (
 const (
 	recordPath = "records/%s.usage"
 	exportPath = "usage/%s.csv"
-	// The baseline is a copy of the last record whose counts are all included in the replicated
-	// parts (older.go).
+	// The baseline is a copy of the last record file whose counts are all included in the cluster's
+	// replicated usage. Comparing the two shows what an older release has counted since (older.go).
 	baselinePath = "usage-baselines/%s.usage"
-	// The seal is an empty marker file. Old releases that write no record continue counting in the
-	// CSV, and delete the seal because its name looks like one of their temporary files. So while
-	// the seal exists, the record is authoritative.
+	// The seal is an empty marker file whose presence shows that the record file is up to date. Old
+	// releases count only in the CSV and write no record. They delete the seal, because its name
+	// looks like one of their temporary files.
 	sealPath = "usage/%s.csv.0"
-	// Old releases that write no record move an unreadable CSV to this path, and restart counting
-	// from 0.
+	// Old releases that count only in the CSV move an unreadable CSV to this path, and restart
+	// counting from 0.
 	damagedPath = "usage/%s.damaged"
 
 	monthLayout = "2006-01"
@@ -48,8 +48,9 @@ type files struct {
 	torn             []byte // content of a corrupt record, which the next save backs up
 	process          uint64 // see record.Process
 
-	// Set by load. fromRecord: the totals came from the record. inParts: the replicated parts
-	// already include those totals. recordLost: the record is missing or corrupt.
+	// load sets these fields. fromRecord means that the totals came from the record file rather
+	// than the CSV. inParts means that the cluster's replicated usage already includes the totals.
+	// recordLost means that the record file is missing or corrupt.
 	fromRecord, inParts, recordLost bool
 }
 
@@ -111,8 +112,9 @@ func (f *files) readRecord(data []byte, sealed bool) *Totals {
 	return b
 }
 
-// migrate updates known with the counts that an old release wrote to the CSV (export) or moved
-// aside (damaged). Either may be nil.
+// migrate combines known, the totals from the record file, with the counts that an old release left
+// in CSV files. export is the content of the current CSV, and damaged is that of a CSV which the
+// old release could not read and moved aside. Either may be nil.
 func (f *files) migrate(known *Totals, export, damaged []byte) *Totals {
 	newest := unbounded(f.month)
 	if export != nil {

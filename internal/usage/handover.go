@@ -32,8 +32,8 @@ const (
 	searchTimeout   = int64(time.Second)
 	skipLeavingFor  = int64(300 * time.Millisecond)
 	responseTimeout = int64(5 * time.Second)
-	// A receiver that shuts down waits for each open ticket until its sender has been silent for
-	// drainTimeout.
+	// A node that shuts down waits for each handover that it has agreed to receive, until that
+	// handover's sender has been silent for drainTimeout.
 	drainTimeout  = int64(2 * time.Second)
 	ticketTTL     = int64(time.Minute)
 	ticketsMax    = 4096
@@ -60,8 +60,8 @@ type Message struct {
 	ToDisk  bool        `json:"to_disk,omitempty"` // in an offer: the receiver must have persistent storage
 	Leaving bool        `json:"leaving,omitempty"` // in a ready message: the receiver is shutting down too
 	Counts  *packed     `json:"counts,omitempty"`
-	// Parts is set in ready and counts messages by releases that also count usage in replicated
-	// parts (older.go).
+	// Parts is set in ready and counts messages if the sending node's release also replicates its
+	// usage counts to all nodes (older.go).
 	Parts bool `json:"parts,omitempty"`
 }
 
@@ -85,7 +85,7 @@ type Outcome uint8
 // The outcomes of a handover. After Refused, the caller owns the counts again.
 const (
 	InProgress Outcome = iota
-	NoReceiver         // no peer accepted the offer, so no counts were detached
+	NoReceiver         // no peer accepted the offer, so the counts are still in the store
 	Taken
 	Refused
 	TimedOut // no response: either the receiver has the counts, or they are lost
@@ -105,7 +105,7 @@ type Sender struct {
 	Outcome     Outcome
 	Receiver    string  // set once a receiver is chosen
 	Totals      *Totals // the detached counts; set once a receiver is chosen
-	PeerIsOlder bool    // the receiver runs a release without replicated parts
+	PeerIsOlder bool    // the receiver runs a release that does not replicate usage counts
 
 	offer       Offer
 	send        Send
@@ -237,9 +237,9 @@ func (t *Receiver) Handle(now int64, from string, l Message) {
 	}
 }
 
-// Close stops issuing tickets, and reports whether the receiver is closed, which happens once no
-// sender is still active or if force is set. A closed receiver refuses all counts. Call Close
-// repeatedly until it returns true.
+// Close stops accepting new handovers, and reports whether the receiver is closed. It becomes
+// closed once no accepted handover is still in progress, or immediately if force is set. A closed
+// receiver refuses all counts. Call Close repeatedly until it returns true.
 func (t *Receiver) Close(now int64, force bool) bool {
 	t.closing = true
 	t.closed = t.closed || force || !slices.ContainsFunc(slices.Collect(maps.Values(t.tickets)), func(x *ticket) bool { return now-x.lastSeen < drainTimeout })

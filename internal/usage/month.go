@@ -25,9 +25,9 @@ func (s *Store) Advance(now time.Time) {
 	}
 }
 
-// monthAtLocked returns the name of the month that contains now, based on the date of its first
-// day. After a change of calendar, that may be the month before one that already has counts. The
-// earlier month may already have been invoiced, so counting then stays in the later month.
+// monthAtLocked returns the name of the billing month that contains now: the year and month of its
+// first day. After a change of calendar, that month may precede a month that already has counts.
+// The later month is then returned instead, because the earlier one may already have been invoiced.
 func (s *Store) monthAtLocked(now time.Time) string {
 	start, end := s.calendar.Window(calendar.Month, now)
 	next := s.calendar.In(end).Format(monthLayout)

@@ -26,8 +26,8 @@ import (
 //
 // A handover between two nodes of this release changes no part.
 
-// Import is a change to a node's totals, caused by an older release, that no replicated part
-// includes yet.
+// Import is a change that an older release made to a node's usage totals, and that the cluster's
+// replicated usage does not include yet.
 type Import struct {
 	// ID is derived from the event, so that repeating an import after a crash is idempotent. Of two
 	// imports with the same ID, the one with the higher Version replaces the other.
@@ -69,8 +69,8 @@ func (b *Totals) subtract(o *Totals) *Totals {
 // Empty reports whether all counts of the account are zero.
 func (a Account) Empty() bool { return a == Account{Name: a.Name} }
 
-// ImportFiles passes the counts that an older release added to the files of any month to
-// [Config].Import. It does not modify the records or the CSVs.
+// ImportFiles finds the counts that an older release added to this node's files, in any month, and
+// passes them to [Config].Import. It does not modify the record files or the CSVs.
 func (s *Store) ImportFiles() (err error) {
 	s.disk.Lock()
 	defer s.disk.Unlock()
@@ -88,7 +88,8 @@ func (s *Store) ImportFiles() (err error) {
 	return err
 }
 
-// unchanged reports whether the record is sealed and equals its baseline. It saves decoding every
+// unchanged reports whether the month's files show no sign that an older release has modified them:
+// the seal file exists, and the record equals its baseline copy. This check avoids decoding every
 // month at startup.
 func (f *files) unchanged() bool {
 	record, err := os.ReadFile(f.path(recordPath))
@@ -97,8 +98,9 @@ func (f *files) unchanged() bool {
 	return err == nil && unsealed == nil && string(record) == string(baseline)
 }
 
-// importFound imports the difference between the loaded totals and the baseline, and then saves
-// those totals as the new baseline.
+// importFound imports the counts that an older release added to the files. They are the difference
+// between found, the totals just loaded, and the baseline, the totals that are already replicated.
+// It then saves found as the new baseline.
 func (s *Store) importFound(f *files, found *Totals) error {
 	if f.inParts || s.cfg.Import == nil {
 		return nil
@@ -119,7 +121,7 @@ func (s *Store) importFound(f *files, found *Totals) error {
 	case err != nil || absent && f.recordLost:
 		f.notifyf(true, "%s is missing or damaged, so `subak usage` lacks what an older release may have counted at this node in %s", f.path(baselinePath), f.month)
 	case !f.fromRecord && !found.covers(before):
-		return nil // files were lost, but the replicated parts still hold their counts
+		return nil // files were lost, but their counts are already replicated
 	default:
 		difference := found.Clone().subtract(before)
 		if len(difference.Classes) == 0 && (absent || !f.fromRecord) {

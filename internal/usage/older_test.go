@@ -42,8 +42,8 @@ func (r *releases) run(count int64) {
 	r.flush(12)
 }
 
-// runOlder simulates v0.3.0, which writes records without a process ID and does not update the
-// baseline.
+// runOlder simulates v0.3.0, which writes record files without a process ID and does not update
+// their baseline copies.
 func (r *releases) runOlder(do func()) {
 	baseline, err := os.ReadFile(r.path(baselinePath))
 	r.restart()

@@ -18,11 +18,12 @@ import (
 // after a refund, or in a part that cancels totals handed over to an older release.
 const PartFormat = "subak usage part 1\n"
 
-// partBytes limits the size of a part, so that it fits in one RPC and in one chunk of a snapshot.
+// partBytes limits the encoded size of one process's monthly usage, so that it fits in one RPC and
+// in one chunk of a snapshot.
 const partBytes = 3 << 20
 
-// Encode serializes the totals as the body of a part. If the body would be too large, the tenants
-// with the lowest usage are merged into [Other].
+// Encode serializes the totals for replication by package parts. If the result would be too large,
+// the tenants with the lowest usage are merged into [Other].
 func (b *Totals) Encode() []byte {
 	body := b.encode()
 	for maxTenants := b.largestClass() / 2; len(body) > partBytes && maxTenants > 0; maxTenants /= 2 {
@@ -72,7 +73,8 @@ func (b *Totals) encode() (p []byte) {
 	return p
 }
 
-// DecodePart calls visit for each account of a body, and reports whether all of it was valid.
+// DecodePart calls visit for each account in a result of [Totals.Encode], and reports whether the
+// entire input was valid.
 func DecodePart(body []byte, visit func(Class, epoch.TenantID, Account)) bool {
 	for r := (partReader{rest: body}); len(r.rest) > 0; {
 		c, n := Class{r.text(), r.text()}, r.number()

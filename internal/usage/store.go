@@ -151,7 +151,7 @@ func (s *Store) load(name string, m *month) error {
 	defer s.mu.Unlock()
 	m.totals.merge(m.saved)
 	m.own.merge(m.saved)
-	m.dirty = m.dirty || exist // rewrite the files, to repair them or to remove names that are now hidden
+	m.dirty = m.dirty || exist // rewrite the files, to repair them or to remove tenant names if the configuration hides those
 	return nil
 }
 
@@ -220,7 +220,8 @@ func (s *Store) loaded(name string) *month {
 	return m
 }
 
-// Detach removes a month's counts in the scope from the store, and returns them.
+// Detach removes a month's counts from the store, and returns them. scope selects all counts or
+// only the unsaved ones.
 func (s *Store) Detach(name string, scope Scope) *Totals {
 	s.disk.Lock()
 	defer s.disk.Unlock()

@@ -14,7 +14,7 @@ import (
 // lastSave caches the last periodic checkpoint, so that the saving node need not read the Secret
 // each time.
 type lastSave struct {
-	reading *witnessState // nil if the Secret may hold facts that the cluster has not merged
+	reading *witnessState // nil if the Secret may hold data that the cluster has not merged yet
 	readAt  time.Time
 	digest  uint64
 }
@@ -67,8 +67,9 @@ func (k *Checkpointer) saveAll(ctx context.Context) error {
 	})
 }
 
-// gatherAll collects the state of all nodes into s. If the responding nodes might lack some of the
-// state in the old checkpoint r, it copies those chunks into s as well, and returns true.
+// gatherAll collects the state of all nodes into the new checkpoint s. If the responding nodes
+// might lack some of the data in the old checkpoint r, it also copies the old chunks into s, and
+// returns true.
 func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnessState, s *checkpoint, doubtful bool) (bool, error) {
 	save := &saver{participants: p, trailer: Trailer{Until: map[string]time.Time{}}}
 	for _, x := range k.checkpointKinds() {
@@ -92,8 +93,9 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 	}
 	s.Stopped = without(s.Stopped, k.cfg.Node)
 	s.Running = union(s.Running, without(k.liveMembers(), s.Stopped...))
-	// A node that has made its final save may still own keys, and counts that it receives
-	// afterwards are lost when it exits.
+	// Also keep the old chunks while a node that has made its final save is still alive. That node
+	// may still own keys, and any counts that it receives after its final save are lost when it
+	// exits.
 	doubtful = doubtful || len(save.trailer.Lacks) > 0 || len(without(live, s.Stopped...)) < len(live)
 	s.until = save.trailer.Until
 	for i, c := range old.chunks() {
@@ -115,7 +117,8 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 	return doubtful, nil
 }
 
-// digest is equal for snapshots with the same facts and nodes. It does not depend on the order of the chunks.
+// digest returns a hash that is equal for checkpoints with the same data and the same lists of
+// nodes. It does not depend on the order of the chunks.
 func (k *Checkpointer) digest(s *checkpoint) uint64 {
 	sum := xxhash.Sum64String(fmt.Sprint(k.clusterSince().UnixMilli(), s.Running, s.Stopped))
 	for _, c := range s.chunks() {
@@ -129,9 +132,9 @@ func (k *Checkpointer) digest(s *checkpoint) uint64 {
 	return sum
 }
 
-// SaveLast adds this node's state to the Secret after its last request, and reports whether that
-// succeeded. handedOver means that a peer which keeps running also has the state. SaveLast also
-// stops Run.
+// SaveLast adds a stopping node's state to the Secret, and reports whether that succeeded. Call it
+// after the node has served its last request. handedOver means that a peer which keeps running also
+// has the state. SaveLast also stops Run.
 func (k *Checkpointer) SaveLast(handedOver bool) (saved bool) {
 	k.interrupt()
 	<-k.turn

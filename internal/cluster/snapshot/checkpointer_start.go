@@ -14,7 +14,8 @@ import (
 const memberPoll = 50 * time.Millisecond
 
 // start restores the checkpoint, and then lets the node serve. It reports whether the restore
-// succeeded, which includes listing this node as running in a checkpoint that has state.
+// succeeded. If the checkpoint has any state, success also requires that this node was added to its
+// list of running nodes.
 func (k *Checkpointer) start(ctx context.Context) (registered bool) {
 	for !slices.Contains(k.cfg.Members(), k.cfg.Node) || k.cfg.Driver.Unready() != "" {
 		if !sleep(ctx, memberPoll) {
@@ -55,7 +56,8 @@ func (k *Checkpointer) peerServes(ctx context.Context) bool {
 	return err == nil && (p.olderPeer || slices.ContainsFunc(p.latest.nodes(), func(node string) bool { return !p.latest[node].Restoring }))
 }
 
-// reportUnread reports gaps because the node starts serving without having read the checkpoint.
+// reportUnread reports gaps (possible data loss), for a node that starts serving without having
+// read the checkpoint.
 func (k *Checkpointer) reportUnread(err error) {
 	since := k.clusterSince()
 	for _, name := range []string{durable.Overrides, durable.KeyCounts, durable.Bill} {
@@ -68,8 +70,8 @@ func (k *Checkpointer) reportUnread(err error) {
 	}
 }
 
-// restore merges the checkpoint, and lists this node in it as running, so that a later crash is
-// detected.
+// restore merges the checkpoint into the node's state. It also adds this node to the checkpoint's
+// list of running nodes, so that a later crash is detected.
 func (k *Checkpointer) restore(ctx context.Context) error {
 	return untilSwapped(ctx, func() error {
 		r, err := k.read(ctx)
@@ -105,8 +107,9 @@ func (k *Checkpointer) restore(ctx context.Context) error {
 	})
 }
 
-// surveyForEarlierState queries all nodes. It waits up to settleTime for unresponsive members
-// before concluding that no node has the state from which the checkpoint was written.
+// surveyForEarlierState queries all nodes, to find out whether any still has the state from which
+// the checkpoint was written. Before concluding that none has, it waits up to settleTime for
+// unresponsive members.
 func (k *Checkpointer) surveyForEarlierState(ctx context.Context, r *witnessState) (*participants, error) {
 	for began := time.Now(); ; sleep(ctx, settleEvery) {
 		p, err := k.surveyAll(ctx)
@@ -116,15 +119,16 @@ func (k *Checkpointer) surveyForEarlierState(ctx context.Context, r *witnessStat
 	}
 }
 
-// mergeable returns the chunks that are safe to merge. Tombstones of removed overrides expire, so
-// the overrides in an old checkpoint are excluded if any cluster has run since it was written.
+// mergeable returns the checkpoint's chunks that are safe to merge. It excludes the overrides of an
+// old checkpoint if any cluster has run since the checkpoint was written. That cluster may have
+// removed an override whose tombstone has since expired, and merging would bring the override back.
 func (k *Checkpointer) mergeable(r *witnessState) []Chunk {
 	outdated := time.Since(time.UnixMilli(r.stored.Version)) > safeOverridesAge && (r.behind() || r.continuedBy(k.clusterSince()))
 	return slices.DeleteFunc(r.stored.chunks(), func(c Chunk) bool { return outdated && c.Kind == durable.Overrides })
 }
 
-// mergeEverywhere sends the checkpoint to all nodes. It returns true if ownership kept changing, so
-// that some state may not have reached its owner.
+// mergeEverywhere sends the checkpoint to all nodes. It returns true if the assignment of data to
+// nodes kept changing meanwhile, so that some data may not have reached its owner.
 func (k *Checkpointer) mergeEverywhere(ctx context.Context, p *participants, r *witnessState) (moved bool, err error) {
 	chunks := k.mergeable(r)
 	var kinds []Total
@@ -152,8 +156,8 @@ func (k *Checkpointer) mergeEverywhere(ctx context.Context, p *participants, r *
 	return moved, nil
 }
 
-// reportLoss passes to the driver the gaps in the manifest, and any gaps that result from the loss
-// of the entire cluster.
+// reportLoss passes gaps (records of possible data loss) to the durable.Driver: those stored in the
+// manifest, and any that result from the loss of the entire cluster.
 func (k *Checkpointer) reportLoss(ctx context.Context, r *witnessState) {
 	if len(r.manifest.Gaps) > 0 {
 		_ = k.cfg.Driver.Merge(ctx, r.manifest.Gaps) // an error is harmless, since the checkpoint has the same gaps
@@ -165,9 +169,10 @@ func (k *Checkpointer) reportLoss(ctx context.Context, r *witnessState) {
 	}
 }
 
-// mergeHere merges the checkpoint into this node, and returns the next checkpoint to write. Kinds
-// that every node holds in full are exported again, which consolidates their chunks. Chunks of
-// sharded kinds are copied unchanged.
+// mergeHere merges the checkpoint into this node's state, and returns the next checkpoint to write.
+// For kinds of state that every node holds in full, the next checkpoint has a fresh export, which
+// consolidates their chunks. For kinds that are sharded over the nodes, it has the old chunks
+// unchanged.
 func (k *Checkpointer) mergeHere(ctx context.Context, r *witnessState) *checkpoint {
 	k.reportLoss(ctx, r)
 	since, old := k.clusterSince(), &r.stored
@@ -210,7 +215,8 @@ func (k *Checkpointer) mergeHere(ctx context.Context, r *witnessState) *checkpoi
 	return s
 }
 
-// exportHere returns this node's chunks of a kind, and records in s if they are incomplete.
+// exportHere returns this node's chunks of one kind of state. If the export is incomplete, it
+// records that in the checkpoint s.
 func (k *Checkpointer) exportHere(ctx context.Context, x kind, s *checkpoint) []Chunk {
 	var all collector
 	for data, err := range x.Export(ctx, durable.Scope{}) {

@@ -118,13 +118,14 @@ func (p *pods) stop(names ...string) {
 	}
 }
 
-// addUnshared gives a node a block and a count that no other has.
+// addUnshared gives a node one block and one count that no other node has.
 func (p *pods) addUnshared(name string, i int) {
 	p.with(func() { p.nodes[name].blocks.has[i], p.nodes[name].counts.has[i] = true, true })
 }
 
-// expect checks that all nodes are ready and have the blocks, that the counts exist, and that each node
-// has a gap with this cause for both kinds, or none.
+// expect checks that all nodes are ready and have the given blocks, and that the cluster has the
+// given number of counts. Each node must report a gap with the given cause for both blocks and
+// counts, or no gap if cause is "".
 func (p *pods) expect(blocks []int, counts int, cause string) {
 	p.t.Helper()
 	found := map[int]bool{}
@@ -174,7 +175,7 @@ func TestNodesThatStopTogetherLoseNothing(t *testing.T) {
 		p = p.replace("f", "g", "h")
 		p.expect([]int{7, 10, 11, 12}, 13, "")
 
-		// This cluster crashes before its first regular save.
+		// This cluster crashes before its first periodic checkpoint.
 		p.replace("i").expect([]int{7, 10, 11, 12}, 13, "saved when they stopped")
 	})
 }

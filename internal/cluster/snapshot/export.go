@@ -15,8 +15,9 @@ import (
 // exports down instead of filling a buffer. The exporting node keeps its position between calls.
 
 const (
-	// An export is dropped after exportIdle without a call, or when maxExports newer ones are open.
-	// Its save was probably interrupted. If not, the saving node restarts that export.
+	// An unfinished export is dropped after exportIdle without a call, or when maxExports newer
+	// ones are open. The node that was pulling the export has then probably given up. If that node
+	// does call again, it has to restart the export from the beginning.
 	exportIdle = time.Minute
 	maxExports = 8
 )

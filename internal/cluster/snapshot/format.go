@@ -64,7 +64,7 @@ var (
 // begins.
 type Header struct {
 	Cluster string `json:"cluster"`
-	// Taken is when the save began. Facts that were recorded later may or may not be included.
+	// Taken is when the save began. Data that was recorded later may or may not be included.
 	Taken time.Time `json:"taken"`
 	// Node wrote the file, and Release is its version.
 	Node    string `json:"node"`
@@ -77,7 +77,7 @@ type Header struct {
 // Chunk is one self-contained piece of the exported state of a kind.
 type Chunk struct {
 	Kind string
-	// Items is how many facts Data holds. It is only shown to people.
+	// Items is the number of items, such as key counts, in Data. It is used only for display.
 	Items int
 	Data  []byte
 }
@@ -91,7 +91,7 @@ type Trailer struct {
 	Absent []Absence `json:"absent,omitempty"`
 	// Lacks is empty if the snapshot is complete.
 	Lacks []Lack `json:"lacks,omitempty"`
-	// Until gives, for each kind, the time at which its last fact expires.
+	// Until gives, for each kind of state, the time at which its last item expires.
 	Until map[string]time.Time `json:"until,omitempty"`
 	// Checkpoint is set only in the snapshot that a Checkpointer stores in the Kubernetes Secret.
 	Checkpoint *CheckpointState `json:"custody,omitempty"`
@@ -113,7 +113,8 @@ type Lack struct {
 type Info struct {
 	Header
 	Trailer
-	// Kinds are in the order of their first chunks.
+	// Kinds has the totals for each kind of state, in the order in which the kinds first appear in
+	// the file.
 	Kinds []Total
 	Bytes int64
 	// Checksum is the checksum of the last record, which identifies the entire file.

@@ -149,8 +149,8 @@ func (n *testNode) Call(ctx context.Context, to, method string, request []byte) 
 	return response, nil
 }
 
-// fill gives the cluster the counts 0 to n-1 and the block 7, and waits for the drivers to exchange
-// reports.
+// fill stores n key counts, numbered from 0, and one blocked key, number 7, in the cluster. It then
+// waits for the nodes to exchange reports.
 func (c *cluster) fill(n int) {
 	c.with(func() {
 		for _, node := range c.nodes {
@@ -163,7 +163,8 @@ func (c *cluster) fill(n int) {
 	time.Sleep(5 * time.Second)
 }
 
-// reassign moves all counts to their holders in another ring.
+// reassign switches to a new ring of nodes, and moves each count to the nodes that hold it in that
+// ring.
 func (c *cluster) reassign(ring ...string) {
 	c.with(func() {
 		c.ring, c.version = ring, c.version+1
@@ -278,8 +279,8 @@ func (k *numbers) Placement() (p durable.Placement) {
 	return p
 }
 
-// Export reads each number only when the iteration reaches it, as the real kinds do with their
-// table slots.
+// Export reads each number only when the iteration reaches it, so that concurrent changes affect it
+// as they affect a real export.
 func (k *numbers) Export(_ context.Context, scope durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		c := k.node.cluster

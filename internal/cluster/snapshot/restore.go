@@ -17,14 +17,16 @@ import (
 )
 
 const (
-	// safeOverridesAge is the maximum age of a snapshot for which every override removed since the
-	// save still has its tombstone. It leaves an hour for clock skew.
+	// safeOverridesAge is the maximum age at which restoring a snapshot cannot bring back an
+	// override that was removed after the snapshot was taken, because the removal's tombstone still
+	// exists. It leaves an hour for clock skew.
 	safeOverridesAge = overrides.Retention - time.Hour
-	// A restore waits this long for nodes that are starting or stopping, and then goes ahead.
+	// A restore waits up to settleTime for nodes that are starting or stopping, checking every
+	// settleEvery, and then goes ahead.
 	settleTime  = 10 * time.Second
 	settleEvery = 250 * time.Millisecond
-	// longestWindow is how long a loss is reported if the snapshot does not record when the lost
-	// facts expire.
+	// longestWindow is how long a data loss is reported if the snapshot does not record when the
+	// lost data would have expired.
 	longestWindow = 31 * 24 * time.Hour
 )
 
@@ -130,7 +132,8 @@ func (r *restorer) run(ctx context.Context, in *Reader, file *verifiedFile) erro
 		return err
 	}
 	before := maps.Clone(r.latest)
-	// The loss is recorded first, so that an interrupted restore does not hide it.
+	// Record first which data the snapshot cannot bring back, so that an interrupted restore does
+	// not hide that loss.
 	if err := r.recordLoss(ctx, &file.info); err != nil {
 		return err
 	}
@@ -159,8 +162,8 @@ func (r *restorer) run(ctx context.Context, in *Reader, file *verifiedFile) erro
 
 var errNotTheVerifiedFile = errors.New("the file differs from the one that was verified")
 
-// awaitSettled waits up to settleTime for the nodes to agree on the owners of the facts. They may
-// disagree just after a cluster was founded.
+// awaitSettled waits up to settleTime for the nodes to agree on which node owns which data. They
+// may disagree just after a cluster was bootstrapped.
 func (r *restorer) awaitSettled(ctx context.Context, kinds []Total) error {
 	unsettled := func(t Total) bool { return !r.latest.settled(t.Kind) }
 	for start := time.Now(); slices.ContainsFunc(kinds, unsettled) && time.Since(start) < settleTime; {
@@ -175,8 +178,8 @@ func (r *restorer) awaitSettled(ctx context.Context, kinds []Total) error {
 	return nil
 }
 
-// add queues a chunk. A batch has one kind, and reaches all nodes before the next one is sent, so
-// the kinds arrive in their order.
+// add queues a chunk for sending to all nodes. A batch contains only one kind of state, and reaches
+// all nodes before the next batch is sent, so the kinds arrive in the order of the file.
 func (r *restorer) add(ctx context.Context, c Chunk) error {
 	if slices.Contains(r.result.Skipped, c.Kind) {
 		return nil
@@ -215,15 +218,17 @@ func (r *restorer) broadcast(ctx context.Context, kind, method string, request a
 	return ctx.Err()
 }
 
-// miss records the first failure of each node and kind.
+// miss records that a node failed to restore a kind of state. Only the first failure for each node
+// and kind is kept.
 func (r *restorer) miss(node, kind, cause string) {
 	if !slices.ContainsFunc(r.result.Missed, func(m api.SnapshotProblem) bool { return m.Node == node && m.Kind == kind }) {
 		r.result.Missed = append(r.result.Missed, api.SnapshotProblem{Node: node, Kind: kind, Cause: cause})
 	}
 }
 
-// conclude completes the result of the restore. A node keeps only the facts that are assigned to it
-// when a chunk arrives, so the restore must be repeated if assignments changed meanwhile.
+// conclude completes the result of the restore. A node keeps only the data that is assigned to it
+// when a chunk arrives, so the result asks for a second restore if the assignment changed
+// meanwhile.
 func (r *restorer) conclude(before survey, kinds []Total) {
 	for _, node := range r.absentMembers() {
 		r.miss(node, "", r.absent[node])
@@ -249,7 +254,8 @@ func (r *restorer) conclude(before survey, kinds []Total) {
 	})
 }
 
-// recordLoss sends all nodes the gaps for the data that the snapshot cannot restore.
+// recordLoss sends all nodes the gaps (records of possible loss) for the data that the snapshot
+// cannot restore.
 func (r *restorer) recordLoss(ctx context.Context, info *Info) error {
 	gaps := gapsAfter(info, r.latest.since(), r.service.kinds())
 	if len(gaps) == 0 {
@@ -265,10 +271,10 @@ func (r *restorer) recordLoss(ctx context.Context, info *Info) error {
 	return r.broadcast(ctx, durable.GapLog, mergeMethod, mergeRequest{durable.GapLog, [][]byte{chunk}})
 }
 
-// gapsAfter returns the gaps that remain when a snapshot is restored into a cluster whose state was
-// created at since. If since is later than the snapshot's Since, the cluster has lost all changes
-// between the snapshot and since. The gap IDs depend only on that loss, so a second restore reports
-// nothing new.
+// gapsAfter returns the gaps (periods of data loss) that remain when a snapshot is restored. The
+// parameter since is when the state of the receiving cluster was created. If that is later than the
+// snapshot's own Since, the original cluster was lost, with all changes that it made after the
+// snapshot. The gap IDs depend only on that loss, so a second restore reports nothing new.
 func gapsAfter(info *Info, since time.Time, kinds []kind) (gaps []durable.Gap) {
 	//mutant:restore-leaves-gap set true
 	continuous := !since.After(info.Since)
@@ -292,7 +298,7 @@ func gapsAfter(info *Info, since time.Time, kinds []kind) (gaps []durable.Gap) {
 		if lacking {
 			g.From, g.Cause = time.Time{}, g.Cause+"; the snapshot was also incomplete"
 		}
-		if !until.After(end) { // new windows have begun since the save
+		if !until.After(end) { // the snapshot's data has expired, but data in later windows may be lost too
 			g.Expires = end.Add(longestWindow)
 		}
 		gaps = append(gaps, g)

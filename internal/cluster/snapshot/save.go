@@ -15,18 +15,20 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// A snapshot is not a point-in-time copy, and need not be. Facts can be merged, so it is enough
-// that every fact that existed at the start of the save is in the file at least once.
+// A snapshot is not a point-in-time copy, and need not be. Each item of state (a fact) can be
+// merged any number of times, so it is enough that every fact that existed at the start of the save
+// is in the file at least once.
 //
 // Normally each node exports only the facts that it owns. That is safe while all nodes respond and
 // agree on the owners. Otherwise each node exports its replicas too. But nodes are read at
 // different times, so a fact could move from a node that has not been read yet to one that has. The
-// save therefore surveys the nodes before and after each kind, and collects the kind again if the
-// owners have changed. The chunks of the earlier pass stay in the file, where they do no harm.
+// save therefore surveys the nodes before and after each kind of state, and collects the kind again
+// if the owners have changed. The chunks of the earlier pass stay in the file, where they do no
+// harm.
 
 const (
-	// maxPasses is the maximum number of times that a kind is collected while its owners keep
-	// changing.
+	// maxPasses is the maximum number of times that one kind of state is collected while its
+	// assignment to nodes keeps changing.
 	maxPasses = 4
 	// maxRestarts is the maximum number of times that one node's export is restarted.
 	maxRestarts = 2
@@ -40,8 +42,9 @@ type saver struct {
 	trailer Trailer
 }
 
-// Save writes a snapshot of all nodes. An unreachable node is not an error: the trailer names it,
-// and any state that is missing as a result. If Save returns a [Refusal], it has written nothing.
+// Save writes a snapshot of all nodes. An unreachable node is not an error: the snapshot's trailer
+// lists that node, and any state that is missing as a result. If Save returns a [Refusal], it has
+// written nothing.
 func (s *Service) Save(ctx context.Context, out io.Writer) error {
 	taken := time.Now().UTC()
 	p, err := s.findParticipants(ctx)
@@ -97,8 +100,8 @@ func (s *saver) addKind(ctx context.Context, k kind) error {
 	}
 }
 
-// checkCopies marks a kind as incomplete if some of its facts may exist only at absent nodes. A
-// node that is still catching up does not count as a copy.
+// checkCopies marks a kind of state as incomplete if some of its data may exist only at nodes that
+// did not respond. A node that is still catching up does not count as having a copy.
 func (s *saver) checkCopies(k kind, before survey) {
 	absent, behind := s.absentMembers(), before.catchingUp(k.Name)
 	behind = slices.DeleteFunc(behind, func(node string) bool { return s.absent[node] != "" })
@@ -144,7 +147,7 @@ func (s *saver) gather(ctx context.Context, k kind, scope durable.Scope) (err er
 		if sum := sha256.Sum256(c.Data); err == nil && !s.written[sum] {
 			s.written[sum] = true
 			if err = s.out.Add(Chunk{k.Name, c.Items, c.Data}); errors.Is(err, errChunkTooLarge) {
-				err = nil // one huge part of a bill must not prevent the backup of everything else
+				err = nil // one oversized chunk, such as a process's bill, must not prevent the backup of everything else
 				s.lack(k, fmt.Sprintf("an item of more than %d MiB was left out", MaxChunk>>20))
 			} else if err != nil {
 				cancel()

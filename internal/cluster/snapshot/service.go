@@ -53,7 +53,8 @@ type Config struct {
 	RPC                    RPC
 	// Members returns the roster, or nil while the node has not joined a cluster.
 	Members func() []string
-	// Live returns the peers that are alive. They may hold facts although they are not in the roster.
+	// Live returns the peers that are alive. A live peer may hold durable state even if it is not
+	// in the roster.
 	Live func() []string
 }
 
@@ -77,7 +78,7 @@ func (r Refusal) Error() string { return string(r) }
 
 const errNotJoined = Refusal("this node has not joined a cluster yet; wait until subak status says that it is ready, or ask another node")
 
-// New returns a service, and registers its RPC handlers. The driver must have loaded its kinds.
+// New returns a service, and registers its RPC handlers. Call it after [durable.Driver.Load].
 func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
 	s.handlers = map[string]handler{
@@ -108,8 +109,9 @@ func (k kind) items(chunk []byte) int {
 	return 1
 }
 
-// kinds returns all kinds in the order of a restore. The log of gaps is last, so that a save
-// includes the losses that happen while it runs.
+// kinds returns all kinds of durable state, in the order in which they are restored. The log of
+// gaps (possible data losses) is last, so that a snapshot includes the losses that happen while it
+// is being saved.
 func (s *Service) kinds() (all []kind) {
 	for _, k := range s.cfg.Driver.Kinds() {
 		all = append(all, kind{k.Describe(), k})

@@ -61,7 +61,7 @@ func (s survey) since() (earliest time.Time) {
 	return earliest
 }
 
-// until returns when the last fact of a kind expires, or zero if there is none.
+// until returns when the last data of a kind expires at any node, or zero if there is no such data.
 func (s survey) until(kind string) (latest time.Time) {
 	for _, state := range s {
 		if ms := state.Kinds[kind].Until; ms > 0 && time.UnixMilli(ms).After(latest) {
@@ -75,8 +75,8 @@ func (s survey) catchingUp(kind string) []string {
 	return slices.DeleteFunc(s.nodes(), func(node string) bool { return !s[node].Kinds[kind].CatchingUp })
 }
 
-// settled reports whether all nodes agree on the owners of a kind's facts, and no facts are still
-// being transferred.
+// settled reports whether all nodes agree on which node owns which data of a kind, and no data is
+// still being transferred.
 func (s survey) settled(kind string) bool {
 	views := map[uint64]bool{}
 	for _, state := range s {
@@ -88,8 +88,8 @@ func (s survey) settled(kind string) bool {
 	return len(views) <= 1
 }
 
-// reassigned reports whether any node's assignment of a kind's facts to nodes differs between s and
-// later.
+// reassigned reports whether, according to any node, the data of a kind was assigned to different
+// nodes between the surveys s and later.
 func (s survey) reassigned(later survey, kind string) bool {
 	for node, state := range later {
 		if before, now := s[node].Kinds[kind], state.Kinds[kind]; before.Holders != now.Holders || before.Version != now.Version {

@@ -42,8 +42,8 @@ func (v *verifiedFiles) add(f *verifiedFile) {
 	v.files = slices.Delete(v.files, 0, max(0, len(v.files)-maxVerified))
 }
 
-// take removes and returns the file with this header checksum, or nil. A verification permits only
-// one restore, so that it cannot be applied to a copy that is damaged later.
+// take removes and returns the verified file with this header checksum, or nil. Each verification
+// permits only one restore, so that a copy that is damaged later must be verified again.
 func (v *verifiedFiles) take(header Checksum) *verifiedFile {
 	v.mu.Lock()
 	defer v.mu.Unlock()

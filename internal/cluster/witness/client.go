@@ -55,7 +55,8 @@ func Open(cluster string) (*Client, error) {
 	return c, nil
 }
 
-// OpenPod returns a client that is only good for [Client.Siblings] and [Client.OutOfService].
+// OpenPod returns a client without a witness ConfigMap. It supports only [Client.Siblings] and
+// [Client.OutOfService].
 func OpenPod(getenv func(string) string) (*Client, error) { return open("", accountDir, getenv) }
 
 // OpenVia returns a client for a simulated pod. dir must contain its service account's token file.
@@ -82,8 +83,9 @@ func open(cluster, dir string, getenv func(string) string) (*Client, error) {
 	if !roots.AppendCertsFromPEM([]byte(authority)) {
 		return nil, fmt.Errorf("%s/ca.crt has no certificate", dir)
 	}
-	// No proxy and no redirects: the token goes to the API server only. With HTTP/1.1, a call
-	// that times out closes its connection, so the next one can reach another API server.
+	// Use no proxy and follow no redirects, so that the token goes only to the API server. Use
+	// HTTP/1.1, where a call that times out closes its connection, so that the next call can reach
+	// another API server.
 	c.transport = &http.Transport{
 		TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 		DialContext:     (&net.Dialer{Timeout: callTimeout}).DialContext, TLSHandshakeTimeout: callTimeout,

@@ -8,8 +8,8 @@ import (
 	"net/url"
 )
 
-// The maximum sizes of the entries, in bytes. The manifest shares the ConfigMap's 1 MiB with the
-// witness record.
+// The maximum sizes of the snapshot in the Secret and of the manifest in the ConfigMap, in bytes.
+// The manifest shares the ConfigMap's 1 MiB with the witness record.
 const (
 	SnapshotMax = 1 << 20
 	ManifestMax = 100 << 10
@@ -39,7 +39,7 @@ func (c *Client) Manifest() Entry {
 	return Entry{c, "configmaps", "binaryData", "manifest", ManifestMax}
 }
 
-// String names the object.
+// String returns the kind, namespace and name of the Kubernetes object.
 func (e Entry) String() string {
 	if e.resource == "secrets" {
 		return "Secret " + e.client.namespace + "/" + e.client.name

@@ -44,7 +44,9 @@ const (
 	// primary is the suffix that Flagger appends to the name and the label of its copy of a
 	// Deployment.
 	primary = "-primary"
-	// The revisions of a Knative service have Deployments of their own, and differ in the label app.
+	// These labels identify a Knative service and an OpenShift DeploymentConfig across revisions.
+	// The label app is not enough, because each Knative revision has its own Deployment and its own
+	// value of app.
 	knativeLabel   = "serving.knative.dev/configuration"
 	openShiftLabel = "deploymentconfig"
 )
@@ -62,7 +64,7 @@ func (p *pod) workload() string {
 		return ""
 	}
 	name := p.Metadata.Owners[0].Name
-	for label, hash := range labels { // pod-template-hash, and what other controllers call it
+	for label, hash := range labels { // strip the revision's hash, which is in pod-template-hash or a similar label
 		if shorter, ok := strings.CutSuffix(name, "-"+hash); ok && strings.HasSuffix(label, "-hash") {
 			name = shorter
 			break
@@ -80,7 +82,7 @@ func (p *pod) selectors() []string {
 		return []string{knativeLabel + "=" + value}
 	}
 	for _, label := range []string{"app.kubernetes.io/name", "app"} {
-		const valueMax = 63 // the server refuses a selector with a longer one
+		const valueMax = 63 // the API server rejects a selector with a longer label value
 		value, ok := labels[label]
 		switch base := strings.TrimSuffix(value, primary); {
 		case base != "" && len(base+primary) <= valueMax:
@@ -92,8 +94,9 @@ func (p *pod) selectors() []string {
 	return []string{""}
 }
 
-// serves reports whether the pod may get calls. Kubernetes marks the pods of a lost machine as not
-// ready, and later as deleted, but their phase stays Running.
+// serves reports whether the pod may be receiving traffic. It does not rely on the phase alone:
+// Kubernetes marks the pods of a lost machine as not ready, and later as deleted, but their phase
+// stays Running.
 func (p *pod) serves() bool {
 	return p.Metadata.Deleted == "" && !slices.Contains([]string{"Pending", "Succeeded", "Failed", "Unknown"}, p.Status.Phase) &&
 		!slices.ContainsFunc(p.Status.Conditions, func(c condition) bool { return c.Type == "Ready" && c.Status != "True" })
@@ -131,11 +134,12 @@ func (p *pod) service() (marks []string) {
 	return append(marks, p.Metadata.Labels["app.kubernetes.io/instance"], p.Metadata.Labels["app.kubernetes.io/component"])
 }
 
-// Siblings returns the addresses of the running pods of this pod's workload. lookalikes has those
-// of other workloads that seem to be the same service, such as the other half of a blue-green pair,
-// with the name of each one's workload.
+// Siblings returns the addresses of the running pods of this pod's workload. lookalikes maps the
+// addresses of other pods that seem to run the same service, such as the other half of a blue-green
+// pair, to the names of their workloads.
 //
-// The account needs only list on pods. The response may come from the server's cache.
+// The service account needs only the permission to list pods. The response may come from the API
+// server's cache.
 func (c *Client) Siblings(ctx context.Context) (addrs []netip.Addr, lookalikes map[netip.Addr]string, err error) {
 	own, all, err := c.neighbours(ctx, "status.phase=Running")
 	if err != nil {

@@ -34,7 +34,7 @@ const (
 	RecordMax = 900 << 10
 
 	podsPerPage = 250
-	pagesMax    = 80 // twice the pods of the largest roster
+	pagesMax    = 80 // enough pages for twice as many pods as the largest roster has nodes
 
 	// mayRun is the field selector for pods that are scheduled and have not finished permanently.
 	// It includes terminating pods, and pods whose container has exited, because the kubelet may
@@ -56,7 +56,8 @@ type State struct {
 	Pods []string
 }
 
-// ObjectName is the name of a cluster's ConfigMap. The chart computes the same.
+// ObjectName returns the name of a cluster's witness ConfigMap. The Helm chart computes the same
+// name.
 func ObjectName(cluster string) string {
 	return strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
@@ -90,9 +91,9 @@ func (m *configMap) state() State {
 	return s
 }
 
-// ReadWithPods reads the ConfigMap and then lists the pods. This order guarantees that a pod which
-// acted on an earlier version is either listed or has ended, and that a pod which writes a later
-// version makes the caller's swap fail.
+// ReadWithPods reads the ConfigMap and then lists the pods. With this order, no pod that has
+// written the ConfigMap goes unnoticed. A pod that wrote before the read is either in the list or
+// has ended. A pod that writes after the read makes the caller's next [Client.Swap] fail.
 func (c *Client) ReadWithPods(ctx context.Context) (State, error) {
 	m, err := c.get(ctx)
 	if err != nil {
@@ -122,9 +123,9 @@ func (c *Client) Read(ctx context.Context) (State, error) {
 	return m.state(), nil
 }
 
-// Swap replaces the record if the object is still of this version. Writing the record that is
-// there already succeeds and keeps the version. After any error but [ErrChanged], the record
-// may have been replaced or not.
+// Swap replaces the record if the ConfigMap still has the given version. Writing an unchanged
+// record succeeds and keeps the version. After any error except [ErrChanged], the record may or may
+// not have been replaced.
 func (c *Client) Swap(ctx context.Context, version string, record []byte) error {
 	if version == "" {
 		return errors.New("a swap needs the version that was read") // without a version, the server would write unconditionally

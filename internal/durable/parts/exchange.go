@@ -5,27 +5,30 @@ import (
 	"time"
 )
 
-// An exchange synchronizes one month's parts between two nodes. The requester sends a request, and
-// the peer responds with the heads (metadata) of its parts. Further requests carry the parts that
-// the peer lacks, and list those that the requester wants. The peer keeps no state for the
-// exchange, and receiving a part twice is harmless, so the requester can retry any request.
+// An exchange synchronizes one month's parts between two nodes. A part holds the counts of one
+// process in one month. The requester sends a request, and the peer responds with the heads
+// (metadata) of its parts. Further requests carry the parts that the peer lacks, and list those
+// that the requester wants. The peer keeps no state for the exchange, and receiving a part twice is
+// harmless, so the requester can retry any request.
 
 const (
-	// messageBytes is the size in bytes beyond which no further part is added to a message.
+	// messageBytes is the size in bytes beyond which no further part (one process's monthly counts)
+	// is added to a message.
 	messageBytes = 1 << 20
-	// thirdPartyMaxAge is how outdated the copy of a running third node's part may be before an
-	// exchange updates it. If every exchange updated all copies, traffic would grow with the square
-	// of the number of nodes.
+	// thirdPartyMaxAge limits how often two nodes pass on the counts of a third, running node: they
+	// update a copy only if it is at least this old. If every exchange updated all copies, traffic
+	// would grow with the square of the number of nodes.
 	thirdPartyMaxAge = time.Minute
 )
 
 // Request is the requester's message in an exchange. Unknown fields are ignored, as in a Response.
 type Request struct {
 	Month string `json:"month"`
-	// Closed is the digest of the requester's closed parts. If the peer has the same digest, its
-	// response omits the heads of closed parts.
+	// Closed is a digest of the requester's closed parts, which are the final counts of ended
+	// processes or months. If the peer has the same digest, its response does not list closed
+	// parts.
 	Closed uint64 `json:"closed"`
-	// Fresh makes the peer seal a new version of its own part before it responds.
+	// Fresh makes the peer publish its latest counts as a new version before it responds.
 	Fresh bool     `json:"fresh,omitempty"`
 	Want  []uint64 `json:"want,omitempty"`
 	Parts [][]byte `json:"parts,omitempty"`
@@ -39,7 +42,8 @@ type Response struct {
 	// Months has the digest of each month's parts. Oldest is the first month that the peer retains.
 	Months map[string]uint64 `json:"months,omitempty"`
 	Oldest string            `json:"oldest"`
-	// Open is the ID of the part in which the peer is currently counting, or 0.
+	// Open is the ID of the part (one process's counts for one month) to which the peer is adding
+	// new counts, or 0 if there is none.
 	Open uint64 `json:"open,omitempty"`
 	// Refused is true if the peer did not store all parts in the request. Leaving is true if it
 	// will stop soon.
@@ -53,8 +57,9 @@ type Response struct {
 	Full    bool     `json:"full,omitempty"`
 }
 
-// digest hashes the IDs and versions of the closed parts, or of all parts if openToo is set,
-// independently of their order. IDs are random, so a sum is as good as a hash function.
+// digest hashes the IDs and versions of the listed parts, independently of their order. It skips
+// parts that may still change (open parts) unless openToo is set. IDs are random, so a sum is as
+// good as a hash function.
 func digest(heads []Head, openToo bool) (sum uint64) {
 	for _, h := range heads {
 		if h.Closed || openToo {
@@ -70,7 +75,8 @@ func (b *Store) keeps(now time.Time, month string) bool {
 	return month >= b.Oldest(now) && month <= now.AddDate(0, 2, 0).Format(monthLayout)
 }
 
-// take stores parts from a peer, and reports whether all were valid and were stored.
+// take stores encoded parts (per-process monthly counts) from a peer, and reports whether all were
+// valid and were stored.
 func (b *Store) take(now time.Time, parts [][]byte) (all bool) {
 	all = true
 	for _, data := range parts {
@@ -124,8 +130,9 @@ type Exchange struct {
 	lastRequest *Request
 }
 
-// Exchange starts an exchange of one month's parts, and returns the first request. third reports
-// whether a node is running and is neither this node nor the peer.
+// Exchange starts synchronizing one month's counts with a peer, and returns the first request. The
+// function third must report whether the named node is running and is neither this node nor the
+// peer.
 func (b *Store) Exchange(month string, fresh bool, third func(node string) bool) (*Exchange, *Request) {
 	x := &Exchange{store: b, month: month, third: third, moved: map[uint64]bool{}}
 	x.lastRequest = &Request{Month: month, Closed: digest(b.storage.heads(month), false), Fresh: fresh}
@@ -165,8 +172,9 @@ func (x *Exchange) Receive(now time.Time, a *Response) *Request {
 	return q
 }
 
-// newer returns the parts that are newer in from than in to, as many as fit into one message. full
-// means that the destination accepts only updates of parts that it already has.
+// newer returns the parts of which the list from has a higher version than the list to, as many as
+// fit into one message. full means that the destination has reached its storage limit, and accepts
+// only updates of parts that it already has.
 func (x *Exchange) newer(now time.Time, from, to []Head, full bool) (list []Head) {
 	has, size := make(map[uint64]Head, len(to)), 0
 	for _, h := range to {
@@ -190,7 +198,8 @@ func (x *Exchange) newer(now time.Time, from, to []Head, full bool) (list []Head
 	return list
 }
 
-// Differing returns the other months that both nodes keep, and of which they have different parts.
+// Differing returns the months, other than the one being exchanged, that both nodes retain and for
+// which their stored counts differ.
 func (x *Exchange) Differing(now time.Time) (months []string) {
 	months = x.store.Months()
 	for month := range x.Last.Months {

@@ -20,8 +20,8 @@ const (
 	// savedAtOnce limits the number of files that a save has open.
 	savedAtOnce = 16
 	partSuffix  = ".part"
-	// indexFile has a line MONTH/ID for each part that was saved, so that a deleted one is noticed.
-	// v0.3.0 ignores it.
+	// indexFile has a line MONTH/ID for each part file that was saved, so that a deleted file is
+	// noticed. v0.3.0 ignores the index.
 	indexFile = "index"
 )
 
@@ -29,7 +29,8 @@ func (s *storage) path(month string, id uint64) string {
 	return filepath.Join(s.dir, month, fmt.Sprintf("%016x%s", id, partSuffix))
 }
 
-// Load finds the parts that earlier processes have saved, and checks their checksums.
+// Load finds the part files (monthly counts) that earlier processes have saved, and checks their
+// checksums.
 func (b *Store) Load() error {
 	s := &b.storage
 	if s.dir == "" {
@@ -82,7 +83,7 @@ func (s *storage) load(month string) error {
 	return err
 }
 
-// noteMissing marks a part as damaged, unless a valid version is stored.
+// noteMissing marks the file of a part as damaged, unless a valid version of that part is stored.
 func (s *storage) noteMissing(month string, id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -95,7 +96,8 @@ func (s *storage) noteMissing(month string, id uint64) {
 // unreadable lines, since the index holds no counts and the next save rewrites it.
 func (s *storage) loadIndex(monthsKept int) {
 	index, _ := os.ReadFile(filepath.Join(s.dir, indexFile))
-	// An older release drops old months without updating the index.
+	// Ignore index entries for months past retention, because an older release deletes those months
+	// without updating the index.
 	oldest := ""
 	if newest, err := time.Parse(monthLayout, slices.Max(append(slices.Collect(maps.Keys(s.months)), ""))); err == nil {
 		oldest = newest.AddDate(0, 1-monthsKept, 0).Format(monthLayout)
@@ -195,8 +197,9 @@ func (s *storage) unsaved() (parts []*encodedPart) {
 	return parts
 }
 
-// prune deletes the months before oldest, but always retains the newest kept months, so that a
-// clock that jumps ahead by years does not erase everything. Failures to delete are harmless.
+// prune deletes the months before oldest. It always retains the newest months, whose number is
+// kept, so that a clock that jumps ahead by years does not erase everything. Failures to delete are
+// harmless.
 func (s *storage) prune(oldest string, kept int) (pruned bool) {
 	s.mu.Lock()
 	months := slices.Sorted(maps.Keys(s.months))

@@ -21,19 +21,21 @@ const (
 
 var errPart = errors.New("it is torn, was changed by hand, or is of a later version")
 
-// Head describes one version of a part.
+// Head is the metadata of one version of a part, which holds the counts of one process in one
+// month.
 type Head struct {
 	ID      uint64 `json:"id"`
 	Version uint64 `json:"version"`
 	Month   string `json:"month"`
 	Node    string `json:"node"`
-	// The part contains all counts of its process between From and Until, in Unix milliseconds of
-	// that node's clock.
+	// From and Until bound the time in which the process recorded these counts, in Unix
+	// milliseconds of its node's clock. No count from that time is missing.
 	From   int64 `json:"from"`
 	Until  int64 `json:"until"`
 	Closed bool  `json:"closed,omitempty"`
-	// Empty is true if nothing has been counted yet. Imported marks a part from [Store.AddClosed],
-	// whose From and Until are unrelated to its counts and to any process.
+	// Empty is true if nothing has been counted yet. Imported marks counts that were added with
+	// [Store.AddClosed]. Their From and Until are the time of the import, and they belong to no
+	// process.
 	Empty    bool `json:"empty,omitempty"`
 	Imported bool `json:"imported,omitempty"`
 	Size     int  `json:"size,omitempty"` // size of the encoded part in bytes; not stored

@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/durable"
 )
 
-// Kind identifies the kind of durable state that the parts hold.
+// Kind identifies the durable state that a [Replicator] manages, such as the bill.
 type Kind struct {
 	Name, Noun string // as in [durable.Description]
 	Gaps       durable.Gaps
@@ -55,7 +55,7 @@ func (r *Replicator) SaveError() error {
 	return nil
 }
 
-// InUse reports whether the node has parts, or may get counts from a request under way.
+// InUse reports whether the node has stored any counts, or expects counts from requests.
 func (r *Replicator) InUse() bool {
 	select {
 	case <-r.store.Begun():
@@ -65,7 +65,8 @@ func (r *Replicator) InUse() bool {
 	}
 }
 
-// Progress implements [durable.Kind]. A node without known peers does not wait to catch up.
+// Progress implements [durable.Kind]. A node that knows of no peers does not report that it is
+// waiting for their counts.
 func (r *Replicator) Progress() (p durable.Progress) {
 	if !r.caughtUp.Load() && r.cluster.Ready() {
 		r.background.Store(true) // a node that already serves stays ready
@@ -87,8 +88,8 @@ func (r *Replicator) Progress() (p durable.Progress) {
 // StopWaiting implements [durable.Kind].
 func (r *Replicator) StopWaiting() { r.caughtUp.Store(true) }
 
-// HandOver implements [durable.Kind]. It closes this process's part, and sends all parts to peers
-// that keep running.
+// HandOver implements [durable.Kind]. It finalizes this process's counts, and sends all stored
+// counts to peers that keep running.
 func (r *Replicator) HandOver(ctx context.Context) error {
 	if r.store.Close(time.Now()); len(r.store.Months()) == 0 {
 		return nil

@@ -39,18 +39,19 @@ type Config struct {
 	New    func() Content
 	// Valid reports whether an untrusted body can be decoded.
 	Valid func(body []byte) bool
-	// MonthBytes, unless it is 0, is the total size of a month's parts at which new parts from
-	// peers are refused.
+	// MonthBytes limits the stored bytes per month; 0 means no limit. Once a month has reached the
+	// limit, parts (per-process counts) that this node does not have yet are refused from peers.
 	MonthBytes int
 	Random     func() uint64
 }
 
-// Store holds one node's copies of the parts. Update never waits for the disk.
+// Store holds one node's copies of the monthly counts of all processes, with one part for each
+// process and month. Update never waits for the disk.
 type Store struct {
 	cfg      Config
 	begun    chan struct{} // closed when the first count or part arrives
 	begin    func()
-	expected atomic.Bool // the process keeps a part open, even without counts
+	expected atomic.Bool // the process stores a part for this month even before it has any counts
 	storage  storage
 
 	sealing sync.Mutex // keeps versions in order; taken before mu
@@ -59,11 +60,12 @@ type Store struct {
 	calendar calendar.Calendar
 	month    string
 	ends     time.Time // end of the current month
-	own      *draft    // nil while no part is open
-	ended    []*draft  // parts of past months that are yet to be sealed
+	own      *draft    // this process's counts for the current month; nil until it has a part
+	ended    []*draft  // this process's counts of past months, whose final versions are yet to be created
 }
 
-// draft is the mutable form of a part in which this process is counting.
+// draft holds this process's own counts for one month while they are still changing. [Store.Seal]
+// makes immutable versions of it.
 type draft struct {
 	Head
 	content Content
@@ -81,8 +83,8 @@ func NewStore(cfg Config) *Store {
 // Begun returns a channel that is closed once there may be anything to save or to exchange.
 func (b *Store) Begun() <-chan struct{} { return b.begun }
 
-// Expect declares that this process may count. The process then has an open part from the next Seal
-// until Close, even without counts.
+// Expect declares that this process may record counts. From the next Seal until Close, the process
+// then has a part for the current month even if it is empty, so that a crash leaves evidence.
 func (b *Store) Expect() {
 	if !b.expected.Load() {
 		b.expected.Store(true)
@@ -97,7 +99,7 @@ func (b *Store) SetCalendar(c calendar.Calendar) {
 	b.calendar, b.ends = c, time.Time{}
 }
 
-// Month returns the present month, named by the date of its first day.
+// Month returns the current billing month, as the year and month of its first day, such as 2026-03.
 func (b *Store) Month(now time.Time) string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -110,8 +112,9 @@ func (b *Store) Window(month string) (start, end time.Time) {
 	first, _ := time.Parse(monthLayout, month)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	// The billing month that contains the 15th begins either in the same calendar month or in the
-	// previous one.
+	// Billing months may begin on any day. The one that contains the 15th of the named month begins
+	// either in that month, and is the result, or in the previous month, and is followed by the
+	// result.
 	start, end = b.calendar.Window(calendar.Month, first.AddDate(0, 0, 14))
 	if b.calendar.In(start).Format(monthLayout) != month {
 		return b.calendar.Window(calendar.Month, end)
@@ -119,8 +122,9 @@ func (b *Store) Window(month string) (start, end time.Time) {
 	return start, end
 }
 
-// advanceMonthLocked starts a new month when one is due. It never moves back from a month that has
-// counts to the previous month, whose bill may already have been sent.
+// advanceMonthLocked starts a new month when one is due. If a change of calendar would return to
+// the previous month, and the current month already has counts, it stays in the current month,
+// because the previous month's bill may already have been sent.
 func (b *Store) advanceMonthLocked(now time.Time) {
 	if now.Before(b.ends) {
 		return
@@ -142,8 +146,8 @@ func (b *Store) openLocked(now time.Time) {
 	b.begin()
 }
 
-// Update calls count to modify this process's part. count runs under a lock, and must not call the
-// store.
+// Update calls count to modify this process's counts for the current month. count runs under a
+// lock, and must not call the store.
 func (b *Store) Update(now time.Time, count func(Content)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -157,8 +161,9 @@ func (b *Store) Update(now time.Time, count func(Content)) {
 	count(b.own.content)
 }
 
-// View calls read with this process's part, under the same rules as Update. It returns the current
-// month and the part's ID. If no part is open, the ID is 0 and read is not called.
+// View calls read with this process's counts for the current month. read runs under a lock, and
+// must not call the store. View returns the month and the ID of the part that holds the counts. If
+// the process has no such part, the ID is 0 and read is not called.
 func (b *Store) View(now time.Time, read func(Content)) (month string, id uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -169,11 +174,11 @@ func (b *Store) View(now time.Time, read func(Content)) (month string, id uint64
 	return b.month, b.own.ID
 }
 
-// Seal creates a new immutable version of this process's part, if it has new counts. Only sealed
-// versions are saved and exchanged.
+// Seal creates a new immutable version of this process's counts, if they have changed. Only such
+// versions are saved and sent to peers.
 func (b *Store) Seal(now time.Time) { b.seal(now, false) }
 
-// Close seals the final version of this process's part. A later count opens a new part.
+// Close creates the final version of this process's counts. Any later count goes into a new part.
 func (b *Store) Close(now time.Time) {
 	b.expected.Store(false)
 	b.seal(now, true)
@@ -215,7 +220,8 @@ func (b *Store) AddClosed(now time.Time, h Head, c Content) {
 	b.begin()
 }
 
-// Open returns the id of the part that this process counts in, or 0.
+// Open returns the ID of the part that holds this process's counts for the current month, or 0 if
+// there is none.
 func (b *Store) Open() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -225,7 +231,7 @@ func (b *Store) Open() uint64 {
 	return b.own.ID
 }
 
-// Counted lists the months in which anything is counted, newest first.
+// Counted lists the months that have any counts, newest first.
 func (b *Store) Counted() []string {
 	var own []string
 	b.mu.Lock()
@@ -251,7 +257,7 @@ func (b *Store) Oldest(now time.Time) string {
 	return month.AddDate(0, 1-b.monthsKept(), 0).Format(monthLayout)
 }
 
-// Heads lists the sealed parts of a month.
+// Heads returns the metadata of a month's stored parts, of which there is one per process.
 func (b *Store) Heads(month string) []Head { return b.storage.heads(month) }
 
 // Read calls visit with the body of each listed part, and returns the heads of the versions that it

@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// sealEvery is the interval between two versions of this process's part, and therefore how much
-	// recent data a crash can lose.
+	// sealEvery is the interval at which this process creates a new version of its counts for
+	// saving and replication, and therefore how much recent data a crash can lose.
 	sealEvery = 5 * time.Second
-	// copies is the number of ring neighbours to which each new version is sent immediately.
+	// copies is the number of peers, the next ones in name order, to which each new version of the
+	// counts is sent immediately.
 	copies = 2
-	// idleInterval is the interval between exchanges when nothing has changed. It is also how long
-	// a peer is tried last after a failed request.
+	// idleInterval is the interval between exchanges with peers when nothing has changed. For the
+	// same duration after a request to a peer has failed, that peer is tried only after all others.
 	idleInterval = 30 * time.Second
 	// retryEvery is the shortest time between two attempts to reach the same peers.
 	retryEvery = 250 * time.Millisecond
@@ -24,10 +25,10 @@ const (
 
 // Errors that [Cluster].Call returns for a peer that runs an older release.
 var (
-	// ErrUnsupported means that the peer does not support this kind of parts.
+	// ErrUnsupported means that the peer's release does not replicate this kind of counts.
 	ErrUnsupported = errors.New("the peer runs an older release")
-	// ErrOlderPeerSilent means that the peer has not responded, either because it does not support
-	// this kind of parts or for another reason.
+	// ErrOlderPeerSilent means that a peer with an older release has not responded. It may not
+	// replicate this kind of counts, or it may be unreachable.
 	ErrOlderPeerSilent = errors.New("the peer runs an older release, and has not answered")
 )
 
@@ -43,7 +44,8 @@ type Cluster struct {
 	Ready func() bool
 }
 
-// Replicator replicates the parts of a store to all nodes, and implements [durable.Kind].
+// Replicator replicates the monthly counts in a [Store] to all nodes, and implements
+// [durable.Kind].
 type Replicator struct {
 	store   *Store
 	cfg     Kind
@@ -76,8 +78,8 @@ func (r *Replicator) Respond(q *Request) *Response {
 	return a
 }
 
-// Run exchanges parts with the next peers in name order, until ctx ends. Every node does the same,
-// so each part travels around the ring.
+// Run exchanges counts with the next peers in name order, until ctx ends. Every node does the same,
+// so each process's counts travel around the ring of nodes.
 func (r *Replicator) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -90,7 +92,7 @@ func (r *Replicator) Run(ctx context.Context) error {
 	for open := uint64(0); ; {
 		r.store.Seal(time.Now())
 		if id := r.store.Open(); id != open {
-			open, _ = id, r.save() // save a new part at once, so that a crash is detectable; an error raises an alarm
+			open, _ = id, r.save() // save a newly opened part at once, so that a crash is detectable; SaveError reports a failure
 		}
 		r.signal()
 		if !pause(ctx, sealEvery) {
@@ -115,8 +117,9 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// spread exchanges parts with the ring neighbours whenever a part or a neighbour changes. Otherwise
-// it does so every idleInterval, to repair damaged files, and not at all while there are no counts.
+// spread exchanges counts with the next peers in name order whenever the counts or those peers
+// change. Without a change it does so every idleInterval, to repair damaged files, unless there are
+// no counts at all.
 func (r *Replicator) spread(ctx context.Context) {
 	var last time.Time
 	var changes uint64
@@ -146,9 +149,9 @@ func (r *Replicator) spread(ctx context.Context) {
 	}
 }
 
-// catchUp fetches all parts, and sends this process's part to a peer. One exchange with a peer that
-// has itself caught up is enough. If all peers have just started, or run an older release, the
-// catch-up ends once each has been tried.
+// catchUp fetches all stored counts from the peers at startup, and sends them this process's own.
+// One exchange with a peer that has itself caught up is enough. If all peers have just started, or
+// run an older release, the catch-up ends once each has been tried.
 func (r *Replicator) catchUp(ctx context.Context, peers []string) {
 	if len(peers) == 0 {
 		return
@@ -254,8 +257,8 @@ func (r *Replicator) exchangeAll(ctx context.Context, peer string, peers []strin
 	return x.Last
 }
 
-// give sends all parts to the peers, trying each at most once. It reports whether a peer that keeps
-// running has received them all.
+// give sends all stored counts to the peers, trying each peer at most once. It reports whether a
+// peer that keeps running has received them all.
 func (r *Replicator) give(ctx context.Context, peers []string) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -14,7 +14,7 @@ import (
 // CLI commands.
 const gatherTimeout = 3500 * time.Millisecond
 
-// Report describes how complete the sum of a month's parts is.
+// Report describes how complete a month's total over all nodes is.
 type Report struct {
 	Nodes []Node // sorted by name
 	// Since is the time of the first count, if that is known.
@@ -39,11 +39,11 @@ const (
 	Current State = "current" // the node responded
 	Stopped State = "stopped" // the node shut down cleanly
 	Crashed State = "crashed" // the node crashed and has restarted
-	Old     State = "old"     // the node did not respond, so an earlier copy of its part is used
-	Missing State = "missing" // the node did not respond, and no copy of its part exists
+	Old     State = "old"     // the node did not respond, so an earlier copy of its counts is used
+	Missing State = "missing" // the node did not respond, and no copy of its counts exists
 )
 
-// Query selects a report.
+// Query selects the month for [Replicator.Gather], and supplies the words for its report.
 type Query struct {
 	Month string
 	// Roster lists the members, which are expected to respond. It is nil until this node has joined
@@ -54,8 +54,8 @@ type Query struct {
 	Escape func(string) string
 }
 
-// Gather fetches the newest parts of a month from all nodes, and calls visit with the body of each
-// part.
+// Gather fetches the newest counts of a month from all nodes, and calls visit with the encoded
+// counts of each process.
 func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte)) (Report, error) {
 	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
 	defer cancel()
@@ -100,7 +100,7 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	if oldest := b.Oldest(time.Now()); q.Month < oldest {
 		report.Gaps = append(report.Gaps, fmt.Sprintf("this node keeps no month before %s", oldest))
 	}
-	// A loss that an operator has accepted counts too, since the counts are still missing.
+	// Include losses that an operator has accepted, since the counts are still missing.
 	for _, g := range r.cfg.Gaps.List(r.cfg.Name) {
 		if g.From.Before(end) && !g.To.Before(start) {
 			report.Gaps = append(report.Gaps, g.Cause)
@@ -118,7 +118,8 @@ type survey struct {
 	before  []Head            // the parts of the month before
 }
 
-// check determines, for each node, how completely the parts that were read cover its counts.
+// check determines, for each node, whether the stored counts that were read include everything that
+// the node has counted.
 func (s *survey) check(read []Head) (r Report) {
 	byNode, lost := map[string][]Head{}, map[uint64]bool{}
 	for _, name := range slices.Concat(s.Roster, s.running, slices.Collect(maps.Keys(s.open))) {
@@ -136,9 +137,9 @@ func (s *survey) check(read []Head) (r Report) {
 			r.Since = from
 		}
 	}
-	// A process that was partitioned before the month began, and then ended, has sent its part for
-	// this month to no peer. The only evidence is that its node's last part of the previous month
-	// is still open.
+	// Detect a process that was cut off before this month began and then crashed. No peer has any
+	// of its counts for this month. The only evidence is that its node's last counts of the
+	// previous month were never finalized (closed).
 	last := map[string]Head{}
 	for _, h := range s.before {
 		if !h.Imported && h.Until >= last[h.Node].Until {

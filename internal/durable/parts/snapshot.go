@@ -14,9 +14,9 @@ import (
 // A snapshot chunk is a sequence of complete parts, each preceded by its length as a varint. Each
 // part names its own format.
 
-// Export implements [durable.Facts]. It yields the newest month first. It ignores the scope,
-// because the parts of ended processes have no owner, and a live owner may run a release without
-// snapshots.
+// Export implements [durable.Facts]. It yields the newest month first. It exports all counts
+// whatever the scope, because the counts of ended processes have no owner, and a live owner may run
+// a release without snapshots.
 func (r *Replicator) Export(ctx context.Context, _ durable.Scope) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		b := r.store

@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// maxPartsPerMonth limits the number of parts in a month. It allows for a hundred nodes that each
-// restart six times a day.
+// maxPartsPerMonth limits the number of parts in a month. Each process adds one part, so the limit
+// allows for a hundred nodes that each restart six times a day.
 const maxPartsPerMonth = 20_000
 
 // storage holds the newest known version of each part, either in a file MONTH/ID.part or in memory.
@@ -50,8 +50,9 @@ func (s *storage) monthLocked(month string) *monthParts {
 	return s.months[month]
 }
 
-// put stores p unless a newer version is present. It returns false if p is a new part and the month
-// is full; always disables that limit.
+// put stores the part p, unless the same or a newer version is present. It returns false if p is a
+// new part and its month has reached the storage limit. If the parameter always is set, the limit
+// is ignored.
 func (s *storage) put(p *encodedPart, always bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +144,7 @@ func (b *Store) Lacks(month string) (damaged int, full bool) {
 	return len(ids), full
 }
 
-// counted adds the months with counts to a list, and sorts it newest first.
+// counted adds the months that have any counts to the given list, and sorts the list newest first.
 func (s *storage) counted(months []string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
