@@ -29,8 +29,8 @@ type tickets = billstate.State
 // admitted. bodyBytes is negative if the size is unknown.
 //
 // A token bucket needs to hold only min(estimate, Rule.Cost). The rest becomes a debt, so that no
-// request is too large for a node's share of the budget. Only a shared bucket must hold the entire
-// estimate.
+// request is too large for a node's share of the budget. The exception is a budget with a shared
+// bucket (one bucket divided among the nodes), which must hold the entire estimate.
 func (b *Bill) Admit(now, bodyBytes int64) bool {
 	ts := b.writeTickets()
 	b.Verdicts, b.Meters, b.paid = make([]enforce.Verdict, len(b.Charges)), make([]*Meter, len(ts)), make([]int64, len(ts))

@@ -51,7 +51,8 @@ func Divisible(capacity []int64, tenants []Tenant) ([]*big.Rat, error) {
 	if err != nil {
 		return nil, err
 	}
-	// All dominant shares rise together. Each pass fixes the tenant that has to stop first.
+	// Raise the dominant shares of all tenants together. Each pass finds the tenant that has to
+	// stop first, because a resource or its demand is exhausted, and makes its allocation final.
 	got := make([]*big.Rat, len(tenants))
 	for range tenants {
 		first, lowest := -1, (*big.Rat)(nil)
@@ -90,7 +91,8 @@ func Whole(capacity []int64, tenants []Tenant) ([]int64, error) {
 	return allocateWhole(capacity, tenants, 0)
 }
 
-// WholeMinMax is Whole, but compares the shares that tenants would have after the request.
+// WholeMinMax is like Whole, but chooses the tenant whose dominant share would be lowest after
+// receiving the request.
 func WholeMinMax(capacity []int64, tenants []Tenant) ([]int64, error) {
 	return allocateWhole(capacity, tenants, 1)
 }

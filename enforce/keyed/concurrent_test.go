@@ -13,7 +13,7 @@ func TestConcurrentTakesOnOneKeyStayWithinTheCredit(t *testing.T) {
 	const goroutines, each, keys = 8, 20_000, 3
 	table := New(100)
 	var credit atomic.Uint64
-	credit.Store(1<<64 - 1000) // it wraps around on the way
+	credit.Store(1<<64 - 1000) // the credit wraps around during the test
 	begin := credit.Load()
 	var taken [keys]atomic.Uint64
 	var wg sync.WaitGroup
@@ -40,7 +40,7 @@ func TestConcurrentTakesOnOneKeyStayWithinTheCredit(t *testing.T) {
 	granted := credit.Load() - begin
 	for k := range taken {
 		// Allow for initial tokens: each goroutine that inserts the key concurrently can get up to
-		// 9.
+		// 9 extra tokens.
 		if got := taken[k].Load(); got > granted+9*goroutines || got < granted*9/10 {
 			t.Errorf("key %d: %d taken of %d granted", k, got, granted)
 		}
@@ -65,7 +65,7 @@ func TestConcurrentKeysInOneSetAreNotDuplicatedOrOverdrawn(t *testing.T) {
 				key := 2 + rng.Uint64N(40)
 				c := Terms{Credit: credit.Add(1), Cap: 20, Late: 1 << 40, Need: 1 + rng.Uint64N(3)}
 				if old, ok := held.Load(key); ok && rng.IntN(2) == 0 {
-					old.(*Bucket).Take(key, c) // perhaps another key's by now
+					old.(*Bucket).Take(key, c) // the bucket may belong to another key by now
 					table.Ask(key, c)
 					continue
 				}

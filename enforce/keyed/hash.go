@@ -14,7 +14,7 @@ import (
 // set.
 func Hash(seed maphash.Seed, name string) uint64 { return max(maphash.String(seed, name), 2) }
 
-// HashBytes is Hash of the same bytes.
+// HashBytes is like Hash for a byte slice, and returns the same key for the same bytes.
 func HashBytes(seed maphash.Seed, name []byte) uint64 { return max(maphash.Bytes(seed, name), 2) }
 
 // HashAddress returns the key of a client's address, or 0 if the address is invalid. Only the first

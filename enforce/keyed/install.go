@@ -7,7 +7,8 @@ func (t *Table) install(key uint64, c Terms) *Bucket {
 	if b == nil || !b.key.CompareAndSwap(old, busy) {
 		return nil
 	}
-	// The bucket now matches no key. Earlier readers will find the word or the key changed.
+	// The bucket now matches no key. A goroutine that looked it up earlier will see that used or
+	// key has changed, and will not charge it.
 	b.used.Store(c.Credit - c.first())
 	b.offered.Store(c.Credit - c.first())
 	b.key.Store(key)
@@ -35,8 +36,9 @@ func (s *set) victim(at int, c Terms) (victim *Bucket, key uint64) {
 	return victim, key
 }
 
-// dedupe returns a key's first bucket and drops the others. Of two concurrent inserters,
-// the later sees both buckets, and both keep the one that lookups find.
+// dedupe returns a key's first bucket in probe order, and frees any other buckets of that key. If
+// two goroutines insert a key concurrently, at least the later one sees both buckets. Each
+// goroutine keeps the first bucket, which is the one that lookups find.
 func (s *set) dedupe(key uint64, at int) (first *Bucket) {
 	for i := range ways {
 		b := &s[(at+i)%ways]

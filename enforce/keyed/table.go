@@ -14,8 +14,8 @@ const (
 	ways     = 8   // buckets of one set
 	perKey   = 2   // buckets for each key that a table is sized for
 	busy     = 1   // the key of a bucket that is being reassigned
-	attempts = 4   // maximum lookups in one call
-	setBytes = 256 // of one set
+	attempts = 4   // maximum number of times that one call looks up its bucket after losing a race
+	setBytes = 256 // size of one set in bytes
 
 	pageSets = paged.Bytes / setBytes
 )
@@ -28,9 +28,9 @@ type Terms struct {
 	Credit uint64 // the total credit granted to each bucket so far; wraps around
 	Cap    uint64 // the bucket size, up to MaxCap
 	Need   uint64 // the request's cost, 1..MaxCap
-	// Late is the credit earned during the longest pause of a caller, up to MaxCap. A
-	// caller with a stale Credit may see that much debt. Debt beyond both Late and Cap
-	// means that Credit has wrapped around.
+	// Late is the credit that a bucket earns during the longest tolerated pause of a caller, up to
+	// MaxCap. A caller whose Credit is stale may see an apparent debt of that size. A debt larger
+	// than both Late and Cap is taken to mean that Credit has wrapped around.
 	Late uint64
 	// Start is the initial content of a new key's bucket. It is limited to Cap, and raised to at
 	// least Need.
@@ -43,7 +43,7 @@ func (c Terms) first() uint64 { return max(min(c.Start, c.Cap), c.Need) }
 // Table is a bounded table of buckets. The zero value is unusable.
 type Table struct {
 	sets    uint64
-	id      uint64 // random; also stored in each bucket, to validate a Place
+	id      uint64 // random; also stored in each bucket, to check that a Place points into this table
 	pages   paged.Array[[pageSets]set]
 	evicted atomic.Int64
 }
@@ -56,8 +56,8 @@ type set [ways]Bucket
 type Bucket struct {
 	key  atomic.Uint64 // 0 is none
 	used atomic.Uint64 // credit spent
-	// offered is the value that used would have if the work passed to Ask had been admitted. It is
-	// meaningful only while it is ahead of used.
+	// offered is the value that the field used would have if the work passed to Ask had been
+	// admitted. It is meaningful only while it exceeds used.
 	offered atomic.Uint64
 	table   uint64 // Table.id
 }
@@ -89,8 +89,8 @@ func (c Terms) spend(used uint64) (after uint64, ok bool) {
 	return after, int64(c.Credit-after) >= 0
 }
 
-// level returns the tokens in a bucket. It is negative in debt, which a caller with a stale
-// timestamp can also observe.
+// level returns the tokens in a bucket. The result is negative if the bucket is overdrawn, and can
+// also be negative if the caller's timestamp is stale.
 func (c Terms) level(used uint64) int64 {
 	if have := c.Credit - used; have <= c.Cap || c.inDebt(have) {
 		return int64(have)
@@ -98,7 +98,8 @@ func (c Terms) level(used uint64) int64 {
 	return int64(c.Cap)
 }
 
-// idle returns a bucket's unspent credit, ignoring the cap. The highest is evicted first.
+// idle returns a bucket's unspent credit, ignoring the cap. The bucket with the highest value has
+// been idle for longest, and is evicted first.
 func (c Terms) idle(used uint64) uint64 {
 	have := c.Credit - used
 	if c.inDebt(have) {
@@ -148,8 +149,8 @@ type Place struct{ bucket atomic.Pointer[Bucket] }
 // Fetch prefetches the bucket into the CPU cache without waiting.
 func (p *Place) Fetch() { prefetch.Line(unsafe.Pointer(p.bucket.Load())) }
 
-// At returns the bucket at p, or nil if it is not in this table. Bucket.Take checks the
-// key.
+// At returns the bucket that p points to, or nil if that bucket is not in this table. The bucket
+// may belong to another key by now, which Bucket.Take detects.
 func (t *Table) At(p *Place) *Bucket {
 	if b := p.bucket.Load(); b != nil && b.table == t.id {
 		return b
@@ -157,7 +158,8 @@ func (t *Table) At(p *Place) *Bucket {
 	return nil
 }
 
-// First returns the first bucket to probe for a key. Bucket.Take checks the key.
+// First returns the first bucket to probe for a key. The bucket may belong to another key, which
+// Bucket.Take detects.
 func (t *Table) First(key uint64) *Bucket {
 	s, at := t.locate(key)
 	return &s[at]
@@ -176,8 +178,8 @@ const (
 	Gone          // the bucket has another key; returned only by Bucket.Take
 )
 
-// Take charges and returns a key's bucket, creating it if needed. If it loses every race
-// for a bucket, it returns nil and Taken.
+// Take charges and returns a key's bucket, creating it if needed. If concurrent calls reassign the
+// bucket on every attempt, Take gives up and returns nil and Taken, which admits the request.
 func (t *Table) Take(key uint64, c Terms) (*Bucket, Outcome) {
 	for range attempts {
 		b := t.find(key)
@@ -191,7 +193,7 @@ func (t *Table) Take(key uint64, c Terms) (*Bucket, Outcome) {
 	return nil, Taken
 }
 
-// Take charges the bucket if it is still the key's. b may be nil.
+// Take charges the bucket if it still belongs to the given key. b may be nil.
 func (b *Bucket) Take(key uint64, c Terms) Outcome {
 	if b == nil {
 		return Gone
@@ -208,7 +210,8 @@ func (b *Bucket) Take(key uint64, c Terms) Outcome {
 		if !b.used.CompareAndSwap(u, after) {
 			continue
 		}
-		// While offered is ahead of used, it must include admitted work too.
+		// b.offered counts admitted and refused work together, so advance it too while it is ahead
+		// of b.used.
 		if ahead(a, after-c.Need) {
 			b.offered.CompareAndSwap(a, a+c.Need)
 		}
@@ -225,8 +228,8 @@ func (b *Bucket) TryTake(key, credit, size, need uint64) bool {
 	return have >= int64(need) && int64(b.offered.Load()-credit) <= 0 && b.key.Load() == key && b.used.CompareAndSwap(u, credit+need)
 }
 
-// Return refunds the need that an earlier Take charged, if the bucket still belongs to the key.
-// Call it at most once per Take. b may be nil.
+// Return refunds the amount need, which an earlier Take charged, if the bucket still belongs to the
+// key. Call it at most once per Take. b may be nil.
 func (b *Bucket) Return(key, need uint64) {
 	if b == nil {
 		return
@@ -248,12 +251,14 @@ func (b *Bucket) Return(key, need uint64) {
 // ahead reports whether a is ahead of u, allowing for wraparound.
 func ahead(a, u uint64) bool { return a-u-1 < 2*MaxCap }
 
-// Return refunds the need that an earlier Take charged, unless the key has been evicted since.
+// Return refunds the amount need, which an earlier Take charged, unless the key has been evicted
+// since.
 func (t *Table) Return(key, need uint64) { t.find(key).Return(key, need) }
 
-// Ask records work that was refused by something other than the key's bucket. It reports
-// whether the bucket could have paid if all such work had been admitted, which caps a key's
-// demand at its limit. It is true for an unknown key, and does not affect Take.
+// Ask records work that was refused by a limit other than the key's bucket. It reports whether the
+// key's bucket could have paid for the work if all such work had been admitted. The caller counts
+// the work as demand only then, so a key's demand never exceeds its limit. Ask returns true for an
+// unknown key, and does not affect Take.
 func (t *Table) Ask(key uint64, c Terms) bool {
 	b := t.find(key)
 	return b == nil || b.offer(key, c)
@@ -284,7 +289,7 @@ func (t *Table) Level(key uint64, c Terms) int64 {
 }
 
 // Owe charges a key c.Need even if that overdraws its bucket. The debt is limited to the larger of
-// c.Cap and c.Late, the most that can be distinguished from a wraparound.
+// c.Cap and c.Late, because a larger debt would be mistaken for a wraparound of the credit.
 func (t *Table) Owe(key uint64, c Terms) {
 	for b := t.find(key); b != nil; {
 		u := b.used.Load()

@@ -18,7 +18,7 @@ type model struct {
 type entry struct {
 	key     uint64
 	tokens  int64 // kept at most cap
-	virtual int64 // the tokens if all offered work had been admitted, where that is fewer
+	virtual int64 // the tokens that would be left if all offered work had been admitted; used only while below tokens
 	idle    uint64
 }
 
@@ -35,7 +35,7 @@ func (m *model) grant(credit, cap uint64) {
 	}
 }
 
-// recap clamps every bucket to another cap.
+// recap clamps the tokens of every bucket to a new bucket size.
 func (m *model) recap(cap uint64) { m.grant(0, cap) }
 
 func (m *model) find(key uint64) *entry {
@@ -57,7 +57,8 @@ func (m *model) take(key, need uint64) Outcome {
 	if e.tokens < int64(need) {
 		return Short
 	}
-	// A full bucket's idle credit is gone with the first request.
+	// The first request to a full bucket discards the credit that overflowed while the bucket was
+	// idle.
 	e.idle = uint64(max(0, min(int64(e.idle), e.tokens)-int64(need)))
 	if e.virtual < e.tokens {
 		e.virtual -= int64(need)
@@ -132,7 +133,7 @@ func TestTableMatchesTheReferenceModel(t *testing.T) {
 		}
 		taken := map[uint64][]uint64{} // the charges that may be refunded
 		other := New(40)
-		places := make([]Place, 4) // each points to its last lookup, in this table or another
+		places := make([]Place, 4) // each Place points to the bucket of its last lookup, which may be in another table
 		for range 200 {
 			key := rapid.SampledFrom(keys).Draw(t, "which")
 			c := Terms{Credit: m.credit, Cap: cap, Need: rapid.Uint64Range(1, 20).Draw(t, "need")}
@@ -140,8 +141,8 @@ func TestTableMatchesTheReferenceModel(t *testing.T) {
 			case "grant":
 				m.grant(rapid.SampledFrom([]uint64{1, 3, 10, 100}).Draw(t, "granted"), cap)
 			case "recap":
-				// The cap only decreases, because a bucket is clamped when it is next read, so a
-				// temporarily lower cap would go unnoticed.
+				// Only ever lower the cap. The table clamps a bucket when it next reads it, so
+				// unlike the model it would miss a cap that is lowered and raised again.
 				cap = rapid.Uint64Range(20, cap).Draw(t, "cap")
 				m.recap(cap)
 			case "take":

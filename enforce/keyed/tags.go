@@ -20,14 +20,15 @@ type Tags struct {
 
 const pageTagSets = paged.Bytes / ways / uint64(unsafe.Sizeof(Tag{}))
 
-// Tag is one slot of Tags. A caller that is paused while its slot is reassigned to another key
-// updates that key's Value once.
+// Tag is one slot of Tags. If the slot is reassigned to another key while a caller is paused, that
+// caller's one pending update goes to the new key's Value.
 type Tag struct {
 	id    atomic.Uint64 // fingerprint<<32 | note; 0 if the slot is free
 	Value atomic.Uint64
 }
 
-// NewTags returns a table for a number of keys, with seven slots for every four.
+// NewTags returns a table sized for the given number of keys. It has seven slots for every four
+// keys.
 func NewTags(keys int) *Tags {
 	t := &Tags{sets: uint64(max(1, (keys*7/4+ways-1)/ways))}
 	t.pages.Init(int((t.sets+pageTagSets-1)/pageTagSets), nil)
@@ -81,7 +82,7 @@ func (t *Tags) Insert(key, value uint64, worth func(*Tag) int64) *Tag {
 			if id>>32 == fingerprint {
 				return slot
 			}
-			if id == 0 { // slots are never freed, so the key is in no later one
+			if id == 0 { // an empty slot ends the search: slots are never freed, so the key cannot be in a later slot
 				victim, was = slot, 0
 				break
 			}

@@ -35,7 +35,7 @@ func TestATenantIsPaidForByTheLeaseAndBoundedByItsBucket(t *testing.T) {
 	r := admit.Request{Tenant: 7, Cost: 1}
 	l.DecideRequest(sec, &r, &p) // caches the bucket's location in p
 	bucket.LeaseNow(g, 10*sec, 0)
-	for core := range g.Cores() { // whatever core this runs on
+	for core := range g.Cores() { // prepare every core, since the test may run on any of them
 		g.Take(g.StripeOf(core, 0), 10*sec, 0, 1)
 	}
 	words, left := g.Word(0), bucket.InStripes(g)
@@ -104,12 +104,12 @@ func TestWhatIsPrepaidIsCountedAndCharged(t *testing.T) {
 	}
 }
 
-// All cores decide as fast as they can, at 100 times the rate, on the real clock. Every token must
-// be accounted for.
+// All cores decide as fast as they can, on the real clock, against a limit of a hundredth of that
+// speed. Every token must be accounted for.
 func TestAFloodFromAllCoresGetsRateAndBurstAndNoMore(t *testing.T) {
 	start := time.Now()
 	now := func() int64 { return int64(time.Since(start)) }
-	const rate, burst = 200, sec / 100 // x 1000 units/s
+	const rate, burst = 200, sec / 100 // rate is in thousands of units per second
 	g := bucket.NewGroup(bucket.Config{Classes: 2, Burst: time.Duration(burst), Coarse: true}, 0)
 	l, _ := newAdmitter(g)
 	bucket.Set(g, 0, bucket.SharesOf(rate/2, rate/2))

@@ -2,7 +2,7 @@ package bucket
 
 import "testing"
 
-// prepaidOf is a group with a lease in every stripe of class 0.
+// prepaidOf returns a group in which every core holds leased tokens of class 0.
 func prepaidOf(coarse bool) *Group {
 	g := newGroup(Config{Classes: 2, Coarse: coarse}, 0)
 	g.set(0, sharesOf(1000, 1000))
@@ -16,7 +16,7 @@ func prepaidOf(coarse bool) *Group {
 func TestPrepaidTokensLastUntilTheNextClockReading(t *testing.T) {
 	g := prepaidOf(true)
 	c := g.StripeOf(0, 0)
-	for range 50 { // spend the lease's initial remainder, and then a complete run between two clock readings
+	for range 50 { // spend the leased tokens up to the next clock reading, and then all tokens between two clock readings
 		if !c.Spend(g, sec, 1) {
 			t.Fatal("the lease does not pay for a reading")
 		}
@@ -59,7 +59,8 @@ func TestNothingIsPrepaidWithoutCoarseClock(t *testing.T) {
 	}
 }
 
-// If a class's bucket will later be small or empty, every decision must read the clock.
+// If the schedule later makes a class's bucket small or empty, the bucket cannot be shrunk to allow
+// for late spending. Every decision must then read the clock.
 func TestNothingIsPrepaidIfALaterBucketIsTooSmall(t *testing.T) {
 	for name, tc := range map[string]struct {
 		then []Step

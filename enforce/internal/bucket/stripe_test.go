@@ -17,8 +17,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// Rates here are whole micro-units per nanosecond, so that nothing is rounded:
-// kilo x 1000 units/s.
+// kilo is a rate of 1000 units per second. The tests use multiples of it, which are whole
+// micro-units per nanosecond, so that nothing is rounded.
 const kilo = 1000 * allocator.Unit
 
 func sharesOf(rates ...int64) []Step {
@@ -65,9 +65,9 @@ func (g *Group) decide(now int64, class int, cost int64) verdict {
 	return g.decideOn(g.Stripe(class), now, class, cost)
 }
 
-// between models one bucket, which holds at least lo and at most hi micro-units, including leased
-// tokens. hi follows a bucket without leases. lo follows a bucket that is smaller while it has
-// leases, and that loses the leases that expire.
+// between models one bucket, which holds at least lo and at most hi micro-units, including tokens
+// leased to cores. hi is the content that the bucket would have without leases. lo also accounts
+// for the smaller bucket size while leases exist, and for the tokens of expired leases.
 type between struct{ lo, hi, rate, cap int64 }
 
 func (b *between) gain(dt int64, less int64) {
@@ -97,7 +97,7 @@ func (w *modelRun) rateOf(b int, now int64) int64 {
 	return 0
 }
 
-// pass lets time pass, step by step of the schedule.
+// pass advances the time by dt, one step of the schedule at a time.
 func (w *modelRun) pass(dt int64) {
 	for end := w.now + dt; w.now < end; {
 		s := w.g.seg.Load()
@@ -107,7 +107,7 @@ func (w *modelRun) pass(dt int64) {
 		}
 		for b := range w.buckets {
 			w.buckets[b].gain(until-w.now, w.less(s, b))
-			if until == s.until { // tokens that are still leased at that time are lost
+			if until == s.until { // tokens that are still leased to cores when the segment ends are lost
 				w.buckets[b].lo -= w.g.inLeases(s, b)
 			}
 		}
@@ -116,8 +116,9 @@ func (w *modelRun) pass(dt int64) {
 	}
 }
 
-// oversleep advances time past the end of a segment with leases, while only the clockless Prepaid
-// path runs. It returns the units that this path admitted late.
+// oversleep advances time past the end of a segment that has per-core leases. Meanwhile it runs
+// only Prepaid, which does not read the clock. It returns the units that Prepaid admitted after the
+// segment's end.
 func (w *modelRun) oversleep(t *rapid.T) (late int64) {
 	s := w.g.seg.Load()
 	if s.leased == 0 || s.next == nil {
@@ -212,8 +213,9 @@ func (w *modelRun) check(t *rapid.T) {
 	}
 }
 
-// Cores take turns in an order that a model of exact integers can follow. Leases
-// begin and end at any time, and shares change, by the schedule and by the clock.
+// The cores take turns on one goroutine, so that an exact integer model can predict the results.
+// Per-core leases begin and end at random times. The share changes both through SetSchedule and
+// when a step of the schedule expires.
 func TestLeasesNeitherCreateTokensNorHideThemFromOtherCores(t *testing.T) {
 	begun, late := 0, int64(0)
 	rapid.Check(t, func(t *rapid.T) {
@@ -323,7 +325,8 @@ func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 	for _, changes := range []bool{false, true} {
 		g := newGroup(Config{Classes: 2, Cores: 4, Largest: 5}, 0)
 		g.set(0, sharesOf(300, 100)) // 400,000 units
-		// Leases lower the cap of their class, which would cut a full bucket when its first one begins.
+		// Spend some tokens first. Leases reduce the size of their class's bucket, so a full bucket
+		// would lose tokens when the first lease begins.
 		for i := range 10_000 {
 			g.decideOn(g.StripeOf(0, i%2), sec, i%2, 1)
 		}
@@ -367,8 +370,8 @@ func TestEveryTokenOfAFullBucketIsSpentOnceOrCountedAsLost(t *testing.T) {
 
 const sec = int64(time.Second)
 
-// Shares rise and fall, leases begin and end with them, and timestamps are stale by however long a
-// goroutine was delayed. The bound allows for that skew.
+// Shares rise and fall, and each change ends the per-core leases. A goroutine's timestamp is stale
+// by however long the goroutine was delayed, so the checked bound is widened by that skew.
 func TestConcurrentLeasesKeepTheBoundWhileSharesChange(t *testing.T) {
 	const maximum = 20_000 // x 1000 units/s
 	g := newGroup(Config{Classes: 2, Cores: 4, Burst: 100 * time.Millisecond, Lends: []bool{true, true}, Borrows: []bool{true, true}, Coarse: true}, 0)
@@ -468,8 +471,8 @@ func TestNoLeasePaysOnceTheLoweringHasReturned(t *testing.T) {
 	}
 }
 
-// A decision for a tenant checks the lease first and pays from it last, so the lease can change in
-// between.
+// A decision for a tenant checks the core's leased tokens, then charges the tenant's bucket, and
+// only then pays from the lease. The lease can change between the check and the payment.
 func TestALeaseThatChangedAfterCanPayPaysNothing(t *testing.T) {
 	for name, change := range map[string]func(g *Group, c *Stripe){
 		"the share was lowered":    func(g *Group, _ *Stripe) { g.set(sec, sharesOf(10)) },

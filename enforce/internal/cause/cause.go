@@ -5,7 +5,7 @@ package cause
 // Cause is why a request was refused, or would have been in shadow mode.
 type Cause uint8
 
-// The causes. Those up to Sibling have the number of their enforce.Reason.
+// The causes. Those up to Sibling have the same numeric value as the corresponding enforce.Reason.
 const (
 	None         Cause = iota // not refused
 	Class                     // the class's share is spent, and no other class can lend
@@ -17,7 +17,7 @@ const (
 	Each                      // the class's per-tenant limit is exhausted
 	Sibling                   // another charge of the same call was refused
 
-	Allowance         // the budget's allowance is spent, or this node's part of it
+	Allowance         // the budget's daily or monthly allowance, or this node's part of it, is spent
 	FairShare         // the class has the tokens, but reserves them for tenants that have received less
 	Repeat            // a retry arrived before its Retry-After, and the tokens are reserved for new requests
 	TenantLimit       // the limit of this named tenant is spent
@@ -29,12 +29,12 @@ const (
 	TooLargeForKey // the cost exceeds the key's entire limit, or its burst
 	NoMajority     // a strict key limit could not be confirmed by a majority of the nodes
 	TableFull      // a strict key limit has no free space for a new key
-	BadKey         // backends could read the key in several ways
+	BadKey         // the key is ambiguous: backends could parse it in several ways
 
 	Origin // the share is spent, and was lowered to the rate that the origin accepts
 	Paused // the origin has requested a pause
 
-	OverLimit // the call's estimate exceeds a shared bucket's limit for an entire period
+	OverLimit // the call's estimated cost exceeds the limit for an entire period, in a budget with a shared bucket
 
 	Count = iota // the number of causes
 )

@@ -42,8 +42,8 @@ func (bill *Bill) HasSharedBucket() bool {
 // queueSeed is the hash seed for all listeners of a process, because they share one wait queue.
 var queueSeed = maphash.MakeSeed() //nolint:gochecknoglobals // never changes
 
-// QueueCall describes the bill to the wait queue. The queue position is keyed by budget and class
-// names, so it stays valid when the limiters are replaced.
+// QueueCall describes the bill to the wait queue. The queue is identified by budget and class
+// names, so a waiting request keeps its position when the limiters are replaced.
 func (bill *Bill) QueueCall() (c queue.Call) {
 	c.Tenant, c.Class, _ = bill.Rank()
 	c.PoolIsFair = !bill.Free()
@@ -123,9 +123,9 @@ func (bill *Bill) Forecast() (o Forecast) {
 	return o
 }
 
-// ReportWaiting reports the requests that wait with a refused bill as demand, until the bill's next
-// admission attempt. Requests that are blocked by their own tenant's limit add no demand to the
-// shared limits.
+// ReportWaiting reports the requests that are queued together with a refused bill as demand, until
+// the bill's next admission attempt. Requests that are blocked by their own tenant's limit add no
+// demand to the limits that all tenants share.
 func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, depth queue.Depth, cold bool) {
 	tickets := bill.tickets()
 	for i := range tickets {

@@ -46,7 +46,7 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 			return m, backend, true
 		}
 		if refused = append(refused, *bill); !bill.backendRefuses() {
-			break // a charge common to all backends refused, so the others would fail too
+			break // a charge that applies to every backend was refused, so the other backends would fail too
 		}
 	}
 	at := soonest(refused)
@@ -86,8 +86,9 @@ type Failure struct {
 }
 
 // Move handles a failover. It settles the charges of the failed backend as if the request had ended
-// there, and replaces them with those of next, the paid bill of another backend. It returns the
-// combined measurement, on which Begin must be called again. Either measurement may be nil.
+// there. It then replaces those charges with the charges in next, the paid bill of the new backend.
+// It returns the combined measurement, on which Begin must be called again. Either measurement may
+// be nil.
 func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, nextMeasurement *Measurement) *Measurement {
 	common := len(bill.charges) - bill.backendCharges
 	varying := 0

@@ -186,9 +186,10 @@ func (bill *Bill) Rank() (tenant uint64, class, classes int) {
 	return bill.tickets()[0].Request.Tenant, to.index, to.classes
 }
 
-// Pay applies all charges or none, and reports whether the request is admitted. proxied is nil for
-// a check request, where the gate sees neither body nor response and so charges the typical cost.
-// The measurement is nil unless the request is admitted and its cost depends on the response.
+// Pay applies all charges or none, and reports whether the request is admitted. proxied is nil if
+// the gate only answers another proxy's check request. The gate then sees neither body nor
+// response, and so charges the typical cost. The measurement is nil unless the request is admitted
+// and its cost depends on the response.
 func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitted bool) {
 	if bill.Free() {
 		return nil, true
@@ -220,8 +221,8 @@ func useLatestLimiter(t *admit.Ticket) {
 	}
 }
 
-// count updates the decision counters. If several charges were refused, it selects the
-// longest-lasting refusal for the response.
+// count updates the decision counters. If several charges were refused, it selects the one with the
+// longest wait to be reported in the response.
 func (bill *Bill) count() {
 	tickets, refused := bill.tickets(), false
 	for i := range tickets {

@@ -57,7 +57,7 @@ type sharedState struct {
 	waits         atomic.Int64
 	decisions     map[[2]string]*cause.Counts // by budget and class
 	outcomes      map[string]*Outcomes        // by budget
-	variableCosts map[string]*VariableCost    // by the printed form of their Terms
+	variableCosts map[string]*VariableCost    // keyed by the %#v form of their Terms
 }
 
 // Outcomes counts completed requests with a measured cost, and their units, by outcome.
@@ -82,7 +82,7 @@ func (b *Biller) Renew(cfg Config) *Biller {
 	return &Biller{cfg: cfg, measured: map[string]*Outcomes{}, sharedState: b.sharedState}
 }
 
-// entry returns the counter of key, making it on first use.
+// entry returns the counters in m for key, creating them on first use.
 func entry[K comparable, C any](m map[K]*C, key K) *C {
 	c := m[key]
 	if c == nil {

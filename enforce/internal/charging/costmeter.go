@@ -42,8 +42,9 @@ func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (
 	return t, err
 }
 
-// ReportTo reports the estimated cost in money to the request's hold on its key limits. A model
-// with a price of 0 is not charged at all, so even a key that has exhausted its limit may call it.
+// ReportTo adds the call's estimated cost in money to hold, the request's reservation on its
+// per-key limits. A model with a price of 0 is not charged at all, so even a key that has exhausted
+// its limit may call that model.
 func (t *CostMeter) ReportTo(hold *keycheck.Hold) {
 	if t == nil || t.price == nil {
 		return
@@ -58,7 +59,7 @@ func (t *CostMeter) ReportTo(hold *keycheck.Hold) {
 }
 
 // CheckPrice returns an error for the client if a limit in dollars applies, but this node has no
-// prices. That can happen if the limit comes from another node's configuration file.
+// prices. That can happen if the limit was configured in another node's file.
 func (t *CostMeter) CheckPrice(hold *keycheck.Hold) (err error) {
 	if t != nil && t.price == nil && hold.Enforces(policy.Priced) {
 		_, err = t.list.Find(t.llmRequest.Model)

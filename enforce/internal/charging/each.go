@@ -2,7 +2,8 @@ package charging
 
 import "github.com/subak-io/subak/enforce/internal/keyapi"
 
-// EachLimit calls visit with the binding limit of each charge. The bill must have been decided.
+// EachLimit calls visit once for each charge, with the most restrictive limit on that charge. The
+// bill must have been decided.
 func (bill *Bill) EachLimit(now int64, visit func(keyapi.Result)) {
 	tickets := bill.tickets()
 	for i := range tickets {

@@ -14,9 +14,9 @@ import (
 // holds for responses of any size. Bodies and tunnel traffic towards the client count; headers,
 // chunk framing and TLS overhead do not.
 //
-// Unpaid pieces wait in a FIFO queue, up to the stall timeout. A waiting piece counts once as
-// refused and once as admitted, so a saturated class reports up to twice its traffic as demand.
-// Without that excess demand, its share of the budget could never grow.
+// Pieces that cannot be paid yet wait in a FIFO queue, up to the stall timeout. A waiting piece
+// counts once as refused and once as admitted, so a saturated class reports up to twice its traffic
+// as demand. Without that excess demand, the class's share of the budget could never grow.
 
 const (
 	// A piece is at most 1/pieceShare of the token bucket, so that concurrent streams are

@@ -21,8 +21,8 @@ type inflater struct {
 	err    error
 }
 
-// newInflater returns nil unless the encoding is gzip, the only compression that the gate accepts
-// from a backend.
+// newInflater returns a decompressor for a response, or nil unless the encoding is gzip. That is
+// the only compression that the gate accepts from a backend.
 func newInflater(encoding string, emit func([]byte)) *inflater {
 	if !strings.EqualFold(encoding, "gzip") {
 		return nil

@@ -6,7 +6,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// ReportTo reports the charges of an unpaid bill to the request's hold on its key limits.
+// ReportTo adds the charges of an unpaid bill to hold, the request's reservation on its per-key
+// limits.
 func (bill *Bill) ReportTo(hold *keycheck.Hold) {
 	for i := range bill.charges {
 		c := &bill.charges[i]
@@ -20,12 +21,12 @@ func (bill *Bill) KeyTenant() keycheck.Tenant {
 	return keycheck.Tenant{Header: bill.charges[0].Tenant.Header, Name: bill.tickets()[0].Request.Name}
 }
 
-// RefusesLonger is called after a key limit has refused a request, and reports whether the budgets
-// would refuse it for even longer. If so, the bill holds that refusal. No tokens are taken and no
-// counters are updated.
+// RefusesLonger is called after a per-key limit has refused a request, and reports whether the
+// budgets would require an even longer wait. If so, the budgets' refusal is stored in the bill. No
+// tokens are taken and no counters are updated.
 //
-// If backends have budgets, among.Order lists the eligible backends. All of them must refuse for
-// longer, and the bill keeps the one with the shortest wait.
+// If backends have budgets, among.Order lists the eligible backends. The result is true only if all
+// of them require a longer wait, and the bill then describes the backend with the shortest wait.
 func (b *Biller) RefusesLonger(bill *Bill, f *match.Request, among Choice, key *keyapi.Result) bool {
 	if among.Charges == nil {
 		return b.refusesLonger(bill, key)

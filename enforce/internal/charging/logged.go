@@ -6,7 +6,7 @@ import (
 )
 
 // PrimaryForLog is like Primary, for the access log. For an admitted request, it prefers a charge
-// that would have been refused without shadow mode. The bill must have a charge.
+// that passed only because of shadow mode. The bill must have a charge.
 func (bill *Bill) PrimaryForLog() (*Charge, *admit.Ticket) {
 	tickets, at := bill.tickets(), bill.primary
 	for i := range tickets {

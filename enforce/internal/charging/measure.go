@@ -44,7 +44,7 @@ type Measurement struct {
 	path           string
 	usageRequested bool // the gate added include_usage to the client's request
 	usageSkipped   bool // the gate omitted include_usage, because the model rejects it
-	tapped         bool // the streamed request body is already copied to prompt, which still holds after a failover
+	tapped         bool // the streamed request body is already being copied to the field prompt; this stays true after a failover
 	response       *http.Response
 	inflater       *inflater // nil unless the body is compressed
 
@@ -53,7 +53,7 @@ type Measurement struct {
 	timers      []*time.Timer
 	ended       bool
 	turns       llm.Usage // the usage of a WebSocket session that has been charged to its key limits
-	overdrawn   bool      // that usage exhausted a key limit
+	overdrawn   bool      // the WebSocket session's usage has exhausted a key limit
 	interrupted bool      // see billstate.Call.Interrupted
 }
 
@@ -62,7 +62,7 @@ type chargeMeter struct {
 	*cost.Meter
 	variable *VariableCost
 	ticket   *admit.Ticket
-	call     *billstate.Call // belongs to the cost.Bill that admitted the charge
+	call     *billstate.Call // the call state of the cost.Bill that admitted this charge
 }
 
 // measure makes the admission decision for a bill from its estimates, and returns nil if the bill
@@ -122,7 +122,8 @@ func (m *Measurement) Begin(x *proxy.Exchange, path string) {
 		out.Body, m.tapped = promptBody{out.Body, m}, true
 	}
 	if m.any(readsBody) {
-		// Otherwise a client could hide the cost behind an encoding that the gate cannot read.
+		// Restrict Accept-Encoding. Otherwise a client could hide the cost by requesting an
+		// encoding that the gate cannot read.
 		accepted := "identity"
 		if !m.usageRequested && acceptsGzip(out.Header["Accept-Encoding"]) {
 			accepted = "gzip"

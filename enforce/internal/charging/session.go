@@ -12,10 +12,10 @@ import (
 
 var errSpent = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the session has spent what its key had left"}
 
-// payTurnsLocked charges the usage of a WebSocket session to its key limits after each turn. A
-// session is admitted only once, and could otherwise spend many times a team's monthly limit. The
-// message that exhausts a limit is still delivered, since it is paid for. The next one aborts the
-// session, and the result is then false.
+// payTurnsLocked charges the usage of a WebSocket session to its key limits after each turn of the
+// conversation. A session is admitted only once, and could otherwise spend many times a team's
+// monthly limit. The message that exhausts a limit is still delivered, since it is paid for. The
+// next message aborts the session, and the result is then false.
 func (m *Measurement) payTurnsLocked() bool {
 	if m.hold == nil || m.response.StatusCode != http.StatusSwitchingProtocols {
 		return true

@@ -52,7 +52,8 @@ func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.O
 	return outcome
 }
 
-// waiveFixed waives the caller's cost for each of the tickets that has no meter.
+// waiveFixed waives the caller's charge for each ticket that has a fixed cost, and therefore no
+// meter.
 func (m *Measurement) waiveFixed(now int64, tickets []admit.Ticket) {
 	for i := range tickets {
 		if t := &tickets[i]; !slices.ContainsFunc(m.meters, func(one chargeMeter) bool { return one.ticket == t }) {

@@ -56,8 +56,9 @@ func (m *Measurement) RetryWithoutUsageOption(res *http.Response) bool {
 }
 
 // updateUsageSupport records that a model rejects stream_options, so that later calls omit the
-// field. The record is kept only while the model reports its usage without the field. A client
-// therefore cannot provoke an error that turns off usage reporting for other clients.
+// field. The record is kept only as long as the model's responses report their usage even without
+// the field. A client therefore cannot provoke an error that turns off usage reporting for other
+// clients.
 func (m *Measurement) updateUsageSupport(t *VariableCost, outcome cost.Outcome) {
 	if m.usageSkipped && (outcome == cost.Measured || outcome == cost.Unreported) {
 		t.rejectsUsageOption.set(m.llmRequest.Model, outcome == cost.Measured)

@@ -30,8 +30,8 @@ func (bill *Bill) AppendNeeds(to []queue.Need) []queue.Need {
 	return to
 }
 
-// AppendSupplies appends upper bounds on the units that the limits from AppendNeeds can admit from
-// now on.
+// AppendSupplies appends, for each limit that AppendNeeds names, an upper bound on the units that
+// the limit can admit from now on.
 func (b *Biller) AppendSupplies(to []queue.Supply, bill *Bill) []queue.Supply {
 	for i := range bill.charges {
 		if id, from, t := bill.limitID(i), len(to), &bill.tickets()[i]; id != 0 {

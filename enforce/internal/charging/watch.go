@@ -12,8 +12,8 @@ import (
 )
 
 // A backend's own budgets are notified of every response from that backend. Budgets that apply to
-// the entire request are notified only of the final response, because their limit is not too high
-// as long as another backend serves the requests that one rejects.
+// the entire request are notified only of the final response. If one backend rejects a request and
+// another serves it, the overall limit was not too high and must not be lowered.
 
 // Watch reports the outcome of a request to the budgets that have an adaptive limit. It is nil if
 // the request is charged to no such budget, and End then does nothing.
@@ -37,8 +37,8 @@ type watched struct {
 }
 
 // Watch starts tracking an admitted bill for adaptive limits, before the request is sent. After a
-// failover, moved is set, w is the result of the previous call, and only the new backend's charges
-// are added.
+// failover, call it again with moved set and with the previous result as w; it then adds only the
+// new backend's charges.
 func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved bool) *Watch {
 	tickets := bill.tickets()
 	for i := range tickets {
@@ -86,9 +86,9 @@ func (bill *Bill) OnResponse(w *Watch, res *http.Response, now func() int64) {
 	w.onResponse(res, false)
 }
 
-// recordThrottled handles a throttling response for the charges in the range [from, to). A budget
-// without an adaptive limit counts the response, so that the status output can suggest enabling
-// one.
+// recordThrottled handles a throttling response for the charges with indexes in [from, to). A
+// budget without an adaptive limit only counts the response, so that the status output can suggest
+// enabling an adaptive limit.
 func (bill *Bill) recordThrottled(from, to int, res *http.Response, now func() int64) {
 	if res == nil || proxy.VerdictOf(res) != adapt.Throttled {
 		return
@@ -98,15 +98,17 @@ func (bill *Bill) recordThrottled(from, to int, res *http.Response, now func() i
 		switch origin := t.Limiter.Origin(); {
 		case !origin.Adapts():
 			origin.Throttled(t.Admitted())
-		case bill.charges[i].Variable != nil && res.StatusCode != http.StatusGatewayTimeout: // a 504 gets no refund in any case
+		// Skip a 504: its cost is never refunded, so there is nothing to forfeit.
+		case bill.charges[i].Variable != nil && res.StatusCode != http.StatusGatewayTimeout:
 			t.Forfeit(now(), cmp.Or(origin.UsualCost(), t.Request.Cost))
 		}
 	}
 }
 
-// onResponse reports the outcome for either the backend's charges or the other charges. A charge is
-// deferred to End if its cost or gRPC status is known only at the end of the body. An event stream
-// is reported at once with the typical cost, because it may last for minutes.
+// onResponse reports the outcome for the backend's charges if own is set, and otherwise for all
+// other charges. A charge is deferred to End if its cost or gRPC status is known only at the end of
+// the body. An event stream may last for minutes, so it is instead reported at once, with the
+// typical cost.
 func (w *Watch) onResponse(res *http.Response, own bool) {
 	if w == nil {
 		return
@@ -132,7 +134,7 @@ func (w *Watch) onResponse(res *http.Response, own bool) {
 		c.call.End(out)
 		c.call = adapt.Call{}
 	}
-	if !served { // a failed backend may be replaced by another
+	if !served { // drop these charges, because a failover may replace the backend
 		w.charges = slices.DeleteFunc(w.charges, func(c watched) bool { return c.ofBackend == own })
 	}
 }

@@ -1,12 +1,12 @@
 // Package delegation sets aside part of a class's share for proxies, such as Envoy, which enforce
-// it themselves until a given time. The local buckets (package bucket) get the rest.
+// that rate themselves until a given time. The local buckets (package bucket) get the rest.
 //
 // A delegated rate is removed from the local buckets before Delegate returns, and stays removed
 // until it expires, even across schedule changes. So delegated and local rates together never
-// exceed the current total. A proxy keeps its rate, and can increase it only within the rate that
-// the schedule guarantees for the entire period. The caller of Set must not set a total below the
-// delegated rate. That happens only if capacity is removed outside the protocol; Short counts such
-// schedules.
+// exceed the node's current share. A proxy may always keep its rate. It may increase the rate only
+// as far as the schedule guarantees for the entire duration of the delegation. The caller of Set
+// must not set a total below the delegated rate. Such a schedule occurs only if capacity is removed
+// outside the protocol, and Short counts the occurrences.
 //
 // A Schedule is safe for concurrent use. The corresponding methods of enforce.Limiter, which say
 // "carve" for "delegate", document the contracts.
@@ -39,7 +39,7 @@ type Schedule struct {
 // before it restarted.
 const previousIncarnation = "\x00former life"
 
-// New returns a schedule that controls buckets. No other code may set their share.
+// New returns a schedule that controls the given buckets. No other code may set their rates.
 func New(buckets *bucket.Group) *Schedule { return &Schedule{buckets: buckets} }
 
 // Set replaces the schedule.
@@ -49,7 +49,8 @@ func (c *Schedule) Set(now int64, steps []bucket.Step) {
 	c.buckets.SetSchedule(now, c.store(now, bucket.Clean(now, steps, c.buckets.Classes())))
 }
 
-// Delegate replaces a proxy's rate profile for a class, if the schedule has enough capacity for it.
+// Delegate replaces the rates over time (profile) that a class delegates to a proxy. It fails if
+// the node's schedule does not have enough capacity for them.
 func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Hold) bool {
 	if uint(class) >= uint(c.buckets.Classes()) || !ordered(profile) {
 		return false
@@ -197,15 +198,16 @@ func (c *Schedule) DelegatedProfile(now int64) []Hold {
 	return out
 }
 
-// Cover allows schedules below the delegated rate until the given time.
+// Cover permits, until the given time, schedules whose total is below the rate delegated to
+// proxies. Short does not count them.
 func (c *Schedule) Cover(until int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.covers = max(c.covers, until)
 }
 
-// Reserve withholds a rate from the local buckets, because the node's previous incarnation may have
-// delegated it.
+// Reserve withholds a rate from the local buckets, because the node may have delegated that rate to
+// proxies before it restarted.
 func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
 	c.on.Store(true)
 	c.mu.Lock()
@@ -214,7 +216,7 @@ func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
 	c.reinstall(now)
 }
 
-// TakeOver moves a rate that was reserved for the node's previous incarnation to a proxy.
+// TakeOver assigns to a proxy part of the rate that Reserve withheld after a restart.
 func (c *Schedule) TakeOver(now int64, class int, proxy string, rate allocator.Rate) (until int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -241,7 +243,8 @@ func (c *Schedule) TakeOver(now int64, class int, proxy string, rate allocator.R
 	return until, true
 }
 
-// Lasting returns the total of the schedule's last step.
+// Lasting returns the total rate of the schedule's last step, which is the share that remains after
+// all loans from peers have expired.
 func (c *Schedule) Lasting() allocator.Rate {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -15,14 +15,14 @@ type Hold struct {
 	Rate  allocator.Rate
 }
 
-// HoldsMax is the highest number of holds in one profile.
+// HoldsMax is the maximum number of Hold entries in the rate profile of one proxy.
 const HoldsMax = 128
 
 // grant is the rate profile that one class has delegated to one proxy.
 type grant struct {
-	class   int // -1 if the class was removed; it then counts only against the total
+	class   int // -1 if the class was removed; the rate is then subtracted only from the budget's total
 	proxy   string
-	profile []Hold // Until rises, Rate falls
+	profile []Hold // from one entry to the next, Until rises and Rate falls
 }
 
 // rateAt returns the rate that a profile allows at time t.
@@ -64,8 +64,8 @@ func (c *Schedule) put(x grant) {
 	}
 }
 
-// changeTimes returns, in order, now and every later time at which the schedule, a delegated rate
-// or the profile fresh changes.
+// changeTimes returns, in order, now and every later time at which a rate changes: in the schedule,
+// in an existing delegation, or in the proposed profile fresh.
 func (c *Schedule) changeTimes(now int64, fresh []Hold) []int64 {
 	ts := []int64{now}
 	add := func(t int64) {
@@ -152,9 +152,10 @@ func (c *Schedule) store(now int64, steps []bucket.Step) []bucket.Step {
 	return c.localSteps(now)
 }
 
-// localSteps subtracts the rates delegated at now from every step. An expired rate returns only
-// with the next schedule or Delegate, so no local rate rises merely because time passes. If a class
-// is overdrawn, the other classes cover the shortfall, lowest priority first.
+// localSteps returns the schedule for the local buckets, by subtracting the rates delegated at now
+// from every step. An expired delegation is returned to the buckets only by the next Set or
+// Delegate, so no local rate rises merely because time passes. If a class has delegated more than
+// its rate, the difference is subtracted from the other classes, lowest priority first.
 func (c *Schedule) localSteps(now int64) []bucket.Step {
 	out := make([]bucket.Step, 0, len(c.given))
 	for i := range c.given {

@@ -48,18 +48,20 @@ const (
 	ppm = 1_000_000
 	// Intervals shorter than intervalMin are added up, because their rates would be noise.
 	intervalMin = int64(5 * time.Millisecond)
-	// offeredMax bounds one interval's count, so that the squares fit.
+	// offeredMax caps the count of one interval, so that the squares in the variance do not
+	// overflow.
 	offeredMax = int64(1) << 40
 	history    = 16
 	stepMin    = 2
-	// noisyJumps is the number of jumps in the history from which they are treated as noise. One
-	// pulse of demand causes two jumps.
+	// If the history contains at least noisyJumps jumps, they are treated as noise. A single pulse
+	// of demand causes only two jumps.
 	noisyJumps = 4
-	// An interval has the weight 1/gain in the dispersion. A spike (a jump that lasts one
-	// interval) is rare and certain to be noise, so it weighs more.
+	// Each interval has the weight 1/noiseGain in the moving average of the dispersion (variance
+	// divided by mean). A spike, which is a jump that lasts only one interval, has the higher
+	// weight 1/spikeGain, because spikes are rare and certain to be noise.
 	noiseGain, spikeGain = 32, 4
-	// spikeWait is the number of intervals in which a spike may still prove to be the start
-	// of a step, interrupted by a stall of the sender.
+	// spikeWait is the number of intervals after a spike during which the spike may be reclassified
+	// as the start of a lasting rise, which a stall of the sender interrupted.
 	spikeWait = 3
 )
 
@@ -73,11 +75,11 @@ type Meter struct {
 	est        int64  // micro-units per second
 	age        int64  // ns that the estimate averages over, at most SmoothTicks ticks
 	lead       int64  // extra micro-units added to the published demand after a step up
-	justJumped bool   // the newest interval jumped, and may contain only part of the step
-	jumps      uint16 // which of the last intervals jumped, the newest in bit 0
+	justJumped bool   // a jump was detected in the newest interval, which may contain only part of the change
+	jumps      uint16 // bit set of the recent intervals in which a jump was detected, the newest in bit 0
 
 	prior, priorAge int64 // est and age before the newest jump
-	disp            int64 // variance per mean, in micro-units; at least one unit
+	disp            int64 // dispersion: the variance divided by the mean, in micro-units; at least one unit
 
 	dispBeforeSpike int64 // disp before the newest spike
 	spikeLeft       int   // remaining intervals in which dispBeforeSpike may be restored
@@ -118,9 +120,10 @@ func (m *Meter) Update(now, offered int64) (demand allocator.Rate, jumped bool) 
 
 // follow updates the estimate and reports whether it jumped.
 //
-// Real steps in demand never raise the noise estimate, because later steps would then go
-// undetected. A jump that persists is a step. A jump that is gone in the next interval is a spike,
-// unless another follows immediately. Many jumps close together are noise.
+// A lasting change of demand (a step) must not raise the noise estimate, because later steps would
+// then go undetected. So jumps are classified. A jump that persists is a step. A jump that is gone
+// in the next interval is a spike, unless another jump follows immediately. Many jumps close
+// together are noise.
 func (m *Meter) follow(x interval) (jumped bool) {
 	m.jumps <<= 1
 	if m.justJumped {
@@ -151,7 +154,7 @@ func (m *Meter) confirmJump(x interval) {
 		m.filled = 1
 		return
 	}
-	spike := m.ring[1] // clearly back at the old level
+	spike := m.ring[1] // demand is clearly back at the old level, so the previous interval was a spike
 	m.dispBeforeSpike, m.spikeLeft = m.disp, spikeWait
 	m.updateDispersion(spike, m.prior, spikeGain)
 	m.est, m.age, m.filled, m.lead = m.prior, m.priorAge, 2, 0
@@ -159,8 +162,8 @@ func (m *Meter) confirmJump(x interval) {
 	m.smooth(x)
 }
 
-// undoSpike reverts a spike's effect on the dispersion if another unusually high interval follows
-// soon after it.
+// undoSpike reverts the increase of the noise estimate (dispersion) that a spike caused, if another
+// unusually high interval follows soon after the spike.
 func (m *Meter) undoSpike(x interval) {
 	if m.spikeLeft == 0 {
 		return
@@ -204,9 +207,9 @@ func (m *Meter) jump() bool {
 	return false
 }
 
-// stepLength returns how many of the newest n intervals belong to the step: the count whose sum
-// deviates most from the estimate. It returns at least stepMin if possible, since a single interval
-// may deviate by chance.
+// stepLength returns how many of the newest n intervals lie after a change of demand. It chooses
+// the count for which the intervals' sum deviates most from the estimate. It returns at least
+// stepMin if possible, since a single interval may deviate by chance.
 func (m *Meter) stepLength(n int) (first int) {
 	first = min(n, stepMin)
 	var maximum uint64
@@ -233,7 +236,8 @@ func (m *Meter) sum(n int) (sum interval) {
 	return sum
 }
 
-// restart begins a new estimate after a jump from another rate.
+// restart begins a new estimate at rate, measured over ns nanoseconds, after a jump. from is the
+// rate before the jump.
 func (m *Meter) restart(rate, ns, from int64) {
 	m.est, m.age, m.lead = rate, ns, 0
 	if rate > from {
@@ -241,7 +245,8 @@ func (m *Meter) restart(rate, ns, from int64) {
 	}
 }
 
-// unlikely reports whether x is beyond 4 sigma and JumpPPM of a rate.
+// unlikely reports whether the count in x differs from the given rate by more than 4 sigma, and
+// also by more than the fraction JumpPPM.
 func (m *Meter) unlikely(x interval, rate int64) bool {
 	want := countOf(rate, x.ns)
 	if abs(x.units*ppm-want) <= mulPPM(want, m.cfg.JumpPPM) {
@@ -251,16 +256,18 @@ func (m *Meter) unlikely(x interval, rate int64) bool {
 	return off > 4*sigma
 }
 
-// deviation returns the distance of x from a rate, and sigma, in micro-units. sigma^2 = dispersion
-// x (mean + dispersion). The added dispersion is about one request, and keeps a single request
-// after a long idle period from counting as a jump.
+// deviation returns how far the count in x is from the count expected at a rate, and the standard
+// deviation sigma, both in micro-units. sigma^2 = dispersion x (mean + dispersion). Adding the
+// dispersion, which is about the cost of one request, to the mean keeps a single request after a
+// long idle period from counting as a jump.
 func (m *Meter) deviation(x interval, rate int64) (off, sigma int64) {
 	want := countOf(rate, x.ns)
 	hi, lo := bits.Mul64(uint64(m.disp), uint64(want)+uint64(m.disp))
 	return abs(x.units*ppm - want), int64(isqrt(hi, lo))
 }
 
-// updateDispersion updates the ratio of variance to mean. One deviation counts as at most 4 sigma.
+// updateDispersion updates the estimated ratio of variance to mean. The deviation of a single
+// interval is capped at 4 sigma.
 func (m *Meter) updateDispersion(x interval, before, gain int64) {
 	want := countOf(before, x.ns)
 	if x.units == 0 && want < 4*ppm {
@@ -279,7 +286,8 @@ func (m *Meter) updateDispersion(x interval, before, gain int64) {
 	m.disp = min(max(m.disp, ppm), math.MaxInt64/64)
 }
 
-// smooth moves the estimate towards x by the interval's part of its memory.
+// smooth moves the estimate towards the rate of interval x. The interval's weight is its length
+// divided by the duration that the estimate averages over.
 func (m *Meter) smooth(x interval) {
 	memory := int64(m.cfg.Tick) * m.cfg.SmoothTicks
 	m.age = min(m.age+x.ns, max(memory, x.ns))
@@ -293,9 +301,10 @@ func (m *Meter) smooth(x interval) {
 	}
 }
 
-// publish updates the published value if the estimate has left the tolerance band around it. For
-// two ticks after a jump the band is a quarter as wide, and a step up is overstated by one request:
-// requesting too little capacity costs another round trip, while a surplus is simply returned.
+// publish updates the published demand if the estimate has left the tolerance band around the
+// published value. For two ticks after a jump, the band is a quarter as wide, and an increase is
+// overstated by one request. Overstating is the cheaper error: too little capacity costs another
+// round trip to the peers, whereas a surplus is simply returned.
 func (m *Meter) publish(jump bool) (allocator.Rate, bool) {
 	band, est := m.cfg.BandPPM, m.est
 	if m.age <= 2*int64(m.cfg.Tick) {
@@ -315,8 +324,8 @@ func (m *Meter) publish(jump bool) (allocator.Rate, bool) {
 // Started reports whether Update has been called.
 func (m *Meter) Started() bool { return m.started }
 
-// Demand returns the demand to act on at now, and whether updates have stopped. The last value
-// then stands for StaleTicks and halves every HalfTicks.
+// Demand returns the demand to act on at now, and whether updates have stopped. Without updates,
+// the last value stays valid for StaleTicks ticks, and then halves every HalfTicks ticks.
 func (m *Meter) Demand(now int64) (demand allocator.Rate, stale bool) {
 	tick := int64(m.cfg.Tick)
 	if silent := now - m.last - tick*m.cfg.StaleTicks; silent > 0 {

@@ -16,14 +16,14 @@ import (
 )
 
 // Table stores, for a bounded number of refused requests, a mark with the time at which their
-// Retry-After ends. A mark is one word: 30 bits of the key as a tag, two bits of state, and the
-// expiry time in grains of 10 ms, modulo 2^32. (After exactly 497 days, an untouched mark appears
-// valid again for its few seconds.) Two adjacent words form a set; in a full set, the mark that
-// expires sooner is evicted. A lost mark makes an early retry count as new, and a tag collision
-// makes a new request count as an early retry.
+// Retry-After ends. A mark is one 64-bit word: 30 bits of the key as a tag, two bits of state, and
+// the expiry time in grains of 10 ms, modulo 2^32. (That time wraps around after 497 days, when an
+// untouched mark appears valid again for a few seconds.) A key may use either of two adjacent
+// words; if both are taken, the mark that expires sooner is evicted. A lost mark makes an early
+// retry count as new, and a tag collision makes a new request count as an early retry.
 //
-// The words are allocated on first use, because they are most of a limiter's memory and many
-// budgets refuse few requests.
+// The table's memory is allocated on first use, because it would be most of a limiter's memory and
+// many budgets refuse few requests.
 type Table struct {
 	size  int // a power of two
 	words paged.Array[page]
@@ -64,7 +64,8 @@ func (t *Table) setOf(words *page, key uint64) (a, b *atomic.Uint64) {
 	return &words[i], &words[i^1]
 }
 
-// left returns the grains until the mark in word w expires; 0 if it has expired or w is empty.
+// left returns the time until the mark in word w expires, in grains of 10 ms. It is 0 if the mark
+// has expired or w is empty.
 func left(now int64, w uint64) uint32 {
 	d := uint32(w) - uint32(now/grain)
 	if w == 0 || d > grainsMax {
@@ -85,8 +86,8 @@ const (
 	// clear the mark, because a client that retries in a loop would then turn every admission into
 	// new demand.
 	impatient
-	// watched means that an impatient mark has expired. The sender is treated as impatient for one
-	// more period.
+	// watched means that an impatient mark has expired and was renewed. The sender's retries count
+	// as early for one more Retry-After period.
 	watched
 	// due means that an impatient mark has just expired. This one request counts as new, like the
 	// request of a client that waited. The state is derived and never stored.
@@ -178,7 +179,8 @@ func (t *Table) Refused(now int64, key uint64, m Mark, after time.Duration) {
 	a.Store(markWord(now, key, refusedOnce, after))
 }
 
-// watch extends a just-expired impatient mark for one more period, in the state watched.
+// watch renews the just-expired mark of a sender that retried too early, for one more Retry-After
+// period and in the state watched.
 func (m Mark) watch(now int64, after time.Duration) {
 	m.word.CompareAndSwap(m.was, markWord(now, m.was, watched, after))
 }
@@ -191,18 +193,18 @@ func markWord(now int64, key uint64, state markState, after time.Duration) uint6
 	return key>>tagShift<<tagShift | uint64(state)<<stateShift | uint64(uint32(now/grain)+g)
 }
 
-// reserveParts sizes the reserve that early retries must leave: 1/reserveParts of the bucket, or of
-// one second's rate if that is less. Whenever a share grows, early retries wait for the reserve to
-// fill.
+// reserveParts sizes the reserve of tokens that early retries must leave for new requests:
+// 1/reserveParts of the bucket, or of the tokens earned in one second if that is less. The reserve
+// is kept small because early retries have to wait for it to fill whenever the node's share grows.
 const reserveParts = 4
 
-// Payer returns the class that can pay for an early retry and still keep its reserve, or -1. The
-// reserve takes at most half of the bucket space beyond the request's cost, because a bucket that
-// had to be full would overflow.
+// Payer returns the class that can pay for an early retry and still keep a reserve of tokens for
+// new requests, or -1. The reserve is at most half of the bucket's size beyond the request's cost.
+// If a retry needed a full bucket, tokens would overflow while it is refused.
 func (m Mark) Payer(v bucket.View, class int, cost int64) int {
 	minimum := int64(0)
 	if m.state != refusedOnce {
-		minimum = 2 * cost * bucket.Unit // or a small bucket would have no reserve at all
+		minimum = 2 * cost * bucket.Unit // without this minimum, a small bucket's reserve would round down to zero
 	}
 	return v.Payer(class, func(k int, kept int64) bool {
 		need, size := cost*bucket.Unit+kept, v.Size(k)

@@ -10,11 +10,11 @@ import (
 	"github.com/subak-io/subak/internal/base/paged"
 )
 
-// Every tenant has a tag, but only a few thousand have an account: a name, usage counters, a rule,
-// and the state of flows and retries. A request takes a free account if there is one, so the more
-// requests a tenant sends, the sooner it has an account. When few free accounts are left, Collect
-// frees those of the least active tenants. Accounts with a weight or a rule are pinned and never
-// freed.
+// Every tenant has a tag (its position in the fair order), but only a few thousand have an account:
+// a name, usage counters, a rule, and the state of flows and retries. A request takes a free
+// account if there is one, so the more requests a tenant sends, the sooner it has an account. When
+// few free accounts are left, Collect frees those of the least active tenants. Accounts with a
+// weight or a rule are pinned and never freed.
 
 const (
 	maxAccounts  = 4096
@@ -35,14 +35,14 @@ type account struct {
 	limit     atomic.Pointer[bucket.Group]
 	usage
 
-	flow      atomic.Uint64 // a hash of the tenant's only flow so far, or 0, or manyFlows
+	flow      atomic.Uint64 // a hash of the only flow (key, address and priority) that the tenant has used, or 0, or manyFlows
 	runUntil  atomic.Int64  // see Fair.run
 	retryAt   atomic.Uint64 // the latest retry time that was assigned to the tenant
 	refusal   atomic.Int64  // time and cause of the last refusal; see recordRefusal
-	refusedIn atomic.Uint32 // 1 + the round of its last refusal
+	refusedIn atomic.Uint32 // 1 + the number of the measurement round in which the tenant was last refused
 	state     atomic.Uint32
 	index     uint16
-	length    uint8 // of label
+	length    uint8 // length of label in bytes
 	label     [labelMax]byte
 	name      string // label as a string, created on demand; guarded by registry.mu
 	recentUse int64  // exponentially decaying sum of recent units; guarded by registry.mu
@@ -55,8 +55,8 @@ type entry struct {
 	requests atomic.Int64  // admitted
 }
 
-// pinnedNote is a flag in a tag's note that marks a pinned account. Only pinned accounts have a
-// weight or a limit.
+// pinnedNote is a flag in the note (32 spare bits) beside a tenant's tag. It marks a pinned
+// account, which is never freed. Only pinned accounts have a weight or a limit.
 const pinnedNote = 1 << 15
 
 // usage holds the counters since the last Collect. A typical admission updates only one field.
@@ -67,7 +67,7 @@ type usage struct {
 	refused  atomic.Int64 // units
 	repeated atomic.Int64 // units that were decided but had already counted as demand
 
-	blocked, surcharge atomic.Int64 // see enforce.TenantUse
+	blocked, surcharge atomic.Int64 // see Blocked and Surcharge in enforce.TenantUse
 }
 
 func (u *usage) admit(cost int64) {
@@ -77,11 +77,11 @@ func (u *usage) admit(cost int64) {
 	}
 }
 
-// registry holds the accounts of a class. The note (32 spare bits) beside a tenant's tag stores the
-// index of its account, and the version of the pinned names against which the tenant's name was
-// last checked.
+// registry holds the tenant accounts of a class. Each tenant's tag has a note (32 spare bits) that
+// caches two values: the index of the tenant's account, and the registry's version when the
+// tenant's name was last looked up among the pinned names.
 type registry struct {
-	accounts paged.Array[[pageAccounts]account] // the first is unused; see restOf for the last ones
+	accounts paged.Array[[pageAccounts]account] // account 0 is unused; the last accounts are the per-core totals of restOf
 	entries  paged.Array[[pageEntries]entry]
 	version  atomic.Uint32 // 16 bits, never 0
 	pinned   atomic.Pointer[map[string]*account]
@@ -94,7 +94,9 @@ type registry struct {
 	pending []Use // usage of accounts that were freed between two calls of Collect
 }
 
-// Accounts are opened in order, so a class with few tenants has one page of each array.
+// pageAccounts and pageEntries are the numbers of accounts and entries that are allocated together,
+// as one page. Accounts are opened in index order, so a class with few tenants needs only one page
+// of each.
 const pageAccounts, pageEntries = 16, 256
 
 func newRegistry() *registry {
@@ -130,7 +132,8 @@ func (b *registry) account(i uint64) *account {
 // of their own.
 func restOf(core int) int { return maxAccounts + core&(bucket.StripesMax-1) }
 
-// restSpacing keeps the entries of two cores 128 bytes apart.
+// restSpacing is the index distance between the counter entries of two cores. It puts them 128
+// bytes apart, which avoids false sharing.
 const restSpacing = 8
 
 func restEntry(core int) int { return maxAccounts + core&(bucket.StripesMax-1)*restSpacing }
@@ -142,8 +145,8 @@ func (b *registry) usageOf(a *account, core int) *usage {
 	return &b.account(uint64(restOf(core))).usage
 }
 
-// noted returns the account that a tag's note refers to, if it still belongs to the tenant, and
-// whether the note is up to date.
+// noted returns the account whose index is cached in the note of a tenant's tag, if the account
+// still belongs to that tenant. current reports whether the note is up to date.
 func (b *registry) noted(note uint32, key uint64) (a *account, current bool) {
 	current = note>>16 == b.version.Load()
 	if uint16(note) == 0 {
@@ -155,8 +158,8 @@ func (b *registry) noted(note uint32, key uint64) (a *account, current bool) {
 	return a, current
 }
 
-// find returns a tenant's account, or nil, and the new note for its tag. had is the tenant's
-// previous account.
+// find returns a tenant's account, or nil, and the note to cache beside the tenant's tag. had is
+// the tenant's previous account, or nil.
 func (b *registry) find(had *account, key uint64, name string) (*account, uint32) {
 	note := b.version.Load() << 16 // read first, so that the note's version is never newer than the pinned names
 	a := lookUp(*b.pinned.Load(), name)

@@ -19,8 +19,8 @@ func (t *Tenant) ChargeCompleted(now int64, core int, dominant int64) {
 	}
 }
 
-// CountMoreRefused adds units to a refusal that has already been counted, and reports whether they
-// count as demand of the class.
+// CountMoreRefused adds units to a refusal that has already been counted, and reports whether those
+// units count as demand of the class.
 func (t *Tenant) CountMoreRefused(why cause.Cause, units int64, again bool) (demand bool) {
 	if t.fair != nil {
 		u := t.fair.registry.usageOf(t.account, 0)

@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/repeat"
 )
 
-// CountAdmitted charges an admitted request to the tenant's fair position and account. dominant is
-// its cost under dominant resource fairness, in micro-units.
+// CountAdmitted charges an admitted request to the tenant's position in the fair order and to its
+// account. dominant is the request's cost under dominant resource fairness, in micro-units.
 func (t *Tenant) CountAdmitted(core int, dominant int64, m repeat.Mark) {
 	if t.fair != nil {
 		t.served(core, dominant+t.fair.repeatFee(&t.position, m, dominant), m.Repeat())
@@ -34,9 +34,9 @@ func (t *Tenant) served(core int, dominant int64, offered bool) {
 	}
 }
 
-// CountRefused records a refusal, and reports whether it counts as demand of the class. Work beyond
-// a tenant's fair share does, because a larger node share would admit it. Work beyond the tenant's
-// own limits does not. again means that the request is an early retry.
+// CountRefused records a refusal, and reports whether the refused work counts as demand of the
+// class. Work beyond a tenant's fair share counts, because a larger node share would admit it. Work
+// beyond the tenant's own limits does not count. again means that the request is an early retry.
 func (t *Tenant) CountRefused(now int64, why cause.Cause, again bool) (demand bool) {
 	if t.fair != nil {
 		t.refused(now, why, again)
@@ -78,21 +78,23 @@ func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 	if st.account == nil {
 		return
 	}
-	if f.cfg.RetryBudget > 0 && t.named { // anonymous clients behind one address could lock each other out
+	// Not for anonymous clients: those behind one address would share a retry budget, and could
+	// lock each other out.
+	if f.cfg.RetryBudget > 0 && t.named {
 		f.spendRetryBudget(st, cost)
 	}
 	if again {
 		f.recordRepeat(st)
 	}
-	// Early retries get a retry time too, because they may be parallel calls from one client to one
-	// URL.
+	// Assign a retry time to early retries too. They may really be parallel calls from one client
+	// to one URL, each of which obeys Retry-After.
 	if !f.front.hold.isOf(st.sender, now) {
 		f.scheduleRetry(st, now, now+int64(f.classWait(st, f.buckets.At(now), cost)), cost)
 	}
 }
 
-// recordShortage handles a refusal for lack of tokens, and reports whether the refused tenant is
-// far behind the most-served tenants.
+// recordShortage handles a refusal for lack of tokens, and reports whether the refused tenant has
+// received far less service than the most-served tenants.
 func (f *Fair) recordShortage(st *position, now, cost int64) (starved bool) {
 	if f.front.recordRound(&f.front.refusedAt) {
 		f.suspendLending()
@@ -107,8 +109,8 @@ func (f *Fair) recordShortage(st *position, now, cost int64) (starved bool) {
 	return true
 }
 
-// Offer counts work that will be queued as the tenant's demand, unless one of the tenant's own
-// limits refuses it.
+// Offer counts work that will be queued as demand of the tenant. It returns false instead if one of
+// the tenant's own limits refuses the work.
 func (t *Tenant) Offer(now int64) (counted bool) {
 	if t.limit.Blocked() || t.checkBound(now, 0) != cause.None {
 		return false
@@ -145,8 +147,9 @@ func (t *Tenant) CountAgain(now int64, core int, why cause.Cause) {
 	}
 }
 
-// Recount corrects the fair position and the account after an admitted request's cost changed by
-// delta units, and its dominant-resource cost from was to is.
+// Recount corrects the tenant's position in the fair order and its account, after an admitted
+// request's cost changed by delta units. was and is are the old and the new cost under dominant
+// resource fairness.
 func (t *Tenant) Recount(delta, was, is int64) {
 	if f := t.fair; f != nil {
 		f.recharge(&t.position, was, is)
@@ -170,8 +173,8 @@ func (t *Tenant) Waive(now, units int64) {
 	}
 }
 
-// Report adds usage that an external proxy decided for a tenant of a fair class to the tenant's
-// account.
+// Report adds a tenant's usage at an external proxy, which made the decisions itself, to the
+// tenant's account. The class must be fair.
 func (tb *Table) Report(key uint64, use Use) {
 	var t Tenant
 	if !use.Rest {

@@ -41,11 +41,12 @@ type Fair struct {
 	front    *front
 	registry *registry
 	tags     *keyed.Tags // one tag per tenant
-	flows    *keyed.Tags // the tags and fronts of keys and addresses within tenants
+	flows    *keyed.Tags // the fair-order counters (tags and fronts) of the keys and addresses within tenants
 	senders  *keyed.Tags // the retry times and retry budgets of refused senders
 }
 
-// The sizes of Fair.flows, in which a key takes two slots and an address one, and of Fair.senders.
+// The numbers of slots in the tables Fair.flows and Fair.senders. In Fair.flows, a key takes two
+// slots and an address takes one.
 const flowSlots, senderSlots = 1 << 15, 1 << 13
 
 func newFair(buckets *bucket.Group, class int, cfg FairConfig, now int64) *Fair {

@@ -9,11 +9,13 @@ import (
 // This file has the fast paths. Each either admits a request exactly as admit.Ticket would, or
 // takes nothing.
 
-// TryAt admits a request of a class that is not fair in the common case of a busy handle: p points
-// at the tenant's bucket, that bucket has the tokens, and the core has a lease. tb may be nil.
+// TryAt admits a request of a class that is not fair, in the most common case: p points at the
+// tenant's bucket, that bucket has the tokens, and this core has leased tokens of the class. tb may
+// be nil.
 //
-// It is short and makes almost no calls, so that the processor can start on the cache misses of the
-// caller's next decision. With many tenants, those misses are most of a decision's time.
+// The function is short and makes almost no calls, so that the processor can already start on the
+// cache misses of the caller's next decision. With many tenants, those misses are most of a
+// decision's time.
 func (tb *Table) TryAt(now, cost int64, key uint64, p *keyed.Place) bool {
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
@@ -35,8 +37,9 @@ func (tb *Table) TryAt(now, cost int64, key uint64, p *keyed.Place) bool {
 	return true
 }
 
-// Try is TryAt for any tenant of a class that is not fair, with or without a lease. It keeps p up
-// to date, unless that is nil.
+// Try is like TryAt, but also works if p is out of date or nil, and if this core has no leased
+// tokens. The class must not be fair. If p is not nil, Try stores the location of the tenant's
+// bucket in it.
 func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
@@ -72,11 +75,13 @@ func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 	return true
 }
 
-// Try is the fast path of a fair class. It admits a request of a known tenant that has no limit of
-// its own and is not ahead of the front, while the bucket is nearly full.
+// Try is the fast path of a fair class. It admits a request if the bucket is nearly full, and the
+// tenant is known, has no limit of its own, and is not ahead of the most-served tenants (the
+// front).
 //
-// With many tenants, the branch predictor cannot guess which of them has an account. So that choice
-// is made by arithmetic, and all loads come before the first compare-and-swap.
+// With many tenants, the branch predictor cannot guess which of them has an account. So the code
+// selects the counters with bit masks instead of a branch, and does all loads before the first
+// compare-and-swap.
 func (f *Fair) Try(now int64, r *Request) bool {
 	core := bucket.ProcPin()
 	bucket.ProcUnpin()
@@ -105,8 +110,9 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	if (e.key.Load()^r.Tenant)&^none|uint64(b.free.Load())&none|uint64(note>>16^b.version.Load()) != 0 {
 		return false
 	}
-	// At rates high enough for per-core leases, flows and consecutive requests hardly matter. At
-	// lower rates, checking them is worth a cache miss.
+	// At rates high enough for per-core leases, the rules for a tenant's keys, addresses and
+	// consecutive requests hardly matter, and are skipped. At lower rates, it is worth a cache miss
+	// to check whether the request needs the slow path for them.
 	if !leased && (g.Deep() || index != 0 && b.account(index).hasSeveralFlows(r)) {
 		return false
 	}

@@ -39,7 +39,7 @@ func (c class) set(now, thousands int64) {
 	c.buckets.SetSchedule(now, []bucket.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
 }
 
-// lease keeps a core busy until leases begin.
+// lease makes decisions on one core until that core is leased tokens.
 func (c class) lease(now int64) {
 	own := c.buckets.StripeOf(0, 0)
 	for range 3000 {
@@ -119,7 +119,8 @@ func TestTryDecidesAsATicket(t *testing.T) {
 	}
 }
 
-// The first request after a loan has expired still finds the segment of the old share installed.
+// When the first request arrives after a loan from a peer has expired, the rates that included the
+// loan are still installed.
 func TestTryGrantsATenantNothingOfALoanThatHasEnded(t *testing.T) {
 	for name, p := range map[string]*keyed.Place{"by key": nil, "by place": {}} {
 		c := newClass(bucket.TenantRateConfig{Share: 500_000}, nil)

@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// Tags wrap around at 2^64 and are compared by signed difference.
+// A tag is a tenant's total admitted cost divided by its weight. Tags wrap around at 2^64 and are
+// compared by signed difference.
 const (
 	unitStep = 1 << 16 // the amount by which one unit of cost advances the tag of a tenant of weight 1
 	stepMax  = 1 << 52 // the maximum tag advance for one request
@@ -32,8 +33,9 @@ func microStep(micro int64, w Weight) int64 {
 }
 
 // front is the virtual time of a fair class, together with the estimates that scale the fairness
-// rules. A round lasts one burst, and the first request after it updates the estimates. The fields
-// are not updated atomically, which is safe because each is an independent estimate.
+// rules. The estimates are updated once per round, by the first request after the round's end; a
+// round lasts FairConfig.Burst. The fields are not updated together as one atomic operation, which
+// is safe because each is an independent estimate.
 type front struct {
 	at       atomic.Uint64 // the tag of the tenants that were served most
 	atRound  atomic.Uint64 // the value of at when the round began
@@ -42,8 +44,8 @@ type front struct {
 	stride   atomic.Int64  // the largest recent tag advance of one request at the front
 	perUnit  atomic.Int64  // the tag advance per unit of cost for the tenant that last moved the front
 	rounds   atomic.Uint32
-	peak     atomic.Int64 // peak units per round needed by all tenants except one at the front
-	trim     atomic.Int64 // micro-units by which the reserve is corrected
+	peak     atomic.Int64 // the recent peak of the units per round needed by all tenants other than the most-served one
+	trim     atomic.Int64 // feedback correction to the reserve, in micro-units; see trim.go
 	admitted atomic.Int64 // the class's admitted count when the round began
 	tokens   atomic.Int64 // the micro-units in the class's bucket when the round began
 
@@ -51,12 +53,12 @@ type front struct {
 	starved    atomic.Int64 // units refused in this round to tenants far behind the front
 	refusedAt  atomic.Int64 // start time of the last round with a refusal
 	deprivedAt atomic.Int64 // like refusedAt, for a tenant so far behind that it is losing its fair share
-	served     atomic.Int64 // total units served; the clock of Fair.run
+	served     atomic.Int64 // total units served to all tenants; Fair.run compares a tenant's admissions with it
 	inside     atomic.Int64 // units admitted in this round to low-traffic flows of tenants at the front
 	hold       hold
 
 	contending   atomic.Int64 // the total weight of the tenants refused in this round
-	waitingUntil atomic.Int64 // a round number; see waiting
+	waitingUntil atomic.Int64 // the round until which some client counts as obeying Retry-After; see waiting
 }
 
 func newFront(now int64) *front {
@@ -68,16 +70,18 @@ func newFront(now int64) *front {
 	return v
 }
 
-// window returns the maximum lag of a tag behind the front. It covers the front's progress in one
-// round, so that a tenant can send its fair share in batches, plus a dozen requests, so that random
-// arrivals lose nothing. large is the tag advance of a maximum-cost request of the tenant.
+// window returns the maximum distance by which a tenant's tag may lag behind the front (the class's
+// virtual time). The window includes the front's progress in one round, so that a tenant can send
+// its fair share in batches. It includes a dozen more requests, so that a tenant with random
+// arrivals loses nothing. large is the tag advance of a maximum-cost request of the tenant.
 func (v *front) window(at uint64, large int64) int64 {
 	speed := min(max(v.speed.Load(), int64(at-v.atRound.Load())), leadMax)
 	return speed + speed/windowMarginParts + windowStrides*max(v.stride.Load(), large) + windowRequests*large
 }
 
-// push moves the front towards a tenant that was admitted while lead ahead of it. A lead from debts
-// or penalties is closed gradually, because otherwise a single spare token would cancel it.
+// push advances the front (the class's virtual time) after the admission of a tenant whose tag was
+// ahead of the front by lead. A large lead, from debts or penalties, is closed only gradually.
+// Otherwise one admission from a spare token would cancel the entire debt or penalty.
 func (v *front) push(at uint64, lead, step, cost int64) {
 	if step > v.stride.Load() {
 		v.stride.Store(step)
@@ -88,17 +92,18 @@ func (v *front) push(at uint64, lead, step, cost int64) {
 	v.at.CompareAndSwap(at, at+uint64(min(lead, pushStrides*v.stride.Load())))
 }
 
-// shrink rescales the stride and speed estimates after a tenant's weight rose from was to is. Under
-// its old weight the tenant inflated both, which would let other tenants keep a lag of many
-// requests for each request of that tenant.
+// shrink rescales the stride and speed estimates after a tenant's weight rose from the value was to
+// the value is. Under the old, low weight, the tenant's requests advanced its tag in large steps,
+// which inflated both estimates. Other tenants could then go first with many requests for each
+// request of that tenant.
 func (v *front) shrink(was, is int64) {
 	v.stride.Store(scale(v.stride.Load(), was, is))
 	v.speed.Store(scale(v.speed.Load(), was, is))
 	v.atRound.Store(v.at.Load())
 }
 
-// recordRound stores the current round's start time in the given field. Only the first call in a
-// round writes, and returns true.
+// recordRound stores the current round's start time in the field that in points to. Only the first
+// call in a round writes the field and returns true.
 func (v *front) recordRound(in *atomic.Int64) (first bool) {
 	began := v.began.Load()
 	return in.Load() != began && in.Swap(began) != began

@@ -7,13 +7,15 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// If one of a tenant's own buckets is the bottleneck, that bucket orders the tenant's keys and
-// addresses in the same way as the class's bucket orders tenants. Otherwise the key that sends most
-// often would get every token.
+// If one of a tenant's own buckets is the bottleneck, that bucket is divided fairly among the
+// tenant's keys and addresses, in the same way as the class's bucket is divided among tenants.
+// Otherwise the key that sends most often would get every token.
 
 // requiredInside returns the micro-units that one of the tenant's own buckets must contain for a
-// request to pass. The busiest flows must leave four requests, or half of a small bucket. That
-// reserve falls to zero at a lag of half a window, and doubles at a lead of half a window.
+// request to pass: the cost plus a reserve for the tenant's other flows (keys and addresses). The
+// most-served flows must leave enough for four requests, or half of a small bucket. The reserve
+// falls to zero for a flow that lags half a window behind them, and doubles for one that leads by
+// half a window.
 func (f *Fair) requiredInside(st *position, size, need int64) int64 {
 	if size <= need {
 		return need
@@ -22,9 +24,10 @@ func (f *Fair) requiredInside(st *position, size, need int64) int64 {
 	return need + scale(mark, half-clampAbs(st.bonus, half), half)
 }
 
-// waitInside returns how long a request must wait because the tokens in the per-tenant bucket
-// (bound) and in the tenant's named limit are reserved for the tenant's other flows; 0 if they are
-// not.
+// waitInside returns how long a request must wait because the tokens in its tenant's buckets are
+// reserved for the tenant's other keys and addresses. bound is the wait for the per-tenant bucket,
+// and limit the wait for the limit configured for this tenant's name. Each is 0 if there is no such
+// wait.
 func (t *Tenant) waitInside(now int64) (bound, limit time.Duration) {
 	if t.fair == nil || t.nest.depth == 0 {
 		return 0, 0

@@ -5,10 +5,11 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// Within a tenant, keys have their own tags and front, and so do the addresses of each key. An
-// address's lag adds to its key's lag for that request, and the key's lag adds to the tenant's. The
-// request is charged to all three tags, so a key gains nothing by using more addresses, and a
-// tenant gains nothing by using more keys.
+// The fair order applies within a tenant too. Each key has a tag (the service that it has
+// received), and the tenant has a front (the tag of its most-served keys). The same holds for the
+// addresses of each key. To rank a request, its address's lag is added to its key's lag, and the
+// key's lag to the tenant's. The request is charged to all three tags, so a key gains nothing by
+// using more addresses, and a tenant gains nothing by using more keys.
 //
 // The requests of the anonymous tenant come from unrelated clients, so it has one more level on
 // top: the names that FairConfig.Together has merged, and the addresses of requests without a name.
@@ -22,10 +23,10 @@ const (
 	keyMask                = 1<<(addressShift-keyShift) - 1
 )
 
-// FlowOf returns the flow of a key's hash and a priority of -1, 0 or 1.
+// FlowOf returns the flow for a key and a priority. key is a hash, and priority is -1, 0 or 1.
 func FlowOf(key uint64, priority int8) uint64 { return key&keyMask<<keyShift | uint64(priority)&3 }
 
-// FlowFrom returns a flow with the hash of an address.
+// FlowFrom returns flow f with its client address set to the given hash.
 func FlowFrom(f, address uint64) uint64 { return f&(1<<addressShift-1) | address<<addressShift }
 
 func (f flow) place() uint64 { return uint64(f >> keyShift) }
@@ -43,9 +44,10 @@ type nest struct {
 	lag    int64    // the lag at the outermost level, including that level's shift
 }
 
-// level is one member of a group, such as a key of a tenant.
+// level is one level of the fair order within a tenant: a member of a group, such as a key of a
+// tenant or an address of a key.
 type level struct {
-	group, member uint64 // the keys in Fair.flows of the group's front and the member's tag
+	group, member uint64 // lookup keys in the table Fair.flows, for the group's front and the member's tag
 	shift         int64  // the amount that the inner levels add to the member's lag
 }
 
@@ -99,7 +101,7 @@ func (f *Fair) rank(st *position, r *Request, again bool) {
 		n.lag = f.lagAt(&n.levels[i], st.window)
 	}
 	n.lag = clampAbs(n.lag, st.window/2)
-	switch { // the priorities are far enough apart that no lag makes up for a lower one
+	switch { // the offsets between priorities are so large that no lag can outweigh a lower priority
 	case priority > 0:
 		st.bonus = st.window*highEighths/8 + n.lag/highLagParts
 	case priority < 0:
@@ -111,13 +113,14 @@ func (f *Fair) rank(st *position, r *Request, again bool) {
 
 func clampAbs(x, maximum int64) int64 { return min(max(x, -maximum), maximum) }
 
-// smallInside reports whether a request's flow is far behind within its tenant, while the tenant
-// itself is not far behind in the class.
+// smallInside reports whether the request's flow (key and address) has received far less service
+// than the other flows of its tenant, while the tenant itself is not far behind the other tenants.
 func (f *Fair) smallInside(st *position) bool {
 	return st.nest.depth > 0 && st.nest.lag >= f.farBehindLag(st) && st.lag-st.nest.lag < f.farBehindLag(st)
 }
 
-// descend adds a level, and returns the parent of the next.
+// descend appends the level of member id in the group parent. It returns the parent to pass for the
+// next, inner level.
 func (n *nest) descend(parent, id uint64) uint64 {
 	group := repeat.Mix(parent, 0)
 	member := repeat.Mix(group^id, 1)
@@ -138,8 +141,8 @@ func (f *Fair) lagAt(lv *level, window int64) int64 {
 // into Fair.flows, so a flood of refused keys or addresses evicts nothing.
 func (f *Fair) chargeNest(st *position, step int64, admission bool) {
 	for _, lv := range st.nest.levels[:st.nest.depth] {
-		// A front that was evicted restarts at a pseudo-random value, far from its members' stale
-		// tags.
+		// If the group's front was evicted from the table, restart it at a pseudo-random value. The
+		// members' old tags are then far from it, and count as new.
 		front := &f.slot(f.flows, lv.group, repeat.Mix(st.front, 0)).Value
 		at, spared := front.Load(), max(lv.shift, 0)
 		tag := &f.slot(f.flows, lv.member, at-unknownLag).Value
@@ -149,8 +152,8 @@ func (f *Fair) chargeNest(st *position, step int64, admission bool) {
 	}
 }
 
-// slot returns a key's slot. A new slot starts with the value fresh, and evicts the least recently
-// used one.
+// slot returns the table slot of a key. If the key has none, slot evicts the least recently used
+// key and initialises the new slot to the value fresh.
 func (f *Fair) slot(table *keyed.Tags, key, fresh uint64) *keyed.Tag {
 	round := f.front.rounds.Load()
 	slot := table.Find(key)

@@ -41,8 +41,9 @@ func (t *Tenant) boundQuota(v bucket.View, maximum int64) bucket.Quota {
 	return t.table.tenantRate.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), maximum)
 }
 
-// Tightest describes the tenant's own limit with the fewest units remaining, and returns that
-// limit's refill rate at this node. It returns the zero Limit if the tenant has no limit.
+// Tightest describes whichever of the tenant's own limits has the fewest units remaining, and
+// returns that limit's refill rate at this node. It returns the zero Limit if the tenant has no
+// limit.
 func (t *Tenant) Tightest(v bucket.View) (l binding.Limit, rate allocator.Rate) {
 	switch {
 	case t.bounded:
@@ -60,7 +61,8 @@ func (t *Tenant) Tightest(v bucket.View) (l binding.Limit, rate allocator.Rate) 
 }
 
 // Refusing describes the tenant's limit that refused a request with the given cause. Reset is at
-// least that limit's refill time, even if it exceeds the maximum wait that buckets report.
+// least the time until that limit has enough tokens, even if this exceeds the one-hour cap on waits
+// that buckets report.
 func (t *Tenant) Refusing(v bucket.View, why cause.Cause) (l binding.Limit) {
 	switch {
 	case why == cause.TenantAllowance:

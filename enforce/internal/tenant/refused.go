@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// A class that limits its tenants but is not fair has no accounts, because its admissions count
-// nothing by name. To report who is being refused, it tracks the tenants with the most recent
-// refusals in a set-associative table. A new tenant replaces the least refused one in its set, so a
+// A class that has a per-tenant limit but no fair sharing keeps no per-name usage counters. To
+// report who is being refused, it keeps a small set-associative table of the tenants that were
+// refused most in the recent past. A new tenant replaces the least refused one in its set, so a
 // flood of invented names evicts only other invented names.
 
 const (
@@ -28,16 +28,16 @@ type Refused struct {
 type refusedTenant struct {
 	key             atomic.Uint64
 	refusals, units atomic.Int64
-	// present is the units refused in the interval numbered span, and past those of the interval
-	// before.
+	// Time is divided into intervals of refusedSpan. span is the number of the latest interval,
+	// present is the units refused in it, and past is the units refused in the interval before.
 	span, present, past atomic.Int64
 
-	length uint8 // of label; both are guarded by the set's lock
+	length uint8 // length of label in bytes; both fields are guarded by the set's lock
 	label  [labelMax]byte
 }
 
 type refusedSet struct {
-	mu      sync.Mutex // requests use only TryLock
+	mu      sync.Mutex // requests only call TryLock, so that they never block
 	tenants [refusedWays]refusedTenant
 }
 
@@ -64,8 +64,8 @@ func (s *refusedSet) find(key uint64) *refusedTenant {
 	return nil
 }
 
-// add returns the tenant's entry, and evicts the least refused tenant if there is none. s.mu must
-// be held.
+// add returns the tenant's entry. If the tenant has no entry yet, it takes over the entry of the
+// least refused tenant. s.mu must be held.
 func (s *refusedSet) add(now int64, key uint64, name string) *refusedTenant {
 	if x := s.find(key); x != nil {
 		return x

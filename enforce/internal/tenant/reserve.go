@@ -12,8 +12,9 @@ import (
 // tenant that has received more must leave more, so that tenants that have received less still find
 // tokens. The package comment defines tag, front, lag, window and round.
 
-// Payer returns the class whose bucket can pay for a request of a fair class and keep its
-// reserve: its own, else a lender. It returns -1 if there is none.
+// Payer returns the class whose bucket can pay for a request of a fair class and still hold the
+// reserve for other tenants: the request's own class, or else a class that may lend to it. It
+// returns -1 if there is none.
 func (t *Tenant) Payer(v bucket.View) int {
 	f, now := t.fair, v.Now()
 	if t.lag >= t.window || !f.front.hold.inForce(now) && f.buckets.NearlyFull(now, f.class, t.cost) {
@@ -30,13 +31,15 @@ func (f *Fair) farBehindLag(st *position) int64 {
 	return min(farBehindStrides*max(f.front.stride.Load(), st.step), st.window/2)
 }
 
-// reserve returns the micro-units that a request must leave in a bucket of the given size. The
-// result is below the level at which the bucket counts as full, so no token overflows while the
-// request is refused.
+// reserve returns the micro-units that a request must leave for other tenants in a bucket of the
+// given size. Cost plus reserve stays below a full bucket, so no token overflows while the request
+// is refused.
 //
-// For a tenant at the front, the reserve is slightly more than the other tenants have needed in one
-// round. It falls to almost zero at farBehindLag, and to zero at the end of the window. A lead
-// raises it, so that of two tenants ahead of the front, the one with the smaller lead goes first.
+// For a most-served tenant (one at the front), the reserve is slightly more than the other tenants
+// have needed in one round. The further a tenant lags behind the front, the smaller its reserve:
+// almost zero at farBehindLag, and zero at the maximum lag (the window). A tenant ahead of the
+// front has a larger reserve, so that of two such tenants, the one with the smaller lead goes
+// first.
 func (f *Fair) reserve(st *position, size, need int64) int64 {
 	space := size - need
 	if space <= 0 || st.lag >= st.window {
@@ -53,8 +56,8 @@ func (f *Fair) reserve(st *position, size, need int64) int64 {
 	return run + scale(mark-mark/tailParts, max(farLag-st.lag, 0), farLag) + scale(mark/tailParts, st.window-st.lag, st.window)
 }
 
-// baseReserve returns the reserve for a tenant at the front, before the feedback correction (trim),
-// and the minimum of that reserve.
+// baseReserve returns the tokens that a most-served tenant must leave for other tenants, before the
+// feedback correction (trim). It also returns the minimum that applies after the correction.
 func (f *Fair) baseReserve(size, need int64) (usual, minimum int64) {
 	space, large := max(size-need, 0), max(need, f.largest*bucket.Unit)
 	maximum := max(space/2, min(space-space/headroomParts, space-headroomRequests*need))
@@ -73,7 +76,7 @@ func (f *Fair) required(st *position, now, size, need int64) int64 {
 // classWait returns the time until the class's bucket holds the request's cost plus its reserve.
 func (f *Fair) classWait(st *position, v bucket.View, cost int64) (wait time.Duration) {
 	size, need := v.Size(f.class), cost*bucket.Unit
-	if f.buckets.Shared() { // the ticket estimates the wait, since the node's current rate is a poor guide
+	if f.buckets.Shared() { // admit.Ticket estimates the wait instead, because a shared bucket also gets tokens from peers
 		return 0
 	}
 	required := f.required(st, v.Now(), size, need)
@@ -88,15 +91,15 @@ func (f *Fair) classWait(st *position, v bucket.View, cost int64) (wait time.Dur
 func (f *Fair) spendable(st *position, v bucket.View, cost int64) int64 {
 	lag := st.lag
 	behind := scale(max(lag-f.farBehindLag(st), 0), cost, st.step)
-	st.lag = min(lag, -st.step) // the tenant's lag once it has caught up with the front
+	st.lag = min(lag, -st.step) // compute the reserve as it will be once the tenant has caught up with the most-served tenants
 	spare := v.Tokens(f.class) - f.reserve(st, v.Size(f.class), cost*bucket.Unit)
 	st.lag = lag
 	return max(behind, spare/bucket.Unit)
 }
 
-// hold reserves the next tokens for one sender that was refused although it is far behind its fair
-// share. It is used when a bucket is too small for a reserve, where the tenant that sends most
-// often would otherwise get every token.
+// hold reserves the next tokens for one sender that was refused although it has received far less
+// than its fair share. Holds are used when the bucket is too small to keep a reserve. Without them,
+// the tenant that sends most often would get every token of such a bucket.
 type hold struct {
 	key    atomic.Uint64 // of the sender; 0 if there is no hold
 	tenant atomic.Uint64
@@ -106,7 +109,8 @@ type hold struct {
 	step   atomic.Int64
 }
 
-// heldFrom returns the micro-units that a request must leave in the bucket because of the hold.
+// heldFrom returns the micro-units that a request must leave in the bucket because they are held
+// for another sender.
 func (c *hold) heldFrom(st *position, now int64) int64 {
 	if key := c.key.Load(); key == 0 || key == st.sender || now >= c.until.Load() || st.lag >= c.lag.Load() {
 		return 0

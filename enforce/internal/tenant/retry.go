@@ -8,12 +8,13 @@ import (
 	"github.com/subak-io/subak/enforce/internal/repeat"
 )
 
-// repeatBudget returns the key of the tag that counts a sender's refused early retries.
+// repeatBudget returns the table key of the counter (a tag) for a sender's refused early retries.
 //
-// A client that obeys Retry-After sleeps for whole seconds and so misses a few tokens. To keep
-// obeying the better strategy, a sender that retries aggressively pays a fee: its admitted early
-// retries advance its tags by an extra 1/feeParts, while some client of the class is obeying
-// Retry-After. Only admissions pay the fee, so it locks nobody out.
+// Retry-After is rounded up to whole seconds, so a client that obeys it sleeps slightly too long
+// and misses a few tokens. To keep obeying the better strategy, a sender that retries aggressively
+// pays a fee: each of its admitted early retries counts 1/feeParts extra against its fair share.
+// The fee applies only while some client of the class is obeying Retry-After. Only admissions pay
+// the fee, so it locks nobody out.
 //
 // Parallel calls to one URL look like early retries even if each of them waits. So a sender pays
 // only if its refused early retries exceed a multiple of its tenant's fair share.
@@ -27,8 +28,8 @@ func (f *Fair) recordRepeat(st *position) {
 	}
 }
 
-// repeatFee returns the extra cost that is charged to the tags of an admitted request for
-// aggressive retrying.
+// repeatFee returns the fee for retrying aggressively: an extra cost that an admitted request
+// counts against its sender's fair share.
 func (f *Fair) repeatFee(st *position, m repeat.Mark, cost int64) int64 {
 	switch v := f.front; {
 	case m.Waited():
@@ -42,11 +43,11 @@ func (f *Fair) repeatFee(st *position, m repeat.Mark, cost int64) int64 {
 // waiting reports whether some client has obeyed Retry-After in the last waitingRounds rounds.
 func (v *front) waiting() bool { return int64(v.rounds.Load()) < v.waitingUntil.Load() }
 
-// retryBudget returns the key of the tag that tracks a sender's retry budget. Each sender has its
-// own budget, so that no key, address or forged request can spend another sender's. Refusals
-// advance the tag. Once the tag is ahead of the front, the sender's requests are ranked as if they
-// had at least that lead. The lead is bounded, so a sender that stops retrying regains its fair
-// share within a few bursts.
+// retryBudget returns the table key of the tag that tracks a sender's retry budget. Each sender has
+// its own budget, so that no key, address or forged request can spend another sender's. Refusals
+// advance the tag. Once the tag is ahead of the front (the class's virtual time), the sender's
+// requests are ranked as if they had received at least that much extra service. This penalty is
+// bounded, so a sender that stops retrying regains its fair share within a few burst durations.
 
 func (st *position) retryBudget() uint64 { return repeat.Mix(st.sender, 1) }
 
@@ -64,14 +65,15 @@ func (f *Fair) penalize(st *position) {
 	}
 }
 
-// spend advances the tag of a retry budget, and reports whether that increased a lead over the
-// front.
+// spend advances the tag of a retry budget by step. It reports whether the tag advanced although
+// the budget was already overspent, that is, ahead of the front.
 func (f *Fair) spend(st *position, budget uint64, step int64) bool {
 	tag, size := &f.slot(f.senders, budget, st.front-unknownLag).Value, retryWindows*st.window
 	return lagOf(tag.Load(), st.front, size) > -st.window/2 && advance(tag, st.front, size, step) < 0
 }
 
-// overspent returns the lead of a budget's tag, or 0.
+// overspent returns the amount by which a sender has exceeded a retry budget, or 0. That amount is
+// the distance of the budget's tag ahead of the front.
 func (f *Fair) overspent(st *position, budget uint64) int64 {
 	if tag := f.senders.Find(budget); tag != nil {
 		return -lagOf(tag.Value.Load(), st.front, 0)
@@ -86,8 +88,9 @@ func retryGap(cost, rate int64) int64 {
 	return gap - min(gap/retryEarlyParts, retryEarlyMax)
 }
 
-// scheduleRetry assigns a retry time to a refused request. The time is first, when its tokens will
-// be available, or later if other requests of its tenant are still waiting.
+// scheduleRetry assigns a retry time to a refused request. first is the time at which the request's
+// tokens will be available. The assigned time is later than first if other requests of the tenant
+// are still waiting.
 func (f *Fair) scheduleRetry(st *position, now, first, cost int64) {
 	rate := int64(f.buckets.At(now).Rate(bucket.Budget))
 	horizon := max(retryHorizon, horizonRequests*retryGap(cost, rate))
@@ -110,7 +113,8 @@ func (f *Fair) scheduleRetry(st *position, now, first, cost int64) {
 }
 
 // contenders records that a tenant was refused, and returns the total weight of the tenants refused
-// in this round. That gives an estimate of the tenant's fair share as early as its first refusal.
+// in this round. From that total, the caller can estimate the tenant's fair share as early as its
+// first refusal.
 func (f *Fair) contenders(st *position) int64 {
 	v, weight := f.front, int64(st.weight)
 	if round := v.rounds.Load() + 1; st.account.refusedIn.Load() != round && st.account.refusedIn.Swap(round) != round {

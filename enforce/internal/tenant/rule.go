@@ -15,8 +15,9 @@ type Rule struct {
 	Limit  *bucket.Group // a group with one class, or nil
 }
 
-// SetRules replaces the rules of all tenants, by [Label]. Rules and weights together must leave at
-// least freeAccounts+1 accounts unpinned.
+// SetRules replaces the rules of all tenants, keyed by [Label]. Each name with a rule or a weight
+// permanently occupies an account, and at least freeAccounts+1 accounts must be left for other
+// tenants.
 func (f *Fair) SetRules(rules map[string]Rule) {
 	f.registry.mu.Lock()
 	defer f.registry.mu.Unlock()
@@ -81,7 +82,7 @@ func (b *registry) assignAccounts(pinned map[string]*account) {
 			continue
 		}
 		if len(light) == 0 {
-			light = b.leastUsed(pinned) // never empty: see SetRules
+			light = b.leastUsed(pinned) // never empty, because SetRules requires some accounts to stay unpinned
 		}
 		a := light[0]
 		a.key.Store(0)

@@ -2,9 +2,10 @@ package tenant
 
 import "github.com/subak-io/subak/enforce/internal/bucket"
 
-// sharedReserveParts caps the fairness reserve in a shared bucket at 1/sharedReserveParts of its
-// size, or at sharedbucket.ReserveRequests if that is more. Such a bucket stores an entire period,
-// so a reserve inflated by one burst would stay unused for a long time.
+// sharedReserveParts caps the fairness reserve in a shared bucket at 1/sharedReserveParts of the
+// bucket's size, or at sharedbucket.ReserveRequests requests if that is more. A shared bucket
+// stores the tokens of an entire limit period. Without the cap, one burst could inflate the reserve
+// and leave many tokens unused for a long time.
 const sharedReserveParts = 16
 
 // Required returns the micro-units that a bucket of some size must contain for a request of a

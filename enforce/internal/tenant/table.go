@@ -122,8 +122,8 @@ func NewTable(buckets *bucket.Group, class, keys int, fair *FairConfig, now int6
 	return tb
 }
 
-// Inherit takes over the state of a predecessor's table wherever the settings are unchanged. Either
-// table may be nil.
+// Inherit takes over the state of the previous limiter's table, wherever the settings are
+// unchanged. Either table may be nil.
 func (tb *Table) Inherit(old *Table) {
 	if tb == nil || old == nil {
 		return

@@ -13,7 +13,7 @@ type position struct {
 	key     uint64
 	tag     *keyed.Tag
 	account *account      // nil if the tenant has none
-	limit   *bucket.Group // Rule.Limit
+	limit   *bucket.Group // the limit from the tenant's Rule, or nil
 	sender  uint64        // see senderOf
 	nest    nest
 	weight  Weight
@@ -33,8 +33,8 @@ func lagOf(tag, front uint64, window int64) int64 {
 	return window
 }
 
-// locate computes the position of sender st.sender of tenant st.key. A new tenant is placed like
-// one that has been idle.
+// locate fills in st with the position in the fair order of the tenant st.key and its sender
+// st.sender. A new tenant is placed like one that has been idle.
 func (f *Fair) locate(st *position, r *Request, again bool) {
 	key, name := st.key, r.Name
 	if key == anonymous {
@@ -68,8 +68,9 @@ func (f *Fair) locate(st *position, r *Request, again bool) {
 // unknownLag is the lag of a tag that was never charged.
 const unknownLag = 1 << 62
 
-// insert adds a tag for a new tenant. In a full set it evicts the tenant that is furthest behind,
-// which gains least from starting over, and evicts tenants with an account last.
+// insert adds a tag (the counter of received service) for a new tenant. If the table's set is full,
+// it evicts the tenant that has received least, because that tenant gains least from starting over.
+// Tenants with an account are evicted last.
 func (f *Fair) insert(key, front uint64) *keyed.Tag {
 	return f.tags.Insert(key, front-unknownLag, func(t *keyed.Tag) int64 {
 		worth := -lagOf(t.Value.Load(), front, leadMax)
@@ -128,7 +129,8 @@ func (st *position) charge(step int64) int64 {
 	return advance(&st.tag.Value, st.front+uint64(st.bonus), st.window, step)
 }
 
-// recharge corrects the tags of an admitted request whose dominant cost has changed.
+// recharge corrects the tags of an admitted request whose cost under dominant resource fairness has
+// changed. was is the old cost and is the new cost, in micro-units.
 func (f *Fair) recharge(st *position, was, is int64) {
 	more := microStep(is, st.weight) - microStep(was, st.weight)
 	f.chargeNest(st, more, false)

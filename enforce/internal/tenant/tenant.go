@@ -9,19 +9,20 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// Tenant is the tenant of one request. The zero value means no tenant, and refuses nothing. It
-// looks up its per-tenant bucket by key each time, because a table slot may be reassigned to
+// Tenant is the tenant of one request. The zero value means no tenant, and refuses nothing. A
+// Tenant looks up its per-tenant bucket by key each time, because a table slot may be reassigned to
 // another tenant while the request is in flight.
 //
 // A tenant can have two buckets of its own: the per-tenant bucket that every tenant of its class
-// has (the "bound"), and a limit that was set for its name. A limit that was configured explicitly
-// for the tenant replaces the bound. In a fair class, locate looks up that limit and computes the
-// position that reserve.go uses. keptInside divides both buckets fairly among the tenant's callers.
+// has (the "bound"), and a limit that was set for its name. If the named limit was configured
+// explicitly for the tenant, it replaces the per-tenant bucket. In a fair class, Fair.locate looks
+// up the named limit and computes the tenant's position in the fair order. The method keptInside
+// divides both buckets fairly among the tenant's keys and addresses.
 type Tenant struct {
 	table     *Table
 	fair      *Fair // copy of table.fair
 	cost      int64 // of the request
-	named     bool  // the request has a name
+	named     bool  // the request carries a tenant name
 	boundable bool  // the class has per-tenant buckets, and the request has a tenant
 	bounded   bool  // boundable, and no named limit replaces the per-tenant bucket
 	position
@@ -87,8 +88,8 @@ func (t *Tenant) terms(now, cost int64) keyed.Terms {
 	return t.table.tenantRate.Terms(t.table.buckets.At(now), cost)
 }
 
-// Check returns the result that Take would have if the same call had already taken earlier
-// micro-units from the per-tenant bucket. It takes nothing.
+// Check returns the result that Take would have, without taking tokens. earlier is the micro-units
+// that previous charges of the same call will take from the per-tenant bucket.
 func (t *Tenant) Check(now, earlier int64) cause.Cause {
 	if !t.bounded && t.limit == nil {
 		return cause.None
@@ -199,7 +200,8 @@ func (t *Tenant) Adjust(now, delta int64) {
 	}
 }
 
-// RetryAfter returns the time until the tenant could pay, given that its class can pay after wait.
+// RetryAfter returns the time until the tenant could pay for the request. wait is the time until
+// the class's bucket could pay, and is a lower bound on the result.
 func (t *Tenant) RetryAfter(v bucket.View, wait time.Duration) time.Duration {
 	if t.limit.Blocked() {
 		return max(wait, bucket.NoToken)

@@ -7,10 +7,10 @@ import (
 )
 
 // The reserve that a most-served tenant must leave for other tenants is updated once per round. It
-// starts from the other tenants' peak demand, and a feedback term (the trim) corrects it. Refusals
-// of tenants that are far behind raise the trim. Tokens that overflow in a round with refusals
-// lower it, because otherwise tenants that send their batches at the same time would each wait for
-// the other.
+// starts from the other tenants' peak demand, and a feedback term (the trim) corrects it. The trim
+// rises when tenants that have received far less are refused. It falls when tokens overflow the
+// bucket in a round with refusals. Without that decrease, tenants that send their batches at the
+// same time would each leave tokens for the other, and waste them.
 
 // measureOthers updates the peak demand of the tenants behind the front, and the feedback
 // correction (trim) to the reserve.
@@ -26,8 +26,8 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	if v.refusedAt.Load() != began {
 		lost = 0
 	}
-	// Count the overflow of only one bucket burst. A round that spans many bursts would otherwise
-	// always appear to lose the entire reserve.
+	// Scale the overflow down to the duration of one bucket burst. In a round that lasts many
+	// bursts, the total overflow would otherwise always exceed the entire reserve.
 	lost = min(lost/int64(max(f.cfg.Burst/f.buckets.Burst(), 1)), size)
 
 	was, _ := f.baseReserve(size, large)
@@ -38,8 +38,9 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	trim, missed := v.trim.Load(), min(bucket.BoundCost(starved)*bucket.Unit, size/missedParts)
 	switch decayed := earned / trimDecayBuckets; {
 	case v.waiting() && size <= rate+rate/sleepMarginParts && (trim < 0 || lost > 0):
-		// The bucket fills up while a refused client sleeps, and if all clients sleep the entire
-		// reserve overflows. So lower the reserve, and do not let it rise again with the peak.
+		// This bucket is small enough to fill up while a refused client waits for its Retry-After.
+		// If all clients wait, the entire reserve overflows. So lower the reserve, and do not let a
+		// higher peak demand raise it again.
 		change := -lost
 		if v.deprivedAt.Load() == began { // fairness takes precedence over using the last few tokens
 			change = size / sleepRaiseParts
