@@ -136,7 +136,8 @@ func (f *fixture) adopt(ep *Epoch) {
 	f.l.Control(f.now)
 }
 
-// settle calls Settle with the given targets, in whole units, after it sets the demand of node a.
+// settle calls Settle with the given targets, in whole units, and returns the rate by which the
+// next row would change.
 func (f *fixture) settle(targets ...allocator.Rate) allocator.Rate {
 	f.Helper()
 	scaled := make([]allocator.Rate, len(targets))

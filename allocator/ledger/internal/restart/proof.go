@@ -38,8 +38,8 @@ func (l *Incarnation) currentWitnesses() (w model.Set) {
 
 // isWitness reports whether peer k confirms this node's current incarnation. Both k's newest row
 // and its newest row with a full Heard vector must confirm it. The full row is needed because a
-// per-peer copy omits the other nodes' incarnations, which this node must take over from its
-// witnesses.
+// per-peer copy omits the other nodes' incarnations, which this node must copy from the confirming
+// peers.
 func (l *Incarnation) isWitness(k int) bool {
 	return l.confirms(l.peers.Row(k)) && l.confirms(l.peers.FullRow(k))
 }
