@@ -57,7 +57,8 @@ func (d doc) list(path string) (all []doc) {
 	return all
 }
 
-// readCassette reads a file of vcrpy, or one of pydantic-ai's WebSocket sessions.
+// readCassette reads the recorded requests and responses in a cassette file of the Python library
+// vcrpy, or in a WebSocket session recorded by pydantic-ai.
 func readCassette(path string) (all []recording) {
 	var file doc
 	if text, err := os.ReadFile(path); err != nil || yaml.Unmarshal(text, &file.v) != nil {

@@ -21,11 +21,13 @@ type Meter struct {
 	estimate int64
 	paid     int64
 
-	status  int // 0 until a response arrives
-	bytes   int64
-	report  reportedCost    // used unless the measure counts tokens
-	body    jsonscan.Writer // feeds report or response
-	cutFrom int64           // the JSON document after the one that took the cost above Max; a further rise cuts the response
+	status int // 0 until a response arrives
+	bytes  int64
+	report reportedCost    // used unless the measure counts tokens
+	body   jsonscan.Writer // receives the response body, and passes it to the field report or response
+	// Set once the cost exceeds Max: if this JSON document or a later one raises the cost again,
+	// the response is aborted.
+	cutFrom int64
 
 	response *llm.ResponseReader // nil unless the measure is tokens
 	provider llm.Provider
@@ -67,8 +69,8 @@ func (m *Meter) Count(n int) { m.bytes += int64(n) }
 
 // Write reads a chunk of the decompressed body.
 func (m *Meter) Write(p []byte) {
-	// WebSocket messages are read only for token counts. Other fields in them may not be the cost
-	// of the session.
+	// Read WebSocket messages only for token counts. A JSON field that the rule names might not
+	// hold the cost of the entire session.
 	if m.response != nil || m.tariff.rule.Measure.ReadsBody() && m.status != http.StatusSwitchingProtocols {
 		m.body.Write(p)
 	}
@@ -100,8 +102,8 @@ func (m *Meter) Progress(now int64) bool {
 	if m.cutFrom == 0 {
 		m.cutFrom = raisedIn + 1
 	}
-	// The first value above Max may be the final one. Aborting at that point would only discard
-	// finished work.
+	// The first reported cost above Max may be the response's final cost. Aborting at that point
+	// would only discard finished work, so abort only if a later document raises the cost again.
 	return raisedIn < m.cutFrom || ended
 }
 
@@ -188,8 +190,8 @@ func (m *Meter) final(now int64, e Ending) (int64, Outcome) {
 	case !r.seen && declined(m.status):
 		return 0, Unserved
 	}
-	// The estimate alone is not a safe charge, because a tenant could lower it by sending cheap
-	// requests.
+	// The response did not report its full cost. Charge at least Rule.Unreported: the estimate
+	// alone is not safe, because a tenant could lower its estimate by sending cheap requests.
 	cost := max(m.estimate, rule.Unreported, r.total())
 	if complete {
 		return cost, Unreported

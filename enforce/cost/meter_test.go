@@ -27,7 +27,7 @@ func limiter(perSecond, largest int64) *enforce.Limiter {
 	return l
 }
 
-// admitted returns nil if the request is refused.
+// admitted submits a request and returns its meter, or nil if the request is refused.
 func admitted(now int64, l *enforce.Limiter, t *Tariff, tenant uint64, bodyBytes int64) *Meter {
 	b := Bill{Charges: []enforce.Charge{{Limiter: l, Request: enforce.Request{Tenant: tenant}}}, Tariffs: []*Tariff{t}}
 	b.Admit(now, bodyBytes)
@@ -38,7 +38,7 @@ func sse(data ...string) string {
 	return "event: x\ndata: " + strings.Join(data, "\n\nevent: x\ndata: ") + "\n\n"
 }
 
-// framed returns an AWS event stream without checksums.
+// framed encodes the payloads as an AWS event stream, without valid checksums.
 func framed(payloads ...string) string {
 	const headers = "\x0b:event-type\x07\x00\x02{\""
 	var b []byte

@@ -28,7 +28,8 @@ type reportedUsage struct {
 	prompt, cached, written, audio, generated int64 // billed tokens; prompt includes cached, written and audio
 }
 
-// last returns the value at one of the paths in the last event that has any.
+// last searches the response's events from the end, and returns the first non-empty object that it
+// finds at one of the paths.
 func (r *recording) last(paths ...string) doc {
 	for _, e := range slices.Backward(r.events) {
 		for _, path := range paths {
@@ -175,8 +176,8 @@ func TestRecordedResponsesAreChargedTheirReportedUsage(t *testing.T) {
 			ask, err := llm.Read(r.request, r.requestBody)
 			if err != nil && want.counted > 0 {
 				c.unread++
-				// Some recorded requests were edited into invalid JSON, and some name several
-				// models.
+				// Read may reject some recorded requests: those that were edited into invalid JSON,
+				// and those that name several models.
 				if json.Valid(r.requestBody) && !bytes.Contains(r.requestBody, []byte(`"models"`)) {
 					t.Errorf("%s, %d: the request was answered, but is refused: %v", path, i, err)
 				}
@@ -187,7 +188,7 @@ func TestRecordedResponsesAreChargedTheirReportedUsage(t *testing.T) {
 			case want.counted > 0 && paid == want && !u.Estimated:
 				c.exact++
 			case want.cached+want.written > want.prompt && paid.counted == want.counted && paid.prompt == want.prompt:
-				c.overlap++ // the subcounts exceed the prompt, so there is no correct split
+				c.overlap++ // the reported cached and audio tokens exceed the entire prompt, so there is no correct split by kind
 			case want.counted == 0 && got.Spent == 0 && (r.status >= 300 || ask.Free || slices.ContainsFunc(r.events, func(e doc) bool { return e.at("error").v != nil })):
 				c.errors++
 			case want.counted == 0 && got.Spent > 0 && u.Estimated && r.status < 300:

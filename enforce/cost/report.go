@@ -15,7 +15,7 @@ type reportedCost struct {
 	scan     jsonscan.Scanner
 	values   []int64 // indexed like rule.Fields
 	seen     bool
-	raisedIn int64 // the last JSON document that raised the cost
+	raisedIn int64 // number of the last JSON document (stream event) that raised the cost
 	ended    bool  // the last event of the stream was seen
 }
 

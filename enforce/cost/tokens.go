@@ -10,7 +10,8 @@ import (
 
 // A call to a language model has two costs. The budget mirrors the provider's rate limit, so it is
 // charged the tokens that the provider counts, which may include an unused max_tokens. The caller
-// is charged the tokens actually used, and that amount goes to allowances, key limits and bills.
+// is charged only the tokens actually used. That second amount counts against allowances and key
+// limits, and appears on bills.
 
 // backgroundOutput is the assumed output of a background request without max_tokens. It is high
 // because background mode is used for long tasks.
@@ -61,9 +62,9 @@ func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
 	if req != nil {
 		paid = max(paid, m.counted(req, &t, o))
 	}
-	// Do not charge the caller if it received nothing through no fault of its own, even though the
-	// provider may have done work. A caller that received the ID of a background job is charged,
-	// because it can still fetch the result.
+	// If the backend failed before the caller received any output, do not charge the caller, even
+	// though the provider may have done work. A caller that received the ID of a background job is
+	// charged, because it can still fetch the result.
 	queued := call.Request != nil && call.Request.Background
 	if o == Broken && call.Interrupted && !a.HasText() && (m.bytes == 0 || m.streams && !queued) {
 		call.Usage, call.Outage, spent = llm.Usage{}, true, 0
@@ -98,8 +99,8 @@ func (m *Meter) estimateUsage(e Ending, complete bool) llm.Tally {
 	if req.Background {
 		t.Raise(0, cmp.Or(req.MaxOutput, backgroundOutput))
 	}
-	// Reasoning tokens are not streamed, so assume typical output; otherwise disconnecting early
-	// would be cheap.
+	// Reasoning tokens are not streamed, so the text received understates the output. Assume at
+	// least the typical output; otherwise a client could avoid the cost by disconnecting early.
 	if !complete || !m.response.HasText() {
 		t.Raise(0, req.Output(max(m.tariff.output(m.ticket.Request.Tenant), defaultOutput)))
 	}
@@ -113,8 +114,8 @@ func (m *Meter) fallback(e Ending, guess *llm.Tally) int64 {
 	if m.llmRequest() != nil {
 		return max(rule.Measure.of(guess.Input, guess.Output), rule.Unreported, 1)
 	}
-	// The estimate alone is not a safe charge, because a tenant could lower it by sending cheap
-	// requests.
+	// Charge at least Rule.Unreported. The estimate alone is not safe, because a tenant could lower
+	// its estimate by sending cheap requests.
 	t := m.response.Estimate(rule.unitsOf(e.RequestBytes - e.OpaqueBytes))
 	return max(m.estimate, cmp.Or(rule.Unreported, rule.Cost), rule.Measure.of(t.Input, t.Output))
 }

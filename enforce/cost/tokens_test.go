@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// exchange is a call to a model, under the rule that results if a configuration sets only the
-// measure.
+// exchange is a request to a model with its response. It is charged under the default rule, which
+// applies if a configuration sets only the measure.
 type exchange struct {
 	req             *llm.Request
 	status          int // 0 means 200, and -1 means no response

@@ -20,8 +20,8 @@ type Attempt struct {
 	scope  adapt.Scope
 }
 
-// Request has the parts of a call by which an origin may keep separate quotas. Any field may be
-// empty, and only hashes are kept.
+// Request holds the properties of a call for which an origin may keep separate quotas, such as the
+// host or a credential header. Any field may be empty, and only hashes are kept.
 type Request struct {
 	Method, Host, Path string
 	// Query is the URL's query as it is sent, without the question mark.
@@ -33,15 +33,16 @@ type Request struct {
 // Answer describes the origin's response to an [Attempt]. The zero value gives no information about
 // the origin.
 type Answer struct {
-	// Status is an HTTP status, or the nearest equivalent. Below 400 means that the origin served
-	// the call. 429, 503, 504 and 529 mean that it could not. Other values are ignored.
+	// Status is an HTTP status, or the nearest equivalent. A status below 400 means that the origin
+	// served the call. 429, 503, 504 and 529 mean that the origin throttled the call or was
+	// overloaded. Other values are ignored.
 	Status int
 	// Header is the origin's http.Header, for Retry-After and its rate limit fields. It may be nil.
 	Header map[string][]string
 	// Err is the error of a call that got no response. A timeout counts as 504, and other errors
 	// are ignored.
 	Err error
-	// Cost is the actual cost, if it differs from the call's.
+	// Cost is the actual cost, if it differs from the Cost of the Call passed to Begin.
 	Cost int64
 	// Latency is the time until the response began. 0 means the time since Begin.
 	Latency time.Duration
@@ -51,12 +52,14 @@ type Answer struct {
 func (c *Class) Adapts() bool { return c.target.Load().admitter.Origin().Adapts() }
 
 // Begin records that an admitted call is being sent to the origin. It charges nothing. Call
-// [Attempt.End] exactly once afterwards. Only Cost, Tenant and Key of call are used: the limit is
-// not lowered while the origin throttles only some tenants or keys.
+// [Attempt.End] exactly once afterwards. Only Cost, Tenant and Key of call are used. Tenant and Key
+// identify the caller, so that the limit is not lowered while the origin throttles only some
+// callers.
 func (c *Class) Begin(call Call) Attempt { return c.BeginRequest(call, Request{}) }
 
 // BeginRequest is Begin for an origin that may have a separate quota for each credential, route or
-// similar. The limit is not lowered while the origin responds with 429 to only some of them.
+// similar. The limit is not lowered while the origin responds with 429 to only some of those
+// credentials or routes.
 func (c *Class) BeginRequest(call Call, r Request) Attempt {
 	origin := c.target.Load().admitter.Origin()
 	a := Attempt{call: origin.Begin(), cost: max(call.Cost, 1)}
@@ -71,7 +74,7 @@ func (c *Class) BeginRequest(call Call, r Request) Attempt {
 }
 
 // End reports the origin's response. If the budget lacks the adapt setting, End only counts
-// throttled calls, so that the node can recommend that setting.
+// throttled calls, so that the node can recommend enabling adapt.
 func (a Attempt) End(answer Answer) {
 	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), CallerHash: a.caller, Latency: answer.Latency}
 	if timedOut(answer.Err) {

@@ -58,8 +58,8 @@ func (c *Class) AllowN(n int64) bool {
 	return b.admitter.Prepaid(b.class, n) || b.admitter.Decide(c.now(), b.class, n).OK || c.moved(b) && c.AllowN(n)
 }
 
-// moved reports whether the limiter in b has been replaced. A refusal by that limiter must then be
-// decided again.
+// moved reports whether the limiter in b has been replaced. A replaced limiter refuses everything,
+// so a request that it refused must be decided again.
 func (c *Class) moved(b *target) bool { return c.target.Load() != b }
 
 // Wait blocks until one unit of work may be done, and charges it.
@@ -104,8 +104,8 @@ func (c *Class) Address(a netip.Addr) uint64 { return keyed.HashAddress(c.set.cf
 // Decision is the result of a [Call].
 type Decision struct {
 	enforce.Verdict
-	// These fields can rebuild a ticket on demand. A ticket is too large to return by value on the
-	// fast path, and few callers need one.
+	// These fields let methods rebuild the request's admit.Ticket on demand. A ticket is too large
+	// to return by value on the fast path, and few callers need one.
 	admitter *admit.Limiter
 	request  admit.Request
 	now      int64
@@ -147,9 +147,10 @@ func (c *Class) Decide(call Call) (d Decision) {
 	}
 }
 
-// Probe reports whether a call would be refused. It is for a caller that refuses the call anyway
-// and wants to report the longest wait. It charges nothing and does not count as demand. The node's
-// share follows demand, so a share that is 0 or too small for the cost does not count as a refusal.
+// Probe reports whether a call would be refused. Use it when another limit has already refused the
+// call, to find the longest wait to report to the client. Probe charges nothing and does not count
+// as demand. Because the node's share grows only with demand, a share that is 0 or too small for
+// the cost is not reported as a refusal.
 func (c *Class) Probe(call Call) (d Decision) {
 	b := c.target.Load()
 	c.fill(&d.request, &call)
@@ -160,9 +161,9 @@ func (c *Class) Probe(call Call) (d Decision) {
 	return d
 }
 
-// RetryAfter returns how long after the decision the call could pass if nobody else took
-// the tokens; enforce.NoToken if the current share never allows it. In a fair class, the
-// refused calls of a tenant get successive times.
+// RetryAfter returns how long after the decision the call could pass if nobody else took the
+// tokens. It returns enforce.NoToken if the node's current share can never admit the call. In a
+// fair class, the refused calls of a tenant get successive times.
 func (d Decision) RetryAfter() time.Duration {
 	return (&admit.Ticket{Limiter: d.admitter, Request: d.request}).StaggeredRetryAfter(d.now)
 }
@@ -178,7 +179,8 @@ func (d Decision) Binding() enforce.Binding {
 	return t.Binding(d.now)
 }
 
-// Quota returns the state of the entire class's bucket on this node just after the decision.
+// Quota returns the state of the class's bucket on this node just after the decision, without
+// regard to the call's tenant.
 func (d Decision) Quota() enforce.Quota {
 	return enforce.Quota(d.admitter.Quota(d.now, d.request.Class))
 }

@@ -11,24 +11,24 @@ import (
 	"github.com/subak-io/subak/enforce/limit"
 )
 
-// budgets finds limiters by name. A node has its own; a program that embeds one
-// gets its handles from the node, and needs none of this.
+// budgets looks up limiters by name, for these examples. A real program does not need such a type,
+// because it gets its handles from its embedded node.
 type budgets map[string]*enforce.Limiter
 
 func (b budgets) Limiter(budget, class string) (*enforce.Limiter, int, bool) {
 	return b[budget], 0, b[budget] != nil && class == "work"
 }
 
-// newSet has one budget of 100 units per second, with a full bucket.
+// newSet returns a set with one budget of 100 units per second, whose bucket is full.
 func newSet() *limit.Set {
 	start := time.Now()
 	now := func() int64 { return int64(time.Since(start)) }
 	l := enforce.NewLimiter(enforce.LimiterConfig{
-		Classes: 1, Tenants: []enforce.TenantConfig{{Share: 100_000}}, // a tenth for each
+		Classes: 1, Tenants: []enforce.TenantConfig{{Share: 100_000}}, // each tenant gets a tenth of the rate
 	}, now())
 	r := 100 * allocator.Unit
 	l.SetSchedule(now(), []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
-	start = start.Add(-2 * time.Second) // two seconds later
+	start = start.Add(-2 * time.Second) // advance the clock by two seconds, so that the bucket is full
 	return limit.NewSet(limit.Config{Limits: budgets{"origin": l}, Now: now})
 }
 
@@ -51,7 +51,7 @@ func ExampleClass_Wait() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	for range 3 {
-		if err := class.WaitN(ctx, 40); err != nil { // the third waits for its tokens
+		if err := class.WaitN(ctx, 40); err != nil { // the third call has to wait for its tokens
 			fmt.Println(err)
 		}
 	}
@@ -94,7 +94,8 @@ func ExampleClass_For() {
 	// true
 }
 
-// Names are looked up once, so a typing mistake shows while a program starts.
+// Names are looked up once, when the handle is created, so a misspelled name is detected at
+// startup.
 func ExampleSet_Class() {
 	_, err := newSet().Class("origin", "works")
 	fmt.Println(err)

@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// one is a node with one budget of one class.
+// one is a stub node with one budget of one class.
 type one struct {
 	limiter atomic.Pointer[enforce.Limiter]
 }
@@ -27,8 +27,8 @@ func (o *one) Limiter(budget, class string) (*enforce.Limiter, int, bool) {
 	return o.limiter.Load(), 0, budget == "b" && class == "c"
 }
 
-// steady creates a set over a constant-rate limiter whose bucket starts empty and holds burst's
-// worth of that rate. It uses time.Now, which is virtual under synctest.
+// steady creates a set with one limiter of a constant rate. The bucket starts empty, and its size
+// is rate x burst. The clock is time.Now, which is virtual under synctest.
 func steady(perSecond int64, burst time.Duration, more ...func(*Config)) (*Class, *one, *Set) {
 	o := &one{}
 	start := time.Now()
@@ -102,7 +102,7 @@ func TestWaitersAreServedInTheirOrderAtTheRate(t *testing.T) {
 				defer mu.Unlock()
 				order, at = append(order, i), append(at, time.Since(start))
 			}()
-			synctest.Wait() // it waits before the next one comes
+			synctest.Wait() // let this caller join the queue before the next one starts
 		}
 		time.Sleep(10 * time.Second)
 		mu.Lock()
@@ -181,7 +181,7 @@ func TestEarlierWaitersCountTowardsADeadline(t *testing.T) {
 		c, _, _ := steady(10, time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		for range 30 { // three seconds' worth, thrice the bucket
+		for range 30 { // these callers need three seconds of tokens, three times the bucket's size
 			go func() { _ = c.Wait(ctx) }()
 			synctest.Wait()
 		}
@@ -288,7 +288,7 @@ func TestAWaiterNoticesARisingShare(t *testing.T) {
 	})
 }
 
-// For any mix of callers, the handles admit at most rate x time + cap, and no caller hangs.
+// For any mix of callers, the handles admit at most rate x time + bucket size, and no caller hangs.
 func TestNoMixOfCallersAdmitsMoreThanTheBound(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		perSecond := rapid.Int64Range(1, 200).Draw(rt, "rate")
@@ -318,7 +318,8 @@ func TestNoMixOfCallersAdmitsMoreThanTheBound(t *testing.T) {
 	})
 }
 
-// act does one caller's work and returns the units that it was given permanently.
+// act performs one caller's action, and returns the units that the caller was admitted and did not
+// give back.
 func act(ctx context.Context, c *Class, how string, n int64) int64 {
 	ok := false
 	switch how {
@@ -387,7 +388,7 @@ func TestInShadowEverythingPassesAndNothingIsGivenBack(t *testing.T) {
 		time.Sleep(time.Second)
 		o.limiter.Store(o.limiter.Load().Succeed(c.now(), enforce.LimiterConfig{Classes: 1, Shadow: true}, []int{0}, rate(10)))
 		s.Renew(o)
-		for range 5 { // 50 of 10
+		for range 5 { // request 50 units from a bucket of 10
 			r := c.Reserve(10)
 			if !r.OK() || !c.Allow() || c.Wait(t.Context()) != nil {
 				t.Error("refused in shadow mode")
@@ -494,7 +495,7 @@ type none struct{}
 
 func (none) Limiter(string, string) (*enforce.Limiter, int, bool) { return nil, 0, false }
 
-// Changing limiters under load loses no caller and admits nothing twice.
+// Replacing the limiter under load must not leave a caller blocked, or spend any token twice.
 func TestLimitersAreSucceededUnderLoad(t *testing.T) {
 	c, o, s := steady(1_000_000, 10*time.Millisecond)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -582,7 +583,7 @@ func TestCallersOfOneHandleWaitInOneQueue(t *testing.T) {
 		o.limiter.Store(o.limiter.Load().Succeed(c.now(), cfg, []int{0}, steps))
 		s.Renew(o)
 		held := c.For("ams")
-		time.Sleep(time.Second) // for the class to fill
+		time.Sleep(time.Second) // let the class's bucket fill
 		for held.Allow() {
 		}
 		const waiters = 50
@@ -622,7 +623,7 @@ func TestALaterCallerOfAHandleDoesNotOvertakeAWaiter(t *testing.T) {
 		o.limiter.Store(o.limiter.Load().Succeed(c.now(), cfg, []int{0}, steps))
 		s.Renew(o)
 		held := c.For("ams")
-		time.Sleep(time.Second) // for the class to fill
+		time.Sleep(time.Second) // let the class's bucket fill
 		for held.Allow() {
 		}
 		served := make(chan error)

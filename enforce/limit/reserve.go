@@ -15,7 +15,8 @@ type Reservation struct {
 	returned atomic.Bool
 }
 
-// reserve takes n units, unless others are waiting.
+// reserve takes n units. If others is set, other callers are waiting for tokens, and the
+// reservation is refused.
 func reserve(t handle, n int64, others bool) *Reservation {
 	r := &Reservation{}
 	ticket, now := &r.ticket[0], int64(0)

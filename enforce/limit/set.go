@@ -29,8 +29,8 @@ type Config struct {
 	// Tenant hashes a tenant's name to a key other than 0 or 1. A node passes the same function to
 	// all its frontends, so that a tenant has one bucket. nil means a hash with a random seed.
 	Tenant func(name string) uint64
-	// Waiters bounds how many callers may wait in one queue; see [Class.Wait]. 0
-	// means DefaultWaiters. Each costs its goroutine and about 200 bytes.
+	// Waiters is the maximum number of callers that may wait in one queue; see [Class.Wait]. 0
+	// means DefaultWaiters. Each waiting caller occupies its goroutine and about 200 bytes.
 	Waiters int
 }
 

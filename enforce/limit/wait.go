@@ -92,8 +92,9 @@ func (b *target) permanentError(t *admit.Ticket) error {
 	return nil
 }
 
-// estimateWait estimates the wait for n units behind ahead queued units. It is exact for a class at
-// a constant rate, and an underestimate for a tenant.
+// estimateWait estimates the wait for n units, given that the callers earlier in the queue need a
+// total of ahead units. It is exact for a class at a constant rate, and an underestimate for a
+// tenant.
 func estimateWait(t handle, n, ahead int64) time.Duration {
 	var ticket admit.Ticket
 	b, now := ticketOf(&ticket, t, n), t.readClock()

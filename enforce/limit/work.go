@@ -12,8 +12,8 @@ import (
 // Use is the expected cost of a piece of work in one class.
 type Use struct {
 	Class *Class
-	// Estimate is in the budget's units; 0 means 1. If the budget has a typical_cost, only
-	// that much must be in the bucket, and the rest becomes a debt.
+	// Estimate is in the budget's units; 0 means 1. If the budget has a typical_cost, the bucket
+	// needs to hold only that many tokens, and the rest of the estimate becomes a debt.
 	Estimate int64
 }
 
@@ -62,8 +62,8 @@ func Try(call Call, uses ...Use) *Work {
 	return w
 }
 
-// Await calls [Try] until it succeeds, as a client does that obeys Retry-After. Callers are
-// not served in order. It fails with the context's error, or with [ErrCost], [ErrBlocked],
+// Await calls [Try] until it succeeds, and sleeps for the suggested delay between attempts. Callers
+// are not served in order. Await fails with the context's error, or with [ErrCost], [ErrBlocked],
 // [ErrUnknown] or [ErrClosed] if waiting cannot help.
 func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
 	for ctx.Err() == nil {
@@ -89,11 +89,11 @@ func (w *Work) OK() bool { return w.ok }
 func (w *Work) Delay() time.Duration { return w.delay }
 
 // SetCost replaces the amount that the work has paid to a class by its actual cost so far. The
-// difference is refunded, or becomes a debt that the class repays before it admits more. It may be
-// called many times; without any call, the estimate stands.
+// difference is refunded, or becomes a debt that the class repays before it admits more. SetCost
+// may be called many times; if it is never called, the estimate remains the charge.
 //
-// It ignores a negative cost, a class that the work does not use, and refused work. Cap any cost
-// that comes from another party, because nothing else limits a debt.
+// It ignores a negative cost, a class that the work does not use, and refused work. If the cost
+// comes from an untrusted party, cap it first, because nothing else limits a debt.
 func (w *Work) SetCost(c *Class, cost int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -49,11 +49,12 @@ type Config struct {
 	// subak.Node. A call is a POST to its full method name, and its metadata are the headers. With
 	// Keys, neither Class nor Classify is needed.
 	Keys keyapi.Keys
-	// TrustedHops is how many proxies in front append to x-forwarded-for. Key limits find the
-	// client that many entries from the right; with 0 it is the connection's peer.
+	// TrustedHops is the number of proxies in front of this server that append to x-forwarded-for.
+	// Key limits take the client's address from that many entries from the right. With 0, they use
+	// the connection's remote address.
 	TrustedHops int
-	// Messages charges a server's streams the same again for each message received
-	// after the first, and ends them when one is refused.
+	// Messages makes a server charge a stream's cost again for each message that it receives after
+	// the first. If such a charge is refused, the stream ends.
 	Messages bool
 	// Refuse makes client calls fail at once instead of waiting.
 	Refuse bool
@@ -100,8 +101,8 @@ type meteredStream struct {
 	begun  bool
 }
 
-// RecvMsg receives the next message and charges it. The first is paid by the
-// opening of the stream.
+// RecvMsg receives the next message and charges it. The first message is not charged, because
+// opening the stream already paid for it.
 func (s *meteredStream) RecvMsg(m any) error {
 	if err := s.ServerStream.RecvMsg(m); err != nil {
 		return err
@@ -140,7 +141,8 @@ func (c Config) StreamClient() grpc.StreamClientInterceptor {
 	}
 }
 
-// find returns the class and the call that an RPC is charged as.
+// find returns the class to charge for an RPC, and the Call that describes the RPC's cost and
+// tenant.
 func (c *Config) find(ctx context.Context, method string) (*limit.Class, limit.Call, error) {
 	class, call := c.Class, limit.Call{}
 	if c.Classify != nil {
@@ -168,8 +170,8 @@ func addressOf(ctx context.Context) netip.Addr {
 	return netip.Addr{}
 }
 
-// admit admits or refuses a server's RPC. A refusal sets the pushback trailer, because gRPC retry
-// policies ignore RetryInfo.
+// admit admits or refuses a server's RPC. A refusal also sets the grpc-retry-pushback-ms trailer,
+// because gRPC retry policies ignore RetryInfo.
 func (c *Config) admit(ctx context.Context, method string) (to charged, err error) {
 	if c.Class != nil || c.Classify != nil || c.Keys == nil {
 		if to.class, to.call, err = c.find(ctx, method); err != nil {

@@ -28,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// clock is set by hand.
+// clock is a fake clock that tests set explicitly.
 type clock struct{ at atomic.Int64 }
 
 func (c *clock) now() int64 { return c.at.Load() }
@@ -39,14 +39,15 @@ func (x limits) Limiter(budget, class string) (*enforce.Limiter, int, bool) {
 	return x.l, 0, budget == "origin" && class == "rpc"
 }
 
-// newClass has a bucket of 10 that is full and refills at 10/s of the clock.
+// newClass returns a class with a full bucket of 10 tokens, which refills at 10 per second of the
+// fake clock.
 func newClass(t *testing.T) (*limit.Class, *clock, *limit.Set) {
 	t.Helper()
 	c := &clock{}
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
 	r := 10 * allocator.Unit
 	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: r, Classes: []allocator.Rate{r}}})
-	c.at.Store(int64(1001 * time.Millisecond)) // credit rounds down
+	c.at.Store(int64(1001 * time.Millisecond)) // an extra millisecond, because earned tokens are rounded down
 	s := limit.NewSet(limit.Config{Limits: limits{l}, Now: c.now})
 	class, err := s.Class("origin", "rpc")
 	if err != nil {

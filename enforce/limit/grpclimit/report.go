@@ -26,7 +26,9 @@ func (c *charged) adapts() bool { return c.class != nil && c.class.Adapts() }
 // because their clients control how long they last.
 func (c *charged) report(ctx context.Context, method string, fields metadata.MD, run func() error) error {
 	if from := addressOf(ctx); c.call.Tenant == "" && c.call.Key == "" && from.IsValid() {
-		c.call.Key = from.String() // so that one client's errors do not lower the rate for all clients
+		// Identify the caller by its address, so that one client's errors do not lower the rate for
+		// all clients.
+		c.call.Key = from.String()
 	}
 	var answer limit.Answer
 	header := make(http.Header, len(fields))
@@ -34,7 +36,7 @@ func (c *charged) report(ctx context.Context, method string, fields metadata.MD,
 		header[http.CanonicalHeaderKey(name)] = values
 	}
 	attempt := c.class.BeginRequest(c.call, limit.Request{Path: method, Header: header})
-	defer func() { attempt.End(answer) }() // after a panic the result is empty, and is ignored
+	defer func() { attempt.End(answer) }() // after a panic, answer is the zero value, which End ignores
 	err := run()
 	switch verdict := adapt.VerdictOfGRPC(int(status.Code(err))); {
 	case errors.Is(ctx.Err(), context.Canceled):

@@ -28,7 +28,7 @@ import (
 
 // Config selects the limits that requests are charged to, and the format of refusals.
 type Config struct {
-	// Class is charged where Classify is nil or names no class.
+	// Class is charged if Classify is nil or returns no class.
 	Class *limit.Class
 	// Classify returns a request's class, cost and tenant. It must not read the body. If it
 	// returns a nil class, Class is used; if that is nil too, the request gets 403. A nil
@@ -37,15 +37,16 @@ type Config struct {
 	// Keys, if set, applies the node's key limits too: it is Keys() of a subak.Node. With Keys,
 	// neither Class nor Classify is needed.
 	Keys keyapi.Keys
-	// TrustedHops is how many proxies in front append to X-Forwarded-For. Key limits find the
-	// client that many entries from the right; with 0 it is the connection's peer.
+	// TrustedHops is the number of proxies in front of this server that append to X-Forwarded-For.
+	// Key limits take the client's address from that many entries from the right. With 0, they use
+	// the connection's remote address.
 	TrustedHops int
 	// Fields selects the rate limit headers of responses; the zero value is answer.IETF.
 	Fields answer.Fields
 	// QuietAdmitted omits the rate limit headers from responses to admitted requests.
 	QuietAdmitted bool
-	// RetryJitter adds up to this much at random to Retry-After, so that refused
-	// clients do not come back together. Whole seconds.
+	// RetryJitter is the maximum random delay that is added to Retry-After, so that refused clients
+	// do not all retry at once. It is rounded down to whole seconds.
 	RetryJitter time.Duration
 	// Refused, if set, is called with each request that its class refuses, before the response is
 	// written. Use it for logging or counting.
@@ -156,7 +157,8 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.H
 	return ok
 }
 
-// preferLonger replaces a key's refusal by that of the class, if that would last longer. class may be nil.
+// preferLonger replaces the refusal by a key limit with a refusal by the class, if the class
+// requires a longer wait. class may be nil.
 func (m *middleware) preferLonger(key *keyapi.Result, class *limit.Class, call *limit.Call) {
 	if class == nil || key.Problem != "" { // no wait helps a malformed request
 		return

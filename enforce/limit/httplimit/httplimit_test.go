@@ -29,7 +29,7 @@ type fixture struct {
 }
 
 func newFixture() *fixture {
-	const full = 1_001_000_000 // credit rounds down
+	const full = 1_001_000_000 // an extra millisecond, because earned tokens are rounded down
 	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 2, Clients: -1}, 0)
 	each := 10 * allocator.Unit
 	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: 2 * each, Classes: []allocator.Rate{each, each}}})

@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
-// lowestFactor makes 100 calls in each of eight seconds, and returns the lowest factor that adapt
-// applied to the rate.
+// lowestFactor makes 100 calls per second for eight seconds, and returns the lowest factor by which
+// the adaptive limit scaled the rate.
 func lowestFactor(w *fixture, call func(nth int)) int64 {
 	second, lowest := adapttest.Follow(w.budgets[0].Limiter.Origin(), 100), int64(adapt.One)
 	for nth := range 800 {
@@ -45,7 +45,8 @@ func TestAHandlerThatRefusesOneUserLowersNothing(t *testing.T) {
 	for _, refusesAll := range []bool{false, true} {
 		w := newFixture()
 		var now int64
-		w.set = limit.NewSet(limit.Config{Limits: w.budgets, Now: func() int64 { now += 1e9; return now }}) // the budget admits all
+		// Each clock reading adds a second, so the budget admits every request.
+		w.set = limit.NewSet(limit.Config{Limits: w.budgets, Now: func() int64 { now += 1e9; return now }})
 		wrap, _ := httplimit.New(httplimit.Config{Class: w.class(t, "low")})
 		h := wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if refusesAll || r.Header.Get("X-User") == "heavy" {

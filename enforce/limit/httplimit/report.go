@@ -13,16 +13,18 @@ import (
 
 // serveReporting runs the handler, and reports its status and latency for rate adaptation.
 func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, class *limit.Class, call limit.Call) {
-	if call.Tenant == "" && call.Key == "" { // so that one client's errors do not lower the rate for all clients
+	// Identify the caller by its address, so that one client's errors do not lower the rate for all
+	// clients.
+	if call.Tenant == "" && call.Key == "" {
 		call.Key, _, _ = net.SplitHostPort(r.RemoteAddr)
 	}
 	rep := &reporter{ResponseWriter: w, began: time.Now()}
 	attempt := class.BeginRequest(call, limit.Request{Method: r.Method, Host: r.Host, Path: r.URL.Path, Query: r.URL.RawQuery, Header: r.Header})
 	if r.Body != nil && r.Body != http.NoBody {
-		r = r.WithContext(r.Context()) // a copy
+		r = r.WithContext(r.Context()) // copy the request, so that the caller's Body is not replaced
 		r.Body = timedBody{r.Body, rep}
 	}
-	defer func() { attempt.End(rep.answer) }() // after a panic the result is empty, and is ignored
+	defer func() { attempt.End(rep.answer) }() // after a panic, rep.answer may be the zero value, which End ignores
 	next.ServeHTTP(rep, r)
 	if r.Context().Err() == nil {
 		rep.record(http.StatusOK)
@@ -42,7 +44,8 @@ func (rep *reporter) record(status int) {
 		return
 	}
 	rep.answer.Status, rep.answer.Latency = status, max(1, time.Since(rep.began)-time.Duration(rep.uploading.Load()))
-	// Only Retry-After, because the middleware itself wrote the rate limit headers.
+	// Report only Retry-After. The rate limit headers were written by this middleware, so they say
+	// nothing about the handler's capacity.
 	if wait := rep.Header()["Retry-After"]; wait != nil {
 		rep.answer.Header = http.Header{"Retry-After": wait}
 	}
@@ -75,7 +78,8 @@ func (rep *reporter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 
 func (rep *reporter) Unwrap() http.ResponseWriter { return rep.ResponseWriter }
 
-// timedBody keeps a slow upload out of the latency.
+// timedBody measures the time spent reading the request body, so that a slow upload can be excluded
+// from the handler's latency.
 type timedBody struct {
 	io.ReadCloser
 	rep *reporter

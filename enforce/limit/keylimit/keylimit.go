@@ -28,8 +28,8 @@ import (
 // ErrUnknown means that the current configuration has no key limit with that name.
 var ErrUnknown = errors.New("keylimit: no such key limit")
 
-// Limits is the handle of a node's key limits. It follows their changes, and is safe for
-// concurrent use.
+// Limits is the handle of a node's key limits. It stays valid when the configured limits change,
+// and is safe for concurrent use.
 type Limits struct {
 	checker *keycheck.Checker
 	done    <-chan struct{}

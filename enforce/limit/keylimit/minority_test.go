@@ -16,7 +16,7 @@ import (
 func TestOnlyARefusalOfASpentMonthSaysThatTheMonthMustRenew(t *testing.T) {
 	monthly := keylimittest.Limit(0)
 	monthly.Default = policy.Allowed{Amounts: []policy.Amount{{Units: 9, Calendar: calendar.Month}}}
-	for _, whole := range []bool{true, false} { // the only member, or one of three
+	for _, whole := range []bool{true, false} { // the node is the cluster's only member, or one of three
 		cfg := httplimit.Config{Keys: keylimit.New(&keylimittest.New(t, whole, monthly).Service, nil)}
 		header := http.Header{"X-Api-Key": {"a"}, "Accept": {"application/json"}}
 		w := get(t, cfg, header)

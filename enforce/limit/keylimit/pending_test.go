@@ -29,7 +29,7 @@ func TestRuleLimitRisesLast_AKeyGetsOnlyWhatBothVersionsAllow(t *testing.T) {
 	shadow := func(l *policy.Limit) { l.Shadow = true }
 	elsewhere := func(l *policy.Limit) { l.Match.Path = "/other" }
 	for name, tt := range map[string]struct {
-		before, after edit // of a limit of 10 a minute; nil removes it
+		before, after edit // edits of a limit of 10 per minute; nil removes the limit
 		pending, then int  // admitted while the change is pending, and once it is in force
 	}{
 		"a higher amount":        {same, amount(25), 10, 15},

@@ -16,14 +16,16 @@ var errForm = errors.New("the form is damaged, has more than 256 parts, or does 
 // readForm parses a multipart upload, such as audio to transcribe or images to edit.
 func readForm(req *Request, boundary string, body []byte) error {
 	mark := []byte("--" + boundary)
-	if !bytes.HasPrefix(body, mark) { // otherwise a server that ignores Content-Type could parse the preamble as JSON
+	// Reject a preamble before the first boundary: a server that ignores Content-Type could parse
+	// it as JSON.
+	if !bytes.HasPrefix(body, mark) {
 		return errForm
 	}
 	form := multipart.NewReader(bytes.NewReader(body), boundary)
 	for parts := range partsMax + 1 {
 		part, err := form.NextRawPart()
-		// Reject the form unless this parser treated every occurrence of the boundary string as a
-		// boundary.
+		// Accept the form only if every occurrence of the boundary string was parsed as a boundary.
+		// Otherwise another parser could find different parts.
 		if errors.Is(err, io.EOF) && bytes.Count(body, mark) == parts+1 {
 			return nil
 		}

@@ -8,7 +8,7 @@ import "bytes"
 // kind classifies a JSON value in a response.
 type kind uint8
 
-// The kinds that are declared before counts are numeric.
+// The kinds. Those declared before the constant counts are token counts.
 const (
 	input      kind = iota
 	toolInput       // results of the provider's built-in tools; not included in input
@@ -28,7 +28,7 @@ const (
 	billedInput // Cohere bills fewer tokens than it counts
 	billedOutput
 	searches
-	stepInput // the step kinds are reported once per step, and are summed
+	stepInput // the kinds named step... are reported once per step of a multi-step generation, and are summed
 	stepRead
 	stepWrite
 	stepHour
@@ -118,7 +118,8 @@ func countOf(path []byte) kind {
 		return billedOutput
 	case ".usage.server_tool_use.web_search_requests", ".tool_usage.web_search.num_requests", ".usage.server_tool_use_details.web_search_requests":
 		return searches
-	case ".usage.iterations.input_tokens", // Anthropic's totals omit compaction
+	// Anthropic's totals omit the tokens of context compaction, so read the counts per iteration.
+	case ".usage.iterations.input_tokens",
 		".predictions.embeddings.statistics.token_count":
 		return stepInput
 	case ".usage.iterations.cache_read_input_tokens":
@@ -207,7 +208,7 @@ var countHeaders = [...]string{
 // after that event, before the body ends.
 func EndsStream(path, value []byte) bool {
 	switch string(value) {
-	case "DONE": // the scanner reads [DONE] as an array
+	case "DONE": // the JSON scanner reads the end marker [DONE] as an array that contains DONE
 		return len(path) == 0
 	case "message_stop", "message-end", "response.completed", "response.incomplete", "response.failed":
 		return string(path) == ".type"

@@ -186,8 +186,8 @@ func plainRun(text []byte) (n int) {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	for ; n+8 <= len(text); n += 8 {
 		w := binary.LittleEndian.Uint64(text[n:])
-		// Each subtraction borrows, and so sets the high bit, in the first byte that is a control
-		// character, a quote or a backslash.
+		// Each subtraction underflows, and so sets the high bit, in the first byte that is a
+		// control character, a quote or a backslash.
 		if (w|(w-ones*' ')|((w^ones*'"')-ones)|((w^ones*'\\')-ones))&highs != 0 {
 			break
 		}

@@ -12,16 +12,17 @@ type route struct {
 	api      API
 	provider Provider
 	model    string
-	// pathModelWins is set if the provider ignores the model in the body. Azure's SDKs send a
-	// different name there.
+	// pathModelWins is set if the provider uses the model in the path and ignores the one in the
+	// body. Azure's SDKs, for example, send a different model name in the body.
 	pathModelWins bool
 	stream        bool
 }
 
 var errPath = errors.New("the path may name a model, and has parts that servers read differently, such as .. or ; or a respelled word")
 
-// routeOf parses a decoded URL path. It rejects unusual spellings that could hide a model name,
-// because the call would then be priced and matched by the model in its body instead.
+// routeOf parses a decoded URL path. It rejects unusual spellings in which a server might find a
+// model name that this parser misses. Such a call would be priced and matched by the model in its
+// body, but served by another model.
 func routeOf(path string) (route, error) {
 	r := routeAsWritten(path)
 	if r.model != "" && plainPath(path) {

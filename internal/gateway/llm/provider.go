@@ -33,7 +33,8 @@ func ProviderOf(h http.Header) Provider {
 	return Unknown
 }
 
-// Output returns the expected output tokens of a call: typical, capped by the request's own limit.
+// Output returns the expected output tokens of a call. That is the argument typical, capped by the
+// request's own output limit.
 func (a *Request) Output(typical int64) int64 {
 	switch {
 	case a.API == Embeddings || a.Free:
@@ -85,7 +86,7 @@ func burndown(model string) int64 {
 		strings.HasPrefix(claude, "3-") && !strings.HasPrefix(claude, "3-7"):
 		return 1
 	}
-	switch _, version, _ := strings.Cut(claude, "-"); { // as in opus-4-8
+	switch _, version, _ := strings.Cut(claude, "-"); { // version is the part after the model family, such as 4-8 in opus-4-8
 	case strings.HasPrefix(version, "4-8"):
 		return 15
 	case strings.HasPrefix(version, "5"):

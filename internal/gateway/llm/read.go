@@ -114,7 +114,8 @@ func readBody(req *Request, h http.Header, body []byte) error {
 	case kind == "multipart/form-data":
 		return readForm(req, params["boundary"], body)
 	case strings.HasPrefix(kind, "multipart/"),
-		// Curl -d sends JSON with this content type, so it is accepted if it has no =.
+		// The command curl -d sends JSON with this content type. So the type is rejected only if
+		// the body contains "=", and could therefore also be parsed as a form.
 		kind == "application/x-www-form-urlencoded" && bytes.IndexByte(body, '=') >= 0:
 		return errors.New("the body could be read as a form or as JSON; send Content-Type: application/json")
 	}

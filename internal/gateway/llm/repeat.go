@@ -27,8 +27,9 @@ func Repeatable(r *http.Request, req *Request, body []byte) bool {
 			return false
 		}
 	}
-	// Without a model, a path such as /messages may belong to any API. Chat completions are the
-	// exception, because single-model servers require no model name.
+	// If the request names no model, a path such as /messages may belong to an unrelated API, where
+	// a retry is unsafe. Chat completions are the exception, because single-model servers require
+	// no model name.
 	return !req.Background && (req.Model != "" || strings.HasSuffix(r.URL.Path, "/chat/completions"))
 }
 

@@ -26,15 +26,18 @@ type ResponseReader struct {
 	past      Tally
 	lastInput int64
 
-	model, tier                   string
-	groq                          bool
-	raisedIn                      int64 // the last document that raised the cost
-	ended                         bool  // the last event of the stream was seen
-	hasTokenCount, hasOtherValues bool  // the response has a count_tokens result; it has any other value
+	model, tier string
+	groq        bool
+	raisedIn    int64 // the last document that raised the cost
+	ended       bool  // the last event of the stream was seen
+	// HasTokenCount: the response contains a count_tokens result; hasOtherValues: it contains any
+	// other value.
+	hasTokenCount, hasOtherValues bool
 	embeds                        bool
 	omitsZero                     bool // Ollama omits the input count if the entire prompt was cached
 
-	// These fields hold a document number plus 1, so that 0 means none.
+	// Each of the following fields holds the number of a JSON document plus 1, so that 0 means
+	// none.
 	failedIn     int64 // the first document with an error
 	audioIn      int64 // a document whose delta is base64 audio
 	transcriptIn int64 // a document whose delta is a transcript of the caller's speech
@@ -52,7 +55,7 @@ type turn struct {
 	coveredIn int64                     // the last document that raised the output count, plus 1
 	begun     bool
 
-	all, fresh text // all generated text; the text after document coveredIn
+	all, fresh text // all is the entire generated text; fresh is the text that arrived after document coveredIn
 	stale      bool // some text arrived after document seenIn
 
 	several   bool  // the response has more than one choice

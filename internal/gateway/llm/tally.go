@@ -63,7 +63,8 @@ func (a *ResponseReader) reportedInTurn() Tally {
 		v[input] = t.Input
 	}
 	t.Usage = split(&v, t.Output)
-	// Only a total was reported, as when a request just fills a cache.
+	// The response reported only a total and has no text, as when a request just fills a cache.
+	// Count the total as input.
 	if t.Input+v[output]+v[reasoningExtra] == 0 && !a.HasText() {
 		t.Usage = Usage{Input: t.Output}
 	}
@@ -189,9 +190,10 @@ func (a *ResponseReader) HasUsage() bool { return a.seenIn > 0 || a.past.Input+a
 // HasText reports whether the response contains any generated output.
 func (a *ResponseReader) HasText() bool { return a.all.pieces > 0 }
 
-// Failed reports whether the response is an error without output, and so is not billed. Anthropic's
-// streams report the prompt and one output token before generation begins, so only usage that is
-// reported with or after the error counts as billed.
+// Failed reports whether the response is an error without output, and so is not billed. Usage that
+// was reported before the error is disregarded, because Anthropic's streams report the prompt and
+// one output token before generation begins. Usage reported with or after the error means that the
+// call is billed.
 func (a *ResponseReader) Failed() bool {
 	return a.failedIn > 0 && !a.HasText() && a.seenIn < a.failedIn && a.values[output] <= openingOutputMax
 }

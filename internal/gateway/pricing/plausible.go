@@ -19,7 +19,8 @@ func (p *Price) Standard(k Kind) Rate { return p.rateOf(k, Standard, 0) }
 
 // ImplausiblePriceWarning returns a warning about implausible prices in the table, or "". It skips
 // models whose price the configuration overrides, and models of providers that are not in
-// Providers: the public table contains such errors, and they matter only to users of those models.
+// Providers. The public table does contain wrong prices, and they matter only to those who use the
+// affected models.
 func (l *List) ImplausiblePriceWarning() string {
 	if l == nil || l.Table == nil {
 		return ""

@@ -70,7 +70,9 @@ func (s Sum) CeilMicro() int64 { return Add(s.Micro, min(s.Pico, 1)) }
 func (s Sum) String() string { return string(s.appendTo(nil)) }
 
 func (s Sum) appendTo(dst []byte) []byte {
-	const one = Dollar * picoInMicro // the leading 1 preserves the fraction's zeros, and is then overwritten by the decimal point
+	// Adding one preserves the fraction's leading zeros; its digit 1 is then overwritten by the
+	// decimal point.
+	const one = Dollar * picoInMicro
 	dst = strconv.AppendInt(dst, s.Micro/Dollar, 10)
 	point := len(dst)
 	dst = strconv.AppendInt(dst, one+s.Micro%Dollar*picoInMicro+s.Pico, 10)

@@ -6,10 +6,11 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// The first call of each lane reports an upper bound on the future admissions of each of its
-// limits. A lane is served in order, so if a call and the calls ahead of it need more than that
-// bound before its deadline, the call cannot be admitted in time and is refused immediately. Other
-// lanes and other nodes can only reduce the supply, so ignoring them is safe.
+// The first call of each lane (a FIFO queue of calls with the same limits) reports, for each limit,
+// an upper bound on future admissions. A lane is served in order. So if a call and the calls ahead
+// of it need more units than that bound allows before the call's deadline, the call cannot be
+// admitted in time and is refused immediately. Other lanes and other nodes can only reduce the
+// available units, so ignoring them is safe.
 
 // Need is the minimum number of units that a call will be charged by one limit.
 type Need struct {
@@ -21,9 +22,9 @@ type Need struct {
 // attempt onwards.
 type Supply struct {
 	Limit uint64
-	// Units are available now. Step more units arrive after First, and again after each Every. With
-	// Even, units arrive one at a time instead: the first after First, which may be negative, and
-	// Step of them in each Every.
+	// Units is the amount available now. The limit then gains Step units per interval Every.
+	// Without Even, they arrive in batches of Step, the first batch after the duration First. With
+	// Even, they arrive one at a time, the first unit after First, which may then be negative.
 	Units, Step  int64
 	First, Every time.Duration
 	Even         bool
@@ -54,11 +55,12 @@ type Shortfall struct {
 	Wait time.Duration
 }
 
-// sweepEach limits how often an entire lane is checked for infeasible calls: the minimum interval
-// is sweepEach per call in the lane.
+// sweepEach limits how often all calls of a lane are checked against their deadlines. The minimum
+// interval between two checks is sweepEach times the number of calls in the lane.
 const sweepEach = 20 * time.Microsecond
 
-// forecast holds the supplies that a lane's first call last reported, and the lane's total needs.
+// forecast holds the upper bounds on future admissions that a lane's first call last reported, and
+// the total units that the lane's calls need.
 type forecast struct {
 	supplies []Supply
 	at       time.Time
@@ -76,8 +78,8 @@ func (n needs) add(w *waiter, sign int64) {
 	}
 }
 
-// misses reports whether w cannot be admitted before its deadline behind calls that need ahead. If
-// so, it sets w.shortfall.
+// misses reports whether w cannot be admitted before its deadline. ahead is the total need of the
+// calls before w in its lane. If w misses its deadline, misses sets w.shortfall.
 func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 	var worst Shortfall
 	for i := range f.supplies {
@@ -98,9 +100,10 @@ func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 	return true
 }
 
-// forecastLocked stores the supplies that a lane's first call reported, and removes the calls that
-// cannot be admitted in time, possibly including the first. If the lane was checked too recently,
-// it returns the delay after which the first call should report again.
+// forecastLocked stores the upper bounds on future admissions that a lane's first call reported. It
+// then removes the calls that cannot be admitted in time, possibly including the first. If the
+// lane's calls were checked too recently, it removes none, and returns the delay after which the
+// first call should report again.
 func (q *Queue) forecastLocked(l *lane, supplies []Supply) (again time.Duration) {
 	f, now := &l.forecast, time.Now()
 	if f.supplies, f.at = supplies, now; len(supplies) == 0 {

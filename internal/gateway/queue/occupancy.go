@@ -32,8 +32,9 @@ func (s occupancy) remove(w *waiter) {
 	}
 }
 
-// victim returns the call to evict in favour of the new call w, or nil. The victim is in a lower
-// class, or its tenant has more queued calls than w's tenant would have.
+// victim returns the call to evict in favour of the new call w, or nil. Either the victim is in a
+// lower-priority class than w, or it is in the same class and its tenant has more queued calls than
+// w's tenant would have.
 func (s occupancy) victim(w *waiter) (other *waiter) {
 	class, maximum := w.Class, 1
 	if own := s[w.holder()]; own != nil {

@@ -38,7 +38,8 @@ const (
 	retryPerLane = 50 * time.Microsecond
 )
 
-// Queue is the wait queue of a node. The zero value is empty and not cold (see SetCold).
+// Queue is the wait queue of a node. The zero value is an empty queue, for which Cold reports
+// false.
 type Queue struct {
 	cold    atomic.Bool
 	waiting atomic.Int64
@@ -55,11 +56,11 @@ type LaneKey struct {
 	// Pool identifies the limits that the call shares with other tenants, and Keys identifies its
 	// key limits.
 	Pool, Tenant, Keys uint64
-	// PoolIsFair means that the pool's limits already enforce fairness, so its tenants need not take
-	// turns.
+	// PoolIsFair means that the limits identified by Pool already enforce fairness among tenants,
+	// so the queue need not make tenants take turns.
 	PoolIsFair bool
-	// Large means that the limit earmarks tokens for this call, so smaller calls need not queue
-	// behind it.
+	// Large means that the call is so expensive that the limit sets tokens aside for it over time.
+	// Smaller calls then need not queue behind it.
 	Large bool
 }
 
@@ -129,9 +130,9 @@ type lane struct {
 	turn     *turn
 	short    bool  // the lane's calls are counted in Queue.short
 	contends bool  // the lane is waiting for its turn, or holds it
-	tag      int64 // fair queueing finish tag; see turn
+	tag      int64 // finish tag for fair queueing among lanes; see the type turn
 	forecast forecast
-	sweepDue time.Time // the earliest time at which all its calls are checked again
+	sweepDue time.Time // the earliest time at which the lane's calls are checked against their deadlines again
 }
 
 func (l *lane) head() *waiter { return l.calls.Front().Value.(*waiter) }
@@ -242,8 +243,8 @@ func (q *Queue) enter(w *waiter) bool {
 	return true
 }
 
-// mayTry reports whether a call may attempt admission now. If another lane holds the turn, the
-// call's lane joins the contention for it.
+// mayTry reports whether a call may attempt admission now. Lanes that share a limit take turns; if
+// another lane has the turn, mayTry queues the call's lane for it.
 func (q *Queue) mayTry(w *waiter) (c Depth, inside, may bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -273,7 +274,9 @@ func (q *Queue) refused(w *waiter, found AttemptResult) time.Duration {
 	}
 	switch l := w.lane; {
 	case l == nil: // the call was removed from the queue, and has been signalled
-	case found.Shared && found.Fair && !w.PoolIsFair: // holding the turn would block the tenants for which the tokens are reserved
+	// Give up the turn: keeping it would block the other tenants, for which the fair limit is
+	// reserving the tokens.
+	case found.Shared && found.Fair && !w.PoolIsFair:
 		q.withdrawLocked(l)
 		q.setShortLocked(l, true)
 	case found.Shared:

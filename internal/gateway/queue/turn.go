@@ -14,10 +14,10 @@ type turn struct {
 	holder *lane   // nil only if no lane contends
 	next   []*lane // ordered by tag, then by arrival
 	clock  int64
-	last   map[uint64]int64 // each tenant's last tag, while it is ahead of the clock
+	last   map[uint64]int64 // each tenant's last finish tag; kept only while it is ahead of the virtual clock
 }
 
-// turnKey returns the key that is common to all lanes that contend for the same turn.
+// turnKey returns the key of the group of lanes that take turns with each other.
 func (l LaneKey) turnKey() LaneKey {
 	if l.PoolIsFair {
 		return LaneKey{Pool: l.Pool, Tenant: l.Tenant, PoolIsFair: true, Large: l.Large}
@@ -70,7 +70,8 @@ func (q *Queue) contendLocked(l *lane) {
 	}
 }
 
-// withdrawLocked removes a lane from contention, and passes the turn on if the lane holds it.
+// withdrawLocked removes a lane from the queue for the turn (the right to attempt admission). If
+// the lane holds the turn, it passes the turn to the next lane.
 func (q *Queue) withdrawLocked(l *lane) {
 	if q.setShortLocked(l, false); !l.contends {
 		return

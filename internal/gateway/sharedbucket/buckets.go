@@ -13,9 +13,10 @@ import (
 // tenants in a small shared bucket.
 const ReserveRequests = 6
 
-// Depth returns the size of a shared bucket, as a duration's worth of its limit. The origin's
-// bucket holds the entire period; the difference is a margin for requests that are reordered on
-// their way to the origin.
+// Depth returns the size of a shared bucket as a duration: the bucket holds the tokens that the
+// limit allows in that time. The result is slightly less than the period, which the origin's own
+// bucket holds. The difference is a margin for requests that are reordered on their way to the
+// origin.
 func Depth(period time.Duration) time.Duration { return period - min(period/20, 3*time.Second) }
 
 // Buckets is the token buckets of one budget at one node. It is safe for concurrent use.
@@ -32,10 +33,11 @@ type Buckets interface {
 	// Withdraw removes up to maximum tokens for a class, leaves at least floor, and returns the
 	// amount removed.
 	Withdraw(now int64, class int, maximum, floor int64) int64
-	// Deposit adds as many of the tokens as fit. They raise the admission bound, unless they were
-	// withdrawn at another node.
+	// Deposit adds as many of the tokens as fit into a class's bucket. The tokens must have been
+	// withdrawn at another node; otherwise they let the cluster exceed its limit.
 	Deposit(now int64, class int, tokens int64)
-	// Spilled returns the refunds of a class that did not fit, since the last call.
+	// Spilled returns the refunded tokens that did not fit into a class's bucket since the last
+	// call.
 	Spilled(class int) int64
 	// Want returns the tokens that the refused requests of a class need.
 	Want(now int64, class int) TokenDemand
@@ -67,8 +69,8 @@ func (r *Capacity) Equal(o *Capacity) bool {
 // no shortage.
 type TokenDemand struct {
 	Short int64 // needed by a request that was just refused
-	// Claim is the amount needed by the largest refused call that is expected to retry. Claims
-	// counts such calls, so that a new claim can be detected.
+	// Claim is the amount needed by the largest refused call that is expected to retry. Claims is
+	// the number of such claims so far, so that a new claim can be told from an old one.
 	Claim, Claims int64
 }
 

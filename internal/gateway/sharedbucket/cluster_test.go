@@ -99,7 +99,8 @@ func (w *cluster) sender(from *node) func(string, sharedbucket.Message) {
 
 func (w *cluster) turn(n *node) { n.account.Step(w.now, uint64(w.now/1e6), false, w.sender(n)) }
 
-// run lets time pass, and calls each, if there is one, after every step.
+// run advances the simulation by d. It calls the function each, unless that is nil, after every
+// step.
 func (w *cluster) run(d time.Duration, each func()) {
 	for end := w.now + int64(d); w.now < end; {
 		w.now += step
@@ -125,7 +126,8 @@ func (w *cluster) run(d time.Duration, each func()) {
 	}
 }
 
-// billOf returns a bill that estimates the given number of tokens for a body of as many bytes.
+// billOf returns a bill whose estimate is the given number of tokens, for a request body of that
+// many bytes.
 func billOf(n *node, tokens int64) *cost.Bill {
 	return &cost.Bill{
 		Charges: []enforce.Charge{{Limiter: n.limiter}},
@@ -133,7 +135,7 @@ func billOf(n *node, tokens int64) *cost.Bill {
 	}
 }
 
-// call returns the bill of an admitted call, or nil.
+// call submits a call to a node, and returns its bill, or nil if it was refused.
 func (w *cluster) call(n *node, tokens int64) *cost.Bill {
 	bill := billOf(n, tokens)
 	if !bill.Admit(w.now, tokens) {
@@ -143,7 +145,8 @@ func (w *cluster) call(n *node, tokens int64) *cost.Bill {
 	return bill
 }
 
-// await repeats a call for some time, and returns its bill if it passed.
+// await retries a call for up to the duration maximum, and returns its bill, or nil if it was never
+// admitted.
 func (w *cluster) await(n *node, tokens int64, maximum time.Duration) (bill *cost.Bill) {
 	for end := w.now + int64(maximum); w.now <= end; w.run(time.Duration(step), nil) {
 		if bill = w.call(n, tokens); bill != nil {

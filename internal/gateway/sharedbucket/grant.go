@@ -11,7 +11,7 @@ const peerShortFor = int64(3 * time.Second)
 // loan records the grant with which this node responded to a peer's newest request.
 type loan struct {
 	grant    Message
-	capacity int64 // bucket capacity withheld for this grant
+	capacity int64 // bucket capacity that this node does not use while the grant is outstanding
 	until    int64
 	since    uint64 // Message.Since of the request
 }
@@ -24,8 +24,8 @@ func (l *loan) withheld(now int64) int64 {
 	return l.capacity
 }
 
-// lentCapacity returns the bucket capacity lent to peers. Unlike withheld, it excludes the capacity
-// withheld for tokens in transit.
+// lentCapacity returns the bucket capacity lent to peers. Unlike [Account.withheld], it excludes
+// the capacity that the node leaves unused only because granted tokens are in transit.
 func (a *Account) lentCapacity(now int64) (sum int64) {
 	for _, d := range a.peerStates {
 		sum += min(d.lent.withheld(now), d.lent.grant.Capacity)
@@ -33,9 +33,10 @@ func (a *Account) lentCapacity(now int64) (sum int64) {
 	return sum
 }
 
-// hasOldestClaim reports whether the named node's call, which has lacked bucket capacity from the
-// wall time since, has waited longest among all known calls. Only that node gets more capacity.
-// Otherwise several nodes could each hold a part and deadlock waiting for the rest.
+// hasOldestClaim reports whether the named node has the call that has waited longest for bucket
+// capacity, among all known calls. since is the wall clock time at which that node's call began to
+// wait. Only the node with the oldest call may borrow more capacity. Otherwise several nodes could
+// each hold a part of the capacity and deadlock waiting for the rest.
 func (a *Account) hasOldestClaim(now int64, since uint64, name string) bool {
 	before := func(other uint64, otherName string) bool {
 		return other != 0 && otherName != name && (since == 0 || other < since || other == since && otherName < name)
@@ -74,7 +75,8 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 	maximum, floor := a.grantLimits(now, class, request, oldest)
 	saved := a.Buckets.Withdraw(now, class, min(wanted-spilled, maximum), floor)
 	tokens, _ := a.Buckets.Level(now, -1)
-	// Lower the local earmark, or small calls would have to leave tokens that were just given away.
+	// Reduce the tokens earmarked for this node's own large call. Otherwise small calls would have
+	// to leave tokens in the bucket that were just granted to the peer.
 	if c := &a.classes[class]; oldest {
 		c.earmark = min(c.earmark, max(tokens-a.keep(), 0))
 	}
@@ -90,8 +92,8 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 // that must remain in this node's bucket.
 func (a *Account) grantLimits(now int64, class int, request *Message, oldest bool) (maximum, floor int64) {
 	c := &a.classes[class]
-	// Read the deficit again, because the last Step may be too old: requests that were just refused
-	// at this node must not lose their tokens.
+	// Read this node's own token shortage again, because the value from the last Step may be out of
+	// date. Tokens that a just-refused local request needs must not be granted to a peer.
 	w := a.Buckets.Want(now, class)
 	goal, brief := max(w.Short, w.Claim), request.Urgency == Brief
 	switch {
@@ -102,8 +104,8 @@ func (a *Account) grantLimits(now int64, class int, request *Message, oldest boo
 	case goal == 0, oldest && a.since != 0 && (w.Short == 0 || !a.small(w.Short)):
 		return amountMax, a.keep()
 	case brief && a.small(request.Goal) && (a.shortage.sustained() || 4*request.Goal <= goal):
-		// A few small calls at the peer take precedence over a local flood, or over a local call
-		// that must wait anyway.
+		// Grant enough for two of the peer's small calls. They take precedence over a sustained
+		// overload at this node, and over a much larger local call that has to wait anyway.
 		return 2 * request.Goal, c.earmark
 	}
 	return 0, 0

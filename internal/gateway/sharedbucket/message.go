@@ -18,7 +18,8 @@ const (
 	Offer                   // the sender has tokens that fit in none of its buckets
 )
 
-// Urgency describes the requester's shortage. It determines which of its tokens a peer will grant.
+// Urgency describes the requester's token shortage. It determines how many of its stored tokens a
+// peer is willing to grant.
 type Urgency uint8
 
 // The urgencies.
@@ -45,16 +46,16 @@ type Message struct {
 	Kind          Kind
 	Budget, Class string
 	ID            ID
-	// In a request, Tokens is the amount that fits in the requester's bucket, and Capacity is the
-	// additional bucket capacity to borrow, filled with tokens if possible. In a grant, both are
-	// the amounts given, and Capacity includes renewed capacity.
+	// In a request, Tokens is the number of tokens that fit in the requester's bucket, and Capacity
+	// is the additional bucket capacity to borrow, filled with tokens if possible. In a grant, both
+	// fields are the amounts given, and Capacity includes previously lent capacity that is renewed.
 	Tokens, Capacity int64
 
 	// The remaining fields are used only in requests.
 	Urgency Urgency
-	InUse   int64  // the recipient's capacity that the requester still uses
+	InUse   int64  // the bucket capacity, borrowed from the recipient, that the requester still uses
 	Goal    int64  // the tokens that the requester's smallest refused call needs
-	Since   uint64 // the wall clock time at which a call began to lack bucket capacity, or 0
+	Since   uint64 // wall clock time in milliseconds since which a call at the requester has needed a larger bucket, or 0
 }
 
 const (

@@ -10,14 +10,14 @@ const (
 	fanoutMax = 8
 	// repeatAfter is the interval at which a pending request is retransmitted.
 	repeatAfter = int64(150 * time.Millisecond)
-	// A peer that granted less than was requested gets the next request after pollAfter, and counts
-	// as empty for emptyFor.
+	// After a peer has granted less than was requested, this node waits pollAfter before its next
+	// request to that peer, and assumes for emptyFor that the peer has no tokens.
 	pollAfter, emptyFor = int64(200 * time.Millisecond), int64(time.Second)
 	// renewAfter is the interval at which borrowed bucket capacity is renewed. It allows two
 	// renewals to be lost.
 	renewAfter = Term / 4
-	// A peer that does not respond may run an older release. It gets no requests for
-	// unresponsiveFor.
+	// unresponsiveFor is how long no requests are sent to a peer that did not respond. Such a peer
+	// may run an older release.
 	unresponsiveFor = int64(5 * time.Second)
 )
 
@@ -26,11 +26,13 @@ type peerState struct {
 	name string
 
 	// State of this node's requests to the peer.
-	pending                 bool
-	request                 Message
-	repeatAt, due           int64
-	borrowed                BorrowedCapacity
-	needsAck                bool // the peer withholds capacity for its last grant until another request acknowledges it
+	pending       bool
+	request       Message
+	repeatAt, due int64
+	borrowed      BorrowedCapacity
+	// The peer leaves capacity unused for its last grant until this node's next request
+	// acknowledges the grant.
+	needsAck                bool
 	unresponsive, offered   bool
 	offeredClass            int
 	emptyUntil, requestedAt int64 // requestedAt is the time of the last request
@@ -62,8 +64,8 @@ func (d *peerState) inUse(now int64) int64 {
 	return d.borrowed.Amount
 }
 
-// expire abandons a request that has been pending for a Term, and reports whether nothing is
-// pending, borrowed or lent.
+// expire abandons this node's request to the peer if it has been pending for a Term. It reports
+// whether the exchange with the peer is idle: nothing is pending, borrowed or lent.
 func (d *peerState) expire(now int64) (closed bool) {
 	if d.pending && now >= d.request.ID.At+Term {
 		d.pending, d.needsAck, d.unresponsive, d.due = false, false, true, now+unresponsiveFor
@@ -131,7 +133,9 @@ func (a *Account) planFetch(now int64) fetchPlan {
 		}
 		o := fetchPlan{class: k, tokens: a.freeSpace(now, k)}
 		if goal := a.classes[k].goal(); goal > size && a.hasOldestClaim(now, a.since, a.Self) {
-			a.since = max(a.since, 1) // a class may lack capacity although the node does not
+			// Since may still be 0, because one class's bucket can be too small while the node's
+			// total capacity suffices.
+			a.since = max(a.since, 1)
 			o.capacity = goal - size
 			for _, d := range a.peerStates {
 				if d.pending {
@@ -144,8 +148,8 @@ func (a *Account) planFetch(now int64) fetchPlan {
 	return fetchPlan{class: -1}
 }
 
-// freeSpace returns the tokens that fit into a class's bucket, minus those that have already been
-// requested.
+// freeSpace returns the number of tokens that still fit into a class's bucket, minus the tokens
+// that pending requests to peers may bring.
 func (a *Account) freeSpace(now int64, class int) int64 {
 	tokens, size := a.Buckets.Level(now, class)
 	free := size - tokens
@@ -157,8 +161,8 @@ func (a *Account) freeSpace(now int64, class int) int64 {
 	return min(max(free, 0), amountMax)
 }
 
-// surplusCapacity returns the bucket capacity that neither holds tokens nor is needed for requested
-// ones. Borrowed capacity up to this amount can be returned.
+// surplusCapacity returns the bucket capacity that is empty and is not needed for tokens already
+// requested from peers. Borrowed capacity up to this amount can be returned.
 func (a *Account) surplusCapacity(now int64) int64 {
 	tokens, size := a.Buckets.Level(now, -1)
 	for _, d := range a.peerStates {

@@ -58,25 +58,27 @@ import (
 )
 
 const (
-	// Term is how long after a request was first sent its grant may be accepted, and the granted
-	// capacity used.
+	// Term is the lifetime of a grant, counted from when its request was first sent. After that,
+	// the requester may neither accept the grant nor use the granted bucket capacity.
 	Term = int64(2 * time.Second)
-	// withheldFor is how long the donor withholds the capacity of a grant: Term plus a margin for
-	// clock drift.
+	// withheldFor is how long the granting node leaves the bucket capacity of a grant unused: Term
+	// plus a margin for clock drift.
 	withheldFor = Term + Term/8
 	// OverflowTTL is how long tokens that fit in no local bucket are kept for peers.
 	OverflowTTL = int64(3 * time.Second)
 
-	// A node never lends the last 1/keptCapacityParts of its own capacity. While it is serving
-	// calls, it also keeps tokens for 1/keptParts of that capacity.
+	// A node never lends the last 1/keptCapacityParts of its own bucket capacity. While it is
+	// serving calls, it also keeps enough tokens to fill 1/keptParts of its own capacity, and does
+	// not grant those to peers.
 	keptCapacityParts, keptParts = 4, 8
-	// Tokens are earmarked for a waiting large call at 1/earmarkParts of the cluster's rate, so
-	// smaller calls at half load are unaffected. The smaller calls always keep at least half of the
-	// node's rate.
+	// Tokens are set aside for a waiting large call at 1/earmarkParts of the cluster's rate, so
+	// that smaller calls are unaffected as long as they use only half of that rate. The smaller
+	// calls always keep at least half of this node's rate.
 	earmarkParts = 3
-	// A shortage counts as sustained once its accumulated time exceeds sustainedAfter. That time is
-	// capped at shortageMax, and decays shortageDecayParts times more slowly than it grows, so that
-	// clients pausing for Retry-After do not hide the shortage.
+	// A node accumulates the time for which it has lacked tokens, up to shortageMax. The shortage
+	// counts as sustained once that time exceeds sustainedAfter. Without a shortage, the time
+	// decreases, but shortageDecayParts times more slowly than it grew, so that clients pausing for
+	// Retry-After do not hide the shortage.
 	sustainedAfter, shortageMax, shortageDecayParts = int64(2 * time.Second), int64(4 * time.Second), 4
 )
 
@@ -99,7 +101,8 @@ type Config struct {
 	ClusterRate int64   // the rate of all nodes together
 	Rates       []int64 // by class: this node's own rate, which determines its bucket capacity
 	MinSize     int64   // see Capacity.MinSize
-	// Reserve is the amount that fair tenants may have to leave in a bucket.
+	// Reserve is the number of tokens that a tenant of a fair class may have to leave in a bucket
+	// for other tenants.
 	Reserve int64
 	Peers   []Peer // the live peers that may exchange tokens
 }
@@ -115,11 +118,11 @@ type Peer struct {
 type Account struct {
 	Config
 	own          int64
-	filled       int64 // the part of own that Fill has filled
+	filled       int64 // the part of the node's own capacity that Fill has filled with tokens
 	checkpointed bool  // see Checkpoint
 	parts        []int64
 	capacity     *Capacity // the capacity last passed to SetRoom
-	capacityOf   Buckets   // the buckets on which it was set
+	capacityOf   Buckets   // the Buckets on which SetRoom was last called
 	peerStates   []*peerState
 	classes      []class
 	overflow     overflowBuffer
@@ -158,14 +161,17 @@ func (a *Account) Configure(now int64, t Config) {
 	switch {
 	case t.ClusterRate < all-all/50:
 		a.discardStoredTokens(now)
-	case a.own < was && t.ClusterRate == all: // capacity has moved to other nodes, so offer them its tokens
+	// Part of this node's capacity has moved to other nodes, so offer them the tokens that no
+	// longer fit.
+	case a.own < was && t.ClusterRate == all:
 		a.takeOut(now, max(a.size(now), 0), func(k int, tokens int64) { a.overflow.add(now, k, tokens) })
 	}
 	a.resize(now)
 }
 
-// discardStoredTokens drops most stored tokens when the cluster's rate is lowered, because the
-// origin has shown that its own bucket holds fewer.
+// discardStoredTokens drops most stored tokens when the cluster's rate is lowered. The rate is
+// lowered when the origin throttles, which shows that the origin's own bucket holds fewer tokens
+// than the nodes have stored.
 func (a *Account) discardStoredTokens(now int64) {
 	keep := a.own / keptCapacityParts
 	for k := range a.classes {
@@ -175,17 +181,18 @@ func (a *Account) discardStoredTokens(now int64) {
 	a.takeOut(now, keep, func(int, int64) {})
 }
 
-// takeOut withdraws all tokens above floor, from the lowest class up.
+// takeOut withdraws all tokens above floor, starting with the lowest-priority class, and passes
+// each class's amount to the function to.
 func (a *Account) takeOut(now, floor int64, to func(class int, tokens int64)) {
 	for k := range slices.Backward(a.classes) {
 		to(k, a.Buckets.Withdraw(now, k, amountMax, floor))
 	}
 }
 
-// Fill fills the node's own capacity with tokens, to match the origin's bucket, which is full
-// before the first request. A later call fills only the capacity added since. It returns false if
-// the buckets have no capacity yet. If checkpointed is not nil, it caps the tokens for each class,
-// and is reduced by the amounts used.
+// Fill fills the node's own bucket capacity with tokens, to match the origin's bucket, which is
+// full before the first request. A later call fills only the capacity added since the previous
+// call. Fill returns false if the buckets have no capacity yet. If checkpointed is not nil, it
+// gives the maximum tokens to add for each class, and Fill subtracts the amounts that it added.
 func (a *Account) Fill(now int64, checkpointed []int64) bool {
 	if _, size := a.Buckets.Level(now, -1); size == 0 {
 		return false
@@ -202,9 +209,9 @@ func (a *Account) Fill(now int64, checkpointed []int64) bool {
 	return true
 }
 
-// Checkpoint removes and returns the tokens in the node's own capacity, by class, to be persisted
-// for its next incarnation. The persisted tokens still occupy that capacity, so this incarnation
-// has none from now on.
+// Checkpoint removes the tokens stored in the node's own bucket capacity and returns them by class,
+// to be persisted across a restart. The persisted tokens still occupy that capacity, so the running
+// process has no capacity of its own from now on.
 func (a *Account) Checkpoint(now int64) []int64 {
 	tokens, capacity := make([]int64, len(a.classes)), max(a.own-a.withheld(now), 0)
 	for k := range tokens {
@@ -319,7 +326,8 @@ func (a *Account) lacks(now int64, k int) bool {
 	return c.Short > 0 || tokens < c.Claim
 }
 
-// small reports whether a call needs no more tokens than an average node keeps for itself.
+// small reports whether a call that needs goal tokens counts as small: it needs no more than an
+// average node keeps for its own calls instead of granting to peers.
 func (a *Account) small(goal int64) bool {
 	return goal <= max(Amount(a.ClusterRate, Depth(a.Period))/int64(1+len(a.Peers))/keptParts, a.MinSize*2)
 }
@@ -347,8 +355,9 @@ func (a *Account) advise(now int64) {
 	}
 }
 
-// updateYielding updates the result of Yielding. The thresholds for starting and stopping are far
-// apart, because each transfer of rate between nodes loses a few tokens.
+// updateYielding updates the result of Yielding. The token levels at which yielding starts and
+// stops are far apart, so that it switches rarely: each switch moves rate between nodes, which
+// loses a few tokens.
 func (a *Account) updateYielding(now int64, short bool) {
 	tokens, _ := a.Buckets.Level(now, -1)
 	enough := a.keep() - a.keep()/8
@@ -359,8 +368,8 @@ func (a *Account) updateYielding(now int64, short bool) {
 }
 
 // Yielding reports whether the node should request only the rate that it actually uses, because
-// peers have a sustained shortage. Loans then divide the remaining rate among those peers by class
-// and tenant, which token grants do not.
+// peers have a sustained token shortage. The rate that it frees then goes to those peers as loans.
+// Loans respect class priorities and tenant fairness, whereas token grants do not.
 func (a *Account) Yielding() bool { return a.yielding }
 
 func (a *Account) isPeer(name string) bool {

@@ -45,7 +45,7 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 				n.stalled = w.now + r.Int64N(int64(period))
 			case 1:
 				cut = []*node{n, nil, nil}[r.IntN(3)]
-			case 2, 3: // a loan of nearly all rates
+			case 2, 3: // simulate a loan that moves nearly all of the rate between nodes
 				for _, other := range w.nodes {
 					w.setRate(other, unit)
 				}
@@ -141,7 +141,7 @@ func TestRuleRoomExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *testin
 
 func TestAnUnresponsivePeerKeepsNoCallWaitingForever(t *testing.T) {
 	w := newCluster(t, 0, 3)
-	w.deliver = func(*node, *node, sharedbucket.Message) []int64 { return nil } // as with older releases
+	w.deliver = func(*node, *node, sharedbucket.Message) []int64 { return nil } // drop all messages, as a peer with an older release would
 	if w.await(w.nodes[0], 30_000, 3*time.Second) == nil {
 		t.Fatal("the call still waits")
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// Placeholder names on a bill: Other for teams or models past a size limit, and None for a missing
-// name.
+// Placeholder names on a bill. Other stands for the teams or models that exceed the bill's size
+// limits, and None for a missing name.
 const (
 	Other = "(other)"
 	None  = "(none)"

@@ -40,8 +40,8 @@ func total(b *Store, month string) (all Line) {
 	return all
 }
 
-// syncStores makes a exchange all months with b. Each request is delivered times() times; 0 aborts
-// the exchange.
+// syncStores replicates all months between the stores a and b. Each request is delivered as often
+// as times() returns; 0 aborts the exchange.
 func syncStores(now time.Time, a, b *Store, times func() int) {
 	run := func(month string) *parts.Exchange {
 		x, q := a.Exchange(month, false, func(string) bool { return false })

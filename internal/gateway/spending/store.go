@@ -65,9 +65,9 @@ type Call struct {
 	Estimated    bool
 }
 
-// Add records a call, and returns the microdollars to charge for it. The result is the increase in
-// the whole microdollars of the call's bill line, so that the fractions of many tiny calls add up
-// instead of being rounded each time.
+// Add records a call, and returns the microdollars to charge for it. The result is the amount by
+// which the total of the call's bill line, rounded down to whole microdollars, has grown. This way
+// the fractions of many tiny calls add up instead of being rounded each time.
 func (b *Store) Add(now time.Time, c *Call) (micro int64) {
 	add := Line{Key: Key{c.Team, cmp.Or(c.Model, None)}, Calls: 1, Tokens: c.Tokens}
 	if add.Costs = c.Price.Costs(&add.Tokens, c.Tier); c.Estimated {

@@ -31,8 +31,7 @@ func (t *Total) AddPart(body []byte) {
 // Lines returns the lines, sorted by team and then by model.
 func (t *Total) Lines() []*Line { return t.lines.sorted() }
 
-// Sum returns the bill of a month, from the last sealed (serialized) version of each process's
-// part.
+// Sum returns the bill of a month. It adds up the most recently serialized totals of each process.
 func (b *Store) Sum(month string) (*Bill, error) {
 	var total Total
 	read, err := b.Read(b.Heads(month), total.AddPart)
@@ -40,8 +39,8 @@ func (b *Store) Sum(month string) (*Bill, error) {
 	return &Bill{Lines: total.Lines(), Parts: read, Damaged: damaged, Full: full}, err
 }
 
-// sum calls add for each line of the given parts, and returns the versions of the parts that it
-// read.
+// sum calls add for each bill line in the given parts (per-process totals), and returns the
+// versions of the parts that it read.
 func (b *Store) sum(heads []parts.Head, add func(*Line)) ([]parts.Head, error) {
 	return b.Read(heads, func(body []byte) { decodeLines(body, add) })
 }
@@ -50,15 +49,15 @@ func (b *Store) sum(heads []parts.Head, add func(*Line)) ([]parts.Head, error) {
 // rate.
 const teamCacheTTL = 5 * time.Second
 
-// teamCache caches the sum of all parts of a month, except the part that this process is still
-// writing.
+// teamCache caches each team's totals for a month, summed over all processes. It excludes the
+// totals that this process is still updating.
 type teamCache struct {
 	mu            sync.Mutex
 	month         string
 	open, changes uint64
 	at            time.Time
-	// Closed parts are immutable, so each is added to closedTotals only once. Open parts are summed
-	// again on every refresh.
+	// The totals of a closed part (one process's finished record) never change, so they are added
+	// to closedTotals only once. Open parts are summed again on every refresh.
 	added                    map[uint64]bool
 	closedTotals, openTotals linesByTeam
 }

@@ -54,9 +54,9 @@ func (s *keySearch) removeCopies(r *http.Request) (inAddress bool) {
 	return inAddress
 }
 
-// separatorOf returns the separator of a list-valued header, from which only the element with the
-// key is removed because the backend needs the rest. For any other header, the entire value is
-// removed.
+// separatorOf returns the separator between the elements of a header. From a list-valued header
+// such as Cookie, only the element that contains the key is removed, because the backend needs the
+// other elements. Any other header counts as a single element, and is removed entirely.
 func separatorOf(header string) string {
 	switch header {
 	case "Cookie":

@@ -37,8 +37,8 @@ func wordsOf(line string) []string {
 		}
 	}
 	if len(words) == 2 && !strings.ContainsAny(words[0], `,;"`) {
-		// If the word has other punctuation too, its comma or semicolon may be part of a generated
-		// password.
+		// Strip a leading or trailing comma or semicolon only from a word without other unusual
+		// punctuation. In a word that has such punctuation, it may be part of a generated password.
 		if bare := strings.Trim(words[1], ",;"); bare != "" && isPlain(bare) {
 			words[1] = bare
 		}

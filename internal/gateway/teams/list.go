@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	// FileBytesMax is enough for 40,000 digests.
+	// FileBytesMax is the maximum size of a key file. It is enough for 40,000 keys given as
+	// digests.
 	FileBytesMax = 4 << 20
 	// WeakBelow is the minimum length of a strong key. Shorter keys can be guessed.
 	WeakBelow = 16
@@ -43,8 +44,8 @@ type List struct {
 	members map[digest]Member // by salted digest; see slot
 	keysOf  map[string]int    // number of keys, by team
 	// strongLengths marks the lengths, from WeakBelow upwards, that a key in the file may have, and
-	// shortestStrong is their minimum. They avoid hashing most words of a request in the search for
-	// copies of keys.
+	// shortestStrong is the smallest of them. When a request is searched for copies of keys, words
+	// of any other length need not be hashed.
 	strongLengths  [keyBytesMax + 1]bool
 	shortestStrong int
 	plain          bool   // some line may contain a key in plain text

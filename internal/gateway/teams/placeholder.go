@@ -55,16 +55,16 @@ func Placeholder(text, owner string) string {
 	return ""
 }
 
-// isChosenPhrase reports whether a person may have chosen these words as a key, as with hunter2,
-// key-of-search or a passphrase.
+// isChosenPhrase reports whether a person may have deliberately chosen these words as a key, such
+// as hunter2, key-of-search or a passphrase.
 func isChosenPhrase(text string, words []string, numbered bool, owner string) bool {
 	switch {
 	case slices.ContainsFunc(words, meansAbsence):
 		return false
 	case numbered:
 		return true
-	// A long word in mixed case is a title; password generators do not capitalize just the first
-	// letter.
+	// A single long word in mixed case is probably a column title. A generated password would not
+	// be capitalized like a word.
 	case len(text) >= WeakBelow && len(words) == 1:
 		return text == strings.ToLower(text) || text == strings.ToUpper(text)
 	}
@@ -169,9 +169,9 @@ func placeholderDigests() map[digest]bool {
 	return all
 }
 
-// IsCommentedOut reports whether a word in the position of a secret begins with the comment marker
-// of another file format. Base64 can also begin with // or --, so a word with a typical base64
-// length is not treated as a comment.
+// IsCommentedOut reports whether a word that stands where a secret is expected begins with a
+// comment marker of another file format, such as // or --. A base64 secret can begin with those
+// characters too, so a word with a typical base64 length is not treated as a comment.
 func IsCommentedOut(word string) bool {
 	const unpadded = 43 // the length of 32 bytes in unpadded base64
 	return hasCommentMark(word) && (len(word) < WeakBelow || len(word)%4 != 0 && len(word) != unpadded || !isPlain(word) && isPlain(word[1:]))

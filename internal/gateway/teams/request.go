@@ -85,7 +85,7 @@ type keySearch struct {
 	list     *List
 	tries    int
 	found    Member
-	key      string // the key that belongs to found
+	key      string // the key by which the member in found was identified
 	twoTeams bool
 }
 
