@@ -101,8 +101,9 @@ func (t *Ticket) Adjust(now, delta int64) {
 	t.adjust(now, delta, max(-delta, 0)*bucket.Unit, max(delta, 0)*bucket.Unit)
 }
 
-// adjust corrects a charge by delta units. was and is are the old and the new cost under dominant
-// resource fairness. If the limiter has been replaced, the correction goes to its successor.
+// adjust corrects a charge by delta units. The last two arguments are the old and the new cost
+// under dominant resource fairness. If the limiter has been replaced, the correction goes to its
+// successor.
 func (t *Ticket) adjust(now, delta, was, is int64) {
 	if !t.paid() || delta == 0 && was == is {
 		return

@@ -148,8 +148,8 @@ func (t *Tenant) CountAgain(now int64, core int, why cause.Cause) {
 }
 
 // Recount corrects the tenant's position in the fair order and its account, after an admitted
-// request's cost changed by delta units. was and is are the old and the new cost under dominant
-// resource fairness.
+// request's cost changed by delta units. The last two arguments are the old and the new cost under
+// dominant resource fairness.
 func (t *Tenant) Recount(delta, was, is int64) {
 	if f := t.fair; f != nil {
 		f.recharge(&t.position, was, is)

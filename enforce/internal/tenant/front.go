@@ -92,10 +92,10 @@ func (v *front) push(at uint64, lead, step, cost int64) {
 	v.at.CompareAndSwap(at, at+uint64(min(lead, pushStrides*v.stride.Load())))
 }
 
-// shrink rescales the stride and speed estimates after a tenant's weight rose from the value was to
-// the value is. Under the old, low weight, the tenant's requests advanced its tag in large steps,
-// which inflated both estimates. Other tenants could then go first with many requests for each
-// request of that tenant.
+// shrink rescales the stride and speed estimates after a tenant's weight rose. The arguments are
+// the old and the new weight. Under the old, low weight, the tenant's requests advanced its tag in
+// large steps, which inflated both estimates. Other tenants could then go first with many requests
+// for each request of that tenant.
 func (v *front) shrink(was, is int64) {
 	v.stride.Store(scale(v.stride.Load(), was, is))
 	v.speed.Store(scale(v.speed.Load(), was, is))

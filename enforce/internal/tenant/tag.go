@@ -130,7 +130,7 @@ func (st *position) charge(step int64) int64 {
 }
 
 // recharge corrects the tags of an admitted request whose cost under dominant resource fairness has
-// changed. was is the old cost and is the new cost, in micro-units.
+// changed. The last two arguments are the old and the new cost, in micro-units.
 func (f *Fair) recharge(st *position, was, is int64) {
 	more := microStep(is, st.weight) - microStep(was, st.weight)
 	f.chargeNest(st, more, false)

@@ -24,7 +24,7 @@ func (l *loan) withheld(now int64) int64 {
 	return l.capacity
 }
 
-// lentCapacity returns the bucket capacity lent to peers. Unlike [Account.withheld], it excludes
+// lentCapacity returns the bucket capacity lent to peers. Unlike the method withheld, it excludes
 // the capacity that the node leaves unused only because granted tokens are in transit.
 func (a *Account) lentCapacity(now int64) (sum int64) {
 	for _, d := range a.peerStates {
