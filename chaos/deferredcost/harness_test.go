@@ -90,7 +90,7 @@ func withKeys(t *testing.T, nodes int, text string) *cluster {
 	c := &cluster{t: t, pass: time.Sleep}
 	for _, name := range names {
 		counters[name] = keylimit.NewCounter(keylimit.Config{
-			Name: name, Members: names, Now: now, Tuning: replication.Tuning{Lots: 1 << 12, Wait: 10 * time.Millisecond},
+			Name: name, Members: names, Now: now, Tuning: replication.Tuning{MaxShards: 1 << 12, Wait: 10 * time.Millisecond},
 			Send: func(to string, packet []byte) { counters[to].Receive(name, packet) },
 		})
 		var service keylimit.Service

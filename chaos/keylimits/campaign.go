@@ -162,9 +162,9 @@ func (r *run) checkAdmission(k *key, asked time.Duration, cost int64, v replicat
 // their state, because a majority without any counts then exists.
 func (r *run) trackStateLoss() {
 	for i, n := range r.Nodes {
-		r.lostState[i] = n.Core == nil || r.lostState[i] && !n.Core.Whole()
+		r.lostState[i] = n.Core == nil || r.lostState[i] && !n.Core.CaughtUp()
 	}
-	if r.Now-r.rosterAt > healFor && !slices.ContainsFunc(r.roster, func(n *Node) bool { return n.Core != nil && !n.Core.Whole() }) {
+	if r.Now-r.rosterAt > healFor && !slices.ContainsFunc(r.roster, func(n *Node) bool { return n.Core != nil && !n.Core.CaughtUp() }) {
 		r.former = r.roster
 	}
 	for _, roster := range [][]*Node{r.roster, r.former} {

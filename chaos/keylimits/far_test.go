@@ -19,7 +19,7 @@ func apart(n int) *World {
 // clientOf returns a client whose key is owned by the given node.
 func (w *World) clientOf(owner *Node, r count.Rule) *client {
 	for {
-		if c := w.client(r); owner.Core.HomeOf(c.req.ID) == owner.Name {
+		if c := w.client(r); owner.Core.OwnerOf(c.req.ID) == owner.Name {
 			return c
 		}
 	}

@@ -33,15 +33,15 @@ func TestRuleFloodCountsHere_AFloodFarFromTheOwnersFillsNoQueueAndLosesNoCount(t
 			}
 		}
 		w.Run(10 * time.Millisecond)
-		holders = max(holders, flooded.Core.Stats().Holders)
+		holders = max(holders, flooded.Core.Stats().RemoteKeys)
 	}
 	if holders > 1<<17 || refused > 0 {
 		failChecker(t, holders, 1<<17, "the node held %d keys, and refused %d new ones", holders, refused)
 	}
 	w.Run(2 * time.Minute)
 	for _, n := range w.Nodes {
-		if s := n.Core.Stats(); s.Lots < invented || s.Holders > len(spent) {
-			t.Errorf("after the flood, %s has %d counts and holds %d keys", n.Name, s.Lots, s.Holders)
+		if s := n.Core.Stats(); s.Shards < invented || s.RemoteKeys > len(spent) {
+			t.Errorf("after the flood, %s has %d counts and holds %d keys", n.Name, s.Shards, s.RemoteKeys)
 		}
 	}
 	for _, c := range spent {
@@ -58,7 +58,7 @@ func TestTheOnlyBorrowerOfABusyKeySeldomWaitsForADistantOwner(t *testing.T) {
 	w.Delay = func(_, _ *Node) time.Duration { return 100 * time.Millisecond }
 	w.startAll()
 	c, at := w.client(perMinute(100)), w.Nodes[0]
-	if at.Core.HomeOf(c.req.ID) == at.Name {
+	if at.Core.OwnerOf(c.req.ID) == at.Name {
 		at = w.Nodes[1]
 	}
 	for range 90 {

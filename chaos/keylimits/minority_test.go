@@ -16,7 +16,7 @@ func perMonth(n int64) count.Rule { return count.Rule{Limit: n, Period: month} }
 func monthlyRules() map[string]count.Rule {
 	return map[string]count.Rule{
 		"window":   perMonth(100),
-		"calendar": {Limit: 100, Period: month, Left: 4 * 24 * time.Hour},
+		"calendar": {Limit: 100, Period: month, WindowLeft: 4 * 24 * time.Hour},
 		"sliding":  {Kind: count.Sliding, Limit: 100, Period: month},
 		"bucket":   {Kind: count.Bucket, Limit: 100, Burst: 100, Period: month},
 	}

@@ -109,7 +109,7 @@ func TestRuleWindowByCalendar_CopiesThatWaitedForAPausedNodeDoNotCountInTheNextM
 	w := NewWorld(1, 3)
 	w.Slots = 64
 	w.startAll()
-	keys := w.clients(20, count.Rule{Limit: 20, Period: month, Left: 6 * second})
+	keys := w.clients(20, count.Rule{Limit: 20, Period: month, WindowLeft: 6 * second})
 	w.Nodes[0].Pause(8 * second)
 	for _, c := range keys {
 		c.callTwice(w.Nodes[1])
@@ -117,7 +117,7 @@ func TestRuleWindowByCalendar_CopiesThatWaitedForAPausedNodeDoNotCountInTheNextM
 	w.Run(10 * second)
 	for _, c := range keys {
 		c.want(t, 2, 0)
-		c.req.Rule.Left = month - 4*second
+		c.req.Rule.WindowLeft = month - 4*second
 		if used := c.used(w.Nodes[1]); used != 0 {
 			failChecker(t, used, 1, "the new month begins with %d used", used)
 		}

@@ -13,7 +13,7 @@ func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanTheOwnerExpectsAddsNothing(t
 	t.Parallel()
 	w := apart(3)
 	owner, holder := w.Nodes[0], w.Nodes[1]
-	owner.Core.Tune(replication.Tuning{Lots: w.Tuning.Lots, Wait: second})
+	owner.Core.Tune(replication.Tuning{MaxShards: w.Tuning.MaxShards, Wait: second})
 	c := w.clientOf(owner, perHour(lent))
 	for range 200 {
 		c.call(holder)

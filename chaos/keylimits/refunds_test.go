@@ -22,7 +22,7 @@ func (c *client) callAndRefund(n *Node) {
 // ownerAndOther returns the key's owner and one other node.
 func (c *client) ownerAndOther() (owner, other *Node) {
 	for _, n := range c.w.Nodes {
-		if n.Name == n.Core.HomeOf(c.req.ID) {
+		if n.Name == n.Core.OwnerOf(c.req.ID) {
 			owner = n
 		} else {
 			other = n
@@ -50,8 +50,8 @@ func TestRequestsThatAnotherLimitRefusesLeaveASlidingWindowSmallAndWhole(t *test
 			c.callAndRefund(owner)
 			w.Run(second / 4)
 		}
-		if s := owner.Core.Stats(); s.Lots+s.StrictLots > 80 || c.refused > 0 {
-			t.Errorf("%+v: one key has %d counter shards, and was refused %d times", rule, s.Lots+s.StrictLots, c.refused)
+		if s := owner.Core.Stats(); s.Shards+s.StrictShards > 80 || c.refused > 0 {
+			t.Errorf("%+v: one key has %d counter shards, and was refused %d times", rule, s.Shards+s.StrictShards, c.refused)
 			continue
 		}
 		useUp(t, w, []*client{c})

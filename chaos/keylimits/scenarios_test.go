@@ -113,7 +113,7 @@ func TestRuleCarryDebt_CostsThatComeAfterwardsAreTakenFromLaterWindows(t *testin
 func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 3)
-	w.Tuning.Lots = 2000
+	w.Tuning.MaxShards = 2000
 	w.startAll()
 	spent := w.clients(100, perHour(10))
 	for _, c := range spent {
@@ -131,8 +131,8 @@ func TestRuleKeepSpent_AFloodOfInventedKeysFreesNoSpentKey(t *testing.T) {
 		c.spread(1, second)
 	}
 	w.Run(2 * second)
-	if s := w.Nodes[0].Core.Stats(); s.Lots > 2000 || s.Evicted == 0 {
-		t.Errorf("the table has %d counter shards, and evicted %d", s.Lots, s.Evicted)
+	if s := w.Nodes[0].Core.Stats(); s.Shards > 2000 || s.Evicted == 0 {
+		t.Errorf("the table has %d counter shards, and evicted %d", s.Shards, s.Evicted)
 	}
 	useUp(t, w, spent)
 }

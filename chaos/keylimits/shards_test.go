@@ -19,7 +19,7 @@ func (w *World) shards(keys []*client) (mean float64, most int) {
 	for _, n := range w.Nodes {
 		for slot := range w.Slots {
 			for _, s := range n.Export(slot) {
-				if n.Core.HomeOf(s.ID) == n.Name {
+				if n.Core.OwnerOf(s.ID) == n.Name {
 					of[s.ID]++
 				}
 			}
@@ -204,7 +204,7 @@ func monthOfDeploys(t *testing.T, nodes, days, crashEvery int) {
 	for name, keys := range map[string][]*client{"daily": daily, "active": active, "strict": strict} {
 		mean, most := w.shards(keys)
 		t.Logf("%s keys: %.2f shards, at most %d", name, mean, most)
-		if bound := 2 + 2*(days/crashEvery); most > bound || most >= wire.MaxVoteLots {
+		if bound := 2 + 2*(days/crashEvery); most > bound || most >= wire.MaxVoteShards {
 			t.Errorf("one of the %s keys has %d shards, want %d at most", name, most, bound)
 		}
 	}

@@ -123,7 +123,7 @@ func TestAStrictKeyWithAShortPeriodIsServedAtOnce(t *testing.T) {
 func TestAFullStrictTableGoesOnServingItsKeys(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 3)
-	w.Tuning.Lots = 50
+	w.Tuning.MaxShards = 50
 	w.startAll()
 	known := w.clients(10, strictly(perHour(20)))
 	for _, c := range known {

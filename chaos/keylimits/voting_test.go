@@ -117,19 +117,19 @@ func TestRuleOutlivePeriod_ACalendarWindowResumesOnlyAfterItsEnd(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
 	const window = 200 * second
-	keys := spendWithoutThird(t, w, count.Rule{Strict: true, Limit: 5, Period: window, Left: window})
+	keys := spendWithoutThird(t, w, count.Rule{Strict: true, Limit: 5, Period: window, WindowLeft: window})
 	ends := keys[0].times[0] + window
 	loseFirstTwo(w)
 	for w.Now < ends-5*second {
 		for _, c := range keys {
-			c.req.Rule.Left = ends - w.Now
+			c.req.Rule.WindowLeft = ends - w.Now
 		}
 		callEach(w, keys, 2, 1)
 	}
 	exactly(t, keys, 5)
 	w.Run(10 * second)
 	for _, c := range keys {
-		c.req.Rule.Left = ends + window - w.Now
+		c.req.Rule.WindowLeft = ends + window - w.Now
 	}
 	callEach(w, keys, 2, 7)
 	exactly(t, keys, 10)
@@ -267,14 +267,14 @@ func TestANodeWithoutSpaceForTheCountsWaitsUntilTheyExpire(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
 	keys := spendWithoutThird(t, w, strictMonth(5))
-	w.Tuning.Lots = 3
+	w.Tuning.MaxShards = 3
 	w.Nodes[1].Start()
 	w.connect()
 	w.Run(2 * second)
 	w.isolate(0)
 	w.Run(80 * second)
-	var v replication.Voter
-	w.Nodes[1].With(func(core *replication.Core, now int64) { v = core.Voter(now) })
+	var v replication.VoterStatus
+	w.Nodes[1].With(func(core *replication.Core, now int64) { v = core.VoterStatus(now) })
 	if !v.Blocked || !v.TableFull {
 		t.Errorf("got %+v", v)
 	}

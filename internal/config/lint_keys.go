@@ -93,7 +93,7 @@ func (d *linter) keyLimitsAtFrontends() {
 		}
 		return
 	}
-	if d.c.Cluster.DataDir == "" && d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" || a.Period > count.LastingPeriod }) {
+	if d.c.Cluster.DataDir == "" && d.c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" || a.Period > count.PersistentPeriod }) {
 		d.warnf("key_limits", "without cluster.data_dir, the counts of days and months start again from 0 if all nodes stop at once")
 	}
 	for i := range d.c.Envoy {

@@ -88,7 +88,7 @@ type outgoing struct {
 // NewCounter returns an empty Counter. It serves no requests from other nodes until Run is called.
 func NewCounter(cfg Config) *Counter {
 	c := &Counter{now: cfg.Now, send: cfg.Send, wake: make(chan struct{}, 1), waits: sync.Pool{New: newWait}}
-	c.core = replication.New(replication.Config{Name: cfg.Name, Life: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning}, cfg.Now(), cfg.Members)
+	c.core = replication.New(replication.Config{Name: cfg.Name, Incarnation: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning}, cfg.Now(), cfg.Members)
 	return c
 }
 

@@ -41,7 +41,7 @@ func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 		if charges[i].former != nil {
 			return c.decideWithFormer(ctx, charges, true)
 		}
-		c.core.Expect(charges[i].ID)
+		c.core.Prefetch(charges[i].ID)
 	}
 	now := c.now() // read before locking, so that it overlaps with the memory prefetch above
 	c.mu.Lock()
@@ -49,7 +49,7 @@ func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 	c.last = now
 	for i := range charges {
 		ch := &charges[i]
-		if !c.core.Spend(now, &ch.Request, &ch.Verdict) {
+		if !c.core.TakeFast(now, &ch.Request, &ch.Verdict) {
 			ok := c.takeLocked(ctx, now, charges, i)
 			c.unlock()
 			return ok
@@ -70,7 +70,7 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, charges []Charge, f
 			continue
 		}
 		var decided bool
-		c.longestLifetime = max(c.longestLifetime, ch.Rule.Lasts())
+		c.longestLifetime = max(c.longestLifetime, ch.Rule.Lifetime())
 		ch.Verdict, decided = c.core.Take(now, &ch.Request)
 		ch.paid, ch.pending = ch.OK, !decided
 		ok, waits = ok && (!decided || !ch.Refuses()), waits || !decided
@@ -187,7 +187,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 		ch := &charges[i]
 		if ch.pending {
 			if !completed {
-				c.core.Hurry(c.nowLocked(), ch.ID, &w.slots[i].Waiter)
+				c.core.Timeout(c.nowLocked(), ch.ID, &w.slots[i].Waiter)
 			}
 			ch.Verdict, ch.paid, ch.pending = w.slots[i].verdict, w.slots[i].verdict.OK && !probe, false
 		}
@@ -232,7 +232,7 @@ func (c *Counter) refundLocked(charges []Charge) {
 		case ch.pending:
 			ch.Verdict, ch.pending = replication.Unknown(), false
 		case ch.paid:
-			ch.Remaining = min(ch.Remaining+ch.Cost, ch.Rule.Most())
+			ch.Remaining = min(ch.Remaining+ch.Cost, ch.Rule.Capacity())
 			c.correctLocked(ch, 0)
 			ch.paid = false
 		}
@@ -258,7 +258,7 @@ func (c *Counter) ChargeCompleted(ch *Charge, units int64) {
 	by := ch.Request
 	by.Rule, by.Cost = ch.debtRule(), min(units, count.MaxLimit)
 	c.mu.Lock()
-	c.core.Correct(c.nowLocked(), &by, count.AnyLot)
+	c.core.Correct(c.nowLocked(), &by, count.AnyShard)
 	c.unlock()
 }
 

@@ -133,10 +133,10 @@ func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bo
 // secret, and returns the verdict in that case.
 func (ch *Charge) refusedByFormerCounts() (v replication.Verdict, refused bool) {
 	switch f := ch.former; {
-	case f == nil || ch.Rule.Sum || ch.Cost > ch.Rule.Most():
+	case f == nil || ch.Rule.Sum || ch.Cost > ch.Rule.Capacity():
 	case !f.known && ch.Rule.Strict:
 		return replication.Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
-	case max(ch.Cost, 1) > ch.Rule.Most()-f.used:
+	case max(ch.Cost, 1) > ch.Rule.Capacity()-f.used:
 		return replication.Verdict{Cause: wire.Spent, Reset: f.renews, Retry: ch.formerRetry()}, true
 	}
 	return v, false
@@ -172,7 +172,7 @@ func (ch *Charge) formerRetry() time.Duration {
 // former secrets, so the limit must not be lowered. For a calendar window, the limit only decides
 // how much counts in the current window, so the lowered limit is right.
 func (ch *Charge) debtRule() count.Rule {
-	if ch.Rule.Kind == count.Window && ch.Rule.Left == 0 {
+	if ch.Rule.Kind == count.Window && ch.Rule.WindowLeft == 0 {
 		return ch.Rule
 	}
 	return ch.loweredRule()
@@ -205,7 +205,7 @@ func (ch *Charge) appendReads(to []Charge) []Charge {
 		// Reading the count as a sum returns the exact amount, even if the owner is in a minority
 		// partition. The limit of 1 makes the key look exhausted, so a node far from the owner
 		// caches the response.
-		r = count.Rule{Sum: true, Limit: 1, Period: r.Period, Left: r.Left}
+		r = count.Rule{Sum: true, Limit: 1, Period: r.Period, WindowLeft: r.WindowLeft}
 	}
 	for _, id := range ch.former.ids {
 		to = append(to, Charge{Request: replication.Request{ID: id, Rule: r}, Entry: &ch.former.of.reader})
@@ -224,7 +224,7 @@ func (ch *Charge) applyReads(reads []Charge) (rest []Charge) {
 			f.known = false
 			continue
 		}
-		used, renews := read.Rule.Most()-read.Remaining, read.Reset
+		used, renews := read.Rule.Capacity()-read.Remaining, read.Reset
 		// In a minority partition, Remaining is reduced, but the time until the bucket is full is
 		// exact.
 		if r := &read.Rule; r.Kind == count.Bucket {

@@ -36,7 +36,7 @@ func (c *Counter) Inspect(ctx context.Context, charges []Charge) (all bool) {
 				}
 				done <- struct{}{}
 			}
-			if v, isOwner := core.Look(now, &ch.Request); isOwner {
+			if v, isOwner := core.Inspect(now, &ch.Request); isOwner {
 				waiters[i].Done(v)
 			} else {
 				core.Wait(now, &ch.Request, &waiters[i])
@@ -52,7 +52,7 @@ func (c *Counter) Inspect(ctx context.Context, charges []Charge) (all bool) {
 	c.With(func(core *replication.Core, now int64) {
 		expired = true
 		for i := range charges {
-			core.Hurry(now, charges[i].ID, &waiters[i])
+			core.Timeout(now, charges[i].ID, &waiters[i])
 		}
 	})
 	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Remaining < 0 })

@@ -43,7 +43,7 @@ func MergeCharges(charges []Charge, from int) []Charge {
 			*both = c
 		}
 		if both.Rule.Burst = burst; both.Rule.Estimated {
-			both.Cost = min(both.Cost, both.Rule.Most())
+			both.Cost = min(both.Cost, both.Rule.Capacity())
 		}
 	}
 	return kept

@@ -241,7 +241,7 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 func (e *Entry) byCalendar(r *count.Rule, p calendar.Period) {
 	now := e.env.Wall()
 	w := e.window(p, now)
-	r.Period, r.Left = w.next, w.end.Sub(now)
+	r.Period, r.WindowLeft = w.next, w.end.Sub(now)
 }
 
 func shortest(allowed *policy.Allowed) (shortestAmount policy.Amount) {

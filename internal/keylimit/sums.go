@@ -105,7 +105,7 @@ func (s *Sums) NewCharge(name []byte, limit int64, period, left time.Duration) (
 	ch.ID, ch.Entry = siphash.Hash(s.k0, s.k1, name)|1, &s.entry
 	// Shards belong to the same window if their expiry times differ by a small fraction of the
 	// period. For a period of a second, clock skew exceeds that fraction, so use at least a minute.
-	ch.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), Left: left}
+	ch.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), WindowLeft: left}
 	for i := range s.counted {
 		ch.addFormerID(s.former, s.counted[i].hash(name)|1)
 	}
@@ -160,9 +160,9 @@ func (s *Sums) subtract(by replication.Request, units int64) {
 	c := s.counter
 	by.Cost = -units
 	c.mu.Lock()
-	c.core.Correct(c.nowLocked(), &by, count.AnyLot)
+	c.core.Correct(c.nowLocked(), &by, count.AnyShard)
 	c.mu.Unlock() // does not wake the sender, so that this refund and the following Add share a packet
 }
 
 // Total returns the sum after an Add.
-func (ch *Charge) Total() int64 { return ch.Rule.Most() - ch.Remaining }
+func (ch *Charge) Total() int64 { return ch.Rule.Capacity() - ch.Remaining }

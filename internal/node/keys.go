@@ -67,7 +67,7 @@ func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits
 // roster apply only once the epoch is in force, because it may be abandoned until then. Call it
 // only on the main loop, or before the loop starts.
 func (n *Node) followKeys(t loop.Turn) {
-	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), replication.Tuning{Lots: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
+	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)

@@ -152,7 +152,7 @@ func (c Caller) Count(ctx context.Context) (hits int64, renews time.Duration, ok
 	for i := range claims {
 		hits = max(hits, claims[i].Total())
 	}
-	return hits, claims[0].Rule.Left - expiryGrace, true
+	return hits, claims[0].Rule.WindowLeft - expiryGrace, true
 }
 
 // Reset subtracts all hits from the caller's current windows, as a refund would. If the counts are

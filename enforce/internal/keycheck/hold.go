@@ -174,7 +174,7 @@ func (t *Hold) addCharges(it *item) {
 		// Cap the estimate at the limit. A larger estimate would never be admitted, although the
 		// actual cost may fit.
 		c := &t.charges[i]
-		c.Cost = min(c.Cost+min(it.cost.OutputMargin, c.Rule.Most()/marginDivisor), c.Rule.Most())
+		c.Cost = min(c.Cost+min(it.cost.OutputMargin, c.Rule.Capacity()/marginDivisor), c.Rule.Capacity())
 		c.Rule.Estimated = true
 	}
 	if it.outgoing {
@@ -307,7 +307,7 @@ func (t *Hold) correct(budget string, cost func(*keylimit.Charge) int64) {
 		if c := &t.charges[i]; c.Entry.CostOf == budget && c.OK {
 			before := c.Cost
 			t.Correct(c, cost(c))
-			c.Remaining = min(max(c.Remaining+before-c.Cost, 0), c.Rule.Most())
+			c.Remaining = min(max(c.Remaining+before-c.Cost, 0), c.Rule.Capacity())
 		}
 	}
 }

@@ -23,23 +23,23 @@ func someRule(t *rapid.T) Rule {
 	}
 }
 
-func TestAKeyPassesAtTheTimeItIsToldAndNotBefore(t *testing.T) {
+func TestKeyIsAdmittedAtTheReportedTimeAndNotBefore(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c, r, now := New(100, true, rand.Uint64), someRule(t), second
 		for range 40 {
 			now += rapid.Int64Range(0, int64(r.Period)/8).Draw(t, "pause")
-			n := rapid.Int64Range(1, r.Most()).Draw(t, "cost")
-			if wait := int64(open(c, now, r).Until(n)); wait > 0 {
-				if early := now + wait - 3; wait > 3 && open(c, early, r).Rest >= n {
+			n := rapid.Int64Range(1, r.Capacity()).Draw(t, "cost")
+			if wait := int64(open(c, now, r).WaitFor(n)); wait > 0 {
+				if early := now + wait - 3; wait > 3 && open(c, early, r).Remaining >= n {
 					t.Fatalf("%d passes before %v are over", n, time.Duration(wait))
 				}
 				now += wait
 			}
 			k := open(c, now, r)
-			if k.Rest < n {
-				t.Fatalf("%d does not pass when it was told: %d are left", n, k.Rest)
+			if k.Remaining < n {
+				t.Fatalf("%d does not pass when it was told: %d are left", n, k.Remaining)
 			}
-			k.Take(n, Terms{})
+			k.Take(n, TakeOptions{})
 		}
 	})
 }
@@ -50,8 +50,8 @@ func TestANewBucketGivesItsWholeBurstAtOnce(t *testing.T) {
 		{Kind: Bucket, Limit: 3, Burst: 1000, Period: time.Hour},
 	} {
 		c, passed := New(100, true, rand.Uint64), int64(0)
-		for k := open(c, second, r); k.Rest > 0; passed++ {
-			k.Take(1, Terms{})
+		for k := open(c, second, r); k.Remaining > 0; passed++ {
+			k.Take(1, TakeOptions{})
 		}
 		if passed != r.Burst {
 			t.Errorf("%+v: %d passed", r, passed)
@@ -67,41 +67,41 @@ func TestCopiesInAnyOrderAddUpToWhatAllNodesUsed(t *testing.T) {
 		var used int64
 		for range 20 {
 			c, n := rapid.SampledFrom(nodes).Draw(t, "node"), rapid.Int64Range(1, 50).Draw(t, "cost")
-			back := rapid.Int64Range(0, n).Draw(t, "back")
+			refund := rapid.Int64Range(0, n).Draw(t, "back")
 			k := open(c, second, r)
-			got, _ := k.Take(n, Terms{})
-			k.Return(got.Tag, back)
-			used += n - back
+			got, _ := k.Take(n, TakeOptions{})
+			k.Refund(got.Tag, refund)
+			used += n - refund
 			c.Changes(second, 10, func(l Copy) { copies = append(copies, l, l) })
 		}
 		for _, l := range rapid.Permutation(copies).Draw(t, "order") {
 			nodes[0].Merge(second, l, false)
 		}
-		if got := r.Limit - open(nodes[0], second, r).Rest; got != used {
+		if got := r.Limit - open(nodes[0], second, r).Remaining; got != used {
 			t.Fatalf("%d used, want %d", got, used)
 		}
 	})
 }
 
 func TestACalendarWindowEndsWithItsDayAndCarriesItsDebt(t *testing.T) {
-	c, r := New(100, true, rand.Uint64), Rule{Limit: 10, Period: 23 * time.Hour, Left: time.Minute}
+	c, r := New(100, true, rand.Uint64), Rule{Limit: 10, Period: 23 * time.Hour, WindowLeft: time.Minute}
 	k := open(c, second, r)
-	if k.Take(13, Terms{}); k.Reset() != time.Minute {
+	if k.Take(13, TakeOptions{}); k.Reset() != time.Minute {
 		t.Errorf("the day ends in %v", k.Reset())
 	}
-	r.Left = 23 * time.Hour
-	if k = open(c, 61*second, r); k.Rest != 7 || k.Reset() != r.Left {
-		t.Errorf("the next day has %d for %v", k.Rest, k.Reset())
+	r.WindowLeft = 23 * time.Hour
+	if k = open(c, 61*second, r); k.Remaining != 7 || k.Reset() != r.WindowLeft {
+		t.Errorf("the next day has %d for %v", k.Remaining, k.Reset())
 	}
 }
 
-func TestEstimatesThatAreGivenBackNeverFillALot(t *testing.T) {
+func TestRefundedEstimatesNeverOverflowAShard(t *testing.T) {
 	const estimate, cost = MaxLimit / 4, 1000
 	c, r := New(100, true, rand.Uint64), Rule{Limit: MaxLimit / 2, Period: time.Hour}
 	for i := range int64(100) {
-		got, _ := open(c, second, r).Take(estimate, Terms{Sole: true})
-		open(c, second, r).Return(got.Tag, estimate-cost)
-		if used := r.Limit - open(c, second, r).Rest; used != (i+1)*cost {
+		got, _ := open(c, second, r).Take(estimate, TakeOptions{Exclusive: true})
+		open(c, second, r).Refund(got.Tag, estimate-cost)
+		if used := r.Limit - open(c, second, r).Remaining; used != (i+1)*cost {
 			t.Fatalf("%d calls have used %d", i+1, used)
 		}
 	}

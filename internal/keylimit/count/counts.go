@@ -12,32 +12,32 @@ const bucketTag = 0
 
 // A lot whose tag has this bit holds what was given back from the lot without it. A lot never
 // shrinks, or an old copy would undo that.
-const backBit = 1
+const refundBit = 1
 
-// IsBack reports whether a lot holds what was given back. To miss one frees nothing.
-func IsBack(l *table.Lot) bool { return l.Tag&backBit != 0 }
+// IsRefund reports whether a lot holds what was given back. To miss one frees nothing.
+func IsRefund(l *table.Shard) bool { return l.Tag&refundBit != 0 }
 
-// GivenBack reports whether all of a lot has been given back. lots are those of its key.
-func GivenBack(lots []table.Lot, l *table.Lot) bool {
-	back := withTag(lots, l.Tag|backBit)
-	return back != nil && back.Used() >= l.Used()
+// FullyRefunded reports whether all of a lot has been given back. lots are those of its key.
+func FullyRefunded(shards []table.Shard, l *table.Shard) bool {
+	refund := withTag(shards, l.Tag|refundBit)
+	return refund != nil && refund.Used() >= l.Used()
 }
 
 // Copy is a lot on its way to another node or to disk.
 type Copy struct {
-	ID      uint64
-	Tag     uint32
-	Used    int64
-	Left    time.Duration // until its end; 0, from a node of v0.3.0, says that it has added the lot to another
-	Level   int64
-	Lasting bool
+	ID         uint64
+	Tag        uint32
+	Used       int64
+	TTL        time.Duration // until its end; 0, from a node of v0.3.0, says that it has added the lot to another
+	Level      int64
+	Persistent bool
 }
 
 // CopyOf returns the copy of a lot that has not ended.
-func CopyOf(now int64, l *table.Lot) Copy {
-	c := Copy{l.ID, l.Tag, l.Used(), time.Duration(l.End() - now), l.Level(), l.Is(table.Lasting)}
+func CopyOf(now int64, l *table.Shard) Copy {
+	c := Copy{l.ID, l.Tag, l.Used(), time.Duration(l.End() - now), l.Level(), l.Is(table.Persistent)}
 	if isBucket(l.Tag) {
-		c.Used, c.Left = 0, max(1, time.Duration(fullAt(l)-now))
+		c.Used, c.TTL = 0, max(1, time.Duration(fullAt(l)-now))
 	}
 	return c
 }
@@ -55,25 +55,25 @@ type Counts struct {
 }
 
 // New returns empty counts; see [table.New].
-func New(most int, evicts bool, random func() uint64) *Counts {
-	return &Counts{Table: table.New(most, evicts), random: random}
+func New(capacity int, evicts bool, random func() uint64) *Counts {
+	return &Counts{Table: table.New(capacity, evicts), random: random}
 }
 
 // Merge takes in a copy from elsewhere, and reports whether there was room. Each journey makes a
 // copy's end a little later, so a known lot keeps its own unless extend is set.
 func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
-	if from.Left == 0 {
+	if from.TTL == 0 {
 		c.removeFolded(from.ID, from.Tag)
 		return true
 	}
-	lots := c.Find(from.ID)
-	l := withTag(lots, from.Tag)
+	shards := c.Find(from.ID)
+	l := withTag(shards, from.Tag)
 	if l == nil {
-		if lots, l = c.open(now, from.ID, from.Tag, lots); l == nil {
+		if shards, l = c.open(now, from.ID, from.Tag, shards); l == nil {
 			return false
 		}
 	}
-	switch end := now + int64(from.Left); {
+	switch end := now + int64(from.TTL); {
 	case isBucket(from.Tag):
 		setFullAt(l, max(fullAt(l), end))
 	case extend || l.End() <= now:
@@ -81,17 +81,17 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 	}
 	if !isBucket(from.Tag) && from.Used > l.Used() {
 		l.SetUsed(from.Used)
-		l.Clear(table.Mine)
+		l.Clear(table.Writable)
 	}
-	if from.Lasting {
-		l.Set(table.Lasting)
+	if from.Persistent {
+		l.Set(table.Persistent)
 		c.horizon = max(c.horizon, l.End())
 	}
-	if hasMarker(lots, from.Tag) {
+	if hasMarker(shards, from.Tag) {
 		c.noteMarker(from.ID)
 	}
-	for i := range lots {
-		lots[i].SetLevel(max(lots[i].Level(), from.Level))
+	for i := range shards {
+		shards[i].SetLevel(max(shards[i].Level(), from.Level))
 	}
 	return true
 }
@@ -109,12 +109,12 @@ func (c *Counts) removeFolded(id uint64, tag uint32) {
 func (c *Counts) Changes(now int64, keys int, visit func(Copy)) (more bool) {
 	rest := max(0, len(c.dirty)-keys)
 	for _, id := range c.dirty[rest:] {
-		lots := c.Find(id)
-		for i := range lots {
-			if l := &lots[i]; l.Is(table.Dirty) && l.End() > now {
+		shards := c.Find(id)
+		for i := range shards {
+			if l := &shards[i]; l.Is(table.Dirty) && l.End() > now {
 				visit(CopyOf(now, l))
 			}
-			lots[i].Clear(table.Dirty)
+			shards[i].Clear(table.Dirty)
 		}
 	}
 	c.dirty = c.dirty[:rest]
@@ -127,46 +127,46 @@ func (c *Counts) Horizon() int64 { return c.horizon }
 // Changed reports whether Changes has something to visit.
 func (c *Counts) Changed() bool { return len(c.dirty) > 0 }
 
-// Waiting returns about how many keys that is.
-func (c *Counts) Waiting() int { return len(c.dirty) }
+// DirtyKeys returns about how many keys that is.
+func (c *Counts) DirtyKeys() int { return len(c.dirty) }
 
 // open returns an empty lot for a key, and all its lots. It reuses one that has ended.
-func (c *Counts) open(now int64, id uint64, tag uint32, lots []table.Lot) ([]table.Lot, *table.Lot) {
-	for i := range lots {
-		if lots[i].End() <= now {
-			lots[i] = table.Lot{ID: id, Tag: tag}
-			return lots, &lots[i]
+func (c *Counts) open(now int64, id uint64, tag uint32, shards []table.Shard) ([]table.Shard, *table.Shard) {
+	for i := range shards {
+		if shards[i].End() <= now {
+			shards[i] = table.Shard{ID: id, Tag: tag}
+			return shards, &shards[i]
 		}
 	}
 	more := c.Insert(now, id, tag)
 	if more == nil {
-		return lots, nil
+		return shards, nil
 	}
 	return more, &more[len(more)-1]
 }
 
 func (c *Counts) newTag() uint32 {
-	tag := max(2, uint32(c.random())&^backBit)
+	tag := max(2, uint32(c.random())&^refundBit)
 	if c.series != 0 {
 		tag = tag&^seriesBits | c.series
 	}
 	return tag
 }
 
-func (c *Counts) touch(l *table.Lot) {
+func (c *Counts) touch(l *table.Shard) {
 	if !l.Is(table.Dirty) {
 		c.dirty = append(c.dirty, l.ID)
-		if l.Is(table.Lasting) {
+		if l.Is(table.Persistent) {
 			c.horizon = max(c.horizon, l.End())
 		}
 	}
-	l.Set(table.Dirty | table.Mine)
+	l.Set(table.Dirty | table.Writable)
 }
 
-func withTag(lots []table.Lot, tag uint32) *table.Lot {
-	for i := range lots {
-		if lots[i].Tag == tag {
-			return &lots[i]
+func withTag(shards []table.Shard, tag uint32) *table.Shard {
+	for i := range shards {
+		if shards[i].Tag == tag {
+			return &shards[i]
 		}
 	}
 	return nil
@@ -174,9 +174,9 @@ func withTag(lots []table.Lot, tag uint32) *table.Lot {
 
 func isBucket(tag uint32) bool { return tag == bucketTag || tag == bucketMarkerTag }
 
-func fullAt(l *table.Lot) int64 { return l.End() - l.Used() }
+func fullAt(l *table.Shard) int64 { return l.End() - l.Used() }
 
-func setFullAt(l *table.Lot, at int64) {
+func setFullAt(l *table.Shard, at int64) {
 	l.SetEnd(at)
 	l.SetUsed(l.End() - at)
 }

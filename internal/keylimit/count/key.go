@@ -9,35 +9,35 @@ import (
 
 // Key is one key under one rule at one instant. It is valid until the counts change otherwise.
 type Key struct {
-	// Rest is what may still be taken. It is negative in debt.
-	Rest int64
+	// Remaining is what may still be taken. It is negative in debt.
+	Remaining int64
 
 	counts *Counts
 	rule   *Rule
-	lots   []table.Lot
+	shards []table.Shard
 	id     uint64
 	now    int64
 	ended  int64 // lots that end by then do not count; see endedBy
 	first  int64 // the earliest end of a lot that counts, or 0
 	last   int64 // the latest
 
-	fullRest  int64 // Rest, as it is without Restrict
-	some, all int   // of Restrict, or 0
+	unrestricted int64 // Rest, as it is without Restrict
+	some, all    int   // of Restrict, or 0
 }
 
 // Open sets k to the standing of a key.
 func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
-	k.counts, k.rule, k.id, k.now, k.lots = c, r, id, now, c.Find(id)
+	k.counts, k.rule, k.id, k.now, k.shards = c, r, id, now, c.Find(id)
 	k.ended, k.some, k.all = now, 0, 0
 	//mutant:window-by-calendar set false
-	if r.Left > 0 {
+	if r.WindowLeft > 0 {
 		k.ended = r.endedBy(now)
 	}
 	k.add()
 }
 
-// lateMost is the longest delay of a message that endedBy makes up for.
-const lateMost = 10 * time.Minute
+// maxMessageDelay is the longest delay of a message that endedBy makes up for.
+const maxMessageDelay = 10 * time.Minute
 
 // endedBy returns the instant up to which the end of a lot shows that it belongs to an earlier day or month.
 //
@@ -46,35 +46,35 @@ const lateMost = 10 * time.Minute
 // to come, a lot that is about to end is therefore from the window before (rule "window-by-calendar").
 // An eighth of the period covers the different lengths of days and months.
 func (r *Rule) endedBy(now int64) int64 {
-	return now + int64(min(max(0, r.Left-r.Period+r.Period/8), lateMost))
+	return now + int64(min(max(0, r.WindowLeft-r.Period+r.Period/8), maxMessageDelay))
 }
 
 func (k *Key) add() {
 	k.sum()
-	if k.fullRest = k.Rest; k.restricted() {
+	if k.unrestricted = k.Remaining; k.restricted() {
 		k.restrict()
 	}
 }
 
 // sum sums up the lots.
 func (k *Key) sum() {
-	k.Rest, k.first, k.last = k.rule.Most(), 0, 0
+	k.Remaining, k.first, k.last = k.rule.Capacity(), 0, 0
 	if k.rule.Kind == Bucket {
-		if l := withTag(k.lots, bucketTag); l != nil && fullAt(l) > k.now {
+		if l := withTag(k.shards, bucketTag); l != nil && fullAt(l) > k.now {
 			k.first, k.last = fullAt(l), fullAt(l)
-			k.Rest -= k.rule.earned(k.last-k.now-1) + 1 // a part of a unit is missing as a whole one
+			k.Remaining -= k.rule.earned(k.last-k.now-1) + 1 // a part of a unit is missing as a whole one
 		}
 		return
 	}
-	for i := range k.lots {
-		switch l, end := &k.lots[i], k.lots[i].End(); {
+	for i := range k.shards {
+		switch l, end := &k.shards[i], k.shards[i].End(); {
 		case end <= k.ended:
-		case IsBack(l):
-			if from := withTag(k.lots, l.Tag&^backBit); from != nil && from.End() > k.ended {
-				k.Rest += min(l.Used(), from.Used())
+		case IsRefund(l):
+			if from := withTag(k.shards, l.Tag&^refundBit); from != nil && from.End() > k.ended {
+				k.Remaining += min(l.Used(), from.Used())
 			}
 		default:
-			k.Rest -= l.Used()
+			k.Remaining -= l.Used()
 			if k.last = max(k.last, end); k.first == 0 || end < k.first {
 				k.first = end
 			}
@@ -83,9 +83,9 @@ func (k *Key) sum() {
 }
 
 // net returns a lot's amount less what was given back.
-func (k *Key) net(l *table.Lot) int64 {
-	if back := withTag(k.lots, l.Tag|backBit); back != nil && back.End() > k.now {
-		return max(0, l.Used()-back.Used())
+func (k *Key) net(l *table.Shard) int64 {
+	if refund := withTag(k.shards, l.Tag|refundBit); refund != nil && refund.End() > k.now {
+		return max(0, l.Used()-refund.Used())
 	}
 	return l.Used()
 }
@@ -99,10 +99,10 @@ func (k *Key) Reset() time.Duration {
 	return time.Duration(max(0, k.last-k.now))
 }
 
-// Until returns how long it takes until n units can be taken, if nothing is taken meanwhile. If only
+// WaitFor returns how long it takes until n units can be taken, if nothing is taken meanwhile. If only
 // Restrict keeps them back, that is at most MinorityRetry.
-func (k *Key) Until(n int64) time.Duration {
-	if n = min(n, k.rule.Most()); n <= k.Rest {
+func (k *Key) WaitFor(n int64) time.Duration {
+	if n = min(n, k.rule.Capacity()); n <= k.Remaining {
 		return 0
 	}
 	if k.restricted() {
@@ -112,18 +112,18 @@ func (k *Key) Until(n int64) time.Duration {
 }
 
 func (k *Key) untilRenewed(n int64) time.Duration {
-	if n <= k.fullRest {
+	if n <= k.unrestricted {
 		return 0
 	}
 	if k.rule.Kind == Bucket {
 		return time.Duration(max(1, k.last-k.now-k.rule.timeFor(k.rule.Burst-n)))
 	}
 	at := k.ended
-	for rest := k.fullRest; rest < n && at < k.last; {
+	for rest := k.unrestricted; rest < n && at < k.last; {
 		next, freed := int64(math.MaxInt64), int64(0)
-		for i := range k.lots {
-			l := &k.lots[i]
-			if end := l.End(); end > at && end <= next && !IsBack(l) {
+		for i := range k.shards {
+			l := &k.shards[i]
+			if end := l.End(); end > at && end <= next && !IsRefund(l) {
 				if end < next {
 					next, freed = end, 0
 				}
@@ -138,20 +138,20 @@ func (k *Key) untilRenewed(n int64) time.Duration {
 // sameWindow is by how much the ends of two lots may differ, as a part of the period and at most,
 // for the lots to belong to one window. Copies and clocks make them differ.
 const (
-	sameWindowPart = 8
-	sameWindowMost = int64(time.Minute)
+	sameWindowDivisor = 8
+	sameWindowMax     = int64(time.Minute)
 )
 
 func (k *Key) near(a, b int64) bool { return k.rule.near(a, b) }
 
 func (r *Rule) near(a, b int64) bool {
-	return max(a-b, b-a) <= min(int64(r.Period)/sameWindowPart, sameWindowMost)
+	return max(a-b, b-a) <= min(int64(r.Period)/sameWindowDivisor, sameWindowMax)
 }
 
 // windowEnd returns the end of the window in which a request now would count.
 func (k *Key) windowEnd() int64 {
-	switch byCalendar := k.now + int64(k.rule.Left); {
-	case k.rule.Left > 0 && (k.first == 0 || !k.near(k.first, byCalendar)):
+	switch byCalendar := k.now + int64(k.rule.WindowLeft); {
+	case k.rule.WindowLeft > 0 && (k.first == 0 || !k.near(k.first, byCalendar)):
 		return byCalendar
 	case k.first == 0:
 		return k.now + int64(k.rule.Period)

@@ -21,8 +21,8 @@ import (
 // once it is with at least half of the members again.
 const (
 	// markerFlip turns the tag of a shard into that of its marker, and back.
-	markerFlip      = 1<<31 | backBit
-	bucketMarkerTag = bucketTag | backBit
+	markerFlip      = 1<<31 | refundBit
+	bucketMarkerTag = bucketTag | refundBit
 )
 
 // MinorityRetry is the longest wait that is told for units which a key has, but which a minority may
@@ -42,23 +42,23 @@ func (k *Key) restricted() bool { return k.all > 0 }
 
 func (k *Key) restrict() {
 	if k.rule.Kind == Bucket {
-		k.Rest = min(k.fullRest, k.minorityBucketRest())
+		k.Remaining = min(k.unrestricted, k.minorityBucketRemaining())
 		return
 	}
 	var spent int64
-	for i := range k.lots {
-		if l := &k.lots[i]; !IsBack(l) && l.End() > k.ended {
+	for i := range k.shards {
+		if l := &k.shards[i]; !IsRefund(l) && l.End() > k.ended {
 			if marker := k.markerOf(l.Tag); marker != nil {
 				spent += max(0, k.net(l)-marker.Used())
 			}
 		}
 	}
-	left := max(0, k.fullRest+spent)
-	k.Rest = min(k.fullRest, max(1, left*int64(k.some)/int64(k.all))-spent)
+	left := max(0, k.unrestricted+spent)
+	k.Remaining = min(k.unrestricted, max(1, left*int64(k.some)/int64(k.all))-spent)
 }
 
-func (k *Key) markerOf(shard uint32) *table.Lot {
-	if l := withTag(k.lots, shard^markerFlip); l != nil && l.End() > k.now {
+func (k *Key) markerOf(shard uint32) *table.Shard {
+	if l := withTag(k.shards, shard^markerFlip); l != nil && l.End() > k.now {
 		return l
 	}
 	return nil
@@ -77,9 +77,9 @@ func (k *Key) mark(shard uint32, net, end int64) {
 	}
 }
 
-func (k *Key) openMarker(tag uint32, end int64) *table.Lot {
+func (k *Key) openMarker(tag uint32, end int64) *table.Shard {
 	k.counts.noteMarker(k.id)
-	if l := withTag(k.lots, tag); l != nil {
+	if l := withTag(k.shards, tag); l != nil {
 		return l
 	}
 	return k.open(tag, end)
@@ -89,14 +89,14 @@ func (k *Key) openMarker(tag uint32, end int64) *table.Lot {
 // own bucket is full, so it begins with the fraction of what that one holds.
 func (k *Key) minorityFullAt() int64 {
 	at := max(k.last, k.now)
-	if l := withTag(k.lots, bucketMarkerTag); l != nil {
+	if l := withTag(k.shards, bucketMarkerTag); l != nil {
 		at = max(at, fullAt(l))
 	}
 	return at
 }
 
-// minorityBucketRest is at least one unit if the bucket is full, however small the fraction is.
-func (k *Key) minorityBucketRest() int64 {
+// minorityBucketRemaining is at least one unit if the bucket is full, however small the fraction is.
+func (k *Key) minorityBucketRemaining() int64 {
 	some, all := int64(k.some), int64(k.all)
 	burst, ns := k.rule.Burst*some, k.minorityFullAt()-k.now
 	if ns == 0 {
@@ -111,13 +111,13 @@ func (k *Key) chargeMinority(n int64) {
 	if !k.restricted() {
 		return
 	}
-	span := wide.MulDiv(k.rule.timeFor(max(n, -n)), int64(k.all), int64(k.some), farthest)
+	span := wide.MulDiv(k.rule.timeFor(max(n, -n)), int64(k.all), int64(k.some), maxSpan)
 	if n < 0 {
 		span = -span
 	}
 	at := k.minorityFullAt() + span
 	if marker := k.openMarker(bucketMarkerTag, k.now); marker != nil {
-		setFullAt(marker, min(max(at, k.now), k.now+farthest))
+		setFullAt(marker, min(max(at, k.now), k.now+maxSpan))
 		k.counts.touch(marker)
 	}
 }
@@ -127,7 +127,7 @@ func (k *Key) minorityWait(n int64) time.Duration {
 	wait := int64(MinorityRetry)
 	switch spare := k.rule.Burst*int64(k.some) - n*int64(k.all); {
 	case k.rule.Kind == Bucket && (spare >= 0 || n == 1):
-		early := wide.MulDiv(max(0, spare), int64(k.rule.Period), k.rule.Limit*int64(k.some), farthest)
+		early := wide.MulDiv(max(0, spare), int64(k.rule.Period), k.rule.Limit*int64(k.some), maxSpan)
 		wait = min(wait, max(1, k.minorityFullAt()-k.now-early))
 	case k.rule.Kind != Bucket && k.first != 0:
 		wait = min(wait, k.first-k.now)
@@ -136,8 +136,8 @@ func (k *Key) minorityWait(n int64) time.Duration {
 }
 
 // hasMarker reports whether a key's lots show that the one with this tag is a marker, or has one.
-func hasMarker(lots []table.Lot, tag uint32) bool {
-	return tag == bucketMarkerTag || len(lots) > 1 && withTag(lots, tag^markerFlip) != nil
+func hasMarker(shards []table.Shard, tag uint32) bool {
+	return tag == bucketMarkerTag || len(shards) > 1 && withTag(shards, tag^markerFlip) != nil
 }
 
 func (c *Counts) noteMarker(id uint64) {
@@ -156,11 +156,11 @@ func (c *Counts) DeleteMarkers(slots int) {
 }
 
 func (c *Counts) deleteMarkersOf(slot int) {
-	var markers []table.Lot
-	for lots := c.Next(slot, table.First(slot)); lots != nil; lots = c.After(lots[0].ID) {
-		for i := range lots {
-			if IsBack(&lots[i]) && hasMarker(lots, lots[i].Tag) {
-				markers = append(markers, lots[i])
+	var markers []table.Shard
+	for shards := c.Next(slot, table.First(slot)); shards != nil; shards = c.After(shards[0].ID) {
+		for i := range shards {
+			if IsRefund(&shards[i]) && hasMarker(shards, shards[i].Tag) {
+				markers = append(markers, shards[i])
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func TestAMinorityGetsExactlyItsFractionWhateverItsRestarts(t *testing.T) {
 		some, used := rapid.IntRange(1, (all-1)/2).Draw(t, "live"), rapid.Int64Range(0, limit).Draw(t, "used")
 		c, now := New(1000, true, rand.Uint64), second
 		if used > 0 {
-			open(c, now, r).Take(used, Terms{})
+			open(c, now, r).Take(used, TakeOptions{})
 		}
 		var passed int64
 		for ; ; passed++ {
@@ -37,32 +37,32 @@ func TestAMinorityGetsExactlyItsFractionWhateverItsRestarts(t *testing.T) {
 				c = reloaded(t, c, now)
 			}
 			k := open(c, now, r)
-			if k.Restrict(some, all); k.Rest < 1 {
-				if short := k.Until(1) <= MinorityRetry; short != (used+passed < limit) {
-					t.Fatalf("after %d and %d of %d, the wait is %v", used, passed, limit, k.Until(1))
+			if k.Restrict(some, all); k.Remaining < 1 {
+				if short := k.WaitFor(1) <= MinorityRetry; short != (used+passed < limit) {
+					t.Fatalf("after %d and %d of %d, the wait is %v", used, passed, limit, k.WaitFor(1))
 				}
 				break
 			}
-			k.Take(1, Terms{})
+			k.Take(1, TakeOptions{})
 		}
 		want := (limit - used) * int64(some) / int64(all)
 		if used < limit && (r.Kind != Bucket || used == 0) {
 			want = max(1, want)
 		}
-		if rest := open(c, now, r).Rest; passed != want || rest != limit-used-passed {
+		if rest := open(c, now, r).Remaining; passed != want || rest != limit-used-passed {
 			t.Fatalf("%d passed, want %d; the whole cluster has %d left", passed, want, rest)
 		}
 
 		c = reloaded(t, c, now)
 		c.DeleteMarkers(table.Slots)
 		k := open(c, now, r)
-		if k.Restrict(some, all); k.Rest < (limit-used-passed)*int64(some)/int64(all) || open(c, now, r).Rest != limit-used-passed {
-			t.Fatalf("a later minority has %d of %d", k.Rest, open(c, now, r).Rest)
+		if k.Restrict(some, all); k.Remaining < (limit-used-passed)*int64(some)/int64(all) || open(c, now, r).Remaining != limit-used-passed {
+			t.Fatalf("a later minority has %d of %d", k.Remaining, open(c, now, r).Remaining)
 		}
 	})
 }
 
-func TestAFastBucketOfAMinorityTellsItsExactWait(t *testing.T) {
+func TestFastBucketOfAMinorityReportsItsExactWait(t *testing.T) {
 	c, r := New(100, true, rand.Uint64), Rule{Kind: Bucket, Limit: 100, Burst: 7, Period: time.Second}
 	restricted := func(now int64) *Key {
 		k := open(c, now, r)
@@ -71,12 +71,12 @@ func TestAFastBucketOfAMinorityTellsItsExactWait(t *testing.T) {
 	}
 	now, passed := second, 0
 	for ; now < 11*second; passed++ {
-		if wait := int64(restricted(now).Until(1)); wait > 0 {
-			if now += wait; restricted(now-3).Rest > 0 || restricted(now).Rest < 1 {
+		if wait := int64(restricted(now).WaitFor(1)); wait > 0 {
+			if now += wait; restricted(now-3).Remaining > 0 || restricted(now).Remaining < 1 {
 				t.Fatalf("request %d does not fit just after %v", passed, time.Duration(wait))
 			}
 		}
-		restricted(now).Take(1, Terms{})
+		restricted(now).Take(1, TakeOptions{})
 	}
 	if passed < 400 || passed > 404 {
 		t.Errorf("%d passed in 10 s, want 40 a second and the burst", passed)

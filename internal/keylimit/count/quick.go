@@ -2,20 +2,20 @@ package count
 
 import "github.com/subak-io/subak/internal/keylimit/table"
 
-// Quick is [Key.Open] and [Key.Take] for the usual key: a window with one lot, to which this node
+// TakeFast is [Key.Open] and [Key.Take] for the usual key: a window with one lot, to which this node
 // has the right and in which n more units fit. It returns that lot, or nil if the key is not such a
 // one and nothing was taken.
-func (c *Counts) Quick(now int64, id uint64, r *Rule, n int64) *table.Lot {
+func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n int64) *table.Shard {
 	if r.Kind != Window {
 		return nil
 	}
-	lots := c.Find(id)
-	if len(lots) != 1 {
+	shards := c.Find(id)
+	if len(shards) != 1 {
 		return nil
 	}
-	l := &lots[0]
+	l := &shards[0]
 	used, end := l.Used()+n, l.End()
-	if !l.Is(table.Mine) || IsBack(l) || end <= now || used > r.Most() || r.Left > 0 && !r.near(end, now+int64(r.Left)) {
+	if !l.Is(table.Writable) || IsRefund(l) || end <= now || used > r.Capacity() || r.WindowLeft > 0 && !r.near(end, now+int64(r.WindowLeft)) {
 		return nil
 	}
 	l.SetUsed(used)

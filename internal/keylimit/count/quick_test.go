@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestTheQuickWayCountsAsTheLongOne(t *testing.T) {
+func TestFastPathCountsLikeTheSlowPath(t *testing.T) {
 	taken := 0
 	rapid.Check(t, func(t *rapid.T) {
 		tag := func() uint64 { return 2 }
@@ -16,15 +16,15 @@ func TestTheQuickWayCountsAsTheLongOne(t *testing.T) {
 		byCalendar := rapid.Bool().Draw(t, "calendar")
 		for range 30 {
 			if now += rapid.Int64Range(0, int64(r.Period)/8).Draw(t, "pause"); byCalendar {
-				r.Left = r.Period - time.Duration(now)%r.Period
+				r.WindowLeft = r.Period - time.Duration(now)%r.Period
 			}
-			n := rapid.Int64Range(1, r.Most()).Draw(t, "cost")
+			n := rapid.Int64Range(1, r.Capacity()).Draw(t, "cost")
 			k := open(long, now, r)
-			got, _ := k.Take(n, Terms{})
-			if l := quick.Quick(now, 1, &r, n); l == nil {
-				open(quick, now, r).Take(n, Terms{})
-			} else if taken++; l.Tag != got.Tag || r.Limit-l.Used() != k.Rest || l.End()-now != int64(k.Reset()) {
-				t.Fatalf("the lot is %+v, with %d left for %v", l, k.Rest, k.Reset())
+			got, _ := k.Take(n, TakeOptions{})
+			if l := quick.TakeFast(now, 1, &r, n); l == nil {
+				open(quick, now, r).Take(n, TakeOptions{})
+			} else if taken++; l.Tag != got.Tag || r.Limit-l.Used() != k.Remaining || l.End()-now != int64(k.Reset()) {
+				t.Fatalf("the lot is %+v, with %d left for %v", l, k.Remaining, k.Reset())
 			}
 			if !slices.Equal(quick.Find(1), long.Find(1)) {
 				t.Fatalf("the lots are %v, want %v", quick.Find(1), long.Find(1))

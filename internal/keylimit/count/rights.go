@@ -4,15 +4,15 @@ import "github.com/subak-io/subak/internal/keylimit/table"
 
 // Copies of a counter shard merge to the higher amount, so increments are lost if two nodes make them
 // at the same time. Only the node with the right to a shard increments it (rule "own-lot"). The right is
-// the flag table.Mine. It is never saved or copied, so it ends with the process unless that passes it on.
+// the flag table.Writable. It is never saved or copied, so it ends with the process unless that passes it on.
 //
 // A right that is lost costs the key one more shard. To bound their number, an owner takes over a shard
 // without its right if a window has this many. It picks one at random, so that two owners rarely pick the same.
 const (
-	// shardsWhenSole applies while no other node seems to count the key.
-	shardsWhenSole = 4
-	// shardsMost applies in any case, such as when a node crashes again and again.
-	shardsMost = 32
+	// maxShardsExclusive applies while no other node seems to count the key.
+	maxShardsExclusive = 4
+	// maxShards applies in any case, such as when a node crashes again and again.
+	maxShards = 32
 )
 
 // A strict count needs no right while one chain of majorities has seen every increment. That ends when
@@ -22,8 +22,8 @@ const (
 // by some bits of their tags.
 const (
 	seriesBits = 0x7fff << 16
-	// shardsWhenStrict is the number of shards from which it takes one over after all. A vote has room for 30.
-	shardsWhenStrict = 12
+	// maxShardsStrict is the number of shards from which it takes one over after all. A vote has room for 30.
+	maxShardsStrict = 12
 )
 
 // Seal makes this node count in new shards from now on, in the lasting windows of strict limits.
@@ -41,22 +41,22 @@ func (c *Counts) SealIfAhead(shard Copy) {
 }
 
 // mayIncrement reports whether this node may increment a shard without taking it over.
-func (k *Key) mayIncrement(l *table.Lot, t Terms) bool {
-	if series := k.counts.series; series != 0 && k.rule.Kind == Window && l.Is(table.Lasting) {
+func (k *Key) mayIncrement(l *table.Shard, t TakeOptions) bool {
+	if series := k.counts.series; series != 0 && k.rule.Kind == Window && l.Is(table.Persistent) {
 		return l.Tag&seriesBits == series
 	}
 	//mutant:own-lot set true at 1
-	return l.Is(table.Mine) || k.rule.Strict && t.Sole
+	return l.Is(table.Writable) || k.rule.Strict && t.Exclusive
 }
 
 // writable returns a shard that this node may increment and whose end suits, or nil.
-func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
-	var others [shardsMost]*table.Lot
+func (k *Key) writable(t TakeOptions, suits func(end int64) bool) *table.Shard {
+	var others [maxShards]*table.Shard
 	n := 0
-	for i := range k.lots {
-		l := &k.lots[i]
+	for i := range k.shards {
+		l := &k.shards[i]
 		// Estimates that were given back can take a shard above MaxLimit, and then more might not fit.
-		if IsBack(l) || l.End() <= k.now || l.Used() > MaxLimit || !suits(l.End()) {
+		if IsRefund(l) || l.End() <= k.now || l.Used() > MaxLimit || !suits(l.End()) {
 			continue
 		}
 		if k.mayIncrement(l, t) {
@@ -67,7 +67,7 @@ func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
 			n++
 		}
 	}
-	if n == shardsMost || t.Sole && (n >= shardsWhenStrict || n >= shardsWhenSole && !k.rule.Strict) {
+	if n == maxShards || t.Exclusive && (n >= maxShardsStrict || n >= maxShardsExclusive && !k.rule.Strict) {
 		return others[k.counts.random()%uint64(n)]
 	}
 	return nil
@@ -76,22 +76,22 @@ func (k *Key) writable(t Terms, suits func(end int64) bool) *table.Lot {
 // GiveUpRights gives up this node's rights to the shards of one key, and calls visit with each of those
 // shards. With keepOne, the node keeps one right for each window, so that it can go on counting.
 // Shards of short periods are left out: they end before another one matters.
-func GiveUpRights(now int64, lots []table.Lot, keepOne bool, visit func(Copy)) {
-	owned := func(l *table.Lot) bool {
-		return l.Is(table.Mine) && l.Is(table.Lasting) && !IsBack(l) && l.Tag != bucketTag && l.End() > now
+func GiveUpRights(now int64, shards []table.Shard, keepOne bool, visit func(Copy)) {
+	owned := func(l *table.Shard) bool {
+		return l.Is(table.Writable) && l.Is(table.Persistent) && !IsRefund(l) && l.Tag != bucketTag && l.End() > now
 	}
-	for i := range lots {
-		l := &lots[i]
+	for i := range shards {
+		l := &shards[i]
 		if !owned(l) {
 			continue
 		}
 		spare := !keepOne
 		for j := 0; j < i && !spare; j++ {
-			spare = owned(&lots[j]) && max(lots[j].End()-l.End(), l.End()-lots[j].End()) <= sameWindowMost
+			spare = owned(&shards[j]) && max(shards[j].End()-l.End(), l.End()-shards[j].End()) <= sameWindowMax
 		}
 		if spare {
 			//mutant:pass-right/keeps drop
-			l.Clear(table.Mine)
+			l.Clear(table.Writable)
 			visit(CopyOf(now, l))
 		}
 	}
@@ -100,11 +100,11 @@ func GiveUpRights(now int64, lots []table.Lot, keepOne bool, visit func(Copy)) {
 // TakeRight merges a shard whose right another node has given up, and takes that right. It must not be
 // called twice for one such message.
 func (c *Counts) TakeRight(now int64, shard Copy) {
-	if shard.Left <= 0 || !c.Merge(now, shard, false) {
+	if shard.TTL <= 0 || !c.Merge(now, shard, false) {
 		return
 	}
 	// A higher amount here means that another node has taken the shard over.
 	if l := withTag(c.Find(shard.ID), shard.Tag); l.Used() == shard.Used {
-		l.Set(table.Mine)
+		l.Set(table.Writable)
 	}
 }

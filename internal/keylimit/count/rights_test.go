@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-func TestAFoldOfAnOlderNodeLosesNoCount(t *testing.T) {
+func TestShardFoldedByAnOlderReleaseLosesNoCount(t *testing.T) {
 	r := Rule{Limit: 100, Period: time.Hour}
 	for name, tt := range map[string]struct{ unsent, want int64 }{
 		"the older node has seen the whole shard": {0, 30},
 		"increments are still on their way":       {3, 38}, // too much, rather than too little
 	} {
 		c := New(100, true, rand.Uint64)
-		own, _ := open(c, second, r).Take(5, Terms{})
+		own, _ := open(c, second, r).Take(5, TakeOptions{})
 		c.Changes(second, 10, func(Copy) {})
 		if tt.unsent > 0 {
-			open(c, second, r).Take(tt.unsent, Terms{})
+			open(c, second, r).Take(tt.unsent, TakeOptions{})
 		}
-		c.Merge(second, Copy{ID: 1, Tag: 2, Used: 25 + 5, Left: time.Hour}, false)
+		c.Merge(second, Copy{ID: 1, Tag: 2, Used: 25 + 5, TTL: time.Hour}, false)
 		c.Merge(second, Copy{ID: 1, Tag: own.Tag}, false)
-		if used := r.Limit - open(c, second, r).Rest; used != tt.want {
+		if used := r.Limit - open(c, second, r).Remaining; used != tt.want {
 			t.Errorf("%s: %d are used, want %d", name, used, tt.want)
 		}
 	}
@@ -28,9 +28,9 @@ func TestAFoldOfAnOlderNodeLosesNoCount(t *testing.T) {
 
 func TestARightIsVoidIfAnotherNodeHasIncrementedItsShard(t *testing.T) {
 	c, r := New(100, true, rand.Uint64), Rule{Limit: 100, Period: time.Hour}
-	c.Merge(second, Copy{ID: 1, Tag: 2, Used: 9, Left: time.Hour}, false)
-	c.TakeRight(second, Copy{ID: 1, Tag: 2, Used: 5, Left: time.Hour})
-	if got, _ := open(c, second, r).Take(1, Terms{}); got.Tag == 2 {
+	c.Merge(second, Copy{ID: 1, Tag: 2, Used: 9, TTL: time.Hour}, false)
+	c.TakeRight(second, Copy{ID: 1, Tag: 2, Used: 5, TTL: time.Hour})
+	if got, _ := open(c, second, r).Take(1, TakeOptions{}); got.Tag == 2 {
 		t.Error("the node increments that shard too")
 	}
 }

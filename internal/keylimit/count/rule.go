@@ -37,10 +37,10 @@ type Rule struct {
 	// Estimated says that costs are corrected afterwards. Only the node that asks uses it, so it is not sent.
 	Estimated bool
 
-	Limit  int64         // units in a period, 1 to MaxLimit
-	Burst  int64         // of a Bucket, 1 to MaxLimit
-	Period time.Duration // up to MaxPeriod; under a calendar, the length of the next window
-	Left   time.Duration // under a calendar, the rest of the present window; else 0
+	Limit      int64         // units in a period, 1 to MaxLimit
+	Burst      int64         // of a Bucket, 1 to MaxLimit
+	Period     time.Duration // up to MaxPeriod; under a calendar, the length of the next window
+	WindowLeft time.Duration // under a calendar, the rest of the present window; else 0
 }
 
 const (
@@ -48,17 +48,17 @@ const (
 	MaxLimit = table.MaxUsed / 2
 	// MaxPeriod is a leap year.
 	MaxPeriod = 366 * 24 * time.Hour
-	// LastingPeriod is the shortest period whose counts are saved to disk.
-	LastingPeriod = time.Hour
+	// PersistentPeriod is the shortest period whose counts are saved to disk.
+	PersistentPeriod = time.Hour
 
-	// farthest bounds every span of time, so that sums of them fit.
-	farthest = int64(20 * MaxPeriod)
+	// maxSpan bounds every span of time, so that sums of them fit.
+	maxSpan = int64(20 * MaxPeriod)
 )
 
 // Valid reports whether the fields are within their bounds.
 func (r *Rule) Valid() bool {
 	return r.Kind < Kinds && r.Limit >= 1 && r.Limit <= MaxLimit && r.Period > 0 && r.Period <= MaxPeriod &&
-		r.Left >= 0 && r.Left <= MaxPeriod && r.Burst >= 0 && r.Burst <= MaxLimit &&
+		r.WindowLeft >= 0 && r.WindowLeft <= MaxPeriod && r.Burst >= 0 && r.Burst <= MaxLimit &&
 		(r.Kind != Bucket || r.Burst >= 1 && !r.Strict) && (!r.Sum || r.Kind == Window && !r.Strict)
 }
 
@@ -71,8 +71,8 @@ func (r Rule) Counted() Rule {
 	return r
 }
 
-// Most returns the largest amount that can be taken at once.
-func (r *Rule) Most() int64 {
+// Capacity returns the largest amount that can be taken at once.
+func (r *Rule) Capacity() int64 {
 	if r.Kind == Bucket {
 		return r.Burst
 	}
@@ -82,11 +82,11 @@ func (r *Rule) Most() int64 {
 	return r.Limit
 }
 
-// Lasts returns for how long a unit that is taken now can count, debts aside.
-func (r *Rule) Lasts() time.Duration {
+// Lifetime returns for how long a unit that is taken now can count, debts aside.
+func (r *Rule) Lifetime() time.Duration {
 	switch {
-	case r.Left > 0:
-		return r.Left
+	case r.WindowLeft > 0:
+		return r.WindowLeft
 	case r.Kind == Bucket:
 		return time.Duration(r.timeFor(r.Burst))
 	case r.Kind == Sliding:
@@ -95,8 +95,8 @@ func (r *Rule) Lasts() time.Duration {
 	return r.Period
 }
 
-// Below returns how far a key with that rest is below its limit. A Sum may be above it.
-func (r *Rule) Below(rest int64) int64 {
+// Headroom returns how far a key with that rest is below its limit. A Sum may be above it.
+func (r *Rule) Headroom(rest int64) int64 {
 	if r.Sum {
 		return rest - (MaxLimit - r.Limit)
 	}
@@ -104,10 +104,10 @@ func (r *Rule) Below(rest int64) int64 {
 }
 
 // HalfSpent reports whether a key with that rest has used more than half of its limit.
-func (r *Rule) HalfSpent(rest int64) bool { return r.Below(rest) < r.Below(r.Most())/2 }
+func (r *Rule) HalfSpent(rest int64) bool { return r.Headroom(rest) < r.Headroom(r.Capacity())/2 }
 
-// Part returns the rule with a fraction of its amounts, and at least one unit.
-func (r Rule) Part(some, all int) Rule {
+// Fraction returns the rule with a fraction of its amounts, and at least one unit.
+func (r Rule) Fraction(some, all int) Rule {
 	r.Limit = max(1, r.Limit*int64(some)/int64(all))
 	r.Burst = max(min(1, r.Burst), r.Burst*int64(some)/int64(all))
 	return r
@@ -115,7 +115,7 @@ func (r Rule) Part(some, all int) Rule {
 
 // timeFor returns the time in which a bucket earns n units. It rounds down, or a burst taken one by
 // one would come out a unit short.
-func (r *Rule) timeFor(n int64) int64 { return wide.MulDiv(n, int64(r.Period), r.Limit, farthest) }
+func (r *Rule) timeFor(n int64) int64 { return wide.MulDiv(n, int64(r.Period), r.Limit, maxSpan) }
 
 // earned returns the whole units that a bucket earns in ns.
 func (r *Rule) earned(ns int64) int64 {

@@ -6,13 +6,13 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// Terms say how units are taken.
-type Terms struct {
-	// Sole says that no other node counts this key, or that a majority will check the result. See
+// TakeOptions say how units are taken.
+type TakeOptions struct {
+	// Exclusive says that no other node counts this key, or that a majority will check the result. See
 	// rights.go for when a lot of another node may then be raised.
-	Sole bool
-	// Stay is how long the units must remain usable, for their way to the node that asked.
-	Stay time.Duration
+	Exclusive bool
+	// ValidFor is how long the units must remain usable, for their way to the node that asked.
+	ValidFor time.Duration
 }
 
 // Taken says where units were counted.
@@ -26,15 +26,15 @@ type Taken struct {
 const (
 	// A sliding window has about this many lots, and renews late by that part of its period. Up to
 	// this limit, each request has a lot of its own, unless refunds have left as many lots behind.
-	slidingLots = 24
+	slidingShards = 24
 	// The units of a sliding window stay usable for at least this part of its period.
-	slidingStay = 128
+	slidingValidityDivisor = 128
 	// A debt is carried into at most this many windows.
 	debtWindows = 24
 )
 
 // Take counts n units, also if they exceed Rest. It fails only if the table is full.
-func (k *Key) Take(n int64, t Terms) (got Taken, ok bool) {
+func (k *Key) Take(n int64, t TakeOptions) (got Taken, ok bool) {
 	switch k.rule.Kind {
 	case Bucket:
 		got, ok = k.takeBucket(n)
@@ -44,43 +44,43 @@ func (k *Key) Take(n int64, t Terms) (got Taken, ok bool) {
 		got, ok = k.takeWindow(n, t)
 	}
 	k.add()
-	level, rest := int64(table.MaxLevel), k.rule.Below(k.Rest)
+	level, rest := int64(table.MaxLevel), k.rule.Headroom(k.Remaining)
 	if k.restricted() { // a key that has used its part must not be evicted either
-		rest = min(k.fullRest, max(0, rest)*int64(k.all)/int64(k.some))
+		rest = min(k.unrestricted, max(0, rest)*int64(k.all)/int64(k.some))
 	}
-	if most := k.rule.Below(k.rule.Most()); rest > 0 {
-		level = (most - rest) * (table.MaxLevel + 1) / most
+	if capacity := k.rule.Headroom(k.rule.Capacity()); rest > 0 {
+		level = (capacity - rest) * (table.MaxLevel + 1) / capacity
 	}
-	for i := range k.lots {
-		k.lots[i].SetLevel(level)
+	for i := range k.shards {
+		k.shards[i].SetLevel(level)
 	}
 	return got, ok
 }
 
 func (k *Key) takeBucket(n int64) (Taken, bool) {
-	l := withTag(k.lots, bucketTag)
+	l := withTag(k.shards, bucketTag)
 	if l == nil {
 		if l = k.open(bucketTag, k.now); l == nil {
 			return Taken{}, false
 		}
 	}
-	setFullAt(l, min(max(k.last, k.now)+k.rule.timeFor(n), k.now+farthest))
+	setFullAt(l, min(max(k.last, k.now)+k.rule.timeFor(n), k.now+maxSpan))
 	k.counts.touch(l)
 	k.chargeMinority(n)
-	return Taken{Until: k.now + farthest}, true
+	return Taken{Until: k.now + maxSpan}, true
 }
 
-func (k *Key) takeSliding(n int64, t Terms) (Taken, bool) {
+func (k *Key) takeSliding(n int64, t TakeOptions) (Taken, bool) {
 	period := int64(k.rule.Period)
-	least := k.now + period + int64(t.Stay)
-	l := k.writable(t, func(end int64) bool { return end >= least })
+	minEnd := k.now + period + int64(t.ValidFor)
+	l := k.writable(t, func(end int64) bool { return end >= minEnd })
 	if l == nil {
-		end := least
-		if t.Stay > 0 {
-			end = max(end, k.now+period+period/slidingStay)
+		end := minEnd
+		if t.ValidFor > 0 {
+			end = max(end, k.now+period+period/slidingValidityDivisor)
 		}
-		if k.rule.Limit > slidingLots || len(k.lots) > slidingLots {
-			end += (least - k.now) / slidingLots
+		if k.rule.Limit > slidingShards || len(k.shards) > slidingShards {
+			end += (minEnd - k.now) / slidingShards
 		}
 		if l = k.open(k.counts.newTag(), end); l == nil {
 			return Taken{}, false
@@ -90,20 +90,20 @@ func (k *Key) takeSliding(n int64, t Terms) (Taken, bool) {
 }
 
 // takeWindow counts what fits in the present window, and the rest in the following ones.
-func (k *Key) takeWindow(n int64, t Terms) (Taken, bool) {
+func (k *Key) takeWindow(n int64, t TakeOptions) (Taken, bool) {
 	end := k.windowEnd()
-	fits := min(n, max(0, k.fullRest))
+	fits := min(n, max(0, k.unrestricted))
 	got, ok := k.takeIn(end, fits, t)
 	//mutant:carry-debt set 0
 	windows := debtWindows
-	if k.rule.Left > 0 {
+	if k.rule.WindowLeft > 0 {
 		windows = 1 // the length of the one after the next is not known here
 	}
 	for n -= fits; ok && n > 0 && windows > 0; windows-- {
 		end += int64(k.rule.Period)
 		fits = n
 		if windows > 1 {
-			fits = min(n, k.roomIn(end))
+			fits = min(n, k.remainingIn(end))
 		}
 		if fits > 0 {
 			k.takeIn(end, fits, t)
@@ -113,7 +113,7 @@ func (k *Key) takeWindow(n int64, t Terms) (Taken, bool) {
 	return got, ok
 }
 
-func (k *Key) takeIn(end, n int64, t Terms) (Taken, bool) {
+func (k *Key) takeIn(end, n int64, t TakeOptions) (Taken, bool) {
 	l := k.writable(t, func(e int64) bool { return e == end || k.near(e, end) })
 	if l == nil {
 		if l = k.open(k.counts.newTag(), end); l == nil {
@@ -123,27 +123,27 @@ func (k *Key) takeIn(end, n int64, t Terms) (Taken, bool) {
 	return k.spend(l, n, l.End()), true
 }
 
-func (k *Key) roomIn(end int64) int64 {
-	room := k.rule.Limit
-	for i := range k.lots {
-		if l := &k.lots[i]; !IsBack(l) && k.near(l.End(), end) {
-			room -= k.net(l)
+func (k *Key) remainingIn(end int64) int64 {
+	remaining := k.rule.Limit
+	for i := range k.shards {
+		if l := &k.shards[i]; !IsRefund(l) && k.near(l.End(), end) {
+			remaining -= k.net(l)
 		}
 	}
-	return max(0, room)
+	return max(0, remaining)
 }
 
-func (k *Key) open(tag uint32, end int64) (l *table.Lot) {
-	if k.lots, l = k.counts.open(k.now, k.id, tag, k.lots); l != nil {
+func (k *Key) open(tag uint32, end int64) (l *table.Shard) {
+	if k.shards, l = k.counts.open(k.now, k.id, tag, k.shards); l != nil {
 		l.SetEnd(end)
-		if k.rule.Period >= LastingPeriod {
-			l.Set(table.Lasting)
+		if k.rule.Period >= PersistentPeriod {
+			l.Set(table.Persistent)
 		}
 	}
 	return l
 }
 
-func (k *Key) spend(l *table.Lot, n, until int64) Taken {
+func (k *Key) spend(l *table.Shard, n, until int64) Taken {
 	got := k.raise(l, n, until)
 	if k.restricted() {
 		k.mark(l.Tag, got.Net-n, l.End())
@@ -151,50 +151,50 @@ func (k *Key) spend(l *table.Lot, n, until int64) Taken {
 	return got
 }
 
-func (k *Key) raise(l *table.Lot, n, until int64) Taken {
+func (k *Key) raise(l *table.Shard, n, until int64) Taken {
 	from := l.Used()
 	l.SetUsed(from + n)
 	k.counts.touch(l)
 	return Taken{Tag: l.Tag, From: from, Used: l.Used(), Net: k.net(l), Until: until}
 }
 
-// AnyLot is the tag of units that were spent before they were counted, so that their lot is not known.
+// AnyShard is the tag of units that were spent before they were counted, so that their lot is not known.
 // They may be given back to a later window than their own, so a strict limit keeps them.
-const AnyLot = bucketTag
+const AnyShard = bucketTag
 
-// Return gives back n units that were counted in a lot and not used. After that lot's end there
+// Refund gives back n units that were counted in a lot and not used. After that lot's end there
 // is nothing to give back.
-func (k *Key) Return(tag uint32, n int64) {
-	if tag == AnyLot && k.rule.Kind != Bucket && !k.rule.Strict {
-		k.returnLatest(n)
+func (k *Key) Refund(tag uint32, n int64) {
+	if tag == AnyShard && k.rule.Kind != Bucket && !k.rule.Strict {
+		k.refundLatest(n)
 		return
 	}
-	l := withTag(k.lots, tag)
+	l := withTag(k.shards, tag)
 	switch {
-	case l == nil || l.End() <= k.now || tag&backBit != 0:
+	case l == nil || l.End() <= k.now || tag&refundBit != 0:
 		return
 	case tag == bucketTag:
 		setFullAt(l, max(k.now, fullAt(l)-k.rule.timeFor(n)))
 		k.chargeMinority(-n)
 	default:
-		back, end := withTag(k.lots, tag|backBit), l.End()
-		if back == nil {
-			back = k.open(tag|backBit, end)
+		refund, end := withTag(k.shards, tag|refundBit), l.End()
+		if refund == nil {
+			refund = k.open(tag|refundBit, end)
 		}
-		if back != nil {
-			back.SetEnd(max(back.End(), end))
-			k.raise(back, n, 0)
+		if refund != nil {
+			refund.SetEnd(max(refund.End(), end))
+			k.raise(refund, n, 0)
 		}
 	}
 	k.add()
 }
 
-// returnLatest gives back to the lots that end last, so a debt goes first.
-func (k *Key) returnLatest(n int64) {
-	for range len(k.lots) {
-		var last *table.Lot
-		for i := range k.lots {
-			if l := &k.lots[i]; l.Tag != AnyLot && !IsBack(l) && l.End() > k.ended && k.net(l) > 0 && (last == nil || l.End() >= last.End()) {
+// refundLatest gives back to the lots that end last, so a debt goes first.
+func (k *Key) refundLatest(n int64) {
+	for range len(k.shards) {
+		var last *table.Shard
+		for i := range k.shards {
+			if l := &k.shards[i]; l.Tag != AnyShard && !IsRefund(l) && l.End() > k.ended && k.net(l) > 0 && (last == nil || l.End() >= last.End()) {
 				last = l
 			}
 		}
@@ -202,14 +202,14 @@ func (k *Key) returnLatest(n int64) {
 			return
 		}
 		part := min(n, k.net(last))
-		k.Return(last.Tag, part)
+		k.Refund(last.Tag, part)
 		n -= part
 	}
 }
 
 // Copy returns the copy of one of the key's lots, and whether it still counts.
 func (k *Key) Copy(tag uint32) (Copy, bool) {
-	if l := withTag(k.lots, tag); l != nil && l.End() > k.now {
+	if l := withTag(k.shards, tag); l != nil && l.End() > k.now {
 		return CopyOf(k.now, l), true
 	}
 	return Copy{}, false

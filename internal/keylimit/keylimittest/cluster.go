@@ -58,7 +58,7 @@ func Three(t testing.TB, delay time.Duration) []*Member {
 	for i, m := range members {
 		m.inbox = make(chan packet, 1<<12)
 		m.Counter = keylimit.NewCounter(keylimit.Config{
-			Name: names[i], Members: names, Tuning: replication.Tuning{Lots: 1 << 16, Wait: wait},
+			Name: names[i], Members: names, Tuning: replication.Tuning{MaxShards: 1 << 16, Wait: wait},
 			Now: func() int64 { return int64(time.Hour + time.Since(began)) },
 			Send: func(peer string, bytes []byte) {
 				if to := members[slices.Index(names, peer)]; !m.dead.Load() && !to.dead.Load() {

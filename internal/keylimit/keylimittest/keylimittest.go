@@ -35,7 +35,7 @@ func New(t testing.TB, alone bool, limits ...policy.Limit) *Node {
 	n.now.Store(int64(time.Hour))
 	counter := keylimit.NewCounter(keylimit.Config{
 		Name: "a", Members: members, Now: n.now.Load, Send: func(string, []byte) {},
-		Tuning: replication.Tuning{Lots: 1 << 16, Wait: 10 * time.Millisecond},
+		Tuning: replication.Tuning{MaxShards: 1 << 16, Wait: 10 * time.Millisecond},
 	})
 	var running sync.WaitGroup
 	running.Go(func() { counter.Run(t.Context()) })

@@ -19,9 +19,9 @@ const (
 	dropAfter = int64(10 * time.Second)
 )
 
-// copier sees to it that the nodes in a slot's order have all its counts. Every node sends whole
+// replicator sees to it that the nodes in a slot's order have all its counts. Every node sends whole
 // slots to each holder once, and from then on what it changes itself.
-type copier struct {
+type replicator struct {
 	*cluster
 	counts *count.Counts
 	rights rights
@@ -35,8 +35,8 @@ type handover struct {
 	mark   uint64 // of the link, after the last whole slot
 }
 
-// again has a slot sent whole once more, when the link has room.
-func (h *handover) again(slot int) {
+// markUnsent has a slot sent whole once more, when the link has room.
+func (h *handover) markUnsent(slot int) {
 	h.sent[slot/64] &^= 1 << (slot % 64)
 	if slot <= h.cursor.slot {
 		h.cursor = cursor{slot: slot}
@@ -49,40 +49,40 @@ type cursor struct {
 	id   uint64
 }
 
-// pour sends lots from the cursor on until the link is full, and reports whether the slot is done.
-func (c *cluster) pour(p *peer, kind wire.Kind, from *count.Counts, at *cursor) bool {
-	for p.link.Room() {
-		lots := from.Next(at.slot, max(at.id, table.First(at.slot)))
-		for i := range lots {
-			if lots[i].End() > c.now {
-				lot := count.CopyOf(c.now, &lots[i])
-				c.begin(kind).Copy(&lot)
-				c.to(p)
+// streamSlot sends lots from the cursor on until the link is full, and reports whether the slot is done.
+func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cursor) bool {
+	for p.link.HasBulkCapacity() {
+		shards := from.Next(at.slot, max(at.id, table.First(at.slot)))
+		for i := range shards {
+			if shards[i].End() > c.now {
+				shard := count.CopyOf(c.now, &shards[i])
+				c.begin(kind).Copy(&shard)
+				c.enqueue(p)
 			}
 		}
-		if len(lots) == 0 || lots[0].ID+1 == 0 {
+		if len(shards) == 0 || shards[0].ID+1 == 0 {
 			return true
 		}
-		at.id = lots[0].ID + 1
+		at.id = shards[0].ID + 1
 	}
 	return false
 }
 
 func (c *Core) readCopy(now int64, kind wire.Kind) {
-	var lot count.Copy
-	switch c.reader.Copy(&lot); {
+	var shard count.Copy
+	switch c.reader.Copy(&shard); {
 	case !c.reader.OK():
 	case kind == wire.KindCopy:
-		c.counts.Merge(now, lot, false)
+		c.counts.Merge(now, shard, false)
 	case kind == wire.KindRight:
-		c.copier.rights.take(lot)
-	case lot.Left > 0 && !c.rounds.counts.Merge(now, lot, false):
-		c.council.missed(lot.Left)
+		c.replicator.rights.take(shard)
+	case shard.TTL > 0 && !c.proposer.counts.Merge(now, shard, false):
+		c.voter.recordDroppedCopy(shard.TTL)
 	}
 }
 
 // newView forgets what was sent to nodes that no longer hold it, since they miss the changes.
-func (c *copier) newView() {
+func (c *replicator) newView() {
 	c.due = 0
 	c.rights.newView()
 	for _, p := range c.peers {
@@ -91,16 +91,16 @@ func (c *copier) newView() {
 		}
 		for slot := range c.slots {
 			if !c.slots[slot].has(p) {
-				p.handed.sent[slot/64] &^= 1 << (slot % 64)
+				p.handover.sent[slot/64] &^= 1 << (slot % 64)
 			}
 		}
-		p.handed.cursor = cursor{}
+		p.handover.cursor = cursor{}
 	}
 }
 
 // send queues changes and whole slots, and reports whether more changes wait.
-func (c *copier) send() (more bool) {
-	if c.now >= c.due && !c.holdsBack() {
+func (c *replicator) send() (more bool) {
+	if c.now >= c.due && !c.shouldDelayCopies() {
 		if more = c.counts.Changes(c.now, copyKeys, c.copy); !more {
 			c.due = c.now + copyEvery
 		}
@@ -115,35 +115,35 @@ func (c *copier) send() (more bool) {
 }
 
 // copyNow sends the changes of one key ahead of the others.
-func (c *copier) copyNow(id uint64) {
-	lots := c.counts.Find(id)
-	for i := range lots {
-		if l := &lots[i]; l.Is(table.Dirty) && l.End() > c.now {
+func (c *replicator) copyNow(id uint64) {
+	shards := c.counts.Find(id)
+	for i := range shards {
+		if l := &shards[i]; l.Is(table.Dirty) && l.End() > c.now {
 			c.copy(count.CopyOf(c.now, l))
 		}
 	}
 }
 
-func (c *copier) copy(lot count.Copy) {
-	o := c.slots[table.SlotOf(lot.ID)]
+func (c *replicator) copy(shard count.Copy) {
+	o := c.slots[table.SlotOf(shard.ID)]
 	if i := slices.Index(o[:], c.self); i >= 0 {
 		o[i] = nil
 	}
 	for i, p := range o {
 		if p != nil && p.congested() {
-			p.handed.again(table.SlotOf(lot.ID))
+			p.handover.markUnsent(table.SlotOf(shard.ID))
 			o[i] = nil
 		}
 	}
 	//mutant:copy-changes set false
-	if o != (order{}) {
-		c.begin(wire.KindCopy).Copy(&lot)
-		c.to(o[:]...)
+	if o != (placement{}) {
+		c.begin(wire.KindCopy).Copy(&shard)
+		c.enqueue(o[:]...)
 	}
 }
 
-func (c *copier) handOver(p *peer) {
-	h := &p.handed
+func (c *replicator) handOver(p *peer) {
+	h := &p.handover
 	for at := &h.cursor; at.slot < len(c.slots); *at = (cursor{slot: at.slot + 1}) {
 		word, bit := &h.sent[at.slot/64], uint64(1)<<(at.slot%64)
 		if *word&bit != 0 || !c.slots[at.slot].has(p) {
@@ -151,7 +151,7 @@ func (c *copier) handOver(p *peer) {
 		}
 		//mutant:hand-over set false
 		if c.counts.LenOf(at.slot) > 0 {
-			if !c.pour(p, wire.KindCopy, c.counts, at) {
+			if !c.streamSlot(p, wire.KindCopy, c.counts, at) {
 				return
 			}
 			h.mark = p.link.Mark()
@@ -160,17 +160,17 @@ func (c *copier) handOver(p *peer) {
 	}
 }
 
-// given reports whether a peer has received all slots that it holds, and the rights that are due to it.
-func (c *copier) given(p *peer) bool {
-	return p.live && p.handed.cursor.slot == len(c.slots) && c.rights.done() && p.link.Delivered(p.handed.mark)
+// handedOver reports whether a peer has received all slots that it holds, and the rights that are due to it.
+func (c *replicator) handedOver(p *peer) bool {
+	return p.live && p.handover.cursor.slot == len(c.slots) && c.rights.done() && p.link.Delivered(p.handover.mark)
 }
 
 // done reports whether all peers have.
-func (c *copier) done() bool {
-	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.live && p != c.self && !c.given(p) })
+func (c *replicator) done() bool {
+	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.live && p != c.self && !c.handedOver(p) })
 }
 
-func (c *copier) sweep(slot int) {
+func (c *replicator) sweep(slot int) {
 	if c.counts.LenOf(slot) == 0 {
 		return
 	}

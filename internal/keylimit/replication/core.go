@@ -24,9 +24,9 @@ import (
 
 // Config describes one life of a node.
 type Config struct {
-	Name   string
-	Life   uint64 // differs at every start; not 0
-	Random func() uint64
+	Name        string
+	Incarnation uint64 // differs at every start; not 0
+	Random      func() uint64
 	// Send hands a packet to the network, which may lose it. It must not keep the bytes, or call
 	// the Core.
 	Send func(peer string, packet []byte)
@@ -37,8 +37,8 @@ type Config struct {
 
 // Tuning is what may change while a node runs.
 type Tuning struct {
-	// Lots bounds the node's table, copies included. Strict limits have a second one of this size.
-	Lots int
+	// MaxShards bounds the node's table, copies included. Strict limits have a second one of this size.
+	MaxShards int
 	// Wait is the longest round trip to a home that a request waits for, unless its limit is strict.
 	Wait time.Duration
 }
@@ -71,21 +71,21 @@ type Waiter struct {
 
 // Core is one node.
 type Core struct {
-	cluster *cluster
-	counts  *count.Counts
-	copier  *copier
-	council *council
-	rounds  *rounds
-	home    *home
-	asker   *asker
+	cluster    *cluster
+	counts     *count.Counts
+	replicator *replicator
+	voter      *voter
+	proposer   *proposer
+	owner      *owner
+	requester  *requester
 
 	// The item that is being read. As a variable it would be allocated, or too large for the stack.
-	ask  wire.Ask
-	back wire.Back
-	vote wire.Vote
+	request     wire.TokenRequest
+	tokenReturn wire.TokenReturn
+	vote        wire.Vote
 
 	reader   *wire.Coder
-	early    []earlyAsk
+	deferred []deferredRequest
 	leaving  bool
 	tickedAt int64
 }
@@ -93,13 +93,13 @@ type Core struct {
 // New returns a node that has no counts, among these members.
 func New(cfg Config, now int64, members []string) *Core {
 	c := &Core{cluster: newCluster(cfg, now), reader: wire.NewReader(), tickedAt: now}
-	c.counts = count.New(cfg.Lots, true, cfg.Random)
-	strict := count.New(cfg.Lots, false, cfg.Random)
-	c.copier = &copier{cluster: c.cluster, counts: c.counts, rights: rights{cluster: c.cluster, counts: c.counts}}
-	c.council = &council{cluster: c.cluster, counts: strict}
-	c.rounds = &rounds{cluster: c.cluster, council: c.council, counts: strict, desks: map[uint64]*desk{}, possibleAt: now}
-	c.home = newHome(c.cluster, c.copier, c.rounds)
-	c.asker = &asker{cluster: c.cluster, counts: c.counts, holders: map[uint64]*holder{}, atHand: newAtHand(len(c.cluster.slots))}
+	c.counts = count.New(cfg.MaxShards, true, cfg.Random)
+	strict := count.New(cfg.MaxShards, false, cfg.Random)
+	c.replicator = &replicator{cluster: c.cluster, counts: c.counts, rights: rights{cluster: c.cluster, counts: c.counts}}
+	c.voter = &voter{cluster: c.cluster, counts: strict}
+	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, keys: map[uint64]*strictKey{}, quorumAt: now}
+	c.owner = newOwner(c.cluster, c.replicator, c.proposer)
+	c.requester = &requester{cluster: c.cluster, counts: c.counts, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
 	c.SetMembers(now, members)
 	return c
 }
@@ -109,26 +109,26 @@ func New(cfg Config, now int64, members []string) *Core {
 func (c *Core) SetMembers(now int64, names []string) {
 	c.cluster.now = now
 	if c.cluster.setMembers(names) {
-		c.council.newRoster()
-		c.settle()
+		c.voter.newRoster()
+		c.advanceState()
 	}
 }
 
 // Tune changes the tuning.
 func (c *Core) Tune(t Tuning) {
 	c.cluster.Tuning = t
-	c.counts.SetMost(t.Lots)
-	c.rounds.counts.SetMost(t.Lots)
+	c.counts.SetCapacity(t.MaxShards)
+	c.proposer.counts.SetCapacity(t.MaxShards)
 }
 
 // Take decides a request if that needs no answer from another node. If it does, nothing has been
 // taken, and the caller goes on with Wait. The rule must be valid.
 func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
-	if c.Spend(now, r, &v) {
+	if c.TakeFast(now, r, &v) {
 		return v, true
 	}
 	c.cluster.now = now
-	if r.Cost > r.Rule.Most() {
+	if r.Cost > r.Rule.Capacity() {
 		return Verdict{Cause: wire.TooLarge}, true
 	}
 	if len(c.cluster.members) == 0 { // the node does not know its cluster, so nobody would count
@@ -136,27 +136,27 @@ func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
 	}
 	to, substitute := c.cluster.route(r.ID)
 	if to == c.cluster.self && !r.Rule.Strict {
-		return c.home.take(r, substitute)
+		return c.owner.take(r, substitute)
 	}
-	if c.asker.flooded(r.ID, to) {
+	if c.requester.flooded(r.ID, to) {
 		if v, decided = c.takeInFlood(r); decided {
 			return v, true
 		}
 	}
-	return c.asker.take(r, to)
+	return c.requester.take(r, to)
 }
 
 // Wait asks the home for a request that Take did not decide. Some later call tells the waiter.
 func (c *Core) Wait(now int64, r *Request, w *Waiter) {
 	c.cluster.now = now
 	w.cost, w.since, w.probe = r.Cost, now, false
-	c.asker.wait(r, w)
+	c.requester.wait(r, w)
 }
 
-// Hurry decides a request that cannot wait any longer, unless it has been decided.
-func (c *Core) Hurry(now int64, id uint64, w *Waiter) {
+// Timeout decides a request that cannot wait any longer, unless it has been decided.
+func (c *Core) Timeout(now int64, id uint64, w *Waiter) {
 	c.cluster.now = now
-	c.asker.hurry(id, w)
+	c.requester.timeout(id, w)
 }
 
 // Correct changes the cost of an admitted request by r.Cost, which may be negative. tag is from its
@@ -164,36 +164,36 @@ func (c *Core) Hurry(now int64, id uint64, w *Waiter) {
 func (c *Core) Correct(now int64, r *Request, tag uint32) {
 	c.cluster.now = now
 	if to, substitute := c.cluster.route(r.ID); to == c.cluster.self && !r.Rule.Strict {
-		c.home.correct(r, tag, substitute)
-	} else if !r.Rule.Strict && c.asker.flooded(r.ID, to) {
-		c.home.correct(r, tag, true)
+		c.owner.correct(r, tag, substitute)
+	} else if !r.Rule.Strict && c.requester.flooded(r.ID, to) {
+		c.owner.correct(r, tag, true)
 	} else {
-		c.asker.correct(r, tag)
+		c.requester.correct(r, tag)
 	}
 }
 
-// Look returns the standing of a key without taking anything, if this node is its home. Elsewhere
+// Inspect returns the standing of a key without taking anything, if this node is its home. Elsewhere
 // a request of cost 0 gives it.
-func (c *Core) Look(now int64, r *Request) (v Verdict, home bool) {
+func (c *Core) Inspect(now int64, r *Request) (v Verdict, isOwner bool) {
 	c.cluster.now = now
 	if to, _ := c.cluster.route(r.ID); to != c.cluster.self || r.Rule.Strict {
 		return Verdict{}, false
 	}
-	return c.home.take(&Request{ID: r.ID, Rule: r.Rule}, false)
+	return c.owner.take(&Request{ID: r.ID, Rule: r.Rule}, false)
 }
 
-// HomeOf returns the name of the node that counts a key, or "" while there is none.
-func (c *Core) HomeOf(id uint64) string {
+// OwnerOf returns the name of the node that counts a key, or "" while there is none.
+func (c *Core) OwnerOf(id uint64) string {
 	if to, _ := c.cluster.route(id); to != nil {
 		return to.name
 	}
 	return ""
 }
 
-// SeesAllOf reports whether this node is a key's home, and no other node can be counting the key.
-func (c *Core) SeesAllOf(id uint64) bool {
+// IsSoleOwner reports whether this node is a key's home, and no other node can be counting the key.
+func (c *Core) IsSoleOwner(id uint64) bool {
 	to, substitute := c.cluster.route(id)
-	return to == c.cluster.self && !substitute && c.cluster.calm()
+	return to == c.cluster.self && !substitute && c.cluster.stable()
 }
 
 // Leave begins a planned stop. The node decides requests as before.
@@ -202,9 +202,9 @@ func (c *Core) Leave() { c.leaving = true }
 // Left reports whether other nodes have all that this one knew, as far as there are any.
 func (c *Core) Left() bool {
 	cl := c.cluster
-	return c.leaving && cl.state() == wire.Guest && cl.now-cl.stateAt > patience && // for what is on its way here
-		!c.counts.Changed() && c.copier.rights.done() && c.asker.settled() && !c.home.relaying() && cl.delivered() &&
-		!c.council.owesCounts()
+	return c.leaving && cl.state() == wire.Guest && cl.now-cl.stateAt > silenceTimeout && // for what is on its way here
+		!c.counts.Changed() && c.replicator.rights.done() && c.requester.drained() && !c.owner.relaying() && cl.delivered() &&
+		!c.voter.transferPending()
 }
 
 // Ready reports whether the node has its counts, and a vote that lets the next node restart. It
@@ -212,5 +212,5 @@ func (c *Core) Left() bool {
 func (c *Core) Ready() bool {
 	s := c.cluster.state()
 	return (s == wire.Serving || s == wire.Guest && !c.cluster.self.member) &&
-		(c.council.whole || c.cluster.now-c.cluster.began > 2*roundLife)
+		(c.voter.caughtUp || c.cluster.now-c.cluster.began > 2*roundTimeout)
 }

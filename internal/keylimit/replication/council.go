@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// council is this node as a voter on strict counts.
+// voter is this node as a voter on strict counts.
 //
 // # Model
 //
@@ -37,7 +37,7 @@ import (
 //
 //	recovers   caught-up voters that intersect every majority have sent it their counts
 //	succeeds   after a change of the roster, such a set of each former roster has done so
-//	heardAll   all present and former voters have sent theirs, as at a first start
+//	caughtUpFromEveryone   all present and former voters have sent theirs, as at a first start
 //	marker     its previous process stopped cleanly, and saved all that it had voted on (marker.go)
 //
 // Otherwise it waits, and the node reports that. Only the caller can end the wait (waiting.go).
@@ -55,74 +55,74 @@ import (
 //     monthly limit refuses every key.
 //  5. a returns, b recovers, and nothing is lost. Or an operator accepts the loss, and b goes on with
 //     the counts of c. Thanks to step 2, these include the 20.
-type council struct {
+type voter struct {
 	*cluster
-	counts  *count.Counts
-	whole   bool
-	wholeIn former   // the last roster under which it was
-	formers []former // that one and those since, or all since its start; none while it is whole
-	current former
-	since   int64 // of the roster
-	lacking int64 // it had no room for a count that ends then
-	marker  markerCheck
+	counts          *count.Counts
+	caughtUp        bool
+	caughtUpIn      rosterVersion   // the last roster under which it was
+	pastRosters     []rosterVersion // that one and those since, or all since its start; none while it is whole
+	current         rosterVersion
+	since           int64 // of the roster
+	incompleteUntil int64 // it had no room for a count that ends then
+	marker          markerCheck
 }
 
-type former struct {
+type rosterVersion struct {
 	hash  uint64
 	names []string
 }
 
-// blocking returns the fewest of n members that have one in common with every majority.
-func blocking(n int) int { return (n + 1) / 2 }
+// blockingSetSize returns the fewest of n members that have one in common with every majority.
+func blockingSetSize(n int) int { return (n + 1) / 2 }
 
-func (c *council) newRoster() {
+func (c *voter) newRoster() {
 	if !slices.Contains(c.current.names, c.Name) {
-		c.formers = nil // it had no part in that roster, whose members answer for the earlier ones
+		c.pastRosters = nil // it had no part in that roster, whose members answer for the earlier ones
 	}
 	if len(c.current.names) > 0 {
-		c.formers = append(c.formers, c.current)
+		c.pastRosters = append(c.pastRosters, c.current)
 	}
-	c.current, c.whole, c.since = former{c.roster, c.members}, false, c.now
+	c.current, c.caughtUp, c.since = rosterVersion{c.roster, c.members}, false, c.now
 	c.marker.pending = false
 	for _, p := range c.peers {
 		// A later roster can equal an earlier one, so a transfer that is complete must not count for it.
 		// A peer that is no member also misses the proposals from now on.
-		if p.toldOnce, p.told.roster = false, 0; !p.member {
-			p.told = telling{}
+		if p.transferReceived, p.transfer.roster = false, 0; !p.member {
+			p.transfer = transfer{}
 		}
 	}
 }
 
-// missed notes a copy for which there was no room. A whole member answers only for what it has voted
+// recordDroppedCopy notes a copy for which there was no room. A whole member answers only for what it has voted
 // on, so a flood that fills its table does not take its vote on other keys.
-func (c *council) missed(left time.Duration) {
-	if !c.whole {
-		c.lacking = max(c.lacking, c.now+int64(left))
+func (c *voter) recordDroppedCopy(left time.Duration) {
+	if !c.caughtUp {
+		c.incompleteUntil = max(c.incompleteUntil, c.now+int64(left))
 	}
 }
 
-func (c *council) weight() wire.Weight {
-	if c.now < c.lacking {
+func (c *voter) weight() wire.Weight {
+	if c.now < c.incompleteUntil {
 		return wire.NoWeight
 	}
-	if c.whole {
-		return wire.Whole
+	if c.caughtUp {
+		return wire.CaughtUp
 	}
-	remembers := func(p *peer) bool { return p.member && (p.hello.Remembers || p == c.self && c.remembers()) }
-	heard := func(p *peer) bool { return p == c.self || p.toldOnce }
-	for _, f := range c.formers {
+	wasCaughtUp := func(p *peer) bool { return p.member && (p.hello.WasCaughtUp || p == c.self && c.wasCaughtUp()) }
+	received := func(p *peer) bool { return p == c.self || p.transferReceived }
+	for _, f := range c.pastRosters {
 		//mutant:whole-vote/roster set false
-		if c.among(f.names, remembers) < blocking(len(f.names)) && c.among(f.names, heard) < len(f.names) {
+		if c.countPeers(f.names, wasCaughtUp) < blockingSetSize(len(f.names)) && c.countPeers(f.names, received) < len(f.names) {
 			return wire.NoWeight // even all members together may lack a count that a former member has
 		}
 	}
-	return wire.Plain
+	return wire.CatchingUp
 }
 
-// remembers reports whether this life has ever had the counts of the majorities before it.
-func (c *council) remembers() bool { return c.wholeIn.hash != 0 }
+// wasCaughtUp reports whether this life has ever had the counts of the majorities before it.
+func (c *voter) wasCaughtUp() bool { return c.caughtUpIn.hash != 0 }
 
-func (c *council) among(names []string, is func(*peer) bool) (n int) {
+func (c *voter) countPeers(names []string, is func(*peer) bool) (n int) {
 	for _, name := range names {
 		if p := c.byName[name]; p != nil && is(p) {
 			n++
@@ -131,56 +131,58 @@ func (c *council) among(names []string, is func(*peer) bool) (n int) {
 	return n
 }
 
-func (c *council) hasTold(p *peer) bool { return p.hello.Told && p.hello.Roster == c.roster }
+func (c *voter) hasTransferred(p *peer) bool {
+	return p.hello.TransferDone && p.hello.Roster == c.roster
+}
 
 // update makes a member whole once it has been told enough. Other nodes get no proposals, so they
 // would not stay whole.
-func (c *council) update() {
-	if len(c.formers) > 0 {
+func (c *voter) update() {
+	if len(c.pastRosters) > 0 {
 		// A peer repeats its transfer when its weight changes. If that lowered this node's weight in
 		// turn, the two would never settle.
 		for _, p := range c.peers {
-			p.toldOnce = p.toldOnce || c.hasTold(p)
+			p.transferReceived = p.transferReceived || c.hasTransferred(p)
 		}
 	}
 	//mutant:whole-vote set true at 3
-	if !c.whole && c.self.member && (c.succeeds() || c.recovers() || c.heardAll() || c.markerHolds()) {
-		if !c.remembers() && !c.recovers() && !c.markerHolds() && c.counts.Len() > 0 {
+	if !c.caughtUp && c.self.member && (c.caughtUpFromPastRosters() || c.caughtUpFromVoters() || c.caughtUpFromEveryone() || c.markerConfirmed()) {
+		if !c.wasCaughtUp() && !c.caughtUpFromVoters() && !c.markerConfirmed() && c.counts.Len() > 0 {
 			c.counts.Seal() // the counts may all come from old disks
 		}
-		c.becomeWhole()
+		c.markCaughtUp()
 	}
 }
 
-func (c *council) becomeWhole() {
-	c.whole, c.wholeIn, c.formers, c.marker.pending = true, c.current, nil, false
+func (c *voter) markCaughtUp() {
+	c.caughtUp, c.caughtUpIn, c.pastRosters, c.marker.pending = true, c.current, nil, false
 }
 
-// succeeds: enough members of each former roster have moved on to this one, and told what they had.
-func (c *council) succeeds() bool {
-	for i, f := range c.formers {
-		knows := func(p *peer) bool {
-			was := p.hello.ToldRoster
-			return p == c.self && c.remembers() || c.hasTold(p) &&
-				(i > 0 || was == c.roster || slices.ContainsFunc(c.formers, func(f former) bool { return f.hash == was }))
+// caughtUpFromPastRosters: enough members of each former roster have moved on to this one, and told what they had.
+func (c *voter) caughtUpFromPastRosters() bool {
+	for i, f := range c.pastRosters {
+		hasCounts := func(p *peer) bool {
+			was := p.hello.TransferRoster
+			return p == c.self && c.wasCaughtUp() || c.hasTransferred(p) &&
+				(i > 0 || was == c.roster || slices.ContainsFunc(c.pastRosters, func(f rosterVersion) bool { return f.hash == was }))
 		}
-		if c.among(f.names, knows) < blocking(len(f.names)) {
+		if c.countPeers(f.names, hasCounts) < blockingSetSize(len(f.names)) {
 			return false
 		}
 	}
-	return len(c.formers) > 0
+	return len(c.pastRosters) > 0
 }
 
-// recovers: enough whole members have told.
-func (c *council) recovers() bool {
-	whole := func(p *peer) bool { return c.hasTold(p) && p.hello.ToldWeight == wire.Whole }
-	return c.among(c.members, whole) >= blocking(len(c.members))
+// caughtUpFromVoters: enough whole members have told.
+func (c *voter) caughtUpFromVoters() bool {
+	caughtUp := func(p *peer) bool { return c.hasTransferred(p) && p.hello.TransferWeight == wire.CaughtUp }
+	return c.countPeers(c.members, caughtUp) >= blockingSetSize(len(c.members))
 }
 
-// heardAll: there is nobody else who could know more, as at a first start.
-func (c *council) heardAll() bool {
+// caughtUpFromEveryone: there is nobody else who could know more, as at a first start.
+func (c *voter) caughtUpFromEveryone() bool {
 	lacks := func(p *peer) bool {
-		return p != c.self && (p.member || p.live) && !(c.hasTold(p) && (!p.member || p.hello.ToldWeight != wire.NoWeight))
+		return p != c.self && (p.member || p.live) && !(c.hasTransferred(p) && (!p.member || p.hello.TransferWeight != wire.NoWeight))
 	}
 	return c.weight() != wire.NoWeight && !slices.ContainsFunc(c.peers, lacks)
 }
@@ -195,59 +197,59 @@ func Expiry(period time.Duration) time.Duration { return period + period/16 + ex
 // outlived reports whether a voter has run under this roster for so long that all earlier counts of a
 // rule have expired. The proposer decides that, because a proposal does not carry the period. It
 // measures from when it first heard the voter's present incarnation, so it errs on the safe side.
-func (c *council) outlived(p *peer, r *count.Rule) bool {
+func (c *voter) outlived(p *peer, r *count.Rule) bool {
 	expiry := Expiry(r.Period)
-	if r.Left > 0 {
+	if r.WindowLeft > 0 {
 		// Earlier counts ended with the last calendar window. Period is the length of the next one,
 		// and the present one can be longer by up to an eighth, as January is than February.
-		expiry = r.Period + r.Period/8 - r.Left + expiryMargin
+		expiry = r.Period + r.Period/8 - r.WindowLeft + expiryMargin
 	}
 	//mutant:outlive-period/vote set $0.now-max($0.since,$1.rosterAt)>70e9
 	return c.now-max(c.since, p.rosterAt) > int64(expiry)
 }
 
-// announced returns the weight that a voter claims for limits of any period.
-func (c *council) announced(p *peer) wire.Weight {
+// announcedWeight returns the weight that a voter claims for limits of any period.
+func (c *voter) announcedWeight(p *peer) wire.Weight {
 	if p == c.self {
 		return c.weight()
 	}
 	return p.hello.Weight
 }
 
-// worth returns what a vote with that weight counts in a round under a rule. A nil rule stands for
+// effectiveWeight returns what a vote with that weight counts in a round under a rule. A nil rule stands for
 // any period.
-func (c *council) worth(p *peer, w wire.Weight, r *count.Rule) wire.Weight {
+func (c *voter) effectiveWeight(p *peer, w wire.Weight, r *count.Rule) wire.Weight {
 	switch {
-	case w != wire.Plain:
+	case w != wire.CatchingUp:
 		return w
 	case r != nil && c.outlived(p, r):
-		return wire.Whole
+		return wire.CaughtUp
 	}
-	return min(w, c.announced(p))
+	return min(w, c.announcedWeight(p))
 }
 
 // vote records a count, and answers with what this node had of the key before.
-func (c *council) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
-	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Lot.ID, c.weight(), 0
+func (c *voter) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
+	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Shard.ID, c.weight(), 0
 	if c.now-c.since > int64(expiryMargin) {
 		// The vote may count for a short period. For a long one, the proposer goes by the hello.
-		v.Weight = max(v.Weight, wire.Plain)
+		v.Weight = max(v.Weight, wire.CatchingUp)
 	}
-	lots := c.counts.Find(p.Lot.ID)
-	for i := range lots {
+	shards := c.counts.Find(p.Shard.ID)
+	for i := range shards {
 		switch {
-		case lots[i].End() <= c.now || count.IsBack(&lots[i]):
-		case lots[i].Tag != p.Lot.Tag && count.GivenBack(lots, &lots[i]): // refunds leave any number of these
-		case v.Len == wire.MaxVoteLots:
+		case shards[i].End() <= c.now || count.IsRefund(&shards[i]):
+		case shards[i].Tag != p.Shard.Tag && count.FullyRefunded(shards, &shards[i]): // refunds leave any number of these
+		case v.Len == wire.MaxVoteShards:
 			v.Weight = wire.NoWeight
 		default:
-			v.Lots[v.Len] = count.CopyOf(c.now, &lots[i])
+			v.Shards[v.Len] = count.CopyOf(c.now, &shards[i])
 			v.Len++
 		}
 	}
-	if p.Lot.Left == 0 || !c.counts.Merge(c.now, p.Lot, true) || p.Roster != c.roster {
+	if p.Shard.TTL == 0 || !c.counts.Merge(c.now, p.Shard, true) || p.Roster != c.roster {
 		v.Weight = wire.NoWeight
 	}
 	v.Code(c.begin(wire.KindVote))
-	c.to(from)
+	c.enqueue(from)
 }

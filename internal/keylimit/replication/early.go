@@ -6,33 +6,33 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// earlyMost bounds the asks that are put off. Further ones are counted at once.
-const earlyMost = 1 << 12
+// maxDeferred bounds the asks that are put off. Further ones are counted at once.
+const maxDeferred = 1 << 12
 
-// earlyAsk is from a node that is not live here, mostly one that has just woken from a pause. It would
+// deferredRequest is from a node that is not live here, mostly one that has just woken from a pause. It would
 // be counted but get no answer, and the key would pay again. So it waits for that node's next hello.
-type earlyAsk struct {
-	parked
-	life int
+type deferredRequest struct {
+	pendingRequest
+	restarts int
 }
 
-// putOff reports whether an ask has to wait, and keeps it if so.
-func (c *Core) putOff(from *peer, a *wire.Ask) bool {
-	if from.live || len(c.early) >= earlyMost {
+// deferRequest reports whether an ask has to wait, and keeps it if so.
+func (c *Core) deferRequest(from *peer, a *wire.TokenRequest) bool {
+	if from.live || len(c.deferred) >= maxDeferred {
 		return false
 	}
-	c.early = append(c.early, earlyAsk{parked{from: from, arrived: c.cluster.now, Ask: *a}, from.lives})
+	c.deferred = append(c.deferred, deferredRequest{pendingRequest{from: from, arrived: c.cluster.now, TokenRequest: *a}, from.restarts})
 	return true
 }
 
-// takeEarly takes the asks whose senders are live, or have had the time.
-func (c *Core) takeEarly() {
+// processDeferred takes the asks whose senders are live, or have had the time.
+func (c *Core) processDeferred() {
 	cl := c.cluster
-	c.early = slices.DeleteFunc(c.early, func(e earlyAsk) bool {
+	c.deferred = slices.DeleteFunc(c.deferred, func(e deferredRequest) bool {
 		switch {
-		case e.life != e.from.lives: // a later life would take the answer for one of its own
-		case e.from.live || cl.now-e.arrived > cl.beat()*deadBeats:
-			c.home.asked(e.from, &e.Ask)
+		case e.restarts != e.from.restarts: // a later life would take the answer for one of its own
+		case e.from.live || cl.now-e.arrived > cl.heartbeat()*deadHeartbeats:
+			c.owner.handleRequest(e.from, &e.TokenRequest)
 		default:
 			return false
 		}

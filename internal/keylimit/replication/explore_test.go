@@ -76,15 +76,15 @@ type world struct {
 // cluster is the cores after one sequence, and what the checks need to know of it.
 type cluster struct {
 	*keynet.World
-	world    *world
-	net      network
-	request  replication.Request
-	admitted int64
-	rosters  [][]*keynet.Node
-	amnesic  [3]bool // it has lost its memory, and has not caught up since
-	crashes  int
-	excused  bool // most members of a roster were amnesic at once, so the limit is not promised
-	backup   *keynet.Node
+	world     *world
+	net       network
+	request   replication.Request
+	admitted  int64
+	rosters   [][]*keynet.Node
+	lostState [3]bool // it has lost its memory, and has not caught up since
+	crashes   int
+	excused   bool // most members of a roster were amnesic at once, so the limit is not promised
+	backup    *keynet.Node
 	// backupState describes the backup, and outdated says which nodes have met a later incarnation.
 	backupState string
 	outdated    [3]bool
@@ -118,17 +118,17 @@ func (c *cluster) running() []*keynet.Node {
 	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *keynet.Node) bool { return n.Index == c.net.paused })
 }
 
-func (c *cluster) play(s step) bool {
+func (c *cluster) apply(s step) bool {
 	if c.net = s.network; !s.do(c) {
 		return false
 	}
 	for _, roster := range c.rosters {
-		lost := slices.DeleteFunc(slices.Clone(roster), func(n *keynet.Node) bool { return !c.amnesic[n.Index] })
+		lost := slices.DeleteFunc(slices.Clone(roster), func(n *keynet.Node) bool { return !c.lostState[n.Index] })
 		c.excused = c.excused || 2*len(lost) > len(roster)
 	}
 	c.run(settleTime)
 	for i, n := range c.Nodes {
-		c.amnesic[i] = c.amnesic[i] && !n.Core.Whole()
+		c.lostState[i] = c.lostState[i] && !n.Core.CaughtUp()
 		c.outdated[i] = c.backup != nil && (c.outdated[i] || i == backedUp || !c.net.cut(i, backedUp))
 	}
 	return true
@@ -170,7 +170,7 @@ func requestsAtOnce() event {
 func losesDisk(i int) event {
 	return event{fmt.Sprintf("n%d crashes and loses its disk", i), func(c *cluster) bool {
 		n := c.Nodes[i]
-		n.Disk, c.amnesic[i], c.outdated[i] = nil, true, false
+		n.Disk, c.lostState[i], c.outdated[i] = nil, true, false
 		c.crashes++
 		n.Start()
 		return i != c.net.paused
@@ -208,7 +208,7 @@ func isRestored() event {
 			return false
 		}
 		n := c.Nodes[backedUp]
-		n.Disk, n.Marker, c.amnesic[backedUp] = c.backup.Disk, c.backup.Marker, true
+		n.Disk, n.Marker, c.lostState[backedUp] = c.backup.Disk, c.backup.Marker, true
 		c.crashes++
 		n.Start()
 		return true
@@ -267,7 +267,7 @@ func (c *cluster) shards() (all [3]string) {
 }
 
 func (c *cluster) state() string {
-	s := fmt.Sprint(c.net.name, c.admitted, c.amnesic, c.crashes > 0, c.backupState, c.outdated, c.shards())
+	s := fmt.Sprint(c.net.name, c.admitted, c.lostState, c.crashes > 0, c.backupState, c.outdated, c.shards())
 	for _, roster := range c.rosters {
 		s += fmt.Sprint(keynet.Names(roster))
 	}
@@ -281,7 +281,7 @@ func (c *cluster) state() string {
 func (c *cluster) check() string {
 	connected, sameRoster, shards := c.net.name == healthy().name, len(c.rosters) == 1, c.shards()
 	serves := func(n *keynet.Node) bool { return n.Core.Stats().StrictServes }
-	waits := func(n *keynet.Node) bool { return !n.Core.Whole() }
+	waits := func(n *keynet.Node) bool { return !n.Core.CaughtUp() }
 	switch {
 	case c.admitted > c.world.limit && !c.excused:
 		return fmt.Sprintf("%d requests passed under a limit of %d", c.admitted, c.world.limit)
@@ -306,7 +306,7 @@ type result struct {
 func (w *world) replay(steps []step) *cluster {
 	c := newCluster(w)
 	for _, s := range steps {
-		if !c.play(s) {
+		if !c.apply(s) {
 			return nil
 		}
 	}
@@ -411,7 +411,7 @@ func TestExploreVoting(t *testing.T) {
 	}
 }
 
-func TestTheExplorerFindsATimerThatGivesUpAMonth(t *testing.T) {
+func TestExplorerFindsATimeoutThatLosesMonthlyCounts(t *testing.T) {
 	t.Parallel()
 	w := lostDisks()
 	w.networks, w.events = []network{paused(2), paused(0)}, []event{requestsAtAll(), losesDisk(1), minutesPass()}

@@ -12,29 +12,29 @@ import (
 const (
 	// From this many packets on a link, changes wait to be copied, unless too many keys have one. So a
 	// burst of copies congests no link.
-	backlogBusy, changedMost = 128, 1 << 18
+	backlogBusy, maxDirtyKeys = 128, 1 << 18
 	// From this many on, a link is congested. It gets no copies of changes, whose slots are
 	// sent whole later, and no asks for keys that may be invented.
 	backlogHigh = 384
 	// Beyond this many, items are lost. That is eight round trips, and half a megabyte.
-	backlogMost = 512
-	// Beyond holdersMost, keys that have used half of their limit are remembered up to the first of
+	backlogMax = 512
+	// Beyond maxRemoteKeys, keys that have used half of their limit are remembered up to the first of
 	// these numbers. Keys that only ask make up the rest, to the second.
-	holdersSpent = holdersMost + holdersMost/4
-	holdersFull  = 2 * holdersMost
+	maxRemoteKeysSpent = maxRemoteKeys + maxRemoteKeys/4
+	maxRemoteKeysHard  = 2 * maxRemoteKeys
 )
 
 func (p *peer) congested() bool { return p.link.Backlog() >= backlogHigh }
 
-func (c *copier) holdsBack() bool {
-	return c.counts.Waiting() < changedMost &&
+func (c *replicator) shouldDelayCopies() bool {
+	return c.counts.DirtyKeys() < maxDirtyKeys &&
 		slices.ContainsFunc(c.peers, func(p *peer) bool { return !p.silent && p.link.Backlog() >= backlogBusy })
 }
 
 // flooded reports whether a key is new here, and there is no room to ask its home.
-func (a *asker) flooded(id uint64, home *peer) bool {
+func (a *requester) flooded(id uint64, owner *peer) bool {
 	//mutant:flood-counts-here set false
-	return (len(a.holders) >= holdersFull-holdersMost/4 || home != nil && home.congested()) && a.holders[id] == nil
+	return (len(a.keys) >= maxRemoteKeysHard-maxRemoteKeys/4 || owner != nil && owner.congested()) && a.keys[id] == nil
 }
 
 // takeInFlood counts a new key in this node's own table, from where a copy takes it to the home. It
@@ -44,9 +44,9 @@ func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 	if r.Rule.Strict {
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
 	}
-	part := Request{r.ID, r.Rule.Part(1, max(1, c.cluster.serving)), r.Cost}
-	v, decided = c.home.take(&part, true)
-	if full := len(c.asker.holders) >= holdersFull; full && !decided {
+	part := Request{r.ID, r.Rule.Fraction(1, max(1, c.cluster.serving)), r.Cost}
+	v, decided = c.owner.take(&part, true)
+	if full := len(c.requester.keys) >= maxRemoteKeysHard; full && !decided {
 		return Verdict{Retry: time.Second}, true
 	} else if !full && !v.OK {
 		return v, false
@@ -54,14 +54,14 @@ func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 	return v, true
 }
 
-// pass ends a holder for which there was no room. One that is nearly spent stays, or every request
+// endTransient ends a holder for which there was no room. One that is nearly spent stays, or every request
 // of its key would be advanced anew.
-func (a *asker) pass(h *holder) {
-	a.giveBack(h)
-	if h.rule.HalfSpent(h.rest) && a.kept.len() < holdersSpent {
-		h.passing = false
-		a.kept.push(h)
+func (a *requester) endTransient(h *remoteKey) {
+	a.returnTokens(h)
+	if h.rule.HalfSpent(h.remaining) && a.cached.len() < maxRemoteKeysSpent {
+		h.transient = false
+		a.cached.push(h)
 	} else {
-		a.forget(h)
+		a.evict(h)
 	}
 }

@@ -24,7 +24,7 @@ func newPair() *pair {
 	for i, name := range names {
 		send := func(_ string, packet []byte) { inbox[1-i] = append(inbox[1-i], slices.Clone(packet)) }
 		rng := rand.New(rand.NewPCG(1, uint64(i)))
-		p.cores[i] = New(Config{Name: name, Life: uint64(i + 1), Random: rng.Uint64, Send: send, Tuning: Tuning{100, time.Second}}, p.now, names)
+		p.cores[i] = New(Config{Name: name, Incarnation: uint64(i + 1), Random: rng.Uint64, Send: send, Tuning: Tuning{100, time.Second}}, p.now, names)
 	}
 	for step := range uint64(40) {
 		p.now += busyTick
@@ -49,7 +49,7 @@ func newPair() *pair {
 }
 
 // A peer has the gossip key, but may be of another version, or broken.
-func FuzzItemsOfAPeerStopNoNode(f *testing.F) {
+func FuzzPeerItemsCrashNoNode(f *testing.F) {
 	p := newPair()
 	for _, body := range p.bodies {
 		f.Add(body)
@@ -68,8 +68,8 @@ func FuzzItemsOfAPeerStopNoNode(f *testing.F) {
 			}
 		}
 		a.Turn(p.now)
-		if s := a.Stats(); s.Lots > 100 || s.StrictLots > 100 {
-			t.Errorf("the tables have grown to %d and %d", s.Lots, s.StrictLots)
+		if s := a.Stats(); s.Shards > 100 || s.StrictShards > 100 {
+			t.Errorf("the tables have grown to %d and %d", s.Shards, s.StrictShards)
 		}
 	})
 }

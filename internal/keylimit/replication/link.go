@@ -33,8 +33,8 @@ const (
 	ackEvery = 8
 	// resendAfter is added to twice the round trip.
 	resendAfter = 3 * ackDelay
-	// fresh is the age up to which an echo proves a life.
-	fresh = int64(3 * time.Second)
+	// maxEchoAge is the age up to which an echo proves a life.
+	maxEchoAge = int64(3 * time.Second)
 	// The shortest round trip is remembered for one or two of these spans.
 	rttSpan = int64(10 * time.Second)
 	// A link is measured for this long before its peer can be far. A node that starts is busy, and
@@ -44,7 +44,7 @@ const (
 
 // Link is the exchange with one peer.
 type Link struct {
-	self, life uint64 // life is the peer's, 0 until it is known
+	self, peerIncarnation uint64 // life is the peer's, 0 until it is known
 
 	queue   [][]byte // bodies that have not been sent; the last may grow
 	flight  []packet // by rising number
@@ -55,18 +55,18 @@ type Link struct {
 	unacked     int   // packets that arrived since the last one left
 	ackDue      int64 // valid if there are any
 
-	stamp, stampAt int64 // the peer's newest stamp, and when it came
-	heard, echoed  int64 // when a packet came last; the newest own stamp that came back
-	rtt            int64 // smoothed
-	least          [2]int64
-	leastSince     int64
-	measured       bool // for farAfter
+	stamp, stampAt     int64 // the peer's newest stamp, and when it came
+	receivedAt, echoed int64 // when a packet came last; the newest own stamp that came back
+	rtt                int64 // smoothed
+	minRTT             [2]int64
+	minRTTSince        int64
+	measured           bool // for farAfter
 }
 
 type packet struct {
-	seq          uint64
-	body         []byte
-	first, again int64 // when it was sent first; when it is due again
+	seq             uint64
+	body            []byte
+	first, resendAt int64 // when it was sent first; when it is due again
 }
 
 // NewLink returns the link of the life self to a peer that it has not heard yet. Numbers begin at the
@@ -103,8 +103,8 @@ func (l *Link) Abandon() { l.queue, l.flight = nil, nil }
 // Backlog returns the number of packets that have not been acknowledged.
 func (l *Link) Backlog() int { return len(l.queue) + len(l.flight) }
 
-// Room reports whether bulk may be added without delaying other items.
-func (l *Link) Room() bool { return l.nextSeq-l.floor()+uint64(len(l.queue)) < bulkWindow }
+// HasBulkCapacity reports whether bulk may be added without delaying other items.
+func (l *Link) HasBulkCapacity() bool { return l.nextSeq-l.floor()+uint64(len(l.queue)) < bulkWindow }
 
 // Mark returns a value for Delivered that stands for all items added so far.
 func (l *Link) Mark() uint64 { return l.nextSeq + uint64(len(l.queue)) }
@@ -123,8 +123,8 @@ func (l *Link) floor() uint64 {
 func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 	timeout := 2*l.rtt + resendAfter
 	for i := range l.flight {
-		if p := &l.flight[i]; now >= p.again {
-			p.again = now + max(timeout, (now-p.first)/4) // a stalled peer must not wake up to a flood
+		if p := &l.flight[i]; now >= p.resendAt {
+			p.resendAt = now + max(timeout, (now-p.first)/4) // a stalled peer must not wake up to a flood
 			emit(l.Header(now, p.seq), p.body)
 		}
 	}
@@ -146,17 +146,17 @@ func (l *Link) Busy() bool { return l.unacked > 0 || l.Backlog() > 0 }
 func (l *Link) Header(now int64, seq uint64) wire.Header {
 	l.unacked = 0
 	return wire.Header{
-		From: l.self, To: l.life, Stamp: now, Echo: l.stamp, Held: time.Duration(now - l.stampAt),
+		From: l.self, To: l.peerIncarnation, Stamp: now, Echo: l.stamp, EchoDelay: time.Duration(now - l.stampAt),
 		Seq: seq, Floor: l.floor(), Ack: l.ack, AckSet: l.ackSet,
 	}
 }
 
 // LinkArrival is what a packet's header means.
 type LinkArrival struct {
-	Stranger bool // its life is unproven: send it Reply, and ignore the items
-	Reborn   bool // it is the first of a new life; what was queued for the old one is gone
-	New      bool // its items have not been seen before
-	Newest   bool // no later packet has been seen
+	Unverified bool // its life is unproven: send it Reply, and ignore the items
+	Restarted  bool // it is the first of a new life; what was queued for the old one is gone
+	New        bool // its items have not been seen before
+	Newest     bool // no later packet has been seen
 }
 
 // Reply returns the header that lets a stranger believe in this node.
@@ -166,20 +166,20 @@ func (l *Link) Reply(now int64, to *wire.Header) wire.Header {
 
 // Receive takes in a header.
 func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
-	if h.To != l.self || h.Echo > now || h.From != l.life && (h.Echo <= l.echoed || now-h.Echo > fresh) {
-		return LinkArrival{Stranger: true}
+	if h.To != l.self || h.Echo > now || h.From != l.peerIncarnation && (h.Echo <= l.echoed || now-h.Echo > maxEchoAge) {
+		return LinkArrival{Unverified: true}
 	}
-	if a.Reborn = h.From != l.life; a.Reborn {
+	if a.Restarted = h.From != l.peerIncarnation; a.Restarted {
 		l.Abandon()
-		l.life, l.ack, l.ackSet, l.stamp = h.From, 0, 0, 0
+		l.peerIncarnation, l.ack, l.ackSet, l.stamp = h.From, 0, 0, 0
 	}
-	l.heard = now
+	l.receivedAt = now
 	if a.Newest = h.Stamp >= l.stamp; a.Newest {
 		l.stamp, l.stampAt = h.Stamp, now
 	}
 	if h.Echo > l.echoed {
 		l.echoed = h.Echo
-		l.measure(now, max(1, now-h.Echo-int64(h.Held)))
+		l.measure(now, max(1, now-h.Echo-int64(h.EchoDelay)))
 	}
 	l.flight = slices.DeleteFunc(l.flight, func(p packet) bool {
 		done := p.seq < h.Ack || h.AckSet>>(p.seq-h.Ack)&1 != 0
@@ -214,24 +214,24 @@ func (l *Link) accept(now int64, h *wire.Header) bool {
 
 func (l *Link) measure(now, rtt int64) {
 	if l.rtt == 0 {
-		l.rtt, l.least, l.leastSince = rtt, [2]int64{rtt, rtt}, now
+		l.rtt, l.minRTT, l.minRTTSince = rtt, [2]int64{rtt, rtt}, now
 	}
-	l.measured = l.measured || now-l.leastSince > farAfter
-	if now-l.leastSince > rttSpan {
-		l.least, l.leastSince = [2]int64{rtt, l.least[0]}, now
+	l.measured = l.measured || now-l.minRTTSince > farAfter
+	if now-l.minRTTSince > rttSpan {
+		l.minRTT, l.minRTTSince = [2]int64{rtt, l.minRTT[0]}, now
 	}
-	l.rtt += (min(rtt, fresh) - l.rtt) / 8
-	l.least[0] = min(l.least[0], rtt)
+	l.rtt += (min(rtt, maxEchoAge) - l.rtt) / 8
+	l.minRTT[0] = min(l.minRTT[0], rtt)
 }
 
-// Life returns the peer's incarnation, or 0 while it is not known.
-func (l *Link) Life() uint64 { return l.life }
+// PeerIncarnation returns the peer's incarnation, or 0 while it is not known.
+func (l *Link) PeerIncarnation() uint64 { return l.peerIncarnation }
 
 // RTT returns the usual round trip.
 func (l *Link) RTT() int64 { return l.rtt }
 
 // Distance returns the shortest round trip lately. A busy machine does not change it.
-func (l *Link) Distance() int64 { return min(l.least[0], l.least[1]) }
+func (l *Link) Distance() int64 { return min(l.minRTT[0], l.minRTT[1]) }
 
 // Farther reports whether the distance is known to be above a bound.
 func (l *Link) Farther(than int64) bool {
@@ -243,22 +243,22 @@ func (l *Link) Farther(than int64) bool {
 // span of silence.
 func (l *Link) Live(now, silence int64) bool {
 	silence += 2 * l.Distance()
-	return l.life != 0 && now-l.heard < silence && now-l.echoed < 2*silence
+	return l.peerIncarnation != 0 && now-l.receivedAt < silence && now-l.echoed < 2*silence
 }
 
-// HeardSince reports whether a packet of the peer has arrived after an instant.
-func (l *Link) HeardSince(t int64) bool { return l.heard > t }
+// ReceivedSince reports whether a packet of the peer has arrived after an instant.
+func (l *Link) ReceivedSince(t int64) bool { return l.receivedAt > t }
 
 // Overdue reports whether the peer has left a packet unanswered, and said nothing else, for longer
 // than two round trips and some patience.
-func (l *Link) Overdue(now, patience int64) bool {
-	return len(l.flight) > 0 && now-max(l.heard, l.flight[0].first) > 2*l.rtt+patience
+func (l *Link) Overdue(now, grace int64) bool {
+	return len(l.flight) > 0 && now-max(l.receivedAt, l.flight[0].first) > 2*l.rtt+grace
 }
 
-// Excuse tells the link that this node did not run for a while, so that it does not blame the peer.
-func (l *Link) Excuse(stall int64) {
-	if l.life != 0 {
-		l.heard += stall
+// DiscountStall tells the link that this node did not run for a while, so that it does not blame the peer.
+func (l *Link) DiscountStall(stall int64) {
+	if l.peerIncarnation != 0 {
+		l.receivedAt += stall
 		l.echoed += stall
 	}
 }

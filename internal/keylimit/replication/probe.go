@@ -10,9 +10,9 @@ import (
 // A probe finds out whether a request would pass, and takes nothing. It is made for a request that
 // another limit has refused, so that the client is told the longest wait.
 const (
-	// Up to probesAsked probes of a key in a second wait for a near owner. Further ones use its last
+	// Up to maxProbesPerSecond probes of a key in a second wait for a near owner. Further ones use its last
 	// answer, so that a flood of refused requests causes few messages.
-	probesAsked = 16
+	maxProbesPerSecond = 16
 	// probeRefresh is the age at which that answer is fetched again, without waiting for it.
 	probeRefresh = int64(100 * time.Millisecond)
 )
@@ -24,16 +24,16 @@ func Unknown() Verdict { return Verdict{OK: true, Remaining: -1} }
 // It never recalls tokens, so the verdict is Unknown while other nodes may hold some.
 func (c *Core) Probe(now int64, r *Request) (v Verdict, decided bool) {
 	c.cluster.now = now
-	if r.Cost > r.Rule.Most() {
+	if r.Cost > r.Rule.Capacity() {
 		return Verdict{Cause: wire.TooLarge}, true
 	}
 	switch to, _ := c.cluster.route(r.ID); {
 	case to == c.cluster.self && !r.Rule.Strict:
-		return c.home.probe(r), true
-	case to == nil || c.asker.flooded(r.ID, to):
+		return c.owner.probe(r), true
+	case to == nil || c.requester.flooded(r.ID, to):
 		return Unknown(), true
 	default:
-		return c.asker.probe(r, to)
+		return c.requester.probe(r, to)
 	}
 }
 
@@ -41,51 +41,51 @@ func (c *Core) Probe(now int64, r *Request) (v Verdict, decided bool) {
 func (c *Core) WaitProbe(now int64, r *Request, w *Waiter) {
 	c.cluster.now = now
 	w.cost, w.since, w.probe = r.Cost, now, true
-	h := c.asker.holderOf(c.asker.holders[r.ID], r)
+	h := c.requester.remoteKeyFor(c.requester.keys[r.ID], r)
 	h.waiters = append(h.waiters, w)
-	c.asker.ask(h)
+	c.requester.sendRequest(h)
 }
 
-func (h *home) probe(r *Request) Verdict {
-	if h.lentOut(r.ID, &r.Rule, nil) {
+func (h *owner) probe(r *Request) Verdict {
+	if h.leasedOut(r.ID, &r.Rule, nil) {
 		return Unknown()
 	}
 	var k count.Key
 	h.open(&k, r.ID, &r.Rule)
 	need := max(r.Cost, 1)
-	v := Verdict{OK: need <= k.Rest, Remaining: max(0, k.Rest), Reset: k.Reset()}
+	v := Verdict{OK: need <= k.Remaining, Remaining: max(0, k.Remaining), Reset: k.Reset()}
 	if !v.OK {
-		v.Retry = max(k.Until(need), time.Millisecond)
+		v.Retry = max(k.WaitFor(need), time.Millisecond)
 	}
 	return v
 }
 
-func (a *asker) probe(r *Request, owner *peer) (v Verdict, decided bool) {
+func (a *requester) probe(r *Request, owner *peer) (v Verdict, decided bool) {
 	now, far := a.now, a.far(owner) && !r.Rule.Strict
-	h := a.holderOf(a.holders[r.ID], r)
-	h.keep = keepOf(&r.Rule, far)
-	h.note(now, 0) // so that the holder is kept while probes come
-	switch age := now - h.answeredAt; {
+	h := a.remoteKeyFor(a.keys[r.ID], r)
+	h.decayTime = leaseDuration(&r.Rule, far)
+	h.recordDemand(now, 0) // so that the holder is kept while probes come
+	switch age := now - h.respondedAt; {
 	case now < h.until && h.tokens >= max(r.Cost, 1), h.refuses(now, r.Cost) && age <= recheckAfter:
 	case !far && h.countProbe(now):
 		return v, false
 	case age > recheckAfter, !far && age > probeRefresh:
-		a.ask(h)
+		a.sendRequest(h)
 	}
-	return h.standing(now, r.Cost), true
+	return h.probeVerdict(now, r.Cost), true
 }
 
-// countProbe notes a probe, and reports whether it is among the first probesAsked of the present second.
-func (h *holder) countProbe(now int64) (early bool) {
+// countProbe notes a probe, and reports whether it is among the first maxProbesPerSecond of the present second.
+func (h *remoteKey) countProbe(now int64) (early bool) {
 	if second := uint16(now / int64(time.Second)); second != h.probeSecond {
 		h.probes, h.probeSecond = 0, second
 	}
-	h.probes = min(h.probes+1, probesAsked+1)
-	return h.probes <= probesAsked
+	h.probes = min(h.probes+1, maxProbesPerSecond+1)
+	return h.probes <= maxProbesPerSecond
 }
 
-// standing returns the verdict of a probe by the owner's last answer.
-func (h *holder) standing(now, cost int64) Verdict {
+// probeVerdict returns the verdict of a probe by the owner's last answer.
+func (h *remoteKey) probeVerdict(now, cost int64) Verdict {
 	switch {
 	case h.refunded:
 	case h.refuses(now, cost):

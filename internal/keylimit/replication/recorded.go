@@ -9,12 +9,12 @@ import (
 // Recorded returns what a strict key has left by this node's own copy, and when it renews.
 func (c *Core) Recorded(now int64, r *Request) (rest int64, reset time.Duration) {
 	var k count.Key
-	k.Open(c.rounds.counts, now, r.ID, &r.Rule)
-	return max(0, k.Rest), k.Reset()
+	k.Open(c.proposer.counts, now, r.ID, &r.Rule)
+	return max(0, k.Remaining), k.Reset()
 }
 
 // Decided returns how many requests this node has decided. It is cheaper than Stats.
 func (c *Core) Decided() int64 {
 	s := &c.cluster.stats
-	return s.AtHome + s.FromTokens + s.FromRefusal + s.Advanced + s.Waited
+	return s.AtOwner + s.FromTokens + s.FromRefusal + s.Optimistic + s.Waited
 }

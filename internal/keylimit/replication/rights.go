@@ -35,7 +35,7 @@ type rights struct {
 
 func (r *rights) newView() {
 	for i := range r.held {
-		r.held[i] |= r.own[i].Load()
+		r.held[i] |= r.ownedSlots[i].Load()
 	}
 	r.at = cursor{}
 }
@@ -63,15 +63,15 @@ func (r *rights) send() (more bool) {
 			continue
 		}
 		serves := r.slots[slot][0] == r.self
-		for lots := r.counts.Next(slot, max(r.at.id, table.First(slot))); lots != nil; lots = r.counts.After(lots[0].ID) {
-			if keys++; keys > rightsKeys || !to.link.Room() {
-				r.at.id = lots[0].ID
+		for shards := r.counts.Next(slot, max(r.at.id, table.First(slot))); shards != nil; shards = r.counts.After(shards[0].ID) {
+			if keys++; keys > rightsKeys || !to.link.HasBulkCapacity() {
+				r.at.id = shards[0].ID
 				return keys > rightsKeys
 			}
-			count.GiveUpRights(r.now, lots, serves, func(shard count.Copy) {
+			count.GiveUpRights(r.now, shards, serves, func(shard count.Copy) {
 				r.begin(wire.KindRight).Copy(&shard)
-				r.to(to)
-				to.handed.mark = to.link.Mark()
+				r.enqueue(to)
+				to.handover.mark = to.link.Mark()
 			})
 		}
 		if !serves {

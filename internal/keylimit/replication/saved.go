@@ -16,24 +16,24 @@ type Saved struct {
 
 // Export appends the counts of one slot that are worth saving.
 func (c *Core) Export(now int64, slot int, to []Saved) []Saved {
-	return appendSaved(appendSaved(to, now, slot, c.counts, false), now, slot, c.rounds.counts, true)
+	return appendSaved(appendSaved(to, now, slot, c.counts, false), now, slot, c.proposer.counts, true)
 }
 
 // ExportOwned is Export without the counts that this node holds for a live owner. Strict counts are
 // always included, because only a majority together is sure to have them.
 func (c *Core) ExportOwned(now int64, slot int, to []Saved) []Saved {
-	if o := c.orderOfSlot(slot); o[0] != nil && o[0] != c.cluster.self && !o[0].silent {
-		return appendSaved(to, now, slot, c.rounds.counts, true)
+	if o := c.placementOfSlot(slot); o[0] != nil && o[0] != c.cluster.self && !o[0].silent {
+		return appendSaved(to, now, slot, c.proposer.counts, true)
 	}
 	return c.Export(now, slot, to)
 }
 
-func (c *Core) orderOfSlot(slot int) *order { return c.cluster.orderOf(table.First(slot)) }
+func (c *Core) placementOfSlot(slot int) *placement { return c.cluster.placementOf(table.First(slot)) }
 
 func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict bool) []Saved {
-	for lots := counts.Next(slot, table.First(slot)); lots != nil; lots = counts.After(lots[0].ID) {
-		for i := range lots {
-			if l := &lots[i]; l.Is(table.Lasting) && l.End() > now {
+	for shards := counts.Next(slot, table.First(slot)); shards != nil; shards = counts.After(shards[0].ID) {
+		for i := range shards {
+			if l := &shards[i]; l.Is(table.Persistent) && l.End() > now {
 				to = append(to, Saved{count.CopyOf(now, l), strict})
 			}
 		}
@@ -43,9 +43,9 @@ func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict b
 
 // Import takes in a saved count. Call it before the first Turn or Receive, so that it is handed on.
 func (c *Core) Import(now int64, s Saved) {
-	c.cluster.began = now // the time to meet the others begins when the disk has been read
-	if s.Strict && c.council.whole { // the only node has nobody to catch up from, and its disk may be old
-		c.rounds.counts.SealIfAhead(s.Copy)
+	c.cluster.began = now             // the time to meet the others begins when the disk has been read
+	if s.Strict && c.voter.caughtUp { // the only node has nobody to catch up from, and its disk may be old
+		c.proposer.counts.SealIfAhead(s.Copy)
 	}
 	c.merge(now, s)
 }
@@ -53,28 +53,28 @@ func (c *Core) Import(now int64, s Saved) {
 // Restore takes in a count of a snapshot while the node runs, if the node is meant to hold it. It
 // passes nothing on, since every node is given the snapshot. It reports false if the table is full.
 func (c *Core) Restore(now int64, s Saved) bool {
-	if o := c.cluster.orderOf(s.ID); !s.Strict && o[0] != nil && !o.has(c.cluster.self) {
+	if o := c.cluster.placementOf(s.ID); !s.Strict && o[0] != nil && !o.has(c.cluster.self) {
 		return true
 	}
 	if s.Strict {
-		c.rounds.counts.SealIfAhead(s.Copy)
+		c.proposer.counts.SealIfAhead(s.Copy)
 	}
 	return c.merge(now, s)
 }
 
 func (c *Core) merge(now int64, s Saved) bool {
-	if s.ID == 0 || s.Left <= 0 {
+	if s.ID == 0 || s.TTL <= 0 {
 		return true
 	}
-	if s.Lasting = true; s.Strict {
+	if s.Persistent = true; s.Strict {
 		c.cluster.now = now
-		return c.rounds.restore(s.Copy)
+		return c.proposer.restore(s.Copy)
 	}
 	return c.counts.Merge(now, s.Copy, false)
 }
 
 // Horizon returns the latest end of any count that was worth saving, or 0.
-func (c *Core) Horizon() int64 { return max(c.counts.Horizon(), c.rounds.counts.Horizon()) }
+func (c *Core) Horizon() int64 { return max(c.counts.Horizon(), c.proposer.counts.Horizon()) }
 
 // HasSuccessor reports whether a live peer will go on counting after this node has left.
 func (c *Core) HasSuccessor() bool {
@@ -95,5 +95,5 @@ func (c *Core) Placement() (holders uint64, rankedAt int64, moving bool) {
 		}
 		moving = moving || o[0] == nil || o[2] != nil || o[3] != nil
 	}
-	return holders, c.cluster.rankedAt, moving || !c.copier.done()
+	return holders, c.cluster.rankedAt, moving || !c.replicator.done()
 }

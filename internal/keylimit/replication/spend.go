@@ -9,21 +9,21 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// atHand finds the purses that spent tokens lately, faster than a map. Each ID has one place, and
+// balanceCache finds the purses that spent tokens lately, faster than a map. Each ID has one place, and
 // may use the one beside it while that is free. Otherwise the last purse to use a place has it.
-type atHand []atomic.Pointer[purse] // atomic for Expect
+type balanceCache []atomic.Pointer[balance] // atomic for Expect
 
-const placesOfSlot = 16
+const entriesPerSlot = 16
 
-func newAtHand(slots int) atHand { return make(atHand, slots*placesOfSlot) }
+func newBalanceCache(slots int) balanceCache { return make(balanceCache, slots*entriesPerSlot) }
 
-// idsOfPlace is how many IDs share a place.
-const idsOfPlace = 1 << 64 / (table.Slots * placesOfSlot)
+// idsPerEntry is how many IDs share a place.
+const idsPerEntry = 1 << 64 / (table.Slots * entriesPerSlot)
 
-func (t atHand) of(id uint64) *atomic.Pointer[purse]     { return &t[id/idsOfPlace] }
-func (t atHand) beside(id uint64) *atomic.Pointer[purse] { return &t[id/idsOfPlace^1] }
+func (t balanceCache) of(id uint64) *atomic.Pointer[balance]     { return &t[id/idsPerEntry] }
+func (t balanceCache) beside(id uint64) *atomic.Pointer[balance] { return &t[id/idsPerEntry^1] }
 
-func (t atHand) find(id uint64) *purse {
+func (t balanceCache) find(id uint64) *balance {
 	if p := t.of(id).Load(); p != nil && p.id == id {
 		return p
 	}
@@ -33,63 +33,63 @@ func (t atHand) find(id uint64) *purse {
 	return nil
 }
 
-func (t atHand) put(p *purse) {
+func (t balanceCache) put(p *balance) {
 	if t.find(p.id) != p && !t.of(p.id).CompareAndSwap(nil, p) && !t.beside(p.id).CompareAndSwap(nil, p) {
 		t.of(p.id).Store(p)
 	}
 }
 
-func (t atHand) remove(p *purse) {
+func (t balanceCache) remove(p *balance) {
 	t.of(p.id).CompareAndSwap(p, nil)
 	t.beside(p.id).CompareAndSwap(p, nil)
 }
 
-// Expect starts to fetch from memory what Spend will need. Unlike the other methods, it may be called
+// Prefetch starts to fetch from memory what Spend will need. Unlike the other methods, it may be called
 // while another one runs.
-func (c *Core) Expect(id uint64) {
+func (c *Core) Prefetch(id uint64) {
 	if c.cluster.owned(id) != 0 {
-		lots, offset := c.counts.Where(id)
-		prefetch.Span(lots, offset, lotsBytes)
+		shards, offset := c.counts.PrefetchAddress(id)
+		prefetch.Span(shards, offset, shardsBytes)
 	} else {
-		prefetch.Span(unsafe.Pointer(c.asker.atHand.of(id).Load()), 0, purseBytes)
+		prefetch.Span(unsafe.Pointer(c.requester.balanceCache.of(id).Load()), 0, balanceBytes)
 	}
 }
 
 // These cover a purse, and the lots among which it mostly finds a key. A line
 // more would push one out of the cache that the next decision needs.
-const purseBytes, lotsBytes = 128, 192
+const balanceBytes, shardsBytes = 128, 192
 
-// Spend is the short way of Take, for the usual request that passes: at its key's home, or with
+// TakeFast is the short way of Take, for the usual request that passes: at its key's home, or with
 // tokens at hand. If it reports false, nothing has changed. It fills in the verdict, since returning
 // one takes as long as all the rest.
-func (c *Core) Spend(now int64, r *Request, v *Verdict) bool {
+func (c *Core) TakeFast(now int64, r *Request, v *Verdict) bool {
 	cl := c.cluster
 	if r.Rule.Strict || r.Cost == 0 || len(cl.members) == 0 {
 		return false
 	}
 	if cl.owned(r.ID) != 0 {
-		return c.spendAtHome(now, r, v)
+		return c.takeFastAtOwner(now, r, v)
 	}
-	p := c.asker.atHand.find(r.ID)
+	p := c.requester.balanceCache.find(r.ID)
 	if p == nil || now >= p.until || p.limit != r.Rule.Limit || p.burst != r.Rule.Burst || !p.spend(r.Cost) {
 		return false
 	}
 	cl.stats.FromTokens++
 	v.admit(p.tag, p.left(now), max(0, p.resetAt-now))
-	p.note(now, r.Cost) // last, so that nothing must be saved around the call
+	p.recordDemand(now, r.Cost) // last, so that nothing must be saved around the call
 	return true
 }
 
-func (c *Core) spendAtHome(now int64, r *Request, v *Verdict) bool {
+func (c *Core) takeFastAtOwner(now int64, r *Request, v *Verdict) bool {
 	if c.cluster.minority() {
 		return false
 	}
-	l := c.counts.Quick(now, r.ID, &r.Rule, r.Cost)
+	l := c.counts.TakeFast(now, r.ID, &r.Rule, r.Cost)
 	if l == nil {
 		return false
 	}
-	c.cluster.stats.AtHome++
-	v.admit(l.Tag, r.Rule.Most()-l.Used(), l.End()-now)
+	c.cluster.stats.AtOwner++
+	v.admit(l.Tag, r.Rule.Capacity()-l.Used(), l.End()-now)
 	return true
 }
 

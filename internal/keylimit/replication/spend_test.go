@@ -2,10 +2,10 @@ package replication
 
 import "testing"
 
-func TestTwoHoldersOfOnePlaceAreAtHandUntilRemoved(t *testing.T) {
-	at := newAtHand(1)
-	a, b, c := &purse{id: 1}, &purse{id: 3}, &purse{id: 5}
-	for _, h := range []*purse{a, a, b, b} {
+func TestTwoBalancesWithOneCacheIndexAreFoundUntilRemoved(t *testing.T) {
+	at := newBalanceCache(1)
+	a, b, c := &balance{id: 1}, &balance{id: 3}, &balance{id: 5}
+	for _, h := range []*balance{a, a, b, b} {
 		at.put(h)
 	}
 	if at.find(a.id) != a || at.find(b.id) != b || at.find(c.id) != nil {

@@ -25,24 +25,24 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	var h wire.Header
 	in.Load(packet)
 	h.Code(in)
-	p := cl.named(from)
+	p := cl.peerNamed(from)
 	if !in.OK() || p == nil || p == cl.self {
 		cl.stats.Dropped++
 		return
 	}
 	cl.stats.Received++
-	if !c.council.testify(p, &h) {
+	if !c.voter.checkMarker(p, &h) {
 		return
 	}
 	a := p.link.Receive(now, &h)
-	if a.Stranger {
+	if a.Unverified {
 		if _, any := in.Next(); any { // a reply has no items, and gets no reply
 			cl.emit(p, p.link.Reply(now, &h), nil)
 		}
 		return
 	}
-	if a.Reborn {
-		cl.reborn(p)
+	if a.Restarted {
+		cl.handleRestart(p)
 	}
 	if p.silent {
 		cl.stats.Lapses++
@@ -60,44 +60,44 @@ func (c *Core) read(from *peer, newest bool) {
 		switch kind {
 		case wire.KindHello:
 			var h wire.Hello
-			if h.Code(in); in.OK() && newest && c.cluster.greeted(from, h) {
-				c.settle()
+			if h.Code(in); in.OK() && newest && c.cluster.handleHello(from, h) {
+				c.advanceState()
 			}
-		case wire.KindAsk:
-			c.ask = wire.Ask{}
-			if c.ask.Code(in); in.OK() && !c.putOff(from, &c.ask) {
-				c.home.asked(from, &c.ask)
+		case wire.KindTokenRequest:
+			c.request = wire.TokenRequest{}
+			if c.request.Code(in); in.OK() && !c.deferRequest(from, &c.request) {
+				c.owner.handleRequest(from, &c.request)
 			}
-		case wire.KindAnswer:
-			var a wire.Answer
-			if a.Code(in); in.OK() && !c.home.relay(&a) {
-				c.asker.answered(from, &a)
+		case wire.KindTokenResponse:
+			var a wire.TokenResponse
+			if a.Code(in); in.OK() && !c.owner.relay(&a) {
+				c.requester.handleResponse(from, &a)
 			}
-		case wire.KindBack:
-			c.back = wire.Back{}
-			if c.back.Code(in); in.OK() {
-				c.home.returned(from, &c.back)
+		case wire.KindTokenReturn:
+			c.tokenReturn = wire.TokenReturn{}
+			if c.tokenReturn.Code(in); in.OK() {
+				c.owner.handleReturn(from, &c.tokenReturn)
 			}
-		case wire.KindHeld:
-			var h wire.Held
+		case wire.KindLeaseReport:
+			var h wire.LeaseReport
 			if h.Code(in); in.OK() {
-				c.readHeld(from, &h)
+				c.readLeaseReport(from, &h)
 			}
 		case wire.KindRecall:
 			var r wire.Recall
 			if r.Code(in); in.OK() {
-				c.asker.recalled(from, r.ID)
+				c.requester.handleRecall(from, r.ID)
 			}
 		case wire.KindCopy, wire.KindStrictCopy, wire.KindRight:
 			c.readCopy(now, kind)
 		case wire.KindProposal:
 			var p wire.Proposal
 			if p.Code(in); in.OK() {
-				c.council.vote(from, &p, &c.vote)
+				c.voter.vote(from, &p, &c.vote)
 			}
 		case wire.KindVote:
 			if c.vote.Code(in); in.OK() {
-				c.rounds.voted(from, &c.vote)
+				c.proposer.handleVote(from, &c.vote)
 			}
 		}
 	}
@@ -106,11 +106,11 @@ func (c *Core) read(from *peer, newest bool) {
 	}
 }
 
-func (c *Core) readHeld(from *peer, h *wire.Held) {
+func (c *Core) readLeaseReport(from *peer, h *wire.LeaseReport) {
 	if features, ok := h.Features(); ok {
 		from.features = features
 	} else {
-		c.home.held(from, h)
+		c.owner.handleLeaseReport(from, h)
 	}
 }
 
@@ -121,7 +121,7 @@ func (c *Core) Turn(now int64) (next int64) {
 	cl.now = now
 	if gap := now - c.tickedAt; gap >= busyTick {
 		if gap > stall {
-			cl.excuse(gap - idleTick)
+			cl.discountStall(gap - idleTick)
 		}
 		c.tickedAt = now
 		c.tick(gap)
@@ -130,17 +130,17 @@ func (c *Core) Turn(now int64) (next int64) {
 		c.reader.Load(body)
 		c.read(cl.self, false)
 	}
-	more := c.copier.send()
-	c.council.tell()
+	more := c.replicator.send()
+	c.voter.sendTransfers()
 	cl.pending = false
-	busy := len(c.asker.asking) > 0
+	busy := len(c.requester.active) > 0
 	for _, p := range cl.peers {
 		if p == cl.self {
 			continue
 		}
 		p.link.Send(now, p.emit)
 		// A hello follows the copies, so that a new home has them when it learns that it is one.
-		cl.greet(p, c.helloTo(p))
+		cl.sendHello(p, c.helloTo(p))
 		busy = busy || p.link.Busy()
 	}
 	switch {
@@ -156,29 +156,29 @@ func (c *Core) Turn(now int64) (next int64) {
 func (c *Core) Pending() bool { return c.cluster.pending }
 
 func (c *Core) tick(gap int64) {
-	c.cluster.watch()
-	c.settle()
-	c.takeEarly()
-	c.asker.tick(gap)
-	c.home.tick()
-	c.rounds.tick()
+	c.cluster.checkPeers()
+	c.advanceState()
+	c.processDeferred()
+	c.requester.tick(gap)
+	c.owner.tick()
+	c.proposer.tick()
 	for range c.cluster.sweepsDue() {
 		slot := c.cluster.swept % table.Slots
 		c.cluster.swept++
-		c.copier.sweep(slot)
-		c.rounds.counts.Sweep(c.cluster.now, slot)
+		c.replicator.sweep(slot)
+		c.proposer.counts.Sweep(c.cluster.now, slot)
 	}
 }
 
-// settle moves the node's state on as far as it can go, with the view that follows from it.
-func (c *Core) settle() {
+// advanceState moves the node's state on as far as it can go, with the view that follows from it.
+func (c *Core) advanceState() {
 	cl := c.cluster
-	c.council.update()
+	c.voter.update()
 	for {
 		if cl.stale {
 			cl.rank()
-			c.copier.newView()
-			c.asker.newView()
+			c.replicator.newView()
+			c.requester.newView()
 		}
 		state := c.nextState()
 		if state == cl.state() {
@@ -194,7 +194,7 @@ func (c *Core) StopWaiting(now int64) {
 	if cl := c.cluster; cl.state() == wire.Joining {
 		cl.now = now
 		cl.setState(wire.Serving)
-		c.settle()
+		c.advanceState()
 	}
 }
 
@@ -206,13 +206,13 @@ func (c *Core) nextState() wire.State {
 		return wire.Joining
 	case state == wire.Joining && !wanted:
 		return wire.Guest
-	case state == wire.Joining && cl.metAll() && cl.givenAll():
+	case state == wire.Joining && cl.metAll() && cl.receivedAllHandovers():
 		return wire.Serving
 	case state == wire.Serving && !wanted:
 		return wire.Leaving
 	case state == wire.Leaving && wanted:
 		return wire.Serving
-	case state == wire.Leaving && c.copier.done():
+	case state == wire.Leaving && c.replicator.done():
 		return wire.Guest
 	default:
 		return state
@@ -220,7 +220,7 @@ func (c *Core) nextState() wire.State {
 }
 
 func (c *Core) helloTo(p *peer) wire.Hello {
-	h := wire.Hello{State: c.cluster.state(), Given: p.hello.State == wire.Joining && c.copier.given(p)}
-	c.council.describe(p, &h)
+	h := wire.Hello{State: c.cluster.state(), HandedOver: p.hello.State == wire.Joining && c.replicator.handedOver(p)}
+	c.voter.describe(p, &h)
 	return h
 }

@@ -10,15 +10,15 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// calmAfter is how long all members must have been well before a home takes for granted that no
+// stableAfter is how long all members must have been well before a home takes for granted that no
 // other node counts its keys, and that no copies are on their way.
-const calmAfter = int64(time.Minute)
+const stableAfter = int64(time.Minute)
 
 // view is where the slots live, as this node sees it.
 type view struct {
-	slots      []order
+	slots      []placement
 	successors []*peer                         // the owner of each slot after the joins and leaves in progress
-	own        [table.Slots / 64]atomic.Uint64 // the slots whose home is this node; atomic for Expect
+	ownedSlots [table.Slots / 64]atomic.Uint64 // the slots whose home is this node; atomic for Expect
 	gained     [table.Slots / 64]uint64        // of those, the ones that came shortly before rankedAt
 	rankedAt   int64
 	stale      bool // rank must run
@@ -29,17 +29,17 @@ type view struct {
 	expected   int // members that have not left, live or not
 }
 
-// order names the nodes that hold a slot's counts, by rendezvous hashing: the home, the keeper of
+// placement names the nodes that hold a slot's counts, by rendezvous hashing: the home, the keeper of
 // its copy, and those two as they will be after the joins and leaves in progress. No node is
 // named twice, and any may be nil.
-type order [4]*peer
+type placement [4]*peer
 
-func (o *order) has(p *peer) bool { return slices.Contains(o[:], p) }
+func (o *placement) has(p *peer) bool { return slices.Contains(o[:], p) }
 
 // owned returns 1 if this node is the home of an ID, and else 0.
 func (v *view) owned(id uint64) uint64 {
 	slot := uint(table.SlotOf(id))
-	return v.own[slot/64].Load() >> (slot % 64) & 1
+	return v.ownedSlots[slot/64].Load() >> (slot % 64) & 1
 }
 
 // mix is the finalizer of SplitMix64.
@@ -75,12 +75,12 @@ func (c *cluster) rank() {
 		if p.live && (s == wire.Serving || s == wire.Joining) {
 			soon = append(soon, p)
 		}
-		c.tally(p)
+		c.countMember(p)
 	}
 	steady := slices.Equal(now, soon)
-	var own [len(c.own)]uint64
+	var own [len(c.ownedSlots)]uint64
 	for slot := range c.slots {
-		var o order
+		var o placement
 		o[0], o[1] = topTwo(slot, now)
 		if c.successors[slot] = o[0]; !steady {
 			first, second := topTwo(slot, soon)
@@ -96,29 +96,29 @@ func (c *cluster) rank() {
 			own[slot/64] |= 1 << (slot % 64)
 		}
 	}
-	if !c.shifting() {
+	if !c.viewChangedRecently() {
 		clear(c.gained[:])
 	}
 	for i := range c.gained {
-		c.gained[i] |= own[i] &^ c.own[i].Swap(own[i])
+		c.gained[i] |= own[i] &^ c.ownedSlots[i].Swap(own[i])
 	}
 	c.serving, c.stale, c.changedAt, c.rankedAt = len(now), false, c.now, c.now
 }
 
-// shifting reports whether other nodes may still have an earlier view.
-func (c *cluster) shifting() bool { return c.now-c.rankedAt < c.beat()*deadBeats }
+// viewChangedRecently reports whether other nodes may still have an earlier view.
+func (c *cluster) viewChangedRecently() bool { return c.now-c.rankedAt < c.heartbeat()*deadHeartbeats }
 
 // inherits reports whether this node answers for a key of which another home may have lent tokens.
 func (c *cluster) inherits(id uint64) bool {
 	slot := table.SlotOf(id)
-	return c.slots[slot][0] != c.self || c.shifting() && c.gained[slot/64]>>(slot%64)&1 != 0
+	return c.slots[slot][0] != c.self || c.viewChangedRecently() && c.gained[slot/64]>>(slot%64)&1 != 0
 }
 
-func (c *cluster) tally(p *peer) {
+func (c *cluster) countMember(p *peer) {
 	if !p.member {
 		return
 	}
-	left := p.greeted && p.hello.State == wire.Guest
+	left := p.hasHello && p.hello.State == wire.Guest
 	if !left {
 		c.expected++
 	}
@@ -145,8 +145,10 @@ func (c *cluster) route(id uint64) (to *peer, substitute bool) {
 	return o[0], false
 }
 
-// calm reports whether a home is surely the only node that counts its keys.
-func (c *cluster) calm() bool { return c.now-c.changedAt > calmAfter && c.present == len(c.members) }
+// stable reports whether a home is surely the only node that counts its keys.
+func (c *cluster) stable() bool {
+	return c.now-c.changedAt > stableAfter && c.present == len(c.members)
+}
 
 // minority reports whether this node is with less than half of the members.
 func (c *cluster) minority() bool { return 2*c.counted < c.expected }
@@ -161,4 +163,4 @@ func (c *cluster) openKey(k *count.Key, counts *count.Counts, id uint64, r *coun
 // far reports whether a request should not wait for a peer.
 func (c *cluster) far(p *peer) bool { return p != nil && p.link.Farther(int64(c.Wait)) }
 
-func (c *cluster) orderOf(id uint64) *order { return &c.slots[table.SlotOf(id)] }
+func (c *cluster) placementOf(id uint64) *placement { return &c.slots[table.SlotOf(id)] }

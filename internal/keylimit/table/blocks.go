@@ -7,15 +7,15 @@ import "slices"
 // is rebuilt leaves a hole, and when there are too many, the emptiest block's arrays move out. The
 // collector frees a block, so a slice that is kept too long is stale but safe.
 const (
-	blockLots = 8 << 20 / lotBytes
+	blockShards = 8 << 20 / shardBytes
 	// blocksFrom is the size of a large table. A smaller one would waste too much of its last block.
-	blocksFrom = 2 * blockLots
+	blocksFrom = 2 * blockShards
 	// Holes may take one part in so many.
-	holeParts = 16
+	holeDivisor = 16
 )
 
 type block struct {
-	free  []Lot
+	free  []Shard
 	live  int   // lots in its arrays
 	slots []int // whose arrays are in it, or were
 }
@@ -28,27 +28,27 @@ type blocks struct {
 	size, from int
 }
 
-// newLots returns at least n gaps for a slot, whose present array must be given up for them.
-func (t *Table) newLots(slot, n int) []Lot {
+// allocate returns at least n gaps for a slot, whose present array must be given up for them.
+func (t *Table) allocate(slot, n int) []Shard {
 	b := &t.blocks
 	t.release(slot)
-	if t.len < b.from || n > b.size/holeParts {
-		lots := append([]Lot(nil), make([]Lot, n)...) // append rounds up to what the allocator hands out anyway
-		return lots[:cap(lots)]
+	if t.len < b.from || n > b.size/holeDivisor {
+		shards := append([]Shard(nil), make([]Shard, n)...) // append rounds up to what the allocator hands out anyway
+		return shards[:cap(shards)]
 	}
 	if b.of == nil {
 		b.of = make([]*block, Slots)
 	}
 	if len(b.all) == 0 || len(b.all[len(b.all)-1].free) < n {
-		lots := make([]Lot, b.size)
-		preferHugePages(lots)
-		b.all = append(b.all, &block{free: lots})
+		shards := make([]Shard, b.size)
+		preferHugePages(shards)
+		b.all = append(b.all, &block{free: shards})
 	}
 	in := b.all[len(b.all)-1]
-	lots := in.free[:n:n]
+	shards := in.free[:n:n]
 	in.free, in.live, in.slots = in.free[n:], in.live+n, append(in.slots, slot)
 	b.of[slot], b.live = in, b.live+n
-	return lots
+	return shards
 }
 
 // release makes a hole of a slot's array, if that is in a block.
@@ -64,13 +64,13 @@ func (t *Table) release(slot int) {
 	}
 }
 
-// tidy moves a few arrays out of the emptiest block, if there are too many holes. It is called
+// compact moves a few arrays out of the emptiest block, if there are too many holes. It is called
 // whenever one has been made.
-func (t *Table) tidy() {
+func (t *Table) compact() {
 	b := &t.blocks
-	for range holeParts {
+	for range holeDivisor {
 		full := len(b.all) - 1
-		if full < 0 || t.len >= b.from && full*b.size-(b.live-b.all[full].live) <= full*b.size/holeParts {
+		if full < 0 || t.len >= b.from && full*b.size-(b.live-b.all[full].live) <= full*b.size/holeDivisor {
 			return
 		}
 		emptiest := slices.MinFunc(b.all[:max(1, full)], func(x, y *block) int { return x.live - y.live })
@@ -84,7 +84,7 @@ func (t *Table) tidy() {
 // move copies a slot's array to new memory, with more gaps at its end.
 func (t *Table) move(slot, more int) {
 	a := &t.slots[slot]
-	lots := t.newLots(slot, int(a.size)+more)
-	copy(lots, a.lots())
-	a.set(lots)
+	shards := t.allocate(slot, int(a.size)+more)
+	copy(shards, a.shards())
+	a.set(shards)
 }

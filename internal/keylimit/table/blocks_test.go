@@ -13,33 +13,33 @@ func withSmallBlocks() *Table {
 	return tab
 }
 
-func TestBlocksKeepEveryLotAndWasteLittle(t *testing.T) {
-	const slots, life = 1024, 60_000 // one lot a millisecond
+func TestBlocksKeepEveryShardAndWasteLittle(t *testing.T) {
+	const slots, lifetime = 1024, 60_000 // one lot a millisecond
 	rng, tab := rand.New(rand.NewPCG(1, 1)), withSmallBlocks()
-	ids := make([]uint64, 2*life)
+	ids := make([]uint64, 2*lifetime)
 	for i := range ids {
 		now := int64(i) * millisecond
 		ids[i] = rng.Uint64()/(Slots/slots) | 1
-		tab.Insert(now, ids[i], uint32(i))[0].SetEnd(now + life*millisecond)
+		tab.Insert(now, ids[i], uint32(i))[0].SetEnd(now + lifetime*millisecond)
 		if i%50 == 0 {
 			tab.Sweep(now, i/50%slots)
 		}
 		b := &tab.blocks
-		if full := (len(b.all) - 1) * b.size; b.live < full-full/holeParts-b.size {
+		if full := (len(b.all) - 1) * b.size; b.live < full-full/holeDivisor-b.size {
 			t.Fatalf("after %d lots, %d blocks hold only %d", i, len(b.all), b.live)
 		}
 	}
-	if tab.blocks.live < life {
+	if tab.blocks.live < lifetime {
 		t.Errorf("blocks hold %d of %d lots", tab.blocks.live, tab.Len())
 	}
-	for i := life; i < len(ids); i++ {
-		if lots := tab.Find(ids[i]); len(lots) != 1 || lots[0].Tag != uint32(i) {
-			t.Fatalf("lot %d is %+v", i, lots)
+	for i := lifetime; i < len(ids); i++ {
+		if shards := tab.Find(ids[i]); len(shards) != 1 || shards[0].Tag != uint32(i) {
+			t.Fatalf("lot %d is %+v", i, shards)
 		}
 	}
 }
 
-func TestATableThatShrinksGivesItsBlocksUp(t *testing.T) {
+func TestShrinkingTableFreesItsBlocks(t *testing.T) {
 	const slots, kept = 512, 16
 	rng, tab := rand.New(rand.NewPCG(1, 1)), withSmallBlocks()
 	for range 20_000 {
@@ -54,14 +54,14 @@ func TestATableThatShrinksGivesItsBlocksUp(t *testing.T) {
 	}
 }
 
-func TestWhereIsJustBeforeALot(t *testing.T) {
+func TestPrefetchAddressIsJustBeforeTheShard(t *testing.T) {
 	rng, tab := rand.New(rand.NewPCG(1, 1)), New(1<<30, true)
 	for range 1000 {
 		id := rng.Uint64()/Slots | 1
-		lot := &tab.Insert(1, id, 2)[0]
-		lot.SetEnd(1e9)
-		base, offset := tab.Where(id)
-		if behind := uintptr(unsafe.Pointer(lot)) - uintptr(base) - uintptr(offset); behind > uintptr(100*lotBytes) {
+		shard := &tab.Insert(1, id, 2)[0]
+		shard.SetEnd(1e9)
+		base, offset := tab.PrefetchAddress(id)
+		if behind := uintptr(unsafe.Pointer(shard)) - uintptr(base) - uintptr(offset); behind > uintptr(100*shardBytes) {
 			t.Fatalf("a lot is %d bytes behind its place", int(behind))
 		}
 	}

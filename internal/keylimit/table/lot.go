@@ -1,8 +1,8 @@
 package table
 
-// Lot is an amount that a key has used, and the time at which it stops counting. A key's use is
+// Shard is an amount that a key has used, and the time at which it stops counting. A key's use is
 // the sum of its lots. Most keys have one. The fields are packed into 24 bytes.
-type Lot struct {
+type Shard struct {
 	ID     uint64 // of the key and its limit; never 0
 	Tag    uint32 // tells the lots of one key apart, at all nodes
 	endLow uint32
@@ -14,9 +14,9 @@ type Flag uint64
 
 // The flags. Only Lasting travels to other nodes.
 const (
-	Mine    Flag = 1 << iota // this node has the right to increment the lot
-	Dirty                    // the other holders have not been sent its present amount
-	Lasting                  // it is worth saving to disk
+	Writable   Flag = 1 << iota // this node has the right to increment the lot
+	Dirty                       // the other holders have not been sent its present amount
+	Persistent                  // it is worth saving to disk
 )
 
 const (
@@ -34,38 +34,38 @@ const (
 )
 
 // Used returns the lot's amount.
-func (l *Lot) Used() int64 { return int64(l.word >> usedShift) }
+func (l *Shard) Used() int64 { return int64(l.word >> usedShift) }
 
 // SetUsed sets the amount, within 0 and MaxUsed.
-func (l *Lot) SetUsed(n int64) {
+func (l *Shard) SetUsed(n int64) {
 	l.word = l.word&(1<<usedShift-1) | uint64(min(max(n, 0), MaxUsed))<<usedShift
 }
 
 // End returns when the lot stops counting, in ns of the node's clock.
-func (l *Lot) End() int64 {
+func (l *Shard) End() int64 {
 	return int64(l.word>>endShift&(1<<endBits-1)<<32|uint64(l.endLow)) * millisecond
 }
 
 // SetEnd sets the end, rounded up to a millisecond.
-func (l *Lot) SetEnd(at int64) {
+func (l *Shard) SetEnd(at int64) {
 	ms := uint64(min((max(at, 0)+millisecond-1)/millisecond, maxEnd))
 	l.endLow = uint32(ms)
 	l.word = l.word&^((1<<endBits-1)<<endShift) | ms>>32<<endShift
 }
 
 // Level returns how near the key was to its limit when it was last counted, up to MaxLevel.
-func (l *Lot) Level() int64 { return int64(l.word >> levelShift & MaxLevel) }
+func (l *Shard) Level() int64 { return int64(l.word >> levelShift & MaxLevel) }
 
 // SetLevel sets the level, within 0 and MaxLevel.
-func (l *Lot) SetLevel(n int64) {
+func (l *Shard) SetLevel(n int64) {
 	l.word = l.word&^(MaxLevel<<levelShift) | uint64(min(max(n, 0), MaxLevel))<<levelShift
 }
 
 // Is reports whether the lot has a flag.
-func (l *Lot) Is(f Flag) bool { return l.word&uint64(f) != 0 }
+func (l *Shard) Is(f Flag) bool { return l.word&uint64(f) != 0 }
 
 // Set sets flags.
-func (l *Lot) Set(f Flag) { l.word |= uint64(f) }
+func (l *Shard) Set(f Flag) { l.word |= uint64(f) }
 
 // Clear clears flags.
-func (l *Lot) Clear(f Flag) { l.word &^= uint64(f) }
+func (l *Shard) Clear(f Flag) { l.word &^= uint64(f) }

@@ -10,8 +10,8 @@ const hugePage = 2 << 20
 
 // preferHugePages asks for huge pages under lots, and up to the next borders of such pages, where
 // other blocks usually lie. It is only a hint.
-func preferHugePages(lots []Lot) {
-	at := uintptr(unsafe.Pointer(unsafe.SliceData(lots)))
-	from, to := at&^(hugePage-1), (at+uintptr(len(lots)*lotBytes)+hugePage-1)&^(hugePage-1)
+func preferHugePages(shards []Shard) {
+	at := uintptr(unsafe.Pointer(unsafe.SliceData(shards)))
+	from, to := at&^(hugePage-1), (at+uintptr(len(shards)*shardBytes)+hugePage-1)&^(hugePage-1)
 	_, _, _ = unix.Syscall(unix.SYS_MADVISE, from, to-from, unix.MADV_HUGEPAGE)
 }

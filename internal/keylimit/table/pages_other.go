@@ -2,4 +2,4 @@
 
 package table
 
-func preferHugePages([]Lot) {}
+func preferHugePages([]Shard) {}

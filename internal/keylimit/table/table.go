@@ -19,15 +19,15 @@ const (
 	// Slots is the number of parts that keys are divided into, here and among nodes.
 	Slots = 1 << slotBits
 
-	lotBytes = int(unsafe.Sizeof(Lot{}))
+	shardBytes = int(unsafe.Sizeof(Shard{}))
 	// An array is rebuilt at the first load, to the second. Both are in percent.
 	fullLoad, freshLoad = 91, 82
 	// tail is the room after the last position, for the lots that are pushed past it.
 	tail = 8
 	// A full table looks at this many lots for one to give up.
 	sampled = 16
-	// keptLevel is half of a limit. A lot from this level on is never given up.
-	keptLevel = (MaxLevel + 1) / 2
+	// protectedLevel is half of a limit. A lot from this level on is never given up.
+	protectedLevel = (MaxLevel + 1) / 2
 )
 
 // SlotOf returns the slot of an ID.
@@ -38,40 +38,40 @@ func First(slot int) uint64 { return uint64(slot) << (64 - slotBits) }
 
 // Table is a bounded set of lots.
 type Table struct {
-	slots   [Slots]array
-	lens    [Slots]int32
-	len     int
-	most    int
-	evicts  bool
-	hand    int // the slot that the last search for a victim ended in
-	evicted int64
-	blocks  blocks
+	slots        [Slots]array
+	lens         [Slots]int32
+	len          int
+	capacity     int
+	evicts       bool
+	evictionSlot int // the slot that the last search for a victim ended in
+	evicted      int64
+	blocks       blocks
 }
 
 // array is read for every request, so it is small: those of all slots stay in the CPU's cache. The
 // atomics are for Where.
 type array struct {
-	first     atomic.Pointer[Lot]
+	first     atomic.Pointer[Shard]
 	positions atomic.Int32 // the part of the lots that IDs are spread over
 	size      int32
 }
 
-// lots returns the array. ID 0 marks a gap.
-func (a *array) lots() []Lot { return unsafe.Slice(a.first.Load(), a.size) }
+// shards returns the array. ID 0 marks a gap.
+func (a *array) shards() []Shard { return unsafe.Slice(a.first.Load(), a.size) }
 
-func (a *array) set(lots []Lot) {
-	a.first.Store(unsafe.SliceData(lots))
-	a.size = int32(len(lots))
+func (a *array) set(shards []Shard) {
+	a.first.Store(unsafe.SliceData(shards))
+	a.size = int32(len(shards))
 }
 
 // New returns a table for at most that many lots. When it is full and evicts is set, a new lot
 // replaces one that has used little. Otherwise only lots that have ended make room.
-func New(most int, evicts bool) *Table {
-	return &Table{most: most, evicts: evicts, blocks: blocks{size: blockLots, from: blocksFrom}}
+func New(capacity int, evicts bool) *Table {
+	return &Table{capacity: capacity, evicts: evicts, blocks: blocks{size: blockShards, from: blocksFrom}}
 }
 
-// SetMost changes the bound. A table that is above it does not grow.
-func (t *Table) SetMost(most int) { t.most = most }
+// SetCapacity changes the bound. A table that is above it does not grow.
+func (t *Table) SetCapacity(capacity int) { t.capacity = capacity }
 
 // Len returns the number of lots, including those that have ended but are not yet swept.
 func (t *Table) Len() int { return t.len }
@@ -87,40 +87,40 @@ func (t *Table) Bytes() (n int) {
 	for i := range t.slots {
 		n += int(t.slots[i].size)
 	}
-	return (n - t.blocks.live + len(t.blocks.all)*t.blocks.size) * lotBytes
+	return (n - t.blocks.live + len(t.blocks.all)*t.blocks.size) * shardBytes
 }
 
-// Where returns the memory at which Find will begin, for a prefetch. Unlike the other methods, it may
+// PrefetchAddress returns the memory at which Find will begin, for a prefetch. Unlike the other methods, it may
 // be called while another one runs.
-func (t *Table) Where(id uint64) (base unsafe.Pointer, offset int) {
+func (t *Table) PrefetchAddress(id uint64) (base unsafe.Pointer, offset int) {
 	a := &t.slots[SlotOf(id)]
-	return unsafe.Pointer(a.first.Load()), a.position(id) * lotBytes
+	return unsafe.Pointer(a.first.Load()), a.position(id) * shardBytes
 }
 
 // Find returns the lots of an ID, which the caller may change, but not their ID.
-func (t *Table) Find(id uint64) []Lot {
+func (t *Table) Find(id uint64) []Shard {
 	a := &t.slots[SlotOf(id)]
-	lots := a.lots()
-	return run(lots, search(lots, a.position(id), id), id)
+	shards := a.shards()
+	return run(shards, search(shards, a.position(id), id), id)
 }
 
 // Next returns the lots of the lowest ID from `from` on in a slot, or nil.
-func (t *Table) Next(slot int, from uint64) []Lot {
+func (t *Table) Next(slot int, from uint64) []Shard {
 	a := &t.slots[slot]
 	if SlotOf(from) != slot {
 		return nil
 	}
-	lots := a.lots()
-	for i := search(lots, a.position(from), from); i < len(lots); i++ {
-		if id := lots[i].ID; id != 0 {
-			return run(lots, i, id)
+	shards := a.shards()
+	for i := search(shards, a.position(from), from); i < len(shards); i++ {
+		if id := shards[i].ID; id != 0 {
+			return run(shards, i, id)
 		}
 	}
 	return nil
 }
 
 // After returns the lots of the next higher ID in the same slot, or nil.
-func (t *Table) After(id uint64) []Lot {
+func (t *Table) After(id uint64) []Shard {
 	if id+1 == 0 {
 		return nil
 	}
@@ -129,8 +129,8 @@ func (t *Table) After(id uint64) []Lot {
 
 // Insert adds an empty lot after those that the ID has, and returns them all. It returns nil if
 // there is no room.
-func (t *Table) Insert(now int64, id uint64, tag uint32) []Lot {
-	if t.len >= t.most && !t.makeRoom(now, id) {
+func (t *Table) Insert(now int64, id uint64, tag uint32) []Shard {
+	if t.len >= t.capacity && !t.evictOne(now, id) {
 		return nil
 	}
 	slot := SlotOf(id)
@@ -138,31 +138,31 @@ func (t *Table) Insert(now int64, id uint64, tag uint32) []Lot {
 	if (t.lens[slot]+1)*100 > a.positions.Load()*fullLoad {
 		t.rebuild(slot, now)
 	}
-	lots := a.lots()
-	first := search(lots, a.position(id), id)
-	at := first + len(run(lots, first, id))
+	shards := a.shards()
+	first := search(shards, a.position(id), id)
+	at := first + len(run(shards, first, id))
 	gap := at
-	for gap < len(lots) && lots[gap].ID != 0 {
+	for gap < len(shards) && shards[gap].ID != 0 {
 		gap++
 	}
-	if gap == len(lots) {
+	if gap == len(shards) {
 		t.move(slot, tail)
-		t.tidy()
-		lots = a.lots()
+		t.compact()
+		shards = a.shards()
 	}
-	copy(lots[at+1:gap+1], lots[at:gap])
-	lots[at] = Lot{ID: id, Tag: tag}
+	copy(shards[at+1:gap+1], shards[at:gap])
+	shards[at] = Shard{ID: id, Tag: tag}
 	t.lens[slot]++
 	t.len++
-	return lots[first : at+1]
+	return shards[first : at+1]
 }
 
 // Remove deletes a lot, if it is there.
 func (t *Table) Remove(id uint64, tag uint32) {
 	a := &t.slots[SlotOf(id)]
-	lots := a.lots()
-	for i := search(lots, a.position(id), id); i < len(lots) && lots[i].ID == id; i++ {
-		if lots[i].Tag == tag {
+	shards := a.shards()
+	for i := search(shards, a.position(id), id); i < len(shards) && shards[i].ID == id; i++ {
+		if shards[i].Tag == tag {
 			t.removeAt(SlotOf(id), i)
 			return
 		}
@@ -186,7 +186,7 @@ func (t *Table) Drop(slot int) {
 	t.release(slot)
 	a.set(nil)
 	a.positions.Store(0)
-	t.tidy()
+	t.compact()
 }
 
 func (a *array) position(id uint64) int { return position(id, a.positions.Load()) }
@@ -197,25 +197,25 @@ func position(id uint64, positions int32) int {
 }
 
 // search returns the index at which an ID is, or would be. i is its position.
-func search(lots []Lot, i int, id uint64) int {
-	for i < len(lots) && lots[i].ID-1 < id-1 && id != 0 { // a gap wraps around, and ends it
+func search(shards []Shard, i int, id uint64) int {
+	for i < len(shards) && shards[i].ID-1 < id-1 && id != 0 { // a gap wraps around, and ends it
 		i++
 	}
 	return i
 }
 
-func run(lots []Lot, first int, id uint64) []Lot {
+func run(shards []Shard, first int, id uint64) []Shard {
 	end := first
-	for end < len(lots) && lots[end].ID == id {
+	for end < len(shards) && shards[end].ID == id {
 		end++
 	}
-	return lots[first:end]
+	return shards[first:end]
 }
 
 func (a *array) live(now int64) (n int32) {
-	lots := a.lots()
-	for i := range lots {
-		if lots[i].End() > now {
+	shards := a.shards()
+	for i := range shards {
+		if shards[i].End() > now {
 			n++
 		}
 	}
@@ -225,54 +225,54 @@ func (a *array) live(now int64) (n int32) {
 // rebuild sizes an array for the lots that still count, and keeps only those.
 func (t *Table) rebuild(slot int, now int64) {
 	a := &t.slots[slot]
-	old, live := a.lots(), a.live(now)
+	old, live := a.shards(), a.live(now)
 	t.len -= int(t.lens[slot] - live)
 	t.lens[slot] = live
-	a.set(t.newLots(slot, int((live+1)*100/freshLoad+1+min(tail, live))))
+	a.set(t.allocate(slot, int((live+1)*100/freshLoad+1+min(tail, live))))
 	positions := a.size - min(tail, live)
 	a.positions.Store(positions)
-	lots, next := a.lots(), 0
+	shards, next := a.shards(), 0
 	for i := range old {
 		if old[i].End() <= now {
 			continue
 		}
-		if next = max(next, position(old[i].ID, positions)); next == len(lots) {
+		if next = max(next, position(old[i].ID, positions)); next == len(shards) {
 			t.move(slot, tail)
-			lots = a.lots()
+			shards = a.shards()
 		}
-		lots[next] = old[i]
+		shards[next] = old[i]
 		next++
 	}
-	t.tidy()
+	t.compact()
 }
 
 func (t *Table) removeAt(slot, i int) {
 	a := &t.slots[slot]
-	lots := a.lots()
-	for ; i+1 < len(lots) && lots[i+1].ID != 0 && a.position(lots[i+1].ID) <= i; i++ {
-		lots[i] = lots[i+1]
+	shards := a.shards()
+	for ; i+1 < len(shards) && shards[i+1].ID != 0 && a.position(shards[i+1].ID) <= i; i++ {
+		shards[i] = shards[i+1]
 	}
-	lots[i] = Lot{}
+	shards[i] = Shard{}
 	t.lens[slot]--
 	t.len--
 }
 
-// makeRoom removes one of a sample of lots: one that has ended, or else the one that has used least.
+// evictOne removes one of a sample of lots: one that has ended, or else the one that has used least.
 // The new ID, being a hash, says where the sample begins.
-func (t *Table) makeRoom(now int64, id uint64) bool {
-	var victim *Lot
+func (t *Table) evictOne(now int64, id uint64) bool {
+	var victim *Shard
 	for seen, slots := 0, 0; seen < sampled && slots < Slots; slots++ {
-		t.hand = (t.hand + 1) % Slots
-		a := &t.slots[t.hand]
-		lots := a.lots()
-		for n, start := 0, a.position(id); n < len(lots) && seen < sampled; n++ {
-			i := (start + n) % len(lots)
-			l := &lots[i]
+		t.evictionSlot = (t.evictionSlot + 1) % Slots
+		a := &t.slots[t.evictionSlot]
+		shards := a.shards()
+		for n, start := 0, a.position(id); n < len(shards) && seen < sampled; n++ {
+			i := (start + n) % len(shards)
+			l := &shards[i]
 			if l.ID == 0 || l.ID == id {
 				continue
 			}
 			if l.End() <= now {
-				t.removeAt(t.hand, i)
+				t.removeAt(t.evictionSlot, i)
 				return true
 			}
 			if seen++; victim == nil || l.Level() < victim.Level() || l.Level() == victim.Level() && l.Used() < victim.Used() {
@@ -281,7 +281,7 @@ func (t *Table) makeRoom(now int64, id uint64) bool {
 		}
 	}
 	//mutant:keep-spent set false at 3
-	if !t.evicts || victim == nil || victim.Level() >= keptLevel {
+	if !t.evicts || victim == nil || victim.Level() >= protectedLevel {
 		return false
 	}
 	t.Remove(victim.ID, victim.Tag)

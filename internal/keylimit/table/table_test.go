@@ -20,8 +20,8 @@ func TestATableHoldsWhatAMapHolds(t *testing.T) {
 			tab.Remove(id, tags[0])
 			model[id] = tags[1:]
 		} else {
-			lots := tab.Insert(1, id, tag)
-			lots[len(lots)-1].SetEnd(1e9)
+			shards := tab.Insert(1, id, tag)
+			shards[len(shards)-1].SetEnd(1e9)
 			model[id] = append(tags, tag)
 		}
 	}
@@ -37,8 +37,8 @@ func TestATableHoldsWhatAMapHolds(t *testing.T) {
 	}
 	walked := 0
 	for _, slot := range []int{0, Slots - 1} {
-		for lots := tab.Next(slot, First(slot)); lots != nil; lots = tab.Next(slot, lots[0].ID+1) {
-			walked += len(lots)
+		for shards := tab.Next(slot, First(slot)); shards != nil; shards = tab.Next(slot, shards[0].ID+1) {
+			walked += len(shards)
 		}
 		tab.Sweep(1e9, slot)
 	}
@@ -47,18 +47,18 @@ func TestATableHoldsWhatAMapHolds(t *testing.T) {
 	}
 }
 
-func TestTheFieldsOfALotDoNotTouchEachOther(t *testing.T) {
-	var l Lot
+func TestPackedShardFieldsAreIndependent(t *testing.T) {
+	var l Shard
 	l.SetUsed(MaxUsed + 5)
 	l.SetEnd(maxEnd*millisecond - 1)
 	l.SetLevel(MaxLevel + 1)
 	l.Set(Dirty)
-	if l.Used() != MaxUsed || l.End() != maxEnd*millisecond || l.Level() != MaxLevel || !l.Is(Dirty) || l.Is(Mine|Lasting) {
+	if l.Used() != MaxUsed || l.End() != maxEnd*millisecond || l.Level() != MaxLevel || !l.Is(Dirty) || l.Is(Writable|Persistent) {
 		t.Errorf("%+v", l)
 	}
 }
 
-func TestALotTakesUnder32Bytes(t *testing.T) {
+func TestShardTakesUnder32Bytes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	tab := New(1<<30, true)
 	const slots = 64

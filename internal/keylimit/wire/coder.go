@@ -84,9 +84,9 @@ func (c *Coder) word(v *uint64) {
 }
 
 // bounded codes a number from 0 to most. Writing cuts it to that range.
-func (c *Coder) bounded(v *int64, most int64) {
-	n := uint64(min(max(*v, 0), most))
-	if c.word(&n); n > uint64(most) {
+func (c *Coder) bounded(v *int64, limit int64) {
+	n := uint64(min(max(*v, 0), limit))
+	if c.word(&n); n > uint64(limit) {
 		n, c.bad = 0, true
 	}
 	if c.enc == nil {
@@ -131,7 +131,7 @@ func (c *Coder) rule(r *count.Rule) {
 	c.amount(&r.Limit)
 	c.amount(&r.Burst)
 	c.span(&r.Period)
-	c.span(&r.Left)
+	c.span(&r.WindowLeft)
 	if !r.Valid() {
 		c.fail()
 	}

@@ -20,7 +20,7 @@ const Version = 1
 type Header struct {
 	From, To    uint64 // lives; To is 0 if the sender knows none
 	Stamp, Echo int64  // the sender's clock; the newest stamp that it has from the receiver
-	Held        time.Duration
+	EchoDelay   time.Duration
 	Seq, Floor  uint64 // Seq is 0 for a packet that is not sent again; nothing below Floor will be
 	Ack, AckSet uint64 // everything below Ack has arrived, and Ack+i if bit i is set
 }
@@ -35,7 +35,7 @@ func (h *Header) Code(c *Coder) {
 	c.word(&h.To)
 	c.bounded(&h.Stamp, maxInt)
 	c.bounded(&h.Echo, maxInt)
-	c.span(&h.Held)
+	c.span(&h.EchoDelay)
 	c.word(&h.Seq)
 	c.word(&h.Floor)
 	c.word(&h.Ack)
@@ -48,15 +48,15 @@ type Kind uint8
 // The kinds of items.
 const (
 	KindHello Kind = iota
-	KindAsk
-	KindAnswer
-	KindBack
+	KindTokenRequest
+	KindTokenResponse
+	KindTokenReturn
 	KindRecall
 	KindCopy
 	KindStrictCopy
 	KindProposal
 	KindVote
-	KindHeld
+	KindLeaseReport
 	KindRight // a lot with the right to increment it; only for a peer that has announced TakesRights
 	kinds
 )
@@ -78,67 +78,67 @@ type Weight uint8
 
 // The weights.
 const (
-	NoWeight Weight = iota
-	Plain           // it counts only if all members agree
-	Whole           // it has the counts of earlier majorities, so it counts towards a majority
+	NoWeight   Weight = iota
+	CatchingUp        // it counts only if all members agree
+	CaughtUp          // it has the counts of earlier majorities, so it counts towards a majority
 	weights
 )
 
 // Hello is what a node says of itself to one peer, several times a second.
 type Hello struct {
-	State     State
-	Given     bool   // the peer has been sent all counts that it is to hold
-	Roster    uint64 // a hash of the members' names
-	Weight    Weight
-	Remembers bool // it has been whole since its start
-	Wants     bool // it waits for the peer's strict counts
-	// Told says that the peer has been sent those under Roster. The sender then had ToldWeight, and
-	// had last been whole under ToldRoster.
-	Told       bool
-	ToldWeight Weight
-	ToldRoster uint64
+	State         State
+	HandedOver    bool   // the peer has been sent all counts that it is to hold
+	Roster        uint64 // a hash of the members' names
+	Weight        Weight
+	WasCaughtUp   bool // it has been whole since its start
+	WantsTransfer bool // it waits for the peer's strict counts
+	// TransferDone says that the peer has been sent those under Roster. The sender then had TransferWeight, and
+	// had last been whole under TransferRoster.
+	TransferDone   bool
+	TransferWeight Weight
+	TransferRoster uint64
 }
 
 // Code reads or writes the item.
 func (h *Hello) Code(c *Coder) {
 	choice(c, &h.State, states)
-	c.flag(&h.Given)
+	c.flag(&h.HandedOver)
 	c.word(&h.Roster)
 	choice(c, &h.Weight, weights)
-	c.flag(&h.Remembers)
-	c.flag(&h.Wants)
-	c.flag(&h.Told)
-	choice(c, &h.ToldWeight, weights)
-	c.word(&h.ToldRoster)
+	c.flag(&h.WasCaughtUp)
+	c.flag(&h.WantsTransfer)
+	c.flag(&h.TransferDone)
+	choice(c, &h.TransferWeight, weights)
+	c.word(&h.TransferRoster)
 }
 
-// Ask asks a key's home for tokens.
-type Ask struct {
+// TokenRequest asks a key's home for tokens.
+type TokenRequest struct {
 	Number    uint64 // the answer has the same
 	ID        uint64
 	Rule      count.Rule
 	Need      int64         // for the requests that wait
-	Least     int64         // fewer are of no use
-	Want      int64         // on top of those, for requests to come
-	Owed      int64         // already spent without tokens
-	Stay      time.Duration // how long the tokens must be usable
+	Minimum   int64         // fewer are of no use
+	Spare     int64         // on top of those, for requests to come
+	Debt      int64         // already spent without tokens
+	ValidFor  time.Duration // how long the tokens must be usable
 	Forwarded bool          // by a node that is not the home; it goes no further
 	Seen      count.Copy    // what an earlier home said of the key, if Left is not 0
 }
 
 // Code reads or writes the item.
-func (a *Ask) Code(c *Coder) {
+func (a *TokenRequest) Code(c *Coder) {
 	c.word(&a.Number)
 	c.id(&a.ID)
 	c.rule(&a.Rule)
 	c.amount(&a.Need)
-	c.amount(&a.Least)
-	c.amount(&a.Want)
-	c.amount(&a.Owed)
-	c.span(&a.Stay)
+	c.amount(&a.Minimum)
+	c.amount(&a.Spare)
+	c.amount(&a.Debt)
+	c.span(&a.ValidFor)
 	c.flag(&a.Forwarded)
-	if c.span(&a.Seen.Left); a.Seen.Left > 0 {
-		a.Seen.ID, a.Seen.Lasting = a.ID, a.Rule.Period >= count.LastingPeriod
+	if c.span(&a.Seen.TTL); a.Seen.TTL > 0 {
+		a.Seen.ID, a.Seen.Persistent = a.ID, a.Rule.Period >= count.PersistentPeriod
 		c.tag(&a.Seen.Tag)
 		c.amount(&a.Seen.Used)
 	}
@@ -156,35 +156,35 @@ const (
 	causes
 )
 
-// Answer grants tokens, or says why not.
-type Answer struct {
-	Number, ID   uint64
-	Tokens, Rest int64
-	Tag          uint32        // the lot that the tokens were counted in
-	Used         int64         // its amount
-	Hold         time.Duration // how long the tokens may be used, from the sending of the ask
-	Reset, Retry time.Duration // see count.Key; Retry is for Least, or for one more unit
-	Lent         bool          // other nodes hold tokens, so Rest may grow
-	Cause        Cause
+// TokenResponse grants tokens, or says why not.
+type TokenResponse struct {
+	Number, ID        uint64
+	Tokens, Remaining int64
+	Tag               uint32        // the lot that the tokens were counted in
+	Used              int64         // its amount
+	ValidFor          time.Duration // how long the tokens may be used, from the sending of the ask
+	Reset, Retry      time.Duration // see count.Key; Retry is for Least, or for one more unit
+	Leased            bool          // other nodes hold tokens, so Rest may grow
+	Cause             Cause
 }
 
 // Code reads or writes the item.
-func (a *Answer) Code(c *Coder) {
+func (a *TokenResponse) Code(c *Coder) {
 	c.word(&a.Number)
 	c.id(&a.ID)
 	c.amount(&a.Tokens)
-	c.amount(&a.Rest)
+	c.amount(&a.Remaining)
 	c.tag(&a.Tag)
 	c.amount(&a.Used)
-	c.span(&a.Hold)
+	c.span(&a.ValidFor)
 	c.span(&a.Reset)
 	c.span(&a.Retry)
-	c.flag(&a.Lent)
+	c.flag(&a.Leased)
 	choice(c, &a.Cause, causes)
 }
 
-// Back returns tokens. Its Rule and Tag are left out if there are none.
-type Back struct {
+// TokenReturn returns tokens. Its Rule and Tag are left out if there are none.
+type TokenReturn struct {
 	ID        uint64
 	Tokens    int64
 	Rule      count.Rule
@@ -194,7 +194,7 @@ type Back struct {
 }
 
 // Code reads or writes the item.
-func (b *Back) Code(c *Coder) {
+func (b *TokenReturn) Code(c *Coder) {
 	c.id(&b.ID)
 	c.flag(&b.All)
 	if c.amount(&b.Tokens); b.Tokens > 0 {
@@ -204,14 +204,14 @@ func (b *Back) Code(c *Coder) {
 	}
 }
 
-// Held tells the lender how many of its tokens are still unspent.
-type Held struct {
+// LeaseReport tells the lender how many of its tokens are still unspent.
+type LeaseReport struct {
 	Number, ID uint64 // of the ask that got them
 	Tokens     int64
 }
 
 // Code reads or writes the item.
-func (h *Held) Code(c *Coder) {
+func (h *LeaseReport) Code(c *Coder) {
 	c.word(&h.Number)
 	c.id(&h.ID)
 	c.amount(&h.Tokens)
@@ -231,12 +231,12 @@ const (
 // featuresID is no key's ID, since those are odd.
 const featuresID = 2
 
-// Held returns the item that announces the features. It reports on tokens that nobody has lent, which
+// Announcement returns the item that announces the features. It reports on tokens that nobody has lent, which
 // v0.3.0 ignores.
-func (f Features) Held() Held { return Held{ID: featuresID, Tokens: int64(f)} }
+func (f Features) Announcement() LeaseReport { return LeaseReport{ID: featuresID, Tokens: int64(f)} }
 
 // Features returns what the item announces, and whether it is an announcement.
-func (h *Held) Features() (Features, bool) { return Features(h.Tokens), h.ID == featuresID }
+func (h *LeaseReport) Features() (Features, bool) { return Features(h.Tokens), h.ID == featuresID }
 
 // Recall asks for the unused tokens of a key. A Back answers it.
 type Recall struct{ ID uint64 }
@@ -249,33 +249,33 @@ func (c *Coder) Copy(l *count.Copy) {
 	c.id(&l.ID)
 	c.tag(&l.Tag)
 	c.amount(&l.Used)
-	c.span(&l.Left)
+	c.span(&l.TTL)
 	c.bounded(&l.Level, table.MaxLevel)
-	c.flag(&l.Lasting)
+	c.flag(&l.Persistent)
 }
 
 // Proposal asks a member to record a strict count.
 type Proposal struct {
 	Round, Roster uint64
-	Lot           count.Copy
+	Shard         count.Copy
 }
 
 // Code reads or writes the item.
 func (p *Proposal) Code(c *Coder) {
 	c.word(&p.Round)
 	c.word(&p.Roster)
-	c.Copy(&p.Lot)
+	c.Copy(&p.Shard)
 }
 
-// MaxVoteLots is the most lots that a vote carries. It fits a packet.
-const MaxVoteLots = 30
+// MaxVoteShards is the most lots that a vote carries. It fits a packet.
+const MaxVoteShards = 30
 
 // Vote answers a proposal with the lots that the member had before it.
 type Vote struct {
 	Round, ID uint64
 	Weight    Weight
 	Len       int64
-	Lots      [MaxVoteLots]count.Copy
+	Shards    [MaxVoteShards]count.Copy
 }
 
 // Code reads or writes the item.
@@ -283,13 +283,13 @@ func (v *Vote) Code(c *Coder) {
 	c.word(&v.Round)
 	c.id(&v.ID)
 	choice(c, &v.Weight, weights)
-	c.bounded(&v.Len, MaxVoteLots)
-	for i := range v.Lots[:v.Len] {
-		l := &v.Lots[i]
+	c.bounded(&v.Len, MaxVoteShards)
+	for i := range v.Shards[:v.Len] {
+		l := &v.Shards[i]
 		l.ID = v.ID
 		c.tag(&l.Tag)
 		c.amount(&l.Used)
-		c.span(&l.Left)
-		c.flag(&l.Lasting)
+		c.span(&l.TTL)
+		c.flag(&l.Persistent)
 	}
 }

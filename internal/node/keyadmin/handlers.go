@@ -115,7 +115,7 @@ func (d *Manager) describeKey(ctx context.Context, s *subject, plan string) api.
 	s.limits.keyLimits.With(func(core *replication.Core, _ int64) { all := core.Stats(); k.Unreached = all.Members - all.Live })
 	kinds := [count.Kinds]string{count.Window: "window", count.Sliding: "sliding", count.Bucket: "bucket"}
 	for _, c := range charges {
-		a := api.KeyAmount{Amount: c.Amount.Format(e.Unit), Units: c.Amount.Units, Unit: e.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Most(), Left: c.Remaining}
+		a := api.KeyAmount{Amount: c.Amount.Format(e.Unit), Units: c.Amount.Units, Unit: e.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Capacity(), Left: c.Remaining}
 		if s.lacksFormerCounts() {
 			a.Left, a.Unknown = -1, formerUnknown
 		}

@@ -123,7 +123,7 @@ func (c *cluster) start(name, dir string, secret keylimit.Secret) *node {
 	n, began := &node{}, time.Now()
 	n.gaps = durable.New(durable.Config{Node: name, Log: slog.New(slog.DiscardHandler), View: func() durable.View { return durable.View{} }})
 	counter := keylimit.NewCounter(keylimit.Config{
-		Name: name, Members: c.names, Tuning: replication.Tuning{Lots: 10_000, Wait: 10 * time.Millisecond}, Now: func() int64 { return int64(time.Since(began) + time.Hour) },
+		Name: name, Members: c.names, Tuning: replication.Tuning{MaxShards: 10_000, Wait: 10 * time.Millisecond}, Now: func() int64 { return int64(time.Since(began) + time.Hour) },
 		Send: func(peer string, b []byte) {
 			if to := c.reach(name, peer); to != nil {
 				to.limits.Receive(name, b)

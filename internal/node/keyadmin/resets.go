@@ -86,7 +86,7 @@ func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry
 	age := time.Since(time.UnixMilli(r.Stamp))
 	var mayDecide bool
 	limits.With(func(core *replication.Core, _ int64) {
-		mayDecide = age >= minResetAge && core.SeesAllOf(table.First(table.SlotOf(r.Key)))
+		mayDecide = age >= minResetAge && core.IsSoleOwner(table.First(table.SlotOf(r.Key)))
 	})
 	if !mayDecide {
 		return false
@@ -103,9 +103,9 @@ func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry
 	charges := append(e.PossibleCharges(key, 0), e.PossibleCharges(key, r.Number())...)
 	// Until the longest window has ended, a node may still load a count from before the reset from
 	// its disk.
-	if slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return age < max(c.Rule.Period, c.Rule.Left) }) {
+	if slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return age < max(c.Rule.Period, c.Rule.WindowLeft) }) {
 		return false
 	}
 	//mutant:reset-ends-empty set true
-	return limits.Inspect(ctx, charges) && !slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining < c.Rule.Most() })
+	return limits.Inspect(ctx, charges) && !slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining < c.Rule.Capacity() })
 }

@@ -172,7 +172,7 @@ func (d *Manager) inUse(ctx context.Context, s *subject) bool {
 		charges = append(charges, s.entry.PossibleCharges(s.key, reset)...)
 	}
 	s.limits.keyLimits.Inspect(ctx, charges)
-	return slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining >= 0 && c.Remaining < c.Rule.Most() })
+	return slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining >= 0 && c.Remaining < c.Rule.Capacity() })
 }
 
 // hasAnyOverride is hasOverride for all known hashes of a key.

@@ -114,11 +114,11 @@ func TestADiskThatFailsRaisesAnAlarmAndStopsNothing(t *testing.T) {
 
 // The test data is in the first file format, which every later release must be able to read.
 func TestTheFirstFormatIsRead(t *testing.T) {
-	want := []replication.Saved{{Strict: true, Copy: count.Copy{ID: 7, Tag: 2, Used: 5, Left: time.Minute, Level: 3, Lasting: true}}}
+	want := []replication.Saved{{Strict: true, Copy: count.Copy{ID: 7, Tag: 2, Used: 5, TTL: time.Minute, Level: 3, Persistent: true}}}
 	for wall, left := range map[int64]time.Duration{1000: time.Minute, 31_000: 30 * time.Second, 0: time.Minute} {
 		var got []replication.Saved
 		err := readCounts(strings.NewReader(firstFormat), func() time.Time { return time.UnixMilli(wall) }, func(s []replication.Saved) { got = append(got, s...) })
-		if want[0].Left = left; err != nil || !slices.Equal(got, want) {
+		if want[0].TTL = left; err != nil || !slices.Equal(got, want) {
 			t.Errorf("at %d ms: got %v, %v", wall, got, err)
 		}
 	}
@@ -133,7 +133,7 @@ func FuzzReadCounts(f *testing.F) {
 	f.Add([]byte(firstFormat))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_ = readCounts(bytes.NewReader(b), time.Now, func(saved []replication.Saved) {
-			if slices.ContainsFunc(saved, func(s replication.Saved) bool { return s.Left <= 0 }) {
+			if slices.ContainsFunc(saved, func(s replication.Saved) bool { return s.TTL <= 0 }) {
 				t.Errorf("a count has ended: %v", saved)
 			}
 		})

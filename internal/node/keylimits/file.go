@@ -38,7 +38,7 @@ func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 	b = le.AppendUint64(append(b, make([]byte, blockHead)...), uint64(wall.UnixMilli()))
 	for _, s := range saved {
 		b = le.AppendUint32(le.AppendUint64(b, s.ID), s.Tag)
-		b = le.AppendUint64(le.AppendUint64(b, uint64(s.Used)), uint64((s.Left+time.Millisecond-1)/time.Millisecond))
+		b = le.AppendUint64(le.AppendUint64(b, uint64(s.Used)), uint64((s.TTL+time.Millisecond-1)/time.Millisecond))
 		if b = append(b, byte(s.Level), 0); s.Strict {
 			b[len(b)-1] = 1
 		}
@@ -86,7 +86,7 @@ func appendCounts(to []replication.Saved, body []byte, wall time.Time) []replica
 		if left := min(le.Uint64(b[20:]), maxRemainingMillis); left > passed {
 			to = append(to, replication.Saved{Strict: b[29] == 1, Copy: count.Copy{
 				ID: le.Uint64(b), Tag: le.Uint32(b[8:]), Used: int64(le.Uint64(b[12:])),
-				Left: time.Duration(left-passed) * time.Millisecond, Level: int64(b[28]), Lasting: true,
+				TTL: time.Duration(left-passed) * time.Millisecond, Level: int64(b[28]), Persistent: true,
 			}})
 		}
 	}

@@ -81,7 +81,7 @@ func (w *world) all() (all []*node) {
 }
 
 func (w *world) setting() Setting {
-	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: replication.Tuning{Lots: w.shards, Wait: 10 * time.Millisecond}}
+	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: replication.Tuning{MaxShards: w.shards, Wait: 10 * time.Millisecond}}
 }
 
 // add creates a node that has no setting yet.
@@ -176,8 +176,8 @@ func (n *node) send(key string, requests int) (admitted int) {
 	for range requests {
 		l := n.Service().Limits()
 		e := l.Entries[0]
-		var claims []keylimit.Charge
-		if claims, _ = e.AppendCharges(claims, e.Hash([]byte(key)), "", 1); l.Decide(context.Background(), claims) {
+		var charges []keylimit.Charge
+		if charges, _ = e.AppendCharges(charges, e.Hash([]byte(key)), "", 1); l.Decide(context.Background(), charges) {
 			admitted++
 		}
 	}

@@ -179,7 +179,7 @@ func (n *secretsMessage) secrets(now int64) (list []secretEntry) {
 		h := secretEntry{secretUse: secretUse{secret: n.secret()}}
 		if h.settled() {
 			// The table does not track the expiry of counts with shorter periods.
-			h.CountsUntil, h.UsedAt = now+count.LastingPeriod.Milliseconds(), now
+			h.CountsUntil, h.UsedAt = now+count.PersistentPeriod.Milliseconds(), now
 			h.overridesUntil, h.opaqueUntil = now+peerStateTTL, now+peerStateTTL
 		}
 		return []secretEntry{h}

@@ -49,7 +49,7 @@ func (n noLosses) Report(g durable.Gap) { n.t.Errorf(objection+"a node reports: 
 
 func (w *world) startFull(deps Deps) fullNode {
 	n := w.add(deps)
-	desk := keyadmin.New(keyadmin.Deps{
+	manager := keyadmin.New(keyadmin.Deps{
 		Cluster: "c", Name: deps.Name, DataDir: deps.DataDir, Log: n.deps.Log, Gaps: noLosses{n.deps.Gaps, w.t},
 		Limits: n.Service().Limits, Sums: n.Service().Sums, Members: n.Members, InUse: n.InUse, Served: n.Served,
 		RateLimits: func() []*ratelimit.Service { return nil }, Tenants: func() config.KnownTenants { return config.KnownTenants{} },
@@ -60,14 +60,14 @@ func (w *world) startFull(deps Deps) fullNode {
 		Send: func(to string, packet []byte) { n.deps.Mux.Send(to, peer.Overrides, packet) },
 		RPC:  &peer.RPC{},
 	})
-	if _, err := desk.Kind().Load(); err != nil {
+	if _, err := manager.Kind().Load(); err != nil {
 		w.t.Fatal(err)
 	}
-	n.Attach(desk)
+	n.Attach(manager)
 	s := w.setting()
 	s.Sums = true
 	n.Apply(s)
-	return fullNode{n, desk}
+	return fullNode{n, manager}
 }
 
 // join makes one cluster of the nodes.
@@ -180,12 +180,12 @@ func TestSumsAddUpOverSecretsAndAreRefundedOverThem(t *testing.T) {
 	inWorld(t, func(w *world) {
 		add := func(n fullNode, hits int64) int64 {
 			sums := n.Service().Sums()
-			claims := []keylimit.Charge{sums.NewCharge([]byte("ada"), 10, 24*time.Hour, time.Hour)}
-			if claims[0].Cost = max(hits, 0); hits < 0 {
-				sums.Subtract(w.t.Context(), &claims[0], -hits)
+			charges := []keylimit.Charge{sums.NewCharge([]byte("ada"), 10, 24*time.Hour, time.Hour)}
+			if charges[0].Cost = max(hits, 0); hits < 0 {
+				sums.Subtract(w.t.Context(), &charges[0], -hits)
 			}
-			sums.Add(w.t.Context(), time.Now().Add(sums.Wait), claims)
-			return claims[0].Total()
+			sums.Add(w.t.Context(), time.Now().Add(sums.Wait), charges)
+			return charges[0].Total()
 		}
 		lost, live := w.bootstrap("old")[0], w.bootstrap("a", "b", "c")
 		add(lost, 5)

@@ -67,7 +67,7 @@ func (k *Keys) report() *report {
 	r := &report{stats: s, secrets: len(k.secrets.list), KeyCounter: api.KeyCounter{
 		State: [...]string{wire.Guest: "guest", wire.Joining: "joining", wire.Serving: "serving", wire.Leaving: "leaving"}[s.State],
 		Live:  s.Live, Members: s.Members, Minority: s.Minority, StrictServes: s.StrictServes,
-		Counts: s.Lots, StrictCounts: s.StrictLots, Most: k.setting.Lots, Bytes: s.Bytes, Evicted: s.Evicted, Uncounted: s.Uncounted,
+		Counts: s.Shards, StrictCounts: s.StrictShards, Most: k.setting.MaxShards, Bytes: s.Bytes, Evicted: s.Evicted, Uncounted: s.Uncounted,
 		Limits: []api.KeyLimitCount{},
 	}}
 	for _, l := range k.setting.Limits {
@@ -147,13 +147,13 @@ func (k *Keys) Collector() prometheus.Collector {
 			}
 		}, "limit"),
 		status.NewFamily("key_decisions_total", "Decisions on one amount of one key: at its owner (home), from leased tokens (tokens), from a cached refusal (refusal), optimistically because the owner is far (advance), or after a wait for the owner (wait).", func(r *report, add status.Add) {
-			add(float64(r.stats.AtHome), "home")
+			add(float64(r.stats.AtOwner), "home")
 			add(float64(r.stats.FromTokens), "tokens")
 			add(float64(r.stats.FromRefusal), "refusal")
-			add(float64(r.stats.Advanced), "advance")
+			add(float64(r.stats.Optimistic), "advance")
 			add(float64(r.stats.Waited), "wait")
 		}, "how"),
-		one("key_unanswered_total", "Waits for a key's owner that ended without its response.", func(r *report) float64 { return float64(r.stats.Hurried) }),
+		one("key_unanswered_total", "Waits for a key's owner that ended without its response.", func(r *report) float64 { return float64(r.stats.TimedOut) }),
 		one("key_lapses_total", "Times that a peer was taken for silent and then answered again. Two nodes may have counted its keys meanwhile.", func(r *report) float64 { return float64(r.stats.Lapses) }),
 		status.NewFamily("key_packets_total", "Packets of key limits: sent, received or malformed.", func(r *report, add status.Add) {
 			add(float64(r.stats.Sent), "sent")

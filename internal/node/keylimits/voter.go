@@ -88,8 +88,8 @@ func (k *Keys) watchVote(r *run) {
 			k.reportLoss("had no majority, and began the cluster anew", leftBehind)
 		}
 	}
-	var v replication.Voter
-	r.counter.With(func(core *replication.Core, now int64) { v = core.Voter(now) })
+	var v replication.VoterStatus
+	r.counter.With(func(core *replication.Core, now int64) { v = core.VoterStatus(now) })
 	switch {
 	case v.CaughtUp:
 		k.endWait(w)
@@ -104,7 +104,7 @@ func (k *Keys) watchVote(r *run) {
 	k.recoverAbandoned(w, s.Members, v.CaughtUp)
 }
 
-func (k *Keys) whileBlocked(r *run, v replication.Voter) {
+func (k *Keys) whileBlocked(r *run, v replication.VoterStatus) {
 	w, longest := &r.vote, k.longestStrictPeriod()
 	w.longest.Store(int64(longest))
 	if w.firstStart {
@@ -135,7 +135,7 @@ func (k *Keys) whileBlocked(r *run, v replication.Voter) {
 	}
 }
 
-func (k *Keys) waitCause(v replication.Voter) string {
+func (k *Keys) waitCause(v replication.VoterStatus) string {
 	const orAccept = "If you accept the loss instead, they serve at once, and keys may use those counts again"
 	if v.TableFull {
 		return fmt.Sprintf("strict key limits refuse requests: node %s had no room for all counts of the other nodes. "+

@@ -90,7 +90,7 @@ func TestShortPeriodsEndTheWaitWithoutALoss(t *testing.T) {
 		_, b, c := w.blockSecond(Deps{})
 		time.Sleep(60 * time.Second)
 		b.expectGap("within the period", "waits for the counts of a")
-		if got := b.alarmsAfter(13 * time.Second); got != nil || !b.report().stats.Whole {
+		if got := b.alarmsAfter(13 * time.Second); got != nil || !b.report().stats.CaughtUp {
 			t.Errorf("after the period, b has the alarms %v, and %+v", got, b.report().stats)
 		}
 		b.expectGap("after the period")

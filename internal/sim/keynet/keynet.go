@@ -56,7 +56,7 @@ type saved struct {
 
 // NewWorld returns n machines that are down, a quarter of a millisecond apart.
 func NewWorld(seed uint64, n int) *World {
-	w := &World{Rand: rand.New(rand.NewPCG(seed, 26)), Slots: table.Slots, byName: map[string]*Node{}, Tuning: replication.Tuning{Lots: 1 << 22, Wait: 10 * time.Millisecond}}
+	w := &World{Rand: rand.New(rand.NewPCG(seed, 26)), Slots: table.Slots, byName: map[string]*Node{}, Tuning: replication.Tuning{MaxShards: 1 << 22, Wait: 10 * time.Millisecond}}
 	w.Delay = func(_, _ *Node) time.Duration { return 250 * time.Microsecond }
 	for i := range n {
 		node := &Node{Name: fmt.Sprint("n", i), Index: i, w: w}
@@ -115,9 +115,9 @@ func (n *Node) SetMembers(names []string) {
 func (n *Node) Start() {
 	w := n.w
 	n.offset, n.paused, n.turnDue = 1+w.Rand.Int64N(int64(100*time.Hour)), 0, -1
-	n.Core = replication.New(replication.Config{Name: n.Name, Life: w.Rand.Uint64() | 1, Random: w.Rand.Uint64, Send: n.send, Slots: w.Slots, Tuning: w.Tuning}, n.now(), n.Members)
+	n.Core = replication.New(replication.Config{Name: n.Name, Incarnation: w.Rand.Uint64() | 1, Random: w.Rand.Uint64, Send: n.send, Slots: w.Slots, Tuning: w.Tuning}, n.now(), n.Members)
 	for _, s := range n.Disk {
-		s.Left -= w.Now - s.at
+		s.TTL -= w.Now - s.at
 		n.Core.Import(n.now(), s.Saved)
 	}
 	if n.Marker != nil && n.Disk != nil {

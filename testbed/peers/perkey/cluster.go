@@ -59,7 +59,7 @@ func newCluster(shards int, delay time.Duration) *cluster {
 	limit := policy.Limit{Name: "api", Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}
 	for i, name := range names {
 		counter := keylimit.NewCounter(keylimit.Config{
-			Name: name, Members: names, Now: now, Tuning: replication.Tuning{Lots: shards, Wait: 10 * time.Millisecond},
+			Name: name, Members: names, Now: now, Tuning: replication.Tuning{MaxShards: shards, Wait: 10 * time.Millisecond},
 			Send: func(peer string, bytes []byte) {
 				c.flight = append(c.flight, packet{c.now + int64(c.delay), i, slices.Index(names, peer), slices.Clone(bytes)})
 			},
@@ -69,7 +69,7 @@ func newCluster(shards int, delay time.Duration) *cluster {
 	c.advance(5 * time.Second)
 	c.nodes[0].With(func(core *replication.Core, _ int64) {
 		for slot := range c.owners {
-			c.owners[slot] = uint8(slices.Index(names, core.HomeOf(table.First(slot))))
+			c.owners[slot] = uint8(slices.Index(names, core.OwnerOf(table.First(slot))))
 		}
 	})
 	return c
@@ -128,4 +128,4 @@ func (c *cluster) sum(of func(replication.Stats) int64) (n int64) {
 }
 
 func waited(s replication.Stats) int64 { return s.Waited }
-func shards(s replication.Stats) int64 { return int64(s.Lots) }
+func shards(s replication.Stats) int64 { return int64(s.Shards) }
