@@ -56,14 +56,17 @@ const QuotaExceeded = "https://iana.org/assignments/http-problem-types#quota-exc
 type Class struct {
 	policy string // its name as a structured string, quotes included
 	style  Style
-	// The quoted names, for use in a message and in a message inside a JSON string.
+	// The quoted names of the budget and class, or of the key limit. plain is for plain-text
+	// messages, and escaped for messages inside a JSON string.
 	plain, escaped names
-	// The names as JSON fragments. name lacks the closing quote, so that a limit's name can be
-	// appended.
+	// Pre-rendered JSON for the problem document. members holds the members that name the budget
+	// and class, or the key limit. name is the policy name without its closing quote, so that a
+	// suffix for the specific limit can be appended.
 	members, name string
 }
 
-// NewClass renders the constant parts of a class's responses.
+// NewClass returns the Class that writes responses for one class of a budget. It pre-renders their
+// constant parts.
 func NewClass(budget, class string) *Class { return Plain.NewClass(budget, class) }
 
 // Style selects the members of problem documents.
@@ -77,7 +80,7 @@ const (
 	WithError
 )
 
-// NewClass is [NewClass] in this style.
+// NewClass is like the package-level [NewClass], but the problem documents use style s.
 func (s Style) NewClass(budget, class string) *Class {
 	c := &Class{policy: quote(budget + "/" + class), style: s, plain: names{budget: strconv.Quote(budget), class: strconv.Quote(class)}}
 	c.escaped = names{budget: escape(c.plain.budget), class: escape(c.plain.class)}
@@ -86,7 +89,7 @@ func (s Style) NewClass(budget, class string) *Class {
 	return c
 }
 
-// NewKeyLimit is NewClass for a key limit. Its policy has the limit's name.
+// NewKeyLimit is like NewClass, for a key limit. The RateLimit headers use name as the policy name.
 func (s Style) NewKeyLimit(name string) *Class {
 	c := &Class{policy: quote(name), style: s, plain: names{keyLimit: strconv.Quote(name)}}
 	c.escaped = names{keyLimit: escape(c.plain.keyLimit)}
@@ -110,8 +113,8 @@ type Refusal struct {
 	// Wait is the time until the request could pass. Jitter, in whole seconds, is added so
 	// that refused clients do not return together.
 	Wait, Jitter time.Duration
-	// Never means that waiting cannot help (see [Never]), so no Retry-After is sent. It is implied
-	// if the Binding's cause is final (permanent).
+	// Never means that the request would be refused after any wait (see [Never]), so no Retry-After
+	// is sent. A Binding with a permanent cause has the same effect.
 	Never  bool
 	Quota  enforce.Quota // not read where Fields is Off
 	Fields Fields
@@ -119,7 +122,8 @@ type Refusal struct {
 	Request *http.Request
 }
 
-// binding returns the limit that refused, with a final cause if waiting cannot help.
+// binding returns the limit that refused the request. If waiting cannot help, the result has a
+// permanent cause (Cause.Final is true).
 func (r *Refusal) binding() enforce.Binding {
 	b := r.Binding
 	if !b.Exists() {
@@ -186,7 +190,8 @@ func (c *Class) Admit(h http.Header, f Fields, q enforce.Quota) {
 	c.Tell(h, f, binding.OfBucket(q.Rate, q.Cap).With(q.Tokens, q.Full))
 }
 
-// Window returns the seconds that an empty bucket takes to fill: w of RateLimit-Policy.
+// Window returns the seconds that an empty bucket takes to fill. This is the parameter w of the
+// RateLimit-Policy header.
 func Window(q enforce.Quota) int64 {
 	if q.Rate <= 0 {
 		return 1
@@ -195,10 +200,10 @@ func Window(q enforce.Quota) int64 {
 	return max(1, (micro-1)/int64(q.Rate)+1)
 }
 
-// Reset returns the seconds until an admitted client's quota is restored: the parameter t of the
-// RateLimit header, whose r is q.Tokens. This is the time until the bucket is full, but at least
-// the time that the class needs to accrue q.Tokens. That way a client that spreads r requests over
-// t seconds does not exceed the policy's rate.
+// Reset returns the seconds until an admitted client's quota is restored, for the parameter t of
+// the RateLimit header. The result is the time until the bucket is full, but at least the time that
+// the class needs to accrue q.Tokens. Because of that minimum, a client that spreads its remaining
+// q.Tokens requests over t seconds does not exceed the policy's rate.
 func Reset(q enforce.Quota) int64 {
 	t := Seconds(q.Full)
 	if q.Tokens <= 0 || q.Cap <= 0 {
@@ -212,7 +217,8 @@ func Reset(q enforce.Quota) int64 {
 	return max(t, int64(spread))
 }
 
-// Seconds rounds up to at least 1, because Retry-After: 0 invites a busy loop.
+// Seconds returns d in whole seconds, rounded up. The minimum is 1, because Retry-After: 0 invites
+// a busy loop.
 func Seconds(d time.Duration) int64 {
 	return max(1, int64((d-1)/time.Second)+1)
 }
@@ -220,13 +226,13 @@ func Seconds(d time.Duration) int64 {
 // Problem responds with a generic problem document.
 func Problem(w http.ResponseWriter, status int, detail string) { ProblemTo(w, nil, status, detail) }
 
-// ProblemTo is like Problem, but a gRPC call gets a gRPC status, with any Retry-After
-// already set as its pushback.
+// ProblemTo is like Problem, but a gRPC call gets a gRPC status. If Retry-After is already set on
+// w, its value is also sent as the gRPC retry pushback.
 func ProblemTo(w http.ResponseWriter, r *http.Request, status int, detail string) {
 	Plain.ProblemTo(w, r, status, detail)
 }
 
-// ProblemTo is [ProblemTo] in this style.
+// ProblemTo is like the package-level [ProblemTo], but the problem document uses style s.
 func (s Style) ProblemTo(w http.ResponseWriter, r *http.Request, status int, detail string) {
 	kind, isCall := isGRPC(r)
 	if !isCall {
@@ -257,7 +263,7 @@ func (s Style) render(doc map[string]any) []byte {
 	}
 	b, err := json.Marshal(doc)
 	if err != nil {
-		panic("answer: problem document: " + err.Error()) // strings and numbers only
+		panic("answer: problem document: " + err.Error()) // unreachable: doc holds only strings and numbers
 	}
 	return append(b, '\n')
 }

@@ -20,8 +20,8 @@ func escape(text string) string {
 	return string(b[1 : len(b)-1])
 }
 
-// AppendDocument appends the problem document of a refusal. Its retry_after is the value of
-// Retry-After, to which jitter is added.
+// AppendDocument appends the problem document of a refusal. Its member retry_after equals the
+// Retry-After header, including jitter.
 func (c *Class) AppendDocument(dst []byte, b *enforce.Binding, jitter time.Duration) []byte {
 	dst = append(dst, `{"type":"`+QuotaExceeded+`","title":"Request cannot be satisfied as assigned quota has been exceeded","status":429,"detail":"`...)
 	from := len(dst)
@@ -42,8 +42,9 @@ func (c *Class) AppendDocument(dst []byte, b *enforce.Binding, jitter time.Durat
 	return append(dst, "}\n"...)
 }
 
-// hasFigures reports whether b describes the limit as it was configured. A limiter that was not
-// given its configured limit can describe only its per-tenant limits.
+// hasFigures reports whether the amount and window in b are the configured ones, and so may be
+// quoted to the client. If a limiter was created without its budget's configured limit, that is
+// true only of its per-tenant limits.
 func hasFigures(b *enforce.Binding) bool { return b.Unit != "" || b.Name != "" }
 
 // Detail says in one sentence which limit refused a request, and when to come back.
@@ -99,7 +100,8 @@ func sentence(b *enforce.Binding) string {
 	}
 }
 
-// keySentence is sentence for a key limit, whose name is %k.
+// keySentence returns the message template for a refusal by a key limit. %k stands for the key
+// limit's name, and %l for its amount.
 func keySentence(b *enforce.Binding) string {
 	switch b.Cause {
 	case cause.Blocked:

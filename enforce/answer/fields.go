@@ -76,7 +76,8 @@ func (c *Class) appendItem(dst []byte, b *enforce.Binding) []byte {
 	return append(AppendName(dst, c.policy[:len(c.policy)-1], b), '"')
 }
 
-// AppendName appends the name of a limit of the class that is named BUDGET/CLASS.
+// AppendName appends the policy name of the limit b: class, which has the form BUDGET/CLASS,
+// followed by a slash and b.Name if b has a name.
 func AppendName(dst []byte, class string, b *enforce.Binding) []byte {
 	if dst = append(dst, class...); b.Name != "" {
 		dst = appendWord(append(dst, '/'), b.Name)

@@ -39,8 +39,7 @@ func grpcCode(status int) int {
 	return grpcInternal
 }
 
-// isGRPC reports whether a request is a gRPC call, or one of gRPC-Web, and of which
-// content type.
+// isGRPC reports whether r is a gRPC or gRPC-Web call, and returns its content type.
 func isGRPC(r *http.Request) (kind string, ok bool) {
 	if r == nil {
 		return "", false

@@ -20,7 +20,7 @@ func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) boo
 	}
 	bare := r.ContentLength == 0 && r.Header["Upgrade"] == nil && methodoverride.Of(r.Header, r.URL.RawQuery) == nil
 	if bare && !errors.Is(err, teams.ErrKeyInPath) && g.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
-		return true // browsers send no key with a preflight, and the backend's key is not added to it
+		return true // browsers send no API key with a CORS preflight, so forward it, but without the backend's credentials
 	}
 	g.counters.unauthorized.Add(1)
 	c.verdict = http.StatusUnauthorized
@@ -30,7 +30,7 @@ func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) boo
 }
 
 // freePreflight reports whether a request is a CORS preflight that passes uncharged. An
-// authenticated request never is, because it is forwarded with the backend's key.
+// authenticated request is always charged, because it is forwarded with the backend's API key.
 func (g *Gate) freePreflight(f *match.Request) bool {
 	return g.cfg.FreePreflights && f.Team == "" && f.Preflight()
 }

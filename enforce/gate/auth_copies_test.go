@@ -61,7 +61,8 @@ func TestATeamsKeyReachesTheBackendInNoPlace(t *testing.T) {
 		}
 	}
 
-	// The access log reads the same request after the gate.
+	// The access log reads the request after the gate has handled it, so the key must be removed
+	// from the request itself.
 	for _, header := range []string{"Bearer " + other, "Bearer wrong", ""} {
 		r, w := httptest.NewRequest("GET", "/v1/"+other+"/models", nil), httptest.NewRecorder()
 		r.Header.Set("Authorization", header)

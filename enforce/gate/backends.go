@@ -24,13 +24,14 @@ type BackendBudgets struct {
 type backendSet struct {
 	proxy   *proxy.Proxy
 	several bool
-	tenant  charging.TenantSource // of the rule, or else of the listener
+	tenant  charging.TenantSource // the rule's tenant setting, or else the listener's
 	// charges holds the charges of each backend. It is nil if no backend has budgets.
 	charges [][]charging.Charge
-	// eligible lists the backends whose budgets all exist on this node. The other backends receive
-	// no request that is charged.
+	// eligible lists the indices of the backends whose budgets all exist on this node. Requests
+	// that are charged go only to these backends.
 	eligible []int
-	// poolID identifies the backends' budgets, taken together, in the wait queue.
+	// poolID is a hash of the budget and class names of all the backends. The wait queue uses it to
+	// group the requests that wait for these budgets.
 	poolID uint64
 }
 
@@ -71,8 +72,8 @@ func (g *Gate) compileBackendSets() error {
 	return nil
 }
 
-// attachProxies assigns each backend set its proxy. Call it after the listener's proxy has been
-// renewed.
+// attachProxies gives each backend set the proxy that sends its requests: the rule's own if the
+// rule lists backends, and otherwise the listener's. Call it after Proxy.Renew.
 func attachProxies(sets []backendSet, rules []Rule, listeners *proxy.Proxy) {
 	group := 0
 	for i := range sets {
@@ -83,12 +84,12 @@ func attachProxies(sets []backendSet, rules []Rule, listeners *proxy.Proxy) {
 	}
 }
 
-// paysBackend reports whether the request's backends have their own budgets, which then determine
-// the choice of backend.
+// paysBackend reports whether the request's backends have their own budgets. If so, the free
+// capacity in those budgets determines which backend gets the request.
 func (c *call) paysBackend() bool { return c.choice.Charges != nil }
 
-// writeBill fills in the bill of a proxied request. Until a backend is chosen, the charges of the
-// first eligible backend serve as a placeholder.
+// writeBill fills in the bill (the list of charges) of a proxied request. Until a backend is
+// chosen, the charges of the first eligible backend serve as a placeholder.
 func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 	g.biller.Prepare(&c.bill, &c.request, charges)
 	if c.backends.charges == nil || c.exempt || g.freePreflight(&c.request) || g.denies(c) {
@@ -102,7 +103,8 @@ func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 	g.biller.SetBackend(&c.bill, &c.request, c.backends.charges[c.backends.eligible[0]])
 }
 
-// pay charges the request's bill, including the budgets of a backend that has capacity.
+// pay charges the request to its budgets. If the backends have their own budgets, pay also chooses
+// and charges the first backend that has capacity.
 func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted bool) {
 	if !c.paysBackend() {
 		c.measurement, admitted = biller.Pay(&c.bill, proxied)
@@ -135,8 +137,9 @@ func (c *call) failsOver() bool {
 	return c.paysBackend() || c.backends.several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
 }
 
-// send returns the first successful response, or else the last failure. It chooses among backends
-// that have their own budgets; the proxy chooses among all others.
+// send forwards the request, and returns the first successful response or else the last failure. If
+// the backends have their own budgets, send itself fails over between them. Otherwise the proxy
+// chooses the backends.
 func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange) (*http.Response, *proxy.Problem) {
 	for moved := false; ; moved = true {
 		if c.paysBackend() {
@@ -158,9 +161,9 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 	}
 }
 
-// failOver tries to admit a request at another backend after the last one has failed, and reports
-// whether it succeeded. The request pays only the new backend's charges, and may spend the rest of
-// its wait time waiting for them.
+// failOver tries to admit a request at another backend after the previous backend has failed, and
+// reports whether the request was admitted. Only the new backend's budgets are charged. The request
+// may wait for their capacity for the rest of its allowed wait time.
 func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response) bool {
 	others := c.backends.filterEligible(x.Others())
 	if len(others) == 0 {
@@ -182,8 +185,9 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 		failure.Header = res.Header
 	}
 	c.measurement, c.chosen = c.bill.Move(c.measurement, failure, &next.bill, next.measurement), next.chosen
-	c.measurement.AttachKeys(nil, c.costMeter) // this may be the request's first measurement
-	return x.Again()                           // succeeds, because x.Others has pinned the body
+	// The failed attempt may have had no measured cost, so the cost meter may not be attached yet.
+	c.measurement.AttachKeys(nil, c.costMeter)
+	return x.Again() // cannot fail, because x.Others has kept the request body for resending
 }
 
 func (c *Config) validateBackendSets(bad func(field, format string, args ...any)) {

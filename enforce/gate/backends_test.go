@@ -59,7 +59,8 @@ func answering(status int) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { http.Error(w, `{"error":{"message":"no"}}`, status) }
 }
 
-// account is a listener with the budget "origin" and further budgets by name.
+// account is a test listener with the budget "origin", and with additional budgets that are looked
+// up by name.
 type account struct {
 	*fixture
 	more    map[string]*fixture
@@ -244,7 +245,8 @@ func TestNoCallFailsWhileOneOfTwoDeploymentsDoesAndATeamPaysOnce(t *testing.T) {
 				if 100-a.tokensLeft() != calls || paid("tokens") != calls*42 || a.metric(t, "retries_total") == 0 || a.metric(t, "kept_body_bytes") != 0 {
 					t.Errorf("paid %d calls and %d tokens, after %v retries", 100-a.tokensLeft(), paid("tokens"), a.metric(t, "retries_total"))
 				}
-				// A backend that hangs up may have done the work.
+				// A backend that closed the connection may have processed the call, so its budget
+				// may be charged.
 				if choice == "budgets" && (paid("tokens-b") != calls*42 || paid("tokens-a") > calls && name != "hangs up") {
 					t.Errorf("the failing backend's budget paid %d tokens, and the other's %d", paid("tokens-a"), paid("tokens-b"))
 				}
@@ -397,7 +399,9 @@ func TestAClientThatHangsUpFreesItsSeatAndItsBackendWhileTheModelIsSilent(t *tes
 				go func() {
 					defer close(began)
 					if res, err := plainClient(t, major).Do(r); err == nil {
-						io.ReadFull(res.Body, make([]byte, len(textEvent))) // with unread bytes, closing would reset
+						// Read the event first: closing with unread bytes would send a TCP reset
+						// instead of a FIN.
+						io.ReadFull(res.Body, make([]byte, len(textEvent)))
 					}
 				}()
 				if when == "after an event" {
@@ -406,7 +410,8 @@ func TestAClientThatHangsUpFreesItsSeatAndItsBackendWhileTheModelIsSilent(t *tes
 				busy := func() float64 { return float64(open.Load()) + a.metric(t, "requests_waiting") }
 				eventually(t, "the call", func() bool { return busy() == 1 })
 				hangUp()
-				// eventually times out sooner than TCP keep-alive would detect the disconnect.
+				// The timeout of eventually is too short for TCP keep-alive to detect the
+				// disconnect, so the proxy must notice it directly.
 				eventually(t, "its end", func() bool { return busy()+a.metric(t, "requests_in_flight")+a.metric(t, "kept_body_bytes") == 0 })
 				if d.calls.Load() > 1 {
 					t.Error("the call went to a second backend for nobody")

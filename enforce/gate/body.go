@@ -56,9 +56,10 @@ func (c *call) countsTokens(charges []charging.Charge) bool {
 	return some(charges) || slices.ContainsFunc(c.backends.charges, some)
 }
 
-// bufferBody keeps the request body in memory until the response, blocking if no memory is free. It
-// is idempotent. Once the body has been read, net/http can detect that an HTTP/1 client has
-// disconnected.
+// bufferBody reads the request body into memory and keeps it until the response arrives. It blocks
+// while the memory for bodies is exhausted, and does nothing if called again. As a side effect,
+// net/http can detect that an HTTP/1 client has disconnected, which it can do only after the body
+// has been read.
 func (c *call) bufferBody(p *proxy.Proxy, w http.ResponseWriter, r *http.Request) bool {
 	if c.body == nil && c.problem == nil {
 		c.body, c.problem = p.Keep(w, r, cmp.Or(c.request.Team, c.request.ClientName()))

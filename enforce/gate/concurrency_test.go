@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/enforce/shed"
 )
 
-// Each letter is a team's request, and the gate is renewed after each. Backend a has nearly
-// all the weight.
+// Each letter in teams is one request from the team of that name. The gate is renewed after each
+// request. Backend "a" has nearly all the weight.
 func TestRequestsInFlightAreLimitedByTenantAndBackend(t *testing.T) {
 	for name, tc := range map[string]struct {
 		limits      gate.Concurrency

@@ -47,8 +47,8 @@ type Config struct {
 	// TrustedPeers, if not empty, are the only addresses whose headers are trusted. From
 	// others, forwarding headers are ignored and rules on headers do not match.
 	TrustedPeers []netip.Prefix
-	// ProxyProtocolFrom are the peers whose connections begin with a header of the PROXY
-	// protocol. The address in it takes the peer's place. Used by NewServer.
+	// ProxyProtocolFrom are the peers whose connections begin with a PROXY protocol header. The
+	// client address in that header replaces the peer's address. Used by NewServer.
 	ProxyProtocolFrom []netip.Prefix
 	// Headers selects the format of the rate limit headers in responses.
 	Headers HeaderMode
@@ -69,9 +69,9 @@ type Config struct {
 	// ResponseTimeout is how long a backend may take to start its response. 0 means one minute; a
 	// negative value means no limit.
 	ResponseTimeout time.Duration
-	// AddHeaders are added to the responses that the gate makes itself, such as CORS
-	// headers on refusals. The value $http_origin stands for the request's Origin; without
-	// one, the header is left out.
+	// AddHeaders are added to the responses that the gate generates itself, such as CORS headers on
+	// refusals. The value $http_origin stands for the request's Origin header. If the request has
+	// no Origin, a header with that value is omitted.
 	AddHeaders map[string]string
 	// FreePreflights lets the preflights of browsers (CORS) pass uncharged, whatever the
 	// rules say. Any client can send them.
@@ -86,11 +86,12 @@ type Config struct {
 	Limits Limits
 	// Retry says when a request is tried at another backend.
 	Retry Retry
-	// Charges are additional budget classes that requests are charged to, besides their target.
+	// Charges are budget classes that each request is charged to in addition to its rule's Target.
 	Charges []Charge
 	// Concurrency limits the requests in flight by tenant and backend.
 	Concurrency Concurrency
-	// Shed is the load above which requests get 503, the lowest class first.
+	// Shed is the process load above which requests get 503, starting with the class of lowest
+	// priority.
 	Shed shed.Load
 	// Wait is how long a proxied request may wait for its budgets and key limits. Checks never wait.
 	Wait time.Duration
@@ -140,15 +141,16 @@ type Check struct {
 	AdmittedFields bool
 }
 
-// Target is what a request is charged to. Cost is in units; 0 means 1.
+// Target is the budget and class that a request is charged to. Cost is in the budget's units; 0
+// means 1.
 type Target struct {
 	Budget, Class string
 	Cost          int64
 }
 
-// Charge is an additional cost that a request pays to another class. Either all charges of a
-// request are made, or none. A Charge that names the request's own target replaces that target's
-// cost.
+// Charge is a cost that a request pays to a budget class in addition to its Target. Either all
+// charges of a request are made, or none. A Charge with the same budget and class as the Target
+// replaces the Target's cost.
 //
 // A forward-auth check sees neither the body nor the response, so it pays the fixed Cost.
 type Charge struct {
@@ -162,17 +164,19 @@ type Charge struct {
 	AskUsage bool
 }
 
-// Rule sends the requests that Match describes to a target.
+// Rule says how the requests that Match selects are charged and forwarded.
 type Rule struct {
 	Match   Match
 	Target  Target
 	Charges []Charge     // nil means the listener's
 	Egress  Target       // zero means the listener's
 	Tenant  TenantSource // zero means the listener's
-	// Wait is Config.Wait for these requests: 0 means the listener's, negative none.
+	// Wait overrides Config.Wait for the rule's requests. 0 keeps the listener's value; a negative
+	// value disables waiting.
 	Wait time.Duration
 	// Backends receive the rule's requests; nil means the listener's backends. If the backends have
-	// their own budgets, Target may be zero. The same holds for Config.Default.
+	// their own budgets, Target may be zero. Likewise, Config.Default may be zero if the listener's
+	// backends have budgets.
 	Backends []Backend
 	// Allow lets matching requests pass uncharged. All other fields except Match are then ignored.
 	Allow bool
@@ -182,11 +186,11 @@ type Rule struct {
 // characters, including slashes.
 type Match struct {
 	Methods []string          // any of these; a request with a method override is also charged under the overriding method
-	Path    string            // pattern; compared with every way in which an origin may interpret the path
+	Path    string            // pattern; compared with every form to which a backend might normalize the path
 	Host    string            // pattern; without port, case ignored
 	Headers map[string]string // name to pattern; every value sent must match
-	Network []netip.Prefix    // the client is in any of them
-	Model   string            // pattern, case ignored, for the language model that the body or the path names
+	Network []netip.Prefix    // the client address must be in one of these prefixes
+	Model   string            // case-insensitive pattern for the name of the language model, taken from the request's body or path
 }
 
 // HeaderMode selects the format of the rate limit headers in responses.
@@ -216,13 +220,13 @@ type RetryBy uint8
 
 // The values of RetryBy.
 const (
-	// RetryByRequest treats requests with the same client address, method, host and URI as the
-	// same.
+	// RetryByRequest treats a request as a retry of a refused one if it has the same client
+	// address, method, host and URI.
 	RetryByRequest RetryBy = iota
-	// RetryByAddress treats all requests from one client address as the same, even if many users
-	// share the address.
+	// RetryByAddress treats a request as a retry of a refused one if it has the same client
+	// address, even if many users share that address.
 	RetryByAddress
-	// RetryOff counts every request as demand.
+	// RetryOff disables the detection of early retries, so every request counts as new demand.
 	RetryOff
 )
 
@@ -250,11 +254,13 @@ func (bs Budgets) Limiter(budget, class string) (*enforce.Limiter, int, bool) {
 // Deps are a gate's dependencies.
 type Deps struct {
 	Limits enforce.Limits
-	// Missing is called by New and Renew for each target that Limits lacks. OnUnknown then applies
-	// to that target's requests; if the default target is missing, they are refused. If Missing is
-	// nil, a missing target is an error.
+	// Missing is called by New and Renew for each configured budget class that is not in Limits. A
+	// rule with such a class is skipped, so OnUnknown applies to the requests that no other rule
+	// matches. If the default's class is missing, those requests are refused. If Missing is nil, a
+	// missing class is an error.
 	Missing func(Target)
-	// Now reads the lease clock, which is the clock that the limiters' schedules use.
+	// Now returns the time in nanoseconds on the lease clock, the clock that the limiters' rate
+	// schedules use.
 	Now func() int64
 	// Hash hashes a tenant's name. All frontends of a node must use the same secret seed. nil means
 	// a random seed.
@@ -266,8 +272,8 @@ type Deps struct {
 	// Resolver resolves the names of backends unless Transport is set. nil means the system
 	// resolver.
 	Resolver *net.Resolver
-	// Log gets backend failures: the start and end of an outage, and at debug level each
-	// request that failed; nil discards.
+	// Log receives the start and end of each backend outage, and at debug level each failed
+	// request. nil discards the messages.
 	Log *slog.Logger
 	// Access is the access log of a node, or nil.
 	Access *accesslog.Log

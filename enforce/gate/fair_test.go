@@ -15,7 +15,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// A flood of 100/s and a client of 20/s compete for 20/s.
+// A flood of 100 requests/s and a client that sends 20 requests/s compete for a limit of 20
+// requests/s.
 func TestAFairClassFindsTenantKeyAndPriority(t *testing.T) {
 	all := gate.TenantSource{Header: "x-team", Key: "x-key", Priority: "priority"}
 	type from struct{ host, team, key, priority string }

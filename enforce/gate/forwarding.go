@@ -11,12 +11,14 @@ import (
 )
 
 const (
-	// proxyClients is how many distinct clients a peer must forward for to count as a proxy.
+	// proxyClients is how many distinct client addresses a peer must send in X-Forwarded-For before
+	// the gate considers that peer a proxy.
 	proxyClients = 3
 	// watchedPeers bounds the number of peers tracked. A listener has only a few proxies in front
 	// of it.
 	watchedPeers = 32
-	// proxyReportPeriod is how long an untrusted proxy is still reported after its last request.
+	// proxyReportPeriod is how long the warning about an untrusted proxy persists after that
+	// proxy's last request.
 	proxyReportPeriod = 10 * time.Minute
 )
 

@@ -26,7 +26,7 @@ type Gate struct {
 	bodyStall     time.Duration // 0 means no limit
 	added         http.Header   // headers added to the gate's own responses, by canonical name
 	style         answer.Style
-	sharedAccount bool // clients share one provider account at the backends; see teamlimits.go
+	sharedAccount bool // all clients use one model provider account, whose own limits are hidden from them; see teamlimits.go
 
 	trust       match.Trust
 	rules       match.Rules
@@ -73,9 +73,9 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 // cost estimates, concurrency slots and load shedding level, and the health and idle connections of
 // the backends that remain.
 //
-// g finishes its requests; close it once it receives no new ones. To keep using g instead, close
-// the new gate, which has no side effects before its first request. Renew must not be called
-// concurrently.
+// Requests in flight finish on g. Close g once no new requests are routed to it. To abandon the
+// change, close the new gate instead; it has no side effects before its first request. Renew must
+// not be called concurrently.
 func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	cfg.Check.Path = cmp.Or(cfg.Check.Path, "/v1/check")
 	cfg.Check.RefusalStatus = cmp.Or(cfg.Check.RefusalStatus, http.StatusTooManyRequests)
@@ -208,8 +208,8 @@ func (t TenantSource) canonical() charging.TenantSource {
 	return charging.TenantSource(t)
 }
 
-// style returns the format of error bodies that the listener's clients expect: that of model SDKs,
-// or plain.
+// style returns the format of the listener's error bodies: the one that language model SDKs parse
+// if the listener fronts a model provider, and otherwise the plain one.
 func (c *Config) style() answer.Style {
 	forModel := func(list []Charge) bool {
 		return slices.ContainsFunc(list, func(c Charge) bool { return c.Measure.CountsTokens() })
@@ -224,7 +224,8 @@ func (c *Config) style() answer.Style {
 	return answer.Plain
 }
 
-// proxy returns the proxy's part of a valid configuration, with the defaults filled in.
+// proxy converts c, which must be valid, to the reverse proxy's configuration, with the defaults
+// filled in.
 func (c *Config) proxy() proxy.Config {
 	l, tenant := c.Limits.withDefaults(), c.Tenant.canonical()
 	p := proxy.Config{

@@ -67,8 +67,8 @@ func TestARetryPolicyWaitsAsLongAsItIsTold(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// Ten calls pass at once, and then one every 0.1 s. None of the later calls needs more than two
-	// attempts.
+	// The burst admits ten calls at once, and after that one call passes every 0.1 s. None of the
+	// 20 later calls should be refused more than once.
 	if c := w.counts(1); svc.calls.Load() != 30 || c.Refused > 20 {
 		t.Errorf("%d served, %d refused; want 30 and at most 20", svc.calls.Load(), c.Refused)
 	}

@@ -38,8 +38,8 @@ func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
 	return http.StatusTooManyRequests
 }
 
-// keyTenant returns the tenant name, or the header holding it, that key limits use for a request
-// that is not exempt.
+// keyTenant returns the request's tenant as key limits need it: either the tenant's name, or the
+// header to read the name from. The request must not be exempt from limits.
 func (g *Gate) keyTenant(c *call) keycheck.Tenant {
 	source := g.tenantSource(c)
 	switch {
@@ -53,6 +53,7 @@ func (g *Gate) keyTenant(c *call) keycheck.Tenant {
 	return keycheck.Tenant{Header: source.Header}
 }
 
-// billHasOutcome reports whether the request's budgets have a decision that may be reported to the
-// client.
+// billHasOutcome reports whether the response headers may describe the request's budgets. They may
+// not if the request has no budget charges, or if a key limit refused it and no budget requires a
+// longer wait.
 func (c *call) billHasOutcome() bool { return (!c.keyRefused || c.budgetWaitsLonger) && !c.bill.Free() }

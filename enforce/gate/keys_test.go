@@ -218,7 +218,7 @@ func TestEverySpellingOfAKeyHasItsMeaning(t *testing.T) {
 		a := k.do(second[0], second[1:]...)
 		if a.StatusCode != c.want {
 			t.Errorf("%v: %.60q after %.60q: status %d, want %d: %s", c.per, c.second, c.first, a.StatusCode, c.want, a.body)
-		} else if c.want == 429 { // operators must be able to name the key as it appears in a request
+		} else if c.want == 429 { // the key as written in the request must also identify it in operator commands
 			if again, err := l.Canonical(k.LastRefused()); err != nil || again != k.LastRefused() {
 				t.Errorf("the key %.60q is spelled %.60q: %v", k.LastRefused(), again, err)
 			}

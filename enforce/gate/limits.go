@@ -16,8 +16,8 @@ type TLS = tlsfiles.Config
 // Limits bound the resources that one listener's clients can use. In every field 0 means
 // the default; where it says so, a negative value means no limit.
 type Limits struct {
-	// HeaderBytes is the maximum size of a request's head. Default 64 KiB. A larger one
-	// gets 431. Raising it costs that much per connection at worst.
+	// HeaderBytes is the maximum size of a request line and its headers; a larger request gets 431.
+	// Default 64 KiB. At worst, each connection uses this much memory.
 	HeaderBytes int
 	// BodyBytes is the maximum size of a request body; a larger one gets 413. By default there is
 	// no limit, because bodies are streamed, not buffered.
@@ -42,8 +42,8 @@ type Limits struct {
 	// IdleTimeout is how long a connection may wait for its next request. Default
 	// 2 min.
 	IdleTimeout time.Duration
-	// StreamIdle is how long both sides may be idle in a gRPC call, an upgraded connection or a
-	// response that has begun. Default none.
+	// StreamIdle is how long a stream may carry no data in either direction before it is closed. It
+	// applies to gRPC calls, upgraded connections and responses that have begun. Default none.
 	StreamIdle time.Duration
 }
 
@@ -85,7 +85,8 @@ func (l Limits) withDefaults() Limits {
 type Concurrency struct {
 	PerTenant  int // further requests of the tenant get 429
 	PerBackend int // if all backends are full, requests get 503
-	// Queue is how many requests may wait instead, each for at most QueueTimeout.
+	// Queue is how many requests over these limits may wait for a slot instead of being refused,
+	// each for at most QueueTimeout.
 	Queue        int
 	QueueTimeout time.Duration
 }
@@ -100,8 +101,8 @@ type Retry struct {
 
 const attemptsMax = 10
 
-// TenantSource says how to identify a request's tenant. The zero value means no tenant, or
-// in a fair class the client's address.
+// TenantSource says how to identify a request's tenant. With the zero value, requests have no
+// tenant, except that a class with fair sharing uses the client's address.
 type TenantSource struct {
 	// Header names the request header whose value is the tenant. If TrustedPeers is set, the header
 	// is accepted only from those peers, because a client that can choose its tenant gets a fresh
@@ -109,9 +110,10 @@ type TenantSource struct {
 	Header string
 	// Client uses the client's address as the tenant. IPv6 addresses are grouped by /64.
 	Client bool
-	// Key names a request header that subdivides a tenant in a fair class: its distinct values
-	// share the tenant's capacity. It is trusted under the same conditions as Header. Without it,
-	// the tenant's client addresses share that capacity.
+	// Key names a request header that subdivides a tenant in a class with fair sharing: the
+	// tenant's capacity is divided among the header's distinct values. The header is trusted under
+	// the same conditions as Header. If Key is empty, the capacity is divided among the tenant's
+	// client addresses.
 	Key string
 	// Priority names a request header that is parsed by [enforce.ParsePriority]. It is accepted
 	// from any client.

@@ -290,7 +290,7 @@ func TestASlowReaderOverHTTP2LosesItsStreamOnly(t *testing.T) {
 		c, _ := proxyPipes(t, gate.Limits{WriteStall: time.Second}, back).dial(t.Context(), "")
 		defer c.Close()
 		io.WriteString(c, http2.ClientPreface)
-		fr := framerOn(t, c) // its window of 64 KiB is never opened
+		fr := framerOn(t, c) // the client never extends its flow-control window of 64 KiB
 		headers(t, fr, true, ":method", "GET", ":scheme", "http", ":authority", "a", ":path", "/")
 		for {
 			f, err := fr.ReadFrame()

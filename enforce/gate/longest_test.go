@@ -50,7 +50,9 @@ func TestAKeysRefusalNamesABudgetThatRefusesForLonger(t *testing.T) {
 
 		k.lim.SetSchedule(k.fixture.now.Load(), []enforce.Step{{Until: math.MaxInt64, Classes: []allocator.Rate{0, 0}}})
 		k.Advance(58 * time.Second)
-		wantHeader(t, k.do(path), "Retry-After", "2") // the node's share grows again once there is demand
+		// The wait is short, because the node's share of the budget grows again once there is
+		// demand.
+		wantHeader(t, k.do(path), "Retry-After", "2")
 	}
 }
 

@@ -23,7 +23,8 @@ import (
 
 const monthlyTokens, monthlyCalls = 5000, 50
 
-// allowed is a gateway whose budgets have allowances, and whose one key has limits for a month.
+// allowed is a test gateway whose budgets have allowances (totals per calendar period), and whose
+// only key has monthly limits.
 type allowed struct {
 	gate          *gate.Gate
 	url           *url.URL
@@ -173,7 +174,9 @@ func TestABackendThatRefusesStreamOptionsIsAskedOnlyOnce(t *testing.T) {
 		requests      int64
 	}{
 		{"tells", textEvent + usageEvent, 2}, {"tells", textEvent + usageEvent, 1},
-		{"hides", textEvent, 2}, {"hides", textEvent, 2}, // otherwise one provoked error would disable usage reporting permanently
+		// The gate sends stream_options again, or one provoked error would disable usage reporting
+		// permanently.
+		{"hides", textEvent, 2}, {"hides", textEvent, 2},
 		{"wrong", "no such model\n", 1},
 	} {
 		w := a.chat(fmt.Sprintf(`{"model":%q,"stream":true}`, tc.model))

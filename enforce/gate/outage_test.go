@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// logsOnce returns a check that requests for a path, a minute apart, log one line.
+// logsOnce returns a function that sends several requests for a path, a minute apart, and checks
+// that they produce only one log line.
 func logsOnce(t *testing.T, backend *url.URL) func(path, want string) {
 	w := newFixture(t, 10, 10)
 	var logged strings.Builder

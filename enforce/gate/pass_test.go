@@ -76,7 +76,7 @@ func TestHopByHopFieldsEndHereAndTheOthersPass(t *testing.T) {
 	want := http.Header{
 		"X-End": {"1", "2"}, "Te": {"trailers"}, "X_other": {"1"},
 		"X-Forwarded-For": {"127.0.0.1"}, "X-Forwarded-Host": {"a"}, "X-Forwarded-Proto": {"http"},
-		"Via": {e.Header.Get("Via")}, // its name is random
+		"Via": {e.Header.Get("Via")}, // the gate's name in Via is random, so accept any value
 	}
 	if len(e.Header) != len(want) {
 		t.Errorf("backend saw %v, want %v", e.Header, want)

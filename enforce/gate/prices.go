@@ -16,8 +16,8 @@ func (g *Gate) prices() *pricing.List {
 	return g.deps.Prices.Load()
 }
 
-// openCostMeter looks up the price of a request whose tokens will be measured. It returns false if
-// it has set c.problem.
+// openCostMeter sets c.costMeter, which prices the model tokens of a request, if those tokens will
+// be measured. It returns false, and sets c.problem, if a required price is missing.
 func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
 	if g.deps.Spending == nil || c.request.Problem != "" || c.exempt || g.denies(c) || !c.countsTokens(charges) {
 		return true
@@ -27,8 +27,8 @@ func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
 	return c.checkPrice(err)
 }
 
-// checkPrice turns a missing-price error into c.problem, and reports whether there was none. It
-// uses status 403, which no SDK retries.
+// checkPrice returns true if missing is nil. Otherwise it stores that missing-price error in
+// c.problem with status 403, which no SDK retries.
 func (c *call) checkPrice(missing error) bool {
 	if missing != nil {
 		c.problem = &proxy.Problem{Status: http.StatusForbidden, Detail: missing.Error()}

@@ -21,7 +21,7 @@ import (
 func TestAGetWithABodySpendsATeamsMoneyAndStopsWhenThatIsSpent(t *testing.T) {
 	const key, call = "sk-team-K8D3VZ6HP2J9YF4A", `{"model":"lark","messages":[{"role":"user","content":"hi"}]}`
 	var calls atomic.Int64
-	provider := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // it ignores methods and paths
+	provider := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { // a provider that serves every method and path alike
 		if body, _ := io.ReadAll(r.Body); len(body) > 0 {
 			calls.Add(1)
 			w.Header().Set("Content-Type", "application/json")

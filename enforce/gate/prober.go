@@ -20,8 +20,8 @@ type Prober struct {
 	// Path is requested with GET. If it is empty, a probe only opens a connection.
 	Path   string
 	Metric orca.Metric
-	// Always keeps probing healthy backends. Otherwise their failures are detected only by
-	// requests.
+	// Always makes the prober probe healthy backends too. If it is false, only a failed client
+	// request reveals that a healthy backend has gone down.
 	Always bool
 	// Host replaces the backend's own name as Host, and as the server name in TLS.
 	Host string
@@ -31,9 +31,9 @@ type Prober struct {
 	gate *Gate // nil unless created by Gate.Prober
 }
 
-// Prober returns a prober for the gate's backends. It also serves the gates that Renew derives, as
-// long as their backends are the same. Without a prober, trial requests detect that a backend has
-// recovered.
+// Prober returns a prober for the gate's backends. The prober keeps working for the gates that
+// Renew derives from g, as long as they have the same backends. Without a prober, the gate detects
+// that a failed backend has recovered by sending it an occasional client request.
 func (g *Gate) Prober() *Prober {
 	p := &Prober{Table: g.Routes(), Backends: slices.Clone(g.cfg.Backends), Interval: time.Second, gate: g}
 	if g.cfg.Steering != nil {
@@ -49,9 +49,9 @@ func (p *Prober) Run(ctx context.Context) {
 		probe.Header.Set(name, value)
 	}
 	if g := p.gate; g != nil && p.Table == g.Routes() && slices.Equal(p.Backends, g.cfg.Backends) {
-		// Report probe results to adaptive budgets only if all rules share these backends and no
-		// backend has its own budget. Otherwise a probe would affect the limit of an origin that it
-		// has not measured.
+		// Feed probe results to budgets with adaptive limits only if all rules use these backends
+		// and no backend has its own budget. Otherwise a probe of one backend could change the
+		// limit of a budget that protects a different backend.
 		if !slices.ContainsFunc(g.backendSets, func(w backendSet) bool { return w.charges != nil || w.proxy != g.proxy }) {
 			probe.Saw = g.biller.Probed
 		}

@@ -16,7 +16,7 @@ import (
 const (
 	proxyV1 = "PROXY TCP4 203.0.113.7 192.0.2.1 4711 443\r\n"
 	proxyV2 = "\r\n\r\n\x00\r\nQUIT\n"
-	// Addresses and ports, as in proxyV1.
+	// The same addresses and ports as in proxyV1, in the binary encoding of version 2.
 	proxyV2Addresses = "\xcb\x00\x71\x07\xc0\x00\x02\x01\x12\x67\x01\xbb"
 )
 

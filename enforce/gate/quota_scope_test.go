@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt/adapttest"
 )
 
-// callersBy lists ways in which an origin may identify callers. The listener is configured to read
-// none of them.
+// callersBy lists ways in which a backend may tell its callers apart for per-caller quotas. The
+// listener is not configured to identify tenants in any of these ways.
 var callersBy = map[string]func(caller string) *http.Request{
 	"credentials": func(caller string) *http.Request { return askingAs("/", "Authorization", caller) },
 	"own header":  func(caller string) *http.Request { return askingAs("/", "X-Customer", caller) },

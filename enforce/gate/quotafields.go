@@ -11,10 +11,11 @@ import (
 )
 
 // A backend may have its own rate limits, and report them in its response headers. This file merges
-// those headers with the gate's, so that the client never sees more remaining quota than it has,
-// nor a mix of headers from two limits that looks like one.
+// those headers with the gate's. The client must never be shown more remaining quota than it really
+// has, nor a set of headers that mixes the values of two different limits.
 
-// The fields that belong together. Each family is replaced as a whole.
+// The families of rate limit headers that together describe one limit. A backend's family is
+// replaced entirely or not at all.
 //
 //nolint:gochecknoglobals // never change
 var (
@@ -99,8 +100,8 @@ func readRemainder(h http.Header) remainder {
 				r.readList(line)
 				continue
 			}
-			// A count of model tokens is not comparable with a count of requests, unless it is
-			// zero.
+			// Ignore a remaining count of model tokens, which cannot be compared with a count of
+			// requests. Zero is the exception: no tokens left means no requests left.
 			if left, ok := leadingNumber(line); ok && (left == 0 || !strings.Contains(name, "Tokens")) {
 				reset, _ := leadingNumber(h.Get(strings.Replace(name, "Remaining", "Reset", 1)))
 				r.record(left, reset)

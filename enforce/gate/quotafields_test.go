@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 )
 
-// Each response must have either all of the backend's quota headers or all of the gate's. The
-// gate's key has 99 of 100 left for 60 s.
+// Each response must have either all of the backend's quota headers or all of the gate's. In every
+// case the gate's key limit has 99 of 100 requests left, and resets in 60 s.
 func TestTheTighterOfTwoSetsOfQuotaFieldsIsKeptWhole(t *testing.T) {
 	const (
 		ourX       = "X-Ratelimit-Limit: 100|X-Ratelimit-Remaining: 99|X-Ratelimit-Reset: 60"

@@ -213,7 +213,7 @@ func TestOddNamesStillMakeStructuredFields(t *testing.T) {
 func TestRetriesOfOneRequestAreNotDemand(t *testing.T) {
 	for _, tc := range []struct {
 		by   gate.RetryBy
-		want int64 // offered by one client: 10 times /a, then /b
+		want int64 // the expected demand when one client requests /a 10 times, and then /b
 	}{
 		{gate.RetryByRequest, 2},
 		{gate.RetryByAddress, 1},

@@ -145,7 +145,8 @@ func TestOnlyTheNewestGateThatServesSetsTheSeats(t *testing.T) {
 
 		var clients sync.WaitGroup
 		got := make([]int, 4)
-		for i, at := range []*gate.Gate{g, old, g, g} { // the old gate's first request comes late
+		// The replaced gate gets its first request only after the new gate has served one.
+		for i, at := range []*gate.Gate{g, old, g, g} {
 			clients.Go(func() { got[i] = statusFor(at, "/", "x") })
 			time.Sleep(time.Millisecond)
 		}
@@ -164,7 +165,7 @@ func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 		charges  []gate.Charge
 		from     []int
 		status   int
-		admitted int64 // in the successor's first class
+		admitted int64 // units admitted in the first class of the new limiter
 	}{
 		"a fixed cost":      {nil, []int{1, 0}, 200, 2},
 		"a measured cost":   {measured, []int{1, 0}, 200, 2000},
@@ -199,8 +200,8 @@ func TestRequestsUnderWayFollowTheirLimiterToItsSuccessor(t *testing.T) {
 	}
 }
 
-// A bucket that is read with an old timestamp appears short by all tokens that have overflowed
-// since then.
+// The quota headers must use the time of the response, not of the request. Reading a bucket with an
+// old timestamp understates its tokens by the amount that has overflowed since then.
 func TestASlowResponseReportsTheCurrentQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newFixture(t, 100, 100).bubbleGate(&gate.Config{Headers: gate.HeadersX}, func(*http.Request) (time.Duration, error) { return time.Minute, nil })

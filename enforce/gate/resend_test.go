@@ -260,7 +260,7 @@ func TestOnlyWhatABackendDeclaresUnprocessedIsSentAgain(t *testing.T) {
 	}
 }
 
-// As in a streaming call of gRPC, whose client waits before it sends more.
+// The client pauses in the middle of the request body, as the client of a streaming gRPC call does.
 func TestAStreamIsSentAgainWhileItsClientIsSilent(t *testing.T) {
 	backend, streams, bodies := framed(t, func(f *http2.Framer, _ uint32, n int64) bool {
 		return n == 1 && f.WriteGoAway(0, http2.ErrCodeNo, nil) == nil

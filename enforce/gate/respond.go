@@ -43,8 +43,8 @@ func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
 	return binding.Answers, r
 }
 
-// binding returns the most restrictive of the key limits and budgets that apply to a decided
-// request. For budgets, the bill reads the Binding of each ticket.
+// binding returns the most restrictive of the key limits and budgets that apply to a request that
+// has been admitted or refused.
 func (c *call) binding(now int64) keyapi.Result {
 	binding := c.keyHold.Result()
 	if c.billHasOutcome() {

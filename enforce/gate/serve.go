@@ -88,22 +88,25 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 
 // call is the state of one request in the gate. It does not escape to the heap.
 type call struct {
-	viaServeAsk, mayKeep bool // see ServeAsk
+	viaServeAsk, mayKeep bool // the request came through ServeAsk; the proxy that sent it may cache a refusal
 
 	request match.Request
 	bill    charging.Bill
-	// unmatched is set if some interpretation of the path matches no rule, and matchedRule if at
-	// least one rule matches.
+	// A path may have several normalized forms, so both flags can be set. unmatched means that some
+	// form matches no rule, and matchedRule that some form matches a rule.
 	unmatched, matchedRule bool
 	exempt                 bool // only rules with Allow match
-	// Only a method override is charged; the actual method is neither charged nor exempt.
-	onlyOverridePays  bool
-	keyHold           *keycheck.Hold        // nil without key limits
-	keyRefused        bool                  // a key limit refused the request, so its budgets were not charged
-	budgetWaitsLonger bool                  // with keyRefused: a budget would refuse for longer than the key limit
+	// onlyOverridePays is set if all of the request's charges come from a method override such as
+	// X-HTTP-Method-Override, and no Allow rule exempts its actual method.
+	onlyOverridePays bool
+	keyHold          *keycheck.Hold // nil without key limits
+	keyRefused       bool           // a key limit refused the request, so its budgets were not charged
+	// Set with keyRefused if a budget would also refuse the request, with a longer wait than the
+	// key limit.
+	budgetWaitsLonger bool
 	body              *proxy.Body           // nil unless the body is buffered
 	bodyRead          bool                  // no more of the body will be read
-	problem           *proxy.Problem        // why a proxied request was not decided
+	problem           *proxy.Problem        // the error that ended a proxied request before its limits were checked
 	seat              *proxy.Seat           // nil unless the listener limits concurrency
 	costMeter         *charging.CostMeter   // nil unless the request calls a language model
 	measurement       *charging.Measurement // nil if all costs are fixed
@@ -112,7 +115,7 @@ type call struct {
 	backend           string                // the host of the last backend tried
 	wait              waitState
 
-	backends *backendSet     // those of the first matching rule
+	backends *backendSet     // the backends of the first matching rule
 	choice   charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
 	chosen   int             // index of the backend whose budgets were charged
 }
@@ -124,8 +127,9 @@ func (g *Gate) match(c *call) {
 	}
 }
 
-// matchProxied is like match, but reads the body if the rules or charges need it. It returns false
-// if it has set c.problem.
+// matchProxied finds the rules that match a proxied request and fills in its charges (c.bill).
+// Unlike match, it reads the body if the rules or charges need it. It returns false if it has set
+// c.problem.
 func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) bool {
 	if c.request.Problem != "" {
 		return true
@@ -185,9 +189,9 @@ func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charg
 	return charges
 }
 
-// tenantSource returns where to find the request's tenant, or nil if the bill's first charge
-// already has it. A charge for a method override is not used for this, or a client could choose its
-// tenant by sending an override.
+// tenantSource returns the setting that identifies the request's tenant, or nil if the tenant comes
+// from the request's first charge. It never uses the setting of a rule that matched only through a
+// method override header, because a client could then choose its tenant by sending that header.
 func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	switch {
 	case c.onlyOverridePays:
@@ -213,9 +217,9 @@ func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 }
 
-// admitOnce makes one admission attempt: it takes a concurrency slot (seat), and then charges the
-// key limits and the budgets. A request that gets no slot is therefore not charged. After a refusal
-// the request holds no slot, and may try again.
+// admitOnce makes one admission attempt. It takes a concurrency slot (seat) first, so a request
+// that gets no slot is not charged. Then it charges the key limits and the budgets. If one of them
+// refuses, the slot is released, and the caller may try again.
 func (g *Gate) admitOnce(r *http.Request, c *call) {
 	c.keyHold.Close()
 	c.keyHold, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
@@ -271,7 +275,9 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	if status != http.StatusOK {
 		return status
 	}
-	// Queued requests go first; with key limits, payKeys has already determined this.
+	// If other requests are already queued for the same limits, refuse this one provisionally so
+	// that it queues behind them. If the request has key limits, payKeys has already stored that
+	// decision in ProbeOnly.
 	if c.keyHold != nil && c.keyHold.ProbeOnly || c.keyHold == nil && g.yields(c) {
 		g.biller.Check(&c.bill)
 		return http.StatusTooManyRequests

@@ -22,8 +22,8 @@ const (
 	// keepField is the response header that marks a response as a decision. Its value is the number
 	// of seconds for which the proxy may cache the decision.
 	keepField = "X-Subak-Keep"
-	// maxRefusalTTL bounds how long a proxy caches a refusal, so that a key that was reset or given
-	// a higher limit passes within a second, as at the other frontends.
+	// maxRefusalTTL bounds how long an external proxy caches a refusal. After an operator resets a
+	// key or raises its limit, the key's requests are therefore admitted again within a second.
 	maxRefusalTTL = time.Second
 	// askTimeout is shorter than the time for which nginx and HAProxy wait for the decision.
 	askTimeout = 900 * time.Millisecond
@@ -32,12 +32,16 @@ const (
 	askBytesMax = 1 << 20
 )
 
-// ServeAsk checks a request against both key limits and budgets, on behalf of a proxy that decides
-// its other requests locally. r is a POST to /v1/quota/ask, with the same access control as a quota
-// request, and must come from a trusted peer. Its body has one line each for the client address,
-// method, request target and host, followed by a "name: value" line for each header. Like a quota
-// request, it carries the digest of the proxy's snippet in X-Subak-Keys. mayKeep means that the
-// proxy knows which parts of a request a refusal depends on, and so may cache refusals.
+// ServeAsk checks a request against both key limits and budgets on behalf of an external proxy
+// (nginx or HAProxy), which decides its other requests locally.
+//
+// r is a POST to /v1/quota/ask, with the same access control as a quota request, and must come from
+// a trusted peer. Its body has one line each for the client address, method, request target and
+// host, followed by a "name: value" line for each header. Like a quota request, it carries the
+// digest of the proxy's generated configuration snippet in X-Subak-Keys.
+//
+// mayKeep allows the proxy to cache refusals. Set it only if the proxy's snippet covers all the
+// parts of a request that a refusal depends on.
 func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	if r.Method != http.MethodPost || r.Header.Get("Content-Type") != askType {
 		http.Error(w, "send a POST with Content-Type: "+askType, http.StatusUnsupportedMediaType)
@@ -47,7 +51,9 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	defer cancel()
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(DefaultHeaderTimeout))
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, askBytesMax))
-	w.Header()[keepField] = []string{"0"} // set on errors too, or a client could provoke one to make the proxy use its fallback
+	// Set this on errors too: without the header the proxy applies its fallback for an unreachable
+	// node, which a client could then provoke.
+	w.Header()[keepField] = []string{"0"}
 	lines := strings.Split(string(body), "\n")
 	if err != nil || len(lines) < 4 {
 		g.style.ProblemTo(w, nil, http.StatusBadRequest, "the description of the request is incomplete or too large")

@@ -17,9 +17,9 @@ type Server struct {
 	server *httpserver.Server
 }
 
-// NewServer returns a server for h with cfg's Name, Limits and TLS, and reads the TLS
-// files. If cfg enables checks and has no backends, plain requests bypass net/http's
-// server, and h must neither wait nor stream. A nil log discards.
+// NewServer returns a server for h with cfg's Name, Limits and TLS, and reads the TLS files. If cfg
+// enables forward-auth checks and has no backends, simple requests take a fast path that bypasses
+// net/http's server. In that case h must neither block nor stream. A nil log discards messages.
 func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	if err := cfg.Limits.validate(); err != nil {
 		return nil, err

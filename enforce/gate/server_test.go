@@ -24,7 +24,8 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 )
 
-// certificate writes a pair of files for 127.0.0.1, and returns its authority.
+// certificate writes certificate and key files for 127.0.0.1, and returns them with a pool that
+// trusts the certificate.
 func certificate(t testing.TB) (*gate.TLS, *x509.CertPool) {
 	t.Helper()
 	srv := httptest.NewTLSServer(nil)

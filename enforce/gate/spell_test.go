@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// If the spellings differed, "subak key block" would report success but block a key that no request
-// has.
+// A key that an operator copies from a request must normalize to the same key as the request does.
+// Otherwise "subak key block" would report success but block a key that no request has.
 func TestAKeyCopiedFromARequestNamesThatRequestsKey(t *testing.T) {
 	of := func(from policy.From, name string) []policy.Source { return []policy.Source{{From: from, Name: name}} }
 	two := append(of(policy.Header, "A"), of(policy.Header, "B")...)

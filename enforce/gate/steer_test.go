@@ -53,7 +53,8 @@ func (s *twoSites) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: s.status[r.URL.Host], Header: http.Header{}, Body: http.NoBody}, nil
 }
 
-// burst sends n requests at once, a minute after the last, and returns attempts and statuses.
+// burst advances the clock by a minute and sends n requests. It returns a summary of the attempts
+// per backend and the response statuses.
 func (s *twoSites) burst(n int) string {
 	s.now.Add(int64(time.Minute))
 	s.attempts = map[string]int{}

@@ -7,12 +7,12 @@ import (
 
 // Steering makes a gate choose backends by a routing table instead of by their weights.
 type Steering struct {
-	// Table lists the backends in the order of Config.Backends. The caller is responsible for
-	// setting its plans and for probing the backends that the gate ejects.
+	// Table lists the backends in the order of Config.Backends. The caller must update the table
+	// with SetPlan, and must probe the backends that the gate marks as down.
 	Table *route.Table
 	// Sticky identifies the requests that should go to the same backend.
 	Sticky Sticky
-	// Metric selects the utilization in the backends' load reports.
+	// Metric selects which value in the backends' load reports represents their utilization.
 	Metric orca.Metric
 }
 

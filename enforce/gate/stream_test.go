@@ -40,7 +40,8 @@ func (l *pipes) Accept() (net.Conn, error) {
 }
 
 func (l *pipes) dial(context.Context, string) (net.Conn, error) {
-	// Two pipes and a buffer between them: both ends of HTTP/2 write before they read.
+	// Connect two pipes through copying goroutines that act as a buffer. Both ends of HTTP/2 write
+	// before they read, so a single unbuffered pipe would deadlock.
 	near, a := net.Pipe()
 	far, b := net.Pipe()
 	go func() { io.Copy(a, b); a.Close(); b.Close() }()

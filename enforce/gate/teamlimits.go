@@ -75,7 +75,7 @@ type teamLimits struct {
 	Month  *teamMonth  `json:"month,omitempty"`
 }
 
-// teamMonth is the team's part of the month's bill.
+// teamMonth is one team's spending in the current month.
 type teamMonth struct {
 	Name   string      `json:"name"`
 	USD    json.Number `json:"usd"`
@@ -147,7 +147,8 @@ func (g *Gate) monthOf(team string) *teamMonth {
 	return month
 }
 
-// eachClass returns one charge for each class that a request may pay.
+// eachClass returns one charge of cost 1 for each budget class that any rule, backend or default of
+// the listener uses.
 func (g *Gate) eachClass() (list []charging.Charge) {
 	lists := append([][]charging.Charge{g.fallback}, g.charges...)
 	for _, w := range g.backendSets {

@@ -6,15 +6,15 @@ import (
 )
 
 const (
-	// keptHeadMax is the largest request head that stays in memory while an unwanted body is
-	// drained.
+	// keptHeadMax is the maximum size of the headers of a request whose unread body is drained to
+	// reuse the connection. With larger headers the connection is closed, to free their memory.
 	keptHeadMax = 8 << 10
 	fieldBytes  = 32 // the overhead per header, as HTTP/2 counts it
 )
 
 // limitDrain bounds how long net/http drains an unread request body in order to reuse the
-// connection. The request's headers stay in memory meanwhile and count against no limit, so if they
-// are large, the connection is closed instead.
+// connection. During the drain, the request's headers stay in memory without counting against any
+// memory limit. So if the headers are large, limitDrain closes the connection instead.
 func (g *Gate) limitDrain(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.ContentLength == 0:

@@ -14,14 +14,18 @@ import (
 )
 
 // A proxied request may wait for three reasons: its listener or rule sets Wait, the node has just
-// started and has no share yet, or tokens are being fetched from a peer. In each case the request
-// repeats admitOnce when the wait queue wakes it. These attempts are counted only if they succeed.
-// An unsuccessful wait ends with one final attempt that is counted, unless the queue has predicted
-// that the request cannot be admitted in time (earlyrefusal.go).
+// started and has no share of the budget yet, or tokens are being fetched from a peer. In each case
+// the request calls admitOnce again whenever the wait queue wakes it. The refusals of these retries
+// are not counted in the statistics.
+//
+// If the wait is unsuccessful, the request makes one final attempt, whose refusal is counted. That
+// attempt is skipped if the queue has predicted that the request cannot be admitted in time
+// (earlyrefusal.go).
 
 const (
-	// maxColdWait is how long a request may wait for the node's first share. It is longer than the
-	// start-up period during which the wait queue reports Cold.
+	// maxColdWait is how long a request may wait for a newly started node to receive its first
+	// share of the budget. It is longer than the start-up period during which the wait queue
+	// reports Cold.
 	maxColdWait = 4 * time.Second
 	// The node's share can rise without a notification, so the request at the head of the queue
 	// retries at least every maxPollInterval. Early in its wait it retries more often, down to
@@ -43,11 +47,12 @@ type waitState struct {
 	limit    time.Duration // the maximum wait that its rules allow
 	mayWait  bool          // a refusal is provisional, because the request may still wait
 	retrying bool          // an earlier attempt was refused
-	inFlight bool          // the request counts as in flight again
+	inFlight bool          // the request, which does not count as in flight while it is queued, counts as in flight again
 	took     time.Duration
 }
 
-// waitCounters counts the requests in the wait queue, and by outcome those that have left it.
+// waitCounters holds the number of requests that are in the wait queue, and for each outcome the
+// number that have left the queue.
 type waitCounters struct {
 	current atomic.Int64
 	ended   [len(waitEndings)]atomic.Int64
@@ -97,9 +102,10 @@ func (g *Gate) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
 	g.admitOnce(r, c)
 }
 
-// yields reports whether a new request must let queued requests go first. Call it after the
-// request's key limits have been matched. A request without Wait never yields, because it would be
-// refused instead of queued.
+// yields reports whether a new request must queue behind the requests that are already waiting,
+// instead of taking capacity ahead of them. Call it after the request's key limits have been
+// matched. It returns false for a request without a Wait setting, which cannot queue and would be
+// refused.
 func (g *Gate) yields(c *call) bool {
 	return c.wait.limit > 0 && c.wait.mayWait && !c.wait.retrying && !g.deps.Room.Empty() && g.deps.Room.Ahead(c.queueEntry().LaneKey)
 }
@@ -114,8 +120,8 @@ func (c *call) queueEntry() queue.Call {
 	return in
 }
 
-// queue blocks a refused request in the wait queue, and reports whether the request still needs its
-// final attempt.
+// queue blocks a refused request in the wait queue until it is admitted or the wait ends. It
+// returns true if the request is still refused and the caller must make one last admission attempt.
 func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time.Duration) (needsFinalAttempt bool) {
 	began := time.Now()
 	// Read the body first, because net/http detects a client's disconnect only after that. Skip
@@ -188,7 +194,9 @@ func (c *call) outlook(waited time.Duration) charging.Forecast {
 	o := charging.Forecast{Never: limit.Cause.Final(), OwnLimit: true, Expected: maxKeyPollInterval}
 	if limit.Cause == cause.KeyLimit {
 		o.Earliest, o.Expected = limit.Reset, limit.Reset
-		if waited < settleTime { // concurrent requests may have charged the other limits only provisionally
+		// Early in the wait, some key limits may only appear exhausted because of provisional
+		// charges, so assume the shortest wait.
+		if waited < settleTime {
 			o.Earliest = min(o.Earliest, c.keyHold.ShortestWait())
 		}
 	}

@@ -14,8 +14,9 @@ import (
 	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 )
 
-// The node is one of three, with a full bucket for a limit of 60,000 tokens a minute. It also has
-// an ample budget of calls, without fair sharing.
+// The node is one of three, and starts with a full bucket for a fairly shared limit of 60,000
+// tokens a minute. Requests also pay a second budget, counted in calls, which has ample capacity
+// and no fair sharing.
 func TestABatchThatDrainsAFairBucketHoldsUpNoSmallTeamBesideAPlainBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate, capacity, each = 333 * allocator.Unit, 57 * 333 * int64(allocator.Unit), 100

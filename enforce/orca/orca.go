@@ -52,8 +52,8 @@ func (m Metric) Valid() bool {
 	return strings.HasPrefix(string(m), named) || strings.HasPrefix(string(m), resource)
 }
 
-// Request adds the header without which vLLM and Triton send no report. They have only named
-// metrics.
+// Request adds the request header that asks vLLM and Triton for a load report. Those servers report
+// only named metrics, so the header is added only if m is a named metric.
 func (m Metric) Request(h http.Header) {
 	if strings.HasPrefix(string(m), named) {
 		h["Endpoint-Load-Metrics-Format"] = []string{"text"}

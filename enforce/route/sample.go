@@ -13,8 +13,9 @@ type Sample struct {
 	// Sent counts the requests, Answered the responses, and Failed the responses with a
 	// status of 500 or above together with the requests that got none.
 	Sent, Answered, Failed int
-	// Timed counts the successful responses. Only they have a latency: a backend that fails
-	// quickly must not look attractive.
+	// Timed counts the successful responses; Least, Last and Sum are their minimum, latest and
+	// total latency. Failed responses are excluded, so that a backend that fails quickly does not
+	// appear fast.
 	Timed            int
 	Least, Last, Sum time.Duration
 	// Probe is the latency of the last successful probe, or 0.

@@ -26,13 +26,14 @@ type Set uint32
 // Has reports whether backend j is in the set.
 func (s Set) Has(j int) bool { return s>>j&1 != 0 }
 
-// A node may briefly exceed a backend's allotted rate, by a margin in seconds plus a margin in
-// requests.
+// A node may briefly send a backend more requests than its allotted rate allows. The permitted
+// excess is some seconds' worth of that rate, plus a fixed number of requests.
 const (
-	// Once a backend is more than spillAfter ahead of its allotted rate, requests spill over to
-	// other backends. Sticky requests have a larger margin.
+	// Once the excess sent to a backend is more than spillAfter seconds' worth of its allotted
+	// rate, requests spill over to other backends. Sticky requests use the larger spillStickyAfter.
 	spillAfter, spillStickyAfter = 0.1, 0.5 // seconds
-	// slack absorbs random arrivals at low rates.
+	// slack is how many requests a backend may get beyond its allotted rate before any excess is
+	// counted. It absorbs random clusters of arrivals at low rates.
 	slack = 4 // requests
 )
 
@@ -46,10 +47,11 @@ type Plan struct {
 	Weights []float64
 	// Allotment is the highest sustained rate to each backend.
 	Allotment []float64
-	// Order lists the backends that take the excess, cheapest first.
+	// Order lists the backends, cheapest first, to try when a request's first choice is over its
+	// allotted rate.
 	Order []int
-	// Burst is how far ahead of its allotted rate every backend may get before requests are
-	// refused.
+	// Burst is the maximum excess over a backend's allotted rate, expressed as time at that rate.
+	// Requests are refused once all backends have reached it.
 	Burst time.Duration
 }
 
@@ -66,8 +68,8 @@ type state struct {
 	Sample
 	seed     uint64
 	capacity float64
-	credit   float64 // of smooth weighted round robin
-	backlog  float64 // requests sent ahead of the allotment
+	credit   float64 // the backend's running counter in smooth weighted round robin
+	backlog  float64 // requests sent in excess of the allotted rate; drains at that rate
 }
 
 // NewTable returns a table that splits requests by capacity until it gets a plan. Nodes that use
@@ -140,8 +142,8 @@ func (t *Table) Pick(now int64, key string, failing Set) int {
 	return t.charge(j)
 }
 
-// Move undoes a Pick that returned from, and picks a backend that is not in full instead. It
-// returns -1 if there is none.
+// Move undoes a Pick that chose the backend from, and picks another backend outside the set full.
+// It returns -1 if there is none.
 func (t *Table) Move(from int, full Set) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -171,8 +173,8 @@ func (t *Table) drain(now int64) {
 	}
 }
 
-// ahead returns how many seconds ahead of its allotted rate backend j would be after one more
-// request.
+// ahead returns how far backend j would exceed its allotted rate after one more request, as the
+// seconds needed to drain the excess at that rate.
 func (t *Table) ahead(j int) float64 {
 	if !t.routes[j].Usable() || !(t.plan.Allotment[j] > 0) {
 		return math.Inf(1)
@@ -218,7 +220,8 @@ func (t *Table) byKey(key uint64) int {
 	return best
 }
 
-// Home returns the backend to which a sticky key hashes by capacity alone, excluding except, or -1.
+// Home returns the backend to which a sticky key hashes when backends are weighted by capacity
+// instead of by the current plan. It skips the backends in except, and returns -1 if none remains.
 // It does not count a request.
 func (t *Table) Home(key string, except Set) int {
 	t.mu.Lock()
@@ -244,8 +247,9 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// spill returns the cheapest backend with free capacity. If there is none, the request is part of a
-// burst, which all backends share in proportion to their allotted rates.
+// spill returns the cheapest backend that is within its allotted rate. If all backends are over
+// their rates, it returns the one with the smallest excess in seconds, which spreads a burst in
+// proportion to the allotted rates. It returns -1 if every excess is above Plan.Burst.
 func (t *Table) spill(except Set) int {
 	best, least := -1, t.plan.Burst.Seconds()
 	for _, j := range t.plan.Order {

@@ -16,11 +16,12 @@ import (
 	"time"
 )
 
-// Limits are the bounds of a Room.
+// Limits are the concurrency and queue limits of a Room.
 type Limits struct {
-	// Total returns the number of seats at this moment. nil means no limit.
+	// Total returns the current maximum number of requests in flight (seats). nil means no limit.
 	Total func() int
-	// PerTenant bounds each tenant other than 0. 0 means no limit.
+	// PerTenant is the maximum number of requests in flight per tenant; 0 means no limit. It does
+	// not apply to tenant 0, which stands for requests without a tenant.
 	PerTenant int
 	// Queue is how many requests may wait, each for at most Timeout. Giving a seat back
 	// takes time in proportion to the length of the queue.
@@ -86,7 +87,7 @@ func (r *Room) Enter(ctx context.Context, tenant uint64) error {
 func (r *Room) arrive(tenant uint64) (*waiter, time.Duration, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.seatWaiters() // the total may have grown
+	r.seatWaiters() // Limits.Total may have grown since the last call, so serve queued requests first
 	if r.hasSeat() && !r.atLimit(tenant) {
 		r.add(tenant, use{seated: 1})
 		return nil, 0, nil
@@ -146,8 +147,9 @@ func (r *Room) seatWaiters() {
 	}
 }
 
-// evictWaiter drops the newest request of the tenant with the most waiting, if that tenant has at
-// least two more waiting than the given one.
+// evictWaiter frees a queue slot for tenant, and reports whether it did. It finds the tenant with
+// the most queued requests, and drops that tenant's newest request if it has at least two more
+// queued than tenant has.
 func (r *Room) evictWaiter(tenant uint64) bool {
 	drop, longest := -1, r.tenants[tenant].waiting+1
 	for i, w := range slices.Backward(r.queue) {

@@ -18,11 +18,12 @@ import (
 	"time"
 )
 
-// Load is a sample of the process. As a limit, a zero field means no limit.
+// Load is a measurement of the process's load. When a Load is used as a limit, a zero field means
+// no limit.
 type Load struct {
 	// Delay is how long runnable goroutines wait for a processor, at the 90th percentile.
 	Delay time.Duration
-	// Memory is what the Go runtime has in use, in bytes.
+	// Memory is the number of bytes that the Go runtime has in use.
 	Memory int64
 	// InFlight is the number of requests being served.
 	InFlight int64
@@ -38,8 +39,9 @@ const (
 	interval = int64(100 * time.Millisecond)
 	// The shedding level takes 2 s to rise from 0 to full, and 5 s to fall back.
 	full, rise, fall = 1000, 50, 20
-	// stride is coprime to full and close to full divided by the golden ratio, which spreads the
-	// drops evenly.
+	// stride is the step of the counter (modulo full) that selects which requests to drop. It is
+	// coprime to full and close to full divided by the golden ratio, so the drops are spread
+	// evenly.
 	stride = 619
 )
 
@@ -59,8 +61,8 @@ type Shedder struct {
 // concurrently.
 func New(limit Load, sample func() Load) *Shedder { return &Shedder{limit: limit, sample: sample} }
 
-// Drops reports whether to drop a request. class is its priority among classes in total, with 0 the
-// highest.
+// Drops reports whether to drop a request. class is the rank of the request's class, with 0 the
+// highest priority, and classes is the number of classes in its budget.
 func (s *Shedder) Drops(now int64, class, classes int) bool {
 	if now >= s.due.Load() && s.sampling.TryLock() {
 		s.updateLevel(now)
