@@ -12,8 +12,8 @@ type class struct {
 	fresh     *gauge
 	repeat    *gauge // measures repeats (early retries); nil while there are none
 	freshRate allocator.Rate
-	// FreshRate from before the process ran short of CPU; kept while the shortage lasts and
-	// requests arrive.
+	// rateBeforeStarved is freshRate from before the process ran short of CPU. It is kept while the
+	// shortage lasts and requests arrive.
 	rateBeforeStarved allocator.Rate
 	repeatRate        allocator.Rate
 	debtRate          allocator.Rate // the rate that would repay the class's token debt in one second
