@@ -6,34 +6,37 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// A bucket has one lot, with this tag. The lot ends when the bucket is full again, and its amount
-// is the nanoseconds by which that end was rounded up.
+// bucketTag is the tag of a token bucket's only shard. The shard expires when the bucket is full
+// again. Its amount stores the nanoseconds by which that expiry time was rounded up.
 const bucketTag = 0
 
-// A lot whose tag has this bit holds what was given back from the lot without it. A lot never
-// shrinks, or an old copy would undo that.
+// refundBit marks the tag of a refund shard, which holds the units refunded from the shard with the
+// same tag without this bit. Refunds need their own shard because a shard never decreases: merging
+// an old copy would undo the decrease.
 const refundBit = 1
 
-// IsRefund reports whether a lot holds what was given back. To miss one frees nothing.
+// IsRefund reports whether a shard holds refunded units. Ignoring such a shard is safe, because
+// that can only overstate the key's usage.
 func IsRefund(l *table.Shard) bool { return l.Tag&refundBit != 0 }
 
-// FullyRefunded reports whether all of a lot has been given back. lots are those of its key.
+// FullyRefunded reports whether all units of the shard l have been refunded. shards are all shards
+// of its key.
 func FullyRefunded(shards []table.Shard, l *table.Shard) bool {
 	refund := withTag(shards, l.Tag|refundBit)
 	return refund != nil && refund.Used() >= l.Used()
 }
 
-// Copy is a lot on its way to another node or to disk.
+// Copy is a shard in the form in which it is sent to another node or saved to disk.
 type Copy struct {
 	ID         uint64
 	Tag        uint32
 	Used       int64
-	TTL        time.Duration // until its end; 0, from a node of v0.3.0, says that it has added the lot to another
+	TTL        time.Duration // time until expiry; v0.3.0 sends 0 after folding the shard into another one
 	Level      int64
 	Persistent bool
 }
 
-// CopyOf returns the copy of a lot that has not ended.
+// CopyOf returns the Copy of an unexpired shard.
 func CopyOf(now int64, l *table.Shard) Copy {
 	c := Copy{l.ID, l.Tag, l.Used(), time.Duration(l.End() - now), l.Level(), l.Is(table.Persistent)}
 	if isBucket(l.Tag) {
@@ -42,15 +45,16 @@ func CopyOf(now int64, l *table.Shard) Copy {
 	return c
 }
 
-// Counts is a table of lots, and what has changed in it.
+// Counts is a table of counter shards that tracks which shards must be replicated.
 type Counts struct {
 	*table.Table
 	random func() uint64
-	dirty  []uint64                 // IDs with a dirty lot
-	marked [table.Slots / 64]uint64 // the slots that may have markers of a minority
-	// horizon is the latest end of a lasting shard that the table has had.
+	dirty  []uint64                 // IDs that have a dirty shard
+	marked [table.Slots / 64]uint64 // bitmap of the slots that may have minority markers; see minority.go
+	// horizon is the latest expiry time of any persistent shard that the table has held.
 	horizon int64
-	// series is 0, or the bits that mark the tags of the strict shards that this node may increment.
+	// series is the tag bits that identify the strict shards that this node may increment, or 0
+	// before the first Seal.
 	series uint32
 }
 
@@ -59,8 +63,9 @@ func New(capacity int, evicts bool, random func() uint64) *Counts {
 	return &Counts{Table: table.New(capacity, evicts), random: random}
 }
 
-// Merge takes in a copy from elsewhere, and reports whether there was room. Each journey makes a
-// copy's end a little later, so a known lot keeps its own unless extend is set.
+// Merge merges a copy from another node or from disk, and reports whether the table had space for
+// it. Transmission delay makes a copy expire slightly later than the original, so an existing shard
+// keeps its own expiry time unless extend is set.
 func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 	if from.TTL == 0 {
 		c.removeFolded(from.ID, from.Tag)
@@ -96,16 +101,16 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 	return true
 }
 
-// removeFolded removes a lot that a node of v0.3.0 has added to another. It keeps one with increments that
-// have not been sent yet, since that node cannot have added those.
+// removeFolded removes a shard that a node of v0.3.0 has added into another shard. It keeps a shard
+// with increments that have not been replicated yet, since that node cannot have included them.
 func (c *Counts) removeFolded(id uint64, tag uint32) {
 	if l := withTag(c.Find(id), tag); l != nil && !l.Is(table.Dirty) {
 		c.Remove(id, tag)
 	}
 }
 
-// Changes calls visit with every lot that this node has changed since the last call, at most for
-// that many keys, and reports whether any are left.
+// Changes calls visit with every shard that this node has changed since the last call, and marks it
+// clean. It handles at most the given number of keys, and reports whether more remain.
 func (c *Counts) Changes(now int64, keys int, visit func(Copy)) (more bool) {
 	rest := max(0, len(c.dirty)-keys)
 	for _, id := range c.dirty[rest:] {
@@ -121,16 +126,17 @@ func (c *Counts) Changes(now int64, keys int, visit func(Copy)) (more bool) {
 	return rest > 0
 }
 
-// Horizon returns until when the counts that are worth saving matter, or 0 if there were none.
+// Horizon returns the latest expiry time of any persistent shard, or 0 if there has been none.
 func (c *Counts) Horizon() int64 { return c.horizon }
 
-// Changed reports whether Changes has something to visit.
+// Changed reports whether any shard is dirty.
 func (c *Counts) Changed() bool { return len(c.dirty) > 0 }
 
-// DirtyKeys returns about how many keys that is.
+// DirtyKeys returns the approximate number of keys with a dirty shard.
 func (c *Counts) DirtyKeys() int { return len(c.dirty) }
 
-// open returns an empty lot for a key, and all its lots. It reuses one that has ended.
+// open adds an empty shard to a key, reusing an expired one if possible. It returns all shards of
+// the key and the new shard, which is nil if the table is full.
 func (c *Counts) open(now int64, id uint64, tag uint32, shards []table.Shard) ([]table.Shard, *table.Shard) {
 	for i := range shards {
 		if shards[i].End() <= now {

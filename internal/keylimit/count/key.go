@@ -7,9 +7,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// Key is one key under one rule at one instant. It is valid until the counts change otherwise.
+// Key is a view of one key's shards under one rule at one time. It is invalidated by any change to
+// the Counts that is not made through it.
 type Key struct {
-	// Remaining is what may still be taken. It is negative in debt.
+	// Remaining is the number of units that may still be taken. It is negative if the key is in
+	// debt.
 	Remaining int64
 
 	counts *Counts
@@ -17,15 +19,15 @@ type Key struct {
 	shards []table.Shard
 	id     uint64
 	now    int64
-	ended  int64 // lots that end by then do not count; see endedBy
-	first  int64 // the earliest end of a lot that counts, or 0
-	last   int64 // the latest
+	ended  int64 // shards that expire by this time are ignored; see endedBy
+	first  int64 // the earliest expiry of a counted shard, or 0
+	last   int64 // the latest expiry of a counted shard
 
-	unrestricted int64 // Rest, as it is without Restrict
-	some, all    int   // of Restrict, or 0
+	unrestricted int64 // Remaining without the effect of Restrict
+	some, all    int   // the fraction passed to Restrict, or 0
 }
 
-// Open sets k to the standing of a key.
+// Open initializes k with the current state of the key id under the rule r.
 func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
 	k.counts, k.rule, k.id, k.now, k.shards = c, r, id, now, c.Find(id)
 	k.ended, k.some, k.all = now, 0, 0
@@ -36,15 +38,17 @@ func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
 	k.add()
 }
 
-// maxMessageDelay is the longest delay of a message that endedBy makes up for.
+// maxMessageDelay is the longest message delay that endedBy compensates for.
 const maxMessageDelay = 10 * time.Minute
 
-// endedBy returns the instant up to which the end of a lot shows that it belongs to an earlier day or month.
+// endedBy returns a cutoff time: a shard that expires by then belongs to the previous calendar day
+// or month.
 //
-// Messages carry durations. So a copy or an ask that has waited, as in the socket of a paused process,
-// yields a lot that ends too late by that time. If the calendar says that most of the window is still
-// to come, a lot that is about to end is therefore from the window before (rule "window-by-calendar").
-// An eighth of the period covers the different lengths of days and months.
+// Messages carry durations, not timestamps. If a message is delayed, for example in the socket of a
+// paused process, the resulting shard expires too late by that delay. So if most of the calendar
+// window is still ahead, a shard that is about to expire must be from the previous window (rule
+// "window-by-calendar"). The margin of an eighth of the period covers the varying lengths of days
+// and months.
 func (r *Rule) endedBy(now int64) int64 {
 	return now + int64(min(max(0, r.WindowLeft-r.Period+r.Period/8), maxMessageDelay))
 }
@@ -56,13 +60,13 @@ func (k *Key) add() {
 	}
 }
 
-// sum sums up the lots.
+// sum computes Remaining and the expiry range from the shards.
 func (k *Key) sum() {
 	k.Remaining, k.first, k.last = k.rule.Capacity(), 0, 0
 	if k.rule.Kind == Bucket {
 		if l := withTag(k.shards, bucketTag); l != nil && fullAt(l) > k.now {
 			k.first, k.last = fullAt(l), fullAt(l)
-			k.Remaining -= k.rule.earned(k.last-k.now-1) + 1 // a part of a unit is missing as a whole one
+			k.Remaining -= k.rule.earned(k.last-k.now-1) + 1 // a partly refilled unit counts as used
 		}
 		return
 	}
@@ -82,7 +86,7 @@ func (k *Key) sum() {
 	}
 }
 
-// net returns a lot's amount less what was given back.
+// net returns a shard's amount minus its refunds.
 func (k *Key) net(l *table.Shard) int64 {
 	if refund := withTag(k.shards, l.Tag|refundBit); refund != nil && refund.End() > k.now {
 		return max(0, l.Used()-refund.Used())
@@ -90,8 +94,8 @@ func (k *Key) net(l *table.Shard) int64 {
 	return l.Used()
 }
 
-// Reset returns the time until the window ends. For the other kinds, it is the time until the key
-// has its whole limit again.
+// Reset returns the time until a fixed window ends. For the other kinds, it returns the time until
+// the key's entire limit is available again.
 func (k *Key) Reset() time.Duration {
 	if k.rule.Kind == Window {
 		return time.Duration(k.windowEnd() - k.now)
@@ -99,8 +103,8 @@ func (k *Key) Reset() time.Duration {
 	return time.Duration(max(0, k.last-k.now))
 }
 
-// WaitFor returns how long it takes until n units can be taken, if nothing is taken meanwhile. If only
-// Restrict keeps them back, that is at most MinorityRetry.
+// WaitFor returns the time until n units are available, assuming no further usage. If only Restrict
+// withholds the units, the result is at most MinorityRetry.
 func (k *Key) WaitFor(n int64) time.Duration {
 	if n = min(n, k.rule.Capacity()); n <= k.Remaining {
 		return 0
@@ -135,8 +139,9 @@ func (k *Key) untilRenewed(n int64) time.Duration {
 	return time.Duration(at - k.now)
 }
 
-// sameWindow is by how much the ends of two lots may differ, as a part of the period and at most,
-// for the lots to belong to one window. Copies and clocks make them differ.
+// Two shards belong to the same window if their expiry times differ by at most the period divided
+// by sameWindowDivisor, and by at most sameWindowMax. Replication delay and clock skew cause such
+// differences.
 const (
 	sameWindowDivisor = 8
 	sameWindowMax     = int64(time.Minute)
@@ -148,7 +153,7 @@ func (r *Rule) near(a, b int64) bool {
 	return max(a-b, b-a) <= min(int64(r.Period)/sameWindowDivisor, sameWindowMax)
 }
 
-// windowEnd returns the end of the window in which a request now would count.
+// windowEnd returns the end of the window that a new request would be counted in.
 func (k *Key) windowEnd() int64 {
 	switch byCalendar := k.now + int64(k.rule.WindowLeft); {
 	case k.rule.WindowLeft > 0 && (k.first == 0 || !k.near(k.first, byCalendar)):

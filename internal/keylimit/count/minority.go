@@ -8,29 +8,29 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// Nodes that are cut off from most of the cluster may use only their fraction of what a key had left
-// when that began (rule "minority-part"). So they must know how much of the key's count they have
-// added since, even after a restart.
+// Nodes in a minority partition may use only their fraction of the units that a key had left when
+// the partition began (rule "minority-part"). So they must track how much they have added to the
+// key's count since then, even across a restart.
 //
-// Before a minority first increments a counter shard, it adds a marker with the shard's net amount.
-// What the shard has above its marker was spent by the minority. A bucket's marker is a second
-// bucket, in which a minority of a third pays three units for each one.
+// Before a minority first increments a counter shard, it adds a marker that records the shard's net
+// amount. Any amount above the marker was spent by the minority. For a token bucket, the marker is
+// a second bucket, in which a minority of one third pays three units for each unit used.
 //
-// A marker is stored as a refund for a shard that does not exist. It is therefore copied, merged and
-// saved like any other lot, and v0.3.0 keeps it without counting it. Each node deletes its markers
-// once it is with at least half of the members again.
+// A marker is stored as a refund shard for a shard that does not exist. It is therefore replicated,
+// merged and saved like any other shard, and v0.3.0 keeps it without counting it. Each node deletes
+// its markers once it can reach at least half of the members again.
 const (
-	// markerFlip turns the tag of a shard into that of its marker, and back.
+	// markerFlip converts between the tag of a shard and the tag of its marker, by XOR.
 	markerFlip      = 1<<31 | refundBit
 	bucketMarkerTag = bucketTag | refundBit
 )
 
-// MinorityRetry is the longest wait that is told for units which a key has, but which a minority may
-// not use. The other nodes can return at any moment.
+// MinorityRetry is the maximum retry delay that is reported when a key has units left, but a
+// minority partition may not use them. It is short because the partition may heal at any time.
 const MinorityRetry = time.Second
 
-// Restrict lowers Rest to what some of all members may use, until the next Open. It has no effect on
-// a Sum, whose limit is applied by the caller.
+// Restrict limits Remaining to the share of a minority partition that has some out of all members,
+// until the next Open. It has no effect on a Sum, whose limit the caller applies.
 func (k *Key) Restrict(some, all int) {
 	if !k.rule.Sum {
 		k.some, k.all = some, all
@@ -64,7 +64,8 @@ func (k *Key) markerOf(shard uint32) *table.Shard {
 	return nil
 }
 
-// mark adds a marker to a shard that had this net amount before the minority incremented it.
+// mark adds a marker for a shard unless it has one. net is the shard's net amount before the
+// minority incremented it.
 func (k *Key) mark(shard uint32, net, end int64) {
 	//mutant:minority-part set true
 	if k.markerOf(shard) != nil {
@@ -85,8 +86,9 @@ func (k *Key) openMarker(tag uint32, end int64) *table.Shard {
 	return k.open(tag, end)
 }
 
-// minorityFullAt returns when the minority's bucket is full. Without a marker, that is when the key's
-// own bucket is full, so it begins with the fraction of what that one holds.
+// minorityFullAt returns when the minority's bucket will be full. Without a marker, this is when
+// the key's own bucket will be full, so the minority starts with its fraction of the tokens in that
+// bucket.
 func (k *Key) minorityFullAt() int64 {
 	at := max(k.last, k.now)
 	if l := withTag(k.shards, bucketMarkerTag); l != nil {
@@ -95,7 +97,8 @@ func (k *Key) minorityFullAt() int64 {
 	return at
 }
 
-// minorityBucketRemaining is at least one unit if the bucket is full, however small the fraction is.
+// minorityBucketRemaining returns the units in the minority's bucket. A full bucket has at least
+// one unit, however small the fraction is.
 func (k *Key) minorityBucketRemaining() int64 {
 	some, all := int64(k.some), int64(k.all)
 	burst, ns := k.rule.Burst*some, k.minorityFullAt()-k.now
@@ -105,8 +108,8 @@ func (k *Key) minorityBucketRemaining() int64 {
 	return max(0, burst-wide.MulDiv(ns-1, k.rule.Limit*some, int64(k.rule.Period), burst)-1) / all
 }
 
-// chargeMinority takes n units from the minority's bucket, or gives them back if n is negative. k.last
-// must still be from before the same change of the key's own bucket.
+// chargeMinority takes n units from the minority's bucket, or refunds them if n is negative. Call
+// it before k.last is recomputed for the same change to the key's own bucket.
 func (k *Key) chargeMinority(n int64) {
 	if !k.restricted() {
 		return
@@ -122,7 +125,7 @@ func (k *Key) chargeMinority(n int64) {
 	}
 }
 
-// minorityWait returns when to ask again for n units that exceed the minority's part.
+// minorityWait returns the retry delay for n units that exceed the minority's share.
 func (k *Key) minorityWait(n int64) time.Duration {
 	wait := int64(MinorityRetry)
 	switch spare := k.rule.Burst*int64(k.some) - n*int64(k.all); {
@@ -135,7 +138,8 @@ func (k *Key) minorityWait(n int64) time.Duration {
 	return time.Duration(wait)
 }
 
-// hasMarker reports whether a key's lots show that the one with this tag is a marker, or has one.
+// hasMarker reports whether the shard with this tag is a minority marker or has one, judging by the
+// key's other shards.
 func hasMarker(shards []table.Shard, tag uint32) bool {
 	return tag == bucketMarkerTag || len(shards) > 1 && withTag(shards, tag^markerFlip) != nil
 }
@@ -145,7 +149,7 @@ func (c *Counts) noteMarker(id uint64) {
 	c.marked[slot/64] |= 1 << (slot % 64)
 }
 
-// DeleteMarkers deletes the markers of at most so many slots.
+// DeleteMarkers deletes the minority markers of at most the given number of slots.
 func (c *Counts) DeleteMarkers(slots int) {
 	for i := range c.marked {
 		for ; c.marked[i] != 0 && slots > 0; slots-- {

@@ -2,9 +2,9 @@ package count
 
 import "github.com/subak-io/subak/internal/keylimit/table"
 
-// TakeFast is [Key.Open] and [Key.Take] for the usual key: a window with one lot, to which this node
-// has the right and in which n more units fit. It returns that lot, or nil if the key is not such a
-// one and nothing was taken.
+// TakeFast combines [Key.Open] and [Key.Take] for the common case: a fixed window with a single
+// shard that this node may increment, and with at least n units left. It returns that shard. In any
+// other case it takes nothing, and returns nil.
 func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n int64) *table.Shard {
 	if r.Kind != Window {
 		return nil
@@ -20,7 +20,7 @@ func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n int64) *table.Shard {
 	}
 	l.SetUsed(used)
 	var level int64
-	if parts := used * (table.MaxLevel + 1); parts >= r.Limit { // most keys are spared the division
+	if parts := used * (table.MaxLevel + 1); parts >= r.Limit { // avoids the division for most keys
 		level = parts / r.Limit
 	}
 	l.SetLevel(level)

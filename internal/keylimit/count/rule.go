@@ -1,13 +1,18 @@
-// Package count is the arithmetic of a key's limit: windows, sliding windows and token buckets,
-// all kept as lots in a table.
+// Package count implements the arithmetic of a key's limit: fixed windows, sliding windows and
+// token buckets.
 //
-// Lots are made to be copied between nodes in any order and any number of times. Two copies of a
-// lot merge to the higher one, and different lots add up. A node that may not be the only one to
-// count a key therefore opens a lot of its own, and nothing is lost when the nodes meet again
-// (rights.go). Nodes that are cut off use only a part of what a key has left (minority.go).
+// A key's usage is stored as counter shards in a table.Table, and forms a grow-only counter
+// (G-counter): two copies of a shard merge to the higher amount, and different shards add up.
+// Shards can therefore be replicated in any order and any number of times. A node that may not be
+// the only one counting a key creates its own shard, so no increment is lost when the nodes
+// reconnect.
 //
-// Times are ns of the node's own clock, and amounts are whole units. Nothing here is safe for
-// concurrent use.
+// rule.go defines limits, key.go reads a key's state, take.go charges and refunds it, and counts.go
+// merges copies. rights.go decides which node may increment a shard, and minority.go restricts a
+// minority partition to its share. Package replication decides what is sent where.
+//
+// Times are nanoseconds of the node's own clock, and amounts are whole units. Nothing here is safe
+// for concurrent use.
 package count
 
 import (
@@ -17,41 +22,43 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// Kind is how a limit renews.
+// Kind is the algorithm by which a limit renews.
 type Kind uint8
 
 // The kinds.
 const (
-	Window  Kind = iota // all at once, a period after the first request or by the calendar
-	Sliding             // each unit a period after it was used
-	Bucket              // evenly, up to the burst
-	Kinds               // their number
+	Window  Kind = iota // renews all at once, one period after the first request or at a calendar boundary
+	Sliding             // each unit renews one period after it was used
+	Bucket              // refills at a constant rate, up to the burst
+	Kinds               // the number of kinds
 )
 
-// Rule is a limit. It travels with every ask, so a home needs no configuration. An ID must always
-// come with the same Kind, Strict and Period, the calendar's aside. The amounts may change.
+// Rule describes how one count is limited. It is sent with every token request, so an owner needs
+// no configuration. A count ID must always be used with the same Kind, Strict and Period, except
+// that a calendar's period varies. Limit and Burst may change.
 type Rule struct {
 	Kind   Kind
-	Strict bool // never exceed the limit, even if that refuses keys below it
-	Sum    bool // a Window that counts on beyond its limit, up to MaxLimit
-	// Estimated says that costs are corrected afterwards. Only the node that asks uses it, so it is not sent.
+	Strict bool // never exceed the limit, even if that means refusing keys that are below it
+	Sum    bool // a Window that keeps counting beyond its limit, up to MaxLimit
+	// Estimated is set if costs are corrected afterwards. Only the requesting node uses it, so it
+	// is not sent.
 	Estimated bool
 
 	Limit      int64         // units in a period, 1 to MaxLimit
 	Burst      int64         // of a Bucket, 1 to MaxLimit
-	Period     time.Duration // up to MaxPeriod; under a calendar, the length of the next window
-	WindowLeft time.Duration // under a calendar, the rest of the present window; else 0
+	Period     time.Duration // up to MaxPeriod; for a calendar window, the length of the next window
+	WindowLeft time.Duration // for a calendar window, the time until it ends; otherwise 0
 }
 
 const (
-	// MaxLimit leaves room in a lot for a debt.
+	// MaxLimit is the largest limit. It leaves half of a shard's range for debts.
 	MaxLimit = table.MaxUsed / 2
 	// MaxPeriod is a leap year.
 	MaxPeriod = 366 * 24 * time.Hour
 	// PersistentPeriod is the shortest period whose counts are saved to disk.
 	PersistentPeriod = time.Hour
 
-	// maxSpan bounds every span of time, so that sums of them fit.
+	// maxSpan bounds every duration, so that sums of durations do not overflow.
 	maxSpan = int64(20 * MaxPeriod)
 )
 
@@ -62,8 +69,9 @@ func (r *Rule) Valid() bool {
 		(r.Kind != Bucket || r.Burst >= 1 && !r.Strict) && (!r.Sum || r.Kind == Window && !r.Strict)
 }
 
-// Counted returns the rule by which r is counted. A strict bucket becomes a sliding window of its
-// burst: that has the same rate, never admits more, and can be agreed on without a common clock.
+// Counted returns the rule that is actually used to count r. A strict token bucket becomes a
+// sliding window whose limit is the burst. That has the same rate, never admits more, and needs no
+// common clock for the voters to agree.
 func (r Rule) Counted() Rule {
 	if r.Kind == Bucket && r.Strict {
 		return Rule{Kind: Sliding, Strict: true, Limit: r.Burst, Period: min(time.Duration(r.timeFor(r.Burst)+1), MaxPeriod)}
@@ -71,7 +79,7 @@ func (r Rule) Counted() Rule {
 	return r
 }
 
-// Capacity returns the largest amount that can be taken at once.
+// Capacity returns the maximum number of units that can be taken at once.
 func (r *Rule) Capacity() int64 {
 	if r.Kind == Bucket {
 		return r.Burst
@@ -82,7 +90,7 @@ func (r *Rule) Capacity() int64 {
 	return r.Limit
 }
 
-// Lifetime returns for how long a unit that is taken now can count, debts aside.
+// Lifetime returns how long a unit that is taken now can count against the limit, ignoring debts.
 func (r *Rule) Lifetime() time.Duration {
 	switch {
 	case r.WindowLeft > 0:
@@ -90,12 +98,13 @@ func (r *Rule) Lifetime() time.Duration {
 	case r.Kind == Bucket:
 		return time.Duration(r.timeFor(r.Burst))
 	case r.Kind == Sliding:
-		return r.Period + r.Period/8 // its shards end a little late
+		return r.Period + r.Period/8 // its shards' expiry times are rounded up
 	}
 	return r.Period
 }
 
-// Headroom returns how far a key with that rest is below its limit. A Sum may be above it.
+// Headroom converts a Key.Remaining value to the distance below the limit. The two differ only for
+// a Sum, which can be above its limit.
 func (r *Rule) Headroom(rest int64) int64 {
 	if r.Sum {
 		return rest - (MaxLimit - r.Limit)
@@ -103,21 +112,22 @@ func (r *Rule) Headroom(rest int64) int64 {
 	return rest
 }
 
-// HalfSpent reports whether a key with that rest has used more than half of its limit.
+// HalfSpent reports whether a key with the given remaining units has used more than half of its
+// limit.
 func (r *Rule) HalfSpent(rest int64) bool { return r.Headroom(rest) < r.Headroom(r.Capacity())/2 }
 
-// Fraction returns the rule with a fraction of its amounts, and at least one unit.
+// Fraction returns the rule with its limit and burst scaled by some/all, but to at least one unit.
 func (r Rule) Fraction(some, all int) Rule {
 	r.Limit = max(1, r.Limit*int64(some)/int64(all))
 	r.Burst = max(min(1, r.Burst), r.Burst*int64(some)/int64(all))
 	return r
 }
 
-// timeFor returns the time in which a bucket earns n units. It rounds down, or a burst taken one by
-// one would come out a unit short.
+// timeFor returns the time in which a bucket refills n units. It rounds down, or a burst that is
+// taken one unit at a time would be one unit short.
 func (r *Rule) timeFor(n int64) int64 { return wide.MulDiv(n, int64(r.Period), r.Limit, maxSpan) }
 
-// earned returns the whole units that a bucket earns in ns.
+// earned returns the number of whole units that a bucket refills in ns nanoseconds.
 func (r *Rule) earned(ns int64) int64 {
 	return wide.MulDiv(ns, r.Limit, int64(r.Period), table.MaxUsed)
 }

@@ -6,34 +6,37 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// TakeOptions say how units are taken.
+// TakeOptions are the options of Key.Take.
 type TakeOptions struct {
-	// Exclusive says that no other node counts this key, or that a majority will check the result. See
-	// rights.go for when a lot of another node may then be raised.
+	// Exclusive is set if no other node counts this key, or if a majority will verify the result.
+	// Another node's shard may then be incremented, under the conditions in rights.go.
 	Exclusive bool
-	// ValidFor is how long the units must remain usable, for their way to the node that asked.
+	// ValidFor is the minimum time for which the units must remain usable, to cover their delivery
+	// to the requesting node.
 	ValidFor time.Duration
 }
 
-// Taken says where units were counted.
+// Taken describes the shard in which Key.Take counted units.
 type Taken struct {
 	Tag        uint32
-	From, Used int64 // the lot's amount before and after
-	Net        int64 // Used, less what was given back
+	From, Used int64 // the shard's amount before and after
+	Net        int64 // Used minus refunds
 	Until      int64 // the units may be used before this time
 }
 
 const (
-	// A sliding window has about this many lots, and renews late by that part of its period. Up to
-	// this limit, each request has a lot of its own, unless refunds have left as many lots behind.
+	// slidingShards is the approximate number of shards in a sliding window. Units renew late by up
+	// to that fraction of the period. If the limit is at most this number, each request gets its
+	// own shard, unless refunds have already left that many shards behind.
 	slidingShards = 24
-	// The units of a sliding window stay usable for at least this part of its period.
+	// Units of a sliding window that are granted to another node stay usable for at least the
+	// period divided by slidingValidityDivisor.
 	slidingValidityDivisor = 128
 	// A debt is carried into at most this many windows.
 	debtWindows = 24
 )
 
-// Take counts n units, also if they exceed Rest. It fails only if the table is full.
+// Take counts n units, even if they exceed Remaining. It fails only if the table is full.
 func (k *Key) Take(n int64, t TakeOptions) (got Taken, ok bool) {
 	switch k.rule.Kind {
 	case Bucket:
@@ -45,7 +48,7 @@ func (k *Key) Take(n int64, t TakeOptions) (got Taken, ok bool) {
 	}
 	k.add()
 	level, rest := int64(table.MaxLevel), k.rule.Headroom(k.Remaining)
-	if k.restricted() { // a key that has used its part must not be evicted either
+	if k.restricted() { // a key that has used up the minority's share must be protected from eviction too
 		rest = min(k.unrestricted, max(0, rest)*int64(k.all)/int64(k.some))
 	}
 	if capacity := k.rule.Headroom(k.rule.Capacity()); rest > 0 {
@@ -89,7 +92,8 @@ func (k *Key) takeSliding(n int64, t TakeOptions) (Taken, bool) {
 	return k.spend(l, n, l.End()-period), true
 }
 
-// takeWindow counts what fits in the present window, and the rest in the following ones.
+// takeWindow counts as many units as fit in the current window, and carries the excess into the
+// following windows.
 func (k *Key) takeWindow(n int64, t TakeOptions) (Taken, bool) {
 	end := k.windowEnd()
 	fits := min(n, max(0, k.unrestricted))
@@ -97,7 +101,7 @@ func (k *Key) takeWindow(n int64, t TakeOptions) (Taken, bool) {
 	//mutant:carry-debt set 0
 	windows := debtWindows
 	if k.rule.WindowLeft > 0 {
-		windows = 1 // the length of the one after the next is not known here
+		windows = 1 // the lengths of later calendar windows are not known here
 	}
 	for n -= fits; ok && n > 0 && windows > 0; windows-- {
 		end += int64(k.rule.Period)
@@ -158,12 +162,13 @@ func (k *Key) raise(l *table.Shard, n, until int64) Taken {
 	return Taken{Tag: l.Tag, From: from, Used: l.Used(), Net: k.net(l), Until: until}
 }
 
-// AnyShard is the tag of units that were spent before they were counted, so that their lot is not known.
-// They may be given back to a later window than their own, so a strict limit keeps them.
+// AnyShard is the tag for units that were spent before they were counted, so that their shard is
+// unknown. A refund of such units may go to a later window than the charge did, so strict limits do
+// not refund them.
 const AnyShard = bucketTag
 
-// Refund gives back n units that were counted in a lot and not used. After that lot's end there
-// is nothing to give back.
+// Refund returns n unused units that were counted in the shard with the given tag. It does nothing
+// if that shard has expired.
 func (k *Key) Refund(tag uint32, n int64) {
 	if tag == AnyShard && k.rule.Kind != Bucket && !k.rule.Strict {
 		k.refundLatest(n)
@@ -189,7 +194,7 @@ func (k *Key) Refund(tag uint32, n int64) {
 	k.add()
 }
 
-// refundLatest gives back to the lots that end last, so a debt goes first.
+// refundLatest refunds n units to the shards that expire last, so that debts are cancelled first.
 func (k *Key) refundLatest(n int64) {
 	for range len(k.shards) {
 		var last *table.Shard
@@ -207,7 +212,8 @@ func (k *Key) refundLatest(n int64) {
 	}
 }
 
-// Copy returns the copy of one of the key's lots, and whether it still counts.
+// Copy returns a copy of the key's shard with the given tag, or false if there is no such unexpired
+// shard.
 func (k *Key) Copy(tag uint32) (Copy, bool) {
 	if l := withTag(k.shards, tag); l != nil && l.End() > k.now {
 		return CopyOf(k.now, l), true

@@ -9,35 +9,42 @@ import (
 )
 
 const (
-	// maxWait is the longest wait of a request. It covers the death of a home and a slow round trip.
+	// maxWait is the longest time that a client request waits for tokens. It covers an owner's
+	// failure and a slow round trip.
 	maxWait = int64(2500 * time.Millisecond)
-	// requestTimeout is when an ask is given up for another.
+	// requestTimeout is the time after which an unanswered token request is replaced by a new one.
 	requestTimeout = int64(3 * time.Second)
-	// maxOwnerPause is the longest pause of a home after which its late answers are undone.
+	// maxOwnerPause is the longest pause of an owner after which its late responses are still
+	// refunded.
 	maxOwnerPause = int64(30 * time.Second)
-	// keySweepInterval is the time in which every holder is looked at.
+	// keySweepInterval is the time in which the periodic sweep visits every remoteKey once.
 	keySweepInterval = int64(500 * time.Millisecond)
-	// maxRemoteKeys is how many keys are remembered. Beyond it, a key is forgotten when its ask is over.
+	// maxRemoteKeys is the number of remote keys that are cached. Further keys are evicted as soon
+	// as their token request completes.
 	maxRemoteKeys = 1 << 16
-	// The only node that borrows a key may advance this part of its rest: half of what it is granted.
+	// A node that is the only lessee of a key may spend 1/soleDivisor of the key's remaining units
+	// optimistically. That is half of the share that it may lease.
 	soleDivisor = 4
-	// A near home is asked for every request of a limit up to this size, for a minute or longer. The
-	// limit itself bounds those asks. The key's figures are then exact.
+	// If a limit is at most smallLimit per minute or longer period, a near owner leases no tokens,
+	// and every request goes to the owner. The limit itself bounds that traffic, and the key's
+	// remaining count is then exact.
 	smallLimit = 500
-	// minValidity is added to the round trips for which tokens must stay usable.
+	// minValidity is added to two round trips to get the time for which granted tokens must stay
+	// usable.
 	minValidity = 20 * time.Millisecond
 )
 
-// requester gets tokens from the homes, and spends them.
+// requester is this node's role for keys that it cannot decide from its own table: it requests
+// tokens from their owners, and admits client requests from those tokens.
 type requester struct {
 	*cluster
-	counts       *count.Counts // may have a copy of a key
+	counts       *count.Counts // the local table, which may have a replicated copy of a key
 	keys         map[uint64]*remoteKey
 	balanceCache balanceCache
-	cached       ring[*remoteKey] // all of them, but those beyond maxRemoteKeys
-	active       []*remoteKey     // with requests that wait or are owed
+	cached       ring[*remoteKey] // all keys except the transient ones
+	active       []*remoteKey     // the keys with waiting client requests or unreported debt
 
-	leasing   []*remoteKey // with spare tokens
+	leasing   []*remoteKey // the keys with leased tokens
 	reportDue int64
 	returning []pendingReturn
 }
@@ -81,8 +88,9 @@ func (a *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 	return v, false
 }
 
-// optimisticDivisor returns into how many parts a key's rest is divided for an advance. The node that has
-// most of a busy key would otherwise wait for every grant.
+// optimisticDivisor returns n such that this node may spend 1/n of a key's remaining units
+// optimistically. Normally n is the number of serving nodes. A node that gets most of a busy key's
+// traffic may spend more, or it would have to wait for every grant.
 func (a *requester) optimisticDivisor(h *remoteKey) int {
 	if a.now < h.soleUntil {
 		return min(max(1, a.serving), soleDivisor)
@@ -90,7 +98,8 @@ func (a *requester) optimisticDivisor(h *remoteKey) int {
 	return max(1, a.serving)
 }
 
-// remoteKeyFor returns h, or a new holder if that is nil, under the request's rule.
+// remoteKeyFor updates h with the request's rule, and returns it. If h is nil, it creates the
+// entry.
 func (a *requester) remoteKeyFor(h *remoteKey, r *Request) *remoteKey {
 	if h == nil {
 		h = &remoteKey{balance: &balance{id: r.ID, usedAt: a.now}, rule: r.Rule}
@@ -101,18 +110,18 @@ func (a *requester) remoteKeyFor(h *remoteKey, r *Request) *remoteKey {
 			a.markActive(h)
 		}
 	}
-	if h.rule.Limit != r.Rule.Limit || h.rule.Burst != r.Rule.Burst { // another plan, or a new limit
+	if h.rule.Limit != r.Rule.Limit || h.rule.Burst != r.Rule.Burst { // the key's plan or its limit has changed
 		a.returnTokens(h)
 		h.final, h.resetAt, h.retryAt = false, 0, 0
 	}
-	estimated := h.rule.Estimated || r.Rule.Estimated // other requests of the key may have fixed costs
+	estimated := h.rule.Estimated || r.Rule.Estimated // sticky, since other requests with the same key may have fixed costs
 	h.rule, h.limit, h.burst = r.Rule, r.Rule.Limit, r.Rule.Burst
 	h.rule.Estimated = estimated
 	return h
 }
 
-// refreshEstimate renews what a holder believes to be left, once the last answer is out of date. This node's
-// own copy of the key, if it has one, is better than nothing.
+// refreshEstimate re-estimates a key's remaining units once the owner's last response is outdated.
+// It uses this node's own copy of the count, if there is one.
 func (a *requester) refreshEstimate(h *remoteKey) *remoteKey {
 	if a.now >= max(h.resetAt, h.retryAt) {
 		var k count.Key
@@ -144,7 +153,8 @@ func (a *requester) markActive(h *remoteKey) {
 	}
 }
 
-// sendRequest sends an ask, unless one is on its way or there is no home yet.
+// sendRequest sends a token request for a key, unless one is already in flight or the key has no
+// owner yet.
 func (a *requester) sendRequest(h *remoteKey) {
 	a.markActive(h)
 	to, substitute := a.route(h.id)
@@ -168,12 +178,12 @@ func (a *requester) sendRequest(h *remoteKey) {
 	a.enqueue(to)
 }
 
-// spareWanted returns how many tokens to ask for beyond the need of the waiting requests, the highest of
-// which has that cost.
+// spareWanted returns the number of tokens to lease on top of what the waiting client requests
+// need. cost is the highest cost among those requests.
 //
-// A node admits requests from spare tokens without asking, even after the key has run into debt at another
-// node. An estimate can be far below the true cost, so each such request can exceed the limit by a whole
-// call (rule "no-spare-for-debts").
+// A node admits requests from leased tokens without contacting the owner, even after another node
+// has put the key into debt. An estimated cost can be far below the actual cost, so each such
+// request can exceed the limit by an entire call (rule "no-spare-for-debts").
 func (a *requester) spareWanted(h *remoteKey, to *peer, need, cost int64) int64 {
 	switch demand := h.demand / demandUnit; {
 	case h.rule.Strict || h.rule.Sum || a.leaving || h.transient || h.refuses(a.now, 1):
@@ -184,12 +194,13 @@ func (a *requester) spareWanted(h *remoteKey, to *peer, need, cost int64) int64 
 	//mutant:no-spare-for-debts/estimates set false
 	case h.rule.Estimated && h.rule.Period >= count.PersistentPeriod:
 	case leasable(&h.rule, false) && demand >= hotRequests*cost && h.worthLeasing(a.now, cost):
-		return 2 * demand // the sum fades, and an ask costs more than tokens that go back
+		return 2 * demand // the demand decays, and another round trip costs more than returning unused tokens
 	}
 	return 0
 }
 
-// addNeeds writes what the waiting requests need into an ask, and returns the highest of their costs.
+// addNeeds fills in the tokens that the waiting client requests need, and returns the highest of
+// their costs.
 func (h *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 	var probed int64
 	for _, w := range h.waiters {
@@ -200,7 +211,7 @@ func (h *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 		}
 	}
 	if request.Need == 0 {
-		request.Minimum = probed // the answer says when that much fits
+		request.Minimum = probed // so that the response reports when the probed cost will fit
 	}
 	return max(highest, 1)
 }
@@ -208,7 +219,7 @@ func (h *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 func (a *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	h, now := a.keys[in.ID], a.now
 	if h == nil || h.request.to == nil || h.request.number != in.Number {
-		if h != nil && in.Tokens > 0 { // the ask was given up
+		if h != nil && in.Tokens > 0 { // a late response to an abandoned request
 			a.sendReturnOnce(from, &wire.TokenReturn{ID: h.id, Tokens: in.Tokens, Rule: h.rule, Tag: in.Tag, Forwarded: true})
 			a.sendLeaseReport(from, &wire.LeaseReport{Number: in.Number, ID: h.id})
 		}
@@ -230,19 +241,19 @@ func (a *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		h.usedUntil = h.request.sent + int64(in.Reset)
 		a.recordLease(h, in.Number, in.Tokens-h.request.need)
 	}
-	// Tokens that come late would count in another period than the home thinks. Only a plain window
-	// can bear that.
+	// Tokens that arrive late would be spent in a different period than the one that the owner
+	// counted them in. Only a fixed window that is not strict tolerates that.
 	//mutant:tokens-in-time set false
 	if in.Tokens > 0 && now >= usable && (h.rule.Strict || h.rule.Kind != count.Window) {
 		h.request.validFor, h.final = min(2*time.Duration(now-h.request.sent), time.Duration(requestTimeout)), false
 		a.returnTokens(h)
 	} else {
-		if in.Tokens > 0 { // one late answer must not lengthen every later period
+		if in.Tokens > 0 { // one late response must not extend the validity of all later grants
 			h.request.validFor = min(h.request.validFor, 2*time.Duration(now-h.request.sent))
 		}
 		a.serve(h, in.Cause)
 	}
-	h.final, h.refunded = h.final && !h.refunded, false // such a refusal is not remembered
+	h.final, h.refunded = h.final && !h.refunded, false // do not cache a refusal that a refund has overtaken
 	if short || now >= h.until {
 		a.returnTokens(h)
 	}
@@ -251,7 +262,8 @@ func (a *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	}
 }
 
-// serve decides the waiting requests that an answer decides.
+// serve completes the waiting client requests that the owner's response decides, and pays off debt
+// with any tokens that are left.
 func (a *requester) serve(h *remoteKey, cause wire.Cause) {
 	h.waiters = slices.DeleteFunc(h.waiters, func(w *Waiter) bool {
 		switch {
@@ -283,8 +295,9 @@ func (a *requester) timeout(id uint64, w *Waiter) {
 	}
 }
 
-// decideLocally decides without the home. Refusing a key within its limit is the worse error, unless
-// the limit is strict.
+// decideLocally decides a client request without the owner's response. It admits the request if the
+// local estimate allows, because wrongly refusing a key is the worse error. A strict limit always
+// refuses.
 func (a *requester) decideLocally(h *remoteKey, w *Waiter) {
 	if w.probe {
 		w.Done(h.probeVerdict(a.now, w.cost))
@@ -304,7 +317,7 @@ func (a *requester) decideLocally(h *remoteKey, w *Waiter) {
 func (a *requester) correct(r *Request, tag uint32) {
 	h := a.remoteKeyFor(a.keys[r.ID], r)
 	if r.Cost > 0 {
-		h.rule.Estimated = true // also for a frontend that learns of costs only afterwards
+		h.rule.Estimated = true // also covers a frontend that reports costs only afterwards
 		var paid int64
 		if a.now < h.until {
 			paid = min(r.Cost, h.tokens)
@@ -319,7 +332,7 @@ func (a *requester) correct(r *Request, tag uint32) {
 	h.debt, h.optimistic = h.debt-cancelled, max(0, h.optimistic-cancelled)
 	switch n := -r.Cost - cancelled; {
 	case n == 0:
-	case h.tokens > 0 && tag == h.tag && a.now < h.until: // the home knows of this loan
+	case h.tokens > 0 && tag == h.tag && a.now < h.until: // the tokens go back into the lease that the owner still tracks
 		h.tokens += n
 	default:
 		h.remaining, h.refunded = h.remaining+n, h.request.to != nil
@@ -359,8 +372,9 @@ func (a *requester) evict(h *remoteKey) {
 	a.balanceCache.remove(h.balance)
 }
 
-// worthKeeping reports whether a holder without tokens still knows something. Without it, a node
-// far from the home would advance a key that is nearly spent.
+// worthKeeping reports whether a remoteKey without tokens should stay cached. Without the cached
+// state, a node far from the owner would optimistically admit requests of a key that is nearly
+// exhausted.
 func (a *requester) worthKeeping(h *remoteKey) bool {
 	owner, _ := a.route(h.id)
 	far := a.far(owner)
@@ -369,13 +383,14 @@ func (a *requester) worthKeeping(h *remoteKey) bool {
 		far && a.now < max(h.resetAt, h.retryAt) && h.rule.HalfSpent(h.remaining) && a.cached.len() < maxRemoteKeys/2
 }
 
-// expectsLate reports whether a paused home may still answer an ask that was given up.
+// expectsLate reports whether a paused owner may still respond to an abandoned token request.
 func (a *requester) expectsLate(h *remoteKey) bool {
 	age := a.now - h.request.sent
 	return h.resentNumber != 0 && (age < requestTimeout || age < maxOwnerPause && a.cached.len() < maxRemoteKeys/2)
 }
 
-// watch sends an ask anew if its answer will not come, and ends the waits that are too long.
+// watch times out client requests that have waited too long, and resends the key's token request if
+// no response is expected.
 func (a *requester) watch(h *remoteKey) {
 	for len(h.waiters) > 0 && a.now-h.waiters[0].since > maxWait {
 		a.timeout(h.id, h.waiters[0])
@@ -389,15 +404,16 @@ func (a *requester) watch(h *remoteKey) {
 	}
 }
 
-// shouldRetry reports whether a holder's open ask is to be repeated now.
+// shouldRetry reports whether the key's in-flight token request should be abandoned and resent now.
 func (a *requester) shouldRetry(h *remoteKey) bool {
 	request := &h.request
 	to, _ := a.route(h.id)
-	// Until then its answer is not overdue, and packets that were sent before a cut may still arrive.
+	// Before this time the response is not overdue, and packets that were sent before a network
+	// failure may still arrive.
 	due := request.sent + busyTick
 	if request.session == request.to.session && a.now-request.sent < requestTimeout && (!request.to.silent || to == request.to) {
 		if owners := a.placementOf(h.id); request.to == owners[0] && request.to.link.Overdue(a.now, silenceTimeout/2) {
-			a.confirmPath(owners[1], due) // early, so that the failover does not wait for it
+			a.confirmPath(owners[1], due) // check the path to the replica early, so that a failover need not wait for it
 		}
 		return false
 	}
@@ -405,25 +421,25 @@ func (a *requester) shouldRetry(h *remoteKey) bool {
 	return a.now >= due && a.confirmPath(to, due)
 }
 
-// confirmPath reports whether a peer has been heard since an instant. If not, it makes sure that the
-// peer has a packet to acknowledge.
+// confirmPath reports whether a packet from the peer has arrived since the given time. If not, it
+// makes sure that the peer has a packet to acknowledge.
 //
-// Each node that receives an ask counts it, whether or not its answer arrives. If this node could send
-// but not receive, and repeated its ask at one peer after the other, the key would pay at all of them
-// (rule "repeat-where-heard").
+// Every node that receives a token request charges the key, whether or not its response arrives. If
+// this node could send but not receive, and retried at one peer after another, the key would be
+// charged at all of them (rule "repeat-where-heard").
 func (a *requester) confirmPath(p *peer, since int64) bool {
 	if p == nil || p == a.self || !p.silent && p.link.ReceivedSince(since) {
 		return true
 	}
 	if p.link.Backlog() == 0 {
-		a.sendLeaseReport(p, new(wire.AllFeatures.Announcement())) // an item that changes nothing, in any release
+		a.sendLeaseReport(p, new(wire.AllFeatures.Announcement())) // a no-op item in every release
 	}
 	return false
 }
 
 func (h *remoteKey) busy() bool { return h.request.to != nil || len(h.waiters) > 0 || h.debt > 0 }
 
-// drained reports whether this node owes nothing and holds no tokens.
+// drained reports whether this node has no open token requests, debts or leased tokens.
 func (a *requester) drained() bool {
 	return len(a.active) == 0 && !slices.ContainsFunc(a.cached.items[a.cached.head:], func(h *remoteKey) bool { return h.tokens > 0 })
 }

@@ -11,23 +11,27 @@ import (
 )
 
 const (
-	// A node greets each peer this often, or less often in a large cluster.
+	// The heartbeat interval is minHeartbeat, or heartbeatPerPeer times the number of members if
+	// that is longer.
 	minHeartbeat     = int64(200 * time.Millisecond)
 	heartbeatPerPeer = int64(5 * time.Millisecond)
-	// After this many beats without a packet, a peer is dead, and its slots move.
+	// deadHeartbeats is the number of heartbeat intervals without a packet after which a peer is
+	// considered dead, and its slots are reassigned.
 	deadHeartbeats = 6
-	// A peer that leaves a packet unanswered for this long beyond the round trips is silent. The
-	// next in order then answers for it. A shorter time would take a busy machine for a dead one.
+	// silenceTimeout is how long a packet may stay unacknowledged, beyond two round trips, before
+	// the peer is marked silent. The replica then serves the peer's keys. A shorter timeout would
+	// mistake a busy machine for a failed one.
 	silenceTimeout = int64(150 * time.Millisecond)
-	// A node that is no member is forgotten when it has been dead for this long.
+	// evictPeerAfter is how long a non-member must be dead before its peer entry is deleted.
 	evictPeerAfter = int64(2 * time.Minute)
-	// maxPeers is far above the largest cluster. It bounds what forged names can cost.
+	// maxPeers is far above the size of the largest cluster. It bounds the memory that forged node
+	// names can consume.
 	maxPeers = 4096
-	// sweepInterval is the time in which every slot is swept once.
+	// sweepInterval is the time in which every slot is swept once for expired shards.
 	sweepInterval = int64(time.Minute)
 )
 
-// peer is another node, or this one.
+// peer is the local state for one node of the cluster, which may be this node.
 type peer struct {
 	name   string
 	hash   uint64
@@ -35,42 +39,43 @@ type peer struct {
 	emit   func(wire.Header, []byte)
 	member bool
 
-	hello    wire.Hello // its newest, if greeted
+	hello    wire.Hello // the latest hello from the peer, if hasHello
 	hasHello bool
 	live     bool
 	silent   bool
-	liveAt   int64  // when it was last live or heard, or first named
-	session  uint64 // changes whenever items for it may have been lost
-	restarts int    // changes when it has restarted
+	liveAt   int64  // when the peer was last live or sent a hello, or else when this entry was created
+	session  uint64 // changes whenever items sent to the peer may have been lost
+	restarts int    // incremented whenever the peer restarts
 
-	features wire.Features // that its present incarnation has announced
+	features wire.Features // as announced by the peer's current incarnation
 
-	sentHello wire.Hello // the last one sent to it
+	sentHello wire.Hello // the last hello sent to the peer
 	helloDue  int64
 
-	handover handover // the copier's
-	transfer transfer // the council's
+	handover handover // the replicator's progress in sending it entire slots
+	transfer transfer // the voter's progress in sending it the strict counts
 
-	rosterAt          int64  // when its present incarnation was first heard under the roster of its hello
-	markerIncarnation uint64 // its last incarnation, by this node's clean-stop marker
-	transferReceived  bool   // it has sent its strict counts under the present roster
-	markerChecked     bool   // it has shown which incarnation of this node it knew; see marker.go
+	rosterAt          int64  // when the peer's current incarnation first announced its current roster
+	markerIncarnation uint64 // the peer's last incarnation, according to this node's clean-stop marker
+	transferReceived  bool   // the peer has sent its strict counts under the current roster
+	markerChecked     bool   // the peer has reported which incarnation of this node it last knew; see marker.go
 }
 
-// cluster is who is there, and the way to them. All parts of a Core share it.
+// cluster holds the membership, the liveness of peers and the links to them. All components of a
+// Core share it.
 type cluster struct {
 	Config
 	view
 	now, began int64
 	self       *peer
-	peers      []*peer // this node included
+	peers      []*peer // includes this node
 	byName     map[string]*peer
 	members    []string // sorted
-	roster     uint64   // their hash
+	roster     uint64   // the hash of members
 	stateAt    int64
 	leaving    bool
 	sessions   uint64
-	numbers    uint64 // of asks and rounds
+	numbers    uint64 // the last sequence number given to a token request or a voting round
 	swept      int
 
 	items, head *wire.Coder
@@ -97,7 +102,8 @@ func hashOf(names ...string) uint64 {
 	return max(1, mix(h.Sum64()))
 }
 
-// peerNamed returns the peer of that name, which may be new. It returns nil if there are too many.
+// peerNamed returns the peer with that name, creating it if necessary. It returns nil if there are
+// too many peers.
 func (c *cluster) peerNamed(name string) *peer {
 	p := c.byName[name]
 	if p == nil && len(c.peers) < maxPeers {
@@ -138,7 +144,8 @@ func (c *cluster) number() uint64 {
 	return c.numbers
 }
 
-// begin starts an item, and to queues it for a peer, or several.
+// begin starts encoding an item. The caller writes its fields, and then calls enqueue with the
+// recipients.
 func (c *cluster) begin(k wire.Kind) *wire.Coder { return c.items.Begin(k) }
 
 func (c *cluster) enqueue(peers ...*peer) {
@@ -152,14 +159,14 @@ func (c *cluster) enqueue(peers ...*peer) {
 }
 
 func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
-	h.To = cmp.Or(h.To, p.markerIncarnation) // so that the peer can check a marker of its own
+	h.To = cmp.Or(h.To, p.markerIncarnation) // lets the peer verify its own clean-stop marker
 	h.Code(c.head)
 	c.packet = append(append(c.packet[:0], c.head.Take()...), body...)
 	c.stats.Sent++
 	c.Send(p.name, c.packet)
 }
 
-// sendHello sends a hello when one is due, or says something new.
+// sendHello sends a hello to a peer if a heartbeat is due or the content has changed.
 func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	if c.now < p.helloDue && (h == p.sentHello || !p.live) || !p.member && !p.live && c.now-p.liveAt > c.heartbeat()*deadHeartbeats {
 		return
@@ -171,7 +178,8 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	c.emit(p, p.link.Header(c.now, 0), c.items.Take())
 }
 
-// handleHello takes in a hello, and reports whether it is news.
+// handleHello records a peer's hello, and reports whether its content or the peer's liveness
+// changed.
 func (c *cluster) handleHello(p *peer, h wire.Hello) bool {
 	changed, known := !p.hasHello || h != p.hello, p.hasHello
 	c.stale = c.stale || h.State != p.hello.State
@@ -180,7 +188,7 @@ func (c *cluster) handleHello(p *peer, h wire.Hello) bool {
 	}
 	p.hello, p.hasHello, p.liveAt = h, true, c.now
 	if !p.live && p.link.Live(c.now, c.heartbeat()*deadHeartbeats) {
-		if known { // it was taken for dead, and has not restarted
+		if known { // the peer was considered dead, but has not restarted
 			c.stats.Lapses++
 		}
 		c.setLive(p, true)
@@ -206,7 +214,8 @@ func (c *cluster) setLive(p *peer, live bool) {
 	}
 }
 
-// checkPeers finds the peers that have fallen silent or died.
+// checkPeers marks unresponsive peers as silent or dead, and deletes non-members that have been
+// dead for long.
 func (c *cluster) checkPeers() {
 	c.peers = slices.DeleteFunc(c.peers, func(p *peer) bool {
 		switch {
@@ -231,10 +240,11 @@ func (c *cluster) discountStall(stall int64) {
 	for _, p := range c.peers {
 		p.link.DiscountStall(stall)
 	}
-	c.changedAt = c.now // others may have answered for this node
+	c.changedAt = c.now // replicas may have served this node's keys during the stall
 }
 
-// metAll reports whether every member has been heard, or has had the time.
+// metAll reports whether every member is live, or the startup grace period for reaching them has
+// passed.
 func (c *cluster) metAll() bool {
 	return c.now-c.began > c.heartbeat()*deadHeartbeats || !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.member && !p.live })
 }
@@ -250,6 +260,6 @@ func (c *cluster) delivered() bool {
 // sweepsDue returns how many slots are to be swept now.
 func (c *cluster) sweepsDue() int {
 	due := int((c.now - c.began) / (sweepInterval / table.Slots))
-	c.swept = max(c.swept, due-table.Slots/16) // a long stall is not made up for
+	c.swept = max(c.swept, due-table.Slots/16) // do not make up for all sweeps that a long stall skipped
 	return due - c.swept
 }

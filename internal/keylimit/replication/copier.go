@@ -10,17 +10,21 @@ import (
 )
 
 const (
-	// copyEvery is how often a home sends its changes. It is what a key can gain from a crash.
+	// copyEvery is the interval at which changed counts are replicated. An owner's crash loses at
+	// most this much of a key's usage.
 	copyEvery = int64(100 * time.Millisecond)
-	// copyKeys is how many keys one turn copies, so that requests never wait long for the lock.
+	// copyKeys is the number of keys replicated in one Turn, so that requests never wait long for
+	// the lock.
 	copyKeys = 512
-	// A node keeps the counts of a slot that it no longer holds until the view has been the same
-	// for this long. A rolling deploy gives many slots back sooner.
+	// dropAfter is how long the view must be unchanged before a node drops the counts of a slot
+	// that is not assigned to it. A rolling deploy reassigns many slots back to the node sooner
+	// than that.
 	dropAfter = int64(10 * time.Second)
 )
 
-// replicator sees to it that the nodes in a slot's order have all its counts. Every node sends whole
-// slots to each holder once, and from then on what it changes itself.
+// replicator copies the counts of non-strict limits to the nodes in each slot's placement: the
+// owner, the replica, and their successors. It sends each of these nodes the entire slot once (the
+// handover), and after that only the shards that this node changes.
 type replicator struct {
 	*cluster
 	counts *count.Counts
@@ -28,14 +32,14 @@ type replicator struct {
 	due    int64
 }
 
-// handover is how far a peer has been sent the slots that it holds.
+// handover tracks which slots have been sent in full to one peer.
 type handover struct {
 	sent   [table.Slots / 64]uint64
 	cursor cursor
-	mark   uint64 // of the link, after the last whole slot
+	mark   uint64 // the Link.Mark after the last complete slot
 }
 
-// markUnsent has a slot sent whole once more, when the link has room.
+// markUnsent schedules a slot to be sent in full again once the link has capacity.
 func (h *handover) markUnsent(slot int) {
 	h.sent[slot/64] &^= 1 << (slot % 64)
 	if slot <= h.cursor.slot {
@@ -43,13 +47,14 @@ func (h *handover) markUnsent(slot int) {
 	}
 }
 
-// cursor is a place in a table.
+// cursor is a position in a scan of the table.
 type cursor struct {
 	slot int
 	id   uint64
 }
 
-// streamSlot sends lots from the cursor on until the link is full, and reports whether the slot is done.
+// streamSlot sends a slot's shards to a peer, starting at the cursor, until the link is full. It
+// reports whether the slot is complete.
 func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cursor) bool {
 	for p.link.HasBulkCapacity() {
 		shards := from.Next(at.slot, max(at.id, table.First(at.slot)))
@@ -81,7 +86,8 @@ func (c *Core) readCopy(now int64, kind wire.Kind) {
 	}
 }
 
-// newView forgets what was sent to nodes that no longer hold it, since they miss the changes.
+// newView restarts the handovers after a change of the view. It marks a slot as unsent for every
+// peer outside the slot's placement, since such a peer misses further changes.
 func (c *replicator) newView() {
 	c.due = 0
 	c.rights.newView()
@@ -98,7 +104,7 @@ func (c *replicator) newView() {
 	}
 }
 
-// send queues changes and whole slots, and reports whether more changes wait.
+// send queues changed shards, write rights and handovers. It reports whether more work is ready.
 func (c *replicator) send() (more bool) {
 	if c.now >= c.due && !c.shouldDelayCopies() {
 		if more = c.counts.Changes(c.now, copyKeys, c.copy); !more {
@@ -114,7 +120,8 @@ func (c *replicator) send() (more bool) {
 	return more
 }
 
-// copyNow sends the changes of one key ahead of the others.
+// copyNow replicates the changed shards of one key immediately, without waiting for the next
+// interval.
 func (c *replicator) copyNow(id uint64) {
 	shards := c.counts.Find(id)
 	for i := range shards {
@@ -160,12 +167,13 @@ func (c *replicator) handOver(p *peer) {
 	}
 }
 
-// handedOver reports whether a peer has received all slots that it holds, and the rights that are due to it.
+// handedOver reports whether a peer has acknowledged all slots that are assigned to it, and the
+// write rights that are due to it.
 func (c *replicator) handedOver(p *peer) bool {
 	return p.live && p.handover.cursor.slot == len(c.slots) && c.rights.done() && p.link.Delivered(p.handover.mark)
 }
 
-// done reports whether all peers have.
+// done reports whether the handover to every live peer is complete.
 func (c *replicator) done() bool {
 	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.live && p != c.self && !c.handedOver(p) })
 }

@@ -8,62 +8,66 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// voter is this node as a voter on strict counts.
+// voter is this node's role as a voter on strict counts.
 //
 // # Model
 //
 // A strict count is a replicated counter with majority quorums, and without a leader or a log. Any
-// node may propose an increment (rounds.go). Each voter records it and answers with what it had of
-// the key, so one round trip is both the read and the write. The proposal commits when a quorum has
-// answered and the sum still fits the limit.
+// node may propose an increment (proposer.go). Each voter records the increment, and responds with
+// its earlier shards of the key. The proposal commits when a quorum has responded and the sum still
+// fits the limit.
 //
-// That is safe because two majorities share a voter, who shows the earlier count to the later
+// That is safe because two majorities share a voter, which reports the earlier count to the later
 // round. But votes are kept in memory, and the set of voters (the roster) changes. So the shared
 // voter may have restarted, or there may be none. As in the recovery protocol of Viewstamped
 // Replication (Liskov and Cowling 2012, section 4.3), a voter therefore does not count towards a
-// majority until it has caught up. The code calls such a voter "whole".
+// majority until it has caught up.
 //
 // # Invariants
 //
-//  1. Every committed count that has not expired is held by some voter of every majority of
-//     caught-up voters. A caught-up voter need not have every count: it answers for those that were
-//     committed before it caught up, and for those that it has voted on since.
-//  2. A quorum is a majority of caught-up voters, or all voters. In the second case there is nobody
-//     else to ask.
-//  3. Time alone gives up only counts that have expired. A voter that has run under the same roster
-//     for longer than a limit's period counts as caught up for that limit, and for no longer one.
+//   - Every committed, unexpired count is held by some voter in every majority of caught-up voters.
+//     A caught-up voter need not have every count: it is responsible for those that were committed
+//     before it caught up, and for those that it has voted on since.
+//   - A quorum is a majority of caught-up voters, or all voters. In the second case, no other voter
+//     could have a missing count.
+//   - A timeout gives up only counts that have expired. A voter that has run under the same roster
+//     for longer than a limit's period counts as caught up for that limit, but not for limits with
+//     longer periods.
 //
-// A voter catches up in one of these ways, which update tries:
+// A voter catches up in one of these ways, which update checks:
 //
-//	recovers   caught-up voters that intersect every majority have sent it their counts
-//	succeeds   after a change of the roster, such a set of each former roster has done so
-//	caughtUpFromEveryone   all present and former voters have sent theirs, as at a first start
-//	marker     its previous process stopped cleanly, and saved all that it had voted on (marker.go)
+//	caughtUpFromVoters       caught-up voters that intersect every majority have sent their counts
+//	caughtUpFromPastRosters  after a roster change, such a set of each past roster has done so
+//	caughtUpFromEveryone     all current and past voters have sent theirs, as at a first start
+//	markerConfirmed          the previous process stopped cleanly, and saved its votes (marker.go)
 //
-// Otherwise it waits, and the node reports that. Only the caller can end the wait (waiting.go).
+// Otherwise the voter waits, and the node reports that. Only the caller can end the wait
+// (waiting.go).
 //
 // # Example
 //
-// The voters are a, b and c, and a key may use 20 in a month.
+// The voters are a, b and c, and a key may use 20 units in a month.
 //
-//  1. c is paused. The key uses all 20, which a and b record.
-//  2. c returns. It has forgotten nothing, so it keeps its vote. a and b send it the counts that it
-//     may have missed (transfer.go). Safety does not depend on that, but it restores the third copy.
+//  1. c is paused. The key uses all 20 units, which a and b record.
+//  2. c resumes. It has lost no state, so it stays caught up. a and b send it the counts that it
+//     may have missed (transfer.go). Safety does not depend on that, but it restores a third copy.
 //  3. a is paused, and b restarts with an empty disk. b and c are a majority, but b has not caught
 //     up: it needs the counts of both a and c, since any round of a and b may have missed c.
-//  4. A limit of a minute serves again after 70 s, when all that b could lack of it has expired. The
-//     monthly limit refuses every key.
-//  5. a returns, b recovers, and nothing is lost. Or an operator accepts the loss, and b goes on with
-//     the counts of c. Thanks to step 2, these include the 20.
+//  4. A per-minute limit serves again after 70 s, when all counts that b could lack for it have
+//     expired. The monthly limit refuses every key.
+//  5. a resumes, b catches up, and nothing is lost. Or an operator accepts the loss, and b
+//     continues with the counts of c. Because of step 2, these include the 20 units.
 type voter struct {
 	*cluster
-	counts          *count.Counts
-	caughtUp        bool
-	caughtUpIn      rosterVersion   // the last roster under which it was
-	pastRosters     []rosterVersion // that one and those since, or all since its start; none while it is whole
+	counts     *count.Counts
+	caughtUp   bool
+	caughtUpIn rosterVersion // the last roster under which this node was caught up
+	// The rosters whose counts it must obtain: caughtUpIn and later ones, or all since its start;
+	// empty while caught up.
+	pastRosters     []rosterVersion
 	current         rosterVersion
-	since           int64 // of the roster
-	incompleteUntil int64 // it had no room for a count that ends then
+	since           int64 // when the current roster was set
+	incompleteUntil int64 // the latest expiry of a count that was dropped because the table was full
 	marker          markerCheck
 }
 
@@ -72,12 +76,12 @@ type rosterVersion struct {
 	names []string
 }
 
-// blockingSetSize returns the fewest of n members that have one in common with every majority.
+// blockingSetSize returns the size of the smallest set of n members that intersects every majority.
 func blockingSetSize(n int) int { return (n + 1) / 2 }
 
 func (c *voter) newRoster() {
 	if !slices.Contains(c.current.names, c.Name) {
-		c.pastRosters = nil // it had no part in that roster, whose members answer for the earlier ones
+		c.pastRosters = nil // this node was not in the outgoing roster, whose members are responsible for the earlier ones
 	}
 	if len(c.current.names) > 0 {
 		c.pastRosters = append(c.pastRosters, c.current)
@@ -85,16 +89,18 @@ func (c *voter) newRoster() {
 	c.current, c.caughtUp, c.since = rosterVersion{c.roster, c.members}, false, c.now
 	c.marker.pending = false
 	for _, p := range c.peers {
-		// A later roster can equal an earlier one, so a transfer that is complete must not count for it.
-		// A peer that is no member also misses the proposals from now on.
+		// A later roster can equal an earlier one, so a completed transfer must not count for the
+		// new roster. A peer that is not a member also misses all further proposals.
 		if p.transferReceived, p.transfer.roster = false, 0; !p.member {
 			p.transfer = transfer{}
 		}
 	}
 }
 
-// recordDroppedCopy notes a copy for which there was no room. A whole member answers only for what it has voted
-// on, so a flood that fills its table does not take its vote on other keys.
+// recordDroppedCopy records that a strict count did not fit in the table, which suspends this
+// node's vote until that count expires. A caught-up voter is exempt: it is responsible only for
+// counts that it has voted on, so a flood that fills its table does not stop it from voting on
+// other keys.
 func (c *voter) recordDroppedCopy(left time.Duration) {
 	if !c.caughtUp {
 		c.incompleteUntil = max(c.incompleteUntil, c.now+int64(left))
@@ -113,13 +119,13 @@ func (c *voter) weight() wire.Weight {
 	for _, f := range c.pastRosters {
 		//mutant:whole-vote/roster set false
 		if c.countPeers(f.names, wasCaughtUp) < blockingSetSize(len(f.names)) && c.countPeers(f.names, received) < len(f.names) {
-			return wire.NoWeight // even all members together may lack a count that a former member has
+			return wire.NoWeight // even all current members together may lack a count that a past member has
 		}
 	}
 	return wire.CatchingUp
 }
 
-// wasCaughtUp reports whether this life has ever had the counts of the majorities before it.
+// wasCaughtUp reports whether this incarnation has been caught up under any roster.
 func (c *voter) wasCaughtUp() bool { return c.caughtUpIn.hash != 0 }
 
 func (c *voter) countPeers(names []string, is func(*peer) bool) (n int) {
@@ -135,12 +141,12 @@ func (c *voter) hasTransferred(p *peer) bool {
 	return p.hello.TransferDone && p.hello.Roster == c.roster
 }
 
-// update makes a member whole once it has been told enough. Other nodes get no proposals, so they
-// would not stay whole.
+// update marks this node as caught up once it has received enough counts. A non-member never
+// catches up, because it receives no proposals and would fall behind again.
 func (c *voter) update() {
 	if len(c.pastRosters) > 0 {
-		// A peer repeats its transfer when its weight changes. If that lowered this node's weight in
-		// turn, the two would never settle.
+		// Latch completed transfers. A peer restarts its transfer when its vote weight changes. If
+		// that lowered this node's weight in turn, the two nodes would never converge.
 		for _, p := range c.peers {
 			p.transferReceived = p.transferReceived || c.hasTransferred(p)
 		}
@@ -148,7 +154,7 @@ func (c *voter) update() {
 	//mutant:whole-vote set true at 3
 	if !c.caughtUp && c.self.member && (c.caughtUpFromPastRosters() || c.caughtUpFromVoters() || c.caughtUpFromEveryone() || c.markerConfirmed()) {
 		if !c.wasCaughtUp() && !c.caughtUpFromVoters() && !c.markerConfirmed() && c.counts.Len() > 0 {
-			c.counts.Seal() // the counts may all come from old disks
+			c.counts.Seal() // all counts may have come from outdated disks
 		}
 		c.markCaughtUp()
 	}
@@ -158,7 +164,9 @@ func (c *voter) markCaughtUp() {
 	c.caughtUp, c.caughtUpIn, c.pastRosters, c.marker.pending = true, c.current, nil, false
 }
 
-// caughtUpFromPastRosters: enough members of each former roster have moved on to this one, and told what they had.
+// caughtUpFromPastRosters reports whether, for each past roster, a set of members that intersects
+// all its majorities has adopted the current roster and sent its counts. Those members vote on no
+// more proposals under the past roster, so the transfers contain every count committed under it.
 func (c *voter) caughtUpFromPastRosters() bool {
 	for i, f := range c.pastRosters {
 		hasCounts := func(p *peer) bool {
@@ -173,13 +181,15 @@ func (c *voter) caughtUpFromPastRosters() bool {
 	return len(c.pastRosters) > 0
 }
 
-// caughtUpFromVoters: enough whole members have told.
+// caughtUpFromVoters reports whether enough caught-up voters have sent their counts to intersect
+// every majority.
 func (c *voter) caughtUpFromVoters() bool {
 	caughtUp := func(p *peer) bool { return c.hasTransferred(p) && p.hello.TransferWeight == wire.CaughtUp }
 	return c.countPeers(c.members, caughtUp) >= blockingSetSize(len(c.members))
 }
 
-// caughtUpFromEveryone: there is nobody else who could know more, as at a first start.
+// caughtUpFromEveryone reports whether all members and all live non-members have sent their counts,
+// as at the first start of a cluster. No other node could then have more.
 func (c *voter) caughtUpFromEveryone() bool {
 	lacks := func(p *peer) bool {
 		return p != c.self && (p.member || p.live) && !(c.hasTransferred(p) && (!p.member || p.hello.TransferWeight != wire.NoWeight))
@@ -187,28 +197,32 @@ func (c *voter) caughtUpFromEveryone() bool {
 	return c.weight() != wire.NoWeight && !slices.ContainsFunc(c.peers, lacks)
 }
 
-// expiryMargin covers a round that was in progress, and the time for which tokens stay usable.
+// expiryMargin covers a voting round that was in progress, and the time for which its tokens stay
+// usable.
 const expiryMargin = 6 * time.Second
 
-// Expiry returns the longest time for which a strict count of that period applies after its round
-// began. A sliding window rounds its ends up by less than a sixteenth of the period.
+// Expiry returns the maximum lifetime of a strict count with the given period, measured from the
+// start of its voting round. A sliding window rounds expiry times up by less than a sixteenth of
+// the period.
 func Expiry(period time.Duration) time.Duration { return period + period/16 + expiryMargin }
 
-// outlived reports whether a voter has run under this roster for so long that all earlier counts of a
-// rule have expired. The proposer decides that, because a proposal does not carry the period. It
-// measures from when it first heard the voter's present incarnation, so it errs on the safe side.
+// outlived reports whether a voter has run under the current roster for so long that all earlier
+// counts under the rule have expired. The proposer evaluates this, because a proposal does not
+// carry the period. It measures from when it first saw the voter's current incarnation, which errs
+// on the safe side.
 func (c *voter) outlived(p *peer, r *count.Rule) bool {
 	expiry := Expiry(r.Period)
 	if r.WindowLeft > 0 {
-		// Earlier counts ended with the last calendar window. Period is the length of the next one,
-		// and the present one can be longer by up to an eighth, as January is than February.
+		// Earlier counts expired with the previous calendar window. Period is the length of the
+		// next window, and the current one can be up to an eighth longer, as January is compared to
+		// February.
 		expiry = r.Period + r.Period/8 - r.WindowLeft + expiryMargin
 	}
 	//mutant:outlive-period/vote set $0.now-max($0.since,$1.rosterAt)>70e9
 	return c.now-max(c.since, p.rosterAt) > int64(expiry)
 }
 
-// announcedWeight returns the weight that a voter claims for limits of any period.
+// announcedWeight returns the vote weight that a voter claims for limits of any period.
 func (c *voter) announcedWeight(p *peer) wire.Weight {
 	if p == c.self {
 		return c.weight()
@@ -216,8 +230,8 @@ func (c *voter) announcedWeight(p *peer) wire.Weight {
 	return p.hello.Weight
 }
 
-// effectiveWeight returns what a vote with that weight counts in a round under a rule. A nil rule stands for
-// any period.
+// effectiveWeight returns how much a vote with weight w counts in a round under the rule r. A nil
+// rule stands for any period.
 func (c *voter) effectiveWeight(p *peer, w wire.Weight, r *count.Rule) wire.Weight {
 	switch {
 	case w != wire.CatchingUp:
@@ -228,18 +242,22 @@ func (c *voter) effectiveWeight(p *peer, w wire.Weight, r *count.Rule) wire.Weig
 	return min(w, c.announcedWeight(p))
 }
 
-// vote records a count, and answers with what this node had of the key before.
+// vote handles a proposal: it records the proposed shard, and responds with this node's earlier
+// shards of the key. It records the shard even if the round may fail, so that any competing round
+// sees the claimed numbers.
 func (c *voter) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
 	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Shard.ID, c.weight(), 0
 	if c.now-c.since > int64(expiryMargin) {
-		// The vote may count for a short period. For a long one, the proposer goes by the hello.
+		// The vote may count for a limit with a short period. For a long period, the proposer uses
+		// the weight in this node's hello.
 		v.Weight = max(v.Weight, wire.CatchingUp)
 	}
 	shards := c.counts.Find(p.Shard.ID)
 	for i := range shards {
 		switch {
 		case shards[i].End() <= c.now || count.IsRefund(&shards[i]):
-		case shards[i].Tag != p.Shard.Tag && count.FullyRefunded(shards, &shards[i]): // refunds leave any number of these
+		// Skipped, since refunds can leave more of these than a vote can carry.
+		case shards[i].Tag != p.Shard.Tag && count.FullyRefunded(shards, &shards[i]):
 		case v.Len == wire.MaxVoteShards:
 			v.Weight = wire.NoWeight
 		default:

@@ -6,17 +6,19 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// maxDeferred bounds the asks that are put off. Further ones are counted at once.
+// maxDeferred bounds the number of deferred token requests. Further requests are processed
+// immediately.
 const maxDeferred = 1 << 12
 
-// deferredRequest is from a node that is not live here, mostly one that has just woken from a pause. It would
-// be counted but get no answer, and the key would pay again. So it waits for that node's next hello.
+// deferredRequest is a token request from a peer that this node considers dead, typically one that
+// has just resumed from a pause. Processing it now would charge the key, but the response would be
+// dropped, and the retry would charge the key again. So it is held until the peer's next hello.
 type deferredRequest struct {
 	pendingRequest
 	restarts int
 }
 
-// deferRequest reports whether an ask has to wait, and keeps it if so.
+// deferRequest stores a token request if its sender is not live, and reports whether it did.
 func (c *Core) deferRequest(from *peer, a *wire.TokenRequest) bool {
 	if from.live || len(c.deferred) >= maxDeferred {
 		return false
@@ -25,12 +27,13 @@ func (c *Core) deferRequest(from *peer, a *wire.TokenRequest) bool {
 	return true
 }
 
-// processDeferred takes the asks whose senders are live, or have had the time.
+// processDeferred processes the deferred requests whose senders have become live, or that have
+// waited long enough.
 func (c *Core) processDeferred() {
 	cl := c.cluster
 	c.deferred = slices.DeleteFunc(c.deferred, func(e deferredRequest) bool {
 		switch {
-		case e.restarts != e.from.restarts: // a later life would take the answer for one of its own
+		case e.restarts != e.from.restarts: // drop it: the restarted sender would mistake the response for one to its own request
 		case e.from.live || cl.now-e.arrived > cl.heartbeat()*deadHeartbeats:
 			c.owner.handleRequest(e.from, &e.TokenRequest)
 		default:

@@ -13,10 +13,10 @@ import (
 	"github.com/subak-io/subak/internal/sim/keynet"
 )
 
-// The explorer runs three real cores through every sequence of steps up to some length, breadth
-// first. A step chooses the state of the network and, at the same instant, one event. The cores then
-// run until they have settled. So it covers every order of faults, but only one order of the packets
-// within a step; the seeded campaign in chaos/keylimits varies those.
+// The explorer is a bounded model checker. It runs three real cores through every sequence of steps
+// up to some length, breadth first. A step chooses a network state and one simultaneous event, and
+// the cores then run until they are idle. So it covers every order of faults, but only one order of
+// the packets within a step; the seeded campaign in chaos/keylimits varies that order.
 //
 // A core cannot be copied, so each sequence is replayed from the start. Sequences that end in the
 // same state (see cluster.state) are continued only once.
@@ -25,16 +25,16 @@ var deep = flag.Bool("deep", false, "explore longer sequences of faults, for abo
 
 const (
 	month = 30 * 24 * time.Hour
-	// settleTime is enough to take a silent peer for dead, and to catch up.
+	// settleTime is long enough to declare an unresponsive peer dead, and to catch up.
 	settleTime = 1500 * time.Millisecond
 	backedUp   = 1 // the node whose disk is copied
 )
 
-// network says which links are down. A paused node also does not run.
+// network describes which links are down. A paused node is disconnected, and also does not run.
 type network struct {
 	name   string
 	cut    func(a, b int) bool
-	paused int // or -1
+	paused int // the index of the paused node, or -1
 }
 
 func healthy() network { return network{"all are connected", func(int, int) bool { return false }, -1} }
@@ -49,7 +49,8 @@ func linkDown(opposite int) network {
 	return network{fmt.Sprintf("only n%d reaches both others", opposite), func(a, b int) bool { return a != opposite && b != opposite }, -1}
 }
 
-// event is something that happens in a step. do reports false if it cannot happen now.
+// event is the action of one step. do reports false if the action is impossible in the current
+// state.
 type event struct {
 	name string
 	do   func(*cluster) bool
@@ -62,18 +63,19 @@ type step struct {
 
 func forEachNode[T any](f func(int) T) []T { return []T{f(0), f(1), f(2)} }
 
-// world is a space of sequences.
+// world defines a search space: the networks and events that steps are chosen from.
 type world struct {
 	name        string
 	limit       int64
 	networks    []network
 	events      []event
 	depth, deep int
-	// timerGivesUp plays the rule of v0.3.0, under which a node votes after 70 s whatever the period.
+	// timerGivesUp enables the behaviour of v0.3.0, in which a node votes after 70 s regardless of
+	// the limit's period.
 	timerGivesUp bool
 }
 
-// cluster is the cores after one sequence, and what the checks need to know of it.
+// cluster holds the cores after one sequence of steps, and the history that the checks need.
 type cluster struct {
 	*keynet.World
 	world     *world
@@ -81,11 +83,12 @@ type cluster struct {
 	request   replication.Request
 	admitted  int64
 	rosters   [][]*keynet.Node
-	lostState [3]bool // it has lost its memory, and has not caught up since
+	lostState [3]bool // the node has lost its persisted state, and has not caught up since
 	crashes   int
-	excused   bool // most members of a roster were amnesic at once, so the limit is not promised
+	excused   bool // a majority of a roster lost its state at once, so the limit is not guaranteed
 	backup    *keynet.Node
-	// backupState describes the backup, and outdated says which nodes have met a later incarnation.
+	// backupState describes the backup. outdated marks the nodes that have seen an incarnation
+	// later than the backup.
 	backupState string
 	outdated    [3]bool
 }
@@ -134,7 +137,7 @@ func (c *cluster) apply(s step) bool {
 	return true
 }
 
-// send sends a request to each of the nodes at once, and waits for the answers.
+// send sends one request to each of the nodes concurrently, and waits for the verdicts.
 func (c *cluster) send(nodes ...*keynet.Node) bool {
 	open := len(nodes)
 	for _, n := range nodes {
@@ -201,7 +204,8 @@ func isBackedUp() event {
 	return event{"n1 stops, is backed up, and starts", func(c *cluster) bool { return c.backup == nil && c.restart(backedUp, true) }}
 }
 
-// isRestored needs peers that know better. Otherwise only the file system can expose the copy.
+// isRestored restores a node from its backup. It requires that the peers have seen a later
+// incarnation, since otherwise only the file system could detect the copy.
 func isRestored() event {
 	return event{"n1 is restored from the backup", func(c *cluster) bool {
 		if c.backup == nil || c.net.paused == backedUp || slices.Contains(c.outdated[:], false) {
@@ -215,7 +219,7 @@ func isRestored() event {
 	}}
 }
 
-// minutesPass stops all nodes for that time, which costs less than to run them.
+// minutesPass advances the time by pausing all nodes, which is cheaper than running them.
 func minutesPass() event {
 	return event{"two minutes pass", func(c *cluster) bool {
 		c.run(settleTime)
@@ -240,7 +244,8 @@ func rosterIs(members ...int) event {
 		for _, i := range members {
 			roster = append(roster, c.Nodes[i])
 		}
-		// A roster that comes back is a new one only to nodes that saw the one between.
+		// Do not repeat a roster: only nodes that saw the intermediate one would recognize it as
+		// new.
 		if c.net.paused >= 0 || slices.ContainsFunc(c.rosters, func(r []*keynet.Node) bool { return slices.Equal(r, roster) }) {
 			return false
 		}
@@ -277,7 +282,7 @@ func (c *cluster) state() string {
 	return s
 }
 
-// check returns the promise that the cluster has broken, or "".
+// check returns a description of a violated guarantee, or "".
 func (c *cluster) check() string {
 	connected, sameRoster, shards := c.net.name == healthy().name, len(c.rosters) == 1, c.shards()
 	serves := func(n *keynet.Node) bool { return n.Core.Stats().StrictServes }
@@ -295,10 +300,10 @@ func (c *cluster) check() string {
 	return ""
 }
 
-// result is what an exploration has found. The failure is one of the shortest.
+// result is the outcome of an exploration. Its failure is one of the shortest failing sequences.
 type result struct {
 	states, sequences int
-	exhausted         bool // no longer sequence reaches a new state
+	exhausted         bool // longer sequences cannot reach a new state
 	spent, refusing   int  // states in which the key had used its limit, and in which no node had a quorum
 	failure           string
 }

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// VotingState describes all that later votes depend on, except for timers shorter than a minute.
+// VotingState returns all state that later votes depend on, except for timers shorter than a
+// minute.
 func (c *Core) VotingState() string {
 	var b strings.Builder
 	v := c.voter

@@ -7,19 +7,23 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// New keys can come faster than a link carries asks for them, and a node that is far from their homes
-// waits for no answer. These bounds keep its memory in such a flood.
+// New keys can arrive faster than a link can carry their token requests, and a node far from the
+// owners has no backpressure, because it does not wait for responses. These bounds limit its memory
+// during such a flood.
 const (
-	// From this many packets on a link, changes wait to be copied, unless too many keys have one. So a
-	// burst of copies congests no link.
+	// While a link's backlog is at least backlogBusy packets, replication of changes is delayed,
+	// unless maxDirtyKeys keys are waiting. So a burst of copies does not congest a link.
 	backlogBusy, maxDirtyKeys = 128, 1 << 18
-	// From this many on, a link is congested. It gets no copies of changes, whose slots are
-	// sent whole later, and no asks for keys that may be invented.
+	// A link with a backlog of at least backlogHigh packets is congested. It gets no changed shards
+	// (their slots are resent in full later), and no token requests for new keys, which may be part
+	// of an attack.
 	backlogHigh = 384
-	// Beyond this many, items are lost. That is eight round trips, and half a megabyte.
+	// backlogMax is the backlog at which new items are dropped. It equals eight round trips, or
+	// half a megabyte.
 	backlogMax = 512
-	// Beyond maxRemoteKeys, keys that have used half of their limit are remembered up to the first of
-	// these numbers. Keys that only ask make up the rest, to the second.
+	// Beyond maxRemoteKeys, keys that have used half of their limit stay cached, up to
+	// maxRemoteKeysSpent. Keys with only a request in flight may bring the total to
+	// maxRemoteKeysHard.
 	maxRemoteKeysSpent = maxRemoteKeys + maxRemoteKeys/4
 	maxRemoteKeysHard  = 2 * maxRemoteKeys
 )
@@ -31,15 +35,17 @@ func (c *replicator) shouldDelayCopies() bool {
 		slices.ContainsFunc(c.peers, func(p *peer) bool { return !p.silent && p.link.Backlog() >= backlogBusy })
 }
 
-// flooded reports whether a key is new here, and there is no room to ask its home.
+// flooded reports whether a key is not cached here, and the cache or the link to its owner is too
+// full for another token request.
 func (a *requester) flooded(id uint64, owner *peer) bool {
 	//mutant:flood-counts-here set false
 	return (len(a.keys) >= maxRemoteKeysHard-maxRemoteKeys/4 || owner != nil && owner.congested()) && a.keys[id] == nil
 }
 
-// takeInFlood counts a new key in this node's own table, from where a copy takes it to the home. It
-// gets the part of its limit that could be advanced. A key that needs more is not an invented one,
-// and may ask while there is any room.
+// takeInFlood counts a new key in this node's own table, from which replication later carries it to
+// the owner. The key gets the fraction of its limit that could be admitted optimistically. A key
+// that needs more is evidently in real use, and may send token requests while the cache has any
+// space.
 func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 	if r.Rule.Strict {
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
@@ -54,8 +60,9 @@ func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 	return v, true
 }
 
-// endTransient ends a holder for which there was no room. One that is nearly spent stays, or every request
-// of its key would be advanced anew.
+// endTransient evicts a remoteKey that was created beyond maxRemoteKeys. A key that has used half
+// of its limit stays cached if possible, or each of its requests would be admitted optimistically
+// again.
 func (a *requester) endTransient(h *remoteKey) {
 	a.returnTokens(h)
 	if h.rule.HalfSpent(h.remaining) && a.cached.len() < maxRemoteKeysSpent {

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// pair is two nodes that have met, and the items that they exchanged.
+// pair is two connected nodes, and the packet bodies that they exchanged.
 type pair struct {
 	cores  [2]*Core
 	now    int64
@@ -48,7 +48,7 @@ func newPair() *pair {
 	return p
 }
 
-// A peer has the gossip key, but may be of another version, or broken.
+// A peer is authenticated by the gossip key, but may run another version or be faulty.
 func FuzzPeerItemsCrashNoNode(f *testing.F) {
 	p := newPair()
 	for _, body := range p.bodies {

@@ -9,18 +9,22 @@ import (
 )
 
 const (
-	// Spare tokens are kept for a quarter of the period, and at most this long. Those from a near
-	// home go back sooner: asking again is cheap, and the key's figures are exact without them.
+	// Leased tokens are kept for a quarter of the period, up to these maximums. Leases from a near
+	// owner are shorter, because a new request is cheap, and the key's remaining count is exact
+	// only without leases.
 	maxLeaseFar  = int64(15 * time.Second)
 	maxLeaseNear = int64(time.Second)
-	// A near home is asked for spare tokens from this many recent requests on.
+	// hotRequests is the number of recent requests at which a node starts to lease tokens from a
+	// near owner.
 	hotRequests = 4
-	// Spare tokens make the remainder inexact, so it is asked for them only where they save much: for
-	// overlapFor after two requests have waited together, and for a limit of highRate requests a second
-	// or more. A client that sends one request at a time otherwise gets the owner's own figures.
+	// Leases make the remaining count inexact, so a node leases from a near owner only where that
+	// saves much: for overlapFor after two requests have waited concurrently, and for limits of at
+	// least highRate requests a second. Otherwise, a client that sends one request at a time sees
+	// the owner's exact count.
 	overlapFor = int64(2 * time.Second)
 	highRate   = 2000
-	// A refusal is checked with the home after this long, since tokens may have come back.
+	// recheckAfter is how long a cached refusal is used before the owner is asked again, since
+	// tokens may have been returned.
 	recheckAfter = int64(time.Second)
 )
 
@@ -31,74 +35,79 @@ func leaseDuration(r *count.Rule, far bool) int64 {
 	return min(int64(r.Period)/4, maxLeaseNear)
 }
 
-// leasable reports whether a limit has spare tokens for a node at that distance from the home.
+// leasable reports whether tokens of a limit may be leased to a node that is near to, or far from,
+// the owner.
 func leasable(r *count.Rule, far bool) bool {
 	return !r.Sum && (far || r.Capacity() > smallLimit || r.Period < time.Minute)
 }
 
-// worthLeasing reports whether a busy key whose requests have that cost should get spare tokens from a near owner.
+// worthLeasing reports whether a busy key whose requests have the given cost should lease tokens
+// from a near owner.
 func (h *remoteKey) worthLeasing(now, cost int64) bool {
 	return now < h.overlapUntil || wide.MulDiv(h.rule.Limit/cost, int64(time.Second), int64(h.rule.Period), highRate) >= highRate
 }
 
-// balance is the part of a holder that Core.Spend needs. Kept apart, those of many keys fit the CPU's caches.
+// balance is the part of a remoteKey that Core.TakeFast needs. It is a separate allocation, so that
+// the balances of many keys fit in the CPU cache.
 type balance struct {
 	id             uint64
 	tokens         int64
-	until          int64 // they may be spent before this
-	remaining      int64 // at the home, by its last answer
-	optimistic     int64 // spent without tokens since
+	until          int64 // the tokens expire at this time
+	remaining      int64 // units left at the owner, as of its last response
+	optimistic     int64 // units admitted optimistically since that response
 	resetAt        int64
-	demand, usedAt int64 // a fading sum of costs, and its time
-	decayTime      int64 // the time in which it fades
-	limit, burst   int64 // of the holder's rule
+	demand, usedAt int64 // a decaying sum of recent costs, and when it was last decayed
+	decayTime      int64 // the time in which demand decays to zero
+	limit, burst   int64 // copied from the remoteKey's rule
 	tag            uint32
 }
 
-// remoteKey is what a node knows of a key whose home is elsewhere, or whose limit is strict.
+// remoteKey is the requester's state for a key that another node owns, or whose limit is strict.
 type remoteKey struct {
 	*balance
-	final     bool // rest is all there is
-	refunded  bool // since the open ask was sent, so its answer will show too little
-	isActive  bool // among those that are asking
-	transient bool // forgotten when it stops asking
-	// The probes in one second of the clock. These fields fit into the padding, so a holder is no larger for them.
+	final     bool // no recall can add to remaining, so a refusal may be cached
+	refunded  bool // a refund followed the in-flight request, so the response will show too few units
+	isActive  bool // the key is in requester.active
+	transient bool // the key is evicted when it becomes inactive
+	// The number of probes in the current second, and that second. These fields fit in the struct's
+	// padding.
 	probes, probeSecond uint16
 	rule                count.Rule
 
-	soleUntil   int64 // it got more than one node's part, so it is the only borrower till then
-	debt        int64 // spent without tokens, and not yet in an ask
+	soleUntil   int64 // until this time, this node is the only lessee: it was granted more than one node's share
+	debt        int64 // units spent without tokens, and not yet reported to the owner
 	respondedAt int64
 	retryAt     int64
-	source      *peer  // of the tokens
-	used        int64  // the amount of their lot
-	usedUntil   int64  // the lot does not end before this
-	leaseNumber uint64 // the number of the ask that got them
-	reported    int64  // how many the source believes to be here
-	reporting   bool   // among those that are borrowing
+	source      *peer  // the node that granted the tokens
+	used        int64  // the amount of the shard that the tokens were counted in
+	usedUntil   int64  // a lower bound on that shard's expiry
+	leaseNumber uint64 // the number of the request that obtained the tokens
+	reported    int64  // the unspent tokens as last reported to source
+	reporting   bool   // the key is in requester.leasing
 
-	admittedOptimistically bool // a request has passed in advance since the last ask
+	admittedOptimistically bool // since the last token request
 
-	overlapUntil int64 // requests have lately waited for the owner at the same time
+	overlapUntil int64 // set when two client requests wait for the owner concurrently
 
 	waiters []*Waiter
 	request inflightRequest
-	// An ask that was given up may still be answered. Its tokens then go back, and what it owed, which
-	// has been counted twice.
+	// An abandoned token request may still get a response. Its tokens are then returned, and so is
+	// its debt, which the retry has reported a second time.
 	resentNumber uint64
 	resentDebt   int64
 }
 
-// inflightRequest is the one ask that a holder has on its way.
+// inflightRequest is the outstanding token request of a remoteKey. There is at most one.
 type inflightRequest struct {
 	to              *peer // nil if there is none
 	session, number uint64
 	sent            int64
 	need, debt      int64
-	validFor        time.Duration // outlives the ask
+	validFor        time.Duration // carried over to the next request
 }
 
-// recordDemand adds a request to what the key used lately.
+// recordDemand adds a request's cost to the key's recent demand, which determines the size of a
+// lease.
 func (p *balance) recordDemand(now, cost int64) {
 	if now-p.usedAt >= p.decayTime/decaySteps {
 		p.decay(now)
@@ -116,13 +125,13 @@ func (p *balance) decay(now int64) {
 }
 
 const (
-	// demandUnit keeps fractions, so that rounding does not eat the sum.
+	// demandUnit is the fixed-point scale of demand, so that rounding does not erode it.
 	demandUnit = 1 << 12
-	// The sum fades in at most this many steps, which spares a busy key most divisions.
+	// Demand decays in at most decaySteps steps, which avoids most divisions for a busy key.
 	decaySteps = 64
 )
 
-// left returns what the key has left, as far as this node knows.
+// left returns this node's estimate of the key's remaining units.
 func (p *balance) left(now int64) int64 {
 	if now >= p.until {
 		return max(0, p.remaining-p.optimistic)
@@ -134,7 +143,7 @@ func (h *remoteKey) admit(now int64) Verdict {
 	return Verdict{OK: true, Tag: h.tag, Remaining: h.left(now), Reset: time.Duration(max(0, h.resetAt-now))}
 }
 
-// admitOnDebt admits a request that advance has paid.
+// admitOnDebt returns the verdict for a request that spendOptimistically has paid for.
 func (h *remoteKey) admitOnDebt(now int64) Verdict {
 	v := h.admit(now)
 	v.Tag = count.AnyShard
@@ -149,7 +158,7 @@ func (h *remoteKey) refuse(now int64, cause wire.Cause) Verdict {
 	return v
 }
 
-// spend pays a request from tokens, if there are enough.
+// spend pays for a request from the node's tokens, and reports whether there were enough.
 func (p *balance) spend(cost int64) bool {
 	if p.tokens < max(cost, 1) {
 		return false
@@ -158,19 +167,22 @@ func (p *balance) spend(cost int64) bool {
 	return true
 }
 
-// refuses reports whether the home has said that a request cannot pass yet.
+// refuses reports whether the owner's last response shows that a request of this cost must still be
+// refused.
 func (h *remoteKey) refuses(now, cost int64) bool {
 	return h.final && now < h.retryAt && max(cost, 1) > h.tokens+h.remaining
 }
 
-// floods reports whether a sum is above its limit, and its requests overlap. They then wait for no
-// answer, and are reported once a tick. Requests that come one at a time still ask, so they see
-// what another node has taken off the sum.
+// floods reports whether a sum is above its limit and has concurrent requests. These then do not
+// wait for the owner, and their costs are reported once per tick. Sequential requests still go to
+// the owner, so that they see subtractions by other nodes.
 func (h *remoteKey) floods(now int64) bool {
 	return h.rule.Sum && h.busy() && now < h.resetAt && h.rule.Headroom(h.remaining-h.optimistic) < 0
 }
 
-// spendOptimistically spends without tokens, up to a part of what the key had left, and at least one request.
+// spendOptimistically pays for a request without tokens, and records a debt. Between two responses
+// of the owner, it spends at most 1/parts of the key's remaining units, but always allows one
+// request that fits.
 func (h *remoteKey) spendOptimistically(cost int64, parts int) bool {
 	//mutant:advance-part set false at 2
 	if max(cost, 1) > h.remaining-h.optimistic || h.optimistic > 0 && h.optimistic+cost > h.remaining/int64(parts) {

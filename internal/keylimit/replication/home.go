@@ -7,10 +7,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// markerSlots is how many slots one tick clears of a minority's markers.
+// markerSlots is the number of slots from which one tick deletes minority markers.
 const markerSlots = 128
 
-// owner counts keys, and answers asks.
+// owner is this node's role for the keys of its slots: it counts them, and responds to token
+// requests.
 type owner struct {
 	*cluster
 	counts     *count.Counts
@@ -21,11 +22,11 @@ type owner struct {
 	leaseQueue ring[*lease]
 	recalling  []*lease
 
-	relays   [2]map[uint64]relayed // by the number of the forwarded ask: the newer, the older
+	relays   [2]map[uint64]relayed // forwarded requests by their new number, in two generations (newer first)
 	relaysAt int64
 }
 
-// pendingRequest is an ask that has no answer yet.
+// pendingRequest is a token request that has not been responded to yet.
 type pendingRequest struct {
 	from    *peer
 	session uint64
@@ -53,7 +54,8 @@ func (h *owner) charge(k *count.Key, n int64, substitute bool, validFor time.Dur
 	return got
 }
 
-// take decides a request at the key's home, unless tokens have to be recalled for it.
+// take decides a local request for a key that this node owns. It leaves the request undecided if
+// leased tokens must be recalled first.
 func (h *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 	var k count.Key
 	h.open(&k, r.ID, &r.Rule)
@@ -79,7 +81,8 @@ func (h *owner) correct(r *Request, tag uint32, substitute bool) {
 	}
 }
 
-// handleRequest answers an ask, now or later.
+// handleRequest handles a token request. It responds immediately, or after a recall, a voting round
+// or forwarding.
 func (h *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 	if to, _ := h.route(a.ID); to != nil && to != h.self && !a.Forwarded {
 		h.forward(from, to, a)
@@ -95,7 +98,7 @@ func (h *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 	}
 	l := h.leases[a.ID]
 	if l != nil {
-		h.release(l, from) // a node that asks has no tokens
+		h.release(l, from) // a node requests tokens only after it has spent or returned its lease
 	}
 	var k count.Key
 	if h.open(&k, a.ID, &a.Rule); a.Debt > 0 {
@@ -108,7 +111,8 @@ func (h *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 	h.grant(&k, &request)
 }
 
-// grant takes the tokens before it answers, so a lost answer loses tokens and never makes any.
+// grant responds to a token request. It counts the tokens first, so a lost response can waste
+// tokens, but never creates any.
 func (h *owner) grant(k *count.Key, a *pendingRequest) {
 	var n, spare int64
 	if k.Remaining >= max(a.Minimum, 1) {
@@ -121,7 +125,7 @@ func (h *owner) grant(k *count.Key, a *pendingRequest) {
 	}
 	if spare > 0 {
 		h.recordLease(a, spare, got.Tag)
-		h.replicator.copyNow(a.ID) // or the next home could get back what it never counted
+		h.replicator.copyNow(a.ID) // otherwise, after a crash, the next owner could refund tokens that it never counted
 	}
 	response := responseFor(a, k, n+spare, got)
 	response.Leased = h.leasedOut(a.ID, &a.Rule, a.from)
@@ -137,7 +141,7 @@ func responseFor(a *pendingRequest, k *count.Key, tokens int64, got count.Taken)
 }
 
 func (c *cluster) respond(to *pendingRequest, a *wire.TokenResponse) {
-	if to.from.session == to.session { // a later life would take the number for one of its own
+	if to.from.session == to.session { // a restarted peer would mistake the response for one to its own request
 		a.Number, a.ID = to.Number, to.ID
 		a.Code(c.begin(wire.KindTokenResponse))
 		c.enqueue(to.from)
@@ -155,8 +159,8 @@ func (h *owner) handleReturn(from *peer, b *wire.TokenReturn) {
 		h.proposer.refund(b.ID, &b.Rule, b.Tag, b.Tokens)
 	default:
 		h.correct(&Request{b.ID, b.Rule, -b.Tokens}, b.Tag, false)
-		// The copy and the acknowledgement leave together. After a crash, the next home then has these
-		// tokens either from the copy or from the sender.
+		// Send the replicated refund and the acknowledgement together. If this node crashes, the
+		// next owner then gets the refund either from the copy or from the sender's retry.
 		//mutant:return-again/copy drop
 		h.replicator.copyNow(b.ID)
 		from.helloDue = 0
@@ -167,19 +171,21 @@ func (h *owner) handleReturn(from *peer, b *wire.TokenReturn) {
 	}
 }
 
-// forward passes an ask on for a node that has not heard of a new home, or cannot reach it.
+// forward passes a token request on to the owner, for a requester that has an outdated view or
+// cannot reach the owner.
 func (h *owner) forward(from, to *peer, a *wire.TokenRequest) {
 	if h.relays[0] == nil {
 		h.relays[0] = map[uint64]relayed{}
 	}
 	number := h.number()
 	h.relays[0][number] = relayed{from, from.session, a.Number}
-	a.Number, a.Forwarded, a.Spare = number, true, 0 // a recall would not find spare tokens
+	a.Number, a.Forwarded, a.Spare = number, true, 0 // no lease, since a recall would not reach the original requester
 	a.Code(h.begin(wire.KindTokenRequest))
 	h.enqueue(to)
 }
 
-// relay passes an answer back, and reports whether it was for a forwarded ask.
+// relay passes the response to a forwarded request back to the requester. It reports false if the
+// request was this node's own.
 func (h *owner) relay(a *wire.TokenResponse) bool {
 	for _, relays := range h.relays {
 		if r, ok := relays[a.Number]; ok {
@@ -191,13 +197,14 @@ func (h *owner) relay(a *wire.TokenResponse) bool {
 	return false
 }
 
-// relaying reports whether a forwarded ask lacks its answer. If that were lost, the asker would ask
-// again, and the key would pay twice.
+// relaying reports whether a forwarded request still awaits its response. If this node stopped now,
+// the requester would retry, and the key would be charged twice.
 func (h *owner) relaying() bool { return len(h.relays[0])+len(h.relays[1]) > 0 }
 
 func (h *owner) tick() {
 	h.checkLeases()
-	// Once the sides have exchanged their counts, a later minority begins with what is left then.
+	// Delete the minority markers once the healed partitions have exchanged their counts, so that a
+	// later minority starts from the units that remain then.
 	//mutant:minority-part/ends set false at 1
 	if !h.minority() && !h.viewChangedRecently() && h.replicator.done() {
 		h.counts.DeleteMarkers(markerSlots)

@@ -8,69 +8,74 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// This part carries items to one peer over datagrams that may be lost, repeated or reordered.
+// This file implements reliable delivery of items to one peer, over datagrams that may be lost,
+// duplicated or reordered.
 //
-// Items are packed into numbered packets, which are sent until the peer acknowledges them. The
-// peer takes each packet at most once, in any order. So an ask is never counted twice, and its
-// answer is repeated unchanged.
+// Items are batched into numbered packets, which are retransmitted until the peer acknowledges
+// them. The peer processes each packet at most once, in any order. So a retransmitted token request
+// is never counted twice, and its response is retransmitted unchanged.
 //
-// Every packet echoes the peer's newest time stamp. That measures the round trip, and shows that
-// packets pass in both directions. A *life* is one run of a process. A link believes in a new life
-// of its peer only on a fresh echo, so a late packet of an earlier one changes nothing.
+// Every packet echoes the peer's latest timestamp. That measures the round trip, and proves that
+// packets pass in both directions. A link accepts a new incarnation (process run) of its peer only
+// with a recent echo, so a delayed packet from an earlier incarnation has no effect.
 //
-// A Link is told the time, in ns, and is not safe for concurrent use.
+// Callers pass in the time, in nanoseconds. A Link is not safe for concurrent use.
 
 const (
-	// MaxLinkBody is the most bytes of items in a packet. With the header it fits an MTU of 1280.
+	// MaxLinkBody is the maximum size of the items in one packet. With the header, a packet fits an
+	// MTU of 1280.
 	MaxLinkBody = 1000
-	// window is the most packets between the oldest that is unacknowledged and the newest.
+	// window is the maximum distance between the oldest unacknowledged packet and the newest
+	// packet.
 	window = 64
-	// bulkWindow is the part of it that copies of whole slots may fill.
+	// bulkWindow is the part of the window that transfers of entire slots may fill.
 	bulkWindow = 24
-	// ackDelay is how long an acknowledgement waits for a packet to ride on, and ackEvery for how
-	// many packets.
+	// An acknowledgement is delayed by up to ackDelay or ackEvery packets, so that it can be
+	// piggybacked on an outgoing packet.
 	ackDelay = int64(10 * time.Millisecond)
 	ackEvery = 8
-	// resendAfter is added to twice the round trip.
+	// resendAfter is added to twice the round trip to get the retransmission timeout.
 	resendAfter = 3 * ackDelay
-	// maxEchoAge is the age up to which an echo proves a life.
+	// maxEchoAge is the maximum age of an echoed timestamp that verifies a new incarnation of the
+	// peer.
 	maxEchoAge = int64(3 * time.Second)
-	// The shortest round trip is remembered for one or two of these spans.
+	// The minimum round trip is tracked over a window of one to two times rttSpan.
 	rttSpan = int64(10 * time.Second)
-	// A link is measured for this long before its peer can be far. A node that starts is busy, and
-	// its first round trips are slow.
+	// farAfter is how long a link must have been measured before its peer can count as far. A
+	// starting node is busy, so its first round trips are misleadingly slow.
 	farAfter = int64(3 * time.Second)
 )
 
-// Link is the exchange with one peer.
+// Link is the reliable channel to one peer.
 type Link struct {
-	self, peerIncarnation uint64 // life is the peer's, 0 until it is known
+	self, peerIncarnation uint64 // the incarnations of this node and of the peer (0 until known)
 
-	queue   [][]byte // bodies that have not been sent; the last may grow
-	flight  []packet // by rising number
+	queue   [][]byte // unsent packet bodies; items may be appended to the last one
+	flight  []packet // unacknowledged packets, by sequence number
 	free    [][]byte
 	nextSeq uint64
 
 	ack, ackSet uint64
-	unacked     int   // packets that arrived since the last one left
-	ackDue      int64 // valid if there are any
+	unacked     int   // packets received since the last packet was sent
+	ackDue      int64 // valid if unacked > 0
 
-	stamp, stampAt     int64 // the peer's newest stamp, and when it came
-	receivedAt, echoed int64 // when a packet came last; the newest own stamp that came back
+	stamp, stampAt     int64 // the peer's latest timestamp, and when it arrived
+	receivedAt, echoed int64 // when a packet last arrived; the latest local timestamp that the peer has echoed
 	rtt                int64 // smoothed
 	minRTT             [2]int64
 	minRTTSince        int64
-	measured           bool // for farAfter
+	measured           bool // the link has been measured for farAfter
 }
 
 type packet struct {
 	seq             uint64
 	body            []byte
-	first, resendAt int64 // when it was sent first; when it is due again
+	first, resendAt int64 // the first transmission, and the next retransmission
 }
 
-// NewLink returns the link of the life self to a peer that it has not heard yet. Numbers begin at the
-// clock, so that they go on rising for a peer that remembers an earlier link.
+// NewLink returns a link from the incarnation self to a peer whose incarnation is not known yet.
+// Sequence numbers start from the clock, so that they keep rising for a peer that still has the
+// state of an earlier link.
 func NewLink(self uint64, now int64) *Link { return &Link{self: self, nextSeq: 1 + uint64(now)>>12} }
 
 // Add queues an item of at most MaxLinkBody bytes.
@@ -87,7 +92,8 @@ func (l *Link) Add(item []byte) {
 	l.queue[last] = append(l.queue[last], item...)
 }
 
-// Pop removes the oldest queued body, for a node that is its own peer. It returns nil at the end.
+// Pop removes and returns the oldest queued packet body, or nil if there is none. A node uses it to
+// deliver the items that it sent to itself.
 func (l *Link) Pop() []byte {
 	if len(l.queue) == 0 {
 		return nil
@@ -97,13 +103,13 @@ func (l *Link) Pop() []byte {
 	return body
 }
 
-// Abandon gives up all items that have not been acknowledged.
+// Abandon drops all unacknowledged items.
 func (l *Link) Abandon() { l.queue, l.flight = nil, nil }
 
 // Backlog returns the number of packets that have not been acknowledged.
 func (l *Link) Backlog() int { return len(l.queue) + len(l.flight) }
 
-// HasBulkCapacity reports whether bulk may be added without delaying other items.
+// HasBulkCapacity reports whether bulk data can be added without delaying other items.
 func (l *Link) HasBulkCapacity() bool { return l.nextSeq-l.floor()+uint64(len(l.queue)) < bulkWindow }
 
 // Mark returns a value for Delivered that stands for all items added so far.
@@ -119,12 +125,12 @@ func (l *Link) floor() uint64 {
 	return l.nextSeq
 }
 
-// Send emits the packets that are due: new ones, lost ones, an acknowledgement.
+// Send emits the packets that are due: retransmissions, new packets, and an acknowledgement.
 func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 	timeout := 2*l.rtt + resendAfter
 	for i := range l.flight {
 		if p := &l.flight[i]; now >= p.resendAt {
-			p.resendAt = now + max(timeout, (now-p.first)/4) // a stalled peer must not wake up to a flood
+			p.resendAt = now + max(timeout, (now-p.first)/4) // back off, so that a stalled peer does not resume to a flood
 			emit(l.Header(now, p.seq), p.body)
 		}
 	}
@@ -142,7 +148,8 @@ func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 // Busy reports whether Send has something to do, now or later.
 func (l *Link) Busy() bool { return l.unacked > 0 || l.Backlog() > 0 }
 
-// Header returns the header of a packet that leaves now. seq is 0 for one that may be lost.
+// Header returns the header for a packet that is sent now. seq is 0 for a packet that is not
+// retransmitted.
 func (l *Link) Header(now int64, seq uint64) wire.Header {
 	l.unacked = 0
 	return wire.Header{
@@ -151,20 +158,21 @@ func (l *Link) Header(now int64, seq uint64) wire.Header {
 	}
 }
 
-// LinkArrival is what a packet's header means.
+// LinkArrival classifies a received packet.
 type LinkArrival struct {
-	Unverified bool // its life is unproven: send it Reply, and ignore the items
-	Restarted  bool // it is the first of a new life; what was queued for the old one is gone
-	New        bool // its items have not been seen before
+	Unverified bool // the sender's incarnation is not verified: send it Reply, and ignore the items
+	Restarted  bool // the first packet of a new incarnation; items queued for the old one were dropped
+	New        bool // the packet is not a duplicate
 	Newest     bool // no later packet has been seen
 }
 
-// Reply returns the header that lets a stranger believe in this node.
+// Reply returns the handshake response to an unverified packet. Its echo lets the sender verify
+// this node's incarnation.
 func (l *Link) Reply(now int64, to *wire.Header) wire.Header {
 	return wire.Header{From: l.self, To: to.From, Stamp: now, Echo: to.Stamp}
 }
 
-// Receive takes in a header.
+// Receive processes the header of a received packet.
 func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
 	if h.To != l.self || h.Echo > now || h.From != l.peerIncarnation && (h.Echo <= l.echoed || now-h.Echo > maxEchoAge) {
 		return LinkArrival{Unverified: true}
@@ -227,10 +235,11 @@ func (l *Link) measure(now, rtt int64) {
 // PeerIncarnation returns the peer's incarnation, or 0 while it is not known.
 func (l *Link) PeerIncarnation() uint64 { return l.peerIncarnation }
 
-// RTT returns the usual round trip.
+// RTT returns the smoothed round-trip time.
 func (l *Link) RTT() int64 { return l.rtt }
 
-// Distance returns the shortest round trip lately. A busy machine does not change it.
+// Distance returns the minimum recent round-trip time. Unlike RTT, it does not rise when a machine
+// is busy.
 func (l *Link) Distance() int64 { return min(l.minRTT[0], l.minRTT[1]) }
 
 // Farther reports whether the distance is known to be above a bound.
@@ -239,23 +248,24 @@ func (l *Link) Farther(than int64) bool {
 	return l.measured && l.Distance() > than
 }
 
-// Live reports whether packets have passed in both directions, if they are sent well within every
-// span of silence.
+// Live reports whether packets have recently passed in both directions. silence is the timeout, and
+// must be much longer than the interval between packets.
 func (l *Link) Live(now, silence int64) bool {
 	silence += 2 * l.Distance()
 	return l.peerIncarnation != 0 && now-l.receivedAt < silence && now-l.echoed < 2*silence
 }
 
-// ReceivedSince reports whether a packet of the peer has arrived after an instant.
+// ReceivedSince reports whether a packet from the peer has arrived after the time t.
 func (l *Link) ReceivedSince(t int64) bool { return l.receivedAt > t }
 
-// Overdue reports whether the peer has left a packet unanswered, and said nothing else, for longer
-// than two round trips and some patience.
+// Overdue reports whether a packet has been unacknowledged, with nothing else received from the
+// peer, for longer than two round trips plus grace.
 func (l *Link) Overdue(now, grace int64) bool {
 	return len(l.flight) > 0 && now-max(l.receivedAt, l.flight[0].first) > 2*l.rtt+grace
 }
 
-// DiscountStall tells the link that this node did not run for a while, so that it does not blame the peer.
+// DiscountStall extends the link's timeouts by a period in which this process did not run, so that
+// the peer is not wrongly declared dead.
 func (l *Link) DiscountStall(stall int64) {
 	if l.peerIncarnation != 0 {
 		l.receivedAt += stall

@@ -7,28 +7,29 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// maxLeases bounds the keys of which other nodes hold spare tokens. Further keys get what waits.
+// maxLeases bounds the number of keys with leased tokens. For further keys, a requester gets only
+// the tokens that its waiting requests need.
 const maxLeases = 1 << 17
 
-// lease says which nodes may hold unused tokens of a key.
+// lease is the owner's record of the nodes that may hold unspent tokens of one key.
 type lease struct {
 	id             uint64
 	rule           count.Rule
 	lessees        []lessee
-	absent         []lessee // written off, but they may only have been paused
+	absent         []lessee // lessees whose tokens were written off, but that may only have been paused
 	until          int64
-	inherited      bool             // all nodes were asked for the tokens of a former home
-	waiting        []pendingRequest // asks that wait for a recall
-	recallDeadline int64            // when they stop waiting
+	inherited      bool             // all nodes have been sent a recall for tokens that a previous owner leased
+	waiting        []pendingRequest // token requests that are waiting for a recall to complete
+	recallDeadline int64            // when those requests stop waiting
 }
 
-// lessee is a node with spare tokens.
+// lessee is a node that holds leased tokens.
 type lessee struct {
 	*peer
 	restartsAtGrant int
-	number          uint64 // of its ask
+	number          uint64 // the number of the request that obtained the tokens
 	tag             uint32
-	tokens          int64 // unspent, by its last report
+	tokens          int64 // unspent, as of the node's last report
 }
 
 func (d *lessee) restarted() bool { return d.restartsAtGrant != d.restarts }
@@ -39,7 +40,7 @@ func indexOf(lessees []lessee, p *peer) int {
 	return slices.IndexFunc(lessees, func(d lessee) bool { return d.peer == p })
 }
 
-// leasedOut reports whether a node other than but may hold tokens of a key.
+// leasedOut reports whether any node may hold leased tokens of a key, ignoring the peer but.
 func (h *owner) leasedOut(id uint64, r *count.Rule, but *peer) bool {
 	l := h.leases[id]
 	lent := l != nil && slices.ContainsFunc(l.lessees, func(d lessee) bool { return d.peer != but }) ||
@@ -48,19 +49,22 @@ func (h *owner) leasedOut(id uint64, r *count.Rule, but *peer) bool {
 	return lent
 }
 
-// mayHaveInheritedLeases reports whether a former home may have lent tokens that this one has not recalled.
+// mayHaveInheritedLeases reports whether a previous owner of the key may have leased tokens that
+// this node has not recalled yet.
 func (h *owner) mayHaveInheritedLeases(l *lease, id uint64) bool {
 	//mutant:recall-first/inherited set false
 	return h.inherits(id) && (l != nil && !l.inherited || l == nil && len(h.leases) < maxLeases)
 }
 
-// mayHold reports whether a node could have tokens of a former home, and would answer a recall.
+// mayHold reports whether a node could hold tokens from a previous owner, and would respond to a
+// recall.
 func (h *owner) mayHold(p *peer, id uint64, r *count.Rule) bool {
 	return p.live && !p.silent && (p == h.self || p != h.placementOf(id)[0]) && leasable(r, h.far(p))
 }
 
-// spare returns how many tokens an asker gets beyond its need. They shrink to none as the key nears
-// its limit. A node that alone borrows a key can have more of it.
+// spare returns the number of tokens to lease to a requester on top of its need. The lease shrinks
+// to zero as the key approaches its limit. A far node that is the key's only lessee may get a
+// larger share.
 func (h *owner) spare(a *pendingRequest, rest int64) int64 {
 	l, parts := h.leases[a.ID], int64(2)
 	if l != nil && len(l.lessees) > 0 || !h.far(a.from) {
@@ -72,7 +76,8 @@ func (h *owner) spare(a *pendingRequest, rest int64) int64 {
 	return min(a.Spare, rest/parts)
 }
 
-// leaseFor returns the loan of an ask's key, which then lasts for as long as tokens may be kept.
+// leaseFor returns the lease record for a request's key, creating it if necessary. It extends the
+// record for as long as the requester may keep tokens.
 func (h *owner) leaseFor(a *pendingRequest) *lease {
 	l := h.leases[a.ID]
 	if l == nil {
@@ -105,8 +110,8 @@ func (h *owner) handleLeaseReport(from *peer, in *wire.LeaseReport) {
 	}
 }
 
-// release notes that a node has spent its tokens or given them back. Those that were written off
-// meanwhile count again.
+// release records that a node has spent or returned its leased tokens. If those tokens were written
+// off in the meantime, the key is charged for them again.
 func (h *owner) release(l *lease, p *peer) {
 	if i := indexOf(l.lessees, p); i >= 0 {
 		if l.lessees[i].restarted() {
@@ -126,7 +131,7 @@ func (h *owner) release(l *lease, p *peer) {
 	}
 }
 
-// writeOff gives a key the tokens that a node last reported as unspent.
+// writeOff refunds to the key the tokens that an unreachable lessee last reported as unspent.
 func (h *owner) writeOff(l *lease, d lessee) {
 	//mutant:write-off set true
 	if d.tokens == 0 {
@@ -138,7 +143,8 @@ func (h *owner) writeOff(l *lease, d lessee) {
 	}
 }
 
-// writeOffLessees writes off the holders that are gone, or all of them.
+// writeOffLessees writes off the lessees that are dead, silent or restarted, or every lessee if all
+// is set.
 func (h *owner) writeOffLessees(l *lease, all bool) {
 	l.lessees = slices.DeleteFunc(l.lessees, func(d lessee) bool {
 		if !all && !d.gone() {
@@ -149,8 +155,8 @@ func (h *owner) writeOffLessees(l *lease, all bool) {
 	})
 }
 
-// recall parks an ask until the holders have given back what they have not used. Otherwise a key
-// below its limit could be refused.
+// recall holds a token request until the lessees have returned their unspent tokens. Without a
+// recall, a key below its limit could be refused.
 func (h *owner) recall(request pendingRequest) {
 	l := h.leaseFor(&request)
 	if l.waiting = append(l.waiting, request); len(l.waiting) == 1 {
@@ -170,7 +176,8 @@ func (h *owner) recall(request pendingRequest) {
 	h.resume(l)
 }
 
-// assumeAllAreLessees takes every node for a holder, since the former home's list is not known here.
+// assumeAllAreLessees treats every eligible node as a lessee, since the previous owner's lease
+// records are not replicated.
 func (h *owner) assumeAllAreLessees(l *lease) {
 	l.inherited = true
 	for _, p := range h.peers {
@@ -180,7 +187,7 @@ func (h *owner) assumeAllAreLessees(l *lease) {
 	}
 }
 
-// resume answers the parked asks once no holder is left.
+// resume responds to the waiting token requests once no lessee is left.
 func (h *owner) resume(l *lease) {
 	if len(l.lessees) > 0 {
 		return
@@ -207,7 +214,8 @@ func (h *owner) checkLeases() {
 		l := h.leaseQueue.pop()
 		over := h.now >= l.until && len(l.waiting) == 0
 		if over {
-			// A node that still runs may take this one for far, and keep tokens longer. Or its reports were lost.
+			// Write off only unreachable lessees. A live one may consider this owner far and keep
+			// its tokens longer, or its reports may have been lost.
 			h.writeOffLessees(l, false)
 		}
 		if !over || len(l.lessees)+len(l.absent) > 0 && h.now-l.until < min(int64(l.rule.Period), evictPeerAfter) {

@@ -9,32 +9,36 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// maxMarkerIncarnations bounds how many incarnations a marker lists.
+// maxMarkerIncarnations bounds the number of incarnations that a clean-stop marker lists.
 const maxMarkerIncarnations = 8
 
-// Marker says that a voter stopped cleanly while it was caught up. Together with all its strict
-// counts, it lets the next process vote as if the first had only been paused.
+// Marker certifies that a voter stopped cleanly while it was caught up. Together with all its
+// strict counts, it lets the next process vote as if the previous one had only been paused.
 //
-// A marker is a right, not a fact. It is true only until the next process votes, so the caller must
-// destroy it before that. A backup can still bring it back, so the peers are asked too: the header of
-// each packet names the receiver's last incarnation that the sender knows. One that the marker does
-// not list has run since, and may have voted. This needs no new message, so it works with any release.
+// A marker is valid for one use: it becomes false once the next process votes, so the caller must
+// delete it before that. Restoring a backup can still bring it back, so it is also checked against
+// the peers. Every packet header names the last incarnation of the receiver that the sender knows.
+// If the marker does not list that incarnation, another process has run since, and may have voted.
+// This check needs no additional message, so it works with peers of any release.
 type Marker struct {
 	Roster uint64 `json:"roster"`
-	// Incarnations are the incarnations whose votes are all in the saved counts, oldest first.
+	// Incarnations lists the incarnations whose votes are all included in the saved counts, oldest
+	// first.
 	Incarnations []uint64 `json:"incarnations"`
-	// Peers has the last known incarnation of each other voter, for the check of its marker.
+	// Peers has the last known incarnation of each other voter, so that those voters can check
+	// their own markers against this node.
 	Peers map[string]uint64 `json:"peers"`
 }
 
-// markerCheck is what this process has made of its predecessor's marker.
+// markerCheck is the state of verifying the previous process's clean-stop marker.
 type markerCheck struct {
-	pending      bool // it is neither refuted nor used yet
+	pending      bool // the marker has been neither refuted nor used
 	incarnations []uint64
 }
 
-// Marker returns the marker for a clean stop, or false if this node has no vote to pass on. The
-// Core must never send again, and the caller must save all of ExportStrict with the marker.
+// Marker returns the marker to save at a clean stop, or false if this node is not caught up. The
+// Core must never send another packet, and the caller must save all of ExportStrict with the
+// marker.
 func (c *Core) Marker(now int64) (Marker, bool) {
 	v := c.voter
 	v.now = now
@@ -65,8 +69,8 @@ func (c *Core) ExportStrict(now int64, slot int, to []Saved) []Saved {
 	return to
 }
 
-// UseMarker offers the marker of the previous process, once all counts that were saved with it have
-// been imported. Call it before the first Turn or Receive.
+// UseMarker passes in the previous process's marker for verification. Call it after importing all
+// counts that were saved with the marker, and before the first Turn or Receive.
 func (c *Core) UseMarker(m Marker) {
 	v := c.voter
 	for _, p := range v.peers {
@@ -79,9 +83,10 @@ func (c *Core) UseMarker(m Marker) {
 	}
 }
 
-// checkMarker checks a pending marker against the header of a voter's packet, and reports whether to
-// go on with the packet. A reply to this process's own hello is dropped until the voter's regular
-// hello has come: it would complete the handshake, after which the voter knows only this incarnation.
+// checkMarker verifies a pending marker against the header of a voter's packet, and reports whether
+// to process the packet. A reply to this process's own hello is dropped until the voter's regular
+// hello has arrived. Processing the reply would complete the handshake, after which the voter would
+// report only the current incarnation.
 func (c *voter) checkMarker(p *peer, h *wire.Header) bool {
 	switch {
 	case !c.marker.pending || !p.member || p.markerChecked:
@@ -96,8 +101,9 @@ func (c *voter) checkMarker(p *peer, h *wire.Header) bool {
 	return true
 }
 
-// markerConfirmed reports whether a majority has had nothing against the marker, and the other voters
-// have had the time to speak. A vote is of no use without a majority, so that delays nothing.
+// markerConfirmed reports whether a majority has not refuted the pending marker, and the other
+// voters have had time to respond. Waiting for a majority delays nothing, since a vote is useless
+// without one.
 func (c *voter) markerConfirmed() bool {
 	if !c.marker.pending {
 		return false

@@ -7,21 +7,23 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// A probe finds out whether a request would pass, and takes nothing. It is made for a request that
-// another limit has refused, so that the client is told the longest wait.
+// A probe checks whether a request would be admitted, without taking tokens. When one limit refuses
+// a request, its other limits are probed, so that the client gets the longest Retry-After.
 const (
-	// Up to maxProbesPerSecond probes of a key in a second wait for a near owner. Further ones use its last
-	// answer, so that a flood of refused requests causes few messages.
+	// maxProbesPerSecond is the number of probes of a key per second that wait for a near owner.
+	// Further probes use the owner's last response, so that a flood of refused requests causes few
+	// messages.
 	maxProbesPerSecond = 16
-	// probeRefresh is the age at which that answer is fetched again, without waiting for it.
+	// probeRefresh is the age at which a probe refreshes the cached response in the background.
 	probeRefresh = int64(100 * time.Millisecond)
 )
 
-// Unknown is the verdict for a limit that is not known to refuse, and whose remainder is not known.
+// Unknown returns the verdict for a limit whose state is unknown: it does not refuse, and Remaining
+// is -1.
 func Unknown() Verdict { return Verdict{OK: true, Remaining: -1} }
 
-// Probe is Take without taking anything. If it does not decide, the caller goes on with WaitProbe.
-// It never recalls tokens, so the verdict is Unknown while other nodes may hold some.
+// Probe is like Take, but takes no tokens. If it does not decide, the caller must call WaitProbe.
+// It never recalls leases, so the verdict is Unknown while other nodes may hold tokens.
 func (c *Core) Probe(now int64, r *Request) (v Verdict, decided bool) {
 	c.cluster.now = now
 	if r.Cost > r.Rule.Capacity() {
@@ -64,7 +66,7 @@ func (a *requester) probe(r *Request, owner *peer) (v Verdict, decided bool) {
 	now, far := a.now, a.far(owner) && !r.Rule.Strict
 	h := a.remoteKeyFor(a.keys[r.ID], r)
 	h.decayTime = leaseDuration(&r.Rule, far)
-	h.recordDemand(now, 0) // so that the holder is kept while probes come
+	h.recordDemand(now, 0) // keeps the key cached while it is being probed
 	switch age := now - h.respondedAt; {
 	case now < h.until && h.tokens >= max(r.Cost, 1), h.refuses(now, r.Cost) && age <= recheckAfter:
 	case !far && h.countProbe(now):
@@ -75,7 +77,8 @@ func (a *requester) probe(r *Request, owner *peer) (v Verdict, decided bool) {
 	return h.probeVerdict(now, r.Cost), true
 }
 
-// countProbe notes a probe, and reports whether it is among the first maxProbesPerSecond of the present second.
+// countProbe counts a probe, and reports whether it is among the first maxProbesPerSecond of the
+// current second.
 func (h *remoteKey) countProbe(now int64) (early bool) {
 	if second := uint16(now / int64(time.Second)); second != h.probeSecond {
 		h.probes, h.probeSecond = 0, second
@@ -84,7 +87,7 @@ func (h *remoteKey) countProbe(now int64) (early bool) {
 	return h.probes <= maxProbesPerSecond
 }
 
-// probeVerdict returns the verdict of a probe by the owner's last answer.
+// probeVerdict returns the verdict for a probe, based on the owner's last response.
 func (h *remoteKey) probeVerdict(now, cost int64) Verdict {
 	switch {
 	case h.refunded:

@@ -6,7 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-// Recorded returns what a strict key has left by this node's own copy, and when it renews.
+// Recorded returns a strict key's remaining units and the time until it renews, according to this
+// node's own copy.
 func (c *Core) Recorded(now int64, r *Request) (rest int64, reset time.Duration) {
 	var k count.Key
 	k.Open(c.proposer.counts, now, r.ID, &r.Rule)

@@ -6,21 +6,22 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// pendingReturn is tokens on their way back, until the receiver has acknowledged them.
+// pendingReturn is a return of tokens that the receiver has not acknowledged yet.
 type pendingReturn struct {
 	to            *peer
 	session, mark uint64
 	wire.TokenReturn
 }
 
-// recordLease notes the spare tokens of an answer.
+// recordLease records the leased tokens in a response, and schedules reports on them.
 func (a *requester) recordLease(h *remoteKey, number uint64, spare int64) {
 	if h.leaseNumber, h.reported = number, max(0, spare); spare > 0 && !h.reporting {
 		h.reporting, a.leasing = true, append(a.leasing, h)
 	}
 }
 
-// reportLeases tells the homes what is left of their tokens, so that this node's crash takes none along.
+// reportLeases periodically reports the unspent leased tokens to their owners, so that the owners
+// can refund them if this node crashes.
 func (a *requester) reportLeases() {
 	if a.now < a.reportDue {
 		return
@@ -41,11 +42,12 @@ func (a *requester) sendLeaseReport(to *peer, held *wire.LeaseReport) {
 	a.enqueue(to)
 }
 
-// returnTokens returns a holder's tokens to the node that they came from.
+// returnTokens returns a key's unspent tokens to the node that granted them.
 func (a *requester) returnTokens(h *remoteKey) { a.returnTokensTo(h, h.source, false) }
 
-// returnTokensTo returns them to a node, which may only stand in for the home. The lender must hear of that,
-// or it would write them off as well.
+// returnTokensTo returns a key's unspent tokens to a given node, which may be a substitute for the
+// owner. The granting node is then notified too, or it would refund the tokens a second time as a
+// write-off.
 func (a *requester) returnTokensTo(h *remoteKey, to *peer, substitute bool) {
 	if h.tokens > 0 {
 		h.remaining += h.tokens
@@ -57,8 +59,8 @@ func (a *requester) returnTokensTo(h *remoteKey, to *peer, substitute bool) {
 	h.tokens, h.until, h.reported = 0, 0, 0
 }
 
-// sendReturn is sendReturnOnce, but sends the tokens again if they are not acknowledged. Strict tokens are sent
-// once, since they must never be given back twice.
+// sendReturn is like sendReturnOnce, but resends the tokens if they are not acknowledged. Strict
+// tokens are sent only once, since they must never be refunded twice.
 func (a *requester) sendReturn(to *peer, b *wire.TokenReturn) *peer {
 	to = a.sendReturnOnce(to, b)
 	//mutant:return-again set false
@@ -68,10 +70,12 @@ func (a *requester) sendReturn(to *peer, b *wire.TokenReturn) *peer {
 	return to
 }
 
-// sendReturnOnce sends tokens to a node, or to the key's home if that node is gone, and returns which it was.
+// sendReturnOnce sends returned tokens to a node, or to the key's owner if that node is gone, and
+// returns the recipient.
 //
-// It undoes an ask that was counted twice. The answers of its receiver have just been lost or late, so
-// a missing acknowledgement says little, and a second refund would erase another request.
+// It is called directly to undo a request that was counted twice. The recipient's responses have
+// just been lost or delayed, so a missing acknowledgement proves little, and a second refund would
+// erase another request's charge.
 func (a *requester) sendReturnOnce(to *peer, b *wire.TokenReturn) *peer {
 	anyOwner := b.Tokens > 0 && !b.Rule.Strict
 	if to == nil || !to.live || to.silent && anyOwner {
@@ -84,7 +88,8 @@ func (a *requester) sendReturnOnce(to *peer, b *wire.TokenReturn) *peer {
 	return to
 }
 
-// watchReturns sends to the next home what a silent or dead one has not acknowledged.
+// watchReturns resends to the next owner the token returns that a silent or dead owner has not
+// acknowledged.
 func (a *requester) watchReturns() {
 	lost := a.takeReturns(func(r *pendingReturn) bool {
 		to, _ := a.route(r.ID)
@@ -95,14 +100,15 @@ func (a *requester) watchReturns() {
 	}
 }
 
-// takeReturns forgets the returns that have arrived. Of the others, it takes out those that are lost.
+// takeReturns deletes the acknowledged token returns. Of the others, it removes and returns those
+// that isLost selects.
 func (a *requester) takeReturns(isLost func(*pendingReturn) bool) (lost []wire.TokenReturn) {
 	open := a.returning[:0]
 	for i := range a.returning {
 		switch r := &a.returning[i]; {
 		case r.session == r.to.session && r.to.link.Delivered(r.mark):
 		case isLost(r):
-			r.All = false // this node may have borrowed anew
+			r.All = false // this node may have taken a new lease since
 			lost = append(lost, r.TokenReturn)
 		default:
 			open = append(open, *r)
@@ -112,8 +118,8 @@ func (a *requester) takeReturns(isLost func(*pendingReturn) bool) (lost []wire.T
 	return lost
 }
 
-// handleRecall gives a key's tokens back. The next in its order asks for them when it has found the
-// home silent, which this node may not have noticed yet.
+// handleRecall returns a key's leased tokens. The recall may come from the replica, if that has
+// found the owner silent before this node has.
 func (a *requester) handleRecall(from *peer, id uint64) {
 	nodes := a.placementOf(id)
 	if from != nodes[0] && nodes.has(from) {
@@ -130,7 +136,8 @@ func (a *requester) handleRecall(from *peer, id uint64) {
 	}
 }
 
-// newView gives back the tokens of former homes, since a new home would not know whom to recall.
+// newView returns the tokens that previous owners leased to this node, since a new owner has no
+// record of those leases.
 func (a *requester) newView() {
 	for _, h := range a.cached.items[a.cached.head:] {
 		if owner, _ := a.route(h.id); h.tokens > 0 && owner != nil && owner != h.source {

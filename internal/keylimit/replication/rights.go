@@ -9,27 +9,31 @@ import (
 )
 
 const (
-	// rightsKeys is how many keys one turn looks at, so that requests never wait long for the lock.
+	// rightsKeys is the number of keys scanned in one Turn, so that requests never wait long for
+	// the lock.
 	rightsKeys = 4096
-	// rightsAtExit is how long a node that has left goes on passing rights. A right that stays behind
-	// costs only memory, so it must not delay the stop of a node with a very large table.
+	// rightsAtExit is how long a node that has left continues to hand over write rights. A lost
+	// right only costs memory, so the handover must not delay the shutdown of a node with a very
+	// large table.
 	rightsAtExit = int64(2 * time.Second)
 )
 
-// rights passes the rights to increment counter shards to the next owner of their slot (rule
-// "pass-right"). Otherwise every new owner would add a shard, and a monthly key would grow with each deploy.
+// rights hands the write rights to counter shards over to the next owner of their slot (rule
+// "pass-right"). Otherwise every new owner would add a shard, and a key with a monthly limit would
+// grow with each deploy.
 //
-// A node gives up a right before it sends it, and the link delivers it at most once, to one incarnation.
-// So a right can be lost, but no two nodes have it.
+// A node releases a right before it sends it, and the link delivers it at most once, to one
+// incarnation. So a right can be lost, but two nodes never hold the same right.
 //
-// An owner needs a right until its last request, and its successor needs one from its first. A busy
-// key therefore gains a second shard at its first handover. From then on, the spare right goes ahead
-// while the owner still serves, and the other one follows. The key then gains a shard only if a request
-// reaches a node that has no right at that moment, such as a former owner.
+// An owner needs a right until its last request, and its successor needs one from its first
+// request. A busy key therefore gains a second shard at its first handover. In later handovers, the
+// spare right is sent while the owner still serves, and the other right follows afterwards. The key
+// then gains a shard only if a request reaches a node that has no right at that moment, such as a
+// previous owner.
 type rights struct {
 	*cluster
 	counts *count.Counts
-	held   [table.Slots / 64]uint64 // the slots in which this node may have rights to pass on
+	held   [table.Slots / 64]uint64 // bitmap of the slots in which this node may have rights to hand over
 	at     cursor
 }
 
@@ -40,7 +44,8 @@ func (r *rights) newView() {
 	r.at = cursor{}
 }
 
-// take takes in a right. If this node is not to own the slot after all, it passes the right on in the next view.
+// take accepts a write right from a peer. If this node does not become the slot's owner after all,
+// it passes the right on after the next view change.
 func (r *rights) take(shard count.Copy) {
 	slot := table.SlotOf(shard.ID)
 	r.held[slot/64] |= 1 << (slot % 64)
@@ -50,7 +55,8 @@ func (r *rights) take(shard count.Copy) {
 // done reports whether all rights that are due in this view have been queued.
 func (r *rights) done() bool { return r.at.slot == len(r.slots) }
 
-// send queues rights, and reports whether it could go on at once.
+// send queues write rights for their next owners, and reports whether it has more work that is
+// ready.
 func (r *rights) send() (more bool) {
 	if r.leaving && r.state() == wire.Guest && r.now-r.stateAt > rightsAtExit {
 		r.at.slot = len(r.slots)

@@ -1,6 +1,7 @@
 package replication
 
-// ring is a queue. Maps are swept through one, in an order that a replay repeats.
+// ring is a FIFO queue. It lets the entries of a map be swept in a deterministic order, so that
+// simulations are reproducible.
 type ring[T any] struct {
 	items []T
 	head  int

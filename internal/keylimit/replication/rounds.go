@@ -8,37 +8,40 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// roundTimeout is how long votes count for a round, and how long an ask waits for a round to be possible.
+// roundTimeout is how long a round waits for votes, and how long a token request waits for a quorum
+// to become available.
 const roundTimeout = int64(1500 * time.Millisecond)
 
-// outageAfter is how long rounds must have been impossible for asks to be refused without a wait.
-// A start or a change of the roster takes less.
+// outageAfter is how long a quorum must have been unavailable before token requests are refused
+// without waiting. A startup or a roster change takes less time.
 const outageAfter = int64(5 * time.Second)
 
-// proposer is the home of strict limits.
+// proposer is the owner's role for strict limits: it runs a voting round before it grants tokens.
 //
-// The units of a lot are numbered. A round claims the numbers from one amount to the next, and
-// succeeds when a majority has recorded that and had seen none of them before. So no number is
-// granted twice, whichever nodes believe that they are the home. The votes also bring the key's
-// other lots, so the sum is checked as well.
+// The units of a counter shard are numbered. A round claims the numbers between the shard's old and
+// new amounts. It succeeds when a quorum has recorded the new amount, and none of those voters had
+// recorded any of the numbers before. So no number is granted twice, even if several nodes act as
+// the owner. Votes also carry the key's other shards, so the proposer checks their sum against the
+// limit too.
 type proposer struct {
 	*cluster
 	voter  *voter
 	counts *count.Counts
 	keys   map[uint64]*strictKey
 	open   []*strictKey
-	// quorumAt is the last tick at which there was a quorum for limits of any period.
+	// quorumAt is the last tick at which a quorum was available for limits of any period.
 	quorumAt int64
 }
 
-// strictKey is a key with asks that wait. It has at most one round at a time.
+// strictKey is a strict key with pending token requests. It has at most one voting round at a time,
+// which batches the queued requests.
 type strictKey struct {
 	id     uint64
 	queue  []pendingRequest
-	number uint64 // of the round; 0 if there is none
+	number uint64 // the current round, or 0 if there is none
 	roster uint64
 	ends   int64
-	resume int64 // after a failed round, nothing is decided before this
+	resume int64 // the end of the backoff after a failed round
 	taken  count.Taken
 	grants []granted
 	tally  tally
@@ -49,7 +52,7 @@ type granted struct {
 	tokens int64
 }
 
-// tally counts the members' votes.
+// tally counts the votes of one round, by weight.
 type tally struct{ all, catchingUp, caughtUp int }
 
 func (t *tally) add(w wire.Weight) {
@@ -67,8 +70,9 @@ func (r *proposer) isQuorum(t tally) bool {
 	return t.caughtUp >= r.majority() || t.caughtUp+t.catchingUp == len(r.members) && len(r.members) > 0
 }
 
-// quorumAvailable reports whether a round under a rule would succeed, by the members' hellos. One that
-// fails uses up its numbers. A nil rule stands for any period.
+// quorumAvailable predicts from the members' hellos whether a round under the rule would reach a
+// quorum. Checking first matters because a failed round wastes the units that it claimed. A nil
+// rule stands for any period.
 func (r *proposer) quorumAvailable(rule *count.Rule) bool {
 	var t tally
 	for _, p := range r.peers {
@@ -79,7 +83,7 @@ func (r *proposer) quorumAvailable(rule *count.Rule) bool {
 	return r.isQuorum(t)
 }
 
-// voteOf returns what a member's vote is worth if the member records the proposal.
+// voteOf returns the weight that a member's vote has if the member records the proposal.
 func (r *proposer) voteOf(p *peer, rule *count.Rule) wire.Weight {
 	return r.voter.effectiveWeight(p, max(r.voter.announcedWeight(p), wire.CatchingUp), rule)
 }
@@ -100,7 +104,8 @@ func (r *proposer) handleRequest(a pendingRequest) {
 	r.process(d)
 }
 
-// process answers the asks that need no round, and starts one for the others.
+// process responds to the queued token requests that need no vote, and starts a round for the
+// others.
 func (r *proposer) process(d *strictKey) {
 	if d.number != 0 || len(d.queue) == 0 || r.now < d.resume {
 		return
@@ -114,7 +119,7 @@ func (r *proposer) process(d *strictKey) {
 	d.queue = slices.DeleteFunc(d.queue, func(a pendingRequest) bool {
 		switch {
 		case a.Rule.Limit != rule.Limit && r.now-a.arrived <= roundTimeout:
-			return false // in a round of its own
+			return false // a different limit needs its own round
 		case a.Need == 0 || k.Remaining < a.Minimum:
 			response := responseFor(&a, &k, 0, count.Taken{})
 			r.respond(&a, &response)
@@ -192,7 +197,7 @@ func (r *proposer) evaluate(d *strictKey) {
 		for i := range d.grants {
 			g := &d.grants[i]
 			response := responseFor(&g.pendingRequest, &k, g.tokens, d.taken)
-			response.Used = 0 // a strict home learns nothing from askers
+			response.Used = 0 // a requester must not pass a strict count on to the next owner
 			r.respond(&g.pendingRequest, &response)
 		}
 		d.number, d.grants = 0, nil
@@ -202,9 +207,10 @@ func (r *proposer) evaluate(d *strictKey) {
 	}
 }
 
-// fail ends a round, and queues its asks again. Its numbers stay used, since another home may have
-// granted them, unless the round opened the lot. So the next round waits for a tick, in which news of
-// the cause can arrive, such as another roster.
+// fail aborts a round, and queues its token requests again. The claimed units stay counted, since
+// another owner may have granted the same numbers, unless this round created the shard. Because
+// failures waste units, the next round waits for a tick, in which the update that caused the
+// failure, such as a new roster, can arrive.
 func (r *proposer) fail(d *strictKey) {
 	if d.taken.From == 0 {
 		rule := d.grants[0].Rule
@@ -223,7 +229,8 @@ func (r *proposer) refund(id uint64, rule *count.Rule, tag uint32, n int64) {
 	r.announce(id)
 }
 
-// announce sends a key's lots to all members after a change that needs no vote.
+// announce sends a key's shards to all members after a change that needs no vote, namely a debt or
+// a refund.
 func (r *proposer) announce(id uint64) {
 	others := slices.DeleteFunc(slices.Clone(r.peers), func(p *peer) bool { return !p.member || p == r.self })
 	shards := r.counts.Find(id)
@@ -236,9 +243,9 @@ func (r *proposer) announce(id uint64) {
 	}
 }
 
-// restore merges a count from a snapshot, and reports whether there was room. The snapshot is one more
-// witness of the key, so it ends a round whose numbers it has seen, as a vote would. Its other
-// shards need no care here, since judge adds them all up before it grants anything.
+// restore merges a strict count from a snapshot, and reports whether the table had space. Like a
+// vote, the snapshot fails a round whose numbers it already contains. Its other shards need no
+// check here, since evaluate sums all shards before it grants anything.
 func (r *proposer) restore(shard count.Copy) bool {
 	merged := r.counts.Merge(r.now, shard, false)
 	//mutant:number-once/restore set false
@@ -263,5 +270,6 @@ func (r *proposer) tick() {
 		}
 		return done
 	})
-	r.counts.Changes(r.now, r.counts.Len()+1, func(count.Copy) {}) // proposals have carried them
+	// Only clears the dirty flags: proposals have replicated the changes.
+	r.counts.Changes(r.now, r.counts.Len()+1, func(count.Copy) {})
 }

@@ -8,19 +8,19 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// Saved is a count on disk, or in a snapshot.
+// Saved is a counter shard as it is stored on disk or in a snapshot.
 type Saved struct {
 	count.Copy
 	Strict bool
 }
 
-// Export appends the counts of one slot that are worth saving.
+// Export appends the persistent counts of one slot.
 func (c *Core) Export(now int64, slot int, to []Saved) []Saved {
 	return appendSaved(appendSaved(to, now, slot, c.counts, false), now, slot, c.proposer.counts, true)
 }
 
-// ExportOwned is Export without the counts that this node holds for a live owner. Strict counts are
-// always included, because only a majority together is sure to have them.
+// ExportOwned is like Export, but skips the counts of a slot that another live node owns. Strict
+// counts are always included, because only a majority together is sure to have them all.
 func (c *Core) ExportOwned(now int64, slot int, to []Saved) []Saved {
 	if o := c.placementOfSlot(slot); o[0] != nil && o[0] != c.cluster.self && !o[0].silent {
 		return appendSaved(to, now, slot, c.proposer.counts, true)
@@ -41,17 +41,19 @@ func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict b
 	return to
 }
 
-// Import takes in a saved count. Call it before the first Turn or Receive, so that it is handed on.
+// Import merges a count from this node's disk. Call it before the first Turn or Receive, so that
+// the initial handover includes it.
 func (c *Core) Import(now int64, s Saved) {
-	c.cluster.began = now             // the time to meet the others begins when the disk has been read
-	if s.Strict && c.voter.caughtUp { // the only node has nobody to catch up from, and its disk may be old
+	c.cluster.began = now             // the startup grace period for reaching peers begins after the disk has been read
+	if s.Strict && c.voter.caughtUp { // a single node has no peer to catch up from, and its disk may be outdated
 		c.proposer.counts.SealIfAhead(s.Copy)
 	}
 	c.merge(now, s)
 }
 
-// Restore takes in a count of a snapshot while the node runs, if the node is meant to hold it. It
-// passes nothing on, since every node is given the snapshot. It reports false if the table is full.
+// Restore merges a count from a snapshot into a running node, if the count's slot is assigned to
+// the node. It does not replicate the count, since every node receives the snapshot. It reports
+// false if the table is full.
 func (c *Core) Restore(now int64, s Saved) bool {
 	if o := c.cluster.placementOf(s.ID); !s.Strict && o[0] != nil && !o.has(c.cluster.self) {
 		return true
@@ -73,7 +75,7 @@ func (c *Core) merge(now int64, s Saved) bool {
 	return c.counts.Merge(now, s.Copy, false)
 }
 
-// Horizon returns the latest end of any count that was worth saving, or 0.
+// Horizon returns the latest expiry time of any persistent count, or 0 if there has been none.
 func (c *Core) Horizon() int64 { return max(c.counts.Horizon(), c.proposer.counts.Horizon()) }
 
 // HasSuccessor reports whether a live peer will go on counting after this node has left.
@@ -83,8 +85,8 @@ func (c *Core) HasSuccessor() bool {
 	})
 }
 
-// Placement returns a digest of the holders of all slots, when they were last worked out, and whether
-// some of them may still lack counts that this node has.
+// Placement returns a digest of the nodes assigned to all slots, the time at which that assignment
+// was computed, and whether some of those nodes may still lack counts that this node has.
 func (c *Core) Placement() (holders uint64, rankedAt int64, moving bool) {
 	for slot := range c.cluster.slots {
 		o := &c.cluster.slots[slot]

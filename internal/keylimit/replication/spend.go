@@ -9,15 +9,16 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// balanceCache finds the purses that spent tokens lately, faster than a map. Each ID has one place, and
-// may use the one beside it while that is free. Otherwise the last purse to use a place has it.
-type balanceCache []atomic.Pointer[balance] // atomic for Expect
+// balanceCache is a two-way associative cache of the balances that recently spent tokens. It is
+// faster than a map. Each ID has a primary entry, and may use the adjacent entry while that is
+// free. If both are taken, the primary entry is replaced.
+type balanceCache []atomic.Pointer[balance] // atomic because Prefetch runs without the lock
 
 const entriesPerSlot = 16
 
 func newBalanceCache(slots int) balanceCache { return make(balanceCache, slots*entriesPerSlot) }
 
-// idsPerEntry is how many IDs share a place.
+// idsPerEntry is the number of IDs that map to one entry of the balanceCache.
 const idsPerEntry = 1 << 64 / (table.Slots * entriesPerSlot)
 
 func (t balanceCache) of(id uint64) *atomic.Pointer[balance]     { return &t[id/idsPerEntry] }
@@ -44,8 +45,8 @@ func (t balanceCache) remove(p *balance) {
 	t.beside(p.id).CompareAndSwap(p, nil)
 }
 
-// Prefetch starts to fetch from memory what Spend will need. Unlike the other methods, it may be called
-// while another one runs.
+// Prefetch starts loading the memory that TakeFast will need into the CPU cache. Unlike the other
+// methods, it may be called concurrently.
 func (c *Core) Prefetch(id uint64) {
 	if c.cluster.owned(id) != 0 {
 		shards, offset := c.counts.PrefetchAddress(id)
@@ -55,13 +56,13 @@ func (c *Core) Prefetch(id uint64) {
 	}
 }
 
-// These cover a purse, and the lots among which it mostly finds a key. A line
-// more would push one out of the cache that the next decision needs.
+// The prefetch sizes cover a balance, and the range of shards in which a key is usually found. One
+// more cache line would evict a line that the next decision needs.
 const balanceBytes, shardsBytes = 128, 192
 
-// TakeFast is the short way of Take, for the usual request that passes: at its key's home, or with
-// tokens at hand. If it reports false, nothing has changed. It fills in the verdict, since returning
-// one takes as long as all the rest.
+// TakeFast is the fast path of Take, for a request that is admitted at the key's owner or from
+// leased tokens. If it reports false, nothing has changed. It writes the verdict through a pointer,
+// since returning it would double the cost.
 func (c *Core) TakeFast(now int64, r *Request, v *Verdict) bool {
 	cl := c.cluster
 	if r.Rule.Strict || r.Cost == 0 || len(cl.members) == 0 {
@@ -76,7 +77,7 @@ func (c *Core) TakeFast(now int64, r *Request, v *Verdict) bool {
 	}
 	cl.stats.FromTokens++
 	v.admit(p.tag, p.left(now), max(0, p.resetAt-now))
-	p.recordDemand(now, r.Cost) // last, so that nothing must be saved around the call
+	p.recordDemand(now, r.Cost) // called last, so that no registers must be saved around the call
 	return true
 }
 

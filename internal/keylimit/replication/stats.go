@@ -2,28 +2,29 @@ package replication
 
 import "github.com/subak-io/subak/internal/keylimit/wire"
 
-// Stats are a node's counters, and its present figures.
+// Stats holds a node's cumulative counters and current gauges.
 type Stats struct {
 	// How requests were decided.
 	AtOwner, FromTokens, FromRefusal, Optimistic, Waited int64
-	TimedOut                                             int64 // of those that waited, without the answer
+	// Requests that waited, and were decided without the owner's response.
+	TimedOut int64
 
-	Sent, Received, Dropped int64 // packets; the last were malformed
+	Sent, Received, Dropped int64 // packets; Dropped ones were malformed
 	Recalls, Rounds         int64
-	Lapses                  int64 // peers that were taken for silent, and then answered
-	Evicted                 int64 // counts that a full table gave up
-	Uncounted               int64 // new keys that found no room; strict ones were refused
+	Lapses                  int64 // times that a peer responded again after it was marked silent or dead
+	Evicted                 int64 // shards that a full table evicted
+	Uncounted               int64 // new keys that did not fit in the table; strict ones were refused
 
 	Shards, StrictShards, RemoteKeys int
-	Bytes                            int // of both tables
+	Bytes                            int // memory of both tables
 	State                            wire.State
 	Members, Live                    int
-	Minority                         bool // limits are cut to this side's fraction
-	StrictServes                     bool // a majority can confirm strict counts
-	CaughtUp                         bool // this node has a full vote on them
+	Minority                         bool // this node is in a minority partition, and enforces only its fraction of each limit
+	StrictServes                     bool // a quorum for strict counts is available
+	CaughtUp                         bool // this node is a caught-up voter on strict counts
 }
 
-// Stats returns the node's figures.
+// Stats returns the node's current statistics.
 func (c *Core) Stats() Stats {
 	cl, strict := c.cluster, c.proposer.counts
 	s := cl.stats
@@ -33,5 +34,5 @@ func (c *Core) Stats() Stats {
 	return s
 }
 
-// CaughtUp is Stats().Whole, at no cost.
+// CaughtUp is a cheaper equivalent of Stats().CaughtUp.
 func (c *Core) CaughtUp() bool { return c.voter.caughtUp }

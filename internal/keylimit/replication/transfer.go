@@ -6,24 +6,27 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// This file sends the strict counts to voters that may lack some.
+// This file transfers the strict counts to voters that may lack some.
 //
-// Each voter is sent the whole table whenever its link has lost items: after its restart, after it
-// was taken for dead, and after its queue overflowed. That only adds copies. A voter that has to
-// catch up asks for a transfer, and is told in a hello when that is complete.
+// A voter is sent the entire table whenever its link has lost items: after it restarted, after it
+// was considered dead, and after its queue overflowed. Such unsolicited transfers only add
+// redundancy. A voter that must catch up requests a transfer in its hello, and the sender's hello
+// announces when that transfer is complete.
 
-// transfer is how far a peer has been sent the strict counts, and what this node was at the start.
-// The zero value begins a transfer that the peer has not asked for.
+// transfer is the progress of sending the strict counts to one peer, together with this node's
+// voting state when the transfer began. The zero value starts an unsolicited transfer.
 type transfer struct {
 	roster, caughtUpIn uint64
 	weight             wire.Weight
 	cursor             cursor
 	mark               uint64
-	doneAt             int64 // when a hello first said that it is complete, or 0
+	doneAt             int64 // when a hello first announced completion, or 0
 }
 
-// wantsTransfer reports whether this node waits to be told. A round in which its last life voted must end
-// first, or the others might tell before they have that count. Among three, the proposer tells too.
+// wantsTransfer reports whether this node requests the peers' strict counts in order to catch up.
+// It first waits for any round in which its previous incarnation voted to end, or the peers might
+// send their counts before they have that round's count. With three members this is unnecessary,
+// because the proposer is always among the senders.
 func (c *voter) wantsTransfer() bool {
 	return !c.caughtUp && c.self.member && (len(c.members) <= 3 || c.now-c.began > roundTimeout)
 }
@@ -32,7 +35,7 @@ func (c *voter) requestsTransfer(p *peer) bool {
 	return p.hello.WantsTransfer && p.hello.Roster == c.roster
 }
 
-// sendTransfers goes on with the transfers, as far as the links have room.
+// sendTransfers continues the transfers of strict counts, as far as the links have capacity.
 func (c *voter) sendTransfers() {
 	for _, p := range c.peers {
 		//mutant:voter-returns set false
@@ -56,9 +59,9 @@ func (c *voter) sendTransfers() {
 	}
 }
 
-// broadcast queues the item that has been written for these voters. One whose queue is full loses
-// it, and gets the whole table later. A transfer that it waits for is not begun again, or it might
-// never end.
+// broadcast queues the encoded item for the given voters. A voter whose queue is full misses the
+// item, and is sent the entire table later. A transfer that the voter has requested is not
+// restarted, or it might never finish.
 func (c *voter) broadcast(voters []*peer) {
 	for _, p := range voters {
 		if p.link.Backlog() >= backlogMax && !p.hello.WantsTransfer {
@@ -77,9 +80,9 @@ func (c *voter) describe(to *peer, h *wire.Hello) {
 	}
 }
 
-// transferPending reports whether a voter needs this node's counts in order to catch up, or is about to
-// because it has yet to see the roster without this node. If this node stopped now, that voter
-// might have to wait for an operator.
+// transferPending reports whether a voter needs this node's counts in order to catch up, or will
+// need them once it sees the roster without this node. If this node stopped now, that voter might
+// have to wait for an operator.
 func (c *voter) transferPending() bool {
 	justRemoved := !c.self.member && c.now-c.since < c.heartbeat()*deadHeartbeats
 	//mutant:whole-vote/leaver set false
@@ -90,7 +93,8 @@ func (c *voter) transferPending() bool {
 		if p.hello.Roster != c.roster {
 			return justRemoved
 		}
-		// The hello that ends a transfer is not acknowledged, so it is sent three times.
+		// The hello that completes a transfer is not acknowledged, so wait until it has been sent
+		// three times.
 		return p.hello.WantsTransfer && (p.transfer.roster != c.roster || p.transfer.doneAt == 0 || c.now-p.transfer.doneAt <= 2*c.heartbeat())
 	})
 }

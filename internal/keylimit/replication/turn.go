@@ -11,14 +11,15 @@ import (
 const IdleTick = 50 * time.Millisecond
 
 const (
-	// Timers are looked at this often while something is on its way, and otherwise.
+	// Timers are checked every busyTick while messages are in flight, and every idleTick otherwise.
 	busyTick = int64(10 * time.Millisecond)
 	idleTick = int64(IdleTick)
-	// stall is the gap between two ticks from which this node takes the blame for its peers' silence.
+	// stall is the gap between two ticks above which this node assumes that it was paused itself,
+	// and that its peers were not silent.
 	stall = 3 * idleTick
 )
 
-// Receive takes in a packet from the node of that name. Call Turn after one or several.
+// Receive processes a packet from the named node. Call Turn after one or several packets.
 func (c *Core) Receive(now int64, from string, packet []byte) {
 	cl, in := c.cluster, c.reader
 	cl.now = now
@@ -36,7 +37,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	}
 	a := p.link.Receive(now, &h)
 	if a.Unverified {
-		if _, any := in.Next(); any { // a reply has no items, and gets no reply
+		if _, any := in.Next(); any { // a handshake reply has no items, and must not be replied to
 			cl.emit(p, p.link.Reply(now, &h), nil)
 		}
 		return
@@ -53,7 +54,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	}
 }
 
-// read hands each item in the reader to the part that it is for.
+// read dispatches each item of the current packet to the role that handles it.
 func (c *Core) read(from *peer, newest bool) {
 	in, now := c.reader, c.cluster.now
 	for kind, ok := in.Next(); ok; kind, ok = in.Next() {
@@ -114,8 +115,8 @@ func (c *Core) readLeaseReport(from *peer, h *wire.LeaseReport) {
 	}
 }
 
-// Turn does the work that is due, and sends what waits. It returns the latest time for the next
-// call. Call it earlier when Pending says so.
+// Turn runs the timers, and sends the queued items. It returns the deadline for the next call. Call
+// it earlier if Pending reports true.
 func (c *Core) Turn(now int64) (next int64) {
 	cl := c.cluster
 	cl.now = now
@@ -139,7 +140,8 @@ func (c *Core) Turn(now int64) (next int64) {
 			continue
 		}
 		p.link.Send(now, p.emit)
-		// A hello follows the copies, so that a new home has them when it learns that it is one.
+		// The hello follows the copies, so that a node has the counts by the time it becomes their
+		// owner.
 		cl.sendHello(p, c.helloTo(p))
 		busy = busy || p.link.Busy()
 	}
@@ -152,7 +154,7 @@ func (c *Core) Turn(now int64) (next int64) {
 	return c.tickedAt + idleTick
 }
 
-// Pending reports whether items wait for Turn.
+// Pending reports whether queued items are waiting for Turn to send them.
 func (c *Core) Pending() bool { return c.cluster.pending }
 
 func (c *Core) tick(gap int64) {
@@ -170,7 +172,8 @@ func (c *Core) tick(gap int64) {
 	}
 }
 
-// advanceState moves the node's state on as far as it can go, with the view that follows from it.
+// advanceState makes all lifecycle transitions that are possible now (see wire.State), and
+// recomputes the view after each.
 func (c *Core) advanceState() {
 	cl := c.cluster
 	c.voter.update()
@@ -189,7 +192,7 @@ func (c *Core) advanceState() {
 	cl.leaving = c.leaving
 }
 
-// StopWaiting makes a node that is still collecting its counts serve with those that it has.
+// StopWaiting makes a joining node start to serve with the counts that it has received so far.
 func (c *Core) StopWaiting(now int64) {
 	if cl := c.cluster; cl.state() == wire.Joining {
 		cl.now = now

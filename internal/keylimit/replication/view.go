@@ -10,33 +10,35 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// stableAfter is how long all members must have been well before a home takes for granted that no
-// other node counts its keys, and that no copies are on their way.
+// stableAfter is how long all members must have been healthy before an owner assumes that no other
+// node counts its keys, and that no copies are in flight.
 const stableAfter = int64(time.Minute)
 
-// view is where the slots live, as this node sees it.
+// view is this node's assignment of slots to nodes. Each node computes it independently from the
+// hellos that it receives, so views may differ briefly.
 type view struct {
 	slots      []placement
-	successors []*peer                         // the owner of each slot after the joins and leaves in progress
-	ownedSlots [table.Slots / 64]atomic.Uint64 // the slots whose home is this node; atomic for Expect
-	gained     [table.Slots / 64]uint64        // of those, the ones that came shortly before rankedAt
+	successors []*peer // the owner of each slot after the joins and leaves in progress
+	// Bitmap of the slots that this node owns; atomic because Prefetch runs without the lock.
+	ownedSlots [table.Slots / 64]atomic.Uint64
+	gained     [table.Slots / 64]uint64 // the owned slots that were acquired shortly before rankedAt
 	rankedAt   int64
-	stale      bool // rank must run
+	stale      bool // the view is outdated, and rank must run
 	changedAt  int64
-	serving    int // nodes that are homes
+	serving    int // nodes that own slots
 	present    int // members that are live
-	counted    int // of those, the ones that have not left
+	counted    int // live members that have not left
 	expected   int // members that have not left, live or not
 }
 
-// placement names the nodes that hold a slot's counts, by rendezvous hashing: the home, the keeper of
-// its copy, and those two as they will be after the joins and leaves in progress. No node is
-// named twice, and any may be nil.
+// placement lists the nodes that store a slot's counts, chosen by rendezvous hashing. [0] is the
+// owner, and [1] is the replica. [2] and [3] are the owner and the replica after the joins and
+// leaves in progress. No node appears twice, and any element may be nil.
 type placement [4]*peer
 
 func (o *placement) has(p *peer) bool { return slices.Contains(o[:], p) }
 
-// owned returns 1 if this node is the home of an ID, and else 0.
+// owned returns 1 if this node owns the count with that ID, and 0 otherwise.
 func (v *view) owned(id uint64) uint64 {
 	slot := uint(table.SlotOf(id))
 	return v.ownedSlots[slot/64].Load() >> (slot % 64) & 1
@@ -49,7 +51,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// topTwo returns the two peers with the highest scores for a slot.
+// topTwo returns the two peers with the highest rendezvous hash for a slot. The second becomes the
+// first if the first fails, so the replica is always the next owner.
 func topTwo(slot int, peers []*peer) (first, second *peer) {
 	var best, next uint64
 	for _, p := range peers {
@@ -63,7 +66,7 @@ func topTwo(slot int, peers []*peer) (first, second *peer) {
 	return first, second
 }
 
-// rank brings the view up to date.
+// rank recomputes the placement of every slot from the peers' liveness and states.
 func (c *cluster) rank() {
 	var now, soon []*peer
 	c.present, c.counted, c.expected = 0, 0, 0
@@ -105,10 +108,11 @@ func (c *cluster) rank() {
 	c.serving, c.stale, c.changedAt, c.rankedAt = len(now), false, c.now, c.now
 }
 
-// viewChangedRecently reports whether other nodes may still have an earlier view.
+// viewChangedRecently reports whether other nodes may still be using an earlier view.
 func (c *cluster) viewChangedRecently() bool { return c.now-c.rankedAt < c.heartbeat()*deadHeartbeats }
 
-// inherits reports whether this node answers for a key of which another home may have lent tokens.
+// inherits reports whether another owner may have leased tokens of a key that this node serves,
+// because this node is a substitute or acquired the slot recently.
 func (c *cluster) inherits(id uint64) bool {
 	slot := table.SlotOf(id)
 	return c.slots[slot][0] != c.self || c.viewChangedRecently() && c.gained[slot/64]>>(slot%64)&1 != 0
@@ -130,8 +134,8 @@ func (c *cluster) countMember(p *peer) {
 	}
 }
 
-// route returns the node to ask about a key, and whether that only stands in for a silent home. It
-// returns nil while this node starts and knows no home.
+// route returns the node that serves a key: its owner or, while the owner is silent, the replica as
+// a substitute. It returns nil while this node is starting and knows no owner.
 func (c *cluster) route(id uint64) (to *peer, substitute bool) {
 	o := &c.slots[table.SlotOf(id)]
 	switch {
@@ -145,22 +149,24 @@ func (c *cluster) route(id uint64) (to *peer, substitute bool) {
 	return o[0], false
 }
 
-// stable reports whether a home is surely the only node that counts its keys.
+// stable reports whether all members have been healthy for so long that no node other than the
+// owner can be counting a key.
 func (c *cluster) stable() bool {
 	return c.now-c.changedAt > stableAfter && c.present == len(c.members)
 }
 
-// minority reports whether this node is with less than half of the members.
+// minority reports whether this node can reach fewer than half of the members.
 func (c *cluster) minority() bool { return 2*c.counted < c.expected }
 
-// openKey finds a key. A minority has its fraction of what the key had left.
+// openKey opens a key's count. In a minority partition, it restricts the key to that partition's
+// share of the remaining units.
 func (c *cluster) openKey(k *count.Key, counts *count.Counts, id uint64, r *count.Rule) {
 	if k.Open(counts, c.now, id, r); c.minority() {
 		k.Restrict(max(1, c.counted), c.expected)
 	}
 }
 
-// far reports whether a request should not wait for a peer.
+// far reports whether the round trip to a peer is too long for a request to wait for it.
 func (c *cluster) far(p *peer) bool { return p != nil && p.link.Farther(int64(c.Wait)) }
 
 func (c *cluster) placementOf(id uint64) *placement { return &c.slots[table.SlotOf(id)] }

@@ -8,26 +8,27 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// minVoterWait is the shortest wait for absent voters. It holds without any strict limit too, since
-// one may have been removed a moment ago, and come back.
+// minVoterWait is the minimum wait for absent voters. It applies even if there is no strict limit,
+// since one may have just been removed, and may be added again.
 const minVoterWait = 70 * time.Second
 
-// VoterStatus is how far this node is from having a vote on strict counts.
+// VoterStatus describes whether this node can vote on strict counts, and if not, why.
 type VoterStatus struct {
-	// CaughtUp says that it has its vote, or needs none because it is no member.
+	// CaughtUp is set if the node can vote, or need not because it is not a member.
 	CaughtUp bool
-	// Blocked says that a majority runs and has sent all that it has, but is no quorum. That lasts
-	// until an absent node returns, the counts expire, or AcceptLoss is called.
+	// Blocked is set if a majority is running and has sent all its counts, but does not form a
+	// quorum. This lasts until an absent node returns, the counts expire, or AcceptLoss is called.
 	Blocked bool
 
-	// The rest is set only while it is blocked.
-	Absent    []string // the members of this and former rosters that have not sent their counts
-	TableFull bool     // it had no room for counts that it was sent
-	// Fresh says that no node that it hears has ever had a vote, as at the first start of a cluster.
+	// The remaining fields are set only if Blocked is.
+	Absent    []string // members of the current and past rosters that have not sent their counts
+	TableFull bool     // some received counts did not fit in the table
+	// Fresh is set if neither this node nor any known peer has ever been caught up, as at the first
+	// start of a cluster.
 	Fresh bool
 }
 
-// VoterStatus returns the state of this node's vote.
+// VoterStatus returns this node's status as a voter.
 func (c *Core) VoterStatus(now int64) VoterStatus {
 	v := c.voter
 	if v.now = now; v.weight() == wire.CaughtUp || !v.self.member {
@@ -49,15 +50,17 @@ func (c *Core) VoterStatus(now int64) VoterStatus {
 	return s
 }
 
-// transfersComplete reports whether a majority is there, and no transfer to this node is in progress.
+// transfersComplete reports whether a majority is reachable, and no transfer of strict counts to
+// this node is in progress.
 func (c *voter) transfersComplete() bool {
 	here := func(p *peer) bool { return p == c.self || p.live && p.hello.Roster == c.roster }
 	sending := func(p *peer) bool { return p != c.self && here(p) && !c.hasTransferred(p) }
 	return c.countPeers(c.members, here) >= c.majority() && (c.caughtUp || !slices.ContainsFunc(c.peers, sending))
 }
 
-// AcceptLoss gives a blocked node its vote, and reports whether it did. Counts that only absent
-// nodes have can then be used again, until one of those nodes returns and sends them.
+// AcceptLoss marks a blocked voter as caught up, and reports whether it did. Keys can then reuse
+// the units that only absent nodes have counted, until one of those nodes returns and sends its
+// counts.
 func (c *Core) AcceptLoss(now int64) bool {
 	if !c.VoterStatus(now).Blocked {
 		return false
@@ -68,24 +71,25 @@ func (c *Core) AcceptLoss(now int64) bool {
 	return true
 }
 
-// ResumeIfExpired gives a blocked node its vote if all counts that it may lack have expired, and
-// reports whether it did. longest is the longest period of any strict limit. Such limits serve by
-// then anyway, but a node that has never caught up could not vouch for others.
+// ResumeIfExpired marks a blocked voter as caught up if all counts that it may lack have expired,
+// and reports whether it did. longest is the longest period of any strict limit. Those limits are
+// served by then in any case, but only a caught-up voter can help other voters catch up.
 func (c *Core) ResumeIfExpired(now int64, longest time.Duration) bool {
 	//mutant:outlive-period set #1
 	wait := max(minVoterWait, Expiry(longest))
 	return now-c.voter.since > int64(wait) && c.AcceptLoss(now)
 }
 
-// ServesStrict reports whether there is a quorum for strict limits of up to that period.
+// ServesStrict reports whether a quorum is available for strict limits with periods up to longest.
 func (c *Core) ServesStrict(now int64, longest time.Duration) bool {
 	c.cluster.now = now
 	return c.proposer.quorumAvailable(&count.Rule{Period: longest})
 }
 
-// NewLineage sets a roster that does not descend from the one before, as after a regroup or a merge
-// of two clusters. The node keeps its counts. But its vote was a right in the old cluster, so it
-// catches up as a new member does, and nobody waits for the members of the old rosters.
+// NewLineage sets a membership roster that does not descend from the previous one, as after a
+// regroup or a merge of two clusters. The node keeps its counts. But being caught up in the old
+// cluster means nothing in the new one, so the node catches up like a new member, without waiting
+// for members of the old rosters.
 func (c *Core) NewLineage(now int64, names []string) {
 	v := c.voter
 	v.now = now

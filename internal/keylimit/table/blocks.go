@@ -2,38 +2,41 @@ package table
 
 import "slices"
 
-// In a large table, finding a lot's page takes about as long as reading the lot. Huge pages spare
-// that, but need memory in large pieces. So such a table carves its arrays from blocks. An array that
-// is rebuilt leaves a hole, and when there are too many, the emptiest block's arrays move out. The
-// collector frees a block, so a slice that is kept too long is stale but safe.
+// In a large table, the TLB miss for a shard takes about as long as reading the shard. Huge pages
+// avoid that, but need large contiguous allocations. So a large table allocates its slot arrays
+// from blocks. Rebuilding an array leaves a hole, and when there are too many holes, the arrays of
+// the emptiest block are moved out. The garbage collector frees blocks, so a slice that is retained
+// too long is stale but memory-safe.
 const (
 	blockShards = 8 << 20 / shardBytes
-	// blocksFrom is the size of a large table. A smaller one would waste too much of its last block.
+	// blocksFrom is the number of shards at which a table starts to use blocks. A smaller table
+	// would waste too much of its last block.
 	blocksFrom = 2 * blockShards
-	// Holes may take one part in so many.
+	// Holes may take up to 1/holeDivisor of the blocks.
 	holeDivisor = 16
 )
 
 type block struct {
 	free  []Shard
-	live  int   // lots in its arrays
-	slots []int // whose arrays are in it, or were
+	live  int   // the total size of the arrays in use, in shards
+	slots []int // the slots whose arrays are or were in this block
 }
 
 type blocks struct {
-	all  []*block // the last is being carved
+	all  []*block // new arrays are allocated from the last block
 	of   []*block // by slot
 	live int
-	// The constants, unless a test has made them smaller.
+	// blockShards and blocksFrom, unless a test has lowered them.
 	size, from int
 }
 
-// allocate returns at least n gaps for a slot, whose present array must be given up for them.
+// allocate returns an empty array of at least n shards for a slot, and releases the slot's current
+// array.
 func (t *Table) allocate(slot, n int) []Shard {
 	b := &t.blocks
 	t.release(slot)
 	if t.len < b.from || n > b.size/holeDivisor {
-		shards := append([]Shard(nil), make([]Shard, n)...) // append rounds up to what the allocator hands out anyway
+		shards := append([]Shard(nil), make([]Shard, n)...) // append rounds the capacity up to the allocator's size class
 		return shards[:cap(shards)]
 	}
 	if b.of == nil {
@@ -51,7 +54,7 @@ func (t *Table) allocate(slot, n int) []Shard {
 	return shards
 }
 
-// release makes a hole of a slot's array, if that is in a block.
+// release marks a slot's array as a hole, if the array is in a block.
 func (t *Table) release(slot int) {
 	b := &t.blocks
 	if b.of == nil || b.of[slot] == nil {
@@ -64,8 +67,8 @@ func (t *Table) release(slot int) {
 	}
 }
 
-// compact moves a few arrays out of the emptiest block, if there are too many holes. It is called
-// whenever one has been made.
+// compact moves a few arrays out of the emptiest block if there are too many holes. Call it after
+// creating a hole.
 func (t *Table) compact() {
 	b := &t.blocks
 	for range holeDivisor {
@@ -81,7 +84,7 @@ func (t *Table) compact() {
 	}
 }
 
-// move copies a slot's array to new memory, with more gaps at its end.
+// move copies a slot's array to new memory, and appends at least more empty entries.
 func (t *Table) move(slot, more int) {
 	a := &t.slots[slot]
 	shards := t.allocate(slot, int(a.size)+more)

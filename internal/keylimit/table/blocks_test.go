@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-// withSmallBlocks returns a table that becomes a large one at 4,000 lots.
+// withSmallBlocks returns a table that starts to use blocks at 4,000 shards.
 func withSmallBlocks() *Table {
 	tab := New(1<<30, true)
 	tab.blocks.size, tab.blocks.from = 2000, 4000
@@ -14,7 +14,7 @@ func withSmallBlocks() *Table {
 }
 
 func TestBlocksKeepEveryShardAndWasteLittle(t *testing.T) {
-	const slots, lifetime = 1024, 60_000 // one lot a millisecond
+	const slots, lifetime = 1024, 60_000 // one new shard per millisecond
 	rng, tab := rand.New(rand.NewPCG(1, 1)), withSmallBlocks()
 	ids := make([]uint64, 2*lifetime)
 	for i := range ids {

@@ -1,22 +1,23 @@
 package table
 
-// Shard is an amount that a key has used, and the time at which it stops counting. A key's use is
-// the sum of its lots. Most keys have one. The fields are packed into 24 bytes.
+// Shard is a counter shard: a number of units that a key has used, and the time at which they
+// expire. A key's usage is the sum of its shards. Most keys have only one. The fields are packed
+// into 24 bytes.
 type Shard struct {
-	ID     uint64 // of the key and its limit; never 0
-	Tag    uint32 // tells the lots of one key apart, at all nodes
+	ID     uint64 // identifies the key and its limit; never 0
+	Tag    uint32 // distinguishes the shards of one ID, and is the same on all nodes
 	endLow uint32
-	word   uint64 // from the top: used, the high bits of the end, the level, the flags
+	word   uint64 // from the top bit: the amount, the high bits of the expiry, the level, the flags
 }
 
-// Flag is one bit that a lot carries.
+// Flag is a boolean attribute of a shard.
 type Flag uint64
 
-// The flags. Only Lasting travels to other nodes.
+// The flags. Only Persistent is replicated.
 const (
-	Writable   Flag = 1 << iota // this node has the right to increment the lot
-	Dirty                       // the other holders have not been sent its present amount
-	Persistent                  // it is worth saving to disk
+	Writable   Flag = 1 << iota // this node has the right to increment the shard
+	Dirty                       // the current amount has not been replicated yet
+	Persistent                  // the shard is saved to disk
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 	endShift, endBits     = 7, 10
 	usedShift             = 17
 
-	// MaxUsed is the largest amount of a lot.
+	// MaxUsed is the maximum amount of a shard.
 	MaxUsed = 1<<(64-usedShift) - 1
 	// MaxLevel is the level of a key that has used its whole limit.
 	MaxLevel = 1<<levelBits - 1
@@ -33,35 +34,36 @@ const (
 	maxEnd      = 1<<(32+endBits) - 1 // ms: 139 years
 )
 
-// Used returns the lot's amount.
+// Used returns the shard's amount.
 func (l *Shard) Used() int64 { return int64(l.word >> usedShift) }
 
-// SetUsed sets the amount, within 0 and MaxUsed.
+// SetUsed sets the amount, clamped to the range from 0 to MaxUsed.
 func (l *Shard) SetUsed(n int64) {
 	l.word = l.word&(1<<usedShift-1) | uint64(min(max(n, 0), MaxUsed))<<usedShift
 }
 
-// End returns when the lot stops counting, in ns of the node's clock.
+// End returns the shard's expiry time, in nanoseconds of the node's clock.
 func (l *Shard) End() int64 {
 	return int64(l.word>>endShift&(1<<endBits-1)<<32|uint64(l.endLow)) * millisecond
 }
 
-// SetEnd sets the end, rounded up to a millisecond.
+// SetEnd sets the expiry time, rounded up to a millisecond.
 func (l *Shard) SetEnd(at int64) {
 	ms := uint64(min((max(at, 0)+millisecond-1)/millisecond, maxEnd))
 	l.endLow = uint32(ms)
 	l.word = l.word&^((1<<endBits-1)<<endShift) | ms>>32<<endShift
 }
 
-// Level returns how near the key was to its limit when it was last counted, up to MaxLevel.
+// Level returns the fraction of its limit that the key had used when it was last charged, on a
+// scale from 0 to MaxLevel. Eviction prefers low levels.
 func (l *Shard) Level() int64 { return int64(l.word >> levelShift & MaxLevel) }
 
-// SetLevel sets the level, within 0 and MaxLevel.
+// SetLevel sets the level, clamped to the range from 0 to MaxLevel.
 func (l *Shard) SetLevel(n int64) {
 	l.word = l.word&^(MaxLevel<<levelShift) | uint64(min(max(n, 0), MaxLevel))<<levelShift
 }
 
-// Is reports whether the lot has a flag.
+// Is reports whether the shard has a flag.
 func (l *Shard) Is(f Flag) bool { return l.word&uint64(f) != 0 }
 
 // Set sets flags.

@@ -8,8 +8,8 @@ import (
 
 const hugePage = 2 << 20
 
-// preferHugePages asks for huge pages under lots, and up to the next borders of such pages, where
-// other blocks usually lie. It is only a hint.
+// preferHugePages advises the kernel to back the shards with huge pages. It extends the range to
+// huge page boundaries, where other blocks usually lie.
 func preferHugePages(shards []Shard) {
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(shards)))
 	from, to := at&^(hugePage-1), (at+uintptr(len(shards)*shardBytes)+hugePage-1)&^(hugePage-1)

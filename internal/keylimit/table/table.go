@@ -1,11 +1,13 @@
-// Package table stores the counts of millions of keys, in about 30 bytes each.
+// Package table stores the counter shards of millions of keys in memory, in about 30 bytes each.
 //
-// The top bits of an ID choose one of [Slots] small arrays, so no operation touches more than a
-// sliver of the table. An array is a hash table that is also sorted by ID. The lots of a key are
-// therefore neighbours, and an ID is a cursor that stays valid while the array grows.
+// The top bits of an ID select one of [Slots] small arrays, so no operation touches more than a
+// tiny part of the table. Each array is an open-addressing hash table that is also sorted by ID.
+// The shards of a key are therefore adjacent, and an ID is a cursor that stays valid while the
+// array grows. shard.go has the packed entry, and blocks.go allocates the arrays of large tables.
+// Package count interprets the shards.
 //
-// IDs must be evenly spread hashes. A Table is not safe for concurrent use, and a call that adds
-// or removes a lot invalidates the slices and pointers from earlier calls.
+// IDs must be uniformly distributed hashes. A Table is not safe for concurrent use, and a call that
+// adds or removes a shard invalidates the slices and pointers from earlier calls.
 package table
 
 import (
@@ -16,17 +18,20 @@ import (
 
 const (
 	slotBits = 12
-	// Slots is the number of parts that keys are divided into, here and among nodes.
+	// Slots is the number of partitions of the key space, both within a table and for assigning
+	// keys to nodes.
 	Slots = 1 << slotBits
 
 	shardBytes = int(unsafe.Sizeof(Shard{}))
-	// An array is rebuilt at the first load, to the second. Both are in percent.
+	// When an array's load factor reaches fullLoad, it is rebuilt to freshLoad. Both are
+	// percentages.
 	fullLoad, freshLoad = 91, 82
-	// tail is the room after the last position, for the lots that are pushed past it.
+	// tail is the number of overflow entries after the last hash position.
 	tail = 8
-	// A full table looks at this many lots for one to give up.
+	// sampled is the number of shards that a full table examines to choose one for eviction.
 	sampled = 16
-	// protectedLevel is half of a limit. A lot from this level on is never given up.
+	// protectedLevel corresponds to half of a limit. A shard at or above this level is never
+	// evicted.
 	protectedLevel = (MaxLevel + 1) / 2
 )
 
@@ -36,27 +41,27 @@ func SlotOf(id uint64) int { return int(id >> (64 - slotBits)) }
 // First returns the lowest ID of a slot.
 func First(slot int) uint64 { return uint64(slot) << (64 - slotBits) }
 
-// Table is a bounded set of lots.
+// Table is a bounded set of counter shards.
 type Table struct {
 	slots        [Slots]array
 	lens         [Slots]int32
 	len          int
 	capacity     int
 	evicts       bool
-	evictionSlot int // the slot that the last search for a victim ended in
+	evictionSlot int // the slot in which the last search for an eviction victim ended
 	evicted      int64
 	blocks       blocks
 }
 
-// array is read for every request, so it is small: those of all slots stay in the CPU's cache. The
-// atomics are for Where.
+// array is the header of one slot's array. It is read for every request, so it is kept small enough
+// for all headers to stay in the CPU cache. The fields are atomic for PrefetchAddress.
 type array struct {
 	first     atomic.Pointer[Shard]
-	positions atomic.Int32 // the part of the lots that IDs are spread over
+	positions atomic.Int32 // the number of hash positions, which excludes the overflow tail
 	size      int32
 }
 
-// shards returns the array. ID 0 marks a gap.
+// shards returns the array's entries. An ID of 0 marks an empty entry.
 func (a *array) shards() []Shard { return unsafe.Slice(a.first.Load(), a.size) }
 
 func (a *array) set(shards []Shard) {
@@ -64,22 +69,23 @@ func (a *array) set(shards []Shard) {
 	a.size = int32(len(shards))
 }
 
-// New returns a table for at most that many lots. When it is full and evicts is set, a new lot
-// replaces one that has used little. Otherwise only lots that have ended make room.
+// New returns a table for at most capacity shards. If evicts is set, a full table evicts a shard
+// with little usage to insert a new one. Otherwise it reuses only expired shards.
 func New(capacity int, evicts bool) *Table {
 	return &Table{capacity: capacity, evicts: evicts, blocks: blocks{size: blockShards, from: blocksFrom}}
 }
 
-// SetCapacity changes the bound. A table that is above it does not grow.
+// SetCapacity changes the maximum number of shards. A table that is above the new maximum stops
+// growing.
 func (t *Table) SetCapacity(capacity int) { t.capacity = capacity }
 
-// Len returns the number of lots, including those that have ended but are not yet swept.
+// Len returns the number of shards, including expired ones that have not been swept yet.
 func (t *Table) Len() int { return t.len }
 
 // LenOf is Len for one slot.
 func (t *Table) LenOf(slot int) int { return int(t.lens[slot]) }
 
-// Evicted returns how many lots were given up before their end.
+// Evicted returns the number of shards that were evicted before they expired.
 func (t *Table) Evicted() int64 { return t.evicted }
 
 // Bytes returns the memory of the arrays, and of the holes between them.
@@ -90,21 +96,21 @@ func (t *Table) Bytes() (n int) {
 	return (n - t.blocks.live + len(t.blocks.all)*t.blocks.size) * shardBytes
 }
 
-// PrefetchAddress returns the memory at which Find will begin, for a prefetch. Unlike the other methods, it may
-// be called while another one runs.
+// PrefetchAddress returns the address at which Find will start to search. Unlike the other methods,
+// it may be called concurrently.
 func (t *Table) PrefetchAddress(id uint64) (base unsafe.Pointer, offset int) {
 	a := &t.slots[SlotOf(id)]
 	return unsafe.Pointer(a.first.Load()), a.position(id) * shardBytes
 }
 
-// Find returns the lots of an ID, which the caller may change, but not their ID.
+// Find returns the shards of an ID. The caller may modify them, except for their ID.
 func (t *Table) Find(id uint64) []Shard {
 	a := &t.slots[SlotOf(id)]
 	shards := a.shards()
 	return run(shards, search(shards, a.position(id), id), id)
 }
 
-// Next returns the lots of the lowest ID from `from` on in a slot, or nil.
+// Next returns the shards of the slot's lowest ID that is at least from, or nil.
 func (t *Table) Next(slot int, from uint64) []Shard {
 	a := &t.slots[slot]
 	if SlotOf(from) != slot {
@@ -119,7 +125,7 @@ func (t *Table) Next(slot int, from uint64) []Shard {
 	return nil
 }
 
-// After returns the lots of the next higher ID in the same slot, or nil.
+// After returns the shards of the next higher ID in the same slot, or nil.
 func (t *Table) After(id uint64) []Shard {
 	if id+1 == 0 {
 		return nil
@@ -127,8 +133,8 @@ func (t *Table) After(id uint64) []Shard {
 	return t.Next(SlotOf(id), id+1)
 }
 
-// Insert adds an empty lot after those that the ID has, and returns them all. It returns nil if
-// there is no room.
+// Insert adds an empty shard after the ID's existing shards, and returns all of them. It returns
+// nil if the table is full.
 func (t *Table) Insert(now int64, id uint64, tag uint32) []Shard {
 	if t.len >= t.capacity && !t.evictOne(now, id) {
 		return nil
@@ -157,7 +163,7 @@ func (t *Table) Insert(now int64, id uint64, tag uint32) []Shard {
 	return shards[first : at+1]
 }
 
-// Remove deletes a lot, if it is there.
+// Remove deletes a shard if it exists.
 func (t *Table) Remove(id uint64, tag uint32) {
 	a := &t.slots[SlotOf(id)]
 	shards := a.shards()
@@ -169,7 +175,7 @@ func (t *Table) Remove(id uint64, tag uint32) {
 	}
 }
 
-// Sweep frees the lots of a slot that have ended, if they are worth the work.
+// Sweep frees the expired shards of a slot, if they are more than a sixteenth of its shards.
 func (t *Table) Sweep(now int64, slot int) {
 	if t.lens[slot] == 0 {
 		return
@@ -196,9 +202,9 @@ func position(id uint64, positions int32) int {
 	return int(hi)
 }
 
-// search returns the index at which an ID is, or would be. i is its position.
+// search returns the index at which an ID is, or would be inserted. i is the ID's hash position.
 func search(shards []Shard, i int, id uint64) int {
-	for i < len(shards) && shards[i].ID-1 < id-1 && id != 0 { // a gap wraps around, and ends it
+	for i < len(shards) && shards[i].ID-1 < id-1 && id != 0 { // an empty entry's ID wraps around to the maximum, and ends the loop
 		i++
 	}
 	return i
@@ -222,7 +228,7 @@ func (a *array) live(now int64) (n int32) {
 	return n
 }
 
-// rebuild sizes an array for the lots that still count, and keeps only those.
+// rebuild resizes a slot's array to fit its unexpired shards, and drops the expired ones.
 func (t *Table) rebuild(slot int, now int64) {
 	a := &t.slots[slot]
 	old, live := a.shards(), a.live(now)
@@ -257,8 +263,9 @@ func (t *Table) removeAt(slot, i int) {
 	t.len--
 }
 
-// evictOne removes one of a sample of lots: one that has ended, or else the one that has used least.
-// The new ID, being a hash, says where the sample begins.
+// evictOne removes one shard from a sample: an expired one, or else the one with the least usage.
+// It reports whether it removed any. The new ID, being a hash, serves as the random start of the
+// sample.
 func (t *Table) evictOne(now int64, id uint64) bool {
 	var victim *Shard
 	for seen, slots := 0, 0; seen < sampled && slots < Slots; slots++ {

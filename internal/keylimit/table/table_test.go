@@ -10,7 +10,7 @@ func TestATableHoldsWhatAMapHolds(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	tab, model := New(1<<20, true), map[uint64][]uint32{}
 	var ids []uint64
-	for range 1500 { // in the first and the last slot, crowded at both ends of each
+	for range 1500 { // IDs in the first and the last slot, clustered at both ends of each
 		id := First(rng.IntN(2)*(Slots-1)) | rng.Uint64()>>(slotBits+rng.IntN(4)) | 1
 		ids = append(ids, id, id^(1<<(64-slotBits)-2))
 	}
@@ -62,7 +62,7 @@ func TestShardTakesUnder32Bytes(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	tab := New(1<<30, true)
 	const slots = 64
-	for n := 1; n <= slots*2500; n++ { // as ten million in all slots
+	for n := 1; n <= slots*2500; n++ { // the same density as ten million shards over all slots
 		tab.Insert(1, rng.Uint64()/(Slots/slots)|1, 2)[0].SetEnd(1e9)
 		if n%(slots*250) == 0 && tab.Bytes() > 31*n {
 			t.Fatalf("%d lots take %d bytes each", n, tab.Bytes()/n)

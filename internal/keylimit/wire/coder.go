@@ -13,11 +13,12 @@ import (
 
 const (
 	maxInt = math.MaxInt64 / 4
-	// maxSpan is above the end of any debt, and keeps sums of times within 63 bits.
+	// maxSpan bounds durations. It exceeds the lifetime of any debt, and keeps sums of times within
+	// 63 bits.
 	maxSpan = 32 * count.MaxPeriod
 )
 
-// Coder either reads or writes fields. After an error it reads zeros. It is not safe for
+// Coder either encodes or decodes fields. After an error it decodes zeros. It is not safe for
 // concurrent use.
 type Coder struct {
 	enc *msgpack.Encoder // nil when reading
@@ -34,7 +35,7 @@ func NewWriter() *Coder {
 	return c
 }
 
-// NewReader returns a coder that reads what Load gives it.
+// NewReader returns a coder that decodes the bytes passed to Load.
 func NewReader() *Coder {
 	c := &Coder{}
 	c.dec = msgpack.NewDecoder(&c.in)
@@ -44,7 +45,7 @@ func NewReader() *Coder {
 // Load starts reading b.
 func (c *Coder) Load(b []byte) { c.in.Reset(b); c.bad = false }
 
-// OK reports whether all fields so far were whole and within their bounds.
+// OK reports whether all fields so far were complete and within their bounds.
 func (c *Coder) OK() bool { return !c.bad }
 
 // Next reads the kind of the next item, and reports whether there is one.
@@ -73,7 +74,7 @@ func (c *Coder) fail() { c.bad = true }
 
 func (c *Coder) word(v *uint64) {
 	if c.enc != nil {
-		_ = c.enc.EncodeUint(*v) // a bytes.Buffer takes everything
+		_ = c.enc.EncodeUint(*v) // writes to a bytes.Buffer cannot fail
 		return
 	}
 	n, err := c.dec.DecodeUint64()
@@ -83,7 +84,8 @@ func (c *Coder) word(v *uint64) {
 	*v = n
 }
 
-// bounded codes a number from 0 to most. Writing cuts it to that range.
+// bounded encodes or decodes a number from 0 to limit. Encoding clamps the value, and decoding
+// rejects a larger one.
 func (c *Coder) bounded(v *int64, limit int64) {
 	n := uint64(min(max(*v, 0), limit))
 	if c.word(&n); n > uint64(limit) {

@@ -1,9 +1,9 @@
-// Package wire is the messages about key limits, as bytes.
+// Package wire encodes the messages that package replication exchanges between nodes.
 //
-// A packet is a stream of msgpack integers: a header, then items, each a kind followed by its
-// fields. One function for each item lists the fields, for both directions. Times travel as
-// durations, since no node can read another's clock. Decoding takes untrusted bytes: it bounds
-// every field, and allocates nothing.
+// A packet is a stream of msgpack integers: a header, followed by items, each of which is a kind
+// and its fields. Each item has one Code method, which lists its fields for both encoding and
+// decoding. Times are sent as durations, since the nodes' clocks are unrelated. Decoding is safe
+// for untrusted bytes: it bounds every field, and allocates nothing.
 package wire
 
 import (
@@ -16,12 +16,13 @@ import (
 // Version begins every packet. A packet of another version is dropped.
 const Version = 1
 
-// Header begins a packet. Package link explains it.
+// Header starts every packet. replication/link.go explains how its fields provide reliable
+// delivery.
 type Header struct {
-	From, To    uint64 // lives; To is 0 if the sender knows none
-	Stamp, Echo int64  // the sender's clock; the newest stamp that it has from the receiver
+	From, To    uint64 // the incarnations of sender and receiver; To is 0 if unknown
+	Stamp, Echo int64  // the sender's clock, and the latest Stamp that it has received
 	EchoDelay   time.Duration
-	Seq, Floor  uint64 // Seq is 0 for a packet that is not sent again; nothing below Floor will be
+	Seq, Floor  uint64 // Seq is 0 if the packet is not retransmitted; no packet below Floor will be
 	Ack, AckSet uint64 // everything below Ack has arrived, and Ack+i if bit i is set
 }
 
@@ -57,43 +58,44 @@ const (
 	KindProposal
 	KindVote
 	KindLeaseReport
-	KindRight // a lot with the right to increment it; only for a peer that has announced TakesRights
+	KindRight // a shard with its write right; only for a peer that has announced TakesRights
 	kinds
 )
 
-// State is a node's part in counting.
+// State is a node's lifecycle state as an owner of slots.
 type State uint8
 
-// The states. A node goes through them in this order, and around.
+// The states. A node cycles through them in this order.
 const (
-	Guest   State = iota // it only asks
-	Joining              // it collects the counts of its slots
+	Guest   State = iota // owns no slots, and only requests tokens
+	Joining              // is receiving the counts of its future slots
 	Serving
-	Leaving // it still serves, and hands its counts over
+	Leaving // still serves, and is handing its counts over
 	states
 )
 
-// Weight is how much a node's vote on a strict count is worth.
+// Weight is how much a node's vote on a strict count contributes to a quorum.
 type Weight uint8
 
 // The weights.
 const (
 	NoWeight   Weight = iota
-	CatchingUp        // it counts only if all members agree
-	CaughtUp          // it has the counts of earlier majorities, so it counts towards a majority
+	CatchingUp        // the vote counts only if all members vote
+	CaughtUp          // the node has the counts of earlier majorities, so its vote counts towards a majority
 	weights
 )
 
-// Hello is what a node says of itself to one peer, several times a second.
+// Hello is the heartbeat that a node sends to each peer several times a second.
 type Hello struct {
 	State         State
-	HandedOver    bool   // the peer has been sent all counts that it is to hold
+	HandedOver    bool   // the receiver has been sent the counts of all slots that are assigned to it
 	Roster        uint64 // a hash of the members' names
 	Weight        Weight
-	WasCaughtUp   bool // it has been whole since its start
-	WantsTransfer bool // it waits for the peer's strict counts
-	// TransferDone says that the peer has been sent those under Roster. The sender then had TransferWeight, and
-	// had last been whole under TransferRoster.
+	WasCaughtUp   bool // the sender has been caught up at some time since it started
+	WantsTransfer bool // the sender needs the receiver's strict counts in order to catch up
+	// TransferDone is set once the receiver has been sent all strict counts under Roster. When that
+	// transfer began, the sender had TransferWeight, and had last been caught up under
+	// TransferRoster.
 	TransferDone   bool
 	TransferWeight Weight
 	TransferRoster uint64
@@ -112,18 +114,18 @@ func (h *Hello) Code(c *Coder) {
 	c.word(&h.TransferRoster)
 }
 
-// TokenRequest asks a key's home for tokens.
+// TokenRequest requests tokens from a key's owner.
 type TokenRequest struct {
-	Number    uint64 // the answer has the same
+	Number    uint64 // echoed in the response
 	ID        uint64
 	Rule      count.Rule
-	Need      int64         // for the requests that wait
-	Minimum   int64         // fewer are of no use
-	Spare     int64         // on top of those, for requests to come
-	Debt      int64         // already spent without tokens
-	ValidFor  time.Duration // how long the tokens must be usable
-	Forwarded bool          // by a node that is not the home; it goes no further
-	Seen      count.Copy    // what an earlier home said of the key, if Left is not 0
+	Need      int64         // the total cost of the waiting client requests
+	Minimum   int64         // the smallest useful grant
+	Spare     int64         // tokens to lease on top of Need, for future requests
+	Debt      int64         // units that were already spent without tokens
+	ValidFor  time.Duration // how long the tokens must stay usable
+	Forwarded bool          // the receiver must serve the request, even if it is not the owner
+	Seen      count.Copy    // the key's shard as a previous owner reported it, if TTL is not 0
 }
 
 // Code reads or writes the item.
@@ -152,19 +154,19 @@ const (
 	Spent       Cause = iota // the key has used its limit
 	TooLarge                 // the request costs more than the whole limit
 	Unreachable              // a strict limit could not be confirmed by a majority
-	Full                     // a strict limit's table has no room for a new key
+	Full                     // the table of strict counts has no space for a new key
 	causes
 )
 
-// TokenResponse grants tokens, or says why not.
+// TokenResponse grants tokens, or gives the cause of a refusal.
 type TokenResponse struct {
 	Number, ID        uint64
 	Tokens, Remaining int64
-	Tag               uint32        // the lot that the tokens were counted in
-	Used              int64         // its amount
-	ValidFor          time.Duration // how long the tokens may be used, from the sending of the ask
-	Reset, Retry      time.Duration // see count.Key; Retry is for Least, or for one more unit
-	Leased            bool          // other nodes hold tokens, so Rest may grow
+	Tag               uint32        // the shard that the tokens were counted in
+	Used              int64         // that shard's amount
+	ValidFor          time.Duration // how long the tokens may be used, from when the request was sent
+	Reset, Retry      time.Duration // see count.Key; Retry is the wait for the request's Minimum, or for one more unit
+	Leased            bool          // other nodes hold leased tokens, so Remaining may grow
 	Cause             Cause
 }
 
@@ -183,13 +185,13 @@ func (a *TokenResponse) Code(c *Coder) {
 	choice(c, &a.Cause, causes)
 }
 
-// TokenReturn returns tokens. Its Rule and Tag are left out if there are none.
+// TokenReturn returns unused tokens to the owner. Rule and Tag are not sent if Tokens is 0.
 type TokenReturn struct {
 	ID        uint64
 	Tokens    int64
 	Rule      count.Rule
 	Tag       uint32
-	All       bool // the sender keeps none
+	All       bool // the sender keeps no tokens, which ends its lease
 	Forwarded bool
 }
 
@@ -204,9 +206,9 @@ func (b *TokenReturn) Code(c *Coder) {
 	}
 }
 
-// LeaseReport tells the lender how many of its tokens are still unspent.
+// LeaseReport reports to an owner how many leased tokens are still unspent.
 type LeaseReport struct {
-	Number, ID uint64 // of the ask that got them
+	Number, ID uint64 // of the request that obtained the tokens
 	Tokens     int64
 }
 
@@ -217,8 +219,9 @@ func (h *LeaseReport) Code(c *Coder) {
 	c.amount(&h.Tokens)
 }
 
-// Features are the kinds of items that a node reads beyond those of v0.3.0. That release drops the rest of
-// a packet after an unknown kind, yet acknowledges it, so a peer must announce a feature before it is used.
+// Features is the set of item kinds that a node supports beyond those of v0.3.0. That release drops
+// the rest of a packet after an unknown kind, yet acknowledges the packet. So a feature may be used
+// only after the peer has announced it.
 type Features int64
 
 // The features.
@@ -228,23 +231,23 @@ const (
 	AllFeatures = TakesRights
 )
 
-// featuresID is no key's ID, since those are odd.
+// featuresID cannot collide with the ID of a count, since those are odd.
 const featuresID = 2
 
-// Announcement returns the item that announces the features. It reports on tokens that nobody has lent, which
-// v0.3.0 ignores.
+// Announcement returns the item that announces the features. It is encoded as a report on a
+// nonexistent lease, which v0.3.0 ignores.
 func (f Features) Announcement() LeaseReport { return LeaseReport{ID: featuresID, Tokens: int64(f)} }
 
 // Features returns what the item announces, and whether it is an announcement.
 func (h *LeaseReport) Features() (Features, bool) { return Features(h.Tokens), h.ID == featuresID }
 
-// Recall asks for the unused tokens of a key. A Back answers it.
+// Recall asks a node to return its unspent tokens of a key. The response is a TokenReturn.
 type Recall struct{ ID uint64 }
 
 // Code reads or writes the item.
 func (r *Recall) Code(c *Coder) { c.id(&r.ID) }
 
-// Copy reads or writes a lot.
+// Copy reads or writes a counter shard.
 func (c *Coder) Copy(l *count.Copy) {
 	c.id(&l.ID)
 	c.tag(&l.Tag)
@@ -254,7 +257,7 @@ func (c *Coder) Copy(l *count.Copy) {
 	c.flag(&l.Persistent)
 }
 
-// Proposal asks a member to record a strict count.
+// Proposal asks a voter to record a shard of a strict count.
 type Proposal struct {
 	Round, Roster uint64
 	Shard         count.Copy
@@ -267,10 +270,11 @@ func (p *Proposal) Code(c *Coder) {
 	c.Copy(&p.Shard)
 }
 
-// MaxVoteShards is the most lots that a vote carries. It fits a packet.
+// MaxVoteShards is the maximum number of shards in a vote, chosen so that a vote fits in a packet.
 const MaxVoteShards = 30
 
-// Vote answers a proposal with the lots that the member had before it.
+// Vote is the response to a Proposal. It carries the key's shards as the voter had them before the
+// proposal.
 type Vote struct {
 	Round, ID uint64
 	Weight    Weight
