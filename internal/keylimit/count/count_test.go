@@ -37,7 +37,7 @@ func TestKeyIsAdmittedAtTheReportedTimeAndNotBefore(t *testing.T) {
 			}
 			k := open(c, now, r)
 			if k.Remaining < n {
-				t.Fatalf("%d does not pass when it was told: %d are left", n, k.Remaining)
+				t.Fatalf("%d is not admitted at the reported time: %d are left", n, k.Remaining)
 			}
 			k.Take(n, TakeOptions{})
 		}

@@ -24,10 +24,10 @@ func TestFastPathCountsLikeTheSlowPath(t *testing.T) {
 			if l := quick.TakeFast(now, 1, &r, n); l == nil {
 				open(quick, now, r).Take(n, TakeOptions{})
 			} else if taken++; l.Tag != got.Tag || r.Limit-l.Used() != k.Remaining || l.End()-now != int64(k.Reset()) {
-				t.Fatalf("the lot is %+v, with %d left for %v", l, k.Remaining, k.Reset())
+				t.Fatalf("the shard is %+v, with %d left for %v", l, k.Remaining, k.Reset())
 			}
 			if !slices.Equal(quick.Find(1), long.Find(1)) {
-				t.Fatalf("the lots are %v, want %v", quick.Find(1), long.Find(1))
+				t.Fatalf("the shards are %v, want %v", quick.Find(1), long.Find(1))
 			}
 		}
 	})

@@ -45,6 +45,8 @@ func newOwner(c *cluster, replicator *replicator, r *proposer) *owner {
 
 func (h *owner) open(k *count.Key, id uint64, r *count.Rule) { h.openKey(k, h.counts, id, r) }
 
+// charge counts n units for a key. It may take over another node's shard only if no other node can be
+// counting the key. If the table is full, the units go uncounted, and the request is still admitted.
 func (h *owner) charge(k *count.Key, n int64, substitute bool, validFor time.Duration) count.Taken {
 	got, ok := k.Take(n, count.TakeOptions{Exclusive: !substitute && h.stable(), ValidFor: validFor})
 	if !ok {

@@ -65,6 +65,8 @@ func (t *tally) add(w wire.Weight) {
 	}
 }
 
+// isQuorum reports whether the votes are from a majority of caught-up voters, or from all members. The
+// second case lets a cluster serve while too few voters have caught up.
 func (r *proposer) isQuorum(t tally) bool {
 	//mutant:majority-records set true
 	return t.caughtUp >= r.majority() || t.caughtUp+t.catchingUp == len(r.members) && len(r.members) > 0
@@ -138,6 +140,8 @@ func (r *proposer) process(d *strictKey) {
 	}
 }
 
+// propose counts n units locally, and sends the resulting shard to all voters. The units must stay
+// usable for the slowest voter's round trip too.
 func (r *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.Duration) {
 	voters := slices.DeleteFunc(slices.Clone(r.peers), func(p *peer) bool { return !p.member || p == r.self })
 	var slowest int64
@@ -165,6 +169,9 @@ func (r *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.Du
 	}
 }
 
+// handleVote merges the shards in a vote, and tallies it. If the voter already had more of the
+// proposed shard than this round started from, another round has claimed the same numbers, and this
+// round fails.
 func (r *proposer) handleVote(from *peer, v *wire.Vote) {
 	d := r.keys[v.ID]
 	if d == nil || d.number != v.Round || d.number == 0 || !from.member {
@@ -186,6 +193,9 @@ func (r *proposer) handleVote(from *peer, v *wire.Vote) {
 	r.evaluate(d)
 }
 
+// evaluate grants the tokens of a round that has a quorum. It fails the round if the merged shards
+// exceed the limit, the round has timed out, the roster has changed, or all members have voted without
+// forming a quorum.
 func (r *proposer) evaluate(d *strictKey) {
 	var k count.Key
 	k.Open(r.counts, r.now, d.id, &d.grants[0].Rule)

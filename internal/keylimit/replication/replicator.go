@@ -131,6 +131,8 @@ func (c *replicator) copyNow(id uint64) {
 	}
 }
 
+// copy sends one changed shard to the other nodes in its slot's placement. A congested peer is
+// skipped, and is sent the entire slot later.
 func (c *replicator) copy(shard count.Copy) {
 	o := c.slots[table.SlotOf(shard.ID)]
 	if i := slices.Index(o[:], c.self); i >= 0 {
@@ -149,6 +151,8 @@ func (c *replicator) copy(shard count.Copy) {
 	}
 }
 
+// handOver sends a peer the entire slots that are assigned to it and that it has not been sent yet, as
+// far as the link has capacity.
 func (c *replicator) handOver(p *peer) {
 	h := &p.handover
 	for at := &h.cursor; at.slot < len(c.slots); *at = (cursor{slot: at.slot + 1}) {

@@ -49,6 +49,8 @@ type requester struct {
 	returning []pendingReturn
 }
 
+// take decides a client request without waiting, if possible: from leased tokens, from a cached
+// refusal, or optimistically if the owner is far.
 func (a *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 	now, far := a.now, a.far(owner) && !r.Rule.Strict
 	if r.Rule.Strict && a.present < a.majority() && a.metAll() {
@@ -162,7 +164,7 @@ func (a *requester) sendRequest(h *remoteKey) {
 		return
 	}
 	a.returnTokens(h)
-	// The receiver of a repeated ask may not have noticed the owner's failure yet, and must not pass it on.
+	// The receiver of a retry may not have noticed the owner's failure yet, and must not forward it.
 	repeated := h.resentNumber != 0 && h.resentNumber == h.request.number
 	request := wire.TokenRequest{Number: a.number(), ID: h.id, Rule: h.rule, Debt: h.debt, Forwarded: substitute || repeated}
 	cost := h.addNeeds(&request)
@@ -216,6 +218,8 @@ func (h *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 	return max(highest, 1)
 }
 
+// handleResponse applies an owner's response to the key's state, and completes the waiting client
+// requests. A late response to an abandoned request is refunded, so that the key is not charged twice.
 func (a *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	h, now := a.keys[in.ID], a.now
 	if h == nil || h.request.to == nil || h.request.number != in.Number {

@@ -79,6 +79,8 @@ type rosterVersion struct {
 // blockingSetSize returns the size of the smallest set of n members that intersects every majority.
 func blockingSetSize(n int) int { return (n + 1) / 2 }
 
+// newRoster handles a roster change. Majorities of the old and the new roster need not intersect, so
+// the node must catch up again.
 func (c *voter) newRoster() {
 	if !slices.Contains(c.current.names, c.Name) {
 		c.pastRosters = nil // this node was not in the outgoing roster, whose members are responsible for the earlier ones
@@ -107,6 +109,8 @@ func (c *voter) recordDroppedCopy(left time.Duration) {
 	}
 }
 
+// weight returns how much this node's vote counts. A voter that is catching up counts only in a
+// unanimous vote, and not at all if the current members together may lack a committed count.
 func (c *voter) weight() wire.Weight {
 	if c.now < c.incompleteUntil {
 		return wire.NoWeight
@@ -137,6 +141,8 @@ func (c *voter) countPeers(names []string, is func(*peer) bool) (n int) {
 	return n
 }
 
+// hasTransferred reports whether a peer has finished sending its strict counts under the current
+// roster.
 func (c *voter) hasTransferred(p *peer) bool {
 	return p.hello.TransferDone && p.hello.Roster == c.roster
 }

@@ -26,15 +26,15 @@ func TestBlocksKeepEveryShardAndWasteLittle(t *testing.T) {
 		}
 		b := &tab.blocks
 		if full := (len(b.all) - 1) * b.size; b.live < full-full/holeDivisor-b.size {
-			t.Fatalf("after %d lots, %d blocks hold only %d", i, len(b.all), b.live)
+			t.Fatalf("after %d shards, %d blocks hold only %d", i, len(b.all), b.live)
 		}
 	}
 	if tab.blocks.live < lifetime {
-		t.Errorf("blocks hold %d of %d lots", tab.blocks.live, tab.Len())
+		t.Errorf("blocks hold %d of %d shards", tab.blocks.live, tab.Len())
 	}
 	for i := lifetime; i < len(ids); i++ {
 		if shards := tab.Find(ids[i]); len(shards) != 1 || shards[0].Tag != uint32(i) {
-			t.Fatalf("lot %d is %+v", i, shards)
+			t.Fatalf("shard %d is %+v", i, shards)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestShrinkingTableFreesItsBlocks(t *testing.T) {
 		tab.Drop(slot)
 	}
 	if before == 0 || len(tab.blocks.all) > 0 || tab.Bytes() > 40*tab.Len() {
-		t.Errorf("%d of %d blocks are left, and %d lots take %d bytes", len(tab.blocks.all), before, tab.Len(), tab.Bytes())
+		t.Errorf("%d of %d blocks are left, and %d shards take %d bytes", len(tab.blocks.all), before, tab.Len(), tab.Bytes())
 	}
 }
 
@@ -62,7 +62,7 @@ func TestPrefetchAddressIsJustBeforeTheShard(t *testing.T) {
 		shard.SetEnd(1e9)
 		base, offset := tab.PrefetchAddress(id)
 		if behind := uintptr(unsafe.Pointer(shard)) - uintptr(base) - uintptr(offset); behind > uintptr(100*shardBytes) {
-			t.Fatalf("a lot is %d bytes behind its place", int(behind))
+			t.Fatalf("a shard is %d bytes behind its place", int(behind))
 		}
 	}
 }

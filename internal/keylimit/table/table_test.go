@@ -43,7 +43,7 @@ func TestATableHoldsWhatAMapHolds(t *testing.T) {
 		tab.Sweep(1e9, slot)
 	}
 	if walked != all || tab.Len() != 0 {
-		t.Errorf("a walk met %d of %d lots, and %d are left after their end", walked, all, tab.Len())
+		t.Errorf("a walk met %d of %d shards, and %d are left after their end", walked, all, tab.Len())
 	}
 }
 
@@ -65,7 +65,7 @@ func TestShardTakesUnder32Bytes(t *testing.T) {
 	for n := 1; n <= slots*2500; n++ { // the same density as ten million shards over all slots
 		tab.Insert(1, rng.Uint64()/(Slots/slots)|1, 2)[0].SetEnd(1e9)
 		if n%(slots*250) == 0 && tab.Bytes() > 31*n {
-			t.Fatalf("%d lots take %d bytes each", n, tab.Bytes()/n)
+			t.Fatalf("%d shards take %d bytes each", n, tab.Bytes()/n)
 		}
 	}
 }
