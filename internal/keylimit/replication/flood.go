@@ -63,12 +63,12 @@ func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 // endTransient evicts a remoteKey that was created beyond maxRemoteKeys. A key that has used half
 // of its limit stays cached if possible, or each of its requests would be admitted optimistically
 // again.
-func (a *requester) endTransient(h *remoteKey) {
-	a.returnTokens(h)
-	if h.rule.HalfSpent(h.remaining) && a.cached.len() < maxRemoteKeysSpent {
-		h.transient = false
-		a.cached.push(h)
+func (a *requester) endTransient(rk *remoteKey) {
+	a.returnTokens(rk)
+	if rk.rule.HalfSpent(rk.remaining) && a.cached.len() < maxRemoteKeysSpent {
+		rk.transient = false
+		a.cached.push(rk)
 	} else {
-		a.evict(h)
+		a.evict(rk)
 	}
 }

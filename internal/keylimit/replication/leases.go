@@ -41,36 +41,36 @@ func indexOf(lessees []lessee, p *peer) int {
 }
 
 // leasedOut reports whether any node may hold leased tokens of a key, ignoring the peer but.
-func (h *owner) leasedOut(id uint64, r *count.Rule, but *peer) bool {
-	l := h.leases[id]
+func (o *owner) leasedOut(id uint64, r *count.Rule, but *peer) bool {
+	l := o.leases[id]
 	lent := l != nil && slices.ContainsFunc(l.lessees, func(d lessee) bool { return d.peer != but }) ||
-		h.mayHaveInheritedLeases(l, id) && slices.ContainsFunc(h.peers, func(p *peer) bool { return p != but && h.mayHold(p, id, r) })
+		o.mayHaveInheritedLeases(l, id) && slices.ContainsFunc(o.peers, func(p *peer) bool { return p != but && o.mayHold(p, id, r) })
 	//mutant:recall-first set false
 	return lent
 }
 
 // mayHaveInheritedLeases reports whether a previous owner of the key may have leased tokens that
 // this node has not recalled yet.
-func (h *owner) mayHaveInheritedLeases(l *lease, id uint64) bool {
+func (o *owner) mayHaveInheritedLeases(l *lease, id uint64) bool {
 	//mutant:recall-first/inherited set false
-	return h.inherits(id) && (l != nil && !l.inherited || l == nil && len(h.leases) < maxLeases)
+	return o.inherits(id) && (l != nil && !l.inherited || l == nil && len(o.leases) < maxLeases)
 }
 
 // mayHold reports whether a node could hold tokens from a previous owner, and would respond to a
 // recall.
-func (h *owner) mayHold(p *peer, id uint64, r *count.Rule) bool {
-	return p.live && !p.silent && (p == h.self || p != h.placementOf(id)[0]) && leasable(r, h.far(p))
+func (o *owner) mayHold(p *peer, id uint64, r *count.Rule) bool {
+	return p.live && !p.silent && (p == o.self || p != o.placementOf(id)[0]) && leasable(r, o.far(p))
 }
 
 // spare returns the number of tokens to lease to a requester on top of its need. The lease shrinks
 // to zero as the key approaches its limit. A far node that is the key's only lessee may get a
 // larger share.
-func (h *owner) spare(a *pendingRequest, rest int64) int64 {
-	l, parts := h.leases[a.ID], int64(2)
-	if l != nil && len(l.lessees) > 0 || !h.far(a.from) {
-		parts *= int64(max(1, h.serving))
+func (o *owner) spare(a *pendingRequest, rest int64) int64 {
+	l, parts := o.leases[a.ID], int64(2)
+	if l != nil && len(l.lessees) > 0 || !o.far(a.from) {
+		parts *= int64(max(1, o.serving))
 	}
-	if a.from == h.self || l == nil && len(h.leases) >= maxLeases {
+	if a.from == o.self || l == nil && len(o.leases) >= maxLeases {
 		return 0
 	}
 	return min(a.Spare, rest/parts)
@@ -78,32 +78,32 @@ func (h *owner) spare(a *pendingRequest, rest int64) int64 {
 
 // leaseFor returns the lease record for a request's key, creating it if necessary. It extends the
 // record for as long as the requester may keep tokens.
-func (h *owner) leaseFor(a *pendingRequest) *lease {
-	l := h.leases[a.ID]
+func (o *owner) leaseFor(a *pendingRequest) *lease {
+	l := o.leases[a.ID]
 	if l == nil {
 		l = &lease{id: a.ID}
-		h.leases[a.ID] = l
-		h.leaseQueue.push(l)
+		o.leases[a.ID] = l
+		o.leaseQueue.push(l)
 	}
-	l.rule, l.until = a.Rule, max(l.until, h.now+leaseDuration(&a.Rule, h.far(a.from))+2*keySweepInterval)
+	l.rule, l.until = a.Rule, max(l.until, o.now+leaseDuration(&a.Rule, o.far(a.from))+2*keySweepInterval)
 	return l
 }
 
-func (h *owner) recordLease(a *pendingRequest, tokens int64, tag uint32) {
-	l := h.leaseFor(a)
+func (o *owner) recordLease(a *pendingRequest, tokens int64, tag uint32) {
+	l := o.leaseFor(a)
 	l.lessees = append(l.lessees, lessee{a.from, a.from.restarts, a.Number, tag, tokens})
 }
 
-func (h *owner) handleLeaseReport(from *peer, in *wire.LeaseReport) {
-	l := h.leases[in.ID]
+func (o *owner) handleLeaseReport(from *peer, in *wire.LeaseReport) {
+	l := o.leases[in.ID]
 	if l == nil {
 		return
 	}
 	meant := func(d lessee) bool { return d.peer == from && d.number == in.Number && !d.restarted() }
 	switch i := slices.IndexFunc(l.lessees, meant); {
 	case in.Tokens == 0 && (i >= 0 || slices.ContainsFunc(l.absent, meant)):
-		h.release(l, from)
-		h.resume(l)
+		o.release(l, from)
+		o.resume(l)
 	case i >= 0:
 		//mutant:report-unspent drop
 		l.lessees[i].tokens = in.Tokens
@@ -112,32 +112,32 @@ func (h *owner) handleLeaseReport(from *peer, in *wire.LeaseReport) {
 
 // release records that a node has spent or returned its leased tokens. If those tokens were written
 // off in the meantime, the key is charged for them again.
-func (h *owner) release(l *lease, p *peer) {
+func (o *owner) release(l *lease, p *peer) {
 	if i := indexOf(l.lessees, p); i >= 0 {
 		if l.lessees[i].restarted() {
-			h.writeOff(l, l.lessees[i])
+			o.writeOff(l, l.lessees[i])
 		}
 		l.lessees = slices.Delete(l.lessees, i, i+1)
 	}
 	if i := indexOf(l.absent, p); i >= 0 {
 		var k count.Key
-		h.open(&k, l.id, &l.rule)
+		o.open(&k, l.id, &l.rule)
 		_, counts := k.Copy(l.absent[i].tag)
 		//mutant:write-off/undo set false
 		if counts && !l.absent[i].restarted() {
-			h.charge(&k, l.absent[i].tokens, false, 0)
+			o.charge(&k, l.absent[i].tokens, false, 0)
 		}
 		l.absent = slices.Delete(l.absent, i, i+1)
 	}
 }
 
 // writeOff refunds to the key the tokens that an unreachable lessee last reported as unspent.
-func (h *owner) writeOff(l *lease, d lessee) {
+func (o *owner) writeOff(l *lease, d lessee) {
 	//mutant:write-off set true
 	if d.tokens == 0 {
 		return
 	}
-	h.correct(&Request{ID: l.id, Rule: l.rule, Cost: -d.tokens}, d.tag, false)
+	o.correct(&Request{ID: l.id, Rule: l.rule, Cost: -d.tokens}, d.tag, false)
 	if !d.restarted() {
 		l.absent = append(l.absent, d)
 	}
@@ -145,50 +145,50 @@ func (h *owner) writeOff(l *lease, d lessee) {
 
 // writeOffLessees writes off the lessees that are dead, silent or restarted, or every lessee if all
 // is set.
-func (h *owner) writeOffLessees(l *lease, all bool) {
+func (o *owner) writeOffLessees(l *lease, all bool) {
 	l.lessees = slices.DeleteFunc(l.lessees, func(d lessee) bool {
 		if !all && !d.gone() {
 			return false
 		}
-		h.writeOff(l, d)
+		o.writeOff(l, d)
 		return true
 	})
 }
 
 // recall holds a token request until the lessees have returned their unspent tokens. Without a
 // recall, a key below its limit could be refused.
-func (h *owner) recall(request pendingRequest) {
-	l := h.leaseFor(&request)
+func (o *owner) recall(request pendingRequest) {
+	l := o.leaseFor(&request)
 	if l.waiting = append(l.waiting, request); len(l.waiting) == 1 {
-		h.writeOffLessees(l, false)
-		if h.mayHaveInheritedLeases(l, l.id) {
-			h.assumeAllAreLessees(l)
+		o.writeOffLessees(l, false)
+		if o.mayHaveInheritedLeases(l, l.id) {
+			o.assumeAllAreLessees(l)
 		}
-		l.recallDeadline = h.now
+		l.recallDeadline = o.now
 		for _, d := range l.lessees {
-			l.recallDeadline = max(l.recallDeadline, h.now+2*d.link.RTT()+silenceTimeout)
-			(&wire.Recall{ID: l.id}).Code(h.begin(wire.KindRecall))
-			h.enqueue(d.peer)
+			l.recallDeadline = max(l.recallDeadline, o.now+2*d.link.RTT()+silenceTimeout)
+			(&wire.Recall{ID: l.id}).Code(o.begin(wire.KindRecall))
+			o.enqueue(d.peer)
 		}
-		h.recalling = append(h.recalling, l)
-		h.stats.Recalls++
+		o.recalling = append(o.recalling, l)
+		o.stats.Recalls++
 	}
-	h.resume(l)
+	o.resume(l)
 }
 
 // assumeAllAreLessees treats every eligible node as a lessee, since the previous owner's lease
 // records are not replicated.
-func (h *owner) assumeAllAreLessees(l *lease) {
+func (o *owner) assumeAllAreLessees(l *lease) {
 	l.inherited = true
-	for _, p := range h.peers {
-		if h.mayHold(p, l.id, &l.rule) && indexOf(l.lessees, p) < 0 {
+	for _, p := range o.peers {
+		if o.mayHold(p, l.id, &l.rule) && indexOf(l.lessees, p) < 0 {
 			l.lessees = append(l.lessees, lessee{peer: p, restartsAtGrant: p.restarts})
 		}
 	}
 }
 
 // resume responds to the waiting token requests once no lessee is left.
-func (h *owner) resume(l *lease) {
+func (o *owner) resume(l *lease) {
 	if len(l.lessees) > 0 {
 		return
 	}
@@ -197,31 +197,31 @@ func (h *owner) resume(l *lease) {
 	for i := range requests {
 		var k count.Key
 		requests[i].Spare = 0
-		h.open(&k, l.id, &requests[i].Rule)
-		h.grant(&k, &requests[i])
+		o.open(&k, l.id, &requests[i].Rule)
+		o.grant(&k, &requests[i])
 	}
 }
 
-func (h *owner) checkLeases() {
-	h.recalling = slices.DeleteFunc(h.recalling, func(l *lease) bool {
-		if len(l.waiting) > 0 && h.now >= l.recallDeadline {
-			h.writeOffLessees(l, true)
-			h.resume(l)
+func (o *owner) checkLeases() {
+	o.recalling = slices.DeleteFunc(o.recalling, func(l *lease) bool {
+		if len(l.waiting) > 0 && o.now >= l.recallDeadline {
+			o.writeOffLessees(l, true)
+			o.resume(l)
 		}
 		return len(l.waiting) == 0
 	})
-	for range (h.leaseQueue.len() + 63) / 64 {
-		l := h.leaseQueue.pop()
-		over := h.now >= l.until && len(l.waiting) == 0
+	for range (o.leaseQueue.len() + 63) / 64 {
+		l := o.leaseQueue.pop()
+		over := o.now >= l.until && len(l.waiting) == 0
 		if over {
 			// Write off only unreachable lessees. A live one may consider this owner far and keep
 			// its tokens longer, or its reports may have been lost.
-			h.writeOffLessees(l, false)
+			o.writeOffLessees(l, false)
 		}
-		if !over || len(l.lessees)+len(l.absent) > 0 && h.now-l.until < min(int64(l.rule.Period), evictPeerAfter) {
-			h.leaseQueue.push(l)
+		if !over || len(l.lessees)+len(l.absent) > 0 && o.now-l.until < min(int64(l.rule.Period), evictPeerAfter) {
+			o.leaseQueue.push(l)
 		} else {
-			delete(h.leases, l.id)
+			delete(o.leases, l.id)
 		}
 	}
 }

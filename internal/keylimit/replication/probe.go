@@ -43,17 +43,17 @@ func (c *Core) Probe(now int64, r *Request) (v Verdict, decided bool) {
 func (c *Core) WaitProbe(now int64, r *Request, w *Waiter) {
 	c.cluster.now = now
 	w.cost, w.since, w.probe = r.Cost, now, true
-	h := c.requester.remoteKeyFor(c.requester.keys[r.ID], r)
-	h.waiters = append(h.waiters, w)
-	c.requester.sendRequest(h)
+	rk := c.requester.remoteKeyFor(c.requester.keys[r.ID], r)
+	rk.waiters = append(rk.waiters, w)
+	c.requester.sendRequest(rk)
 }
 
-func (h *owner) probe(r *Request) Verdict {
-	if h.leasedOut(r.ID, &r.Rule, nil) {
+func (rk *owner) probe(r *Request) Verdict {
+	if rk.leasedOut(r.ID, &r.Rule, nil) {
 		return Unknown()
 	}
 	var k count.Key
-	h.open(&k, r.ID, &r.Rule)
+	rk.open(&k, r.ID, &r.Rule)
 	need := max(r.Cost, 1)
 	v := Verdict{OK: need <= k.Remaining, Remaining: max(0, k.Remaining), Reset: k.Reset()}
 	if !v.OK {
@@ -64,37 +64,37 @@ func (h *owner) probe(r *Request) Verdict {
 
 func (a *requester) probe(r *Request, owner *peer) (v Verdict, decided bool) {
 	now, far := a.now, a.far(owner) && !r.Rule.Strict
-	h := a.remoteKeyFor(a.keys[r.ID], r)
-	h.decayTime = leaseDuration(&r.Rule, far)
-	h.recordDemand(now, 0) // keeps the key cached while it is being probed
-	switch age := now - h.respondedAt; {
-	case now < h.until && h.tokens >= max(r.Cost, 1), h.refuses(now, r.Cost) && age <= recheckAfter:
-	case !far && h.countProbe(now):
+	rk := a.remoteKeyFor(a.keys[r.ID], r)
+	rk.decayTime = leaseDuration(&r.Rule, far)
+	rk.recordDemand(now, 0) // keeps the key cached while it is being probed
+	switch age := now - rk.respondedAt; {
+	case now < rk.until && rk.tokens >= max(r.Cost, 1), rk.refuses(now, r.Cost) && age <= recheckAfter:
+	case !far && rk.countProbe(now):
 		return v, false
 	case age > recheckAfter, !far && age > probeRefresh:
-		a.sendRequest(h)
+		a.sendRequest(rk)
 	}
-	return h.probeVerdict(now, r.Cost), true
+	return rk.probeVerdict(now, r.Cost), true
 }
 
 // countProbe counts a probe, and reports whether it is among the first maxProbesPerSecond of the
 // current second.
-func (h *remoteKey) countProbe(now int64) (early bool) {
-	if second := uint16(now / int64(time.Second)); second != h.probeSecond {
-		h.probes, h.probeSecond = 0, second
+func (rk *remoteKey) countProbe(now int64) (early bool) {
+	if second := uint16(now / int64(time.Second)); second != rk.probeSecond {
+		rk.probes, rk.probeSecond = 0, second
 	}
-	h.probes = min(h.probes+1, maxProbesPerSecond+1)
-	return h.probes <= maxProbesPerSecond
+	rk.probes = min(rk.probes+1, maxProbesPerSecond+1)
+	return rk.probes <= maxProbesPerSecond
 }
 
 // probeVerdict returns the verdict for a probe, based on the owner's last response.
-func (h *remoteKey) probeVerdict(now, cost int64) Verdict {
+func (rk *remoteKey) probeVerdict(now, cost int64) Verdict {
 	switch {
-	case h.refunded:
-	case h.refuses(now, cost):
-		return h.refuse(now, wire.Spent)
-	case h.final && now < h.resetAt:
-		return h.admit(now)
+	case rk.refunded:
+	case rk.refuses(now, cost):
+		return rk.refuse(now, wire.Spent)
+	case rk.final && now < rk.resetAt:
+		return rk.admit(now)
 	}
 	return Unknown()
 }

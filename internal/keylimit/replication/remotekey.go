@@ -43,8 +43,8 @@ func leasable(r *count.Rule, far bool) bool {
 
 // worthLeasing reports whether a busy key whose requests have the given cost should lease tokens
 // from a near owner.
-func (h *remoteKey) worthLeasing(now, cost int64) bool {
-	return now < h.overlapUntil || wide.MulDiv(h.rule.Limit/cost, int64(time.Second), int64(h.rule.Period), highRate) >= highRate
+func (rk *remoteKey) worthLeasing(now, cost int64) bool {
+	return now < rk.overlapUntil || wide.MulDiv(rk.rule.Limit/cost, int64(time.Second), int64(rk.rule.Period), highRate) >= highRate
 }
 
 // balance is the part of a remoteKey that Core.TakeFast needs. It is a separate allocation, so that
@@ -139,21 +139,21 @@ func (p *balance) left(now int64) int64 {
 	return max(0, p.remaining-p.optimistic) + p.tokens
 }
 
-func (h *remoteKey) admit(now int64) Verdict {
-	return Verdict{OK: true, Tag: h.tag, Remaining: h.left(now), Reset: time.Duration(max(0, h.resetAt-now))}
+func (rk *remoteKey) admit(now int64) Verdict {
+	return Verdict{OK: true, Tag: rk.tag, Remaining: rk.left(now), Reset: time.Duration(max(0, rk.resetAt-now))}
 }
 
 // admitOnDebt returns the verdict for a request that spendOptimistically has paid for.
-func (h *remoteKey) admitOnDebt(now int64) Verdict {
-	v := h.admit(now)
+func (rk *remoteKey) admitOnDebt(now int64) Verdict {
+	v := rk.admit(now)
 	v.Tag = count.AnyShard
 	return v
 }
 
-func (h *remoteKey) refuse(now int64, cause wire.Cause) Verdict {
-	v := Verdict{Cause: cause, Remaining: h.left(now), Reset: time.Duration(max(0, h.resetAt-now)), Retry: time.Second}
+func (rk *remoteKey) refuse(now int64, cause wire.Cause) Verdict {
+	v := Verdict{Cause: cause, Remaining: rk.left(now), Reset: time.Duration(max(0, rk.resetAt-now)), Retry: time.Second}
 	if cause == wire.Spent {
-		v.Retry = max(time.Duration(h.retryAt-now), time.Millisecond)
+		v.Retry = max(time.Duration(rk.retryAt-now), time.Millisecond)
 	}
 	return v
 }
@@ -169,26 +169,26 @@ func (p *balance) spend(cost int64) bool {
 
 // refuses reports whether the owner's last response shows that a request of this cost must still be
 // refused.
-func (h *remoteKey) refuses(now, cost int64) bool {
-	return h.final && now < h.retryAt && max(cost, 1) > h.tokens+h.remaining
+func (rk *remoteKey) refuses(now, cost int64) bool {
+	return rk.final && now < rk.retryAt && max(cost, 1) > rk.tokens+rk.remaining
 }
 
 // floods reports whether a sum is above its limit and has concurrent requests. These then do not
 // wait for the owner, and their costs are reported once per tick. Sequential requests still go to
 // the owner, so that they see subtractions by other nodes.
-func (h *remoteKey) floods(now int64) bool {
-	return h.rule.Sum && h.busy() && now < h.resetAt && h.rule.Headroom(h.remaining-h.optimistic) < 0
+func (rk *remoteKey) floods(now int64) bool {
+	return rk.rule.Sum && rk.busy() && now < rk.resetAt && rk.rule.Headroom(rk.remaining-rk.optimistic) < 0
 }
 
 // spendOptimistically pays for a request without tokens, and records a debt. Between two responses
 // of the owner, it spends at most 1/parts of the key's remaining units, but always allows one
 // request that fits.
-func (h *remoteKey) spendOptimistically(cost int64, parts int) bool {
+func (rk *remoteKey) spendOptimistically(cost int64, parts int) bool {
 	//mutant:advance-part set false at 2
-	if max(cost, 1) > h.remaining-h.optimistic || h.optimistic > 0 && h.optimistic+cost > h.remaining/int64(parts) {
+	if max(cost, 1) > rk.remaining-rk.optimistic || rk.optimistic > 0 && rk.optimistic+cost > rk.remaining/int64(parts) {
 		return false
 	}
-	h.optimistic += cost
-	h.debt += cost
+	rk.optimistic += cost
+	rk.debt += cost
 	return true
 }

@@ -56,36 +56,36 @@ func (a *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 	if r.Rule.Strict && a.present < a.majority() && a.metAll() {
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
 	}
-	h := a.keys[r.ID]
-	if h == nil && !far {
+	rk := a.keys[r.ID]
+	if rk == nil && !far {
 		return v, false
 	}
-	h = a.remoteKeyFor(h, r)
-	h.decayTime = leaseDuration(&r.Rule, far)
-	h.recordDemand(now, r.Cost)
+	rk = a.remoteKeyFor(rk, r)
+	rk.decayTime = leaseDuration(&r.Rule, far)
+	rk.recordDemand(now, r.Cost)
 	switch {
-	case now < h.until && h.spend(r.Cost):
+	case now < rk.until && rk.spend(r.Cost):
 		a.stats.FromTokens++
-		a.balanceCache.put(h.balance)
-		return h.admit(now), true
-	case h.refuses(now, r.Cost):
-		if now-h.respondedAt > recheckAfter {
+		a.balanceCache.put(rk.balance)
+		return rk.admit(now), true
+	case rk.refuses(now, r.Cost):
+		if now-rk.respondedAt > recheckAfter {
 			if !far {
 				return v, false
 			}
-			a.sendRequest(h)
+			a.sendRequest(rk)
 		}
 		a.stats.FromRefusal++
-		return h.refuse(now, wire.Spent), true
-	case h.floods(now) && h.spendOptimistically(r.Cost, 1):
+		return rk.refuse(now, wire.Spent), true
+	case rk.floods(now) && rk.spendOptimistically(r.Cost, 1):
 		a.stats.FromRefusal++
-		a.markActive(h)
-		return h.admitOnDebt(now), true
-	case far && len(h.waiters) == 0 && a.refreshEstimate(h).spendOptimistically(r.Cost, a.optimisticDivisor(h)):
+		a.markActive(rk)
+		return rk.admitOnDebt(now), true
+	case far && len(rk.waiters) == 0 && a.refreshEstimate(rk).spendOptimistically(r.Cost, a.optimisticDivisor(rk)):
 		a.stats.Optimistic++
-		h.admittedOptimistically = true
-		a.sendRequest(h)
-		return h.admitOnDebt(now), true
+		rk.admittedOptimistically = true
+		a.sendRequest(rk)
+		return rk.admitOnDebt(now), true
 	}
 	return v, false
 }
@@ -93,8 +93,8 @@ func (a *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 // optimisticDivisor returns n such that this node may spend 1/n of a key's remaining units
 // optimistically. Normally n is the number of serving nodes. A node that gets most of a busy key's
 // traffic may spend more, or it would have to wait for every grant.
-func (a *requester) optimisticDivisor(h *remoteKey) int {
-	if a.now < h.soleUntil {
+func (a *requester) optimisticDivisor(rk *remoteKey) int {
+	if a.now < rk.soleUntil {
 		return min(max(1, a.serving), soleDivisor)
 	}
 	return max(1, a.serving)
@@ -102,80 +102,80 @@ func (a *requester) optimisticDivisor(h *remoteKey) int {
 
 // remoteKeyFor updates h with the request's rule, and returns it. If h is nil, it creates the
 // entry.
-func (a *requester) remoteKeyFor(h *remoteKey, r *Request) *remoteKey {
-	if h == nil {
-		h = &remoteKey{balance: &balance{id: r.ID, usedAt: a.now}, rule: r.Rule}
-		if a.keys[r.ID] = h; a.cached.len() < maxRemoteKeys {
-			a.cached.push(h)
+func (a *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
+	if rk == nil {
+		rk = &remoteKey{balance: &balance{id: r.ID, usedAt: a.now}, rule: r.Rule}
+		if a.keys[r.ID] = rk; a.cached.len() < maxRemoteKeys {
+			a.cached.push(rk)
 		} else {
-			h.transient = true
-			a.markActive(h)
+			rk.transient = true
+			a.markActive(rk)
 		}
 	}
-	if h.rule.Limit != r.Rule.Limit || h.rule.Burst != r.Rule.Burst { // the key's plan or its limit has changed
-		a.returnTokens(h)
-		h.final, h.resetAt, h.retryAt = false, 0, 0
+	if rk.rule.Limit != r.Rule.Limit || rk.rule.Burst != r.Rule.Burst { // the key's plan or its limit has changed
+		a.returnTokens(rk)
+		rk.final, rk.resetAt, rk.retryAt = false, 0, 0
 	}
-	estimated := h.rule.Estimated || r.Rule.Estimated // sticky, since other requests with the same key may have fixed costs
-	h.rule, h.limit, h.burst = r.Rule, r.Rule.Limit, r.Rule.Burst
-	h.rule.Estimated = estimated
-	return h
+	estimated := rk.rule.Estimated || r.Rule.Estimated // sticky, since other requests with the same key may have fixed costs
+	rk.rule, rk.limit, rk.burst = r.Rule, r.Rule.Limit, r.Rule.Burst
+	rk.rule.Estimated = estimated
+	return rk
 }
 
 // refreshEstimate re-estimates a key's remaining units once the owner's last response is outdated.
 // It uses this node's own copy of the count, if there is one.
-func (a *requester) refreshEstimate(h *remoteKey) *remoteKey {
-	if a.now >= max(h.resetAt, h.retryAt) {
+func (a *requester) refreshEstimate(rk *remoteKey) *remoteKey {
+	if a.now >= max(rk.resetAt, rk.retryAt) {
 		var k count.Key
-		a.openKey(&k, a.counts, h.id, &h.rule)
-		h.remaining, h.optimistic, h.final = max(0, k.Remaining), h.debt+h.request.debt, false
-		h.resetAt = a.now + max(int64(k.Reset()), recheckAfter)
-		h.retryAt = a.now + int64(k.WaitFor(1))
+		a.openKey(&k, a.counts, rk.id, &rk.rule)
+		rk.remaining, rk.optimistic, rk.final = max(0, k.Remaining), rk.debt+rk.request.debt, false
+		rk.resetAt = a.now + max(int64(k.Reset()), recheckAfter)
+		rk.retryAt = a.now + int64(k.WaitFor(1))
 	}
-	return h
+	return rk
 }
 
 func (a *requester) wait(r *Request, w *Waiter) {
-	h := a.keys[r.ID]
-	isNew := h == nil
-	if h = a.remoteKeyFor(h, r); isNew {
-		h.recordDemand(a.now, r.Cost)
+	rk := a.keys[r.ID]
+	isNew := rk == nil
+	if rk = a.remoteKeyFor(rk, r); isNew {
+		rk.recordDemand(a.now, r.Cost)
 	}
-	if slices.ContainsFunc(h.waiters, func(other *Waiter) bool { return !other.probe }) {
-		h.overlapUntil = a.now + overlapFor
+	if slices.ContainsFunc(rk.waiters, func(other *Waiter) bool { return !other.probe }) {
+		rk.overlapUntil = a.now + overlapFor
 	}
-	h.waiters = append(h.waiters, w)
+	rk.waiters = append(rk.waiters, w)
 	a.stats.Waited++
-	a.sendRequest(h)
+	a.sendRequest(rk)
 }
 
-func (a *requester) markActive(h *remoteKey) {
-	if !h.isActive {
-		h.isActive, a.active = true, append(a.active, h)
+func (a *requester) markActive(rk *remoteKey) {
+	if !rk.isActive {
+		rk.isActive, a.active = true, append(a.active, rk)
 	}
 }
 
 // sendRequest sends a token request for a key, unless one is already in flight or the key has no
 // owner yet.
-func (a *requester) sendRequest(h *remoteKey) {
-	a.markActive(h)
-	to, substitute := a.route(h.id)
-	if h.request.to != nil || to == nil {
+func (a *requester) sendRequest(rk *remoteKey) {
+	a.markActive(rk)
+	to, substitute := a.route(rk.id)
+	if rk.request.to != nil || to == nil {
 		return
 	}
-	a.returnTokens(h)
+	a.returnTokens(rk)
 	// The receiver of a retry may not have noticed the owner's failure yet, and must not forward it.
-	repeated := h.resentNumber != 0 && h.resentNumber == h.request.number
-	request := wire.TokenRequest{Number: a.number(), ID: h.id, Rule: h.rule, Debt: h.debt, Forwarded: substitute || repeated}
-	cost := h.addNeeds(&request)
-	request.Spare, h.admittedOptimistically = a.spareWanted(h, to, request.Need, cost), false
-	request.ValidFor = max(h.request.validFor, minValidity+2*time.Duration(to.link.RTT()))
+	repeated := rk.resentNumber != 0 && rk.resentNumber == rk.request.number
+	request := wire.TokenRequest{Number: a.number(), ID: rk.id, Rule: rk.rule, Debt: rk.debt, Forwarded: substitute || repeated}
+	cost := rk.addNeeds(&request)
+	request.Spare, rk.admittedOptimistically = a.spareWanted(rk, to, request.Need, cost), false
+	request.ValidFor = max(rk.request.validFor, minValidity+2*time.Duration(to.link.RTT()))
 	//mutant:last-seen set $1.resetAt-$0.now
-	left := h.usedUntil - a.now - to.link.RTT()
-	if to != h.source && h.used > 0 && h.rule.Kind == count.Window && left > 0 {
-		request.Seen = count.Copy{Tag: h.tag, Used: h.used, TTL: time.Duration(left)}
+	left := rk.usedUntil - a.now - to.link.RTT()
+	if to != rk.source && rk.used > 0 && rk.rule.Kind == count.Window && left > 0 {
+		request.Seen = count.Copy{Tag: rk.tag, Used: rk.used, TTL: time.Duration(left)}
 	}
-	h.request, h.debt = inflightRequest{to, to.session, request.Number, a.now, request.Need, request.Debt, h.request.validFor}, 0
+	rk.request, rk.debt = inflightRequest{to, to.session, request.Number, a.now, request.Need, request.Debt, rk.request.validFor}, 0
 	request.Code(a.begin(wire.KindTokenRequest))
 	a.enqueue(to)
 }
@@ -186,16 +186,16 @@ func (a *requester) sendRequest(h *remoteKey) {
 // A node admits requests from leased tokens without contacting the owner, even after another node
 // has put the key into debt. An estimated cost can be far below the actual cost, so each such
 // request can exceed the limit by an entire call (rule "no-spare-for-debts").
-func (a *requester) spareWanted(h *remoteKey, to *peer, need, cost int64) int64 {
-	switch demand := h.demand / demandUnit; {
-	case h.rule.Strict || h.rule.Sum || a.leaving || h.transient || h.refuses(a.now, 1):
+func (a *requester) spareWanted(rk *remoteKey, to *peer, need, cost int64) int64 {
+	switch demand := rk.demand / demandUnit; {
+	case rk.rule.Strict || rk.rule.Sum || a.leaving || rk.transient || rk.refuses(a.now, 1):
 	//mutant:no-spare-for-debts set false
-	case need == 0 && !h.admittedOptimistically:
+	case need == 0 && !rk.admittedOptimistically:
 	case a.far(to):
 		return demand * 7 / 10
 	//mutant:no-spare-for-debts/estimates set false
-	case h.rule.Estimated && h.rule.Period >= count.PersistentPeriod:
-	case leasable(&h.rule, false) && demand >= hotRequests*cost && h.worthLeasing(a.now, cost):
+	case rk.rule.Estimated && rk.rule.Period >= count.PersistentPeriod:
+	case leasable(&rk.rule, false) && demand >= hotRequests*cost && rk.worthLeasing(a.now, cost):
 		return 2 * demand // the demand decays, and another round trip costs more than returning unused tokens
 	}
 	return 0
@@ -203,9 +203,9 @@ func (a *requester) spareWanted(h *remoteKey, to *peer, need, cost int64) int64 
 
 // addNeeds fills in the tokens that the waiting client requests need, and returns the highest of
 // their costs.
-func (h *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
+func (rk *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 	var probed int64
-	for _, w := range h.waiters {
+	for _, w := range rk.waiters {
 		if w.probe {
 			probed = w.cost
 		} else if request.Need, highest = min(request.Need+w.cost, count.MaxLimit), max(highest, w.cost); w.cost > 0 && (request.Minimum == 0 || w.cost < request.Minimum) {
@@ -221,125 +221,125 @@ func (h *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 // handleResponse applies an owner's response to the key's state, and completes the waiting client
 // requests. A late response to an abandoned request is refunded, so that the key is not charged twice.
 func (a *requester) handleResponse(from *peer, in *wire.TokenResponse) {
-	h, now := a.keys[in.ID], a.now
-	if h == nil || h.request.to == nil || h.request.number != in.Number {
-		if h != nil && in.Tokens > 0 { // a late response to an abandoned request
-			a.sendReturnOnce(from, &wire.TokenReturn{ID: h.id, Tokens: in.Tokens, Rule: h.rule, Tag: in.Tag, Forwarded: true})
-			a.sendLeaseReport(from, &wire.LeaseReport{Number: in.Number, ID: h.id})
+	rk, now := a.keys[in.ID], a.now
+	if rk == nil || rk.request.to == nil || rk.request.number != in.Number {
+		if rk != nil && in.Tokens > 0 { // a late response to an abandoned request
+			a.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: in.Tokens, Rule: rk.rule, Tag: in.Tag, Forwarded: true})
+			a.sendLeaseReport(from, &wire.LeaseReport{Number: in.Number, ID: rk.id})
 		}
-		if h != nil && h.resentNumber == in.Number && h.resentDebt > 0 && !h.rule.Strict {
-			a.sendReturnOnce(from, &wire.TokenReturn{ID: h.id, Tokens: h.resentDebt, Rule: h.rule, Tag: count.AnyShard, Forwarded: true})
-			h.resentDebt = 0
+		if rk != nil && rk.resentNumber == in.Number && rk.resentDebt > 0 && !rk.rule.Strict {
+			a.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: rk.resentDebt, Rule: rk.rule, Tag: count.AnyShard, Forwarded: true})
+			rk.resentDebt = 0
 		}
 		return
 	}
-	short, usable := in.Tokens < h.request.need, h.request.sent+int64(in.ValidFor)
-	if h.soleUntil = 0; !in.Leased && in.Tokens-h.request.need > in.Remaining/int64(max(1, a.serving)) {
-		h.soleUntil = min(usable, now+leaseDuration(&h.rule, true))
+	short, usable := in.Tokens < rk.request.need, rk.request.sent+int64(in.ValidFor)
+	if rk.soleUntil = 0; !in.Leased && in.Tokens-rk.request.need > in.Remaining/int64(max(1, a.serving)) {
+		rk.soleUntil = min(usable, now+leaseDuration(&rk.rule, true))
 	}
-	h.request.to, h.request.debt = nil, 0
-	h.remaining, h.optimistic, h.final = in.Remaining, h.debt, in.Cause == wire.Spent && (short || !in.Leased)
-	h.respondedAt, h.resetAt, h.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
-	if h.tokens, h.used = in.Tokens, in.Used; in.Tokens > 0 {
-		h.tag, h.source, h.until = in.Tag, from, min(usable, now+leaseDuration(&h.rule, a.far(from)))
-		h.usedUntil = h.request.sent + int64(in.Reset)
-		a.recordLease(h, in.Number, in.Tokens-h.request.need)
+	rk.request.to, rk.request.debt = nil, 0
+	rk.remaining, rk.optimistic, rk.final = in.Remaining, rk.debt, in.Cause == wire.Spent && (short || !in.Leased)
+	rk.respondedAt, rk.resetAt, rk.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
+	if rk.tokens, rk.used = in.Tokens, in.Used; in.Tokens > 0 {
+		rk.tag, rk.source, rk.until = in.Tag, from, min(usable, now+leaseDuration(&rk.rule, a.far(from)))
+		rk.usedUntil = rk.request.sent + int64(in.Reset)
+		a.recordLease(rk, in.Number, in.Tokens-rk.request.need)
 	}
 	// Tokens that arrive late would be spent in a different period than the one that the owner
 	// counted them in. Only a fixed window that is not strict tolerates that.
 	//mutant:tokens-in-time set false
-	if in.Tokens > 0 && now >= usable && (h.rule.Strict || h.rule.Kind != count.Window) {
-		h.request.validFor, h.final = min(2*time.Duration(now-h.request.sent), time.Duration(requestTimeout)), false
-		a.returnTokens(h)
+	if in.Tokens > 0 && now >= usable && (rk.rule.Strict || rk.rule.Kind != count.Window) {
+		rk.request.validFor, rk.final = min(2*time.Duration(now-rk.request.sent), time.Duration(requestTimeout)), false
+		a.returnTokens(rk)
 	} else {
 		if in.Tokens > 0 { // one late response must not extend the validity of all later grants
-			h.request.validFor = min(h.request.validFor, 2*time.Duration(now-h.request.sent))
+			rk.request.validFor = min(rk.request.validFor, 2*time.Duration(now-rk.request.sent))
 		}
-		a.serve(h, in.Cause)
+		a.serve(rk, in.Cause)
 	}
-	h.final, h.refunded = h.final && !h.refunded, false // do not cache a refusal that a refund has overtaken
-	if short || now >= h.until {
-		a.returnTokens(h)
+	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal that a refund has overtaken
+	if short || now >= rk.until {
+		a.returnTokens(rk)
 	}
-	if len(h.waiters) > 0 || h.debt > 0 && !h.floods(now) {
-		a.sendRequest(h)
+	if len(rk.waiters) > 0 || rk.debt > 0 && !rk.floods(now) {
+		a.sendRequest(rk)
 	}
 }
 
 // serve completes the waiting client requests that the owner's response decides, and pays off debt
 // with any tokens that are left.
-func (a *requester) serve(h *remoteKey, cause wire.Cause) {
-	h.waiters = slices.DeleteFunc(h.waiters, func(w *Waiter) bool {
+func (a *requester) serve(rk *remoteKey, cause wire.Cause) {
+	rk.waiters = slices.DeleteFunc(rk.waiters, func(w *Waiter) bool {
 		switch {
 		case w.probe:
-			w.Done(h.probeVerdict(a.now, w.cost))
+			w.Done(rk.probeVerdict(a.now, w.cost))
 		case cause != wire.Spent:
-			w.Done(h.refuse(a.now, cause))
-		case h.spend(w.cost) || w.cost == 0 && h.remaining > 0:
-			w.Done(h.admit(a.now))
-		case (h.final || w.cost == 0) && max(w.cost, 1) > h.tokens+h.remaining:
-			w.Done(h.refuse(a.now, wire.Spent))
+			w.Done(rk.refuse(a.now, cause))
+		case rk.spend(w.cost) || w.cost == 0 && rk.remaining > 0:
+			w.Done(rk.admit(a.now))
+		case (rk.final || w.cost == 0) && max(w.cost, 1) > rk.tokens+rk.remaining:
+			w.Done(rk.refuse(a.now, wire.Spent))
 		default:
 			return false
 		}
 		return true
 	})
-	paid := min(h.debt, h.tokens)
-	h.tokens, h.debt, h.optimistic = h.tokens-paid, h.debt-paid, h.optimistic-paid
+	paid := min(rk.debt, rk.tokens)
+	rk.tokens, rk.debt, rk.optimistic = rk.tokens-paid, rk.debt-paid, rk.optimistic-paid
 }
 
 func (a *requester) timeout(id uint64, w *Waiter) {
-	h := a.keys[id]
-	if h == nil {
+	rk := a.keys[id]
+	if rk == nil {
 		return
 	}
-	if i := slices.Index(h.waiters, w); i >= 0 {
-		h.waiters = slices.Delete(h.waiters, i, i+1)
-		a.decideLocally(h, w)
+	if i := slices.Index(rk.waiters, w); i >= 0 {
+		rk.waiters = slices.Delete(rk.waiters, i, i+1)
+		a.decideLocally(rk, w)
 	}
 }
 
 // decideLocally decides a client request without the owner's response. It admits the request if the
 // local estimate allows, because wrongly refusing a key is the worse error. A strict limit always
 // refuses.
-func (a *requester) decideLocally(h *remoteKey, w *Waiter) {
+func (a *requester) decideLocally(rk *remoteKey, w *Waiter) {
 	if w.probe {
-		w.Done(h.probeVerdict(a.now, w.cost))
+		w.Done(rk.probeVerdict(a.now, w.cost))
 		return
 	}
 	a.stats.TimedOut++
 	switch {
-	case h.rule.Strict:
-		w.Done(h.refuse(a.now, wire.Unreachable))
-	case a.refreshEstimate(h).spendOptimistically(w.cost, 1):
-		w.Done(h.admitOnDebt(a.now))
+	case rk.rule.Strict:
+		w.Done(rk.refuse(a.now, wire.Unreachable))
+	case a.refreshEstimate(rk).spendOptimistically(w.cost, 1):
+		w.Done(rk.admitOnDebt(a.now))
 	default:
-		w.Done(h.refuse(a.now, wire.Spent))
+		w.Done(rk.refuse(a.now, wire.Spent))
 	}
 }
 
 func (a *requester) correct(r *Request, tag uint32) {
-	h := a.remoteKeyFor(a.keys[r.ID], r)
+	rk := a.remoteKeyFor(a.keys[r.ID], r)
 	if r.Cost > 0 {
-		h.rule.Estimated = true // also covers a frontend that reports costs only afterwards
+		rk.rule.Estimated = true // also covers a frontend that reports costs only afterwards
 		var paid int64
-		if a.now < h.until {
-			paid = min(r.Cost, h.tokens)
+		if a.now < rk.until {
+			paid = min(r.Cost, rk.tokens)
 		}
-		h.tokens, h.debt, h.optimistic = h.tokens-paid, min(h.debt+r.Cost-paid, count.MaxLimit), min(h.optimistic+r.Cost-paid, count.MaxLimit)
-		if h.debt > 0 {
-			a.sendRequest(h)
+		rk.tokens, rk.debt, rk.optimistic = rk.tokens-paid, min(rk.debt+r.Cost-paid, count.MaxLimit), min(rk.optimistic+r.Cost-paid, count.MaxLimit)
+		if rk.debt > 0 {
+			a.sendRequest(rk)
 		}
 		return
 	}
-	cancelled := min(-r.Cost, h.debt)
-	h.debt, h.optimistic = h.debt-cancelled, max(0, h.optimistic-cancelled)
+	cancelled := min(-r.Cost, rk.debt)
+	rk.debt, rk.optimistic = rk.debt-cancelled, max(0, rk.optimistic-cancelled)
 	switch n := -r.Cost - cancelled; {
 	case n == 0:
-	case h.tokens > 0 && tag == h.tag && a.now < h.until: // the tokens go back into the lease that the owner still tracks
-		h.tokens += n
+	case rk.tokens > 0 && tag == rk.tag && a.now < rk.until: // the tokens go back into the lease that the owner still tracks
+		rk.tokens += n
 	default:
-		h.remaining, h.refunded = h.remaining+n, h.request.to != nil
+		rk.remaining, rk.refunded = rk.remaining+n, rk.request.to != nil
 		a.sendReturn(nil, &wire.TokenReturn{ID: r.ID, Tokens: n, Rule: r.Rule, Tag: tag})
 	}
 }
@@ -347,76 +347,76 @@ func (a *requester) correct(r *Request, tag uint32) {
 func (a *requester) tick(gap int64) {
 	a.watchReturns()
 	a.reportLeases()
-	a.active = slices.DeleteFunc(a.active, func(h *remoteKey) bool {
-		a.watch(h)
-		if h.isActive = h.busy(); !h.isActive && h.transient {
-			a.endTransient(h)
+	a.active = slices.DeleteFunc(a.active, func(rk *remoteKey) bool {
+		a.watch(rk)
+		if rk.isActive = rk.busy(); !rk.isActive && rk.transient {
+			a.endTransient(rk)
 		}
-		return !h.isActive
+		return !rk.isActive
 	})
 	due := (int64(a.cached.len())*min(gap, keySweepInterval) + keySweepInterval - 1) / keySweepInterval
 	if a.leaving {
 		due = int64(a.cached.len())
 	}
 	for range due {
-		h := a.cached.pop()
-		if a.now >= h.until || a.leaving {
-			a.returnTokens(h)
+		rk := a.cached.pop()
+		if a.now >= rk.until || a.leaving {
+			a.returnTokens(rk)
 		}
-		if h.isActive || h.tokens > 0 || h.reporting || a.worthKeeping(h) {
-			a.cached.push(h)
+		if rk.isActive || rk.tokens > 0 || rk.reporting || a.worthKeeping(rk) {
+			a.cached.push(rk)
 		} else {
-			a.evict(h)
+			a.evict(rk)
 		}
 	}
 }
 
-func (a *requester) evict(h *remoteKey) {
-	delete(a.keys, h.id)
-	a.balanceCache.remove(h.balance)
+func (a *requester) evict(rk *remoteKey) {
+	delete(a.keys, rk.id)
+	a.balanceCache.remove(rk.balance)
 }
 
 // worthKeeping reports whether a remoteKey without tokens should stay cached. Without the cached
 // state, a node far from the owner would optimistically admit requests of a key that is nearly
 // exhausted.
-func (a *requester) worthKeeping(h *remoteKey) bool {
-	owner, _ := a.route(h.id)
+func (a *requester) worthKeeping(rk *remoteKey) bool {
+	owner, _ := a.route(rk.id)
 	far := a.far(owner)
 	//mutant:advance-part/remember set false at 3
-	return a.now-h.usedAt < leaseDuration(&h.rule, far) || a.expectsLate(h) ||
-		far && a.now < max(h.resetAt, h.retryAt) && h.rule.HalfSpent(h.remaining) && a.cached.len() < maxRemoteKeys/2
+	return a.now-rk.usedAt < leaseDuration(&rk.rule, far) || a.expectsLate(rk) ||
+		far && a.now < max(rk.resetAt, rk.retryAt) && rk.rule.HalfSpent(rk.remaining) && a.cached.len() < maxRemoteKeys/2
 }
 
 // expectsLate reports whether a paused owner may still respond to an abandoned token request.
-func (a *requester) expectsLate(h *remoteKey) bool {
-	age := a.now - h.request.sent
-	return h.resentNumber != 0 && (age < requestTimeout || age < maxOwnerPause && a.cached.len() < maxRemoteKeys/2)
+func (a *requester) expectsLate(rk *remoteKey) bool {
+	age := a.now - rk.request.sent
+	return rk.resentNumber != 0 && (age < requestTimeout || age < maxOwnerPause && a.cached.len() < maxRemoteKeys/2)
 }
 
 // watch times out client requests that have waited too long, and resends the key's token request if
 // no response is expected.
-func (a *requester) watch(h *remoteKey) {
-	for len(h.waiters) > 0 && a.now-h.waiters[0].since > maxWait {
-		a.timeout(h.id, h.waiters[0])
+func (a *requester) watch(rk *remoteKey) {
+	for len(rk.waiters) > 0 && a.now-rk.waiters[0].since > maxWait {
+		a.timeout(rk.id, rk.waiters[0])
 	}
-	if request := &h.request; request.to != nil && a.shouldRetry(h) {
-		h.debt, h.resentNumber, h.resentDebt = h.debt+request.debt, request.number, request.debt
+	if request := &rk.request; request.to != nil && a.shouldRetry(rk) {
+		rk.debt, rk.resentNumber, rk.resentDebt = rk.debt+request.debt, request.number, request.debt
 		request.to, request.debt = nil, 0
 	}
-	if h.busy() {
-		a.sendRequest(h)
+	if rk.busy() {
+		a.sendRequest(rk)
 	}
 }
 
 // shouldRetry reports whether the key's in-flight token request should be abandoned and resent now.
-func (a *requester) shouldRetry(h *remoteKey) bool {
-	request := &h.request
-	to, _ := a.route(h.id)
+func (a *requester) shouldRetry(rk *remoteKey) bool {
+	request := &rk.request
+	to, _ := a.route(rk.id)
 	// Before this time the response is not overdue, and packets that were sent before a network
 	// failure may still arrive.
 	due := request.sent + busyTick
 	if request.session == request.to.session && a.now-request.sent < requestTimeout && (!request.to.silent || to == request.to) {
-		if owners := a.placementOf(h.id); request.to == owners[0] && request.to.link.Overdue(a.now, silenceTimeout/2) {
+		if owners := a.placementOf(rk.id); request.to == owners[0] && request.to.link.Overdue(a.now, silenceTimeout/2) {
 			a.confirmPath(owners[1], due) // check the path to the replica early, so that a failover need not wait for it
 		}
 		return false
@@ -441,9 +441,9 @@ func (a *requester) confirmPath(p *peer, since int64) bool {
 	return false
 }
 
-func (h *remoteKey) busy() bool { return h.request.to != nil || len(h.waiters) > 0 || h.debt > 0 }
+func (rk *remoteKey) busy() bool { return rk.request.to != nil || len(rk.waiters) > 0 || rk.debt > 0 }
 
 // drained reports whether this node has no open token requests, debts or leased tokens.
 func (a *requester) drained() bool {
-	return len(a.active) == 0 && !slices.ContainsFunc(a.cached.items[a.cached.head:], func(h *remoteKey) bool { return h.tokens > 0 })
+	return len(a.active) == 0 && !slices.ContainsFunc(a.cached.items[a.cached.head:], func(rk *remoteKey) bool { return rk.tokens > 0 })
 }

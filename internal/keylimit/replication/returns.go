@@ -14,9 +14,9 @@ type pendingReturn struct {
 }
 
 // recordLease records the leased tokens in a response, and schedules reports on them.
-func (a *requester) recordLease(h *remoteKey, number uint64, spare int64) {
-	if h.leaseNumber, h.reported = number, max(0, spare); spare > 0 && !h.reporting {
-		h.reporting, a.leasing = true, append(a.leasing, h)
+func (a *requester) recordLease(rk *remoteKey, number uint64, spare int64) {
+	if rk.leaseNumber, rk.reported = number, max(0, spare); spare > 0 && !rk.reporting {
+		rk.reporting, a.leasing = true, append(a.leasing, rk)
 	}
 }
 
@@ -27,13 +27,13 @@ func (a *requester) reportLeases() {
 		return
 	}
 	a.reportDue = a.now + copyEvery
-	a.leasing = slices.DeleteFunc(a.leasing, func(h *remoteKey) bool {
-		if h.reported > 0 && h.tokens != h.reported {
-			h.reported = h.tokens
-			a.sendLeaseReport(h.source, &wire.LeaseReport{Number: h.leaseNumber, ID: h.id, Tokens: h.tokens})
+	a.leasing = slices.DeleteFunc(a.leasing, func(rk *remoteKey) bool {
+		if rk.reported > 0 && rk.tokens != rk.reported {
+			rk.reported = rk.tokens
+			a.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id, Tokens: rk.tokens})
 		}
-		h.reporting = h.reported > 0
-		return !h.reporting
+		rk.reporting = rk.reported > 0
+		return !rk.reporting
 	})
 }
 
@@ -43,20 +43,20 @@ func (a *requester) sendLeaseReport(to *peer, held *wire.LeaseReport) {
 }
 
 // returnTokens returns a key's unspent tokens to the node that granted them.
-func (a *requester) returnTokens(h *remoteKey) { a.returnTokensTo(h, h.source, false) }
+func (a *requester) returnTokens(rk *remoteKey) { a.returnTokensTo(rk, rk.source, false) }
 
 // returnTokensTo returns a key's unspent tokens to a given node, which may be a substitute for the
 // owner. The granting node is then notified too, or it would refund the tokens a second time as a
 // write-off.
-func (a *requester) returnTokensTo(h *remoteKey, to *peer, substitute bool) {
-	if h.tokens > 0 {
-		h.remaining += h.tokens
-		to = a.sendReturn(to, &wire.TokenReturn{ID: h.id, Tokens: h.tokens, Rule: h.rule, Tag: h.tag, All: true, Forwarded: substitute})
+func (a *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
+	if rk.tokens > 0 {
+		rk.remaining += rk.tokens
+		to = a.sendReturn(to, &wire.TokenReturn{ID: rk.id, Tokens: rk.tokens, Rule: rk.rule, Tag: rk.tag, All: true, Forwarded: substitute})
 	}
-	if h.reported > 0 && (h.tokens == 0 || to != h.source) {
-		a.sendLeaseReport(h.source, &wire.LeaseReport{Number: h.leaseNumber, ID: h.id})
+	if rk.reported > 0 && (rk.tokens == 0 || to != rk.source) {
+		a.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id})
 	}
-	h.tokens, h.until, h.reported = 0, 0, 0
+	rk.tokens, rk.until, rk.reported = 0, 0, 0
 }
 
 // sendReturn is like sendReturnOnce, but resends the tokens if they are not acknowledged. Strict
@@ -129,8 +129,8 @@ func (a *requester) handleRecall(from *peer, id uint64) {
 			a.sendReturn(from, &lost[i])
 		}
 	}
-	if h := a.keys[id]; h != nil && h.tokens > 0 && (h.source == from || nodes.has(from) && !h.rule.Strict) {
-		a.returnTokensTo(h, from, h.source != from)
+	if rk := a.keys[id]; rk != nil && rk.tokens > 0 && (rk.source == from || nodes.has(from) && !rk.rule.Strict) {
+		a.returnTokensTo(rk, from, rk.source != from)
 	} else {
 		a.sendReturn(from, &wire.TokenReturn{ID: id, All: true})
 	}
@@ -139,9 +139,9 @@ func (a *requester) handleRecall(from *peer, id uint64) {
 // newView returns the tokens that previous owners leased to this node, since a new owner has no
 // record of those leases.
 func (a *requester) newView() {
-	for _, h := range a.cached.items[a.cached.head:] {
-		if owner, _ := a.route(h.id); h.tokens > 0 && owner != nil && owner != h.source {
-			a.returnTokensTo(h, owner, false)
+	for _, rk := range a.cached.items[a.cached.head:] {
+		if owner, _ := a.route(rk.id); rk.tokens > 0 && owner != nil && owner != rk.source {
+			a.returnTokensTo(rk, owner, false)
 		}
 	}
 }
