@@ -75,7 +75,8 @@ func (n *Node) yielded() bool {
 	return n.calls.Is(func(t loop.Turn) bool { return t.Core.Duplicate().Yielded })
 }
 
-// A bootstrap flag that is left set must not start a second lineage.
+// A bootstrap flag that is left set must not found a second cluster (lineage) when the node
+// restarts.
 func TestTheBootstrapFlagTakesEffectOnlyOnce(t *testing.T) {
 	t.Parallel()
 	first := t.TempDir()

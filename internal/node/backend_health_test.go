@@ -123,7 +123,7 @@ func TestANodeShedsAndAvoidsAFailingBackendAcrossAChange(t *testing.T) {
 			b.release()
 			holding.Wait()
 			served := 0
-			var last time.Time // send time of the previous attempt; unlike its arrival time, a stall cannot delay it
+			var last time.Time // when the previous attempt was sent; a stall of the test could delay its arrival, but not this time
 			eventually(t, "it serves again", func() bool {
 				sent := time.Now()
 				if a.get("/high") == http.StatusOK {

@@ -19,8 +19,8 @@ func TestABaselineNodeIsLabelledEverywhere(t *testing.T) {
 	if sum, series := metric(t, l, "budget_node_baseline", "naive"); sum != 1 || series != 1 {
 		t.Errorf("the metric is %v in %d series", sum, series)
 	}
-	// An isolated baseline node assumes that its peers are gone, and immediately takes the entire
-	// budget.
+	// A baseline node runs a comparison algorithm instead of Subak's. When isolated, it assumes
+	// that its peers are gone, and immediately takes the entire budget.
 	if share := l.status().Budgets[0].Share; share != 3000 {
 		t.Errorf("enforces %v, want the whole budget", share)
 	}

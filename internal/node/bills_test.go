@@ -156,7 +156,8 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 		t.Errorf("the most refused key is %+v, %v", top, err)
 	}
 
-	// Each call places a hold of a little more than $0.01, so 11 fit into $0.12.
+	// Each call in flight reserves its estimated cost, a little more than $0.01, so 11 calls fit
+	// into the limit of $0.12.
 	var calls sync.WaitGroup
 	var refused atomic.Int64
 	for range 30 {
@@ -184,9 +185,9 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 	}
 }
 
-// A stopping node waits five seconds for its peers to take the bill. If the test process stalls for
-// longer, the node must log the bill instead, and the scenario is restarted. The scenario must
-// complete once.
+// A stopping node waits five seconds for its peers to accept its bill. If the test process stalls
+// for longer, the node must write the bill to its log instead, and the test starts the scenario
+// again. At least one attempt must run to completion.
 func TestABillOutlastsNodesThatHaveNoDisks(t *testing.T) {
 	t.Parallel()
 	for attempt := range 4 {

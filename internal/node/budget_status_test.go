@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// While a bucket refills, its node reports its base rate as demand, regardless of its traffic.
+// While a node's token bucket refills, the node reports its base rate as its demand, regardless of
+// its actual traffic.
 func TestAPeersTrafficIsCountedWhereItsDemandFollowsItsBucket(t *testing.T) {
 	t.Parallel()
 	start := func(name, seed string) *testNode {

@@ -56,7 +56,7 @@ func (l *testNode) expectRefused(t *testing.T, r api.ChangeRequest, status int, 
 		return
 	}
 	for _, w := range append(message, "; fix: ") {
-		if !strings.Contains(strings.ReplaceAll(no.Message, "; fix: ", "; fix: "), w) { // the commands accept both labels
+		if !strings.Contains(strings.ReplaceAll(no.Message, "; fix: ", "; fix: "), w) { // the commands accept either label before a suggested fix
 			t.Errorf("want %q in %q", w, no.Message)
 		}
 	}
@@ -278,8 +278,8 @@ func TestATrialEndsAutomaticallyOrManuallyAndReportsItsResult(t *testing.T) {
 		t.Error("the log does not say that the change was taken back")
 	}
 
-	// b is dead. A change reports that it waits for b, and proceeds once b is removed with a
-	// forget.
+	// Node b is dead. A configuration change reports that it is waiting for b, and proceeds once
+	// the operator removes b with `subak forget`.
 	cut := a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(600, 60), Replace: true})
 	eventually(t, "it waits for b alone", func() bool {
 		p := c.progress("")

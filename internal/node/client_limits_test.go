@@ -206,7 +206,7 @@ func TestResponsesStateALimitAsItWasConfigured(t *testing.T) {
 		runConcurrently(t, &all, budget, func(t *testing.T) {
 			s := startAPINode(t, budget, "")
 			if s.await(4); strings.Contains(budget, "tenants") {
-				s.await(60_000) // or the class would have less left than the tenant
+				s.await(60_000) // otherwise the class would have fewer units left than the tenant
 			}
 			for _, via := range []string{"proxy", "rls", "middleware"} {
 				if a := s.request(via, via, "/"); a.q != want.q || a.w != want.w || a.unit != want.unit || a.r*a.w > a.q*a.t {

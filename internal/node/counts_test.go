@@ -70,8 +70,8 @@ func TestCountsThatWereSetAsideAreReadAsOutdated(t *testing.T) {
 			}
 		}
 		a = beginCounting(t, dir)
-		// The node's entire reservation counts as used, which is more than it had spent at its last
-		// save.
+		// After the restart, all of the allowance that the node had reserved counts as used. That
+		// is more than the node had actually spent at its last save.
 		if used := a.used(); torn && used != 0 || !torn && used <= 30 {
 			t.Errorf("torn %v: %d count as used", torn, used)
 		}

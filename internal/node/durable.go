@@ -48,9 +48,9 @@ func (n *Node) newBackups() *snapshot.Service {
 	})
 }
 
-// newCheckpointer returns nil if no witness (the Kubernetes API) is configured. Otherwise it makes
-// key limits refuse all requests until the checkpoint is restored, since the checkpoint may block
-// any key.
+// newCheckpointer returns nil if no witness (the Kubernetes API) is configured. Otherwise it also
+// makes key limits refuse all requests until the checkpoint is restored, because the checkpoint may
+// contain an operator's override that blocks a key.
 func (n *Node) newCheckpointer() *snapshot.Checkpointer {
 	client := n.joining.Witness()
 	if client == nil {

@@ -51,8 +51,8 @@ func envoyLines(address, more string) string {
 `, address, more)
 }
 
-// withLongTerm lengthens gossip.term in a configuration, so that a quota assignment fits into one
-// term.
+// withLongTerm lengthens gossip.term in a configuration, so that a quota assigned to Envoy expires
+// within one loan term.
 func withLongTerm(text string) string { return strings.Replace(text, "term: 1s", "term: 2s", 1) }
 
 // envoyAddr returns the address of the node's only Envoy frontend.
@@ -286,7 +286,8 @@ func TestAnEnvoyFrontendFollowsAReload(t *testing.T) {
 		t.Error("a removed frontend accepts")
 	}
 	mustLog(t, a.reload(text(quota)), "frontend opens")
-	// Quotas of the previous service may still be valid, so the new service needs another name.
+	// Quotas that the previous quota service assigned may still be valid, so the service created by
+	// the reload must assign its quotas under a different name.
 	_, same := metric(t, a, "budget_quota_streams", "service=envoys")
 	if _, all := metric(t, a, "budget_quota_streams"); same != 0 || all != 1 {
 		t.Error("the second quota service assigns quotas under the name of the first")

@@ -16,20 +16,21 @@ import (
 )
 
 const (
-	// fileGrace is how long the nodes' files may differ, with no node changing, before an alarm is
-	// raised. Kubernetes needs up to about this long to propagate a changed Secret to all pods.
+	// fileGrace is how long the nodes' team key files or prices may differ before an alarm is
+	// raised. It starts again whenever the set of differing nodes changes. Kubernetes needs up to
+	// about this long to propagate a changed Secret to all pods.
 	fileGrace = 90 * time.Second
-	// fileGraceMax is how long the nodes' files may differ while a rollout is still progressing
-	// from node to node.
+	// fileGraceMax is how long the nodes' team key files or prices may differ before an alarm is
+	// raised, even if a rollout is still progressing from node to node.
 	fileGraceMax = 10 * time.Minute
-	// digestsValidFor is how long a peer's file digests stay valid. A peer that stops sending them
-	// has stopped, has been rolled back to a release that sends none, or has had such files
-	// removed.
+	// digestsValidFor is how long the file digests received from a peer stay valid. A peer stops
+	// sending digests if it shuts down, is rolled back to an older release, or no longer has any
+	// team key files or prices.
 	digestsValidFor = 35 * time.Second
 
-	// A digest message is a list of entries. Each is two big-endian 64-bit integers: the hash of a
-	// listener's name, and the digest of its key file. The empty name stands for the prices. A
-	// receiver skips unknown names.
+	// A digest message is a list of entries. Each entry is two big-endian 64-bit integers: the hash
+	// of a listener's name, and the digest of that listener's team key file. The entry with the
+	// empty name has the digest of the model prices. A receiver skips unknown names.
 	digestEntryBytes = 16
 	digestEntriesMax = wire.PartSize / digestEntryBytes
 )

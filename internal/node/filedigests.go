@@ -23,8 +23,8 @@ const (
 )
 
 // fileDigests is the state of the protocol by which nodes compare their team key files and prices.
-// The digests are sent as chunked messages, which older releases silently ignore because of the
-// unknown tag.
+// The digests are sent as chunked messages. Older releases do not recognize the tag of these
+// messages, and silently ignore them.
 type fileDigests struct {
 	mu         sync.Mutex // guards the fields below
 	comparison fileComparison

@@ -35,7 +35,8 @@ func TestEveryViewReportsADeadNodesIdleCapacityAlike(t *testing.T) {
 	defer close(wake)
 	c.node.calls <- func(loop.Turn) { <-wake } // block the loop, so that the node goes silent without leaving
 	var idle api.Idle
-	eventually(t, "the fix is the command", func() bool { // the suggested fix differs while b is also late
+	// The status suggests a different fix as long as b's gossip is delayed too.
+	eventually(t, "the fix is the command", func() bool {
 		idle = a.idleBy("1,000/s idle: c is down since ")
 		return strings.HasSuffix(idle.Fix, "subak forget c")
 	})

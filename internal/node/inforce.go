@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// inForce is an immutable view of the current budgets, for goroutines other than the main loop:
-// limiters for the frontends, and planes for the watchdog. The loop replaces it when the core or
-// its budgets change.
+// inForce is an immutable view of the current budgets, for goroutines other than the main loop. The
+// frontends use its limiters, and the watchdog uses its planes, which set the limiters' rates. The
+// main loop replaces the view when the core or its budgets change.
 type inForce struct {
 	budgets gate.Budgets
 	planes  []*share.Plane
@@ -62,8 +62,8 @@ func (n *Node) renewFrontends() {
 	n.frontends.Renew()
 }
 
-// setFrontends applies cfg to the frontends, and passes the listeners that use steering to the
-// core.
+// setFrontends applies cfg to the frontends, and passes the core the listeners that use steering
+// (load balancing by computed backend weights).
 func (n *Node) setFrontends(cfg *config.Config) error {
 	if err := n.frontends.Set(cfg); err != nil {
 		return err
@@ -76,8 +76,8 @@ func (n *Node) setFrontends(cfg *config.Config) error {
 // ShedsByMemory reports whether any current listener sets shed.memory.
 func (n *Node) ShedsByMemory() bool { return n.shedsByMemory.Load() }
 
-// swapFile implements [changes.ReloadDeps].Swap. It renews the frontends only at the end, so that
-// the old rules are never combined with the new budgets.
+// swapFile implements [changes.ReloadDeps].Swap. It switches the frontends to the new limiters only
+// at the end, so that the old file's request rules are never combined with the new file's budgets.
 func (n *Node) swapFile(t loop.Turn, cfg *config.Config, changeBudgets func()) error {
 	n.reloading = true
 	defer func() {

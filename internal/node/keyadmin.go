@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/node/keyadmin"
 )
 
-// keyAdmin manages the overrides of individual keys. It starts with the first epoch, before gossip
-// is open, so the gossip pointer is set later.
+// keyAdmin manages the operators' overrides of the limits of individual keys. It is created before
+// the gossip transport is open, so the gossip pointer is set later.
 type keyAdmin struct {
 	*keyadmin.Manager
 	gossip atomic.Pointer[gossip.Gossip]

@@ -62,10 +62,11 @@ func (n *Node) CountsKeys() bool { return n.keys.InUse() }
 // order.
 func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits() }
 
-// followKeys passes a new config epoch or new tuning to the key limits. Lower limits apply as soon
-// as this node adopts the epoch, which a canary does before the others. Higher limits and a new
-// roster apply only once the epoch is in force, because it may be abandoned until then. Call it
-// only on the main loop, or before the loop starts.
+// followKeys updates the key limits after the config epoch or the tuning settings have changed.
+// Lower limits apply as soon as this node adopts (receives and accepts) the epoch. Higher limits
+// and a new roster apply only once the epoch is in force in the cluster, because until then the
+// change may be abandoned, as after a canary trial. Call followKeys only on the main loop, or
+// before the loop starts.
 func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}

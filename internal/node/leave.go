@@ -20,8 +20,9 @@ const (
 	// lastRequests is how long a closing frontend may still receive requests: its shutdown grace
 	// period, plus time to read a request that arrives at the end of that period.
 	lastRequests = gate.ShutdownGrace + 100*time.Millisecond
-	// shareMax is the maximum time by which outstanding quotas and rate-limited response bodies
-	// delay the node's removal from the roster.
+	// shareMax is the maximum time for which a stopping node delays its removal from the roster
+	// because it still needs its share of the budget, either for quotas assigned to Envoys or for
+	// rate-limited response bodies.
 	shareMax = config.DefaultDrain / 2
 	// savingMax is the time allowed for the shutdown steps that follow the drain.
 	savingMax = 15 * time.Second
@@ -29,14 +30,15 @@ const (
 
 // leave shuts the node down in this order:
 //
-//  1. The node reports that it is not ready and closes its frontends, so that no
-//     request is refused for lack of a share. Its keys start moving to new owners.
-//  2. It returns borrowed capacity, hands over its base, and leaves the roster. These
-//     steps do not wait for slow requests, because a process that is killed before its
-//     removal counts as crashed. The exception is response bodies that are charged as
-//     they stream, which keep the share if the drain is longer than the default.
-//  3. It waits for the requests in flight, whose costs are still counted.
-//  4. It hands its counts to its peers, and announces its departure by gossip.
+//   - First, the node reports that it is not ready, and closes its frontends, so that no request
+//     arrives after it has given up its share. The counters of its keys start moving to new owner
+//     nodes.
+//   - It returns borrowed capacity, hands over its base rate, and leaves the roster. It does not
+//     wait for slow requests first, because a process that is killed while still on the roster
+//     counts as crashed. It does wait for response bodies that are charged as they stream, if the
+//     configured drain time is longer than the default.
+//   - It waits for the requests in flight, whose costs are still counted.
+//   - Finally, it hands its counts to its peers, and announces its departure by gossip.
 func (n *Node) leave() {
 	drain := n.frontends.DrainMax()
 	deadline := time.Now().Add(drain + time.Second)
@@ -114,8 +116,9 @@ func (n *Node) withdraw(drained <-chan struct{}) (last bool) {
 	return false
 }
 
-// removalMax returns how long withdraw waits, or 0 if the configuration lists the nodes. It
-// includes time to remove a crashed member, which must happen first.
+// removalMax returns how long withdraw waits for this node's removal from the roster, or 0 if the
+// roster is a fixed list in the configuration. The duration allows for a crashed member, which
+// would have to be removed before this node.
 func (n *Node) removalMax() time.Duration {
 	auto := n.inForce.Load().auto
 	if auto == nil {
@@ -159,8 +162,9 @@ func (n *Node) announceLeave() {
 	n.outbox.muted.Store(true)
 }
 
-// awaitHandover keeps the node running until its peers have taken over its base. That
-// takes two round trips, or a term if a borrower is unreachable.
+// awaitHandover keeps a stopping node running until its peers have taken over its base rate. The
+// handover takes two round trips, or a full loan term if a peer that borrowed capacity from this
+// node is unreachable.
 func (n *Node) awaitHandover() {
 	limit := n.clock.Now() + int64(n.cfg.Gossip.Term+leaveMax)
 	for n.calls.Is(func(t loop.Turn) bool { return t.Now < limit && t.Core.Ledger().HandingOver(t.Now) }) {

@@ -41,8 +41,8 @@ func TestALoadToolSeesTheWholeLimit(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test's context kills the process
 	}
-	// forASecond waits for a full second during which ok is true and the origin receives requests
-	// at the limit.
+	// forASecond waits until, for one full second, ok returns true and the origin receives requests
+	// at the configured rate limit.
 	forASecond := func(what string, ok func() bool) {
 		from, before := time.Now(), served.Load()
 		eventually(t, what, func() bool {

@@ -16,7 +16,7 @@ import (
 // time of the export.
 var mergeViews = map[string]func(*testNode) string{
 	durable.Secrets: func(l *testNode) string {
-		var values []string // values of the hash secrets under which state exists
+		var values []string // the secrets with which the stored keys were hashed
 		for chunk := range l.node.keys.SecretsKind().Export(l.t.Context(), durable.Scope{}) {
 			values = regexp.MustCompile(`"value":"[^"]*"`).FindAllString(string(chunk), -1)
 		}
@@ -64,8 +64,8 @@ func mergeNode(g *pricedGateway, name string) *testNode {
 	return l
 }
 
-// addFacts records new state of every kind at a node. Its overrides conflict with those of other
-// nodes.
+// addFacts adds data of every durable kind at a node. The key overrides that it sets conflict with
+// those set at other nodes.
 func addFacts(g *pricedGateway, l *testNode, round int) {
 	for range round + 1 {
 		g.mustCall(l, "search")
@@ -126,7 +126,7 @@ func TestEveryKindOfDurableStateObeysTheMergeLaws(t *testing.T) {
 	t.Parallel()
 	g := newPricedGateway(t)
 	g.calls = ", allowances: [1M/month], tenants: {fair: true}"
-	var exports []exported // an earlier and a later one of each of three clusters
+	var exports []exported // two exports, an earlier and a later one, from each of three clusters
 	var sources []*testNode
 	for i, name := range []string{"a", "b", "c"} {
 		l := mergeNode(g, name)

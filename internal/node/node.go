@@ -88,14 +88,16 @@ type Options struct {
 	Version string
 	// DrainMax overrides node.drain unless it is 0.
 	DrainMax time.Duration
-	// Load, if set, reads the configuration again when Reload receives a value (SIGHUP).
-	// Listeners change at this node; nodes and budgets change in the whole cluster.
+	// Load, if set, reads the configuration again when Reload receives a value (SIGHUP). Changes to
+	// listeners apply only at this node, while changes to nodes and budgets apply to the entire
+	// cluster.
 	Load   func() (*config.Config, error)
 	Reload <-chan os.Signal
 	// Files are the paths that Load reads. They are watched for changes if node.watch is set.
 	Files []string
-	// BootstrapFile optionally names a file that has the effect of cluster.state: new once it
-	// contains "true".
+	// BootstrapFile optionally names a file through which the operator can bootstrap a new cluster
+	// after startup. Writing "true" to the file has the same effect as the setting `cluster.state:
+	// new`.
 	BootstrapFile string
 	// Level, if set, is the level variable of Log. A reload sets it to log.level.
 	Level *slog.LevelVar
@@ -159,14 +161,14 @@ type Node struct {
 	// bootstrapped is true if the current core was created by bootstrapping a new cluster.
 	bootstrapped bool
 	// configGap is the ID of the gap (loss record) that was reported for a lost state file. It is
-	// set while the node waits to receive the configuration from its peers.
+	// non-empty only while the node waits to receive the lost configuration from its peers.
 	configGap string
 
 	inForce        atomic.Pointer[inForce]
 	lastStatus     atomic.Pointer[api.Status]
 	requestedCells requestedCells
 	epochs         epochWatch
-	statusWanted   atomic.Bool // a caller received an aging status, so the loop should refresh it
+	statusWanted   atomic.Bool // a caller received a cached status that is getting old, so the main loop should refresh the cache
 	leaving        atomic.Bool
 	shedsByMemory  atomic.Bool // see ShedsByMemory
 }
@@ -256,8 +258,9 @@ func (n *Node) GossipMembers() []gossip.Member { return n.gossip.Members() }
 // Metrics returns the source of the admin interface's /metrics.
 func (n *Node) Metrics() prometheus.Gatherer { return n.reg }
 
-// RequestedCost returns the total cost of all requests since startup, admitted or refused. A
-// request adds 1 for each key limit that checks it, and for each envoyproxy/ratelimit count.
+// RequestedCost returns the total cost of all requests since startup, admitted or refused. Besides
+// its cost in the budgets, a request adds 1 for each key limit that checks it, and 1 for each
+// envoyproxy/ratelimit counter that it updates.
 func (n *Node) RequestedCost() (sum int64) {
 	for _, b := range n.inForce.Load().budgets {
 		counts := make([]enforce.Counts, len(b.Classes))

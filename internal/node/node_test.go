@@ -158,8 +158,8 @@ func beginText(t *testing.T, s setup, text string) *testNode {
 	return l
 }
 
-// isolate gives each test its own gossip key. Nodes keep contacting a stopped peer's port, which
-// may since have been assigned to a parallel test.
+// isolate gives each test its own gossip key, so that the clusters of parallel tests cannot mix.
+// Nodes keep contacting a stopped peer's port, which may since have been assigned to another test.
 func isolate(t *testing.T, cfg *config.Config) {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	for i, key := range cfg.Gossip.Keys {

@@ -44,8 +44,8 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 	return n, nil
 }
 
-// wire creates the components that need no resources yet. tenant hashes tenant names for all
-// frontends.
+// wire creates the components that need no files or sockets yet. The argument tenant is the hash
+// function for tenant names, which all frontends share.
 func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	cfg, opts := n.cfg, n.opts
 	n.incidents = status.NewIncidents(n.clock.Now)
@@ -121,7 +121,9 @@ func (n *Node) openParts(secrets config.Secrets) error {
 			return err
 		}
 	}
-	n.rpc.Connect(n.gossip) // connect last, because a call to a method without a handler fails as unsupported
+	// Connect last, because a peer's RPC that arrives before its handler is registered fails as
+	// unsupported.
+	n.rpc.Connect(n.gossip)
 	return nil
 }
 
@@ -155,8 +157,9 @@ func (n *Node) openGossip(keys [][]byte) error {
 	return nil
 }
 
-// rowKey returns the source and the sequence position of a gossip row. For gossip, a later row
-// supersedes an earlier one with the same key.
+// rowKey returns a key that identifies the sender of a row (a node's periodic gossip message), and
+// the row's position in that sender's sequence. The gossip layer replaces an earlier row with a
+// later one that has the same key.
 func rowKey(packet []byte) (key string, order [2]uint64, ok bool) {
 	h, err := wire.Peek(packet)
 	if err != nil || !h.Kind.ForAll() {
@@ -164,7 +167,8 @@ func rowKey(packet []byte) (key string, order [2]uint64, ok bool) {
 	}
 	b := strconv.AppendUint(make([]byte, 0, 48), h.Epoch.Hash, 16)
 	b = strconv.AppendUint(append(b, '/'), uint64(h.Ref), 10)
-	// Include the incarnation, since Ref is not unique among nodes outside the roster.
+	// Include the sender's incarnation number, because Ref identifies a sender uniquely only if the
+	// sender is on the roster.
 	b = strconv.AppendUint(append(b, '/'), h.Inc, 36)
 	return string(b), [2]uint64{h.Inc, h.Seq}, true
 }

@@ -84,7 +84,7 @@ func TestAFailureToSaveTheStateIsLoggedOnce(t *testing.T) {
 	save := func() {
 		eventually(t, "the loop tries the disk", func() bool { return a.node.calls.Do(func(loop.Turn) { a.node.core.TryDisk() }) })
 	}
-	save() // the end of quarantine changed the state, which is otherwise saved only with the next row
+	save() // write the state change from the end of the startup quarantine now, not with the next gossip row
 	away := dir + ".away"
 	if err := os.Rename(dir, away); err != nil {
 		t.Fatal(err)

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// The tests mostly wait for terms to pass, so more can run at once than there are cores.
-// Under the race detector they need too much CPU for that. A -parallel flag still wins.
+// The tests mostly sleep until loan terms expire, so more of them can run in parallel than there
+// are cores. The higher default is not used with the race detector, which makes the tests
+// CPU-bound. A -parallel flag overrides it.
 func init() {
 	testing.Init()
 	if err := flag.Set("test.parallel", "8"); err != nil {

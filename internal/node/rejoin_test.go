@@ -176,8 +176,8 @@ func TestARemovedNodeStaysANonMemberAfterARestart(t *testing.T) {
 	}
 }
 
-// A node whose persisted state belongs to another lineage is refused, even if it has the
-// configuration file of the cluster that it contacts.
+// A node whose persisted state belongs to another lineage (a separately bootstrapped cluster) is
+// refused, even if it has the configuration file of the cluster that it contacts.
 func TestANodeWithStateOfAnotherLineageIsRefusedBothWays(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -14,15 +14,15 @@ import (
 	"github.com/subak-io/subak/internal/node/keylimits"
 )
 
-// Replica configures a node as one of several that share nothing but key counts. Those counts are
-// added up whenever nodes connect, so replicas need no agreed roster and no majority: the members
-// are the nodes that gossip finds alive. Each replica is a cluster.single without budgets, and its
-// core does not communicate.
+// Replica configures a node as one of several independent replicas that share nothing but key
+// counts. The counts are added up whenever replicas connect, so replicas need no agreed roster and
+// no majority: the members are the nodes that gossip finds alive. Each replica is configured as a
+// single-node cluster (cluster.single) without budgets, and its core sends no messages.
 type Replica struct {
 	// Lookup resolves the names in gossip.seeds. If it is nil, DNS is used.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Unready receives the number of replicas that share counts, and returns why the health check
-	// should fail, or "". Requests are served either way.
+	// Unready is called with the number of replicas that share counts. It returns the reason why
+	// the health check should fail, or "". Requests are served even while the check fails.
 	Unready func(members int) string
 	// Apart returns why the replicas may be counting separately from each other, or "".
 	Apart func() string
@@ -49,8 +49,9 @@ func (n *Node) overridesOwner() string {
 	return n.cfg.Cluster.Name
 }
 
-// ownCountNames is the name of a marker file. It records that a replica derived the names of its
-// counts from environment variables that ordinary nodes do not read.
+// ownCountNames is the name of a marker file in the data directory. The file means that a `subak
+// ratelimit` replica derived the names of its counters from environment variables that `subak run`
+// does not read, so `subak run` cannot find those counters.
 const ownCountNames = "own-count-names"
 
 // MarkOwnCountNames creates the ownCountNames marker in a replica's directory if own is true, and
@@ -62,8 +63,9 @@ func MarkOwnCountNames(dir string, own bool) error {
 	return os.RemoveAll(filepath.Join(dir, ownCountNames))
 }
 
-// reportReplicaCounts reports a loss, once, if the node has inherited the directory of a replica
-// whose counts are stored under names that this node does not use.
+// reportReplicaCounts reports a data loss, once, if this node's data directory previously belonged
+// to a `subak ratelimit` replica that stored its counts under counter names that this node does not
+// use.
 func (n *Node) reportReplicaCounts() {
 	if dir := n.cfg.Cluster.DataDir; dir != "" && os.Remove(filepath.Join(dir, ownCountNames)) == nil {
 		n.durable.Report(durable.Gap{
@@ -94,9 +96,9 @@ const (
 	// replicaLineage is the lineage (cluster identity) that all replicas announce. It separates
 	// them from ordinary nodes.
 	replicaLineage = 1
-	// peerDiscoveryWait is how long a starting replica waits for its first peer. If it started
-	// counting immediately, keys that have exhausted their limits would be admitted as new during
-	// every deploy.
+	// peerDiscoveryWait is how long a starting replica waits for its first peer. If the replica
+	// started counting immediately, it would lack the peers' counts, and during every deploy would
+	// admit keys that have exhausted their limits.
 	peerDiscoveryWait = 3 * time.Second
 )
 

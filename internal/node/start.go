@@ -44,9 +44,9 @@ func (n *Node) openCore() error {
 	return nil
 }
 
-// reportStateDamage reports a corrupt or missing node state file. That file holds the current
-// configuration and the node's exclusive rights, which cannot be merged, so it is not a
-// durable.Kind and the driver does not check it.
+// reportStateDamage reports a corrupt or missing node state file. The durable driver checks the
+// other state files but not this one, because its contents (the current configuration and the
+// node's exclusive rights to capacity) cannot be merged as a durable.Kind requires.
 func (n *Node) reportStateDamage() {
 	if n.state == nil {
 		return
@@ -155,8 +155,9 @@ func newIncarnation(floor uint64) (uint64, error) {
 	return ledger.IncarnationAbove(floor, uint64(time.Now().UnixMilli()), rand.Uint32())
 }
 
-// newNamesLimit returns how many new node names a core may encounter before it is replaced. The
-// limit is random, so that nodes that started together do not replace their cores at the same time.
+// newNamesLimit returns how many new node names a core may store before compactNames replaces the
+// core to free their memory. The limit is random, so that nodes that started together do not
+// replace their cores at the same time.
 func newNamesLimit() int { return wire.MaxLearned/2 + rand.IntN(wire.MaxLearned/4) }
 
 // compactNames replaces the core once it has encountered too many node names, because a core never

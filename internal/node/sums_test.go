@@ -25,8 +25,9 @@ func TestTheHistorysSumsAreThoseOfTheStatus(t *testing.T) {
 	}
 	for _, l := range nodes {
 		var sums [2][]api.Sum
-		// A missing term would go unnoticed in a sum of zeros, so create demand in two classes of
-		// one node. Do not use the last node, whose demand is the final term of the sum.
+		// If all values were zero, a sum that omits one would still look correct. So create demand
+		// in two classes of one node. Do not use the last node, whose demand is the last value
+		// added to the sum.
 		eventually(t, l.name+" knows of shares and demand", func() bool {
 			busy := nodes[0].node
 			for range 10 {

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// partsCluster returns the view of the cluster that the replicators of the bill and of the tenants'
-// usage need.
+// partsCluster returns the view of the cluster that package parts needs in order to replicate the
+// bills and the tenants' usage.
 func (n *Node) partsCluster() parts.Cluster {
 	return parts.Cluster{
 		Leaving: n.leaving.Load,

@@ -15,8 +15,8 @@ import (
 
 var fullBatch = flag.Bool("batch", false, "send batches of 1,000 requests with wait, and check their timing")
 
-// account describes a fair budget of limit calls per second. If per is set, the budget is instead
-// expressed in model tokens per that period, at 100 tokens a call.
+// account describes a budget of limit calls per second, shared fairly among tenants. If per is set,
+// the budget is instead expressed in model tokens per period of that length, at 100 tokens a call.
 type account struct {
 	limit int
 	per   time.Duration

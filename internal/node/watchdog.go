@@ -7,11 +7,12 @@ import (
 	"github.com/subak-io/subak/internal/core/share"
 )
 
-// watchdog falls back to the node's static share when the main loop stalls.
+// watchdog makes the node fall back to its static share (its base rate) when the main loop stalls.
 //
-// By itself, the limiter's schedule reduces a stalled node to its base rate minus its loans to
-// peers. The watchdog restores the lent part once the last loan has expired (rule
-// "fallback-waits"). The loop may resume at any moment; see [share.Plane.TakeOver].
+// Without the watchdog, the limiter's schedule would leave a stalled node at its base rate minus
+// the capacity that it has lent to peers. The watchdog restores the lent capacity once the last
+// loan has expired (rule "fallback-waits"). The main loop may resume at any moment;
+// [share.Plane.TakeOver] handles that race.
 type watchdog struct {
 	stallMax time.Duration
 	last     atomic.Int64 // lease clock time of the loop's last iteration
@@ -19,8 +20,9 @@ type watchdog struct {
 	stalled  atomic.Bool
 }
 
-// beat records an iteration of the main loop. If that ends a stall, it returns the stall's
-// duration. It also counts stalls that check missed because the entire process was paused.
+// beat records an iteration of the main loop. If the loop was stalled, beat returns the stall's
+// duration. It also counts a stall that [watchdog.check] could not see because the entire process
+// was paused.
 func (w *watchdog) beat(now int64) (stall time.Duration) {
 	last := w.last.Swap(now)
 	seen := w.stalled.Swap(false)
@@ -36,15 +38,15 @@ func (w *watchdog) beat(now int64) (stall time.Duration) {
 // sinceLastBeat returns the time since the main loop's last iteration.
 func (w *watchdog) sinceLastBeat(now int64) time.Duration { return time.Duration(now - w.last.Load()) }
 
-// untilNextCheck returns the time until check could detect a stall, or should act again on an
-// ongoing one.
+// untilNextCheck returns the time until [watchdog.check] should run again, either to detect a new
+// stall or to continue handling an ongoing one.
 func (w *watchdog) untilNextCheck(now int64) time.Duration {
 	const again = 250 * time.Millisecond
 	return max(w.stallMax-w.sinceLastBeat(now), again)
 }
 
-// check takes over the given planes if the main loop is stalled. It returns true if the stall was
-// not detected before.
+// check makes the limiters of the given planes (one per budget) fall back to the node's static
+// share if the main loop is stalled. It returns true only for the call that first detects a stall.
 func (w *watchdog) check(now int64, planes []*share.Plane) (stall bool) {
 	if w.sinceLastBeat(now) < w.stallMax {
 		return false

@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// watchedSetup is node a of two, with its file on disk.
+// watchedSetup returns the setup for node a of a two-node cluster, with a configuration file on
+// disk that the node watches.
 func watchedSetup(t *testing.T) setup {
 	s := setup{name: "a", dir: t.TempDir(), roster: []string{"a", "b"}, watched: filepath.Join(t.TempDir(), "subak.yaml")}
 	s.saveWith(t, 3000)

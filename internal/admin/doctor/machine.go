@@ -11,12 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// minOpenFiles is the recommended limit of open files. A node needs two per request in progress and
-// a few hundred for itself.
+// minOpenFiles is the lowest recommended limit of open files. A node needs two file descriptors per
+// request in progress, and a few hundred more for other purposes.
 const minOpenFiles = 4096
 
 // checkDataDir checks that the data directory is writable or can be created. It does not create the
-// directory, which must be owned by the node's user.
+// directory, because the directory must be owned by the node's user, and doctor may run as a
+// different user.
 func (x *examination) checkDataDir() {
 	const name = "data_dir"
 	dir := x.cfg.Cluster.DataDir

@@ -12,8 +12,9 @@ const (
 )
 
 // checkPermissions warns about key and token files that every local user can read or replace. Group
-// access is allowed, because the OS packages grant the node access that way. A file in a private
-// directory is reported too, because it keeps its mode when it is copied to other nodes.
+// access is allowed, because the deb and rpm packages grant the node access through a group. A file
+// is reported even if its directory is private, because the file keeps its mode when it is copied
+// to other nodes.
 func (x *examination) checkPermissions() {
 	for _, f := range x.cfg.GuardedFiles() {
 		info, err := os.Stat(f.Path)

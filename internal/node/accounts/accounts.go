@@ -69,7 +69,7 @@ func (d *Deps) hasDisk() bool { return d.Config.Cluster.DataDir != "" }
 // cluster.data_dir are created on first use.
 type Accounts struct {
 	deps          Deps
-	inUse         atomic.Bool // some budget has a fair class or an allowance
+	inUse         atomic.Bool // some budget has an allowance, or a class that is shared fairly among tenants
 	hasAllowances atomic.Bool
 	roster        atomic.Pointer[[]string]
 	usage         *usageKind
@@ -78,7 +78,9 @@ type Accounts struct {
 	counts        allowanceStore
 	names         *nameResolver
 	periods       status.Periods // used only on the main loop
-	bounded       bool           // some class has tenants.each but is not fair; used only on the main loop
+	// Some class has a per-tenant limit (tenants.each) but no fair sharing; used only on the main
+	// loop.
+	bounded bool
 }
 
 // New returns empty accounts. The durable driver loads their state from disk.
@@ -145,7 +147,7 @@ func (a *Accounts) Run(ctx context.Context) error {
 }
 
 // Alarms reports the first allowance that needs an operator's attention, and any failure to save
-// the totals. A tenant that has spent its own allowance raises no alarm.
+// the tenants' usage totals. A tenant that has spent its own allowance raises no alarm.
 func (a *Accounts) Alarms(t loop.Turn) (list []api.Alarm) {
 	for _, x := range a.allowances(t) {
 		if x.State == "ok" || x.State == "spent" && x.Tenant != "" || t.Provisional {

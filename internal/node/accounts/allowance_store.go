@@ -31,11 +31,12 @@ type allowanceStore struct {
 
 	// These fields may be read from other goroutines.
 	onDisk atomic.Bool
-	until  atomic.Int64 // Unix seconds at which the last window with a count ends, or 0
+	until  atomic.Int64 // Unix time at which the last day or month with a nonzero count ends, or 0
 }
 
-// outdatedFile is the name to which the allowance state file is moved when the node keeps spending
-// although it cannot save. Older releases ignore the file, and start like a node without a disk.
+// outdatedFile is the name to which the allowance state file is renamed when the node keeps
+// spending although it cannot save, so that the stale counts are not mistaken for current ones.
+// Older releases ignore a file of this name, and start like a node without a disk.
 const outdatedFile = "outdated.json"
 
 func (c *allowanceStore) path() string { return filepath.Join(c.cfg.Cluster.DataDir, "allowances") }
@@ -142,7 +143,8 @@ func (a *Accounts) Correct(ctx context.Context, c api.Correction) (api.Corrected
 	return done, err
 }
 
-// budgetOfAllowance returns the core's name for the budget of an allowance.
+// budgetOfAllowance returns the name under which the core holds the budget of an allowance. A
+// tenant's allowance has an internal budget of its own, whose name differs from x.Budget.
 func budgetOfAllowance(t loop.Turn, x *api.Allowance) string {
 	for _, b := range t.Core.Budgets() {
 		if of := b.Doc.Tenant; of != nil && of.Budget == x.Budget && epoch.IDOf(of.Name).String() == x.Tenant {

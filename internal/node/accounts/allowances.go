@@ -18,10 +18,10 @@ import (
 // syncTimeout is how long a restore waits for the node to receive its cluster's allowance counts.
 const syncTimeout = 10 * time.Second
 
-// allowanceKind implements [durable.Kind] for the spent amounts of allowances. A count must be on
-// disk before it is spent, so the main loop saves it, and the driver triggers only the final save.
-// The loop also decides when a new node has caught up, since that determines whether the node has
-// capacity.
+// allowanceKind implements [durable.Kind] for the spent amounts of allowances. Unlike other kinds,
+// it is saved by the main loop, because an amount must be recorded on disk before it is spent. The
+// durable driver triggers only the final save. The main loop also decides when a new node has
+// received its peers' counts, since the node's capacity depends on that.
 type allowanceKind struct{ *Accounts }
 
 // AllowanceKind returns the allowance counts as a kind of durable state.
@@ -49,8 +49,8 @@ func (k allowanceKind) Save(final bool) error {
 	return k.counts.close()
 }
 
-// Observe records when the last allowance window with a nonzero count ends. Call it about once a
-// second.
+// Observe records the end of the last allowance period (day or month) that has a nonzero count.
+// Call it about once a second.
 func (a *Accounts) Observe(t loop.Turn) {
 	if t.Provisional {
 		return
@@ -74,8 +74,8 @@ func (k allowanceKind) Progress() durable.Progress {
 
 func (allowanceKind) StopWaiting() {}
 
-// HandOver only waits for the peers' confirmation, because a leaving core sends its final counts by
-// itself.
+// HandOver sends nothing, because the core of a leaving node sends its final allowance counts by
+// itself. HandOver only waits for the peers to confirm them.
 func (k allowanceKind) HandOver(ctx context.Context) error {
 	for k.hasAllowances.Load() {
 		live := len(k.deps.Cluster.Peers())
@@ -150,14 +150,14 @@ func (k allowanceKind) Merge(ctx context.Context, chunk []byte) error {
 	}
 }
 
-// unusedGap returns the ID of the gap that is reported when a snapshot has counts for an allowance
-// that is not configured.
+// unusedGap returns the ID of the gap (loss record) that is reported when a snapshot has counts for
+// an allowance that is not configured.
 func unusedGap(budget string, per calendar.Period) string {
 	return fmt.Sprintf("%s-%08x", durable.Allowances, uint32(xxhash.Sum64String(string(per)+" "+budget)))
 }
 
-// adoptUnused closes the gaps named by unusedGap for the allowances that have since been
-// configured.
+// adoptUnused closes the gaps (loss records) that were reported because a snapshot had counts for
+// an unconfigured allowance, if that allowance has since been configured.
 func (a *Accounts) adoptUnused(t loop.Turn) {
 	if t.Provisional || len(a.deps.Gaps.List(durable.Allowances)) == 0 {
 		return

@@ -34,12 +34,12 @@ type BillsDeps struct {
 	Cluster parts.Cluster
 }
 
-// Bills is the [durable.Kind] for the monthly bills of model calls. It connects package spending,
-// which counts the calls, and package parts, which stores and replicates the counts, to the node.
-// It does nothing unless this node or a peer measures the tokens of calls.
+// Bills is the [durable.Kind] for the monthly bills of model calls. It connects two packages to the
+// node: package spending, which counts the calls, and package parts, which stores and replicates
+// the counts. It does nothing unless this node or a peer measures the model tokens of calls.
 //
 // Follow runs on the main loop. The other methods are safe for concurrent use, and must not be
-// called on the loop unless they say so.
+// called on the main loop unless their documentation allows it.
 type Bills struct {
 	*parts.Replicator
 	Spending *spending.Store

@@ -17,13 +17,13 @@ const (
 	// exchangeMethod is the RPC that takes a parts.Request and returns a parts.Response, both as
 	// JSON.
 	exchangeMethod = "bills.exchange"
-	// billRequestTimeout is how long a request waits for its response. It is doubled if parts are
-	// transferred.
+	// billRequestTimeout is how long a request waits for its response. It is doubled for a request
+	// that sends or fetches parts (the replicated pieces of a bill), which may be large.
 	billRequestTimeout = 2 * time.Second
 
 	// numberBytes is the size of the request number that precedes the JSON in a chunked message.
-	// Chunked messages are used with v0.3.0 peers, and for the rare part of a bill that is too
-	// large for an RPC.
+	// Chunked messages replace the RPC if the peer runs v0.3.0, and in the rare case that a piece
+	// of a bill is too large for an RPC.
 	numberBytes = 8
 	repeatEvery = 500 * time.Millisecond
 	// queuedRequestsMax limits the queue of chunked requests. Further ones are dropped, and their
@@ -89,8 +89,8 @@ func (p *billTransport) handle(_ context.Context, _ string, request []byte) ([]b
 	return json.Marshal(p.respond(&q))
 }
 
-// listen registers the handlers for chunked messages with a core's transport. They run on the main
-// loop, so they only forward the bytes.
+// listen registers the handlers for chunked messages with a core's transport. The handlers run on
+// the main loop and must not block it, so they only pass the bytes to other goroutines.
 func (p *billTransport) listen(transport *chunked.Transport) {
 	for _, tag := range []chunked.Tag{chunked.BillRequests, chunked.BillResponses} {
 		transport.Handle(tag, func(_ int64, from string, data []byte) { p.receive(from, tag, data) })

@@ -16,7 +16,8 @@ type heavyTenant struct {
 }
 
 // Collector exports metrics for the allowances, and for the tenants of each class with the highest
-// cost this month; usage.metrics sets how many. That set changes slowly, which limits series churn.
+// cost this month. usage.metrics sets the number of tenants. The ranking by monthly cost changes
+// slowly, which limits series churn.
 func (a *Accounts) Collector() prometheus.Collector {
 	class := status.Each(func(all *api.Tenants, f func(*api.TenantClass, ...string)) {
 		for _, k := range all.Classes {

@@ -15,10 +15,10 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Gossip rows identify tenants by ID, so a node lacks the name of a tenant that only sends requests
-// to other nodes. To display such a name, it requests the name from one of those nodes. Names are
-// exchanged only if both nodes set usage.names. An ID is the hash of the name, so a response cannot
-// assign a wrong name.
+// Gossip messages identify tenants only by ID, so a node lacks the name of a tenant that sends all
+// its requests to other nodes. To display such a name, the node requests it from one of those
+// nodes. Names are exchanged only if both nodes set usage.names. An ID is the hash of the name, so
+// a response cannot assign a wrong name to an ID.
 
 const (
 	// namesMethod is the RPC that takes a list of tenant IDs and returns a list of names, both as
@@ -26,8 +26,9 @@ const (
 	namesMethod     = "accounts.names"
 	namesPerRequest = 256
 	namesKept       = 4096
-	// namesTimeout is how long `subak top` waits for the responses. For a chunked response it waits
-	// only namesFallbackTimeout, because an older node without usage.names never sends one.
+	// namesTimeout is how long `subak top` waits for peers to return tenant names. If an older peer
+	// has to be queried with a chunked message instead of an RPC, the wait is only
+	// namesFallbackTimeout, because such a peer never responds unless it sets usage.names.
 	namesTimeout         = 1500 * time.Millisecond
 	namesFallbackTimeout = 500 * time.Millisecond
 	namesRetry           = 10 * time.Second
@@ -110,8 +111,8 @@ func (n *nameResolver) receive(value []byte) {
 	}
 }
 
-// fetch requests each name that is not cached from the node that nodeOf gives for it, and waits
-// briefly for the responses.
+// fetch requests the tenant names that are not cached, and waits briefly for the responses. nodeOf
+// maps each tenant to the node to query.
 func (n *nameResolver) fetch(nodeOf map[epoch.TenantID]string) {
 	var calls sync.WaitGroup
 	for node, ids := range n.requests(nodeOf) {

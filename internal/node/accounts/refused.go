@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// boundsTenants reports whether a class of the budget has tenants.each and is not fair.
+// boundsTenants reports whether the budget has a class with a per-tenant limit (tenants.each) but
+// without fair sharing among tenants.
 func boundsTenants(now int64, b *core.Budget) bool {
 	for k := range b.Classes() {
 		if _, counted := b.Limiter.MostRefused(now, k); counted {
@@ -17,8 +18,8 @@ func boundsTenants(now int64, b *core.Budget) bool {
 	return false
 }
 
-// refusedTenants lists the tenants that this node refuses most, for the classes that limit each
-// tenant but are not fair.
+// refusedTenants lists the tenants that this node refuses most often, for the classes that have a
+// per-tenant limit but no fair sharing among tenants.
 func (a *Accounts) refusedTenants(t loop.Turn, q api.TenantQuery) (classes []api.TenantClass) {
 	for _, b := range t.Core.Budgets() {
 		for k, spec := range b.Doc.Spec.Classes {

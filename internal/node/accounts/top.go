@@ -15,7 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/usage"
 )
 
-// Tenants implements web.Backend. Only copying the figures happens on the main loop.
+// Tenants implements web.Backend. It uses the main loop only to copy the tenants' statistics, and
+// builds the report on the caller's goroutine.
 func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	var classes []tenants.Class
 	var refused []api.TenantClass

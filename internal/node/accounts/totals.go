@@ -26,9 +26,10 @@ type totals struct {
 	deps     Deps
 	store    *usage.Store
 	flushErr atomic.Pointer[error] // the result of the last flush
-	// Requests whose counts were received from peers, sent to peers, or written to the log.
+	// The numbers of client requests whose usage counts were received from peers (taken), sent to
+	// peers (given), or written to the log (logged).
 	taken, given, logged atomic.Int64
-	imports              atomic.Int64 // handovers to and from older releases
+	imports              atomic.Int64 // number of transfers of totals to or from nodes of older releases
 	givenToOlder         atomic.Bool
 }
 
@@ -105,7 +106,8 @@ func (t *totals) lostOnStop() bool {
 	return t.failure() != nil || !t.deps.hasDisk() || t.deps.Config.Usage.HandOver
 }
 
-// volatile returns the part of the totals that is lost when the node stops.
+// volatile returns the scope that selects those of the totals that would be lost when the node
+// stops: all of them with usage.hand_over, and otherwise the unsaved ones.
 func (t *totals) volatile() usage.Scope {
 	if t.deps.Config.Usage.HandOver {
 		return usage.AllCounts

@@ -18,7 +18,8 @@ const (
 	queuedMessagesMax = 64 // size of each message queue; further messages are dropped, and their senders retry
 	// closeMax is how long a stopping node waits for incoming transfers to finish.
 	closeMax = 3 * time.Second
-	// refusalsMax is how many refused offers end the attempt to transfer one month.
+	// refusalsMax is how many times peers may refuse one month's totals before this node stops
+	// offering them.
 	refusalsMax = 3
 )
 
@@ -100,7 +101,7 @@ func (c *totalsTransfer) Save(from string, l usage.Message, b *usage.Totals) {
 }
 
 func (c *totalsTransfer) addImport(x usage.Import) {
-	_ = c.usage.addImport(x) // a part that is not saved stays in memory, and raises an alarm
+	_ = c.usage.addImport(x) // if saving fails, the counts stay in memory, and an alarm is raised
 	c.totals.imports.Add(1)
 }
 
@@ -143,8 +144,8 @@ func (c *totalsTransfer) runTransfers(ctx context.Context) {
 	}
 }
 
-// transferMonths offers the selected part of each month's totals to the peers. Totals that no peer
-// accepts stay in the store.
+// transferMonths offers each month's totals to the peers. part selects all counts or only the
+// unsaved ones. Totals that no peer accepts stay in the store.
 func (c *totalsTransfer) transferMonths(ctx context.Context, part usage.Scope, toDisk bool) {
 	c.giving <- struct{}{}
 	defer func() { <-c.giving }()

@@ -22,18 +22,20 @@ import (
 const (
 	// usageMethod is the RPC that takes a parts.Request and returns a parts.Response, both as JSON.
 	usageMethod = "usage.exchange"
-	// usageRequestTimeout is how long a request waits for its response. It is doubled if parts are
-	// transferred.
+	// usageRequestTimeout is how long a request waits for its response. It is doubled for a request
+	// that sends or fetches parts (replicated usage counts), which may be large.
 	usageRequestTimeout = 2 * time.Second
 
-	// The maximum total size of the parts that a node stores for one month.
+	// The maximum size of the replicated usage counts that a node stores for one month, without and
+	// with a data directory.
 	monthBytesInMemory = 32 << 20
 	monthBytesOnDisk   = 256 << 20
 )
 
-// usageKind implements [durable.Kind] for the tenants' usage. Usage is kept in two forms: the
-// replicated parts of all processes, which add up to the cluster's usage, and this node's own
-// totals, for its files and metrics. Package usage explains how they relate.
+// usageKind implements [durable.Kind] for the tenants' usage. Usage is kept in two forms. A part
+// holds the counts of one process and is replicated to other nodes; all parts add up to the
+// cluster's usage. The totals are local to this node, and feed its usage files and metrics. Package
+// usage explains how the two forms relate.
 type usageKind struct {
 	*parts.Replicator
 	accounts *Accounts
@@ -92,7 +94,8 @@ func (k *usageKind) handle(_ context.Context, _ string, request []byte) ([]byte,
 	return json.Marshal(k.Respond(&q))
 }
 
-// count adds a tenant's usage to both the totals and the replicated part. It runs on the main loop.
+// count adds a tenant's usage both to this node's local totals and to the counts that are
+// replicated to peers. It runs on the main loop.
 func (k *usageKind) count(c usage.Class, id epoch.TenantID, use usage.Account) {
 	if use.Empty() {
 		return
@@ -103,8 +106,9 @@ func (k *usageKind) count(c usage.Class, id epoch.TenantID, use usage.Account) {
 	k.parts.Update(now, func(own parts.Content) { own.(*usage.Totals).Add(c, id, use) })
 }
 
-// addImport stores, as a closed part, counts that a node of an older release has added to the
-// totals or taken from them.
+// addImport records a change to this node's local totals that was made by, or exchanged with, an
+// older release, which does not replicate usage. The change is stored as a closed (final)
+// replicated part, so that the cluster-wide sum stays correct.
 func (k *usageKind) addImport(x usage.Import) error {
 	cfg := k.accounts.deps.Config
 	counts := usage.New(x.Counts.Month, tenantsSummed, cfg.Usage.Names)
@@ -117,8 +121,8 @@ func (k *usageKind) addImport(x usage.Import) error {
 	return k.Replicator.Save(false)
 }
 
-// Load implements [durable.Kind]. An error in the totals' files does not stop the start; the next
-// save raises an alarm for it.
+// Load implements [durable.Kind]. An error in the files of the node's local totals does not prevent
+// startup. The next save raises an alarm for such an error.
 func (k *usageKind) Load() (durable.Loaded, error) {
 	found, err := k.Replicator.Load()
 	if err != nil {
@@ -149,16 +153,16 @@ func (k *usageKind) Save(final bool) error {
 	if !a.InUse() && !k.InUse() && a.totals.failure() == nil {
 		return err
 	}
-	// A draining node transfers its totals early, in case it is killed before its last request
-	// ends.
+	// A draining node transfers its usage totals to a peer early, in case the node is killed before
+	// its last request ends.
 	if a.totals.flush() != nil || a.deps.Cluster.Leaving() && a.totals.lostOnStop() {
 		a.transfer.scheduleTransfer()
 	}
 	return errors.Join(err, a.totals.failure())
 }
 
-// HandOver sends the parts to peers that keep running. It also transfers the totals if they would
-// be lost with this node.
+// HandOver sends the replicated usage counts to peers that keep running. It also transfers this
+// node's local totals to a peer if they would otherwise be lost when the node stops.
 func (k *usageKind) HandOver(ctx context.Context) error {
 	a := k.accounts
 	a.collect()
@@ -177,7 +181,7 @@ func (k *usageKind) HandOver(ctx context.Context) error {
 		err = k.Replicator.HandOver(ctx)
 	}
 	if a.totals.givenToOlder.Load() && len(a.totals.store.Months(a.totals.volatile())) == 0 {
-		return nil // during a rollback, the remaining nodes can use only the totals, not the parts
+		return nil // during a rollback, the remaining nodes run an older release, which needs only the transferred totals
 	}
 	return err
 }

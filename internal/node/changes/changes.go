@@ -99,8 +99,9 @@ func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
 	return api.Change{}, changeError(fmt.Errorf("%w: other changes kept arriving while this file was read", change.ErrConflict))
 }
 
-// changeTries limits how often a file is parsed again because the configuration that
-// supplies its defaults has changed.
+// changeTries limits how often a submitted file is parsed again. The file takes its defaults from
+// the cluster's current configuration, so it must be parsed again if that configuration changes
+// meanwhile.
 const changeTries = 5
 
 // rosterChangeTimeout is how long an operator's change waits for an automatic roster change to
@@ -182,8 +183,9 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	return out, nil
 }
 
-// checkAuto validates the settings of an automatic roster against this node's configuration. A
-// partial file lacks the context to be fully validated by itself.
+// checkAuto validates the automatic roster settings in doc against this node's configuration. The
+// parser cannot do so, because a submitted file may omit the settings that they depend on, such as
+// gossip.term.
 func (d *Manager) checkAuto(doc *epoch.Document) error {
 	if doc == nil || doc.Auto == nil {
 		return nil

@@ -21,8 +21,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// pollEvery is the polling interval for watched files. A change takes effect once two polls have
-// seen it.
+// pollEvery is the polling interval for watched files. A modified file is reloaded once two polls
+// have seen the modification.
 const pollEvery = 500 * time.Millisecond
 
 // ReloadDeps holds the dependencies of a Reloader on the node.
@@ -47,20 +47,21 @@ type ReloadDeps struct {
 	Done func(loop.Turn)
 }
 
-// Reloader reloads the node's configuration on a signal, or when a watched file changes. It applies
-// listeners at this node, and nodes and budgets in the entire cluster. It records what was
-// rejected, retries where that can help, and reports how the file differs from the configuration in
-// force.
+// Reloader reloads the node's configuration on a signal, or when a watched file changes. Changes to
+// listeners apply at this node, and changes to nodes and budgets apply to the entire cluster. The
+// reloader records which changes were rejected, retries those that failed temporarily, and reports
+// how the file differs from the configuration in force.
 //
-// Run reads the files outside the main loop. All other methods must be called on the loop.
+// Run reads the files outside the main loop. All other methods must be called on the main loop.
 type Reloader struct {
 	deps     ReloadDeps
 	reader   *configReader
 	doc      *epoch.Document
 	compared cachedDiff
 	outcome  api.Reload // without Problems, which Status derives from the errors below
-	// These errors say why parts of the file are not in force: the entire file, its keys and
-	// tokens, its listeners, and its cluster-wide nodes and budgets.
+	// Each of these errors says why one part of the file was not applied. In order, they cover the
+	// entire file, its gossip keys and admin tokens, its listeners, and its cluster-wide nodes and
+	// budgets.
 	fileErr, secretsErr, frontendsErr, sharedErr error
 	// pending is a change that the node could not apply yet. pendingBase is the configuration that
 	// was in force at the last attempt, or nil if that was unknown.
@@ -68,14 +69,15 @@ type Reloader struct {
 	pendingBase *epoch.Document
 }
 
-// errAtStart explains a difference that exists from startup, since a node starts with the cluster's
-// configuration and not with its own file.
+// errAtStart is the reason reported if the file has differed from the configuration in force since
+// startup. This can happen because a node starts with the cluster's configuration, not with its own
+// file.
 var errAtStart = errors.New("the cluster had a different configuration when this node started")
 
 // NewReloader returns a reloader that holds the configuration from startup.
 func NewReloader(deps ReloadDeps) *Reloader {
 	r := &Reloader{deps: deps, reader: newConfigReader(deps), doc: canonical(deps.Config)}
-	if r.watching() { // a watched file is expected to be in force
+	if r.watching() { // with node.watch, operators expect the file to be in force, so report any difference
 		r.sharedErr = errAtStart
 	}
 	return r
@@ -136,8 +138,8 @@ func (r *Reloader) changedSinceStart() bool {
 func (r *Reloader) watching() bool { return r.deps.Config.Node.Watch && len(r.deps.Files) > 0 }
 
 // reloadOnce reloads the TLS files, reads the configuration, and passes it to the main loop. It
-// waits even for a busy loop, because a file change is detected only once. It returns the
-// configuration, or nil if the file has errors.
+// waits without a timeout if the loop is busy, because a file change is detected only once and
+// would otherwise be lost. It returns the configuration, or nil if the file has errors.
 func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 	r.deps.ReloadTLS()
 	if r.deps.Load == nil {
@@ -186,15 +188,17 @@ func (r *Reloader) applySecrets(cfg *config.Config) error {
 	return err
 }
 
-// apply applies a validated configuration: listeners at this node, and nodes and budgets in the
-// cluster. Either can fail without the other. Both happen in one iteration of the main loop, so
-// that no request sees the rules of one file with the budgets of another.
+// apply applies a validated configuration in two steps: the listeners at this node, and the nodes
+// and budgets in the cluster. If one step fails, the other is still applied. Both happen in one
+// iteration of the main loop, so that no request sees the rules of one file with the budgets of
+// another.
 func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	if r.outcome.NeedRestart = restart; len(restart) > 0 {
 		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
 	}
-	// If the file matched the cluster before this reload, then a change to older content is a
-	// deliberate revert. If it already differed, it may merely lag behind the cluster.
+	// If the file matched the cluster's configuration before this reload, then a change of the file
+	// to older content is a deliberate revert. If the file already differed, it may merely be out
+	// of date, and must not revert the cluster.
 	inStep := !t.Provisional && len(r.Differs(t)) == 0
 	doc, former := canonical(cfg), r.doc.Sizes
 	r.doc = doc.Clone()
@@ -238,7 +242,8 @@ func (r *Reloader) FollowUp(t loop.Turn) {
 	case len(r.Differs(t)) == 0:
 		r.sharedErr, r.pending = nil, nil
 	case r.pending == nil:
-	// For example `subak forget`, which applying the file would undo.
+	// Another change, such as `subak forget`, was made while this one was pending. Applying the
+	// file now would undo that change.
 	case r.pendingBase != nil && len(epoch.Diff(r.pendingBase.Over(t.Core.Document()), t.Core.Document())) > 0:
 		r.sharedErr, r.pending = errors.New("somebody made another change while this one waited"), nil
 	default:
@@ -287,9 +292,9 @@ func (r *Reloader) sharedProblem() string {
 	return fmt.Sprintf("%v. Update the file, or put it in force at a node that is ready: %s", err, command)
 }
 
-// Differs describes how the file differs from the config epoch that this node has adopted. Lower
-// maximum request costs do not count as a difference, because other nodes may have more expensive
-// rules.
+// Differs describes how the file differs from the config epoch that this node has adopted. It
+// ignores a maximum request cost that is lower in the file than in the epoch, because the epoch
+// must also cover other nodes' rules, which may charge more per request.
 func (r *Reloader) Differs(t loop.Turn) []string {
 	if t.Provisional {
 		return nil // the cluster's configuration is not known yet

@@ -52,8 +52,9 @@ const (
 	failed
 )
 
-// unhealthyMax is how many consecutive loan terms a canary may be unhealthy before the trial fails.
-// Recalling its loans takes one term, and it may restart meanwhile.
+// unhealthyMax is how many consecutive loan terms a canary node may be unhealthy before the trial
+// fails. The canary may need one term to recall the capacity that it has lent, and may also restart
+// during the trial.
 const unhealthyMax = 3
 
 // isHealthy reports whether the canary has adopted and acknowledged the epoch, and has sent gossip

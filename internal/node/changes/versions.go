@@ -31,7 +31,8 @@ func (d *Manager) checkVersions(doc, present *epoch.Document) error {
 	nodes := doc.Over(present).Nodes
 	for _, m := range d.deps.Peers() {
 		member := slices.ContainsFunc(nodes, func(n epoch.Node) bool { return n.Name == m.Name })
-		// The releases that send no gossip greetings are exactly those that lack these settings.
+		// Detect older releases by the absence of gossip greetings, which were introduced in the
+		// same release as these settings.
 		if member && !m.Greets && m.Refused == "" && m.State <= gossip.Suspect {
 			older = append(older, m.Name)
 		}

@@ -21,8 +21,8 @@ const (
 	maxReplicasPerDir = 256
 )
 
-// openDisk gives the node its own directory within SUBAK_CLUSTER_DATA_DIR. If that is not writable,
-// the replica still serves requests, and Start logs the error.
+// openDisk gives the node its own directory within SUBAK_CLUSTER_DATA_DIR. If the directory is not
+// writable, the replica still serves requests, and Start logs the error.
 func (r *Replica) openDisk() {
 	if r.settings.DataDir == "" {
 		return
@@ -39,9 +39,9 @@ func (r *Replica) openDisk() {
 }
 
 // lockDataDir locks a data directory for this replica. Replicas may share a volume, as those of a
-// Compose service do: the first uses the root, and the others use replicas/1 and so on. A replica's
-// name changes with its address, so it takes the unlocked directory with the most recently saved
-// counts.
+// Compose service do: the first uses root itself, and the others use replicas/1 and so on. A
+// restarted replica cannot find its previous directory by name, because its name changes with its
+// address. It therefore takes the unlocked directory with the most recently saved counts.
 func lockDataDir(root string) (dir string, lock *state.Dir, err error) {
 	dirs := []string{root}
 	for i := 1; i < maxReplicasPerDir; i++ {

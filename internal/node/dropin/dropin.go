@@ -133,9 +133,10 @@ func (r *Replica) finder(getenv func(string) string) peerFinder {
 	}
 }
 
-// outOfService returns a function that asks Kubernetes which unresponsive replicas receive no
-// traffic, even if they were discovered through DNS. It returns nil outside a pod. If the service
-// account may not list pods, the function reports no replicas.
+// outOfService returns a function that queries Kubernetes for which of the given unresponsive
+// replicas receive no traffic. The query is also used when the replicas are discovered through DNS.
+// Outside a pod, outOfService returns nil. If the service account may not list pods, the function
+// reports no replicas.
 func outOfService(getenv func(string) string) func(context.Context, []netip.Addr) []netip.Addr {
 	api, err := witness.OpenPod(getenv)
 	if err != nil {

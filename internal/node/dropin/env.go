@@ -34,8 +34,8 @@ type envSettings struct {
 	// Config has a placeholder as the node's name. The real name is derived from the address later.
 	Config *config.Config
 	Peers  discovery
-	// KeyFrom is the TLS key file from which the gossip key is derived if none is configured. All
-	// replicas are assumed to have the same file.
+	// KeyFrom is the TLS key file from which the gossip key is derived if no gossip key is
+	// configured. All replicas are assumed to have the same TLS key file.
 	KeyFrom string
 	// DataDir stores the key counts and overrides. It is not in Config, because replicas may share
 	// it and each needs its own subdirectory.

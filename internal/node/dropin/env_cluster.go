@@ -43,8 +43,9 @@ func (v *variables) peers() discovery {
 	return discoveryUnknown
 }
 
-// cluster configures c as a single-node cluster. The cluster name depends on the namespace and
-// CACHE_KEY_PREFIX, so that two services do not merge when one reuses an address of the other.
+// cluster configures c as a single-node cluster. The cluster name depends on the Kubernetes
+// namespace and CACHE_KEY_PREFIX, so that two separate rate limit services do not merge their
+// counts when a pod of one gets an address that the other used.
 func (v *variables) cluster(c *config.Config, peers discovery, host hostInfo) {
 	c.Cluster.Name, c.Cluster.Single = "ratelimit", true
 	if scope := host.Namespace + "/" + v.values["CACHE_KEY_PREFIX"]; scope != "/" {

@@ -13,8 +13,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// variables parses environment variables, and collects the errors. No error quotes a value, because
-// it may be a misplaced secret.
+// variables parses environment variables, and collects the errors. No error quotes a variable's
+// value, because the value may be a misplaced secret.
 type variables struct {
 	values map[string]string
 	faults config.Faults
@@ -43,7 +43,8 @@ func (v *variables) addError(name, what, fix string) {
 	v.faults = append(v.faults, config.Fault{Place: "env " + name, What: what, Fix: fix})
 }
 
-// text returns a variable's value, even if it is empty, or unset if the variable is not set.
+// text returns a variable's value, even if the value is empty. If the variable is not set, it
+// returns the default given as unset.
 func (v *variables) text(name, unset string) string {
 	if value, ok := v.values[name]; ok {
 		return value
@@ -58,8 +59,8 @@ func (v *variables) required(name, why string) string {
 	return v.values[name]
 }
 
-// parsed parses a variable. It returns unset if the value is empty or invalid, and records an error
-// in the latter case.
+// parsed parses a variable. If the value is empty or invalid, it returns the default given as
+// unset. For an invalid value, it also records an error.
 func parsed[T any](v *variables, name string, unset T, want, example string, parse func(string) (T, bool)) T {
 	text := strings.TrimSpace(v.values[name])
 	if text == "" {
@@ -96,7 +97,7 @@ func (v *variables) duration(name string, unset time.Duration) time.Duration {
 	})
 }
 
-// choice returns the one of choices that the value names, in any letter case.
+// choice returns the element of choices that equals the variable's value, ignoring case.
 func (v *variables) choice(name, unset string, choices ...string) string {
 	return parsed(v, name, unset, "a known choice", "one of "+strings.Join(choices, ", "), func(s string) (string, bool) {
 		i := slices.IndexFunc(choices, func(c string) bool { return strings.EqualFold(c, s) })
@@ -133,10 +134,10 @@ func (v *variables) endpoint(host, port string, unset int) config.Endpoint {
 	return config.Endpoint{Network: "tcp", Address: netip.AddrPortFrom(ip, v.port(port, unset)).String()}
 }
 
-// unsupportedVariables lists the variables of envoyproxy/ratelimit that have no effect here. A name
-// that ends in an underscore is a prefix. The original service ignores GRPC_SERVER_TLS_CA_CERT too,
-// but it is listed because Envoy Gateway sets it, which wrongly suggests that client certificates
-// are verified.
+// unsupportedVariables lists the variables of envoyproxy/ratelimit that have no effect here, so
+// that a warning can name them. A name that ends in an underscore is a prefix.
+// GRPC_SERVER_TLS_CA_CERT has no effect in the original service either. It is listed because Envoy
+// Gateway sets it, and operators may wrongly conclude that client certificates are verified.
 const unsupportedVariables = `REDIS_ MEMCACHE_ TRACING_ GOSTATS_ OTEL_EXPORTER_ BACKEND_TYPE LOCAL_CACHE_SIZE_IN_BYTES EXPIRATION_JITTER_MAX_SECONDS
 	CONFIG_GRPC_XDS_SERVER_CONNECT_RETRY_INTERVAL XDS_CLIENT_BACKOFF_RANDOM_FACTOR XDS_CLIENT_BACKOFF_JITTER
 	GRPC_SERVER_TLS_CA_CERT SANITIZE_DESCRIPTOR_METRIC_DOTS SUBAK_NODE`

@@ -25,13 +25,14 @@ const (
 	// missingGrace is how long a replica may be unreachable before a split is reported. Starts,
 	// stops and crashes take less time.
 	missingGrace = 20 * time.Second
-	// lostGrace replaces missingGrace for replicas that were connected earlier, because Kubernetes
-	// takes 50 s to detect a lost machine.
+	// lostGrace is the longer grace period for an unreachable replica that was connected earlier.
+	// Its machine may have failed, and Kubernetes takes 50 s to detect that.
 	lostGrace      = 90 * time.Second
 	logInterval    = time.Minute
 	maxLoggedAddrs = 5
-	// maxStartupHold limits how long a starting replica reports unready. It allows a second
-	// discovery attempt, and ends before typical liveness probes fail.
+	// maxStartupHold limits how long a starting replica fails its health check while it looks for
+	// peers. It is long enough for a second discovery attempt, and ends before typical liveness
+	// probes would restart the pod.
 	maxStartupHold = 10 * time.Second
 )
 
@@ -82,10 +83,10 @@ type PeerWatch struct {
 // newPeerWatch returns a watch, which is idle until run is called.
 func newPeerWatch(find peerFinder) *PeerWatch { return &PeerWatch{find: find, began: time.Now()} }
 
-// unreadyReason returns why a starting replica should still fail its health check, or "". If it
-// became ready before joining its peers, a rolling deployment would stop the old replicas and lose
-// their counts. A new pod's network policy or sidecar often needs several seconds. members includes
-// this replica.
+// unreadyReason returns why a starting replica should still fail its health check, or "". If the
+// replica became ready before joining its peers, a rolling deployment would stop the old replicas
+// and lose their counts. Joining often takes several seconds, while a new pod's network policy or
+// sidecar starts. members is the number of connected replicas, including this one.
 func (w *PeerWatch) unreadyReason(members int) string {
 	if members > 1 {
 		w.ready.Store(true)
@@ -171,7 +172,8 @@ func (w *PeerWatch) run(ctx context.Context, log *slog.Logger, view func() clust
 	}
 }
 
-// inService returns found without the unconnected replicas that are known to receive no traffic.
+// inService returns the addresses in found, except those of replicas that are not connected and
+// that Kubernetes reports as receiving no traffic.
 func (w *PeerWatch) inService(ctx context.Context, found []netip.AddrPort, s clusterView) []netip.AddrPort {
 	var missing []netip.Addr
 	for _, a := range unconnected(found, s) {
@@ -221,7 +223,7 @@ func diagnoseSplit(found []netip.AddrPort, err error, s clusterView) error {
 	all, missing := map[netip.AddrPort]bool{s.Self: true}, []netip.AddrPort(nil)
 	v4 := s.Self.Addr().Is4()
 	if len(found) > 0 && !slices.ContainsFunc(found, func(a netip.AddrPort) bool { return a.Addr().Is4() == v4 }) {
-		v4 = !v4 // the list has only the other IP version, so it includes this replica under its other address
+		v4 = !v4 // found has only addresses of the other IP version, so it includes this replica under its address of that version
 		clear(all)
 	}
 	for _, a := range found {
@@ -238,7 +240,8 @@ func diagnoseSplit(found []netip.AddrPort, err error, s clusterView) error {
 		return other
 	case err != nil && len(s.Connected) == 0:
 		return fmt.Errorf("this replica cannot look for others: %w", err)
-	// Compare counts, not addresses, because a discovered address may be that of a load balancer.
+	// Compare the numbers of discovered and connected replicas, not their addresses, because a
+	// discovered address may be that of a load balancer.
 	case len(all) > 1+len(s.Connected):
 		return fmt.Errorf("%d of %d replicas are connected; missing: %v; fix: if those have stopped or their machine is lost, remove them; "+
 			"otherwise allow TCP and UDP between them on that port, past any sidecar; "+

@@ -116,8 +116,8 @@ func TestAReplicaThatIsKnownToBeOutOfServiceRaisesNoAlarm(t *testing.T) {
 	const never = time.Hour
 	for _, row := range []struct {
 		name string
-		// When the replica stops responding, when Kubernetes marks it out of service, and when the
-		// alarm is expected.
+		// lost is when the replica stops responding, out is when Kubernetes marks it out of
+		// service, and want is when the alarm is expected.
 		lost, out, want time.Duration
 	}{
 		{"it was terminating before this one started", 0, 0, never},

@@ -48,7 +48,8 @@ func (p *ports) open(s *envSettings) (err error) {
 		return nil
 	}
 	p.mapper, err = stats.NewMapper(m.MapperFile, m.Millis)
-	if p.unmapped = errors.Is(err, fs.ErrNotExist); p.unmapped { // Envoy Gateway's ConfigMap is optional
+	// Envoy Gateway mounts this file from an optional ConfigMap, so it may be missing.
+	if p.unmapped = errors.Is(err, fs.ErrNotExist); p.unmapped {
 		p.mapper, err = stats.NewMapper("", m.Millis)
 	}
 	if err != nil {
@@ -79,8 +80,8 @@ func (p *ports) serve(running *sync.WaitGroup, service *ratelimit.Service, node 
 	})
 }
 
-// withoutServiceMetrics filters out the node's own copy of the ratelimit_ metrics, which dashboards
-// would otherwise count twice.
+// withoutServiceMetrics filters the ratelimit_ metrics out of the node's registry. The service's
+// own collector exports the same counts, so dashboards would otherwise count them twice.
 func withoutServiceMetrics(node prometheus.Gatherer) prometheus.GathererFunc {
 	return func() ([]*dto.MetricFamily, error) {
 		all, err := node.Gather()

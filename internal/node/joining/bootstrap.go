@@ -12,8 +12,8 @@ import (
 )
 
 // lateBootstrap lets the operator bootstrap a cluster after its nodes have started, by writing
-// "true" to a file. An orchestrator restarts a node with the same command line, so a --bootstrap
-// flag would still be set after a disk is lost.
+// "true" to a file. The --bootstrap flag is unsafe under an orchestrator, which restarts a node
+// with the same command line: a node that has lost its disk would bootstrap a second time.
 type lateBootstrap struct {
 	file   string // "" once the node has stopped checking the file
 	warned bool
@@ -68,8 +68,8 @@ func (l *Manager) BootstrapIfRequested() {
 func (l *Manager) bootstrapNow() error {
 	doc := l.deps.File()
 	if l.joiner == nil {
-		// A peer bootstrapped first, and this node has joined it. That one peer is not a majority
-		// that could confirm this node, so this node bootstraps too.
+		// A peer bootstrapped first, and this node has joined it. A joining node must be confirmed
+		// by a majority, which that single peer cannot provide, so this node bootstraps too.
 		doc = l.deps.Core().Document()
 	} else if l.joiner.stage != noLineage || !l.majorityMet() {
 		return nil

@@ -14,16 +14,17 @@ import (
 )
 
 // A node that starts without persisted state does not have the cluster's current config epoch. Its
-// file may be older or newer, so it must not derive an epoch from the file (rule "proof"). Such a
-// node is provisional: it admits nothing, announces no lineage, and requests the epoch from its
-// peers.
+// configuration file may be older or newer than that epoch, so the node must not derive an epoch
+// from the file (rule "proof"). Such a node is provisional: it admits nothing, announces no lineage
+// (cluster identity), and requests the epoch from its peers.
 
 const (
-	// requestEvery is the interval between two requests for the epoch, in ns. Each goes to the next
-	// peer.
+	// requestEvery is the interval between two requests for the cluster's config epoch, in ns. The
+	// requests go to the peers in round-robin order.
 	requestEvery = int64(500 * time.Millisecond)
-	// gatherTime is how long, in ns, a node waits for more peers after it finds the first one with
-	// a lineage, because other peers may belong to a different lineage.
+	// gatherTime is how long, in ns, a joining node waits for more peers after it finds the first
+	// one that belongs to a lineage (a bootstrapped cluster). The wait reveals whether other peers
+	// belong to a different lineage.
 	gatherTime = int64(500 * time.Millisecond)
 	// responseTimeout is how long after a request, in ns, a response is still accepted.
 	responseTimeout = 10 * int64(time.Second)
@@ -106,13 +107,15 @@ func (j *joiner) receive(now int64, m gossip.Message) (drop string) {
 	return ""
 }
 
-// errOnTrial rejects an epoch that only a canary has adopted. Other peers can supply the epoch that
-// is in force.
+// errOnTrial rejects a config epoch that is still in a canary trial. The joining node can get the
+// epoch that is in force from a peer other than the canary.
 var errOnTrial = errors.New("it is on trial")
 
 // accept validates a complete epoch, and keeps it if it is the newest so far.
 func (j *joiner) accept(b *wire.EpochBody, fingerprint uint64) error {
-	dir := ledger.NewDirectory() // a new directory, so that a rejected response leaves no names behind
+	// Decode into a new table of node names, so that a rejected response adds no names to the
+	// existing table.
+	dir := ledger.NewDirectory()
 	r, err := epoch.Decode(b.ID, b.Body, dir)
 	switch {
 	case err != nil:

@@ -99,8 +99,8 @@ func (l *Manager) Start(stored *ledger.Stored, torn bool) error {
 		l.hadState = true
 		l.deps.Log.Error("starting without persisted state: the stored epoch cannot be read", "err", err)
 	}
-	// By bootstrapping, the operator confirms that no earlier state exists. An unreadable state
-	// file proves that wrong, so it prevents the bootstrap.
+	// By bootstrapping, the operator asserts that no earlier state exists. An unreadable state file
+	// shows that earlier state did exist, so the node does not bootstrap in that case.
 	if bootstrap := cfg.Cluster.State == config.New && !l.hadState && !cfg.Nodes.Auto() || cfg.Cluster.Single; !bootstrap {
 		return l.beginProvisional()
 	}
@@ -144,8 +144,8 @@ func (l *Manager) adopt(s lineage.Start) error {
 	return nil
 }
 
-// rootStart returns the start of a new lineage whose first epoch is doc. All nodes derive the same
-// lineage from the same document.
+// rootStart returns the parameters for starting a new lineage (a newly bootstrapped cluster) whose
+// first config epoch is doc. All nodes derive the same lineage ID from the same document.
 func rootStart(doc *epoch.Document) (lineage.Start, error) {
 	doc, dir := doc.Clone(), ledger.NewDirectory() // the core keeps the document
 	e, err := epoch.Root(doc, dir)
@@ -158,8 +158,9 @@ func (l *Manager) Connect(g *gossip.Gossip) { l.gossip = g }
 // seekEvery is the interval, in ns, at which a provisional node checks the gossip members.
 const seekEvery = int64(100 * time.Millisecond)
 
-// Turn runs the lineage agent and, while the node is provisional, requests the epoch from the
-// peers. It may replace the core. It returns the time at which to call it again.
+// Turn runs the lineage agent, which decides when to found, join or leave a cluster. While the node
+// has not joined one, Turn also requests the config epoch from the peers. It may replace the core,
+// and returns the time at which to call it again.
 func (l *Manager) Turn(now int64) (next int64) {
 	if next = l.runAgent(now); l.joiner == nil {
 		return next
@@ -207,9 +208,10 @@ func (l *Manager) Receive(now int64, m gossip.Message) (taken bool) {
 	return true
 }
 
-// forCore reports whether a packet may be passed to the core. From a provisional peer, only a
-// request for the lineage is allowed. Packets of another lineage, which may still be queued after
-// this node has joined, are not.
+// forCore reports whether a packet may be passed to the core. A peer that has not joined a cluster
+// may send only a request for the cluster's epoch. Any other peer must belong to this node's
+// lineage (cluster identity), since packets from another lineage may still be queued after this
+// node has joined.
 func (l *Manager) forCore(m gossip.Message) bool {
 	if m.Fingerprint == 0 {
 		h, err := wire.Peek(m.Packet)

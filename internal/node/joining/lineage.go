@@ -12,11 +12,13 @@ import (
 	"github.com/subak-io/subak/internal/core/loop"
 )
 
-// foreignPeerTTL is how long a peer of another lineage counts as present after the last contact.
-// Each greeting or connection attempt from the peer renews it.
+// foreignPeerTTL is how long a peer of another lineage (a separately bootstrapped cluster) counts
+// as present after the last contact. Each greeting or connection attempt from the peer restarts
+// this period.
 const foreignPeerTTL = 30 * time.Second
 
-// OpenAgent creates the lineage agent, which may immediately stop the first incarnation.
+// OpenAgent creates the lineage agent, which decides when to found, join or leave a cluster. The
+// agent may immediately retire the core that Start created, and make the node provisional.
 func (l *Manager) OpenAgent() (err error) {
 	cfg := l.deps.Config
 	c := lineage.Config{
@@ -37,10 +39,11 @@ func (l *Manager) OpenAgent() (err error) {
 	return nil
 }
 
-// runAgent runs the agent if that is due, and returns the latest time for the next call.
+// runAgent runs the lineage agent if its interval has elapsed, and returns the deadline for the
+// next call.
 func (l *Manager) runAgent(now int64) (next int64) {
 	interval := int64(l.agent.Interval())
-	slack := interval / 4 // the loop usually runs within this time anyway, which saves a wakeup
+	slack := interval / 4 // the main loop usually wakes within this slack for other work, so no extra wakeup is needed
 	if now < l.due {
 		return l.due + slack
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// regroupedFor is how long the alarm lasts after the nodes have founded a new lineage without a
-	// majority.
+	// regroupedFor is how long the "regrouped" alarm lasts. It is raised when nodes that have lost
+	// their majority found a new cluster (lineage).
 	regroupedFor = int64(10 * time.Minute)
 	// witnessAlarmAfter is how long requests to the witness may fail before an alarm is raised.
 	witnessAlarmAfter = time.Minute
@@ -118,8 +118,8 @@ func (l *Manager) provisionalReason(now int64) string {
 	return none + "start one node with --bootstrap --founder NAME, where NAME is its own; or set membership.without_majority: " + string(config.Regroup)
 }
 
-// duplicateHint returns a suffix for the readiness message if the peers have this node's name at
-// another address, and "" otherwise.
+// duplicateHint returns a suffix for the readiness message if the peers already have a member with
+// this node's name at another address. Otherwise it returns "".
 func (l *Manager) duplicateHint() string {
 	for _, c := range l.gossip.Conflicts() {
 		if c.Name == l.deps.Config.Node.Name && time.Since(c.Last) < 30*time.Second { // every contact with a seed updates c.Last

@@ -72,8 +72,9 @@ func (w *witnessCalls) swap(agent *lineage.Agent, version string, record []byte)
 	})
 }
 
-// close cancels the requests. If this node maintains the witness record, it saves the exact final
-// counts there. The main loop and the frontends must have stopped.
+// close cancels the pending requests to the witness. If this node is the one that writes the
+// cluster's record at the witness, close saves the exact final counts in that record. The main loop
+// and the frontends must have stopped.
 func (w *witnessCalls) close(agent *lineage.Agent) {
 	defer w.client.Close()
 	w.cancel()
@@ -87,7 +88,7 @@ func (w *witnessCalls) close(agent *lineage.Agent) {
 	defer cancel()
 	record := agent.Record(now)
 	err := witness.ErrChanged
-	for errors.Is(err, witness.ErrChanged) { // other stopping nodes write the manifest to the same ConfigMap
+	for errors.Is(err, witness.ErrChanged) { // retry on a conflict, since other stopping nodes write to the same ConfigMap
 		var s witness.State
 		if s, err = w.client.Read(ctx); err == nil && lineage.SameLineage(s.Record, record) {
 			err = w.client.Swap(ctx, s.Version, record)
