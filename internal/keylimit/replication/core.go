@@ -69,7 +69,7 @@
 //     majority (transfer.go), or has restored its state from a clean stop (marker.go).
 //
 // The comment on type voter has the details of catching up. Only an accepted loss (waiting.go) or a
-// new cluster lineage overrides it.
+// new cluster lineage lets a voter go without the counts of earlier majorities.
 //
 // # Example of voting
 //

@@ -13,6 +13,6 @@ func TestTwoBalancesWithOneCacheIndexAreFoundUntilRemoved(t *testing.T) {
 	}
 	at.put(c)
 	if at.remove(b); at.find(b.id) != nil || at.find(c.id) != c {
-		t.Error("a removed holder is found, or the latest is not")
+		t.Error("a removed balance is found, or the latest is not")
 	}
 }

@@ -48,12 +48,12 @@ func (c *Core) WaitProbe(now int64, r *Request, w *Waiter) {
 	c.requester.sendRequest(rk)
 }
 
-func (rk *owner) probe(r *Request) Verdict {
-	if rk.leasedOut(r.ID, &r.Rule, nil) {
+func (o *owner) probe(r *Request) Verdict {
+	if o.leasedOut(r.ID, &r.Rule, nil) {
 		return Unknown()
 	}
 	var k count.Key
-	rk.open(&k, r.ID, &r.Rule)
+	o.open(&k, r.ID, &r.Rule)
 	need := max(r.Cost, 1)
 	v := Verdict{OK: need <= k.Remaining, Remaining: max(0, k.Remaining), Reset: k.Reset()}
 	if !v.OK {
