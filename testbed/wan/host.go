@@ -41,8 +41,7 @@ func newHost(position int, name string, routes []netip.Addr) (*Host, error) {
 	h := &Host{Name: name, V4: address4(position), V6: address6(position)}
 	h.inside = inside{space: netns.None(), tun: -1, starts: make(chan func())}
 	built := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread() // never unlocked: the thread stays in the host's namespace
+	goOnOwnThread(func() {
 		err := h.build(routes)
 		built <- err
 		if err != nil {
@@ -51,11 +50,31 @@ func newHost(position int, name string, routes []netip.Addr) (*Host, error) {
 		for start := range h.inside.starts {
 			start()
 		}
-	}()
+	})
 	if err := <-built; err != nil {
 		return nil, errors.Join(fmt.Errorf("wan: host %s: %w", name, err), h.close())
 	}
 	return h, nil
+}
+
+// goOnOwnThread runs f on a thread that exits when f returns. Closing a host relies on that exit to
+// kill the host's processes. The runtime never ends the main thread, so f must not run there.
+func goOnOwnThread(f func()) {
+	go func() {
+		runtime.LockOSThread()
+		if unix.Gettid() != os.Getpid() {
+			f()
+			return
+		}
+		// While this goroutine occupies the main thread, the next one must take another.
+		defer runtime.UnlockOSThread()
+		placed := make(chan struct{})
+		goOnOwnThread(func() {
+			close(placed)
+			f()
+		})
+		<-placed
+	}()
 }
 
 // build creates the host's namespace and devices. It must run on the host's locked thread.
