@@ -169,7 +169,7 @@ func testFiguresShowUnderThePointerAndTheCursor(t *testing.T, b *browser) {
 	b.do(chromedp.KeyEvent(kb.Escape))
 	b.wait(`document.querySelector('#tip').hidden`)
 
-	b.do(chromedp.ScrollIntoView("#heat"))
+	evaluate[bool](b, `document.querySelector('#heat').scrollIntoView({ block: 'center', behavior: 'instant' }), true`)
 	at := evaluate[map[string]float64](b, `(({ x, y }) => ({ x, y }))(document.querySelector('#heat .cell').getBoundingClientRect())`)
 	b.do(chromedp.MouseEvent(input.DispatchMouseEventTypeMouseMoved, at["x"]+9, at["y"]+9))
 	b.wait(`!document.querySelector('#tip').hidden && document.querySelector('#tip').innerText.startsWith('ams / confirmed')`)
