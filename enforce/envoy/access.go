@@ -30,7 +30,7 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 		s.deps.RateLimit.Log(&c.tree.Call, cmp.Or(exceeded, c.tree.Closest()), &e)
 	}
 	if address, ok := firstValue(c.pairs, "remote_address"); ok {
-		e.Client, _ = netip.ParseAddr(address) // anything else counts as no address
+		e.Client, _ = netip.ParseAddr(address) // a value that is not an IP address leaves the client unset
 	}
 	if parents := metadata.ValueFromIncomingContext(ctx, "traceparent"); len(parents) == 1 {
 		e.Traceparent = parents[0]
@@ -40,7 +40,8 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 }
 
 // explain fills in the log entry from the descriptor that determined the response. In shadow mode
-// another descriptor may have a worse outcome, and is then logged instead.
+// another descriptor may have a worse outcome than that one; the entry then describes the worse
+// outcome.
 func (c *call) explain(e *accesslog.Entry) {
 	if c.tree.decisive {
 		c.tree.explain(e)

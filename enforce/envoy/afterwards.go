@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 )
 
-// checkHits is the largest number of hits that counts as a check, as opposed to a reported cost.
-// Envoy sends 1 unless a rule sets 0.
+// checkHits is the largest number of hits that CostsAfterwards treats as a check before a request.
+// A larger number is the reported cost of a finished request. Envoy sends 1 for a check, unless its
+// configuration sets 0.
 const checkHits = 1
 
 // hitsOf returns the hits of a descriptor.
@@ -20,9 +21,10 @@ func (q *request) hitsOf(d *descriptor) uint64 {
 	return max(q.hits, 1)
 }
 
-// split returns the hits that must fit the limits for the descriptor to pass (asked), and those
-// that are charged regardless (done). A cost reported after the request gets the same response as a
-// check of 0 hits.
+// split divides a descriptor's hits into asked, which must fit the limits for the descriptor to
+// pass, and done, which is the cost of a finished request and is charged regardless. Only one of
+// them is nonzero, so a descriptor that reports such a cost gets the same response as a check of 0
+// hits.
 func (c *call) split(d *descriptor, afterwards bool) (asked, done uint64) {
 	hits := c.hitsOf(d)
 	if afterwards && hits > checkHits {
@@ -57,9 +59,10 @@ func (s *Service) chargeReported(c *call) {
 // client.
 const domainShown = 64
 
-// detectLateCosts detects a gateway that reports costs after each request although CostsAfterwards
-// is not set: a descriptor's cost is refused, and then its next check passes. Tracking one
-// descriptor at a time is enough, because the pattern repeats.
+// detectLateCosts warns if a gateway appears to report each request's cost afterwards although
+// CostsAfterwards is not set. The sign is that a descriptor is refused with several hits (a cost),
+// and next passes with 0 or 1 hits (a check). Tracking one descriptor at a time is enough, because
+// the pattern repeats.
 func (s *Service) detectLateCosts(c *call, ok bool) {
 	suspect := s.suspect.Load()
 	if ok && suspect == 0 || s.Unbooked() != "" {
@@ -78,8 +81,9 @@ func (s *Service) detectLateCosts(c *call, ok bool) {
 	}
 }
 
-// warn logs the missing CostsAfterwards setting once. Unless certain, it raises no alarm, because a
-// check of 1 hit may just be a cheap request among expensive ones.
+// warn logs, once, that the domain may need the CostsAfterwards setting. If certain is set, it also
+// records the domain for Unbooked, which raises an alarm. The caller cannot be certain after a
+// check of 1 hit, which may just be a cheap request among expensive ones.
 func (s *Service) warn(domain string, certain bool) {
 	if certain {
 		s.unbooked.Store(&domain)
@@ -91,7 +95,8 @@ func (s *Service) warn(domain string, certain bool) {
 }
 
 // Unbooked returns a domain that appears to need CostsAfterwards, or "" if there is none. Such a
-// domain sends checks of 0 hits and has had costs refused, which were therefore never charged.
+// domain checks with 0 hits before a request and reports the cost afterwards. Without the setting,
+// a cost that exceeds the limit is refused and never charged.
 func (s *Service) Unbooked() string {
 	if domain := s.unbooked.Load(); domain != nil {
 		return *domain

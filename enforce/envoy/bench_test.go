@@ -22,8 +22,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// raw is a client codec that sends pre-encoded bytes and decodes nothing, so that generating load
-// costs little, and the same for every server.
+// raw is a client codec that sends pre-encoded bytes and decodes nothing. That keeps the load
+// generator's CPU cost low, and equal for every server under test.
 type raw struct{}
 
 func (raw) Name() string { return "proto" }
@@ -92,8 +92,8 @@ func (c *child) cpu(b *testing.B) (sum time.Duration) {
 	return sum
 }
 
-// load makes calls for the duration span, with each calls in flight per connection. It returns
-// calls per second and the server's CPU time per call.
+// load calls the server for the duration span. The parameter each is the number of concurrent calls
+// per connection. It returns calls per second and the server's CPU time per call.
 func (c *child) load(b *testing.B, msg []byte, span time.Duration, each int) (rate float64, cpu time.Duration) {
 	ctx, cancel := context.WithCancel(b.Context())
 	var calls atomic.Int64

@@ -19,9 +19,11 @@ type call struct {
 	results  []result // by descriptor
 	tickets  []admit.Ticket
 	reported []admit.Ticket // tickets for the costs of completed work that the call reports
-	decided  bool           // the tickets' outcomes belong to this call, not to a previous use of the pooled object
-	now      int64
-	out      out
+	// The tickets were decided in this call; otherwise their outcomes are left over from the pooled
+	// object's previous use.
+	decided bool
+	now     int64
+	out     out
 
 	keyHold *keycheck.Hold // nil without key limits
 	entries []keycheck.Entry
@@ -34,13 +36,13 @@ type call struct {
 type result struct {
 	class  *class // nil if the descriptor has no class to charge
 	ticket int    // index into call.tickets, or -1
-	ok     bool   // this descriptor passes, regardless of the others
+	ok     bool   // this descriptor is within its own limits, even if another descriptor fails the call
 	denied bool   // refused by OnUnknown
 	exempt bool   // matched a rule with Allow
 	tenant string // the descriptor key whose value names the tenant
 	reason enforce.Reason
-	// afterwards is set if CostsAfterwards applies to the descriptor. done is the cost that it
-	// reports for completed work, in units of its class.
+	// afterwards is set if CostsAfterwards applies to the descriptor. done is the cost that the
+	// descriptor reports for completed work, in units of its budget.
 	afterwards bool
 	done       int64
 	// The following fields describe the descriptor's most restrictive limit, a class or a key
@@ -84,8 +86,8 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 		allowed, j.denied = allowed && j.ok, !j.ok
 		c.results, afterwards = append(c.results, j), afterwards || j.afterwards
 	}
-	// A call that OnUnknown or a key limit refuses does not count as demand, because a larger share
-	// would not admit it.
+	// Skip the budgets if OnUnknown or a key limit refuses the call. Such a call must not count as
+	// demand, because giving this node a larger share of the budget would not admit it.
 	c.decided = (allowed || s.cfg.Shadow) && s.payKeys(ctx, c)
 	c.now = s.deps.Now()
 	ok := c.decided && s.decide(c) && allowed
@@ -101,7 +103,7 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	s.detectLateCosts(c, ok)
 	s.count(ok)
 	s.write(c, ok || s.cfg.Shadow)
-	c.descriptors = c.descriptors[:max(c.count, 1)] // without the copies for method overrides
+	c.descriptors = c.descriptors[:max(c.count, 1)] // drop the descriptors that addOverridden appended
 	return ok
 }
 
@@ -138,7 +140,7 @@ func (s *Service) classify(c *call, d *descriptor) result {
 		s.unknown(c.domain)
 	}
 	if d.limit && s.deps.RateLimit == nil {
-		s.counters.limits.Add(1) // a data plane cannot override the cluster's budget
+		s.counters.limits.Add(1) // count and ignore the descriptor's limit override: one Envoy cannot change the cluster's budget
 	}
 	j := result{class: p.class, ticket: -1, ok: true, afterwards: afterwards}
 	if p.class != nil {
@@ -148,7 +150,8 @@ func (s *Service) classify(c *call, d *descriptor) result {
 	case p.class == nil:
 		j.ok = s.cfg.OnUnknown == gate.UnknownAllow
 	case d.negative:
-		// Nothing proves that these hits were charged, so a refund could create tokens.
+		// Count and ignore negative hits (a refund). Nothing proves that the hits were ever
+		// charged, so refunding them could create tokens.
 		s.counters.negative.Add(1)
 	default:
 		j.ticket = len(c.tickets)
@@ -188,7 +191,8 @@ func (s *Service) decide(c *call) bool {
 		if t.Peek && j.done == 0 {
 			s.counters.peeks.Add(1)
 		}
-		// With CostsAfterwards, a check is the only decision made about its request, so count it.
+		// Do not count a peek (0 hits) as a decision, except with CostsAfterwards, where the peek
+		// is the only admission decision that its request gets.
 		if !t.Peek || j.afterwards && j.done == 0 {
 			j.class.counts[t.Cause()].Add(1)
 		}

@@ -9,8 +9,9 @@ import (
 // If the envoyproxy/ratelimit descriptor tree, the budgets and the key limits all admit a call, the
 // response reports the limit that the client will reach first.
 
-// replaces reports whether an admitted descriptor's own limit should be reported instead of the
-// descriptor tree's status st, which may be nil. A budget class replaces it only if the tree has no
+// replaces reports whether the response should show j, an admitted descriptor's budget class or key
+// limit, instead of st, the status from the envoyproxy/ratelimit descriptor tree. st may be nil. A
+// key limit is shown if it has less remaining. A budget class is shown only if the tree has no
 // limit, because a class's remaining tokens are those of one node and refill within moments.
 func (j *result) replaces(st *ratelimit.Status) bool {
 	return j.answers != nil && j.limit.Exists() && (st == nil || st.Limit == nil || j.ofKey && j.limit.Remaining < int64(st.Remaining))

@@ -20,17 +20,17 @@ type Config struct {
 	Name string
 	// Shadow decides and counts as usual, but responds OK to every call.
 	Shadow bool
-	// OnUnknown handles descriptors that get no class from a domain or rule: charge Default,
-	// respond with OVER_LIMIT, or admit them uncharged.
+	// OnUnknown says what happens to descriptors that get no class from a domain or rule: they are
+	// charged to Default, refused with OVER_LIMIT, or admitted uncharged.
 	OnUnknown gate.Unknown
-	// Default is the target under gate.UnknownDefault. Its Tenant names
-	// a descriptor key like a rule's.
+	// Default is the budget class that unmatched descriptors are charged to if OnUnknown is
+	// gate.UnknownDefault.
 	Default Target
 	// Domains are looked up by name.
 	Domains []Domain
-	// Client is a descriptor key that identifies a client, such as remote_address. Equal
-	// descriptors with that key can count as repeats (early retries) of a refused one. With "",
-	// every request counts as new.
+	// Client is a descriptor key that identifies a client, such as remote_address. If a descriptor
+	// with this key is refused, an identical one that arrives before its Retry-After can count as
+	// an early retry instead of new demand. With "", every request counts as new.
 	Client string
 	// Headers selects the format of the rate limit headers that are added to responses.
 	Headers gate.HeaderMode
@@ -50,10 +50,11 @@ type Config struct {
 // Domain is the rules of one rate limit domain.
 type Domain struct {
 	Name string
-	// Budget is the default for its rules.
+	// Budget is charged for the domain's rules that name no budget of their own.
 	Budget string
-	// Class is charged if no rule matches; with "", OnUnknown applies. In a domain with
-	// rules, such descriptors are counted as unknown either way.
+	// Class is charged for a descriptor that matches none of the rules; with "", OnUnknown applies
+	// instead. If the domain has rules, the metrics count such a descriptor as unknown in both
+	// cases.
 	Class string
 	// Rules are tried in order for each descriptor; the first that matches
 	// decides.
@@ -62,7 +63,7 @@ type Domain struct {
 	CostsAfterwards bool
 }
 
-// Rule sends the descriptors that Match describes to a target.
+// Rule says which budget class the descriptors that Match selects are charged to.
 type Rule struct {
 	// Match maps descriptor keys to patterns, where * stands for any run of
 	// characters; "" matches every value. The descriptor must have every key;
@@ -73,13 +74,14 @@ type Rule struct {
 	Class  string // "" means the domain's
 	Cost   int64  // units for each hit, 1..enforce.MaxCost; 0 means 1
 	Tenant string // descriptor key whose value names the tenant; "" means none
-	// TenantKey and TenantPriority are the descriptor keys of an [enforce.Flow]; "" means none.
+	// TenantKey and TenantPriority name the descriptor keys whose values give a request's sub-key
+	// within its tenant and its priority (see [enforce.Flow]); "" means none.
 	TenantKey, TenantPriority string
 	// Allow lets matching descriptors pass uncharged. All other fields except Match are then
 	// ignored.
 	Allow bool
-	// CostsAfterwards treats more than one hit as the cost of work that is already done. That cost
-	// is charged regardless of the response, even if it puts the limit in debt.
+	// CostsAfterwards treats a descriptor with more than one hit as reporting the cost of a
+	// finished request. That cost is always charged, even if it overdraws the limit.
 	CostsAfterwards bool
 }
 
@@ -100,11 +102,13 @@ type Target struct {
 // Deps are a service's dependencies.
 type Deps struct {
 	Limits enforce.Limits
-	// Missing is called by New and Renew for each target that Limits lacks. OnUnknown then applies
-	// to that target's descriptors; if the default target is missing, they are refused. If Missing
-	// is nil, a missing target is an error.
+	// Missing is called by New and Renew for each configured budget class that is not in Limits.
+	// OnUnknown then applies to the descriptors that would be charged to that class. If the
+	// default's class is missing too, they are refused. If Missing is nil, a missing class is an
+	// error.
 	Missing func(Target)
-	// Now reads the lease clock, which is the clock that the limiters' schedules use.
+	// Now returns the time in nanoseconds on the lease clock, the clock that the limiters' rate
+	// schedules use.
 	Now func() int64
 	// Hash hashes a tenant's name. All frontends of a node must use the same secret seed. nil means
 	// a random seed.

@@ -39,8 +39,8 @@ func (d *Door) Service() *Service { return d.service.Load() }
 // Swap installs s and returns the previous service.
 func (d *Door) Swap(s *Service) *Service { return d.service.Swap(s) }
 
-// Register implements Part. The registrar must belong to a Server, because only a Server's codec
-// can decode this package's calls.
+// Register implements Part. The registrar must be that of this package's Server, because only its
+// codec can decode a request into a call.
 func (d *Door) Register(r grpc.ServiceRegistrar) {
 	r.RegisterService(&grpc.ServiceDesc{
 		ServiceName: ratelimitv3.RateLimitService_ServiceDesc.ServiceName,

@@ -36,8 +36,10 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 	return c.keyHold.Pay(ctx)
 }
 
-// probeClasses is called after a key limit or the descriptor tree has refused the call. It marks
-// the descriptors whose classes would refuse it for longer, and reports whether there are any.
+// probeClasses checks, without charging, the budget classes of a call that a key limit or the
+// envoyproxy/ratelimit descriptor tree has refused. If a class requires a longer wait than that
+// refusal does, its descriptor is marked as refused. The result reports whether any descriptor was
+// marked.
 func (c *call) probeClasses(refusal *keyapi.Result) (longer bool) {
 	for i := range c.results {
 		j := &c.results[i]

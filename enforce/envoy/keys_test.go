@@ -40,7 +40,7 @@ func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
 		t.Errorf("refusal %v", res)
 	}
 	wantCodes(t, ask(t, s, edge(hits(key("b"), 2))), "+ +") // key b has not been charged so far
-	wantCodes(t, ask(t, s, edge(hits(web(), 2))), "+ +")    // calls without a key share one
+	wantCodes(t, ask(t, s, edge(hits(web(), 2))), "+ +")    // all descriptors that lack the key's entry share one counter
 	wantCodes(t, ask(t, s, edge(key(""))), "- -")
 	wantCodes(t, ask(t, s, edge()), "- ")
 	res = ask(t, s, edge(describe(entry("x-api-key", "c"), entry("x-api-key", "d"))))

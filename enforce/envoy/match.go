@@ -100,7 +100,7 @@ func (m *Matcher) targetOf(r Rule) (*Target, error) {
 	return m.target(Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost, Tenant: r.Tenant, TenantKey: r.TenantKey, TenantPriority: r.TenantPriority})
 }
 
-// target finds or makes a target.
+// target validates t and returns the matcher's equal Target, adding one if there is none.
 func (m *Matcher) target(t Target) (*Target, error) {
 	t.Cost = cmp.Or(t.Cost, 1)
 	t.at = len(m.targets)
@@ -120,12 +120,12 @@ func (m *Matcher) target(t Target) (*Target, error) {
 	return &t, nil
 }
 
-// Targets returns every target that Find can return and that is charged.
+// Targets returns every target that Find can return, except those of Allow rules.
 func (m *Matcher) Targets() []*Target { return m.targets }
 
-// Find returns a descriptor's target, or nil if OnUnknown decides. known is true if a rule
-// matched, or if the domain has a class and no rules. Callers count the other cases, so
-// that a configuration mistake is visible.
+// Find returns the target that a descriptor is charged to, or nil if there is none and OnUnknown
+// applies. known is true if a rule matched, or if the domain has a class and no rules. Callers
+// count the descriptors that are not known, so that a configuration mistake shows in the metrics.
 func (m *Matcher) Find(domain string, pairs []Pair) (t *Target, known bool) {
 	t, known, _ = m.find(domain, pairs)
 	return t, known

@@ -9,8 +9,9 @@ import (
 
 func isMethod(key string) bool { return key == "method" || key == ":method" }
 
-// addOverridden appends a copy of a descriptor for each method override that selects a different
-// rule. The call is then charged for both, but the response has no status for the copies.
+// addOverridden handles method overrides such as X-HTTP-Method-Override. For each overriding method
+// that selects a different rule, it appends a copy of the descriptor with that method. The call is
+// charged for the original and the copies, but the response has no status for the copies.
 func (s *Service) addOverridden(c *call, d descriptor) {
 	pairs := c.pairs[d.from:d.to]
 	methods := overridesIn(pairs)

@@ -20,15 +20,18 @@ import (
 
 // With Deps.RateLimit, a call is first checked against the descriptor tree of an
 // envoyproxy/ratelimit configuration. Calls that the tree admits go on to the budgets and key
-// limits. The response is the tree's, unless a budget or key limit refuses the call, has less
-// remaining (closest.go), or would refuse for longer than the tree does (refused.go).
+// limits. The response reports the tree's limit, except in three cases: a budget or key limit
+// refuses the call, has less quota remaining than the tree (closest.go), or requires a longer wait
+// than the tree's refusal (refused.go).
 
-// treeDescriptors replaces maxDescriptors if an envoyproxy/ratelimit configuration is loaded. Envoy
-// Gateway sends one descriptor for each rule of a policy.
+// treeDescriptors is the maximum number of descriptors in a call if an envoyproxy/ratelimit
+// configuration is loaded. It is higher than maxDescriptors because Envoy Gateway sends one
+// descriptor for each rule of a policy.
 const treeDescriptors = 4096
 
-// chargedDescriptors is the maximum number of descriptors if budgets or key limits may also apply
-// to the call. They compare each descriptor with all earlier ones, which takes quadratic time.
+// chargedDescriptors lowers treeDescriptors for a call to which budgets or key limits may also
+// apply. Checking those limits compares each descriptor with all earlier ones, which takes
+// quadratic time.
 const chargedDescriptors = 256
 
 // treeHealthName is the service name used by health checks written for envoyproxy/ratelimit.

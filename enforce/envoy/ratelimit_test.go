@@ -15,8 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// treed returns a service with an envoyproxy/ratelimit configuration that allows each user daily
-// hits per day.
+// treed returns a service with an envoyproxy/ratelimit configuration that limits each user's hits
+// per day to the value of daily.
 func (w *fixture) treed(t *testing.T, cfg envoy.Config, n *keylimittest.Node, daily uint32) *envoy.Service {
 	return w.treedFor(t, cfg, n, tree.RateLimit{Unit: "day", Requests: daily})
 }
@@ -86,7 +86,7 @@ func TestBehindATreeOnlyACallThatMayBeChargedHasTheLowerBound(t *testing.T) {
 		if got := signs(ask(t, s, edge(all...))); got != "- "+strings.Repeat("-", len(all)) || metric(t, s, "failures_total", "kind=oversized") != 1 {
 			t.Errorf("%s: %d descriptors are not refused for their number: %.20s", row.name, len(all), got)
 		}
-		if got := signs(ask(t, s, edge(all[1:]...))); got[0] != '+' { // this shows that the refused call was not counted
+		if got := signs(ask(t, s, edge(all[1:]...))); got[0] != '+' { // this call passes only if the refused call was not counted
 			t.Errorf("%s: %d descriptors are refused", row.name, row.limit)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 )
 
-// afterTreeRefusal passes a call that the descriptor tree has refused to the budgets and key
-// limits. It charges only costs reported for completed work (CostsAfterwards). It reports whether
-// one of those limits would refuse the call for longer than the tree does.
+// afterTreeRefusal checks the budgets and key limits for a call that the envoyproxy/ratelimit
+// descriptor tree has refused. It reports whether one of them requires a longer wait than the tree
+// does. It charges nothing except costs reported for completed work (CostsAfterwards).
 func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bool) {
 	hasCosts := slices.ContainsFunc(c.descriptors, func(d descriptor) bool {
 		_, _, afterwards := s.matcher.find(c.domain, c.pairs[d.from:d.to])
@@ -44,8 +44,8 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 	return c.probeClasses(&longest) || waitsLonger
 }
 
-// longestRefusal returns the descriptor tree's longest refusal of the call, in the form that key
-// limits use.
+// longestRefusal returns the refusal with the longest wait among the descriptor tree's statuses.
+// The result is a keyapi.Result, so that it can be compared with refusals by key limits.
 func (t *treeCall) longestRefusal() (longest keyapi.Result) {
 	for i := range t.Statuses {
 		switch st := &t.Statuses[i]; {

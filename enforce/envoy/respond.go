@@ -93,7 +93,7 @@ func (c *call) findBindings() {
 		}
 		t := &c.tickets[j.ticket]
 		if j.cost = t.Request.Cost; j.ok {
-			j.limit = t.Left(c.now) // also if the descriptor passes only because of the service's shadow mode
+			j.limit = t.Left(c.now) // use the remaining quota even if the descriptor passes only because the service is in shadow mode
 		} else {
 			j.limit = t.Binding(c.now)
 		}
@@ -117,7 +117,9 @@ func (j *result) binds(other *result) bool {
 	case j.ok != other.ok:
 		return other.ok
 	case j.answers == nil || other.answers == nil:
-		return j.ok == (other.answers == nil) // a refused descriptor without a class is refused permanently
+		// A result without a limit takes precedence only if it is a refusal, which is then
+		// permanent.
+		return j.ok == (other.answers == nil)
 	}
 	return admit.Binds(&j.limit, j.cost, &other.limit, other.cost)
 }
@@ -125,8 +127,8 @@ func (j *result) binds(other *result) bool {
 // never reports whether the descriptor would be refused after any wait.
 func (j *result) never() bool { return !j.ok && (j.answers == nil || j.limit.Cause.Final()) }
 
-// writeStatus writes a DescriptorStatus. Its limit corresponds to q and w in the RateLimit-Policy
-// header.
+// writeStatus encodes one descriptor's DescriptorStatus. Its current_limit has the same quota (q)
+// and window (w) as the RateLimit-Policy header.
 func (s *Service) writeStatus(o *out, j *result) {
 	o.varint(statusCode, code(j.ok))
 	if j.answers == nil || s.cfg.QuietStatus {
@@ -165,8 +167,8 @@ func (s *Service) writeStatus(o *out, j *result) {
 	o.end(at)
 }
 
-// unitOf returns a limit's window as a multiple of one of Envoy's units. It prefers the unit
-// itself, because older Envoys ignore the multiple.
+// unitOf expresses a limit's window as one of Envoy's time units and a multiplier. It uses a
+// multiplier of 1 where possible, because older Envoys ignore the multiplier.
 func unitOf(b *enforce.Binding) (unit ratelimitv3.RateLimitResponse_RateLimit_Unit, times int64) {
 	switch {
 	case strings.HasSuffix(b.Name, "month"):
@@ -191,8 +193,8 @@ func (s *Service) writeRetry(c *call, decisive *result) (jitter time.Duration) {
 	return jitter
 }
 
-// writeFields writes the quota headers: for every class in the IETF list format, and only for the
-// decisive descriptor in the older three-header formats.
+// writeFields writes the quota headers. The IETF list format has an item for every class. The older
+// three-header formats describe only decisive, the descriptor with the most restrictive limit.
 func (s *Service) writeFields(c *call, decisive *result) {
 	switch s.cfg.Headers {
 	case gate.HeadersDraft03:
@@ -261,7 +263,8 @@ func (c *call) bindingResult(i int) *result {
 	return j
 }
 
-// writeMetadata writes a google.protobuf.Struct.
+// writeMetadata encodes the response's dynamic metadata, a google.protobuf.Struct that names j's
+// limit and the reason for the decision.
 func (s *Service) writeMetadata(o *out, j *result) {
 	at := o.begin(responseMetadata)
 	if j.ofKey && !j.ok {

@@ -22,7 +22,7 @@ import (
 )
 
 // Part is a gRPC service that a Server offers. A part with long-lived streams should end them when
-// the server's Shutdown begins; otherwise they are aborted when it ends.
+// the server's Shutdown begins. Streams that are still open at Shutdown's deadline are aborted.
 type Part interface {
 	Register(grpc.ServiceRegistrar)
 }
@@ -46,8 +46,9 @@ type ServerConfig struct {
 	// IdleTimeout closes a connection without calls. 0 means never, because an Envoy keeps its
 	// connection for as long as it runs.
 	IdleTimeout time.Duration
-	// MaxAge asks a client to connect again after about this long, so that it finds new servers.
-	// Its calls are cut after a further MaxAgeGrace. 0 means never.
+	// MaxAge is the approximate age at which a connection's client is asked to reconnect, so that
+	// it discovers new servers; 0 means never. Calls that are still running MaxAgeGrace later are
+	// aborted.
 	MaxAge, MaxAgeGrace time.Duration
 	// Log gets panics of calls, with their stack; nil discards.
 	Log *slog.Logger
@@ -59,8 +60,8 @@ const (
 	pingTimeout  = 10 * time.Second
 	pingMin      = 5 * time.Second // minimum time between a client's pings
 	headBytes    = 16 << 10
-	// The windows of flow control are fixed. To size them, gRPC would send a ping after nearly every call.
-	// A larger message still gets the window that it needs.
+	// The flow control windows are fixed, because to size them dynamically gRPC would send a ping
+	// after nearly every call. gRPC still extends a stream's window for a message that exceeds it.
 	streamWindow, connWindow = 64 << 10, 4 << 20
 	// workers is the number of long-lived handler goroutines, which keep their stacks between
 	// calls. Growing a new stack takes an eighth of a call's CPU time. A call that finds no idle

@@ -108,7 +108,8 @@ func (a *authority) issue(serial int64) (cert, key []byte) {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: kd})
 }
 
-// client returns credentials that trust a, with a certificate of by if not nil.
+// client returns credentials that trust the authority a. If by is not nil, they include a client
+// certificate that by has issued.
 func (a *authority) client(by *authority) credentials.TransportCredentials {
 	cfg := &tls.Config{RootCAs: a.pool}
 	if by != nil {
@@ -332,7 +333,8 @@ func TestShutdownEndsWatchesWaitsForCallsAndIsBounded(t *testing.T) {
 			t.Errorf("watch: %v, %v", res, err)
 		}
 		res, err := watch.Recv()
-		if res.GetStatus() == grpc_health_v1.HealthCheckResponse_NOT_SERVING { // a poll coincided with the shutdown
+		// The periodic health poll may see the shutdown too, and send an extra status.
+		if res.GetStatus() == grpc_health_v1.HealthCheckResponse_NOT_SERVING {
 			_, err = watch.Recv()
 		}
 		if status.Code(err) != codes.Unavailable {
@@ -413,7 +415,8 @@ func TestWhatCannotBeReadIsAnErrorAndCounted(t *testing.T) {
 	if err := conn.Invoke(t.Context(), ratelimitv3.RateLimitService_ShouldRateLimit_FullMethodName, &bad, nil); status.Code(err) != codes.Internal {
 		t.Errorf("malformed: %v", err)
 	}
-	// gRPC sends the status before the handler counts it. Shutdown waits for the handlers.
+	// gRPC sends the error status before the handler increments the metric, so wait for the
+	// handlers by shutting down.
 	if err := srv.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}

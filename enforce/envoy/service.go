@@ -34,8 +34,8 @@ type Service struct {
 	unbooked atomic.Pointer[string]
 }
 
-// boundTarget is a Target resolved against the limiters. class is nil if they lack the target's
-// class.
+// boundTarget is a Target whose budget and class names have been resolved to a limiter. class is
+// nil if no limiter has that class.
 type boundTarget struct {
 	class  *class
 	cost   int64
@@ -99,8 +99,8 @@ func compile(cfg Config, deps Deps, seed maphash.Seed, t *counters) (*Service, e
 	return s, nil
 }
 
-// class finds or makes a target's class. It returns nil for a target passed to
-// Deps.Missing.
+// class returns the service's state for a target's budget class, creating it on first use. If no
+// limiter has the class, it calls Deps.Missing and returns nil.
 func (s *Service) class(to *Target) (*class, error) {
 	for _, have := range s.classes {
 		if have.budget == to.Budget && have.name == to.Class {

@@ -313,7 +313,7 @@ func TestRepeatedCallsOfOneClientAreDemandOnce(t *testing.T) {
 	for range 4 {
 		ask(t, s, from("192.0.2.1"))
 		ask(t, s, from("192.0.2.2"))
-		ask(t, s, edge(pay())) // it has no client key
+		ask(t, s, edge(pay())) // this descriptor lacks the entry that identifies a client
 	}
 	var c [2]enforce.Counts
 	w.lim.Counts(c[:])

@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// tenantKeys are the descriptor keys of a tenant's name, key and priority; "" means none.
+// tenantKeys names the descriptor entries that hold a request's tenant, its sub-key within that
+// tenant, and its priority; "" means none.
 type tenantKeys struct{ name, key, priority string }
 
 func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *admit.Request) {
@@ -28,7 +29,7 @@ func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *admit.Request)
 // identifyAddress reads the entry that Envoy's remote_address action adds to a descriptor.
 func (s *Service) identifyAddress(pairs []Pair, r *admit.Request) {
 	if text, ok := firstValue(pairs, "remote_address"); ok {
-		address, _ := netip.ParseAddr(text) // anything else counts as no address
+		address, _ := netip.ParseAddr(text) // a value that is not an IP address is treated as no address
 		r.Flow = uint64(enforce.Flow(r.Flow).From(keyed.HashAddress(s.deps.Hash(""), address)))
 	}
 }

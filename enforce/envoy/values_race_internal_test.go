@@ -2,6 +2,6 @@
 
 package envoy
 
-// values is a tenth of what it is without the race detector, which takes ten
-// times as long.
+// values is the number of distinct descriptor values that the memory test sends. The race detector
+// makes the test ten times slower, so this is a tenth of the usual number.
 const values = 100_000

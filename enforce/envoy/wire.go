@@ -51,7 +51,7 @@ type descriptor struct {
 	requests uint32
 }
 
-// request is a decoded RateLimitRequest. Its strings live in raw.
+// request is a decoded RateLimitRequest. Its strings point into raw and are not copies.
 type request struct {
 	raw         []byte
 	domain      string

@@ -38,7 +38,7 @@ const fileMax = 8 << 20
 type Config struct {
 	// CertFile is the server's certificate and its chain, leaf first. Required.
 	CertFile string
-	// KeyFile is its private key. Required.
+	// KeyFile is the certificate's private key. Required.
 	KeyFile string
 	// ClientCAFile, if set, requires every client to present a certificate signed by one of
 	// the CAs in it.
@@ -98,7 +98,7 @@ func Open(cfg Config, protos ...string) (*Files, error) {
 	return f, nil
 }
 
-// TLS returns a server configuration that follows the files.
+// TLS returns a server configuration that always uses the most recently loaded files.
 func (f *Files) TLS() *tls.Config {
 	return &tls.Config{
 		MinVersion: f.minVersion(), NextProtos: f.protos,
@@ -117,8 +117,8 @@ func (f *Files) Reload() (changed bool, err error) {
 	return changed, err
 }
 
-// reload is like Reload, and also reports whether the error differs from the previous one, so that
-// each is logged once.
+// reload is like Reload, and also reports whether the error differs from the previous reload's, so
+// that Watch logs each error only once.
 func (f *Files) reload() (changed, newError bool, err error) {
 	f.loading.Lock()
 	defer f.loading.Unlock()

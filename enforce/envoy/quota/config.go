@@ -20,16 +20,15 @@ type Config struct {
 	Name string
 	// Matcher says which class a bucket id belongs to.
 	Matcher *envoy.Matcher
-	// OnUnknown says what happens to a bucket id that belongs to no class, or to
-	// one that this node does not have: gate.UnknownAllow lets it pass, anything
-	// else refuses it.
+	// OnUnknown says what happens to requests whose bucket id maps to no class that exists on this
+	// node. gate.UnknownAllow admits them; any other value refuses them.
 	OnUnknown gate.Unknown
-	// Shadow counts, and lets everything pass.
+	// Shadow makes the Envoys admit every request; their usage reports are still counted.
 	Shadow bool
-	// TTL is how long an assignment lasts unless renewed. It must be whole seconds, since Envoy
-	// truncates it, from 1 s to TTLMax; 0 means 2 s. With a higher value, assignments survive
-	// longer stalls of this node, but capacity moves more slowly. If the node's share depends on
-	// loans (capacity leases) that end sooner, assignments last 1 s.
+	// TTL is how long an assignment lasts unless renewed, from 1 s to TTLMax; 0 means 2 s. It must
+	// be whole seconds, since Envoy truncates it. With a higher value, assignments survive longer
+	// stalls of this node, but capacity moves between Envoys more slowly. Assignments last only 1 s
+	// while the node's share depends on loans (capacity leases from peers) that end before TTL.
 	TTL time.Duration
 	// Transit is the longest delay with which Envoy applies or expires an assignment, at most a
 	// quarter of TTL. 0 means 250 ms. A higher value tolerates slower networks and busier Envoys,
@@ -75,9 +74,10 @@ func (c Config) Validate() error {
 }
 
 // Hold returns the longest time for which an assignment may be used after it is sent. A starting
-// node leaves its base rate unused for that long, because assignments from its previous incarnation
-// may still be in use. Hold must not exceed the term of loans (capacity leases), so that a dead
-// node's Envoys stop before its peers take over its capacity.
+// node leaves its base (guaranteed) rate unused for that long, because assignments sent before the
+// restart may still be in use. Hold must not exceed the duration of a loan (a capacity lease
+// between nodes), so that a dead node's Envoys stop admitting before its peers take over its
+// capacity.
 func (c Config) Hold() time.Duration {
 	c = c.withDefaults()
 	t := timing{int64(c.TTL), int64(c.Transit)}
@@ -87,26 +87,31 @@ func (c Config) Hold() time.Duration {
 // Deps are a service's dependencies.
 type Deps struct {
 	Limits enforce.Limits
-	// Now reads the lease clock, which is the clock that the limiters' schedules use.
+	// Now returns the time in nanoseconds on the lease clock, the clock that the limiters' rate
+	// schedules use.
 	Now func() int64
 	// Hash hashes a tenant's name in the same way as the node's other frontends. If nil, tenants
 	// are not counted.
 	Hash func(string) uint64
 	// Log is not used.
 	Log *slog.Logger
-	// Note, if set, persists the assignments so that they survive a restart of the node. It is
-	// called before a change is sent, and once a second. Nothing is sent while it returns false.
+	// Note, if set, persists the assignments so that they survive a restart of the node, and
+	// reports whether it succeeded. It is called before a changed assignment is sent, and once a
+	// second. No assignment is sent while Note returns false.
 	Note func([]Assignment) bool
-	// Former holds the assignments last passed to Note before the restart, at the lease clock time
-	// FormerAt. The limiters must reserve these rates (enforce.Limiter.Reserve).
+	// Former holds the assignments that were last passed to Note before the node restarted, and
+	// FormerAt is the time of that call on the lease clock. The limiters must reserve the rates of
+	// these assignments (enforce.Limiter.Reserve).
 	Former   []Assignment
 	FormerAt int64
-	// AnswerFrom is the time by which the quotas issued before the restart have expired. Until then
-	// proxies get an error instead of a rate of 0, and so keep their assignments or their fallback.
+	// AnswerFrom is the time by which all quotas issued before the node's restart have expired.
+	// Until then, a polling proxy gets an error instead of a rate of 0, so that it keeps using its
+	// previous quota or its fallback limit.
 	AnswerFrom int64
-	// Limit returns a budget's limit over all nodes. If it is set, each usage report is capped to
-	// what its sender could have spent. OnCut, if set, is then called unless a fallback explains
-	// the excess. Neither function may call the service.
+	// Limit returns a budget's limit over all nodes. If Limit is set, the admitted count in each
+	// usage report is capped to what its sender could have spent. OnCut, if set, is called for each
+	// capped report, unless the sender may have admitted the excess under its fallback for having
+	// no assignment. Neither function may call the service.
 	Limit func(budget string) allocator.Rate
 	OnCut func(Cut)
 }

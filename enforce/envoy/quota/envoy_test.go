@@ -15,12 +15,13 @@ const (
 )
 
 // envoySim simulates Envoy's quota filter (global_client_impl.cc), including its bugs. It truncates
-// fill intervals and times to live to whole seconds. It treats two buckets as equal if their
-// intervals differ only in the seconds. It starts any other bucket as full as the previous one,
-// rounded down, or full if there was none. It loses the counts of reports that could not be sent.
+// fill intervals and times to live to whole seconds. It ignores a new bucket whose interval differs
+// from the old one's only in the seconds. A replacement bucket starts at the previous bucket's fill
+// level, rounded down, and a first bucket starts full. Counts are lost if their report cannot be
+// sent.
 type envoySim struct {
 	domain  string
-	refills bool // every new bucket starts full: the worst case for the bound
+	refills bool // every new bucket starts full, which is the worst case for exceeding the budget
 	buckets map[string]*bucketSim
 	lastID  *pb.BucketId // caches the last request's id, because identify is too slow to run for each
 	lastKey string

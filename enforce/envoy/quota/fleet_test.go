@@ -55,7 +55,7 @@ type member struct {
 	down     int64 // until when no stream can be opened
 	in, out  []packet
 	served   float64
-	assigned bool          // has had a rate
+	assigned bool          // the Envoy has been assigned a nonzero rate at least once
 	lapsed   time.Duration // time without any rate since the first assignment
 	reported uint64        // requests in reports that arrived
 }
@@ -110,8 +110,8 @@ func newFleet(t testing.TB, seed uint64, n int, share allocator.Rate) *fleet {
 	return f
 }
 
-// schedule applies f.share to the limiter as the node's core does, never going below the delegated
-// rate.
+// schedule applies f.share to the limiter as a real node does: the limiter's total never goes below
+// the rate that is delegated to Envoys.
 func (f *fleet) schedule() {
 	f.limit = max(f.limit, f.share)
 	delegated := f.limiter.Carved(f.now, nil)
@@ -295,8 +295,8 @@ func (f *fleet) run(d time.Duration) {
 	}
 }
 
-// seeds returns 0..n-1, or every fifth of them with -short. Five has no common factor with
-// the moduli by which tests choose their cases.
+// seeds returns 0..n-1, or every fifth of them with -short. Tests choose their cases by seed modulo
+// small numbers that are coprime to five, so the short list still covers every case.
 func seeds(n uint64) (out []uint64) {
 	for seed := range n {
 		if !testing.Short() || seed%5 == 0 {
@@ -358,7 +358,8 @@ func TestAFleetNeverExceedsAShareThatMovesUnderFaults(t *testing.T) {
 				highest = max(highest, f.share)
 				f.run(time.Duration(500+f.rng.IntN(3000)) * time.Millisecond)
 			}
-			// The bound is the whole burst; an assignment's bucket is an eighth of it.
+			// The guarantee allows an excess of the entire burst. The test can demand less, because
+			// an assignment's bucket holds only an eighth of the burst.
 			if limit := float64(highest/allocator.Unit)/4 + float64(n); f.worst > limit {
 				t.Errorf("%.0f above the share in a window, a quarter of the burst and one request each are %.0f", f.worst, limit)
 			}

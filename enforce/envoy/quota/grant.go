@@ -22,8 +22,8 @@ type grant struct {
 
 const (
 	secondsMax = 86_400 // the longest fill interval, so the minimum rate is one request a day
-	tries      = 32     // candidates that grantFor tries: interval lengths, or token counts for rates below 1/s
-	nearEnough = 2048   // a relative error of 1/nearEnough does not justify a longer interval
+	tries      = 32     // how many candidate fill intervals grantFor tries (token counts instead, for rates below 1/s)
+	nearEnough = 2048   // grantFor stops searching once it is within 1/nearEnough of the requested rate
 	unit       = int64(allocator.Unit)
 )
 
@@ -67,14 +67,15 @@ func (g grant) rate(cost int64) allocator.Rate {
 	return allocator.Rate(min(q, math.MaxInt64))
 }
 
-// bucketSize returns an eighth of the burst in tokens, at least one.
+// bucketSize returns the capacity, in requests, of the token bucket for an assignment: an eighth of
+// what accrues at rate during burst, and at least one.
 func bucketSize(rate allocator.Rate, cost int64, burst time.Duration) uint32 {
 	t := earned(rate, int64(burst)/burstParts) / (cost * unit)
 	return uint32(min(max(t, 1), math.MaxUint32))
 }
 
-// An assignment's bucket holds 1/burstParts of the budget's burst. The remainder allows for
-// replacing a full bucket several times.
+// An assignment's token bucket holds only 1/burstParts of the budget's burst. Envoy may refill a
+// bucket each time that it is replaced, and the rest of the burst covers several such refills.
 const burstParts = 8
 
 // earned returns the micro-units that accrue at rate in ns nanoseconds, rounded down and at most
@@ -86,9 +87,10 @@ func earned(rate allocator.Rate, ns int64) int64 {
 	return mulDiv(int64(rate), ns, int64(time.Second))
 }
 
-// strategy encodes the grant. Envoy ignores a new bucket that differs only in the
-// interval's seconds, but it does compare the nanoseconds. So the nanoseconds repeat the
-// seconds, which changes the rate by at most a billionth.
+// strategy encodes the grant as an Envoy RateLimitStrategy. Envoy ignores a new bucket that differs
+// from the old one only in the seconds of its fill interval, but it does compare the nanoseconds.
+// So the nanoseconds field is set to the number of seconds, which changes the rate by at most a
+// billionth.
 func (g grant) strategy() *typev3.RateLimitStrategy {
 	if g.fill == 0 || g.tokens == 0 {
 		return blanket(typev3.RateLimitStrategy_DENY_ALL)

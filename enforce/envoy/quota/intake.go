@@ -63,12 +63,13 @@ func (b *countedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// checkLists bounds the number of array elements in a JSON text before it is decoded, because three
-// bytes of text could become a hundred bytes of memory. Elements of the outermost arrays count as
-// buckets, and all others as tenants.
+// checkLists rejects a poll's JSON text if it has too many array elements. It runs before decoding,
+// because three bytes of text could become a hundred bytes of memory. Elements of the outermost
+// arrays count against the limit on buckets, and elements of nested arrays against the limit on
+// tenants.
 func checkLists(text []byte) error {
 	var buckets, tenants int
-	var lists uint64 // a bit for each open bracket, the innermost last: 1 for a list
+	var lists uint64 // a stack with one bit per open bracket, innermost in the lowest bit: 1 for an array, 0 for an object
 	for i, quoted := 0, false; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"':

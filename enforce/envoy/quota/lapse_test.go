@@ -25,7 +25,8 @@ func busyFleet(t *testing.T, seed uint64, ttl time.Duration, rates ...float64) *
 	return f
 }
 
-// wantSteady runs for a while. No Envoy may fall below 97 % of what it uses now.
+// wantSteady runs the simulation for d, and fails if any Envoy's assigned rate falls below 97% of
+// the rate that it uses at the start.
 func (f *fleet) wantSteady(d time.Duration) {
 	f.t.Helper()
 	var had []float64
@@ -130,8 +131,8 @@ func TestEnvoysThatLookTheSameResumeWhatEachOfThemHas(t *testing.T) {
 	f.wantSteady(25 * time.Second)
 }
 
-// lookAlike gives all Envoys the same bucket id, only names distinct names, and the longest time to
-// live.
+// lookAlike makes the Envoys hard to tell apart: all get the same bucket id, and the parameter
+// names is the number of distinct names that they share. It also sets the longest time to live.
 func (f *fleet) lookAlike(names int) {
 	cfg := f.planner.cfg
 	cfg.TTL = TTLMax

@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/base/wide"
 )
 
-// meter estimates one bucket's demand from its reports. It also feeds their counts to the
-// limiter evenly over time, so that the node's estimator sees a steady rate.
+// meter estimates one bucket's demand from the usage reports of an Envoy or proxy. It also passes
+// the reported counts to the limiter in small, even portions, so that the node's demand estimator
+// sees a steady rate instead of one spike per report.
 //
 // Reports are increments. Each is counted once, and lost ones are not recovered.
 type meter struct {
@@ -18,13 +19,16 @@ type meter struct {
 	last     int64          // lease clock time of the latest report that ended an interval
 	gap      int64          // nanoseconds between the two latest reports
 	busy     int64          // time of the last non-zero report
-	carry    int64          // units not yet part of an interval
+	carry    int64          // units reported since the last demand update
 	demand   allocator.Rate // units/s
-	used     allocator.Rate // the demand used to split the pool; updated when demand differs from it by more than an eighth
+	// The stable demand value used to divide the class's rate; set to demand when the two differ by
+	// more than an eighth.
+	used allocator.Rate
 	backlog
 }
 
-// backlog has the counts still to be fed to the limiter, evenly until fedBy.
+// backlog holds reported counts that have not yet been passed to the limiter. They are passed on at
+// an even rate until the time fedBy.
 type backlog struct {
 	admitted, refused int64
 	fedAt, fedBy      int64
@@ -63,9 +67,10 @@ func (m *meter) report(now int64, admitted, refused, elapsed, cost int64) {
 		return
 	}
 	if gap < gapMin {
-		return // too short to give a rate; add it to the next interval
+		return // the time since the last report is too short to compute a rate; these counts join the next interval
 	}
-	// A new bucket's first interval is short: it ends with Envoy's next report of all buckets.
+	// Spread the counts over at least the previous interval. A new bucket's first interval is
+	// unusually short, because it ends with Envoy's next periodic report of all buckets.
 	gap = min(gap, gapMax)
 	m.spread(now, max(gap, m.gap))
 	m.last, m.gap, m.measured = now, gap, true
@@ -79,13 +84,14 @@ func (m *meter) poll(now, admitted, refused, cost int64) {
 		m.started, m.fedAt, m.last = true, now, now-int64(pollInterval)
 	}
 	gap := now - m.last
-	if admitted+refused > 0 { // extending the deadline on empty polls would postpone the last unit forever
+	if admitted+refused > 0 { // only new counts extend the feed deadline, or empty polls would postpone the last unit forever
 		m.spread(now, max(gap, int64(pollInterval+fastPollInterval)))
 	}
 	if gap >= int64(pollInterval/2) {
 		m.last = now
-		// In so short an interval, a proxy with little traffic often has no request by chance, so
-		// pass the expected count too.
+		// Polls are so frequent that a proxy with little traffic often reports zero requests by
+		// chance. Pass the expected count too, so that the zero is treated as noise and not as a
+		// drop in demand.
 		m.updateDemand(gap, cost, earned(m.demand, gap)/unit)
 	}
 }
@@ -100,8 +106,8 @@ func (m *meter) count(now, admitted, refused int64) {
 	m.carry = min(m.carry+n, countMax)
 }
 
-// spread schedules the counts to be fed evenly until the next report, allowing for it to be
-// slightly late.
+// spread schedules the pending counts to be passed to the limiter evenly until the next report. It
+// adds 5% to gap, the expected time until that report, in case the report is late.
 func (m *backlog) spread(now, gap int64) { m.fedBy = now + min(gap+gap/20, gapMax) }
 
 // updateDemand updates the demand estimate: immediately for a statistically significant change, and
@@ -111,7 +117,8 @@ func (m *meter) updateDemand(gap, cost, expected int64) {
 	n := m.carry
 	m.carry = 0
 	fresh := perSecond(n*unit, gap)
-	// Three sigma for n units in requests of this cost, plus one request.
+	// The noise threshold is three standard deviations of a Poisson count of n units, arriving in
+	// requests of this cost, plus one request.
 	square := mulDiv(max(n, expected), 9*cost, 1)
 	noise := perSecond(min(isqrt(square)+cost, countMax)*unit, gap)
 	if diff := fresh - m.demand; max(diff, -diff) > noise {
@@ -124,7 +131,8 @@ func (m *meter) updateDemand(gap, cost, expected int64) {
 	}
 }
 
-// feed removes and returns the counts that are due.
+// feed removes from the backlog, and returns, the portion of the counts that is due to be passed to
+// the limiter by now.
 func (m *backlog) feed(now int64) (admitted, refused int64) {
 	if now >= m.fedBy {
 		admitted, refused, m.fractions = m.admitted, m.refused, [2]int64{}

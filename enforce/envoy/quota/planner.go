@@ -27,7 +27,7 @@ type planner struct {
 	limits       enforce.Limits
 	t            timing
 	streams      map[int64]*stream
-	proxies      map[string]*stream // by holder
+	proxies      map[string]*stream // polling proxies, by the name that each sends as its holder
 	lastResponse int64              // sequence number of the last response to a proxy
 	pools        []*pool
 	unpooled     []*sub // subscriptions that belong to no pool
@@ -40,11 +40,11 @@ type planner struct {
 	out          []action // actions collected during turn
 }
 
-// stream is one data plane.
+// stream is the planner's state for one connected Envoy or one polling proxy.
 type stream struct {
 	id         int64
 	domain     string
-	envoy      string // its address and name
+	envoy      string // the Envoy's address and name
 	returned   bool   // the Envoy admitted requests before this stream opened, so it may still have assignments
 	returnedAt int64
 	subs       map[string]*sub
@@ -57,7 +57,7 @@ type counters struct {
 	denied, abandoned, postponed, resumed uint64
 }
 
-// verb is the kind of instruction that a data plane receives for a bucket.
+// verb is the kind of instruction that an Envoy receives for a bucket.
 type verb uint8
 
 const (
@@ -67,7 +67,7 @@ const (
 	abandon
 )
 
-// action is one instruction to send to a data plane.
+// action is one instruction about one bucket, to be sent to an Envoy.
 type action struct {
 	stream *stream
 	id     *pb.BucketId
@@ -86,8 +86,8 @@ func newPlanner(cfg Config, limits enforce.Limits) *planner {
 	}
 }
 
-// open registers a new data plane. It returns false if there are too many, or if the planner has
-// stopped.
+// open registers the stream of a newly connected Envoy. It returns false if there are too many
+// streams, or if the planner has stopped.
 func (p *planner) open(id int64, domain, envoy string) bool {
 	if p.stopped || len(p.streams) >= p.cfg.Streams {
 		p.counters.refused++
@@ -97,7 +97,8 @@ func (p *planner) open(id int64, domain, envoy string) bool {
 	return true
 }
 
-// close records a lost stream. Its assignments count until they expire.
+// close removes a lost stream. The Envoy may still enforce its assignments, so their rates stay
+// reserved until they expire.
 func (p *planner) close(now, id int64) {
 	st := p.streams[id]
 	if st == nil {
@@ -116,7 +117,8 @@ func sortedSubs(st *stream) []*sub {
 	return slices.SortedFunc(maps.Values(st.subs), func(a, b *sub) int { return cmp.Compare(a.key, b.key) })
 }
 
-// drop removes a subscription. Its unexpired assignments still count against the pool.
+// drop removes a subscription (one bucket of one stream). The rates of its unexpired assignments
+// stay reserved in its class's pool.
 func (p *planner) drop(now int64, s *sub) {
 	if s.pool != nil {
 		s.pool.leave(s, now)
@@ -191,7 +193,8 @@ func identify(id *pb.BucketId) (key string, pairs []envoy.Pair, ok bool) {
 	return b.String(), pairs, true
 }
 
-// join matches a subscription against the rules and adds it to its pool.
+// join finds the budget class of a new subscription by matching its bucket id against the rules,
+// and adds the subscription to that class's pool.
 func (p *planner) join(now int64, s *sub) {
 	t, known := p.cfg.Matcher.Find(s.stream.domain, s.pairs)
 	if !known {
@@ -253,8 +256,8 @@ func (p *planner) renew(now int64, cfg Config, limits enforce.Limits) {
 	}
 }
 
-// abandon instructs a data plane to delete a bucket. The data plane reports the bucket again at its
-// next request.
+// abandon removes a subscription, and instructs its Envoy to delete the bucket. The Envoy reports
+// the bucket again when the next request for it arrives.
 func (p *planner) abandon(now int64, s *sub) {
 	if s.poll == nil {
 		p.out = append(p.out, action{stream: s.stream, id: s.id, verb: abandon})
@@ -309,8 +312,9 @@ func (p *planner) planPool(now int64, x *pool) {
 		return
 	}
 	if !x.limiter.Carving() {
-		// Enable delegation in the limiter and wait one turn: the node may be lowering the
-		// limiter's schedule concurrently, without having called Pin.
+		// The first call of Carvable enables the delegation of rate to Envoys in the limiter.
+		// Assign nothing until the next planning round, because the node may be lowering the
+		// limiter's rate concurrently, without having called Pin.
 		x.limiter.Carvable(now, x.class, x.delegator, now)
 		return
 	}
@@ -333,8 +337,9 @@ func (p *planner) planPool(now int64, x *pool) {
 	}
 }
 
-// ttlFor returns the configured TTL if enough of the node's share is guaranteed for that long.
-// Otherwise it returns the shortest TTL, which borrowed capacity may cover too.
+// ttlFor chooses the time to live of the pool's assignments. It returns the configured TTL if the
+// node is guaranteed enough rate for that long. Otherwise it returns the shortest TTL, so that rate
+// that the node has only briefly leased from its peers can be assigned too.
 func (p *planner) ttlFor(now int64, x *pool) int64 {
 	if p.t.ttl <= shortest {
 		return p.t.ttl
@@ -369,17 +374,19 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 			p.counters.growths++
 		}
 		s.current = s.next.give
-		s.credit.add(int64(s.current.tokens) * s.cost * unit) // Envoy may start the new bucket full
+		// The Envoy may start the new bucket full, so its usage reports may include these tokens.
+		s.credit.add(int64(s.current.tokens) * s.cost * unit)
 	case !s.next.live:
 		return
 	case s.assigned && now-s.sentAt >= renewal(min(ttl, s.ttl)):
 		p.counters.renewed++
 	case s.sentAt == 0 && s.returned() && now-s.stream.returnedAt < p.t.ttl:
-		return // a refusal would replace the assignment that the Envoy still has from its previous stream
+		return // send nothing: a deny-all rule would replace the assignment that the Envoy still has from its previous stream
 	case !s.assigned && !s.next.due && s.reserved == 0 && now-s.sentAt >= renewal(ttl):
-		// The bucket gets no share, so refuse explicitly, or Envoy would use its default. A bucket
-		// that is only waiting for capacity is left alone, because it may have an assignment from a
-		// previous stream.
+		// The bucket gets no share of the rate, so send an explicit deny-all rule; otherwise Envoy
+		// would apply its default behavior. Nothing is sent for a bucket that has a share and is
+		// only waiting for capacity, because its Envoy may still have an assignment from a previous
+		// stream.
 		s.current = grant{}
 	default:
 		return
@@ -406,8 +413,8 @@ func (p *planner) markUnsent(now int64, actions []action) {
 	}
 }
 
-// blankets sends allow-all or deny-all rules, which are used for buckets that belong to no pool and
-// in shadow mode.
+// blankets queues allow-all or deny-all rules for subs. They take the place of token buckets for
+// bucket ids that have no budget class, and in shadow mode.
 func (p *planner) blankets(now int64, subs []*sub, pass bool) {
 	for _, s := range subs {
 		if p.stopped || s.poll != nil || s.meter.silent(now) || s.assigned && now-s.sentAt < renewal(p.t.ttl) {

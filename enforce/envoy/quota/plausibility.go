@@ -6,20 +6,22 @@ import (
 )
 
 // Reported admissions are charged to allowances and bills, so each report is capped to what its
-// holder (an Envoy or proxy) could have spent. A holder earns credit at the rate of its
-// assignments. It may also have admitted requests outside of those: under an assignment from a
-// previous incarnation of this node or from another node, or under Envoy's fallback. Such an excess
-// is accepted if the budget's limit could have admitted it, and is discarded otherwise. Refusals
+// sender (an Envoy or proxy) could have spent. A sender earns credit at the rate of its
+// assignments, and its reports consume that credit.
+//
+// A sender may legitimately exceed its credit: it may have had an assignment from before this
+// node's restart or from another node, or have used Envoy's fallback. Such an excess is accepted if
+// it is within the budget's cluster-wide limit, and is discarded otherwise. Reported refusals
 // cannot be verified, and neither can any count in shadow mode.
 
 // Cut describes a usage report that was capped as implausible. The counts are admitted units.
 type Cut struct {
-	Holder, Budget, Class string // Holder is untrusted text from the peer
+	Holder, Budget, Class string // Holder names the Envoy or proxy, and is untrusted text
 	Reported, Believed    int64
 }
 
-// A proxy counts admissions per class and per tenant separately, and one count may lag the other,
-// so each has its own credit.
+// Indices into credit.left. A proxy reports its admissions twice, per class and per tenant, and one
+// count may lag the other. So each count is checked against its own credit.
 const (
 	ofClass = iota
 	ofTenants
@@ -29,13 +31,14 @@ const (
 type credit struct {
 	left         [2]int64
 	at           int64
-	shadowAt     int64 // when it was last instructed to admit everything; 0 if never
-	unassignedAt int64 // when it last had no assignment, and so may have used its fallback
+	shadowAt     int64 // when the data plane was last instructed to admit everything; 0 if never
+	unassignedAt int64 // when the data plane last had no assignment, and so may have used its fallback
 }
 
 const creditMax = countMax * unit
 
-// earn adds the credit accrued up to now under the given holds. Call it before the holds change.
+// earn adds the credit that has accrued up to now at the assigned rates in holds. Call it before
+// holds changes.
 func (c *credit) earn(now int64, holds []enforce.Hold) {
 	for _, h := range holds {
 		if until := min(h.Until, now); until > c.at {
@@ -55,8 +58,8 @@ func (c *credit) add(micro int64) {
 	}
 }
 
-// unreportedFor returns the maximum age, in nanoseconds, of the assignments under which a report's
-// requests may have been admitted.
+// unreportedFor returns how far back, in nanoseconds, a usage report may reach: the report can
+// include requests admitted under assignments of up to this age.
 func (s *sub) unreportedFor() int64 {
 	if s.poll != nil {
 		return proxyTTL + int64(s.pool.burst)
@@ -76,7 +79,8 @@ func (p *planner) capReport(now int64, s *sub, count int, admitted int64, hadQuo
 		return admitted
 	}
 	accepted := min(admitted, *left/unit)
-	// Cap unused credit at the amount that may still be unreported.
+	// Cap the unused credit at what the data plane could have admitted but not yet reported, so
+	// that credit does not pile up while it is idle.
 	*left = min(*left-accepted*unit, earned(s.held(now), window)+s.cost*unit)
 	if excess := admitted - accepted; excess > 0 && hadQuota {
 		limit, pending := p.limit(s.pool.budget), &s.pool.excess[count]
@@ -89,8 +93,9 @@ func (p *planner) capReport(now int64, s *sub, count int, admitted int64, hadQuo
 	return accepted
 }
 
-// acceptedExcess is the amount beyond their credit that has been accepted from all data planes of a
-// pool. It is a leaky bucket that drains at the budget's limit.
+// acceptedExcess tracks the admissions that a pool's Envoys and proxies have reported beyond their
+// assigned rates, and that were accepted anyway. It is a leaky bucket that drains at the budget's
+// cluster-wide limit.
 type acceptedExcess struct{ micro, at int64 }
 
 // capProxyReport caps the admitted units that a proxy reports for a bucket and for its tenants.
@@ -121,8 +126,9 @@ func (p *planner) capProxyReport(now int64, s *sub, q *pollRequest, b *bucketUse
 // between two reports.
 const fallbackMax = 100_000
 
-// recordCut counts a capped report. It skips the onCut callback if the data plane's fallback
-// explains the excess, because otherwise every restart of the node would raise an alarm.
+// recordCut counts a usage report that was capped, and calls onCut. It skips onCut if the sender
+// recently had no assignment and its fallback could have admitted the excess. Otherwise every
+// restart of the node would raise an alarm.
 func (p *planner) recordCut(now int64, s *sub, holder string, reported, accepted int64) {
 	if accepted == reported {
 		return

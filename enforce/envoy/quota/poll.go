@@ -21,8 +21,8 @@ const Path = "/v1/quota"
 const (
 	pollReadTimeout = 5 * time.Second
 	holderBytesMax  = 64
-	// planGap is the minimum time between planning turns triggered by polls, so that many proxies
-	// do not cause one turn each.
+	// planGap is the minimum time between planning rounds that polls trigger, so that many proxies
+	// do not cause one round each.
 	planGap = int64(10 * time.Millisecond)
 )
 
@@ -37,7 +37,7 @@ type pollRequest struct {
 type use struct {
 	Admitted uint64 `json:"admitted"`
 	Refused  uint64 `json:"refused"`
-	Limited  uint64 `json:"limited"` // refused by a tenant's own limit, which is not demand
+	Limited  uint64 `json:"limited"` // refused by a tenant's own limit; does not count as demand for the class
 }
 
 type bucketUse struct {
@@ -97,15 +97,16 @@ func parsePoll(body []byte) (*pollRequest, error) {
 	return &q, nil
 }
 
-// ServeHTTP serves one poll of a proxy. The caller must have checked that the peer is trusted,
-// since a poll can claim a part of any class.
+// ServeHTTP serves one quota poll from nginx or HAProxy. The caller must have checked that the peer
+// is trusted, since a poll can obtain part of the rate of any class.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
 		http.Error(w, "send a question by POST", http.StatusMethodNotAllowed)
 		return
 	}
-	// A web page cannot make a browser send this type to another site.
+	// Require a JSON content type to prevent cross-site requests: a web page cannot make a browser
+	// send this type to another site.
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
 		http.Error(w, "send Content-Type: application/json", http.StatusUnsupportedMediaType)
 		return

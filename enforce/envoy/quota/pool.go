@@ -17,7 +17,8 @@ type pool struct {
 	class        int
 	burst        time.Duration
 	subs         []*sub // in order of arrival
-	// departed holds the unexpired rates of removed subscriptions.
+	// departed holds the rates assigned to removed subscriptions, which their Envoys or proxies may
+	// use until they expire.
 	departed       []enforce.Hold // each Rate ends at its Until; sorted by Until
 	fed            int64          // units of demand fed to the limiter
 	departedCounts backlog        // counts from removed subscriptions that are still to be fed to the limiter
@@ -30,7 +31,9 @@ type localDemand struct {
 	seen   int64 // units offered so far, excluding Envoys' reports
 	at     int64
 	smooth allocator.Rate
-	used   allocator.Rate // the demand used to split the pool; updated when smooth differs from it by more than a tenth
+	// The stable demand value used to divide the class's rate; set to smooth when the two differ by
+	// more than a tenth.
+	used allocator.Rate
 }
 
 const localSampleInterval = int64(200 * time.Millisecond)
@@ -86,7 +89,8 @@ func (p *pool) feed(admitted, refused int64) {
 	p.fed += admitted + refused
 }
 
-// release returns the pool's rate to the node as the assignments expire.
+// release stops reserving rate for the pool's subscriptions. The rate returns to the node's own
+// limiter as the existing assignments expire.
 func (p *pool) release(now int64) {
 	for _, s := range p.subs {
 		s.next, s.reserved, s.saved, s.current = draft{}, 0, 0, grant{}
@@ -164,10 +168,10 @@ func (p *pool) profile(now, horizon int64) []enforce.Hold {
 	return out
 }
 
-// plan drafts each subscription's next assignment so that the sum fits in total, the rate that the
-// pool may delegate until the planning horizon. Assignments shrink if the sum is too high or
-// another subscription needs the rate. They grow only into rate that no Envoy can still be
-// spending.
+// plan drafts each subscription's next assignment. The assignments must add up to at most total,
+// the rate that the pool may delegate for their lifetime. An assignment shrinks if the sum is too
+// high or another subscription needs the rate. It grows only by rate that no Envoy can still be
+// spending under an older assignment.
 func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	live := p.renewable(now, t, stopped)
 	demand := p.demands(live, total)
@@ -196,8 +200,8 @@ func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	}
 	for i, s := range live {
 		if capacity := s.held(now) + free + share[len(live)]; s.reserved == 0 && s.next.reserved > max(0, capacity) {
-			// This subscription's renewals had paused, so resuming them needs free capacity, just
-			// as growth does.
+			// No rate was reserved for this subscription while its renewals were paused. Resuming
+			// them therefore needs free capacity, so shrink the assignment to what is free.
 			s.shrink(max(0, capacity), s.overlap(now, t))
 		}
 		if s.next.send {
@@ -212,9 +216,10 @@ func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	}
 }
 
-// grow raises each reservation by up to lacks[i]: first from rate that the subscription still holds
-// from before a reduction, and then from free. A new bucket, whose demand is unknown until its next
-// report, then gets up to start from the remainder.
+// grow raises the reserved rate of each subscription live[i] by up to lacks[i]. It first reuses
+// rate that the subscription's own unexpired assignments still occupy after a reduction, and then
+// takes from free. Finally, new buckets, whose demand is unknown until their next report, are
+// raised to at most start out of the remaining free rate.
 func grow(now int64, live []*sub, lacks []allocator.Rate, free, start allocator.Rate) {
 	for i, s := range live {
 		own := min(lacks[i], max(0, s.held(now)-s.next.reserved+min(0, free)))
@@ -257,9 +262,10 @@ func (p *pool) renewable(now int64, t timing, stopped bool) []*sub {
 	return live
 }
 
-// demands returns the demand of each subscription in live, followed by that of the node's other
-// frontends, each increased by an eighth for uncertainty. An idle subscription counts as one
-// request per second so that it can start; together these minimums get at most an eighth of total.
+// demands returns the demand of each subscription in live, and as the last element the demand at
+// the node's other frontends. Each is increased by an eighth to allow for estimation error. An idle
+// subscription is given a minimum demand of one request per second, so that it can admit its first
+// requests. These minimums add up to at most an eighth of total.
 func (p *pool) demands(live []*sub, total allocator.Rate) []allocator.Rate {
 	out := make([]allocator.Rate, len(live)+1)
 	for i, s := range live {
@@ -270,17 +276,19 @@ func (p *pool) demands(live []*sub, total allocator.Rate) []allocator.Rate {
 	return out
 }
 
-// demandMax exceeds every share, and is small enough to be summed.
+// demandMax caps a subscription's demand. It is above any rate that can be assigned, and small
+// enough that sums do not overflow.
 const demandMax = enforce.MaxRate
 
-// aim returns the rate up to which a reservation may grow. It stays below share if demand is low,
-// to leave capacity for new subscriptions.
+// aim returns the rate up to which a subscription's reserved rate may grow. If the subscription's
+// demand is low, the result is below its fair share, which leaves capacity for new subscriptions.
 func (p *pool) aim(s *sub, share, total allocator.Rate, n int) allocator.Rate {
 	return min(share, max(2*s.meter.used, total/allocator.Rate(2*(n+1))))
 }
 
-// lack returns how much a reservation should grow. It is 0 while demand is met, or if the gain is
-// too small to justify a new bucket.
+// lack returns how much a subscription's reserved rate (have) should grow to reach aim. It returns
+// 0 if have is at least met, the rate that satisfies the demand, or if the gain is too small to
+// justify sending a new bucket.
 func (p *pool) lack(have, aim, met allocator.Rate) allocator.Rate {
 	if have >= met || aim-have <= max(have/1024, allocator.Rate(unit)/100) {
 		return 0
@@ -288,8 +296,9 @@ func (p *pool) lack(have, aim, met allocator.Rate) allocator.Rate {
 	return aim - have
 }
 
-// cut lowers the reservations that exceed their fair share, largest excess first, until their sum
-// has fallen by over. Going below the rate already sent requires sending a smaller bucket.
+// cut lowers the reserved rates that exceed their fair share, largest excess first, until their sum
+// has fallen by the amount over. If a rate falls below the one already sent to its Envoy, cut also
+// drafts a smaller bucket to send.
 func (p *pool) cut(now int64, live []*sub, share []allocator.Rate, over allocator.Rate, t timing) {
 	order := make([]int, 0, len(live))
 	for i, s := range live {
@@ -315,8 +324,8 @@ func (p *pool) cut(now int64, live []*sub, share []allocator.Rate, over allocato
 	}
 }
 
-// overlap returns how long the current assignment still counts after a replacement sent now
-// has arrived.
+// overlap returns for how many nanoseconds the current assignment's rate stays reserved after a
+// replacement, if sent now, has reached the Envoy.
 func (s *sub) overlap(now int64, t timing) int64 {
 	if len(s.holds) == 0 {
 		return 0

@@ -30,8 +30,9 @@ const (
 	proxyTTL = int64(2 * time.Second)
 	// proxySilent is the time without a poll after which no more rate is reserved for a proxy.
 	proxySilent = int64(3 * pollInterval)
-	// proxyNew is how long a new bucket is assumed to have as much demand as the busiest one. It
-	// may belong to a reloaded HAProxy, which takes over all of its predecessor's requests at once.
+	// proxyNew is how long a proxy's new bucket is assumed to have as much demand as the busiest
+	// proxy bucket of its class. The new bucket may belong to a reloaded HAProxy, which takes over
+	// all of its predecessor's requests at once.
 	proxyNew  = int64(2 * pollInterval)
 	maxIssued = 64
 )
@@ -41,7 +42,7 @@ const (
 type pollState struct {
 	since, polledAt int64
 	offer           enforce.Hold   // the rate reserved for the next response
-	target          allocator.Rate // the rate that it will get once other subscriptions have released theirs
+	target          allocator.Rate // the rate that this proxy will get once other subscriptions have released theirs
 	issued          []issuedQuota  // quotas that the proxy may be enforcing, oldest first
 }
 
@@ -106,9 +107,9 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 	return s
 }
 
-// confirm stops counting the quotas issued before the response numbered got. A number that was
-// never sent for this bucket confirms nothing, because it may date from before a restart of the
-// node.
+// confirm handles a proxy's acknowledgement of the response numbered got: it releases the rates of
+// all earlier responses. A number that was never sent for this bucket is ignored, because it may
+// date from before a restart of the node.
 func (s *sub) confirm(now, got int64) {
 	a := s.poll
 	at := slices.IndexFunc(a.issued, func(x issuedQuota) bool { return x.number == got })
@@ -125,7 +126,9 @@ func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 	out := pollResponse{Number: p.lastResponse, Again: pollInterval.Seconds(), Buckets: make([]bucketQuota, len(subs))}
 	for i, s := range subs {
 		rate, ttl := s.poll.offer.Rate, min(proxyTTL, p.t.ttlWithin(s.poll.offer.Until-now))
-		if ttl < proxySilent { // send a rate of 0 instead, because an expired assignment would trigger the proxy's fallback
+		// The reservation ends too soon to offer; send a rate of 0, because an expired quota would
+		// trigger the proxy's fallback.
+		if ttl < proxySilent {
 			rate, ttl = 0, proxyTTL
 		}
 		if highest := max(s.held(now), s.poll.target); rate < highest-highest/8 {
@@ -160,10 +163,10 @@ func (p *planner) evictProxies() {
 	maps.DeleteFunc(p.proxies, func(_ string, st *stream) bool { return len(st.subs) == 0 })
 }
 
-// levelSpare redistributes the spare rate among the proxies and the node's other frontends, which
-// are the last entry of share. Each gets the same amount above its demand, so that an idle proxy
-// can absorb a sudden rise. If the other frontends are idle, a quarter of the spare rate stays free
-// for them and for new proxies.
+// levelSpare redistributes the rate in share that exceeds demand among the polling proxies and the
+// node's other frontends (the last entry of share). Each gets the same amount above its demand, so
+// that an idle proxy can absorb a sudden rise in traffic. If the other frontends are idle, a
+// quarter of the spare rate is left unassigned, for those frontends and for new proxies.
 func levelSpare(live []*sub, demand, share []allocator.Rate) {
 	var parties []int
 	for i, s := range live {
@@ -211,8 +214,9 @@ func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator
 	}
 }
 
-// aimAt drafts a proxy's reservation and returns how far it falls short of share. Changing a
-// proxy's rate has no cost, so the reservation tracks the share exactly.
+// aimAt drafts the reserved rate of a polling proxy's subscription, and returns how far that rate
+// falls short of share. Unlike for an Envoy, a change of rate costs no tokens, so the rate follows
+// share exactly.
 func (s *sub) aimAt(now int64, share allocator.Rate) (lack allocator.Rate) {
 	s.poll.target = share
 	s.next.reserved = min(share, s.reserved, s.held(now))

@@ -54,8 +54,8 @@ const (
 	turnEvery       = 50 * time.Millisecond
 	persistInterval = int64(time.Second)
 	batchesMax      = 8 // queued batches per stream
-	// stuckMax is how long a stream may accept no batch before it is closed. Closing it sooner
-	// would not help, because Envoy reconnects only with its next report.
+	// stuckMax is how long a stream's send queue may stay full before the stream is closed. Closing
+	// it sooner would not help, because Envoy reconnects only with its next report.
 	stuckMax    = int64(ReportInterval)
 	reportsEach = 1 << 14
 )
@@ -189,8 +189,8 @@ func (s *Service) persist(now int64) bool {
 	return true
 }
 
-// lateLocked drops actions that missed their send deadline, because Envoy would enforce them for
-// longer than the node accounts for.
+// lateLocked drops actions that missed their send deadline, and marks them to be planned again. A
+// late assignment would stay in force at the Envoy for longer than the node reserves its rate.
 func (s *Service) lateLocked(actions []action) {
 	s.planner.counters.late++
 	s.planner.markUnsent(s.deps.Now(), actions)
@@ -260,9 +260,10 @@ func (s *Service) Suspend() {
 	s.closeStreams()
 }
 
-// Feed passes the reported counts that are due to the limiters. Call it just before demand is
-// sampled: counts fed only at each planning turn would look like bursts, and the demand estimate
-// would follow real changes slowly. It never blocks.
+// Feed passes to the limiters the portion of the reported usage counts that is due by now. Call it
+// just before the node samples demand. If counts were passed on only in planning rounds, they would
+// look like bursts, and the demand estimate would be slow to follow real changes. Feed never
+// blocks.
 func (s *Service) Feed() {
 	if s.mu.TryLock() {
 		defer s.mu.Unlock()

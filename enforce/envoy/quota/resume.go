@@ -14,12 +14,12 @@ import (
 )
 
 // An Envoy whose stream is lost keeps enforcing its assignments, and opens a new stream with its
-// next report. A new assignment replaces the old one there. So if the node knows that it is the
-// same Envoy, it can renew the assignment without counting it twice.
+// next report. An assignment sent on the new stream replaces the old one in the Envoy. So if the
+// node recognises the Envoy, it can renew the old assignment without reserving the rate twice.
 //
 // The protocol does not identify an Envoy, so the node uses its IP address and NameField. Envoys
-// for which both are equal are indistinguishable. Each of them resumes with the lowest rate that
-// any of them had, which is safe whichever one it is.
+// with the same address and name are indistinguishable. Each of them resumes with the lowest rate
+// that any of them had, which is safe whichever Envoy has reconnected.
 
 // NameField is the gRPC metadata by which Envoys name themselves.
 const NameField = "x-subak-envoy"
@@ -35,7 +35,7 @@ type Assignment struct {
 	Rate   allocator.Rate `json:"rate"`
 	Demand allocator.Rate `json:"demand"`
 	Tokens uint32         `json:"tokens"`
-	TTL    time.Duration  `json:"ttl_ns"` // 0: it is not being renewed, and cannot be resumed
+	TTL    time.Duration  `json:"ttl_ns"` // 0 means that the assignment is not being renewed, and cannot be resumed
 }
 
 // Fit lowers assignments until their rates add up to at most total. Rate above an assignment's
@@ -60,28 +60,32 @@ func Fit(list []*Assignment, total allocator.Rate) {
 type orphan struct {
 	Assignment
 	sentAt int64
-	until  int64 // when the assignment stops counting against the share
-	pool   *pool // the pool that counts it in departed; nil if it predates a restart and the limiter reserves it
+	until  int64 // when the assignment's rate stops being reserved
+	// The pool whose departed list reserves the rate; nil if the assignment predates a restart, in
+	// which case the limiter reserves it.
+	pool *pool
 }
 
 // orphans are the assignments that can be resumed.
 type orphans struct {
 	byKey map[string][]orphan
 	count int
-	// No assignment is resumed before unsureUntil, because an orphan was dropped when the table was
-	// full, and its Envoy could be mistaken for another.
+	// No assignment is resumed before the time unsureUntil. It is set when the table is too full to
+	// store an orphan, because that orphan's Envoy could otherwise resume the assignment of another
+	// Envoy with the same identity.
 	unsureUntil int64
 }
 
 const (
-	// maxFreeze is how long a resumed assignment stays unchanged, so that its demand reaches the
-	// cluster before the assignment is fitted to the node's share.
+	// maxFreeze is how long a resumed assignment stays unchanged. This lets the Envoy's demand
+	// reach the other nodes, and this node's share of the budget adapt, before the assignment is
+	// reduced to fit that share.
 	maxFreeze = int64(time.Second)
-	// freezeMargin leaves a few planning turns between the end of the freeze and the expiry of the
-	// assignment.
+	// freezeMargin is the minimum time between the end of a resumed assignment's freeze (see
+	// maxFreeze) and its expiry, so that a few planning rounds can renew it.
 	freezeMargin = int64(3 * turnEvery)
-	// orphanRetention is how long after an assignment expires its Envoy may still report requests
-	// admitted under it.
+	// orphanRetention is how long an orphan is kept after its assignment expires. For that long,
+	// its Envoy may still report requests admitted under the assignment.
 	orphanRetention = int64(ReportInterval + time.Second)
 )
 
@@ -126,7 +130,8 @@ func (s *sub) assignment() Assignment {
 	return a
 }
 
-// orphan keeps the assignment of a subscription whose stream is lost.
+// orphan stores the assignment of a subscription whose stream is lost, so that its Envoy can resume
+// the assignment after reconnecting.
 func (p *planner) orphan(now int64, s *sub) {
 	x := orphan{Assignment: s.assignment(), sentAt: s.sentAt, until: now, pool: s.pool}
 	if s.held(now) > 0 {
@@ -135,8 +140,8 @@ func (p *planner) orphan(now int64, s *sub) {
 	p.orphans.add(x, p.cfg.AllBuckets)
 }
 
-// inherit loads, as orphans, the assignments that the node persisted at time at, before it
-// restarted.
+// inherit loads the assignments that the node persisted before it restarted, so that their Envoys
+// can resume them. at is the time when they were persisted.
 func (p *planner) inherit(former []Assignment, at int64) {
 	for _, a := range former {
 		p.orphans.add(orphan{Assignment: a, sentAt: at - renewMax, until: at + persistInterval + p.t.reservedFor(int64(a.TTL))}, p.cfg.AllBuckets)
@@ -162,29 +167,35 @@ func (p *planner) resume(now int64, s *sub) {
 	if s.matched || s.poll != nil || s.stream.envoy == unrecognised {
 		return
 	}
-	s.matched = true // match only once: later its own orphan may expire, or another Envoy's may appear
+	// Search the orphans only once: later, this Envoy's orphan may have expired, or another Envoy's
+	// may have appeared.
+	s.matched = true
 	alike := p.orphans.byKey[s.resumeAs]
 	if len(alike) == 0 || !s.returned() || s.sentAt != 0 || now < p.orphans.unsureUntil {
 		return
 	}
-	// Take the orphan that expires first. The others still cover the Envoys that have not
-	// reconnected.
+	// Of the orphans with this identity, take the one that expires first. The remaining ones keep
+	// rate reserved for the Envoys that have not reconnected.
 	slices.SortStableFunc(alike, func(a, b orphan) int { return cmp.Compare(a.until, b.until) })
 	x, highest := lowestOrphan(alike, s.pool.subs)
 	g := grantFor(x.Rate, s.cost)
 	g.tokens = min(x.Tokens, bucketSize(x.Rate, s.cost, s.pool.burst))
 	rate := g.rate(s.cost)
-	// If the Envoy probably has a much higher rate, let it keep that assignment until it expires.
+	// Do not resume an expired or unrenewable assignment. Also do not resume if the Envoy probably
+	// has a much higher rate than could be resumed: it is better off keeping that rate until it
+	// expires.
 	if now >= x.until || x.TTL == 0 || rate == 0 || x.Rate < min(highest, s.meter.used)/2 {
 		return
 	}
 	until, ok := s.pool.takeOver(now, &x, rate, alike[len(alike)-1].until)
 	if !ok {
-		s.matched = false // try again later, since a restarted node may be about to regain its base rate
+		s.matched = false // try again later, since a restarted node may be about to regain its base (guaranteed) rate
 		return
 	}
 	for i := range alike {
-		alike[i].Rate = x.Rate // it is unknown which of the identical Envoys has reconnected
+		// It is unknown which of the identical Envoys has reconnected, so the others may resume
+		// only the lowest rate too.
+		alike[i].Rate = x.Rate
 	}
 	p.orphans.set(s.resumeAs, alike[1:])
 	s.current, s.assigned, s.ttl, s.holds = g, true, int64(x.TTL), []enforce.Hold{{Until: until, Rate: rate}}
@@ -198,8 +209,9 @@ func (p *planner) resume(now int64, s *sub) {
 // returned reports whether the Envoy may have an assignment from another stream.
 func (s *sub) returned() bool { return s.stream.returned && !s.startedUnassigned }
 
-// lowestOrphan returns the first orphan, lowered to the minimum over all Envoys with the same
-// identity, and the highest rate among the orphans. Connected Envoys count too, because the loss of
+// lowestOrphan takes the orphaned assignments of Envoys with the same identity. It returns the
+// first one, with its rate and lifetime lowered to the minimum among them, and the highest of their
+// rates. The minimum rate also covers connected Envoys with that identity, because the loss of
 // their stream may not have been detected yet.
 func lowestOrphan(alike []orphan, subs []*sub) (x orphan, highest allocator.Rate) {
 	x = alike[0]
@@ -225,8 +237,9 @@ func rateAt(holds []enforce.Hold, t int64) allocator.Rate {
 	return 0
 }
 
-// takeOver stops counting rate for an orphan. The caller must count that rate until the returned
-// time, at which the last orphan with the same identity expires.
+// takeOver transfers the reservation of rate from the orphan x to the caller, and reports whether
+// it could. The caller must keep the rate reserved until the returned time, when the last orphan
+// with the same identity expires.
 func (p *pool) takeOver(now int64, x *orphan, rate allocator.Rate, last int64) (until int64, ok bool) {
 	if x.pool == nil {
 		return p.limiter.TakeOver(now, p.class, p.delegator, rate)

@@ -128,8 +128,8 @@ func TestAnEnvoyGetsAssignmentsOverGRPC(t *testing.T) {
 		if n, err := testutil.GatherAndCount(reg); err != nil || n != 16 {
 			t.Errorf("%d series, %v", n, err)
 		}
-		// The stream is lost; a new one is another data plane, and the former
-		// assignment still counts.
+		// End the stream. The node treats a new stream as a different Envoy, so the old
+		// assignment's rate must stay reserved.
 		if err := stream.CloseSend(); err != nil {
 			t.Fatal(err)
 		}

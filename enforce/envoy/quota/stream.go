@@ -34,7 +34,7 @@ func (s *Service) cutOff() error {
 	return status.Error(codes.Unavailable, "the client did not read its assignments in time")
 }
 
-// StreamRateLimitQuotas serves one data plane.
+// StreamRateLimitQuotas serves the RLQS stream of one Envoy.
 func (s *Service) StreamRateLimitQuotas(stream grpc.BidiStreamingServer[pb.RateLimitQuotaUsageReports, pb.RateLimitQuotaResponse]) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -76,13 +76,14 @@ func (s *Service) StreamRateLimitQuotas(stream grpc.BidiStreamingServer[pb.RateL
 	}
 }
 
-// caller identifies an Envoy by its IP address and NameField. A remote Envoy without a name is
-// unrecognised, because the address may be that of a load balancer that moves Envoys between nodes.
-// Mistaking one Envoy for another would exceed the budget.
+// caller returns the identity of an Envoy: its IP address and the name in NameField. A remote Envoy
+// without a name gets the identity unrecognised, because its address may be that of a load balancer
+// that moves Envoys between nodes. Resuming one Envoy's assignment for another would exceed the
+// budget.
 func caller(ctx context.Context) string {
 	var host string
 	if p, ok := peer.FromContext(ctx); ok {
-		host, _, _ = net.SplitHostPort(p.Addr.String()) // a unix socket has none
+		host, _, _ = net.SplitHostPort(p.Addr.String()) // empty for a Unix socket
 	}
 	name := metadata.ValueFromIncomingContext(ctx, NameField)
 	if len(name) == 0 && host != "" && !net.ParseIP(host).IsLoopback() {

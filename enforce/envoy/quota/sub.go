@@ -25,8 +25,8 @@ type sub struct {
 	poll   *pollState // nil for an Envoy's bucket
 
 	resumeAs          string // see resumeKey
-	startedUnassigned bool   // its first report shows that it had no assignment
-	matched           bool   // it has been compared with the orphans
+	startedUnassigned bool   // the first report shows that the Envoy had no assignment for this bucket
+	matched           bool   // resume has already searched the orphaned assignments for this bucket
 	frozenUntil       int64  // a resumed assignment stays unchanged until this time
 
 	current  grant          // the newest grant sent; zero for none or a refusal
@@ -34,10 +34,10 @@ type sub struct {
 	sentAt   int64          // when current was sent or renewed
 	ttl      int64          // of the last assignment sent, in nanoseconds
 	holds    []enforce.Hold // the rates that the data plane may be enforcing, by increasing Until and decreasing Rate
-	// reserved is at least the rate of current. It is higher while tokens accrue for a larger
-	// bucket.
+	// reserved is the rate set aside for this subscription, at least the rate of current. It is
+	// higher while the unused difference accrues the initial tokens for a larger bucket.
 	reserved allocator.Rate
-	saved    int64 // micro-units
+	saved    int64 // tokens accrued to pay for a new bucket's initial fill, in micro-units
 	at       int64 // when saved was brought up to date
 	paidAt   int64 // the time by which the latest smaller bucket has arrived and its initial tokens are paid for
 	next     draft
@@ -45,13 +45,13 @@ type sub struct {
 
 // draft is the next assignment of a subscription, while a plan is being computed.
 type draft struct {
-	live        bool // assignments may be sent to it
-	due         bool // its share is positive
+	live        bool // assignments may be sent for this subscription
+	due         bool // the subscription's fair share is above zero
 	send        bool
 	give        grant
 	reserved    allocator.Rate
 	saved       int64
-	paybackTime int64 // nanoseconds that the released rate needs to pay for a smaller bucket's initial tokens
+	paybackTime int64 // nanoseconds until the rate freed by a reduction has accrued the smaller bucket's initial tokens
 }
 
 // held returns the highest rate that the data plane may be enforcing.
@@ -97,7 +97,8 @@ func dropOver(holds []enforce.Hold, now int64) []enforce.Hold {
 	return holds[n:]
 }
 
-// withHold appends h, merging into it the entries whose rate is not higher.
+// withHold appends h to a list of assigned rates. Earlier entries whose rate is at most h's are
+// merged into h, so that the rates in the list keep decreasing.
 func withHold(holds []enforce.Hold, h enforce.Hold) []enforce.Hold {
 	n := len(holds)
 	for n > 0 && holds[n-1].Rate <= h.Rate {
@@ -110,12 +111,15 @@ func withHold(holds []enforce.Hold, h enforce.Hold) []enforce.Hold {
 	return append(holds[:n:n], h)
 }
 
-// accrue adds to s.saved the tokens that were reserved and certainly unused since the last call.
-// The stored tokens are capped so that, together with the bucket, they fit in the budget's burst.
+// accrue adds to s.saved the tokens from rate that was reserved for the subscription but certainly
+// not used since the last call. These tokens pay for the initial fill of the next bucket. s.saved
+// is capped so that, together with the current bucket, it fits in the budget's burst.
 func (s *sub) accrue(now int64) {
 	spare := s.reserved - s.held(s.at)
 	if s.assigned && s.at >= s.paidAt {
-		// Streams preserve order, so the latest assignment arrives before any future one does.
+		// Only the current assignment's rate is in use, not that of older ones. A stream preserves
+		// order, so the current assignment reaches the Envoy before any bucket that these tokens
+		// pay for.
 		spare = s.reserved - s.current.rate(s.cost)
 	}
 	s.saved += earned(spare, now-s.at)
@@ -135,8 +139,9 @@ func (s *sub) enlarge() {
 	s.next.send, s.next.give, s.next.saved = true, g, s.saved-price
 }
 
-// shrink drafts a bucket with a rate of at most to. It goes lower if that is needed to pay
-// for half of the bucket's initial tokens within overlap nanoseconds.
+// shrink drafts a smaller bucket whose rate does not exceed the parameter to. The bucket's initial
+// tokens are paid for by the rate that the reduction frees during the next overlap nanoseconds. If
+// that would not cover half of the tokens, shrink lowers the rate further.
 func (s *sub) shrink(to allocator.Rate, overlap int64) {
 	was := s.current.rate(s.cost)
 	rate := min(to, s.affordable(was, overlap))
@@ -152,8 +157,9 @@ func (s *sub) shrink(to allocator.Rate, overlap int64) {
 	s.next.paybackTime = min(overlap, mulDiv(max(0, debt), 1e9, int64(was-rate)))
 }
 
-// affordable returns the rate r at which saved + (was-r)*overlap pays for half a bucket of
-// rate r, and for at least one token.
+// affordable returns the highest rate r to which an assignment of rate was can be reduced, such
+// that the new bucket's initial tokens can be paid for. The funds, s.saved + (was-r)*overlap, must
+// cover half a bucket of rate r, and at least one token.
 func (s *sub) affordable(was allocator.Rate, overlap int64) allocator.Rate {
 	half := int64(s.pool.burst) / (2 * burstParts)
 	funds := earned(was, overlap) + s.saved

@@ -19,7 +19,8 @@ func (t timing) ttlWithin(span int64) int64 { return (span - t.transit) / 101 * 
 func (t timing) renewWithin(ttl int64) int64 { return ttl - ttl/100 - t.transit }
 
 // horizon returns the time until which an assignment sent now may be enforced. It is rounded up to
-// a coarse grid, so that the pool's profile has few steps.
+// a coarse grid, so that many assignments share an end time and the schedule of reserved rate has
+// few steps.
 func (t timing) horizon(now, ttl int64) int64 {
 	grid := t.grid()
 	return (now + t.reservedFor(ttl) + grid - 1) / grid * grid
@@ -31,7 +32,7 @@ func (t timing) grid() int64 { return t.reservedFor(t.ttl) / horizons }
 func renewal(ttl int64) int64 { return min(ttl/4, renewMax) }
 
 const (
-	horizons = 48                 // grid points in the longest hold; fewer than enforce.HoldsMax
+	horizons = 48                 // grid points within the longest lifetime of an assignment; must be below enforce.HoldsMax
 	shortest = int64(time.Second) // the minimum time to live
 	// renewMax caps the renewal interval, so that most of a long time to live remains to survive a
 	// lost stream.

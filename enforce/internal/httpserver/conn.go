@@ -14,11 +14,11 @@ import (
 // conns tracks the open connections of one server, whether they are served by net/http, by the fast
 // path, or by a handler that has hijacked them.
 //
-// It also defers setting their read deadlines. net/http sets and clears two distant deadlines for
-// every request, and their timers cost about 5 % of a small response's CPU. So a distant deadline
-// is only recorded, and a sweep every second arms those due within two seconds. Deadlines stay
-// exact, except that a paused process may be one sweep late. Sweeps run only while there are
-// connections.
+// It also sets their read deadlines lazily. net/http sets and clears two far-off deadlines for
+// every request, and their timers cost about 5% of a small response's CPU. So a far-off deadline is
+// only recorded, and a sweep every second sets those due within two seconds on the socket.
+// Deadlines stay exact, except that after a pause of the process they may be one sweep late. Sweeps
+// run only while there are connections.
 type conns struct {
 	begin  time.Time
 	coarse atomic.Int64 // time of the last sweep, nanoseconds after begin
@@ -145,7 +145,8 @@ func (c *conn) arm() error {
 	return c.Conn.SetReadDeadline(c.of.begin.Add(time.Duration(soon)))
 }
 
-// Write fails if the client has not taken all of p after 1 to 1.5 times the stall limit.
+// Write fails if the client has not read all of p in time. The timeout is between 1 and 1.5 times
+// the stall limit, because the deadline is extended only occasionally.
 func (c *conn) Write(p []byte) (int, error) {
 	if c.stall > 0 {
 		now := time.Since(c.of.begin)
@@ -159,7 +160,8 @@ func (c *conn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// SetWriteDeadline ignores the zero time while there is a stall limit.
+// SetWriteDeadline implements net.Conn. If a write stall limit is configured, it ignores requests
+// to clear the deadline.
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	if t.IsZero() && c.stall > 0 {
 		return nil

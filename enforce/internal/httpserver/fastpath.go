@@ -40,19 +40,21 @@ type fastConn struct {
 	state   atomic.Uint32
 }
 
-// The states of a fastConn. The reader and Shutdown compete to leave fastWaiting; the
-// winner owns the connection.
+// The states of a fastConn. The reading goroutine and Shutdown both use compare-and-swap to leave
+// fastWaiting; whichever succeeds owns the connection.
 const (
 	fastWaiting uint32 = iota // waiting for a request, or for the rest of one
 	fastBusy
 	fastOver
 )
 
-// fastHeadMax is the largest head of a plain request. It equals net/http's two buffers.
+// fastHeadMax is the largest request head that the fast path handles. It equals the combined size
+// of net/http's read and write buffers.
 const fastHeadMax = 8 << 10
 
-// fastPiecesMax bounds how often an unfinished head is parsed again. It exceeds the number of
-// Ethernet frames that the largest head needs.
+// fastPiecesMax bounds how often the fast path parses a request head that is still arriving, before
+// it hands the connection to net/http. It exceeds the number of Ethernet frames that the largest
+// head needs.
 const fastPiecesMax = 8
 
 var fastReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, fastHeadMax) }}
@@ -87,7 +89,7 @@ func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *gua
 		if !c.state.CompareAndSwap(fastWaiting, fastBusy) {
 			return nil
 		}
-		if r == nil { // buffered is unchanged, except for the case of header names
+		if r == nil { // net/http must parse the request again; buffered still holds it, with at most the case of header names changed
 			rest = s.guard(conn)
 			rest.ahead, rest.framing.second = bytes.Clone(buffered), second
 			return rest
@@ -100,8 +102,9 @@ func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *gua
 
 func (c *fastConn) readWithin(d time.Duration) { _ = c.SetReadDeadline(time.Now().Add(d)) }
 
-// head waits for a request head. It returns the buffered bytes and the head's length, which
-// is 0 if the head is too large, truncated, malformed so far or follows a stray line end.
+// head waits for a request head (request line and headers), and returns the buffered bytes and the
+// head's length. The length is 0 if net/http must handle the request: its head is too large,
+// truncated, malformed so far, or preceded by a stray line end.
 func (c *fastConn) head() (buffered []byte, whole int, err error) {
 	for pieces := 0; ; _, err = c.in.Peek(len(buffered) + 1) {
 		buffered, _ = c.in.Peek(c.in.Buffered()) // reading may have moved the buffer's contents
@@ -137,7 +140,9 @@ func (c *fastConn) needsMore(unfinished []byte) bool {
 		return false
 	}
 	var rest missingRest
-	_, _ = http.ReadRequest(bufio.NewReader(io.MultiReader(bytes.NewReader(unfinished), &rest))) // always fails
+	// Always fails, because the head is incomplete; only whether the parser reads from rest
+	// matters.
+	_, _ = http.ReadRequest(bufio.NewReader(io.MultiReader(bytes.NewReader(unfinished), &rest)))
 	return rest.wanted
 }
 
@@ -150,8 +155,9 @@ func (m *missingRest) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// plain parses a keep-alive HTTP/1.1 request with one valid Host, a path, no body and no
-// Expect. For anything else it returns nil. It is at least as strict as net/http.
+// plain parses a request that the fast path can serve: keep-alive HTTP/1.1 with one valid Host, a
+// path, no body and no Expect. For anything else it returns nil. It is at least as strict as
+// net/http.
 func (c *fastConn) plain(head []byte) *http.Request {
 	if len(head) == 0 || len(head) > c.cfg.HeaderBytes || c.framing.check(head) < len(head) || !c.framing.between() {
 		return nil

@@ -163,10 +163,10 @@ func normalizeResponses(text string) string {
 // badRequest is the response with which net/http closes a connection that it cannot parse.
 const badRequest = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request"
 
-// same asserts that both servers send the same responses until the connection ends, with one
-// exception. After a response, net/http closes silently unless it can read four more bytes, and
-// sends 400 for a later framing error. Which of the two happens depends on how the input is split,
-// and the fast path splits it differently.
+// same asserts that the fast path and net/http send the same responses until the connection ends.
+// The one permitted difference is a final 400 for a framing error after a response. net/http closes
+// silently instead if it cannot read four more bytes, which depends on how the input is split into
+// reads, and the fast path splits it differently.
 func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte) {
 	whole := bytes.Join(pieces, nil)
 	if bytes.HasPrefix(whole, []byte("PRI ")) {
@@ -231,8 +231,8 @@ var heads = []string{
 	"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 4990) + "\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 7000) + "\r\n\r\n",
 	"nonsense", "G", "",
-	// After the first of these heads, this incomplete head would look complete if its end were
-	// confused with its middle.
+	// An incomplete head. When it follows the first head in this list, a parser that confused its
+	// end with its middle would take it for complete.
 	strings.Repeat("x", 27) + "GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 20) + "\r\n",
 }
 

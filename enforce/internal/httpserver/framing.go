@@ -64,8 +64,8 @@ func (f *framing) skip(p []byte) (n int) {
 
 func lineEnd(c byte) bool { return c == '\r' || c == '\n' }
 
-// check returns how much of p may be passed on: up to the end of the current request, or up
-// to an invalid line.
+// check scans p, and returns how many of its bytes may be passed on to net/http. It stops at the
+// end of the current request, or before an invalid line.
 func (f *framing) check(p []byte) int {
 	for i := 0; i < len(p); {
 		if i > 0 && f.state == atRequest {
@@ -111,7 +111,8 @@ func (f *framing) between() bool {
 	return f.state == atRequest && f.second && len(f.line) == 0 && f.problem == ""
 }
 
-// inHead reports whether a line of a head is incomplete.
+// inHead reports whether the input so far ends in the middle of the request line or of a header
+// line.
 func (f *framing) inHead() bool { return f.state <= atField && len(f.line) > 0 }
 
 func (f *framing) bodyDone() {
@@ -160,8 +161,8 @@ func (f *framing) request(text []byte) (problem string) {
 		f.state = opaque
 		return ""
 	}
-	// net/http looks for the preface of HTTP/2 first, and would wait for the rest of
-	// a request that is shorter than that.
+	// Reject a line that is too short to be a request line. net/http first reads enough bytes to
+	// check for the HTTP/2 preface, so it would block on a shorter request instead of refusing it.
 	if len(text) < len("M / HTTP/1.1") || !bytes.HasSuffix(text[:len(text)-len("1.1")], []byte(" HTTP/")) {
 		return "no request line where a request should be"
 	}

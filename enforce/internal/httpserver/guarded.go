@@ -42,13 +42,17 @@ import (
 const (
 	silentProbes = 6
 
-	probeAfter = time.Second // most responses begin sooner, and so need no early first byte
+	probeAfter = time.Second // delay before the first check for a disconnected client; most responses begin sooner
 	probeEvery = 250 * time.Millisecond
 	firstByte  = "H" // of "HTTP/1.x"
 
-	watchAfter = 50 * time.Millisecond // saves one read for a fast response on a keep-alive connection
-	aheadMax   = 4 << 10               // further input after a request is left in the kernel's buffer
-	lingerMax  = 500 * time.Millisecond
+	// Delay before reading ahead on a reused connection, which saves a read if the response is
+	// fast.
+	watchAfter = 50 * time.Millisecond
+	// The most input that is buffered after a complete request; the rest stays in the kernel's
+	// buffer.
+	aheadMax  = 4 << 10
+	lingerMax = 500 * time.Millisecond
 )
 
 var errFraming = errors.New("the connection's framing is ambiguous")
@@ -63,7 +67,7 @@ type guarded struct {
 	draining     <-chan struct{}
 	misframed    *atomic.Int64
 	log          *slog.Logger
-	finMeansGone bool // see silentProbes
+	finMeansGone bool // treat a client's FIN as a disconnect if the response then stays idle; see silentProbes
 
 	// Used by one reader at a time.
 	framing framing
@@ -84,12 +88,13 @@ type guarded struct {
 
 	writing    sync.Mutex
 	responding bool // the final (non-1xx) response has begun; guarded by writing
-	probed     bool // firstByte of the next write is sent already; guarded by writing
+	probed     bool // a probe has already sent the first byte of the next write; guarded by writing
 	silent     int  // probes since the last write; guarded by writing
 }
 
-// Read returns the bytes before a framing error, and from then on only errFraming, to which
-// net/http responds with 400.
+// Read passes the client's bytes to net/http after checking their framing. After a framing error it
+// returns the valid bytes before the error, and then always errFraming, to which net/http responds
+// with 400.
 func (c *guarded) Read(p []byte) (int, error) {
 	switch {
 	case len(p) == 0 || c.hijacked.Load() || c.framing.state == opaque:
@@ -102,7 +107,7 @@ func (c *guarded) Read(p []byte) (int, error) {
 	for c.framing.problem == "" {
 		n, err := c.next(p)
 		if n = c.pass(p[:n]); n > 0 {
-			return n, nil // any error recurs on the next read
+			return n, nil // drop err for now; the next read returns it again
 		}
 		if err != nil {
 			if c.framing.inHead() && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -193,7 +198,9 @@ func (c *guarded) pause(d time.Duration) error {
 			over = true
 		}
 	}
-	c.pausing.Store(false) // clear this first, so that an interruption is either seen below or applied to the socket
+	// Clear pausing before the checks below, so that a concurrent interruption is either seen there
+	// or sets the socket's deadline.
+	c.pausing.Store(false)
 	switch {
 	case c.closed.Load():
 		return net.ErrClosed
@@ -203,8 +210,8 @@ func (c *guarded) pause(d time.Duration) error {
 	return nil
 }
 
-// AwaitReset periodically probes a client from which nothing more can be read, and returns when it
-// is gone.
+// AwaitReset blocks until the client has disconnected. It is for a client from which nothing more
+// can be read, so it detects the disconnect by periodic writes, which fail after a TCP reset.
 func (c *guarded) AwaitReset() error {
 	for wait := probeAfter; ; wait = probeEvery {
 		if err := c.pause(wait); err != nil {
@@ -243,9 +250,9 @@ func (c *guarded) socket() net.Conn {
 }
 
 func (c *guarded) Write(p []byte) (int, error) {
-	// After a timeout in the middle of a line, net/http parses the partial line and responds with
-	// 400. No client retries a 400, although this process may have caused the delay. So suppress
-	// the response, as for any other header timeout.
+	// After a header timeout in the middle of a line, net/http parses the partial line and responds
+	// with 400. No client retries a 400, although the delay may have been this process's fault. So
+	// suppress the response and let the connection close, as after any other header timeout.
 	if c.late.Load() {
 		return 0, os.ErrDeadlineExceeded
 	}
@@ -285,7 +292,7 @@ func interim(p []byte) bool {
 // responseDone marks the end of a response, so that net/http can read the next request.
 func (c *guarded) responseDone() {
 	if !c.complete.Swap(false) {
-		return // HTTP/2, whose serve loop must not block on the write lock
+		return // no HTTP/1 response was in progress; return early, because HTTP/2's serve loop must not block on the write lock
 	}
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -293,7 +300,8 @@ func (c *guarded) responseDone() {
 	c.reused.Store(true)
 }
 
-// SetReadDeadline implements net.Conn. net/http interrupts a read by a time long past.
+// SetReadDeadline implements net.Conn. net/http interrupts a pending read by setting a deadline far
+// in the past, so such a deadline also wakes pause.
 func (c *guarded) SetReadDeadline(t time.Time) error {
 	past := !t.IsZero() && t.Before(c.begin)
 	c.interrupted.Store(past)
@@ -319,7 +327,8 @@ func (c *guarded) Close() error {
 		return nil
 	}
 	c.signal()
-	unread := c.surplus.Load() || c.reused.Load() && c.complete.Load() // watchClient may not have read yet
+	// On a reused connection, watchClient may not yet have checked for extra input.
+	unread := c.surplus.Load() || c.reused.Load() && c.complete.Load()
 	if unread && !c.hijacked.Load() {
 		go c.linger()
 		return nil

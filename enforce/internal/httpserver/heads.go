@@ -9,9 +9,10 @@ import (
 	"sync/atomic"
 )
 
-// All bytes that a connection receives while it has no active request belong to an unfinished head:
+// All bytes that a connection receives while it has no active request count as an unfinished head:
 // HTTP/1 or HTTP/2 headers, or a TLS handshake. The head's weight is the number of those bytes.
-// Each takes up to four bytes of memory, because buffers grow in steps and two parsers hold a copy.
+// Each byte takes up to four bytes of memory, because buffers grow in steps and two parsers hold a
+// copy.
 const (
 	headsCapacity = 12 << 20 // the maximum total weight of a server's unfinished heads
 	minLargeHeads = 4        // the capacity is raised to fit this many heads of the maximum size

@@ -23,7 +23,7 @@ const (
 type relayed struct {
 	net.Conn
 	client net.Addr
-	ahead  []byte // what was read beyond the header
+	ahead  []byte // bytes that were read after the PROXY header
 }
 
 // relays counts a server's PROXY protocol failures, and limits the rate of their warnings.
@@ -32,9 +32,9 @@ type relays struct {
 	nextWarn atomic.Int64 // in nanoseconds after conns.begin
 }
 
-// expectRelay wraps the connection if its peer is in one of the networks. Such a peer must send
-// the header: if it could be left out, a load balancer that sends none would pass on the one
-// that a client forges.
+// expectRelay wraps the connection to read a PROXY protocol header, if its peer is in one of the
+// networks in from. The header is mandatory for such a peer. If it were optional, a client behind a
+// load balancer that sends no header could send a forged one.
 func expectRelay(c net.Conn, from []netip.Prefix) (_ net.Conn, isRelayed bool) {
 	peer, ok := c.RemoteAddr().(*net.TCPAddr)
 	if !ok || !slices.ContainsFunc(from, func(n netip.Prefix) bool { return n.Contains(peer.AddrPort().Addr().Unmap().WithZone("")) }) {
@@ -76,7 +76,8 @@ func (s *Server) readRelay(c *conn, r *relayed) (ok bool) {
 		_ = c.Close()
 		return false
 	}
-	// Otherwise the connection is the load balancer's own, such as a health check.
+	// Use the header's source address only for a proxied connection. Any other connection is the
+	// load balancer's own, such as a health check.
 	if client, ok := header.SourceAddr.(*net.TCPAddr); ok && header.Command.IsProxy() {
 		r.client = client
 	}

@@ -37,11 +37,13 @@ type Config struct {
 	HeaderTimeout, IdleTimeout time.Duration
 	WriteStall                 time.Duration    // 0 means no limit
 	TLS                        *tlsfiles.Config // nil in clear text
-	// Fast lets plain requests bypass net/http's server. The handler must neither wait nor
-	// stream.
+	// Fast lets simple requests bypass net/http's server (see fastConn). The handler must then
+	// neither block nor stream.
 	Fast bool
-	// KeepsBodies means that the handler may leave a body unread until it has memory to buffer it,
-	// and that its responses are expensive to produce; see streamWindow and silentProbes.
+	// KeepsBodies is set if the handler buffers request bodies, as for calls to a language model.
+	// The handler may then leave a body unread until it has memory, so HTTP/2 needs larger windows
+	// (streamWindow). Its responses are also expensive to produce, so a client's FIN may count as a
+	// disconnect (silentProbes).
 	KeepsBodies bool
 	// ProxyProtocolFrom are the peers that must begin with a header of the PROXY protocol.
 	ProxyProtocolFrom []netip.Prefix
@@ -50,8 +52,8 @@ type Config struct {
 // HeaderBytesMax is the largest Config.HeaderBytes.
 const HeaderBytesMax = 16 << 20
 
-// frameMax is the largest frame of HTTP/2, which is the protocol's default. net/http would let
-// nine bytes from a client reserve a megabyte.
+// frameMax is the largest HTTP/2 frame accepted, and equals the protocol's default. With net/http's
+// default, a client's nine-byte frame header could make the server allocate a megabyte.
 const frameMax = 16 << 10
 
 // Body bytes that a handler leaves unread count against the flow control window of the HTTP/2
@@ -71,9 +73,9 @@ type Server struct {
 
 	refused, misframed, handshakes atomic.Int64
 
-	leaving stage // no connection is accepted, and each response closes its connection
-	stopped stage // no request is read; handshakes, idle connections and the TLS file watcher end
-	ending  stage // WebSockets receive a close frame
+	leaving stage // first stage of shutdown: no connection is accepted, and each response closes its connection
+	stopped stage // shutdown stage: no request is read; handshakes, idle connections and the TLS file watcher end
+	ending  stage // shutdown stage: WebSockets receive a close frame
 }
 
 // New returns a server for h, and reads the TLS files.

@@ -14,8 +14,8 @@ const (
 	// connections are ended by Connection: close, and only those that stay idle for Grace are
 	// closed.
 	Grace = 500 * time.Millisecond
-	// closeNotice is how long before the shutdown deadline a WebSocket receives a close frame.
-	// Until then it may end by itself, like any other response.
+	// closeNotice is how long before the shutdown deadline a WebSocket client is sent a close
+	// frame. Until then the WebSocket may finish normally, like any other response.
 	closeNotice = 8 * time.Second
 )
 

@@ -16,10 +16,11 @@ const (
 	// lookupEvery is the DNS refresh interval, equal to Envoy's default. Go's resolver does not
 	// expose a record's TTL.
 	lookupEvery = 5 * time.Second
-	// A request waits for the lookup if the last one is older than lookupStale, or if no address
-	// can be reached and it is older than lookupSoonest.
+	// A request waits for a new DNS lookup in two cases: the last lookup is older than lookupStale,
+	// or no address is reachable and the last lookup is older than lookupSoonest.
 	lookupStale, lookupSoonest = time.Minute, 250 * time.Millisecond
-	// lookupTimeout lets the resolver ask a second server after its usual 5 s for the first.
+	// lookupTimeout is long enough for the resolver to try a second DNS server after its usual 5 s
+	// timeout for the first.
 	lookupTimeout = 12 * time.Second
 )
 
@@ -103,9 +104,9 @@ func (s *addressSet) unusedFamily(e *endpoint) (spare bool) {
 	return spare
 }
 
-// refreshAddresses starts a DNS lookup if the last one is older than every. If the last one is
-// older than waitAfter, or there has been none, it also waits for the result, for at most
-// dialTimeout.
+// refreshAddresses starts a DNS lookup of b's name if the last lookup is older than the duration
+// every. If the last lookup is older than waitAfter, or there has been none, it also waits for the
+// result, for at most dialTimeout.
 func (p *pool) refreshAddresses(ctx context.Context, b *backend, every, waitAfter time.Duration) {
 	s := b.addresses
 	if s.name == "" {
@@ -134,9 +135,10 @@ func (p *pool) refreshAddresses(ctx context.Context, b *backend, every, waitAfte
 	}
 }
 
-// lookUp resolves a backend's name and replaces its addresses. On failure it keeps the old ones,
-// because DNS fails more often than all servers move. It runs independently of any request, until
-// its timeout or until the backend's link is closed.
+// lookUp resolves a backend's name and replaces its addresses. If the lookup fails, the old
+// addresses are kept, because a DNS outage is more likely than a move of all the servers. The
+// lookup runs independently of any request, until its timeout or until the backend's transport is
+// closed.
 func (p *pool) lookUp(b *backend) {
 	s := b.addresses
 	ctx, cancel := context.WithTimeout(b.link.open, lookupTimeout)

@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// unsizedFirst is how much of a body of unknown length is read before memory is reserved for
-	// it. A longer body must reserve BodyMax.
+	// unsizedFirst is how many bytes of a body of unknown length are read before memory is reserved
+	// for it. A body that turns out to be longer is assumed to need BodyMax.
 	unsizedFirst = 128 << 10
-	// heapMax is the largest body that is stored in Go's heap. With the garbage collector, larger
-	// ones could take twice their size, and would be freed late.
+	// heapMax is the largest body that is stored in Go's heap. Larger bodies use a memory mapping,
+	// because under the garbage collector they could take twice their size and would be freed late.
 	heapMax = 256 << 10
 )
 
@@ -51,8 +51,9 @@ func keepable(r *http.Request) bool {
 	return r.ContentLength != 0 && r.Body != nil && r.Body != http.NoBody && !IsCall(r)
 }
 
-// Keep buffers a request's body, blocking if the listener's memory for bodies is exhausted. That
-// memory is shared fairly among owners, such as teams or clients. The caller must free the body.
+// Keep buffers a request's body, blocking if the listener's memory for bodies is exhausted. owner
+// identifies the team or client, so that the memory can be shared fairly. The caller must free the
+// body.
 func (p *Proxy) Keep(w http.ResponseWriter, r *http.Request, owner string) (*Body, *Problem) {
 	if !keepable(r) {
 		return nil, nil
@@ -143,8 +144,8 @@ func (b *Body) enlarge(bytes int) {
 	}
 }
 
-// Bytes returns the body as the client sent it. No part of it may be used once the request is
-// sent or the body is freed: the memory may be gone.
+// Bytes returns the body as the client sent it. Do not use the slice after the request is sent or
+// the body is freed, because its memory may then be unmapped.
 func (b *Body) Bytes() []byte {
 	if b == nil {
 		return nil
@@ -178,7 +179,7 @@ type splice struct {
 type bodyCopy struct {
 	*Body
 	splice
-	grace time.Duration // see bodyPool.markEvictable
+	grace time.Duration // how long the body is protected from eviction after it has been sent
 	total int
 	sent  atomic.Int64
 

@@ -15,17 +15,19 @@ const (
 	BodyMax = 64 << 20
 	// KeptMax bounds the total memory of a listener's buffered bodies.
 	KeptMax = 96 << 20
-	// The last lightReserve bytes of KeptMax are reserved for owners that hold at most lightBytes,
-	// so that one team's large images never block another team's calls.
+	// The last lightReserve bytes of KeptMax are available only to teams or clients whose buffered
+	// bodies total at most lightBytes. That way one team's large images never block another team's
+	// small calls.
 	lightReserve, lightBytes = 16 << 20, 4 << 20
-	// A body of up to smallBytes never waits for memory, because it costs no more than its
-	// connection.
+	// A body of up to smallBytes never waits for memory, because it takes no more memory than its
+	// connection already does.
 	smallBytes = 16 << 10
-	// An upload is granted grantBytes at a time, so that few uploads are in progress and each
-	// finishes soon. It is read in steps of stepBytes.
+	// Memory for an upload is reserved grantBytes at a time, so that few uploads are in progress at
+	// once and each finishes soon. The upload is read from the client in steps of stepBytes.
 	grantBytes, stepBytes = 4 << 20, 256 << 10
-	// While other uploads wait for memory, an upload whose step takes longer than slowStep loses
-	// its unused reservation, and one whose step takes longer than stepTimeout is aborted.
+	// Limits on the time to read one step (stepBytes) of an upload while other uploads wait for
+	// memory. After slowStep the upload loses its unused reservation, and after stepTimeout it is
+	// aborted.
 	slowStep, stepTimeout = time.Second, 5 * time.Second
 	// queueMax is how many uploads may wait for memory.
 	queueMax        = 1024
@@ -42,7 +44,7 @@ var (
 // An upload is granted more memory only if enough is free for its entire remainder. So the upload
 // with the latest grant can always finish, and uploads cannot deadlock.
 type bodyPool struct {
-	used atomic.Int64 // borrow changes it without mu, but only far below the bound
+	used atomic.Int64 // bytes reserved; borrow changes this without mu, but only while it is far below KeptMax
 
 	mu      sync.Mutex // guards the following fields, and each body's reservation; acquired before Body.mu
 	byOwner map[string]int64
@@ -56,12 +58,12 @@ type reservation struct {
 	owner       string
 	size        int64         // the body's maximum size
 	held        int64         // bytes reserved, as counted in bodyPool.used
-	filling     int64         // the end of the step that is being read
+	filling     int64         // the offset in the body at which the current read step ends
 	reading     bool          // the upload is waiting for data from its client
 	stalled     time.Duration // how long other uploads have waited for memory during the current step
 	slow        bool          // the upload is granted memory only one step at a time
 	evictableAt time.Time     // when the body may be evicted; zero until it has been sent
-	granted     chan struct{} // closed when it leaves the queue
+	granted     chan struct{} // closed when the waiting upload is granted memory
 }
 
 // reserve reserves the first end bytes of b, whose maximum size is size, blocking until memory is
@@ -137,9 +139,10 @@ func (r *bodyPool) serveLocked() {
 	})
 }
 
-// reclaimLocked frees memory for queued uploads by evicting bodies that were sent and penalizing
-// slow uploads. It reschedules itself while the queue is not empty. Stall time is counted in these
-// rounds, not by the clock, so that a pause of this process does not count against the clients.
+// reclaimLocked frees memory for queued uploads. It evicts bodies that were already sent, and
+// shrinks or aborts the reservations of slow uploads. It reschedules itself while the queue is not
+// empty. An upload's stall time grows by a fixed amount per run instead of by the clock, so that a
+// pause of this process is not blamed on the clients.
 func (r *bodyPool) reclaimLocked(passed time.Duration) {
 	r.serveLocked() // use the memory that replay buffers have returned
 	now := time.Now()

@@ -13,9 +13,9 @@ import (
 	"github.com/subak-io/subak/enforce/shed"
 )
 
-// A request passes load shedding and takes its concurrency slot (seat) before it is charged. So a
-// request that is rejected here pays nothing, and no queue can release a burst of requests that are
-// already paid for.
+// A request passes load shedding and takes its concurrency slot (seat) before it is charged to any
+// rate limit. So a request that is rejected here pays nothing. Also, no request waits for a slot
+// after it was charged, which could release a burst above the rate limit.
 
 // Concurrency is a gate.Concurrency, which explains the fields.
 type Concurrency struct {
@@ -28,16 +28,17 @@ type concurrency struct {
 	inFlight atomic.Int64
 	seats    seats.Room
 	shedder  *shed.Shedder
-	made     int // the number of configurations with limits so far; only Renew uses it
+	made     int // the version of the newest configuration that has limits; only Renew uses it
 
 	mu        sync.Mutex // guards the following fields, and host.seated
-	inForce   int        // the number of the configuration whose limits apply
+	inForce   int        // the version of the configuration whose limits apply
 	shedLimit shed.Load
 }
 
-// newConcurrency creates the listener's single shedder. A shedder's limit is fixed, but its level
-// must survive a reload that changes the configured limits. So it gets a limit of 1, and samples
-// that are 2 where a configured limit is exceeded and 0 elsewhere.
+// newConcurrency creates the listener's concurrency state, including its only load shedder. The
+// shedder must keep its shedding level across reloads that change the load limits, but a shedder's
+// limits are fixed at creation. So each limit is set to 1, and the sample function reports 2 for a
+// load above the currently configured limit and 0 otherwise.
 func newConcurrency() *concurrency {
 	c := &concurrency{}
 	sample := shed.Process(c.inFlight.Load)
@@ -108,7 +109,8 @@ func (p *Proxy) Arrive(r *http.Request) *Problem {
 // Depart stops counting a request as in flight.
 func (p *Proxy) Depart() { p.concurrency.inFlight.Add(-1) }
 
-// Return counts a request as in flight again, after it has departed in order to wait.
+// Return counts a request as in flight again, after it has called Depart in order to wait for a
+// rate limit.
 func (p *Proxy) Return() { p.concurrency.inFlight.Add(1) }
 
 // TryReturn is like Return, but fails if too many requests are in flight.
@@ -150,8 +152,9 @@ type Seat struct {
 	backend     *backend
 }
 
-// TakeSeat acquires a concurrency slot or returns a Problem, and may wait in the queue. class is
-// the request's priority among classes in total, with 0 the highest.
+// TakeSeat acquires a concurrency slot or returns a Problem, and may wait in the queue. For load
+// shedding, class is the rank of the request's class, with 0 the highest priority, and classes is
+// the number of classes in its budget.
 func (p *Proxy) TakeSeat(ctx context.Context, tenant uint64, class, classes int) (*Seat, *Problem) {
 	p.applyLimits()
 	event, problem := Overloaded, errOverloaded
@@ -205,8 +208,9 @@ func (s *Seat) moveTo(b *backend, p *pool, limit int) *backend {
 	return b
 }
 
-// leastLoaded returns the least-loaded backend with a free slot, excluding skip. With steering, it
-// returns one that is also below its allotted rate. concurrency.mu must be held.
+// leastLoaded returns the backend, other than skip, that has the fewest requests in flight and a
+// free slot. With steering, the routing table chooses among the backends with a free slot instead.
+// concurrency.mu must be held.
 func (p *pool) leastLoaded(full, skip *backend, limit int) (best *backend) {
 	var unfit route.Set
 	standing := p.best(nil)

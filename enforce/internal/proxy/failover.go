@@ -19,7 +19,8 @@ import (
 
 const (
 	// failoverGrace is how long a buffered body is protected from eviction after it has been sent.
-	// That is enough for failover, because a provider that refuses a call does so immediately.
+	// That is long enough to resend the body to another backend, because a provider that refuses a
+	// call does so immediately.
 	failoverGrace = 2 * time.Second
 	// firstEventMax is how much of a stream is read to see whether it begins with an error.
 	firstEventMax = 4 << 10
@@ -60,7 +61,7 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 	if tried != nil { // do not advance the round robin, or the next request would go to the backend that has just failed
 		first = tried[len(tried)-1].index + 1
 	}
-	for i := 0; tried == nil && i < len(p.table); i++ { // consume the turns of unhealthy backends, as byWeight does
+	for i := 0; tried == nil && i < len(p.table); i++ { // advance the round robin past unhealthy backends, as byWeight does
 		b := p.backends[p.table[(p.turn.Add(1)-1)%uint64(len(p.table))]]
 		if first = b.index; fits(b) {
 			break
@@ -87,9 +88,10 @@ func (p *pool) trialDue(b *backend, r *request) bool {
 	})
 }
 
-// Aim makes the next Send go to one backend and to no other. It needs Call.Failover.
+// Aim makes the next Send go to the backend with the given index, and to no other. The exchange
+// must have been prepared with Call.Failover.
 func (x *Exchange) Aim(index int) {
-	x.traceWrites() // a later backend's budgets may call Watch, when it is too late to install the trace
+	x.traceWrites() // install the write trace now: Watch may be called for a later backend, when installing it is impossible
 	x.failover.aimed, x.next = true, x.proxy.pool.backends[index]
 	if x.next.addresses.state() != inUse {
 		x.claimTrial(x.next, 0)
@@ -113,7 +115,8 @@ func (x *Exchange) Others() []int {
 // Failure returns the status of the failed last attempt, or 0 if it got no response.
 func (x *Exchange) Failure() int { return x.failover.status }
 
-// holdBody makes sure that rewind will succeed, without disturbing the attempt that has been made.
+// holdBody makes sure that the request body can be sent again, and reports whether it can. The
+// response to the last attempt, if any, stays usable.
 func (x *Exchange) holdBody() bool {
 	if x.buffered != nil {
 		return x.proxy.bodies.pin(x.buffered.last)
@@ -202,7 +205,7 @@ func beginsWithError(x *Exchange, res *http.Response) bool {
 		return false
 	}
 	x.idle.start()
-	defer x.idle.pause() // paused until Relay, because the request may have to wait for another backend
+	defer x.idle.pause() // the idle timer stays paused until Relay, because the request may have to wait for another backend
 	events := bufio.NewReaderSize(res.Body, firstEventMax)
 	var end error
 	var seen []byte

@@ -25,9 +25,9 @@ func forwarding(name string) bool {
 	return false
 }
 
-// isUnderscoreAlias reports whether name is an underscore spelling of a header that the listener
-// sets or reads. CGI and WSGI servers treat both spellings alike, so a client could use one to
-// forge the header.
+// isUnderscoreAlias reports whether name is an underscore spelling, such as X_Forwarded_For, of a
+// header that the listener sets or reads. CGI and WSGI servers treat both spellings alike, so a
+// client could use the underscore spelling to forge the header.
 func (c *Config) isUnderscoreAlias(name string) bool {
 	dashed := textproto.CanonicalMIMEHeaderKey(strings.ReplaceAll(name, "_", "-"))
 	return forwarding(dashed) || slices.Contains(c.RuleHeaders, dashed)
@@ -47,8 +47,8 @@ func hasToken(lines []string, want string) bool {
 	return false
 }
 
-// trailing reports whether a field may be a trailer: not one that frames, routes,
-// authenticates or modifies the request.
+// trailing reports whether a field may be forwarded as a trailer. Fields that affect a request's
+// framing, routing, authentication or interpretation may not.
 func trailing(name string) bool {
 	switch name {
 	case "Host", "Content-Length", "Content-Encoding", "Content-Type", "Content-Range", "Authorization", "Cookie", "Set-Cookie",

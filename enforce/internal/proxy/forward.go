@@ -27,7 +27,7 @@ type Exchange struct {
 	request
 
 	out      *http.Request
-	bare     http.Header // out's headers before any backend's own were added; see applyBackendHeaders
+	bare     http.Header // out's headers without the current backend's configured headers; see applyBackendHeaders
 	url      url.URL
 	body     inbound
 	trace    httptrace.ClientTrace
@@ -46,7 +46,7 @@ type Exchange struct {
 	backend    *backend      // of the last attempt
 	endpoint   *endpoint     // the backend address of the last attempt
 	trial      *endpoint     // an unhealthy address that the next attempt should try, or nil
-	callerHash uint64        // caches the result of caller
+	callerHash uint64        // caches the result of the method caller
 	replay     *replayBuffer // nil unless the body may have to be sent again
 	res        *http.Response
 	back       io.Writer // to the backend, if it has switched protocols
@@ -73,7 +73,9 @@ type Call struct {
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
 	x := &Exchange{proxy: p, w: w, seat: c.Seat, request: requestOf(r, f)}
 	x.trace.Got1xxResponse = x.informational
-	if p.pool.Transport == nil || p.cfg.Steering != nil { // a caller's transport may take several connections at once
+	// Without steering, skip this hook for a custom transport, which may take several connections
+	// at once.
+	if p.pool.Transport == nil || p.cfg.Steering != nil {
 		x.trace.GotConn = x.gotConn
 	}
 	ctx := context.WithValue(r.Context(), exchangeKey{}, x)
@@ -110,9 +112,9 @@ func (x *Exchange) End() {
 	x.idle.stop()
 }
 
-// header returns the headers for the backend: the end-to-end ones plus X-Forwarded-*.
-// Earlier forwarding headers are kept only from a trusted hop. It modifies the incoming
-// map, because a copy is expensive and nothing reads it afterwards.
+// header returns the headers for the backend: the end-to-end ones plus X-Forwarded-*. Incoming
+// forwarding headers are kept only from a trusted hop. The incoming header map is modified in
+// place, because a copy is expensive and nothing reads the original afterwards.
 func (x *Exchange) header(f *match.Request) http.Header {
 	h := f.Header
 	te, prior := h["Te"], h["X-Forwarded-For"]
@@ -130,7 +132,7 @@ func (x *Exchange) header(f *match.Request) http.Header {
 		delete(h, "Expect") // an HTTP/1.0 client sends its body without waiting (RFC 9110, 10.1.1)
 	}
 	if _, ok := h["User-Agent"]; !ok {
-		h["User-Agent"] = nil // or the transport adds its own
+		h["User-Agent"] = nil // nil keeps the transport from adding its default User-Agent
 	}
 	if len(te) > 0 && hasToken(te, "trailers") {
 		h["Te"] = []string{"trailers"}
@@ -165,7 +167,7 @@ func (x *Exchange) target(b *backend) {
 	}
 	u.Scheme, u.Host = b.scheme, b.name
 	u.Opaque = b.base + escapeBlanks(x.path)
-	if strings.HasPrefix(u.Opaque, "//") { // net/url would take that for a host
+	if strings.HasPrefix(u.Opaque, "//") { // net/url would take a leading // for the start of a host name
 		u.Opaque, u.RawPath = "", match.EscapeInvalid(u.Opaque)
 		u.Path, _ = url.PathUnescape(u.RawPath) // cannot fail, because the escapes were validated earlier
 	}
@@ -192,8 +194,8 @@ func (x *Exchange) setFinal(yes bool) {
 
 // informational relays a 1xx response. It runs on the transport's goroutine.
 //
-// It skips a 100 Continue that the client is waiting for: net/http sends that itself, on another
-// goroutine, when the backend's 100 makes the transport read the body.
+// It does not relay 100 Continue to a client that sent Expect: 100-continue. The backend's 100
+// makes the transport read the request body, and net/http then sends its own 100 to the client.
 func (x *Exchange) informational(code int, header textproto.MIMEHeader) error {
 	if !x.in.ProtoAtLeast(1, 1) {
 		return nil // an HTTP/1.0 client would mistake it for the final response (RFC 9110, 15.2)

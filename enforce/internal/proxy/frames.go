@@ -6,9 +6,10 @@ import (
 	"sync"
 )
 
-// closeSender writes to a WebSocket client and can insert a close frame at shutdown. It
-// tracks the backend's frames, because the close frame must go between two of them and be
-// the last (RFC 6455, 5.5.1). The client's reply then closes the backend's side.
+// closeSender writes a backend's data to a WebSocket client, and can insert a close frame at
+// shutdown. It tracks frame boundaries, because the close frame must go between two frames and must
+// be the last one sent (RFC 6455, 5.5.1). The client's reply to the close frame is forwarded, and
+// closes the backend's side.
 type closeSender struct {
 	to io.Writer
 
@@ -76,7 +77,8 @@ func (f *frames) follow(p []byte) {
 	}
 }
 
-// rest consumes p up to the end of a head or frame, and returns the length, at least 1.
+// rest consumes p up to the end of the current frame header or payload, and returns the number of
+// bytes consumed, at least 1.
 func (f *frames) rest(p []byte) int {
 	if f.left > 0 {
 		n := min(f.left, uint64(len(p)))

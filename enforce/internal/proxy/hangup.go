@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 )
 
-// drainTimeout bounds how long a failed write waits for the connection's reader, which may be
-// blocked by a slow client.
+// drainTimeout bounds how long a failed write to a backend waits for the backend's response to be
+// read. The reading goroutine may be blocked by a slow client.
 const drainTimeout = time.Second
 
 // backendConn delays a write error until all data from the backend has been read. A backend that
