@@ -24,7 +24,7 @@ type Call struct {
 	Settings       *Settings // the settings that Evaluate used
 
 	replaced map[string]bool
-	models   map[model]bool // cleared after each use, because its strings point into the request
+	models   map[model]bool // cleared after each use, because the strings in its keys alias the request's buffer
 	claims   []keylimit.Charge
 	claimOf  map[uint64]int // index into claims, by counter ID
 	name     []byte
@@ -61,7 +61,7 @@ type Status struct {
 	ahead   int64 // hits that earlier descriptors of the call add to the same counter
 	refund  bool
 	quota   bool
-	spent   bool // the limit is a quota, and it or another quota of the same model is exceeded
+	spent   bool // the limit is in quota mode, and it or another quota for the same AI model is exceeded
 }
 
 // Errors that Evaluate returns while the node is not ready. All other errors mean an invalid
@@ -149,8 +149,8 @@ func (c *Call) apply(i int, m tree.Match) {
 	st.match, st.Limit, st.hits, st.refund = m, m.Limit, int64(min(hits, keylimit.MaxAdd)), d.Refund
 }
 
-// setOverallCode marks the call as over the limit if any non-quota descriptor is over its limit, or
-// if all quotas are exhausted.
+// setOverallCode marks the call as over the limit in two cases: if any descriptor with an ordinary
+// limit is over that limit, or if all descriptors with limits in quota mode are exhausted.
 func (c *Call) setOverallCode() {
 	c.Over, c.Shadowed = false, false
 	c.evaluateQuotas()
@@ -164,8 +164,9 @@ func (c *Call) setOverallCode() {
 	c.Over = c.Over || spent && !left
 }
 
-// Closest returns the status to report in the response headers, or nil. That is the last non-quota
-// status that is over its limit, or else the first with the lowest remaining count.
+// Closest returns the status of the limit that is closest to being exceeded, for the response
+// headers, or nil. It prefers the last exceeded limit that is not in quota mode. Otherwise it
+// returns the first status with the lowest remaining count.
 func (c *Call) Closest() (closest *Status) {
 	least := uint32(math.MaxUint32)
 	for i := range c.Statuses {

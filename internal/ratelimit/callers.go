@@ -11,8 +11,9 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
-// identify sets the rule and key of a status, and leaves the key's text in c.name. It is needed
-// only for calls that are refused or logged, unless some key has an override.
+// identify sets st.rule and st.key, which identify the limit and the caller of a descriptor, and
+// leaves the key's text in c.name. While no key has an operator's override, only calls that are
+// refused or logged need this work. Otherwise every call does.
 func (s *Service) identify(c *Call, st *Status, m tree.Match) bool {
 	set := s.rules()
 	if set == nil {
@@ -28,8 +29,8 @@ func (s *Service) identify(c *Call, st *Status, m tree.Match) bool {
 	return true
 }
 
-// withOverride applies to the match of descriptor i any override that an operator has set for the
-// caller with `subak key`.
+// withOverride returns m, the match of descriptor i. If an operator has overridden the caller's
+// limit with `subak key`, the result has that limit instead of the configured one.
 func (s *Service) withOverride(c *Call, i int, m tree.Match) tree.Match {
 	st := &c.Statuses[i]
 	if m.Limit == nil || !s.deps.Keys.Sums().HasOverrides() || !s.identify(c, st, m) {
@@ -68,9 +69,10 @@ func (s *Service) Log(c *Call, st *Status, e *accesslog.Entry) {
 	s.recent.put(st)
 }
 
-// recentCallers caches the counter names of recently refused or logged callers, by key hash. A
-// counter name is built from a descriptor's values, so without this cache a key's fingerprint could
-// not be resolved to its count. The names never leave this node's memory.
+// recentCallers caches the counter names of recently refused or logged callers, by key hash. It
+// lets an operator who has only a key's fingerprint (hash) look up the key's count, since the
+// counter's name contains the descriptor's values and cannot be derived from the hash. The names
+// never leave this node's memory.
 type recentCallers [1024]struct {
 	mu      sync.Mutex
 	key     uint64
@@ -127,8 +129,8 @@ func (c Caller) limit() (l tree.Limit) {
 	return l
 }
 
-// claims returns references to the caller's counters in the current window of the given unit, or of
-// every unit if only is 0.
+// claims returns references to the caller's counters for the current window. If the argument only
+// is a time unit, there is one counter, for that unit. If it is 0, there is one for every unit.
 func (c Caller) claims(only tree.Unit) (claims []keylimit.Charge) {
 	s := c.Rule.set.service
 	call, now := Call{Settings: s.settings.Load()}, s.deps.Wall()

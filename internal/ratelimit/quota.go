@@ -3,8 +3,9 @@ package ratelimit
 import "slices"
 
 // Limits in quota mode are alternatives: a call passes as long as one of its quotas is not
-// exhausted. However, Envoy AI Gateway sends several quotas for one model, such as a per-tenant and
-// a global one, and the model becomes unavailable as soon as any of those is exhausted.
+// exhausted. The exception is quotas for the same AI model, such as the per-tenant and the global
+// quota that Envoy AI Gateway sends. As soon as one of those is exhausted, all quotas of that model
+// count as exhausted.
 
 // The descriptor keys by which Envoy AI Gateway identifies a model.
 const (

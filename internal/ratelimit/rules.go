@@ -19,12 +19,12 @@ import (
 
 // Rule presents a limit of the configuration tree as a key limit, so that `subak top`, `subak key`
 // and the access log can identify its callers. The rule's name is its path, such as shop.user. A
-// caller's key consists of the values of the open entries, which are those that the configuration
-// does not fix.
+// caller's key consists of the values of those descriptor entries for which the configuration does
+// not specify a fixed value (the open entries).
 //
-// In addition, each domain has one rule for descriptors that supply their own limit and match no
-// configured limit. That rule has the domain's name, and its keys are entire descriptors, such as
-// user=ada,path=/cart.
+// In addition, each domain has one catch-all rule for descriptors that supply their own limit and
+// match no configured limit. That rule has the domain's name, and its keys are entire descriptors,
+// such as user=ada,path=/cart.
 type Rule struct {
 	*keylimit.Entry
 	set      *ruleSet
@@ -125,7 +125,8 @@ func (r *Rule) IsDomain() bool { return r.steps == nil }
 // Public reports whether the rule's keys may be shown. Otherwise they may be secrets.
 func (r *Rule) Public() bool { return r.public }
 
-// appendKey appends the key of a descriptor that has this rule.
+// appendKey appends the text of the caller's key to the buffer to. entries is a descriptor that
+// matches this rule.
 func (r *Rule) appendKey(to []byte, entries []tree.Entry) []byte {
 	from := len(to)
 	for i, e := range entries {
@@ -141,9 +142,10 @@ func (r *Rule) appendKey(to []byte, entries []tree.Entry) []byte {
 	return to[:max(from, len(to)-len(policy.Separator))]
 }
 
-// Find resolves a key that an operator has typed, either as the values of the rule's key or as an
-// entire descriptor. For a domain's rule, the descriptor is resolved to the rule that it matches.
-// The error does not quote the key, which may be secret.
+// Find returns the caller for a key that an operator has typed. The key is either the values that
+// distinguish the rule's callers, such as ada, or an entire descriptor, such as user=ada. If r is a
+// domain's catch-all rule, the result belongs to whichever rule the descriptor matches. The error
+// does not quote the key, which may be secret.
 func (r *Rule) Find(key string) (Caller, error) {
 	entries := r.entriesOf(key)
 	if entries == nil && r.IsDomain() {
@@ -242,7 +244,7 @@ func applyOverride(l tree.Limit, a *policy.Allowed) tree.Limit {
 		l.Unlimited, l.Unit = true, 0
 	case CheckOverride(*a) == nil:
 		l.Requests, l.Unit = uint32(a.Amounts[0].Units), unitOf(a.Amounts[0])
-	default: // the override was meant for a key limit of the same name, so keep the configured amount
+	default: // the protocol cannot express this override, which was meant for a key limit of the same name, so ignore it
 		l.Unlimited = l.Unit == 0
 	}
 	return l

@@ -11,8 +11,8 @@ type Settings struct {
 	StopIncrement bool
 	// Headers are added to responses, unless all names are empty.
 	Headers Headers
-	// Metadata returns the request, and the metadata of the limits that it passed, as Envoy dynamic
-	// metadata.
+	// Metadata adds Envoy dynamic metadata to each response. The metadata contains a copy of the
+	// request, and the configured metadata of the limits that the request did not exceed.
 	Metadata bool
 	// NearLimit is the fraction of a limit above which hits count towards the near_limit metric. 0
 	// means 0.8.

@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// checkRoster warns about static node lists in which a single failure leaves capacity unusable even
-// though takeover is enabled.
+// checkRoster warns if the configured list of nodes is such that a single failure would leave
+// capacity unusable, although the budgets enable takeover (the surviving nodes' use of a failed
+// node's capacity).
 func (x *examination) checkRoster() {
 	nodes := x.cfg.Roster()
 	var soft []config.Percent

@@ -23,7 +23,7 @@ const maxLocalNodes = 9
 // node holds the name and the addresses of one node.
 type node struct {
 	name string
-	// host is the node's machine, or "" for the local machine.
+	// host is the host name or IP address of the node's machine, or "" for the local machine.
 	host                    string
 	frontend, gossip, admin netip.AddrPort
 }
@@ -95,7 +95,7 @@ type ports struct {
 // unusable, and the node reports that when it starts.
 const maxPortsTried = 200
 
-// next allocates the first free port at or above that of from.
+// next allocates the first free port, starting the search at the port of the address from.
 func (p *ports) next(from netip.AddrPort) netip.AddrPort {
 	var unused []netip.AddrPort
 	for port := int(from.Port()); port <= math.MaxUint16 && len(unused) < maxPortsTried; port++ {
@@ -148,7 +148,8 @@ func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 	}
 	first := &p.nodes[0]
 	first.frontend, first.gossip, first.admin = frontend, gossip, netip.MustParseAddrPort(defaults.Admin.Listen.Address)
-	// Reserve the backend's port, which looks free if the user's service is not running yet.
+	// Reserve the backend's port, so that it is not assigned to a node. The port looks free if the
+	// user's service is not running yet.
 	here := &ports{free, []uint16{p.servicePort()}}
 	var open []*netip.AddrPort
 	for _, a := range []struct {

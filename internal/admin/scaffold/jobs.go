@@ -6,16 +6,17 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// Job is a use case for which subak init can generate a configuration. Its file and command are
-// templates over [values].
+// Job is a use case for which subak init can generate a configuration. Its fields file and command
+// are text templates that are filled in with [values].
 type Job struct {
 	Name, About string
 	// Asks lists the job-specific questions that apply to this job.
 	Asks []string
 	// file is the template for the budgets, key limits and frontends.
 	file string
-	// port is the frontend's default port. If public is set, a node on its own machine listens on
-	// all addresses; otherwise the frontend serves a local proxy and stays on loopback.
+	// port is the frontend's default port. If public is set, and each node has its own machine, the
+	// frontend listens on all IP addresses. If public is not set, the frontend serves a proxy on
+	// the same machine, and listens on loopback only.
 	port   uint16
 	public bool
 	// command is the template for the commands to run once the nodes are up, and purpose describes
@@ -64,8 +65,8 @@ func perKey() Job {
 	return job
 }
 
-// proxy returns a job in which the node is the reverse proxy. file must end with the listener, to
-// which the backend is appended.
+// proxy returns a job in which the node itself is the reverse proxy. The template file must end
+// with the listener's section, because proxy appends the backends field to that section.
 func proxy(name, about, file string, asks ...string) Job {
 	return Job{
 		Name: name, About: about, Asks: append(asks, Backend), port: 8080, public: true,
@@ -84,8 +85,9 @@ func externalProxy(name, about, frontend, output string) Job {
 	}
 }
 
-// withQuotas returns a job for a proxy that enforces quotas with a Lua module. The job's commands
-// write that module, since only the OS packages install it.
+// withQuotas returns a job for an external proxy that enforces quotas with a Lua module. The job's
+// commands include one that writes the module to a file, because the module is preinstalled only by
+// the deb and rpm packages.
 func withQuotas(name, about, output string) Job {
 	job, module := externalProxy(name, about, quotaListener, output), "subak-"+name+".lua"
 	job.purpose = "Write the Lua module, which the proxy's user must be able to read, and the proxy's side.\n" +

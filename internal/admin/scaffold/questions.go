@@ -29,12 +29,13 @@ const (
 // Question is one setting of subak init, given as a flag or at an interactive prompt.
 type Question struct {
 	Name, Default string
-	// Prompt is the text of the interactive prompt. If it is empty, the setting is only a flag.
+	// Prompt is the text of the interactive prompt. If it is empty, the setting can be given only
+	// as a flag.
 	Prompt string
 	// Help is the flag's help text.
 	Help string
-	// field is a regular expression for the paths of the configuration fields that the answer
-	// fills.
+	// field is a regular expression that matches the paths of the configuration fields set from
+	// this answer. It attributes a validation error to the question.
 	field string
 }
 

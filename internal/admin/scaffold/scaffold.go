@@ -28,14 +28,15 @@ const (
 	DataDir    = "data"
 )
 
-// listenVariable is the environment variable that gives each local node its own frontend address.
-// Fields inside lists have no flags.
+// listenVariable is the environment variable that gives each local node its own frontend address. A
+// flag cannot do that, because there are no flags for configuration fields inside lists.
 const listenVariable = "LISTEN"
 
 // Options are the inputs of [New].
 type Options struct {
 	Answers Answers
-	// Auto lets nodes join by starting and leave by stopping.
+	// Auto generates `nodes: auto`, with which a node joins the cluster when it starts and leaves
+	// when it stops.
 	Auto bool
 	// Free reports whether an address of this machine can be listened on.
 	Free func(netip.AddrPort) bool

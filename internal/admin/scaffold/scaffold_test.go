@@ -84,7 +84,7 @@ func TestEveryJobLoadsByItsCommandsWithAKeyAndNoWarning(t *testing.T) {
 }
 
 func TestNodesOfOneMachineAvoidEachOtherTheServiceAndPortsInUse(t *testing.T) {
-	used := []uint16{8080, 8082, 7947} // the service does not run yet
+	used := []uint16{8080, 8082, 7947} // ports in use; the user's service is not running yet, so its port is not among them
 	free := func(a netip.AddrPort) bool { return !slices.Contains(used[1:], a.Port()) }
 	taken := slices.Clone(used)
 	for _, cfg := range loadAll(t, Options{Answers{Nodes: "9", Backend: "localhost:8080"}, false, free}) {

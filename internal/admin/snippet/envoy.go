@@ -90,7 +90,8 @@ func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
 	if e.Listen.Network == "unix" && w.Address == "" && e.TLS.CertFile == "" {
 		return fmt.Sprintf("{pipe: {path: %s}}", inline(e.Listen.Address)), nil
 	}
-	listen, _ := netip.ParseAddrPort(e.Listen.Address) // a unix socket yields the zero value, which frontendAddress does not use
+	// For a unix socket this is the zero value, and frontendAddress then requires --address.
+	listen, _ := netip.ParseAddrPort(e.Listen.Address)
 	at, err := w.frontendAddress(listen, e.TLS)
 	return fmt.Sprintf("{socket_address: {address: %q, port_value: %d}}", at.Addr(), at.Port()), err
 }
@@ -104,15 +105,18 @@ func (w *writer) headerOf(key string) string {
 		return ":authority"
 	default:
 		name = strings.ReplaceAll(name, "_", "-")
-		if !methodoverride.IsHeader(name) { // no warning for a method override header, which can only add a charge
+		// A method override header needs no warning: a client that sets it can only be charged
+		// more.
+		if !methodoverride.IsHeader(name) {
 			w.warn("descriptor key %s is read from the header %s, which clients can set; edit the snippet if it has another source", key, name)
 		}
 		return name
 	}
 }
 
-// envoyActions returns the rate limit actions for one descriptor with all keys that the frontend
-// reads. The path is always included, because Envoy does not limit a request without a descriptor.
+// envoyActions returns the Envoy rate limit actions that build a single descriptor with all the
+// keys that the frontend reads. The path is always included so that the descriptor is never empty,
+// because Envoy does not limit a request without a descriptor.
 func (w *writer) envoyActions(e *config.Envoy, d *config.Domain) (actions []string) {
 	keys := append(keyEntries(w.cfg.KeyPolicy()), "path", e.ClientKey)
 	for _, r := range d.Rules {
@@ -135,8 +139,9 @@ func (w *writer) envoyActions(e *config.Envoy, d *config.Domain) (actions []stri
 	return actions
 }
 
-// bucketID returns the ID of a rule's quota bucket. The ID consists of the rule's patterns: a
-// pattern matches its own text, so the node maps the ID back to the rule.
+// bucketID returns the ID of a rule's Envoy quota bucket. The ID consists of the rule's match
+// patterns. Each pattern matches its own literal text, so the node finds the rule by matching the
+// ID as it would match a request.
 func bucketID(match map[string]string) string {
 	id := object{}
 	for key, pattern := range match {

@@ -10,15 +10,17 @@ import (
 )
 
 const (
-	// ticketSpacing is SPACING in lua/haproxy.lua.
+	// ticketSpacing is the distance between the ticket numbers (request sequence numbers) of two
+	// buckets. It must equal SPACING in lua/haproxy.lua.
 	ticketSpacing int64 = 10_000_000_000
-	// wordsMax is HAProxy's limit on the words in a line. valuesMax is the number of ACL values
-	// written per line, which leaves space for the other words.
+	// wordsMax is HAProxy's limit on the number of words in a configuration line. valuesMax is the
+	// maximum number of ACL values written per line, which leaves space for the line's other words.
 	wordsMax, valuesMax = 64, 40
 	// peerPort is the port of HAProxy's peers section, chosen near the gossip port.
 	peerPort = 7949
-	// tickets and refusals are the file names of the pattern lists that the Lua module fills at run
-	// time. Both are spellings of /dev/null, so the lists start empty.
+	// tickets and refusals are the file names of two HAProxy pattern lists that the Lua module
+	// fills at run time. The names are different spellings of /dev/null, so that the lists are
+	// distinct and start empty.
 	tickets, refusals = "/dev/./null", "/dev/././null"
 )
 
@@ -203,8 +205,8 @@ func (f *frontend) refuse(headers [][2]string, wait, policy, condition string) {
 
 // HAProxyPeer returns the local peer address over which a reloaded HAProxy receives the stick
 // tables of the old process, or "" if there are no tenant limits to preserve. Each configuration
-// file gets its own loopback address. A unix socket would be unreachable from a chroot, and an
-// abstract socket crashes HAProxy 2.6.12 on -sf.
+// file gets its own loopback address. The address is TCP because a unix socket would be unreachable
+// from a chroot, and an abstract socket crashes HAProxy 2.6.12 on a reload with -sf.
 func (p *plan) HAProxyPeer() string {
 	if !slices.ContainsFunc(p.Buckets, func(b *bucket) bool { return len(b.limits()) > 0 }) {
 		return ""

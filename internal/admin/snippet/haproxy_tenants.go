@@ -9,13 +9,15 @@ import (
 
 // This file implements a per-tenant token bucket in plain HAProxy rules, without Lua.
 //
-// The tenant's stick table entry encodes the time by which the bucket will have refilled all
-// admitted requests: base + admitted * step, where step is the refill time of one request. A
-// request passes unless that time is too far in the future. Admission is one atomic increment, so
-// no thread's request is lost. base is rewritten only after the tenant has been idle. Each request
-// cost within a class has its own table, and the latest time among those tables applies.
+// The tenant's stick table entry encodes the time at which the bucket will be full again. That time
+// is base + admitted * step, where base is a start time, admitted counts the admitted requests, and
+// step is the time to refill the tokens of one request. A request passes unless that time is too
+// far in the future. Admitting a request is one atomic increment, so concurrent threads cannot lose
+// an update. base is rewritten only after the tenant has been idle. If a class has requests of
+// several costs, each cost has its own table, and the latest of those tables' times applies.
 //
-// HAProxy's general purpose tags have 32 bits, so times are counted in ticks and wrap around.
+// HAProxy's general purpose tags have 32 bits, so times are counted in coarse units (ticks) and
+// wrap around.
 
 // Indexes of the general purpose tags (gpt) in a tenant's stick table entry. The Lua module reads
 // tagCreated.
@@ -23,16 +25,17 @@ const (
 	tagCreated = iota // when the entry was created
 	tagBase
 	tagStep
-	tagLimit // checksum of the limit; on a mismatch the tenant is treated as new
+	tagLimit // checksum of the tenant's limit; if the limit has changed, the tenant is treated as new
 	tagClock // when tagBase was last written, in milliseconds
 	tags
 )
 
 const (
-	// ticksMax is the maximum number of ticks needed to refill an empty bucket.
+	// ticksMax is the maximum refill time of an empty token bucket, in ticks (the time unit of a
+	// stick table entry). The tick length is chosen so that the refill time fits.
 	ticksMax = 1 << 27
-	// wrapBuckets detects wraparound: a time that is ahead by more than this many full refills is
-	// treated as a time in the past.
+	// wrapBuckets detects the wraparound of 32-bit times. A stored time that is further in the
+	// future than this many refill times of an empty bucket has wrapped, and is treated as past.
 	wrapBuckets = 8
 	// lagMax is how many milliseconds the clock of one thread may be behind that of another.
 	lagMax = 10_000
@@ -119,8 +122,8 @@ func (f *frontend) nameTenant(source, condition string) {
 	}
 }
 
-// tenants emits the rules that count and limit tenants. For a request over its tenant's limit, the
-// rules negate the bucket ID in txn.subak.
+// tenants emits the HAProxy rules that count and limit tenants. The rules mark a request that
+// exceeds its tenant's limit by negating the bucket ID in the variable txn.subak.
 func (f *frontend) tenants() {
 	if !f.HasTenants() {
 		return
@@ -135,8 +138,8 @@ func (f *frontend) tenants() {
 		here := fmt.Sprint(" subak_", b.Number)
 		f.lines = append(f.lines, fmt.Sprintf("acl%s var(txn.subak_bucket) -m int %d # %s", here, b.id(), b.name()))
 		f.do(fmt.Sprintf("track-sc%d %s table %s", f.counters.tenant, tenantName, b.Table()), here)
-		// While the budget is in shadow mode, the Lua module adds this marker number to the ticket
-		// list.
+		// Tenant limits are enforced only outside shadow mode. The Lua module signals shadow mode
+		// by adding this marker number to the list of admitted ticket numbers.
 		enforced := fmt.Sprintf(" !{ int(%d) -m int -f %s }", b.id()+1<<32, tickets)
 		if len(b.limits()) > 0 {
 			limited := f.limit(b, here)
@@ -184,9 +187,9 @@ func (f *frontend) choose(b *bucket, here string) (t limitParams, limited string
 // limit emits the token bucket rules, which set txn.subak_wait to the seconds until the tenant has
 // enough tokens. The variable is valid only if the returned condition holds.
 func (f *frontend) limit(b *bucket, here string) (limited string) {
-	// The variables "time" and "ahead" are offset by present, so that 0 and 1 can mean unknown and
-	// past. They must never be negative, because HAProxy 2.6.12 adds two negative numbers
-	// incorrectly.
+	// The HAProxy variables "time" and "ahead" hold a duration plus the constant present, which
+	// frees the values 0 and 1 to mean unknown and past. Negative values cannot be used for that,
+	// because HAProxy 2.6.12 adds two negative numbers incorrectly.
 	const unknown, past, present = 0, 1, 2
 	offset := fmt.Sprintf("(%d)", present)
 	t, limited := f.choose(b, here)

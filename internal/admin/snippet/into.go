@@ -10,9 +10,10 @@ import (
 	"text/template"
 )
 
-// HAProxy cannot include a file, and no order of two files works: Lua must be loaded after the
-// user's global section and before the frontends, which must keep the user's defaults. So the
-// snippet goes into the user's file, in blocks that the next run replaces.
+// The snippet is inserted into the user's own HAProxy file, in marked blocks that the next run
+// replaces. A separate file would not work. HAProxy has no include directive, and neither order of
+// two files is right: Lua must be loaded after the user's global section but before the user's
+// frontends, and those frontends must still inherit the user's defaults section.
 
 const (
 	marker     = "# subak"
@@ -23,7 +24,8 @@ const (
 // File is the path and the content of the user's HAProxy configuration.
 type File struct{ Path, Text string }
 
-// counters are the numbers of the sticky counters that the rules use.
+// counters holds the numbers of the two HAProxy sticky counters (sc0 to sc2) that the generated
+// rules use.
 type counters struct{ tenant, bucket int }
 
 // usersLines returns the lines of a file without the blocks that an earlier run inserted.
@@ -56,8 +58,8 @@ func keywords(line string) []string {
 	return strings.Fields(text)
 }
 
-// freeCounters chooses counters that the user's rules do not track. HAProxy would silently ignore
-// the second rule that tracks one.
+// freeCounters chooses HAProxy sticky counters that the user's own rules do not track. If two rules
+// tracked the same counter, HAProxy would silently ignore the second rule.
 func freeCounters(lines []string, tenants bool) (counters, error) {
 	free, tracks := []int{0, 1, 2}, regexp.MustCompile(`^[^#]*\strack-sc(\d)\s`)
 	for _, line := range lines {
@@ -75,8 +77,9 @@ func freeCounters(lines []string, tenants bool) (counters, error) {
 	return counters{tenant: free[len(free)-need], bucket: free[len(free)-1]}, nil
 }
 
-// firstLimited returns the index of the line before which Subak's sections are inserted: the start
-// of the first frontend that has the marker, including the comment above it.
+// firstLimited returns the index of the line before which Subak's sections are inserted. That line
+// starts the first frontend that contains the marker "# subak", or the comment directly above that
+// frontend.
 func firstLimited(lines []string) (at int, err error) {
 	sections := strings.Fields("global defaults frontend listen backend peers resolvers userlist mailers cache program ring http-errors fcgi-app log-forward crt-store")
 	at, section, kind := -1, 0, ""

@@ -9,13 +9,14 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// exemptID is the value of HAProxy's txn.subak for requests that are exempt from all limits. They
-// pass the ticket check just as requests with the value 0 do.
+// exemptID is the value of the HAProxy variable txn.subak, which normally holds a bucket ID, for
+// requests that are exempt from all limits. Like requests with the value 0 (no bucket), they always
+// pass the quota check. Unlike those, they are exempt from key limits too.
 const exemptID = 1
 
 // proxyPlan returns the conditions under which the proxy must query the node, because a key limit
-// may match. While the node is unreachable, the proxy refuses the requests that match a strict
-// limit, or all such requests with --fallback refuse.
+// may match the request. While the node is unreachable, the proxy refuses the requests that may
+// match a strict key limit. With --fallback refuse, every key limit is treated as strict.
 func (w *writer) proxyPlan() (p policy.ProxyPlan, digest string) {
 	p = policy.PlanForProxy(w.cfg.KeyPolicy())
 	digest = p.Digest()

@@ -8,14 +8,14 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// A request with a method override may be charged to two classes, but nginx and HAProxy can charge
-// only one bucket. If any rule depends on the method, they therefore let the node decide such
-// requests.
+// A request with a method override (such as X-HTTP-Method-Override) has two methods, and so may
+// have to be charged to two classes. nginx and HAProxy can charge only one bucket per request. If
+// any rule depends on the method, these proxies therefore let the node decide such requests.
 
 // overriddenACL is the name of the HAProxy ACL that matches requests with a method override.
 const overriddenACL = "subak_overridden"
 
-// chargesByMethod reports whether a rule that charges depends on the method.
+// chargesByMethod reports whether any rule that charges a budget matches on the HTTP method.
 func (p *plan) chargesByMethod() bool {
 	return slices.ContainsFunc(p.routes, func(r route) bool { return !r.exempt && len(r.match.Method) > 0 })
 }
@@ -26,8 +26,9 @@ func (p *plan) readsMethod() bool {
 		slices.ContainsFunc(p.delegated.When, func(w policy.ProxyCondition) bool { return len(w.Methods) > 0 })
 }
 
-// luaOverridden returns the Lua condition that matches requests with a method override in nginx.
-// nginx's header variables do not distinguish - from _.
+// luaOverridden returns the Lua condition that matches requests with a method override in nginx. It
+// needs only one spelling of each header name, because nginx's header variables do not distinguish
+// - from _.
 func luaOverridden() string {
 	var each []string
 	for _, name := range methodoverride.Headers() {

@@ -10,8 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// These patterns apply to the raw, undecoded path and are used case-insensitively.
-// enforce/internal/match/path.go explains why such paths are special.
+// These patterns apply to the raw, undecoded path and are used case-insensitively. They match paths
+// that could bypass a rule; enforce/internal/match/path.go explains how.
 const (
 	dots = `(?:\.|%2e){1,2}`
 	// malformedPath matches the paths that a node rejects with 400: those with a broken escape, a
@@ -25,10 +25,11 @@ const (
 	ambiguousPath = `;|%2f|%5c|` + dotSegment
 )
 
-// pcre translates a rule's wildcard pattern into a regular expression; end matches the text allowed
-// after the pattern. The result has no quotes, blanks or closing double brackets, so it can be
-// embedded in Lua and HAProxy files. The parts between wildcards match only at their first
-// occurrence, so that a long path cannot cause polynomial backtracking.
+// pcre translates a rule's wildcard pattern into a regular expression. The argument end is a
+// regular expression for the text allowed after the pattern. The result has no quotes, blanks or
+// closing double brackets, so it can be embedded in Lua and HAProxy files. Each literal part
+// between two wildcards matches only at its first occurrence, so that a long path cannot cause
+// polynomial backtracking.
 func pcre(flags, pattern, slash, end string) string {
 	parts := strings.Split(cmp.Or(pattern, "*"), "*")
 	text := "(?" + flags + ")^" + literal(parts[0], slash)
@@ -62,9 +63,9 @@ func literal(text, slash string) string {
 	return out.String()
 }
 
-// pathPattern returns the regular expression for a route's path. Like many origin servers, it
-// ignores case, repeated slashes and a trailing slash. For an exempt route, case and a trailing
-// slash must match exactly.
+// pathPattern returns the regular expression for a route's path. The expression ignores case,
+// repeated slashes and a trailing slash, as many origin servers do. For a route that exempts
+// requests from limits, case and a trailing slash must match exactly.
 func (r route) pathPattern() string {
 	if r.exempt {
 		return pcre("s", r.match.Path, "/++", "")

@@ -43,13 +43,13 @@ type route struct {
 	bucket *bucket // nil: the request passes uncharged, or is denied
 	deny   bool
 	exempt bool   // matched by an allow rule or by free_preflights
-	tenant string // a header in lower case, byClient, or "" for none
+	tenant string // source of the tenant's name: a header name in lower case, byClient, or "" for none
 }
 
 const (
 	plainLetters = "abcdefghijklmnopqrstuvwxyz0123456789-"
-	// byClient marks a tenant that is identified by the client's address. It is not a valid header
-	// name.
+	// byClient takes the place of a header name if tenants are identified by the client's address.
+	// It cannot collide with a real header, because it is not a valid header name.
 	byClient = "(client)"
 	// A tenant name longer than nameMax bytes is truncated to nameKept bytes and suffixed with a
 	// hash of the full name. lua/common.lua has the same constants.
@@ -183,7 +183,8 @@ func (p *plan) Node() string {
 	return fmt.Sprintf("host = %q, port = %d", host, p.node.Port())
 }
 
-// Placeholders in the headers of a refusal. No configured value has these bytes.
+// Placeholders for the retry delay, the class name and the request's Origin in the response headers
+// of a refusal. No configured header value can contain these bytes.
 const (
 	waitMark   = "\x01"
 	classMark  = "\x02"

@@ -34,7 +34,7 @@ type Options struct {
 	Address  string   // IP:PORT at which the proxy reaches the frontend
 	Module   string   // path of the Lua module; required for nginx and HAProxy
 	Fallback []string // each [BUDGET/CLASS=]refuse|pass|RATE
-	Into     File     // HAProxy's own file, if the snippet is to go into it
+	Into     File     // the user's HAProxy configuration file, if the snippet is to be inserted into it
 }
 
 // Snippet is a proxy's configuration, with warnings about settings of the node that the proxy does
@@ -55,7 +55,7 @@ func Module(proxy string) string {
 	return string(common) + "\n" + string(keys) + "\n" + string(own)
 }
 
-// writer makes one snippet.
+// writer holds the inputs and collects the warnings while one snippet is generated.
 type writer struct {
 	Options
 	cfg      *config.Config
@@ -64,7 +64,7 @@ type writer struct {
 	warnings []string
 }
 
-// Write returns the snippet of a proxy for a checked configuration.
+// Write returns the snippet for the named proxy. cfg must already be validated.
 func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	w := &writer{Options: o, cfg: cfg, proxy: proxy, warnings: []string{}}
 	err := w.parseFallback()
@@ -152,8 +152,9 @@ func (w *writer) frontendAddress(listen netip.AddrPort, tls config.TLS) (netip.A
 	return listen, nil
 }
 
-// listener selects the listener for the snippet and returns it with its address. lacks returns the
-// required settings that a listener is missing.
+// listener selects the listener for the snippet, and returns it with its address. The callback
+// lacks describes the required settings that a listener is missing, or returns "" for a suitable
+// listener.
 func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener, netip.AddrPort, error) {
 	l, err := choose(w.cfg.Listeners, "listener", "--door", w.Frontend, func(l *config.Listener) (string, string) { return l.Name, lacks(l) })
 	if err != nil {
@@ -172,10 +173,10 @@ func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener
 	return l, at, err
 }
 
-// caddyFallbackPort is the port on which Caddy responds to its own rate limit checks when the node
-// is down. A failed check must end in a response and not in an error: handle_errors cannot
-// distinguish that error from the site's own refusals, and skips the directives that would have
-// followed the check.
+// caddyFallbackPort is the port of a small server inside Caddy that responds to Caddy's rate limit
+// checks while the node is down. Without it, a failed check would end in a Caddy error.
+// handle_errors is no substitute: it cannot distinguish that error from the site's own refusals,
+// and it skips the directives that would have followed the check.
 const caddyFallbackPort = 7950
 
 // forwardAuth returns the data of the templates for Caddy and Traefik.

@@ -50,8 +50,8 @@ func TestASecondRunReplacesItsOwnLinesAndNoOthers(t *testing.T) {
 	}
 }
 
-// This test checks only the text, because the proxy tests run an HAProxy older than 3.2, which
-// rejects this setting.
+// This test checks only the generated text. The tests with a real proxy cannot cover
+// tune.max-rules-at-once, because they run an HAProxy older than 3.2, which rejects that setting.
 func TestHAProxyFrom32OnNeverPausesAmongTheRules(t *testing.T) {
 	guarded := regexp.MustCompile(`\nglobal\n(    .*\n)*\.if version_atleast\(3\.2\)\n(    #.*\n)*    tune\.max-rules-at-once \d{6,}\n\.endif\n`)
 	for _, o := range []Options{{}, into("frontend f\n# subak\n")} {

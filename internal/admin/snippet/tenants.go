@@ -88,7 +88,8 @@ func (w *writer) tenantsOf(budget int, class string) tenants {
 	return t
 }
 
-// addNamed keeps tenants with equal limits together, so that a proxy finds them in one step.
+// addNamed adds a named tenant's limit. Tenants with equal limits share one entry, so that the
+// proxy can match all their names in one lookup.
 func (t *tenants) addNamed(name string, l tenantLimit) {
 	at := slices.IndexFunc(t.named, func(o *tenantLimit) bool { return o.rate == l.rate && o.burst == l.burst })
 	if at < 0 {

@@ -65,7 +65,8 @@ func (v *view) adaptStatus(b *core.Budget) *api.Adapt {
 }
 
 // nonAdaptingPeers returns the roster positions of the live peers that do not apply a budget's
-// lowered limit: those that run an older release, and those on a config epoch without adapt.
+// adaptively lowered limit. Those are the peers that run an older release, and the peers whose
+// config epoch does not enable adapt for the budget.
 func (v *view) nonAdaptingPeers(b *core.Budget) (older, otherEpoch []int) {
 	if s, _ := v.Core.Adapting().State(b); s.Factor >= adapt.One {
 		return nil, nil
@@ -82,8 +83,9 @@ func (v *view) nonAdaptingPeers(b *core.Budget) (older, otherEpoch []int) {
 	return older, otherEpoch
 }
 
-// olderPeers returns the peers whose release is too old to support adapt, recognized by their lack
-// of gossip greetings. It returns nil unless some budget uses adapt.
+// olderPeers returns the peers whose release is too old to support adaptive limits (adapt). Such
+// releases are recognized by sending no gossip greetings. It returns nil unless some budget uses
+// adapt.
 func (v *view) olderPeers() (names []string) {
 	if !slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.Adapt.On() }) {
 		return nil
@@ -112,8 +114,9 @@ func (v *view) nonAdaptingWords(b *core.Budget) (words string) {
 	return words
 }
 
-// logLowered logs when adapt lowers a budget below 90 % of its limit, and when the full limit is
-// restored. The threshold keeps a factor that fluctuates just under 1 from flooding the log.
+// logLowered logs when the adaptive limit (adapt) lowers a budget below 90 % of its configured
+// limit, and when the full limit is restored. Without the 90 % threshold, a limit that fluctuates
+// just under 100 % would flood the log.
 func (b *Reporter) logLowered(v *view) {
 	was := b.lowered
 	b.lowered = nil
@@ -158,8 +161,8 @@ func latencyWords(d time.Duration) string {
 	return fmt.Sprintf("%.1f ms", 1000*d.Seconds())
 }
 
-// throttledWords returns the alarm text if the origin is throttling requests that a budget without
-// adapt has admitted, and "" otherwise.
+// throttledWords returns the alarm text if the origin server is throttling requests that this
+// budget has admitted, and the budget has no adaptive limit (adapt). Otherwise it returns "".
 func (v *view) throttledWords(b *core.Budget) string {
 	t, ok := v.Core.Adapting().Throttling(b)
 	if !ok {

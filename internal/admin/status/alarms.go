@@ -14,7 +14,8 @@ import (
 // An alarm is a problem that needs an operator, such as two processes with one node name, a
 // drifting clock, a failing disk, an outdated state file, or running out of file descriptors. An
 // alarm is logged when it begins, then once a minute, and when it ends. It also appears in the
-// status and the metrics, and fails the readiness probe if traffic should go to other nodes.
+// status and the metrics. If the problem means that traffic should go to other nodes, the readiness
+// probe fails too.
 
 // alarmEvery is the time between two log lines of one alarm.
 const alarmEvery = int64(time.Minute)
@@ -121,7 +122,7 @@ func (b *Reporter) logAlarms(v *view) {
 	active := map[alarmKey]int64{} // when each active alarm was last logged
 	for _, a := range v.alarms() {
 		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmApart {
-			continue // logged elsewhere: by the outbox with the OS error, and by the replica watcher
+			continue // logged elsewhere: disk alarms by the node's outbox, and split replicas by dropin.PeerWatch
 		}
 		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmDuplicateNode && v.Core.Duplicate().Yielded}
 		at, known := b.alarmed[key]

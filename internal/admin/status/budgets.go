@@ -75,9 +75,10 @@ func (v *view) loansOf(b *core.Budget) []ledger.LoanStatus {
 	return v.loans[b.Index]
 }
 
-// shares estimates the share of each roster node from its latest gossip row: its ceiling, plus
-// borrowed capacity, minus lent capacity. This node's entry is exact. The estimates differ in age
-// and must not be summed; use enforced for the total.
+// shares estimates the share of each roster node from its latest gossip row: its ceiling (the
+// capacity that it owns), plus borrowed capacity, minus lent capacity. This node's entry is exact.
+// The estimates differ in age, so their sum could count capacity twice; use [view.enforced] for the
+// total.
 func (v *view) shares(b *core.Budget, unlowered []int) []float64 {
 	shares := make([]float64, len(b.Total))
 	for _, loan := range v.loansOf(b) {
@@ -101,8 +102,8 @@ func (v *view) shares(b *core.Budget, unlowered []int) []float64 {
 	return shares
 }
 
-// repeats returns the rate of early retries for a class at a node. The node's reported demand does
-// not include them.
+// repeats returns the rate of early retries (refused requests that are resent too soon) for a class
+// at a node. The node's reported demand does not include these retries.
 func repeats(v *ledger.View, class, position int) allocator.Rate {
 	for _, p := range v.Pressures {
 		if p.Position == position && p.Repeats != nil {
@@ -112,8 +113,8 @@ func repeats(v *ledger.View, class, position int) allocator.Rate {
 	return 0
 }
 
-// cells sums the traffic of all roster nodes, from their latest gossip rows. If keep is set, it
-// also lists each node's figures and the loans.
+// cells adds the traffic of all roster nodes to the totals in s, from their latest gossip rows. If
+// keep is set, it also stores each node's own figures, and the loans, in s.
 func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 	unlowered := slices.Concat(v.nonAdaptingPeers(b))
 	shares := v.shares(b, unlowered)
@@ -137,7 +138,7 @@ func (v *view) cells(s *api.Budget, b *core.Budget, keep bool) {
 		if slices.Contains(unlowered, i) {
 			targets, total = b.Target, Units(b.Total[i])
 		}
-		reached := 1.0 // fraction of its target that the node has; loans may be delayed or never arrive
+		reached := 1.0 // the node's actual share as a fraction of its target; below 1 while it waits for loans
 		if c.Share < total {
 			reached = c.Share / total
 		}

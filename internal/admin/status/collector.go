@@ -23,8 +23,9 @@ func NewFamily[T any](name, help string, read func(*T, Add), labels ...string) F
 	return Family[T]{promseries.NewFamily(name, help, labels...), read}
 }
 
-// Each returns a constructor of metric families that have one series for each X that all yields
-// from a T. A value of NaN omits the series.
+// Each returns a constructor of metric families. The function all enumerates the items of type X in
+// a T, with their label values, and each family has one series per item. A value of NaN omits the
+// series.
 func Each[T, X any](all func(*T, func(x *X, labels ...string)), labels ...string) func(name, help string, value func(*X) float64) Family[T] {
 	return func(name, help string, value func(*X) float64) Family[T] {
 		return NewFamily(name, help, func(t *T, add Add) {

@@ -22,7 +22,7 @@ type absence struct {
 func (v *view) missingBase(b *core.Budget, i int) allocator.Rate {
 	base := v.Core.Epoch().Budgets[b.Index].Base[i]
 	switch m := &v.ledger.Members[i]; {
-	case m.Self: // use the ledger, because the allocation's view omits a frozen node
+	case m.Self: // read this node's capacity from the ledger, because b.View omits a frozen node
 		return max(0, base-v.ledger.Budgets[b.Index].Ceiling)
 	case !m.Live:
 		return base
@@ -32,8 +32,9 @@ func (v *view) missingBase(b *core.Budget, i int) allocator.Rate {
 	return max(0, base-b.View.Ceilings[i])
 }
 
-// absences returns the nodes whose base share is partly or entirely unavailable. A node that is in
-// before with the same cause keeps its start time.
+// absences returns the nodes whose base share is partly or entirely unavailable. before is the
+// previous result. A node that was already absent there for the same cause keeps the start time of
+// its absence.
 func (v *view) absences(before map[ledger.NodeID]absence) map[ledger.NodeID]absence {
 	absent := map[ledger.NodeID]absence{}
 	if v.Provisional || v.Core.Position() < 0 {
@@ -62,8 +63,8 @@ func (v *view) absences(before map[ledger.NodeID]absence) map[ledger.NodeID]abse
 	return absent
 }
 
-// missingBaseCause returns why the live node at roster position i makes less than its base share
-// available.
+// missingBaseCause returns the reason why the live node at roster position i does not provide its
+// full base share to the cluster.
 func (v *view) missingBaseCause(i int) api.Cause {
 	m := &v.ledger.Members[i]
 	bringsSome := slices.ContainsFunc(v.Core.Budgets(), func(b *core.Budget) bool { return b.View.Ceilings[i] > 0 })

@@ -17,8 +17,8 @@ import (
 // quotas allowed.
 const reportAlarmDuration = 5 * time.Minute
 
-// descriptorAlarmDuration is how long the file descriptor alarm stays active after a shortage. At
-// the limit, descriptors are freed intermittently, and that should count as one incident.
+// descriptorAlarmDuration is how long the file descriptor alarm stays active after a shortage. A
+// process at its limit frees descriptors intermittently, and the alarm should not clear each time.
 const descriptorAlarmDuration = 30 * time.Second
 
 const maxIncidents = 16
@@ -33,8 +33,10 @@ type Incidents struct {
 }
 
 type incident struct {
-	kind         api.AlarmKind
-	about, words string // a later incident with the same kind and about replaces this one
+	kind api.AlarmKind
+	// About is the subject, words the message; a later incident with the same kind and subject
+	// replaces this one.
+	about, words string
 	until        int64
 }
 

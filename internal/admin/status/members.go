@@ -111,8 +111,9 @@ func (v *view) describeMembership(s *api.Status) {
 	}
 }
 
-// describeReplicas lists the peers of a subak ratelimit replica as live members, since replicas
-// have no shared roster. Peers that have died or left are omitted.
+// describeReplicas marks the gossip peers of a `subak ratelimit` replica as live members in the
+// status, because replicas have no shared roster to take the members from. Peers that have died or
+// left are omitted.
 func (v *view) describeReplicas(s *api.Status) {
 	if !v.Replica {
 		return

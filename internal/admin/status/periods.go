@@ -16,9 +16,10 @@ type Periods struct {
 	written map[string]time.Duration // by budget
 }
 
-// Seconds returns the length of a budget's period, or 0 for a per-second limit. The config epoch
-// stores no period for a budget with a burst of one second, so Seconds falls back to the node's
-// file.
+// Seconds returns the length of the period in which a budget's limit is written, such as 60 for
+// 100/min, or 0 for a per-second limit. The config epoch does not store the period of a budget
+// whose burst is one second, so for such a budget Seconds takes the period from the node's
+// configuration file.
 func (p *Periods) Seconds(file *config.Config, b *core.Budget) int64 {
 	if t := b.Doc.Tenant; t != nil {
 		return int64(cmp.Or(t.Period, b.Pace().Period, p.of(file)[t.Budget]) / time.Second)
@@ -31,8 +32,9 @@ func (p *Periods) of(file *config.Config) map[string]time.Duration {
 		p.file, p.written = file, map[string]time.Duration{}
 		sizes := file.Sizes()
 		for i := range file.Budgets {
-			// Use the file only for budgets whose period the epoch does not store. For other
-			// budgets, subak apply may have made the file outdated.
+			// Take the period from the file only for budgets whose period the config epoch does not
+			// store. For other budgets the epoch is authoritative, since `subak apply` may have
+			// changed the period without changing the file.
 			if b := &file.Budgets[i]; sizes[b.Name].Period == 0 {
 				p.written[b.Name] = b.Limit.Period
 			}

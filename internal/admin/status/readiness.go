@@ -9,9 +9,10 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// This file only phrases the readiness messages. The core decides whether a node is ready
-// ([core.Core.Obstacle]) and what can be done about unresponsive nodes ([core.Core.Silent]). A
-// message must not promise a time or suggest a command unless the node can confirm that it applies.
+// This file only builds the text of the readiness messages. The core decides whether a node is
+// ready ([core.Core.Obstacle]) and what can be done about unresponsive nodes ([core.Core.Silent]).
+// A message must not promise a waiting time or suggest a command unless the node can confirm that
+// the time is right or that the command will work.
 
 // readiness reports whether this node should receive traffic, and why.
 func (v *view) readiness(join api.JoinState) (bool, string) {

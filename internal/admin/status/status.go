@@ -46,7 +46,7 @@ type Facts struct {
 	// Alarms are the alarms raised by the node's other components.
 	Alarms []api.Alarm
 	// Prefilled has the status fields that the caller fills in: Version, Baseline, Uptime, Dropped,
-	// FileDiffers, Reload, Tenants and Keys.
+	// FileDiffers, Reload, Tenants, Keys, RateLimitCalls and RateLimitDomains.
 	Prefilled api.Status
 }
 
@@ -68,13 +68,15 @@ type Change struct {
 // Reporter derives a node's status from [Facts], and logs changes in it. Only the decision loop may
 // use it.
 type Reporter struct {
-	log         *slog.Logger
-	ledger      ledger.Status // reused buffer
-	absent      map[ledger.NodeID]absence
-	alarmed     map[alarmKey]int64 // when each active alarm was last logged, on the lease clock
-	live        map[string]bool    // whether each peer is live, for the peers that have been live before
-	lowered     []string           // the budgets that have been logged as lowered by adapt
-	older       []string           // olderPeers as of the last Watch; cached because Sums has no access to gossip
+	log     *slog.Logger
+	ledger  ledger.Status // reused buffer
+	absent  map[ledger.NodeID]absence
+	alarmed map[alarmKey]int64 // when each active alarm was last logged, on the lease clock
+	live    map[string]bool    // whether each peer is live, for the peers that have been live before
+	lowered []string           // the budgets that have been logged as lowered by adapt
+	// The peers that are too old for adaptive limits; cached by Watch, because Sums has no access
+	// to gossip.
+	older       []string
 	periods     Periods
 	loggedReady *bool // the readiness that was last logged
 }
@@ -104,8 +106,9 @@ func (b *Reporter) view(f Facts) *view {
 	return v
 }
 
-// Watch logs changes in readiness, alarms, peers and adaptive limits. Call it about once a second,
-// so that the start times of node absences are accurate whenever the status is requested.
+// Watch logs changes in readiness, alarms, peers and adaptive limits. It also records when a peer's
+// capacity becomes unavailable. Call it about once a second, so that those times are accurate even
+// if the status is rarely requested.
 func (b *Reporter) Watch(f Facts) {
 	v := b.view(f)
 	if ready, reason := v.readiness(v.join()); b.loggedReady == nil || *b.loggedReady != ready {
@@ -130,7 +133,9 @@ func (b *Reporter) Status(f Facts, withCells func(budget string) bool) *api.Stat
 	s.Join, s.Frozen, s.Change = v.join(), c.Frozen(), f.Change.Words
 	s.Proved, s.Quarantine = v.ledger.Proved, v.ledger.Quarantine.Seconds()
 	s.Provisional, s.Member = f.Provisional, !f.Provisional && c.Position() >= 0
-	if l := v.ledger; !f.Provisional { // a provisional node has only its file's epoch, which is not in force
+	// A node that has not joined a cluster has only an epoch derived from its own file, which is
+	// not in force.
+	if l := v.ledger; !f.Provisional {
 		s.Epoch = api.Epoch{
 			Version: l.Epoch.Version, Hash: fmt.Sprintf("%016x", l.Epoch.Hash),
 			Fingerprint: fmt.Sprintf("%016x", c.Epoch().Root), Acked: l.Acked, Active: l.Active == l.Epoch,

@@ -11,14 +11,14 @@ import (
 
 // This file computes the total rate that the live nodes enforce.
 //
-// Adding up the nodes' shares would be wrong. Their gossip rows differ in age, so capacity that has
-// just moved would count at both the old and the new holder. Instead, capacity is counted at its
-// source: a loan counts at the lender, whichever node uses it. Each term of the sum then depends on
-// a single row, whose age does not matter.
+// Adding up the nodes' shares would be wrong. Their gossip rows (periodic status messages) differ
+// in age, so capacity that has just moved would count at both the old and the new holder. Instead,
+// capacity is counted at its source: a loan counts at the lender, whichever node uses it. Each
+// addend then depends on a single row, whose age does not matter.
 //
-// The sum exceeds the limit only if a node has more than its base, lends more than it has, or if
-// this node's limiter enforces more than its ledger allows. A single row proves such a violation,
-// so it can be reported without delay.
+// The sum exceeds the limit only if a node has more than its base, if a node lends more than it
+// has, or if this node's limiter enforces more than its ledger allows. A single row proves such a
+// violation, so the violation can be reported without waiting for other rows.
 
 // contribution is the capacity that originates at one node: the part that the node uses itself plus
 // the part that it lends.
@@ -63,9 +63,9 @@ func (v *view) enforced(b *core.Budget) allocator.Rate {
 			add(&beyond, max(c.ceiling-limit, 0))
 		}
 	}
-	// With takeover, base shares move between nodes too, and a gossip row does not show whose base
-	// its ceiling includes. An older and a newer row may then include the same base, so cap the sum
-	// at the limit.
+	// With takeover, a node's ceiling may include the base share of an absent node, and its gossip
+	// row does not show whose. Two rows of different age may then include the same base share, so
+	// cap the sum at the limit.
 	if b.Doc.TakeoverPPM != nil {
 		ceilings = min(ceilings, limit)
 	}

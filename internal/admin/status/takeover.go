@@ -70,8 +70,9 @@ func (v *view) inMinority() bool {
 	return 2*live <= len(v.ledger.Members) && (v.Automatic() || v.Core.Epoch().HasTakeover())
 }
 
-// markUnreachable labels unresponsive peers as unreachable from here instead of down if this node
-// is in a minority, since this node may be the one that is cut off.
+// markUnreachable applies if this node reaches only a minority of the cluster. It then labels
+// unresponsive peers "unreachable from here" instead of "down", since this node may be the one that
+// is cut off.
 func (v *view) markUnreachable(s *api.Status) {
 	if !v.inMinority() {
 		return
@@ -110,16 +111,17 @@ func (v *view) outOfPool(b *core.Budget, i int) allocator.Rate {
 	}
 	for _, p := range v.Core.Ledger().Portions(v.Now, b.Index) {
 		if p.From == v.ledger.Members[i].Node {
-			out -= p.Amount + 1 // add 1 because taken-over portions are rounded down
+			out -= p.Amount + 1 // subtract 1 more, because each taken-over portion was rounded down
 		}
 	}
 	return max(out, 0)
 }
 
-// lacksVotes reports whether a live member lacks the majority vote that it needs to use the part of
-// its base that is subject to takeover. Peers do not report this, so it is inferred: a live peer
-// lacks a majority if this node does, being on the same side of a partition, or if this node has
-// not voted for it yet.
+// lacksVotes reports whether a live member lacks the votes of a majority, without which it may not
+// use the part of its base share that others can take over. Peers do not report their votes, so for
+// a peer the result is inferred. A live peer is assumed to lack a majority if this node has not
+// voted for it yet, or if this node lacks one too, since both are on the same side of any
+// partition.
 func (v *view) lacksVotes(m *ledger.MemberStatus) bool {
 	led := v.Core.Ledger()
 	t := led.Tenure(v.Now)

@@ -32,7 +32,7 @@ func call(t *testing.T, s *Server, method, path string, header ...string) (*http
 		}
 		r.Header.Set(name, value)
 	}
-	// No kept-alive connections: they would outlive the test.
+	// Disable keep-alives, because an idle connection would outlive the test.
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Do(r)
 	if err != nil {
@@ -340,8 +340,8 @@ func TestOverlongHeadersAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	// The server stops reading at its limit (and 4 KiB of slack), so exactly that
-	// much is sent: more would reset the connection and lose the answer.
+	// The server stops reading headers at its limit plus 4 KiB of slack, so send exactly that much.
+	// Unread bytes would make the server reset the connection, and the response would be lost.
 	head := "GET /v1/status HTTP/1.1\r\nHost: 127.0.0.1\r\nX-Long: "
 	if _, err := io.WriteString(conn, head+strings.Repeat("x", headerBytesMax+4096-len(head))); err != nil {
 		t.Fatal(err)

@@ -28,8 +28,8 @@ func serveFile(name string) http.HandlerFunc {
 	}
 }
 
-// contentType avoids the system's MIME tables, which vary: browsers refuse to run a
-// module with the wrong type.
+// contentType returns a file's MIME type from a fixed table. The system's MIME tables vary, and
+// browsers refuse to run a JavaScript module with the wrong type.
 func contentType(name string) string {
 	const utf8 = "; charset=utf-8"
 	types := map[string]string{".html": "text/html" + utf8, ".css": "text/css" + utf8, ".js": "text/javascript" + utf8, ".svg": "image/svg+xml"}

@@ -156,8 +156,8 @@ func (b *browser) scheme(value string) {
 	}))
 }
 
-// wait waits until the JavaScript expression is true. It may throw until then, for
-// an element that is not there yet.
+// wait waits until the JavaScript expression is true. An exception counts as false, since the
+// expression may refer to an element that does not exist yet.
 func (b *browser) wait(expression string) {
 	b.t.Helper()
 	if _, err := chromedp.Run(b.ctx, chromedp.Poll[bool]("(() => { try { return !!("+expression+"); } catch { return false; } })()", chromedp.WithPollingInterval(25*time.Millisecond), chromedp.WithPollingTimeout(stepTimeout))); err != nil {

@@ -11,8 +11,8 @@ import (
 // connLimiter bounds the number of connections without ever making a new connection wait. A new
 // connection may be a liveness probe, and a probe that times out gets the process restarted. At the
 // limit, the least recently used connection is closed instead. A connection is protected from
-// eviction only while it serves an authorized request, and requestsMax is too small for such
-// connections to reach the limit.
+// eviction only while it serves an authorized request. There is always an unprotected connection to
+// close, because requestsMax is below the connection limit.
 type connLimiter struct {
 	slots   chan struct{} // semaphore for requests on protected connections
 	evicted func()

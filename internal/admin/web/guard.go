@@ -20,10 +20,11 @@ const (
 	privileged              // like private, but read-only tokens are rejected
 )
 
-// requiredScope returns the permission that a route requires. It is derived here so that a new
-// route cannot accidentally accept read-only tokens. Every private route other than a GET is
-// privileged, except the POST that shows a key. Profiles are privileged because they slow the node
-// and expose its command line, and snapshots because they contain the secrets used to hash keys.
+// requiredScope returns the permission that a route requires. It is derived from the method and
+// path, so that a new route cannot accidentally accept read-only tokens. The admin token is
+// required for every private route other than a GET, except for the POST that only shows a key. It
+// is also required for profiles, which slow the node and expose its command line, and for
+// snapshots, which contain the secrets used to hash keys.
 func (rt *route) requiredScope() scope {
 	if rt.scope == private && (rt.method != http.MethodGet && rt.path != api.KeyShow.Path() || strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath) {
 		return privileged

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	historyPoints  = 600 // five minutes at the default interval; ten while no stream is open
+	historyPoints  = 600 // samples per budget: five minutes at the default interval, or ten minutes while no event stream is open
 	historyBudgets = 512 // maximum number of budgets; 512 x 600 x 32 B is 10 MB
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// hub samples the node at every interval, records the history and sends a snapshot to
-// the open streams. Without streams it fetches only the sums, at every unwatchedEach-th
-// interval: full snapshots of many budgets would dominate an idle node's CPU time. One
-// goroutine (run) samples; request goroutines add and remove streams.
+// hub samples the node's status at every interval, records the history, and sends the status to the
+// open event streams. While no stream is open, it fetches only each budget's totals, and only once
+// in unwatchedEach intervals, because a full status of many budgets would dominate an idle node's
+// CPU time. One goroutine (run) takes the samples; request goroutines add and remove streams.
 type hub struct {
 	backend source
 	every   time.Duration
@@ -29,13 +29,14 @@ type hub struct {
 
 const unwatchedEach = 2
 
-// A paged stream skips one sample for every pageBytesPerSample bytes in its previous event, which
-// is large in a cluster of many nodes. It skips at most skipMax samples in a row, or the dashboard
-// would mark its data as stale.
+// To limit bandwidth, an event stream of a paginated status skips one sample for every
+// pageBytesPerSample bytes in its previous event. Events get that large in a cluster of many nodes.
+// A stream skips at most skipMax samples in a row, because the dashboard would otherwise mark its
+// data as stale.
 const pageBytesPerSample, skipMax = 32 << 10, 2
 
-// stream is one subscriber. frames is closed when the stream must end; the hub
-// alone closes it, under its lock.
+// stream is the state of one client of the event stream. The channel frames is closed when the
+// stream must end. Only the hub closes it, while holding hub.mu.
 type stream struct {
 	selection
 	skip   int // number of samples to skip; guarded by hub.mu
@@ -54,7 +55,8 @@ func newHub(b source, every time.Duration, m *metrics) *hub {
 	}
 }
 
-// run samples until ctx ends. The streams end by the same context.
+// run samples the node's status until ctx ends. The requests of the event streams use the same
+// context, so they end too.
 func (h *hub) run(ctx context.Context) {
 	tick := time.NewTimer(clock.UntilBeat(h.every))
 	defer tick.Stop()
@@ -128,7 +130,8 @@ func (h *hub) watched() bool {
 	return len(h.streams) > 0
 }
 
-// due returns the streams that get this sample.
+// due returns the event streams that should receive the current sample, and counts down the samples
+// that the other streams still skip.
 func (h *hub) due() (due []*stream) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -170,8 +173,9 @@ func (h *hub) removeLocked(s *stream) {
 	h.metrics.streams.Dec()
 }
 
-// frame encodes one server-sent event; JSON has no raw newlines, so one data
-// line is enough. The id is the sample's time, by which the page plots it.
+// frame encodes one server-sent event. Encoded JSON has no raw newlines, so one data line is
+// enough. The event's id is the sample's timestamp, which the dashboard uses as the x value of its
+// plot.
 func frame(event string, id int64, value any) []byte {
 	data, err := json.Marshal(value)
 	if err != nil { // a figure that JSON cannot represent, such as NaN

@@ -23,7 +23,8 @@ type KeyAdmin interface {
 	// Change sets, blocks, unsets or resets a key. It waits up to a second for the other nodes to
 	// confirm.
 	Change(context.Context, api.KeyAction, api.KeyRequest) (api.KeyChange, error)
-	// List returns a page of one limit's overrides, or of all for "".
+	// List returns a page of the overrides of the named key limit, or of all key limits if name is
+	// "".
 	List(name, after string) (api.Overrides, error)
 	// MostRefused collects the most refused keys from all nodes. Like Change, it waits briefly for
 	// the other nodes.

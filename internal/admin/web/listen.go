@@ -20,8 +20,8 @@ type address struct {
 	path string       // "" for TCP
 }
 
-// parseListen resolves "host:port" or "unix:/path". A host name is resolved
-// here, once, so that what is checked for loopback is what gets bound.
+// parseListen resolves "host:port" or "unix:/path". A host name is resolved only once, here, so
+// that the server binds the same IP address that was checked for being loopback.
 func parseListen(text string) (address, error) {
 	text = cmp.Or(text, DefaultListen)
 	if path, ok := strings.CutPrefix(text, "unix:"); ok {

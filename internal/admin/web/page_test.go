@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// thousand returns a scene of 1000 budgets without a flood, and an edit that puts one budget over
-// its limit.
+// thousand returns a scripted cluster with 1000 budgets under normal load, and a function that
+// edits its status to put one budget over its limit.
 func thousand() (scene, func(*api.Status)) {
 	s := scene{nodes: []string{"ams", "fra"}, classes: []string{"all"}, limit: 100}
 	for i := range 1000 {

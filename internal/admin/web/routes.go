@@ -162,8 +162,9 @@ func (s *Server) serveFreeze(on bool) http.HandlerFunc {
 	}
 }
 
-// serveEvents streams the history once, then every snapshot. ?budget=NAME asks
-// for the cells, loans and history of that budget only, and ?limit=N for pages.
+// serveEvents serves the event stream, which sends the history once and then the status at every
+// sample. With ?budget=NAME, the per-node figures, loans and history cover only that budget. With
+// ?limit=N, each status is a page of at most N budgets.
 func (s *Server) serveEvents(w http.ResponseWriter, r *http.Request) {
 	sel, ok := selectionOf(w, r)
 	if !ok {
@@ -242,8 +243,8 @@ func serveNotFound(w http.ResponseWriter, _ *http.Request) {
 	fail(w, http.StatusNotFound, "no such page: the dashboard is at /, the figures at /v1/status")
 }
 
-// profile refuses a profile or trace longer than profileSecondsMax. The handlers
-// extend the write deadline by the length themselves.
+// profile wraps a pprof handler, and refuses a profile or trace longer than profileSecondsMax. The
+// pprof handlers extend the write deadline by the profile's duration themselves.
 func profile(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if text := r.URL.Query().Get("seconds"); text != "" {

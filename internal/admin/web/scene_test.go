@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// scene is a scripted cluster: normal load, then a flood of the lowest class at the third node.
-// Every figure is a function of the script's time in seconds.
+// scene is a scripted cluster: normal load, then a flood of requests in the lowest-priority class
+// at the third node. Every figure is a function of the script's time in seconds.
 type scene struct {
 	nodes   []string
 	classes []string
@@ -72,7 +72,8 @@ func (s scene) at(sec float64) api.Status {
 
 func (s scene) weight(i int) int64 { return int64(20 + 35*((i*7)%5)) }
 
-// budget splits the limit by weight, and moves unused base to the flooded cell.
+// budget returns the scripted status of one budget. It splits the limit among the nodes by weight,
+// and moves their unused capacity to the flooded class at the flooded node.
 func (s scene) budget(name string, index int, sec float64) api.Budget {
 	unit := "/s"
 	if s.limit > 1e6 {

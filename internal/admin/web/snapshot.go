@@ -14,8 +14,8 @@ import (
 const (
 	// snapshotsMax is the maximum number of concurrent snapshot transfers; further requests wait.
 	snapshotsMax = 2
-	// stallTimeout replaces the server's timeouts for snapshot transfers, which may take any time
-	// as long as they make progress.
+	// stallTimeout is how long a snapshot transfer may make no progress. It replaces the server's
+	// read and write timeouts, so the transfer as a whole may take any time.
 	stallTimeout = 45 * time.Second
 )
 
@@ -57,7 +57,7 @@ func (s *Server) serveSave(w http.ResponseWriter, r *http.Request) {
 		writeSnapshotResult(w, nil, err)
 	default:
 		s.log.Warn("the save of a snapshot was interrupted", "err", err, "from", r.RemoteAddr)
-		panic(http.ErrAbortHandler) // otherwise a client that does not verify the file would consider it complete
+		panic(http.ErrAbortHandler) // abort the connection, or a client that does not verify the file would consider it complete
 	}
 }
 
@@ -113,7 +113,7 @@ func (d *download) Write(p []byte) (int, error) {
 type upload struct {
 	w    http.ResponseWriter
 	body io.Reader
-	err  error // stops deadline updates after EOF, when a deadline would cancel the request's context
+	err  error // the final read error; no deadline may be set after EOF, because its expiry would cancel the request's context
 }
 
 func (u *upload) Read(p []byte) (n int, err error) {

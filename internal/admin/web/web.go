@@ -46,15 +46,15 @@ const (
 	headerBytesMax    = 16 << 10         // request line and headers
 	bodyBytesMax      = 4 << 10          // on routes that expect no body
 	changeBytesMax    = 4 << 20          // body of a change request: a 1 MiB file in JSON with every byte escaped
-	nameBytesMax      = 256              // of a budget, class or node in a query
+	nameBytesMax      = 256              // length of a budget, class or node name in a query
 	streamsMax        = 32               // event streams open at once
-	streamQueue       = 4                // snapshots a stream may lag before it is closed
+	streamQueue       = 4                // status events by which a stream may lag before it is closed
 	headerTimeout     = 5 * time.Second  // for the request's headers
 	readTimeout       = 10 * time.Second // for reading the entire request; lifted once the request is read
 	writeTimeout      = 15 * time.Second // for a response; streams and profiles extend it
-	idleTimeout       = 60 * time.Second // of a kept-alive connection
+	idleTimeout       = 60 * time.Second // for an idle keep-alive connection
 	shutdownTimeout   = 3 * time.Second  // for open requests once Run's context ends
-	profileSecondsMax = 60               // of a CPU profile or trace
+	profileSecondsMax = 60               // maximum duration of a CPU profile or trace
 )
 
 // Errors that a Backend wraps to select the HTTP status of the response.
@@ -116,11 +116,12 @@ type Config struct {
 	// Insecure accepts a non-loopback address without a token: anyone who reaches
 	// the port can then freeze the node.
 	Insecure bool
-	// Hosts are further names by which browsers and scrapers may reach a server
-	// without a token, besides IP addresses, localhost and the name in Listen.
+	// Hosts lists additional names that are accepted in the Host header if the server has no token.
+	// IP addresses, localhost and the name in Listen are always accepted.
 	Hosts []string
-	// Brief is a cheaper Backend.Status that needs to include per-node figures and loans only for
-	// the named budget, or for none if the name is "". If Brief is nil, Backend.Status is used.
+	// Brief is a cheaper variant of Backend.Status. Its result needs per-node figures and loans
+	// only for the named budget, or for no budget if the name is "". If Brief is nil,
+	// Backend.Status is used.
 	Brief func(budget string) api.Status
 	// Keys serves the routes of key limits. It is nil if the node has no key limits.
 	Keys KeyAdmin
@@ -132,12 +133,12 @@ type Config struct {
 	Snapshots Snapshots
 	// Gatherer is what /metrics shows; nil means no /metrics.
 	Gatherer prometheus.Gatherer
-	// Registerer takes the server's own metrics; nil means they are not shown.
+	// Registerer registers the admin server's own metrics. If it is nil, they are not exported.
 	Registerer prometheus.Registerer
 	// Log may be nil.
 	Log *slog.Logger
-	// SampleEvery is the time between snapshots; 0 means 500 ms. Halving it
-	// halves the span of the history.
+	// SampleEvery is the interval between status samples; 0 means 500 ms. The history holds a fixed
+	// number of samples, so a shorter interval shortens the time that it covers.
 	SampleEvery time.Duration
 }
 
@@ -238,8 +239,8 @@ func (s *Server) Close() error {
 func (s *Server) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	// Requests see the end of ctx through their own context: streams and
-	// profiles must not delay the shutdown.
+	// Derive each request's context from ctx, so that event streams and profiles end promptly and
+	// do not delay the shutdown.
 	s.http.BaseContext = func(net.Listener) context.Context { return ctx }
 
 	var running sync.WaitGroup

@@ -29,14 +29,15 @@ type Dir struct {
 	Path           string // a directory, or one file
 	Merge          bool   // several files may have the same domain
 	IgnoreDotFiles bool   // skip files and directories whose names begin with a dot
-	// Beside also loads siblings of Path whose names consist of its name, a dot and a suffix, such
-	// as config.yaml or config.d next to config. Path itself may then be missing.
+	// Beside also loads the files and directories next to Path that are named like Path plus a dot
+	// and a suffix, such as config.yaml or config.d next to config. Path itself may then be
+	// missing.
 	Beside bool
 }
 
 const (
-	// Size limits of a directory, which is read on every poll. They also stop the traversal early
-	// if the path is wrong, such as /.
+	// Limits on the number of entries and the total size of the configuration directory, which is
+	// read on every poll. They also stop the traversal early if the path is wrong, such as /.
 	entriesMax = 10_000
 	bytesMax   = 32 << 20
 
@@ -164,7 +165,8 @@ func (c Dir) list() ([]string, error) {
 	}
 	missing := info == nil && errors.Is(err, fs.ErrNotExist)
 	if c.Beside && (err == nil || missing) {
-		// A parent directory that cannot be listed must not prevent reading the directory itself.
+		// Look for files such as config.yaml in the parent directory. If the parent cannot be
+		// listed, continue with the configuration directory alone.
 		parent := filepath.Dir(c.Path)
 		if failed := l.add(parent, filepath.Base(c.Path)+"."); failed != nil && !isUnlistable(failed, parent) {
 			return nil, failed

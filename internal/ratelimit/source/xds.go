@@ -28,10 +28,10 @@ import (
 const (
 	method = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources"
 
-	// staleVersion is the version that the client reports after reconnecting, to force the server
-	// to send its state. The real version would not work, because a restarted server numbers its
-	// versions from 1 again. Nor would an empty version, because a snapshot without resources has
-	// that version.
+	// staleVersion is the version that the client reports after reconnecting. It matches no real
+	// version, which forces the server to send its current state. The last accepted version could
+	// match by accident, because a restarted server numbers its versions from 1 again. The empty
+	// version could match too, because a snapshot without resources has that version.
 	staleVersion = "stale"
 )
 
@@ -120,8 +120,9 @@ func (f *follower) connect() (*grpc.ClientConn, error) {
 	if network == "unix" {
 		authority = "localhost"
 	}
-	// Go's dialer enables TCP keep-alives, which detect a dead server host within minutes. gRPC's
-	// default dialer takes hours, and servers close connections that send frequent gRPC pings.
+	// Use Go's dialer, whose TCP keep-alives detect a dead server host within minutes. With gRPC's
+	// default dialer, detection takes hours. Frequent gRPC pings are no alternative, because
+	// servers close connections that send them.
 	dial := func(ctx context.Context, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}

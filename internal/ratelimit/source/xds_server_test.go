@@ -107,7 +107,7 @@ type controlPlane struct {
 }
 
 func newControlPlane(t *testing.T) *controlPlane {
-	// A socket file, unlike a port, cannot be taken by another test during a restart.
+	// Use a unix socket, because another test could take a TCP port while the server restarts.
 	dir := mustValue(os.MkdirTemp("", "xds"))
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	p := &controlPlane{t: t}

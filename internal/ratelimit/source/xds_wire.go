@@ -116,8 +116,9 @@ func (r *response) files() ([]tree.File, error) {
 	return files, nil
 }
 
-// decoder counts descriptors in order to limit memory use, because two bytes of input suffice to
-// create one.
+// decoder decodes xDS resources. It counts the descriptors and limits their number, because two
+// bytes of input suffice to allocate a descriptor, so a small message could otherwise use much
+// memory.
 type decoder struct{ descriptors int }
 
 func (d *decoder) resource(b []byte, to *tree.File) error {

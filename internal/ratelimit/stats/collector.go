@@ -46,8 +46,9 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// sums returns the value of each series. It skips counters that map to the name `taken`, because a
-// duplicate name would fail the scrape.
+// sums returns the value of each Prometheus series. The argument taken is the name of the response
+// time histogram. Counters that map to that name are skipped, because a duplicate name would fail
+// the scrape.
 func (c *collector) sums(taken string) map[*prometheus.Desc]float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -49,7 +49,8 @@ type Rule struct {
 // Stats holds all counters. They are kept across configuration reloads.
 type Stats struct {
 	ConfigLoadSuccess, ConfigLoadError atomic.Uint64
-	// GlobalShadowMode counts the calls that only the global shadow mode let pass.
+	// GlobalShadowMode counts the calls that would have been refused without the global shadow
+	// mode.
 	GlobalShadowMode atomic.Uint64
 	// ServiceError counts invalid calls, and RedisError those that could not be counted.
 	ServiceError, RedisError atomic.Uint64
@@ -152,9 +153,9 @@ func (s *Stats) each(visit func(counter)) {
 
 var ipv4 = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\d{1,3}(\.\d{1,3}){3}`) })
 
-// name returns the counter's statsd name. It replaces the dots in IPv4 addresses, so that an
-// address stays one segment, and the characters with which a caller's value could break a statsd
-// line.
+// name returns the counter's statsd name, in which it makes two replacements. Dots in IPv4
+// addresses become underscores, so that an address stays one segment of the name. So do characters
+// from a caller's value that would break the statsd line format.
 func (c counter) name() string {
 	key := strings.Map(func(r rune) rune {
 		if r == ':' || r == '|' || r < ' ' {

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// packetMax keeps a datagram within one Ethernet frame.
+	// packetMax is the maximum size of a statsd packet, in bytes. It keeps a UDP datagram within
+	// one Ethernet frame.
 	packetMax = 1400
 	// ioTimeout limits each dial and write, and thus the delay at shutdown.
 	ioTimeout = 2 * time.Second
@@ -109,8 +110,9 @@ func (p *pusher) report() error {
 	})
 	name, tags := p.format(timerName)
 	for millis := range p.stats.took {
-		// statsd timers need one line per call. With a sample rate of 0.01, one line represents a
-		// hundred calls.
+		// statsd timers normally need one line per call. To send fewer lines, report each full
+		// hundred of calls as one line with a sample rate of 0.01, and the remaining calls
+		// individually.
 		n := p.takeDelta(&p.stats.took[millis])
 		for range n / 100 {
 			p.write(fmt.Appendf(nil, "%s:%d|ms|@0.01%s\n", name, millis, tags))

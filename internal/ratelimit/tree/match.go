@@ -17,16 +17,18 @@ type Match struct {
 	domain  string
 	entries []Entry
 	leaf    *node // the matched node; nil if the request supplied its own limit
-	// Bit i is set if entry i matched by wildcard, or by its key alone. If neither is set, it
-	// matched by its exact value.
+	// Bit i of byWildcard is set if entry i matched a wildcard pattern. Bit i of byKey is set if
+	// entry i matched by its key alone. If neither bit is set, the entry matched by its exact
+	// value.
 	byWildcard, byKey uint32
 }
 
-// Match finds the limit for a descriptor. At each level it chooses the child with the entry's exact
-// value, else the first matching wildcard, else the child with only the entry's key. It never
-// backtracks. Only a limit on the node of the last entry applies.
+// Match finds the limit for a descriptor. It descends the tree one level per entry. At each level
+// it chooses the child with the entry's exact value, else the first matching wildcard, else the
+// child with only the entry's key. It never backtracks. Only the tree node reached by the last
+// entry supplies the limit; limits of its ancestors do not apply.
 //
-// It does not allocate, unless an entry is longer than 512 bytes.
+// Match does not allocate, unless an entry is longer than 512 bytes.
 func (t *Tree) Match(domain string, entries []Entry) Match {
 	m := Match{domain: domain, entries: entries}
 	if t == nil {
@@ -80,7 +82,8 @@ func appendSized(to []byte, s string) []byte {
 // AppendMetric appends the name under which envoyproxy/ratelimit keeps the statistics of
 // this match, before it replaces the characters that statsd cannot carry.
 func (m Match) AppendMetric(to []byte) []byte {
-	// With detailed_metric, an empty value keeps its leading underscore, unless some entry uses
+	// An entry appears in the name as key_value, or as key if its value is empty. With
+	// detailed_metric, an entry with an empty value appears as key_ instead, unless some entry uses
 	// share_threshold.
 	alwaysJoin := m.leaf != nil && m.leaf.detailedMetric
 	for i := 0; alwaysJoin && i < len(m.entries); i++ {
@@ -112,8 +115,8 @@ func (m Match) metricValue(i int) string {
 	}
 }
 
-// shared returns the wildcard pattern under which entry i is counted if it has share_threshold, or
-// else "".
+// shared returns the wildcard pattern that entry i matched if that pattern has share_threshold,
+// which makes all matching values share one counter. Otherwise it returns "".
 func (m Match) shared(i int) string {
 	if m.leaf == nil || m.byWildcard&(1<<i) == 0 || !m.node(i).shareThreshold {
 		return ""

@@ -51,7 +51,7 @@ func Recognize(text []byte) bool {
 			}
 		}
 	}
-	f, _ := Parse(Source{Text: text}) // it may be JSON, or indented
+	f, _ := Parse(Source{Text: text}) // try a full parse, since the text may be JSON or indented YAML
 	return f.Domain != ""
 }
 
@@ -65,8 +65,9 @@ var fieldLocations = map[string]string{
 
 const besideKey, inLimit = "beside key", "inside rate_limit"
 
-// checkFields applies the checks that hold everywhere outside metadata. Like the original service,
-// it rejects unknown field names, but accepts known fields in the wrong position.
+// checkFields validates the field names and values of a mapping, recursively, except inside
+// metadata. Like the original service, it rejects unknown field names, but accepts known fields in
+// the wrong position.
 func (r *reader) checkFields(n *yaml.Node, what string) {
 	type field struct{ key, value *yaml.Node }
 	kept := make([]field, 0, 8)

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Rule is a configured descriptor that has a limit. Its callers are distinguished by the values of
-// its open entries: those with no configured value, or with a wildcard without share_threshold. If
-// there is no such entry, the last entry is treated as open, so that the rule's only caller has a
-// name.
+// Rule is a configured descriptor that has a limit. The rule counts each caller separately, and
+// distinguishes callers by the values of its open entries. An entry is open if it has no configured
+// value, or has a wildcard without share_threshold. A rule without such an entry has only one
+// caller; its last entry is then treated as open, so that the caller has a name.
 //
 // Rules are comparable. The zero value means no rule.
 type Rule struct{ leaf *node }

@@ -29,8 +29,9 @@ type Limit struct {
 
 // node is a domain or a descriptor.
 type node struct {
-	// id is KEY_VALUE, KEY, or the domain name. The original service compares this joined string,
-	// so the key a_b matches the entry a=b, and * also works in a key.
+	// id is KEY_VALUE, KEY, or the domain name. Matching compares this joined string, as the
+	// original service does. As a result, a configured key a_b also matches a request's entry a=b,
+	// and the wildcard * works in keys as well as in values.
 	id     string
 	keyLen int
 	file   string
@@ -183,7 +184,8 @@ func (t *Tree) Limits(domain string) iter.Seq2[string, *Limit] {
 	}
 }
 
-// String has a line for each limit, in the form that scripts expect of /rlconfig.
+// String returns one line for each limit, in the format of envoyproxy/ratelimit's /rlconfig page,
+// which scripts may parse.
 func (t *Tree) String() string {
 	var b strings.Builder
 	for _, domain := range t.Domains() {

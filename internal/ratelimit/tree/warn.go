@@ -54,8 +54,9 @@ func (d linter) warn(n *node, format string, args ...any) {
 // quadratic time.
 const maxComparedWildcards = 200
 
-// checkReachable warns if a wildcard shadows n completely. If a pattern matches the literal text of
-// another pattern, including its stars, then it matches every value that the other pattern does.
+// checkReachable warns if no request can reach n because a wildcard matches all such requests
+// first. To compare two patterns, it matches one against the literal text of the other, stars
+// included. If that succeeds, the first pattern matches every value that the second does.
 func (d linter) checkReachable(n *node) {
 	const what = "no request reaches %.200q, because %.200q in %s takes them all; fix: %s"
 	wildcards := n.parent.wildcards[:min(maxComparedWildcards, len(n.parent.wildcards))]
@@ -96,8 +97,9 @@ func (d linter) checkLimit(n *node) {
 	}
 }
 
-// checkInheritance warns if n sets a field that a descendant's limit lacks, because such fields are
-// not inherited. Envoy Gateway repeats these fields at every level, which causes no warning.
+// checkInheritance warns if n sets a field, such as shadow_mode, that a descendant with a limit
+// does not set. The author may expect the field to be inherited, but it is not. Envoy Gateway's
+// files repeat these fields at every level, so they cause no warning.
 func (d linter) checkInheritance(n *node) {
 	for _, field := range n.ownFields {
 		if !n.walk(func(below *node) bool { return below.limit == nil || slices.Contains(below.ownFields, field) }) {

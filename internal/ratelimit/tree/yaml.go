@@ -16,14 +16,15 @@ import (
 	"github.com/subak-io/subak/internal/base/textfile"
 )
 
-// This file interprets YAML in the same way as yaml.v2, the library of envoyproxy/ratelimit. It
-// uses yaml.v3, which has the same scanner, reports line numbers, and runs in linear time. Where
-// yaml.v3 interprets values differently, this file applies the rules of yaml.v2 to the raw nodes.
+// This file interprets YAML in the same way as yaml.v2, the library that envoyproxy/ratelimit uses.
+// It parses with yaml.v3, which has the same scanner as yaml.v2, but reports line numbers and runs
+// in linear time. Where yaml.v3 interprets values differently, this file applies the rules of
+// yaml.v2 to the raw nodes.
 
 const (
-	// marksMax limits the YAML punctuation marks in a file. It is checked before parsing, to limit
-	// the library's memory use of about 200 bytes per value. A descriptor with a limit has about
-	// six marks.
+	// marksMax limits the number of YAML punctuation marks in a file, as an estimate of its number
+	// of values. It is checked before parsing, because the YAML library uses about 200 bytes of
+	// memory per value. A descriptor with a limit has about six marks.
 	marksMax = 2_000_000
 	// These limits are needed because YAML aliases can expand exponentially, or refer to
 	// themselves.
