@@ -36,7 +36,7 @@ func Pick[T any](r *Rand, choices ...T) T { return choices[r.IntN(len(choices))]
 // Hash folds values into a running hash, in order.
 type Hash uint64
 
-// Add folds x in.
+// Add mixes x into the hash.
 func (h *Hash) Add(x uint64) {
 	*h = Hash(bits.RotateLeft64(uint64(*h)^x*0x9e3779b97f4a7c15, 27) * 0xff51afd7ed558ccd)
 }

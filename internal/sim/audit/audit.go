@@ -194,8 +194,8 @@ func changesOf(p auditPolicy, remedies []remedy) []change {
 func (g *classAudit) compare(ctx context.Context, p auditPolicy, s strategy) (Line, error) {
 	l := Line{Strategy: s.name}
 	// Limits on tenants and cells can make a tenant's fair rate much smaller than the class's
-	// capacity suggests. A calibration round measures that rate, so that honest clients do not send
-	// enough to exceed a retry budget.
+	// capacity suggests. A calibration round measures the fair rate first. Honest clients scale
+	// their load to it, so that they do not send enough to exceed a retry budget.
 	lenient := p
 	lenient.retryBudget = 0
 	first, err := g.measure(ctx, round{policy: lenient, fairRate: g.capacity / tenants})
@@ -207,7 +207,7 @@ func (g *classAudit) compare(ctx context.Context, p auditPolicy, s strategy) (Li
 	}
 	r := round{p, s.honest, first.all / tenants}
 	if first.all > 0.95*g.capacity {
-		r.fairRate = g.capacity / tenants // the calibration round can then be reused as the honest round
+		r.fairRate = g.capacity / tenants // so that the cached calibration round also serves as the honest round
 	}
 	honest, err := g.measure(ctx, r)
 	if err != nil {

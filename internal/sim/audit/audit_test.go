@@ -65,8 +65,8 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 		head, _, _ := strings.Cut(file(one, shared, ""), "listeners")
 		return head + `envoy: [{name: e, listen: "127.0.0.1:8081", on_unknown: deny, domains: [{name: d, rules: [{match: {path: "*"}, budget: api, ` + rule + "}]}]}]"
 	}
-	// A class whose capacity is almost all borrowed, from nodes that are slow to react to its
-	// demand.
+	// The class lo reserves only 1 %, so it borrows almost all of its capacity. With a tick of 5 s,
+	// the lending nodes react slowly to its demand.
 	sluggish := strings.Replace(
 		file(three, plain+", classes: [{name: hi, reserve: 99%}, {name: lo, reserve: 1%, level1: proportional}]", "default: {class: lo}"),
 		"gossip: {", "gossip: {tick: 5s, term: 20s, ", 1)

@@ -32,7 +32,7 @@ const (
 // auditPolicy holds the configuration settings that a remedy can change.
 type auditPolicy struct {
 	fair, together bool
-	lists          bool // unnamed tenants share one allowance (together), and some tenants are named
+	lists          bool // tenants.unnamed is together (one shared allowance), and the class also names some tenants
 	cells          bool
 	each           config.Portion
 	retryBudget    config.Percent
@@ -41,12 +41,12 @@ type auditPolicy struct {
 	deepBurst      time.Duration // a budgetBurst large enough for every node to enforce fairness between tenants
 
 	anonymous      bool // an Envoy rule names no tenant
-	unidentified   bool // a listener has no tenant setting, so only a fair class distinguishes tenants
+	unidentified   bool // a listener has no tenant setting, so its clients count as separate tenants only if the class is fair
 	inventsNames   bool // a client becomes a new tenant by changing its key or address
 	keyless        bool // a frontend does not distinguish the clients of one tenant
 	open           bool // a listener trusts the headers of any peer
 	forgesNames    bool // any peer can set the tenant's header
-	picksClass     int  // a higher class that any peer can choose by a header, or noClass
+	picksClass     int  // index of a higher class that any peer can select with a header, or noClass
 	unmeasuredCost bool // requests differ in cost, and the cost is not measured
 }
 
@@ -164,14 +164,14 @@ func (g *classAudit) start(r round) *engine.World {
 	s.Classes, s.RequestInterval, s.MaxCost = len(g.budget.Classes), time.Hour, g.batch*g.frontends.bucketCost
 	s.Tick, s.GapMin, s.Term = g.tick(), g.tick()/5, max(g.cfg.Gossip.Term, 4*g.tick())
 	if s.Tick != g.cfg.Gossip.Tick {
-		s.TimerMin = s.Tick / 5 // otherwise nearly all CPU time would go to polling unchanged demand meters
+		s.TimerMin = s.Tick / 5 // otherwise the simulated nodes would spend nearly all CPU time polling unchanged demand meters
 	}
 	for i, n := range g.nodes {
 		s.Weights[i] = n.Weight
 	}
 	s.Amend = func(d *epoch.Document) { d.Budgets[0] = g.document(r) }
 	sizes := g.cfg.Sizes()
-	for name, size := range sizes { // the engine already sets the largest cost
+	for name, size := range sizes { // copy only the period and the typical cost; the engine sets the largest cost from MaxCost
 		sizes[name] = epoch.Size{Period: size.Period, Typical: size.Typical * g.batch}
 	}
 	w := engine.New(s)

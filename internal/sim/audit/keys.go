@@ -137,8 +137,8 @@ func (g keyAudit) measure(b behavior) float64 {
 	return g.results[b]
 }
 
-// prepare starts the nodes, and reduces the limit to its first amount, which is the only one
-// audited.
+// prepare starts the simulated nodes. A key limit may have several amounts (units per period);
+// prepare keeps only the first, because only the first is audited.
 func (p *keyClient) prepare() {
 	l, written := p.limit, p.limit.Default.Amounts[0]
 	period := written.Period
@@ -205,7 +205,7 @@ func (p *keyClient) attempt(node *keynet.Node, useful bool, repeats int) {
 	node.Request(r, func(v replication.Verdict, _ bool) {
 		switch work := p.cost; {
 		case v.OK:
-			if p.pads && p.limit.CostOf != "" { // the response reveals the true cost
+			if p.pads && p.limit.CostOf != "" { // a padded request's true cost is known from the response, so the charge is corrected
 				work *= padding
 				node.Correct(replication.Request{ID: r.ID, Rule: r.Rule, Cost: work - p.cost}, v.Tag)
 			}

@@ -17,9 +17,11 @@ const (
 	padding       = 4 // a padded request causes this many times the work of a normal one
 	warmupPeriods = 10
 	savingPeriods = 120 // maximum time that the attacker idles to accumulate tokens
-	savingEvery   = 20  // an idling attacker still sends one request in this many, since an unknown tenant earns no credits
-	pausePeriods  = 10
-	hopPeriods    = 2
+	// An idling attacker still sends one in this many of its requests, because a tenant that sends
+	// nothing earns no credits.
+	savingEvery  = 20
+	pausePeriods = 10
+	hopPeriods   = 2
 )
 
 // round holds the parameters of one simulation run of a class.
@@ -29,7 +31,7 @@ type round struct {
 	fairRate float64 // fair throughput of one tenant, in units/s
 }
 
-// served is the useful work that was admitted, in units/s.
+// served is the rate of useful work admitted for the attacker and for all tenants, in units/s.
 type served struct{ attacker, all float64 }
 
 // measure runs a round. Results are cached, because several strategies use the same honest round.
@@ -89,8 +91,8 @@ type client struct {
 	work       int64
 }
 
-// schedule sends one request at a random time within each interval of length gap, so that every
-// round offers the same number of requests.
+// schedule sends one request at a random time within each interval of length gap. Unlike Poisson
+// arrivals, this offers the same number of requests in every simulation run.
 func (c *client) schedule() {
 	at := c.due + c.gap*c.random.Float64()
 	c.due += c.gap

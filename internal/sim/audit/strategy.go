@@ -8,7 +8,9 @@ import (
 // behavior describes how a client sends requests. The zero value is an honest client: one key, one
 // node, a steady rate.
 type behavior struct {
-	listed   bool // is a named tenant in a class that pools unnamed tenants; honest tenants always are
+	// The config lists this client as a named tenant, in a class that pools unnamed tenants; honest
+	// tenants are always listed.
+	listed   bool
 	keys     int  // uses this many keys at random
 	fresh    bool // takes a new key after each refusal
 	edges    bool // sends only near the boundaries of time windows
@@ -62,7 +64,8 @@ var (
 	uncap    = remedy{"no cells", func(p *auditPolicy) { p.cells = false }}
 
 	againstNames = []remedy{nest, trust, fair, separate}
-	againstFlood = []remedy{identify, fair, separate, penalize, deepen} // deepen is last, because a longer burst also loads the origin
+	// Deepen is tried last, because a longer burst also lets larger spikes reach the origin.
+	againstFlood = []remedy{identify, fair, separate, penalize, deepen}
 	againstTime  = []remedy{identify, fair, forget, shorten, separate}
 )
 

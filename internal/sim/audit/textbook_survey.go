@@ -14,16 +14,17 @@ type Survey struct {
 	Profitable int    `json:"profitable"` // cases in which at least one false cost gains
 }
 
-// task is the amount of two resources that one task needs. There are supply units of each resource.
+// task is the amount of each of two resources that one task needs. The constant supply is the total
+// of each resource.
 type task [2]int64
 
 const supply = 1_000_000
 
 func (t task) dominant() int64 { return max(t[0], t[1]) }
 
-// drfRule returns the number of tasks allocated to the first tenant. A survey evaluates a rule a
-// million times, which is too slow with the exact fractions of package drf; a test checks that the
-// two agree.
+// drfRule returns the number of tasks that a form of DRF allocates to the first tenant. These rules
+// use floating point, because the exact fractions of package drf are too slow for a survey's
+// million evaluations. A test checks that they agree with package drf.
 type drfRule func([]task) float64
 
 // divisibleRule gives all tenants the same dominant share. That equals DRF if every task needs both
@@ -38,8 +39,8 @@ func divisibleRule(tasks []task) float64 {
 	return supply / max(use[0], use[1]) / float64(tasks[0].dominant())
 }
 
-// wholeTaskRule allocates one task at a time, to the tenant whose dominant share would be lowest
-// after ahead more tasks.
+// wholeTaskRule returns a rule that allocates one task at a time. Each task goes to the tenant
+// whose dominant share would be lowest if it received a further number of tasks, given by ahead.
 func wholeTaskRule(ahead int64) drfRule {
 	return func(tasks []task) float64 {
 		var got [textbookTenants]int64

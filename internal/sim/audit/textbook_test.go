@@ -19,7 +19,7 @@ func TestEverySchemeHasItsKnownGain(t *testing.T) {
 		"sliding log: many-keys":                 10,
 		"sliding log: window-edges":              1,
 		"token bucket: many-keys":                10,
-		"token bucket: saved-burst":              1.95, // 1 + b/(rW), less the token at the window's end
+		"token bucket: saved-burst":              1.95, // 1 + burst/(rate*window), minus the token that arrives at the window's end
 		"concurrency cap: many-keys":             4,
 		"fair queueing by key: many-keys":        50.0 / 14,
 		"concave quota: many-keys":               3,
@@ -35,7 +35,8 @@ func TestEverySchemeHasItsKnownGain(t *testing.T) {
 		"posted price, free tier: many-keys":     1.82,
 		"VCG auction: many-keys":                 2,
 	}
-	// Backoff has no closed form. Another simulation gave 10.2 and 55.4, and seeds differ by 5 %.
+	// The gain over clients that back off has no closed form. An independent simulation gave 10.2
+	// and 55.4, and the result varies by 5 % between seeds.
 	ranges := map[string][2]float64{
 		"shared window, 1 rival: impatient-repeats":  {9.7, 10.7},
 		"shared window, 9 rivals: impatient-repeats": {52.6, 58.2},

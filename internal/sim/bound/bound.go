@@ -97,12 +97,14 @@ func (r Result) String() string {
 type Report struct {
 	Total   int64    // units
 	Results []Result // by rising window length
-	// Level is the peak fill of a bucket that drains at Limit, in units, rounded up. It is the
-	// strictest test, because it covers windows of every length. LevelMax is the fill that
-	// B*Burst and the slots allow, rounded down. LevelOK compares the two before rounding.
+	// Level is the peak fill of a leaky bucket that admissions fill and Limit drains, in units,
+	// rounded up. It is the strictest test, because it covers windows of every length. LevelMax is
+	// the fill that B*Burst and Config.Slots allow, rounded down. LevelOK compares Level with
+	// LevelMax before rounding.
 	//
-	// If the limit changes, LevelMax uses the largest limit. A window that begins under a
-	// smaller limit starts with the difference already in the bucket.
+	// If the limit changes, LevelMax uses the largest limit. To compensate, a window that begins
+	// under a smaller limit starts with the difference between the two burst allowances already in
+	// the bucket.
 	Level, LevelMax int64
 	LevelOK         bool
 }
@@ -149,8 +151,9 @@ type Checker struct {
 	dropped int // number of entries removed from the front of recent
 	limits  limits
 
-	// level is the fill of the draining bucket. It counts micro-unit nanoseconds in 128 bits, so
-	// that draining needs no rounding.
+	// level is the current fill of the leaky bucket (see Report.Level), and levelMax its peak. They
+	// are scaled by microNs (a rate in micro-units/s times nanoseconds), so that draining needs no
+	// rounding.
 	level, levelMax uint128
 }
 
@@ -210,7 +213,7 @@ func (c Config) slots() uint128 {
 	return uint128{hi, lo}
 }
 
-// microNs is one unit in micro-unit nanoseconds.
+// microNs is one unit of cost on the scale of a rate (micro-units/s) multiplied by a time (ns).
 const microNs = 1_000_000 * 1_000_000_000
 
 // Add records the next admission. Its time, rounded down to Grain, must not be before that of the
@@ -249,8 +252,8 @@ func (w *window) slide(c *Checker, a Admission) {
 		if a.At-oldest.At <= int64(w.Window) {
 			break
 		}
-		// Admissions merged into this entry were added to w.count too, so its entire cost is
-		// subtracted.
+		// An entry may merge several admissions with one timestamp. Each of them was added to
+		// w.count, so the entry's entire cost is subtracted.
 		w.count -= oldest.Cost
 		w.tail++
 	}
@@ -264,9 +267,8 @@ func (w *window) slide(c *Checker, a Admission) {
 	}
 }
 
-// drain updates the leaky-bucket level for admission a. It subtracts what the limit allowed since
-// the previous admission, raises the level to that of a window that starts later if that is
-// stricter, and adds the cost of a.
+// drain updates the leaky-bucket level for admission a. It first subtracts the units that the limit
+// allowed since the previous admission, but not below limits.minLevel, and then adds the cost of a.
 func (c *Checker) drain(a Admission) {
 	if !c.seen {
 		c.limits.skipTo(a.At)

@@ -10,7 +10,7 @@ import (
 // limits is the limit as a step function of time.
 type limits struct {
 	cfg  *Config
-	full uint128 // the largest limit's allowance for burst and spread; the level is compared with it
+	full uint128 // the largest limit times (Burst + Spread + Grain): the size of the leaky bucket
 	next int     // index of the first change that drain has not processed yet
 }
 
@@ -67,7 +67,8 @@ func (l *limits) integral(from, to int64) uint128 {
 	return sum.plus(product(rate, to-from))
 }
 
-// allowed returns the bound on arrivals in the window [from, to], without the slots.
+// allowed returns the maximum cost that the window [from, to] may admit, excluding the extra
+// allowance for Config.Slots.
 func (l *limits) allowed(from, to int64) uint128 {
 	from -= int64(l.cfg.Spread)
 	return l.integral(from, to).plus(product(l.limitAtStart(from), int64(l.cfg.Burst)))
@@ -79,8 +80,9 @@ func (l *limits) maxUnits(from, to int64) int64 {
 	return l.allowed(from, to).plus(l.cfg.slots()).floorUnits()
 }
 
-// minLevel returns the lowest possible leaky-bucket level at time t, which is the level of a window
-// that starts at t.
+// minLevel returns the lowest possible leaky-bucket level at time t. The bucket is sized for the
+// largest limit, so under a smaller limit the difference between the two burst allowances counts as
+// already used.
 func (l *limits) minLevel(t int64) uint128 {
 	if len(l.cfg.Changes) == 0 {
 		return uint128{}
@@ -95,12 +97,13 @@ func (l *limits) skipTo(t int64) {
 	}
 }
 
-// begins returns the time of change i plus Spread. A window that starts then reaches back
-// exactly to the change.
+// begins returns the time of limit change i plus Spread. Windows are extended backwards by Spread,
+// so a window that starts at the returned time extends exactly to the change.
 func (l *limits) begins(i int) int64 { return l.cfg.Changes[i].At + int64(l.cfg.Spread) }
 
-// drain advances level from the time last to now. Of the windows that begin in between, the
-// worst begins at now or at a change of the limit.
+// drain returns the leaky-bucket level at time now, given its level at time last. It applies
+// minLevel only at now and at each limit change in between, because the window with the tightest
+// bound starts at one of those times.
 func (l *limits) drain(level uint128, last, now int64) uint128 {
 	for ; l.next < len(l.cfg.Changes) && l.begins(l.next) <= now; l.next++ {
 		at := l.begins(l.next)

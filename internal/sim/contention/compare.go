@@ -8,12 +8,13 @@ import (
 )
 
 // maxIdlePercent is the percentage of the budget that may be idle under full demand, in addition to
-// the insurance headroom. It allows for the time that nodes take to react when demand moves.
+// the insurance (headroom held for the high class). It allows for the time that nodes take to react
+// when demand moves.
 //
-// Two checks apply only with a cycle of at least minCycleForClaims and insurance of at least
-// minInsuranceForClaims: this idle limit, and that sharing serves the high class no worse than
-// static shares. Without insurance, capacity that the high class briefly leaves unused is lent to a
-// flood and is missing when needed.
+// minCycleForClaims and minInsuranceForClaims are the shortest demand cycle and the smallest
+// insurance at which two checks apply: this idle limit, and that sharing serves the high class no
+// worse than static shares. Without insurance, capacity that the high class briefly leaves unused
+// is lent to a flood and is missing when needed.
 const (
 	maxIdlePercent        = 3.0
 	minCycleForClaims     = 2 * time.Second
@@ -37,7 +38,8 @@ type Score struct {
 	// Idle is the percentage of the budget left unused while demand reached the budget. Tokens
 	// stored earlier can make it negative.
 	Idle float64 `json:"idle_percent"`
-	// Insured is the largest part of the budget that the insurance may reserve.
+	// Insured is the maximum percentage of the budget that may be held idle as insurance (headroom)
+	// for the high class.
 	Insured float64 `json:"insured_percent"`
 	// Over is the peak excess of the sum of enforced rates over the budget.
 	Over      float64 `json:"over_percent"`

@@ -28,7 +28,7 @@ func TestCompareRunsWithAndWithoutSharing(t *testing.T) {
 		c := twoCycles()
 		c.Scenario, c.InsurancePPM = scenario, 0
 		r, err := c.Compare()
-		if err != nil || broken(r, c) != "" || r.Title == "" || r.Subak.High < 50 || r.Static.Total > 60 || scenario != "S1" && r.Subak.Total <= r.Static.Total { // S1 is uniform: nothing to share
+		if err != nil || broken(r, c) != "" || r.Title == "" || r.Subak.High < 50 || r.Static.Total > 60 || scenario != "S1" && r.Subak.Total <= r.Static.Total { // S1 has uniform demand, so sharing cannot beat static shares
 			t.Errorf("%+v, %v", r, err)
 		}
 	}
@@ -58,7 +58,7 @@ func TestEachFaultBreaksAClaim(t *testing.T) {
 	}
 	for _, c := range []struct {
 		want  string
-		least bool // checked under all settings
+		least bool // the check applies even with a short cycle or little insurance
 		spoil func(r *Row)
 	}{
 		{"above the budget", true, func(r *Row) { r.Subak.Over = 0.1 }},

@@ -114,7 +114,7 @@ func (s *Scenario) Trace(t topology.Topology, limit int64, seed uint64) (*Trace,
 }
 
 // SetSpeedup accelerates the slow demand patterns (the flash crowd of S5 and the daily cycle of S7)
-// by a factor of 1 to 50, so that a short run covers them. Nothing else changes.
+// by a factor of 1 to 50, so that a short run covers them. The other patterns keep their speed.
 func (t *Trace) SetSpeedup(times int) error {
 	if times < 1 || times > 50 {
 		return fmt.Errorf("contention scenario %s: hastened %d times; fix: 1 to 50", t.scenario.Name, times)
@@ -124,7 +124,7 @@ func (t *Trace) SetSpeedup(times int) error {
 	return nil
 }
 
-// Nodes is the number of places.
+// Nodes returns the number of nodes, one for each place of the topology.
 func (t *Trace) Nodes() int { return len(t.places) }
 
 // Cycle writes the demands of cycle n (0 or more) to dst[class*Nodes+place]. dst must have length
@@ -140,8 +140,8 @@ func (t *Trace) Cycle(n int, dst []allocator.Rate) {
 	}
 }
 
-// Legit puts the legitimate part of the low class's demand in cycle n into
-// dst[place], of length Nodes. The rest of it is the flood.
+// Legit writes the legitimate part of the low class's demand in cycle n to dst[place]. dst must
+// have length Nodes. The remaining demand of the low class is the flood.
 func (t *Trace) Legit(n int, dst []allocator.Rate) {
 	if len(dst) != len(t.places) {
 		panic(fmt.Sprintf("contention: %d legitimate demands for %d places", len(dst), len(t.places)))

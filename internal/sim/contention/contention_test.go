@@ -29,7 +29,8 @@ func newTrace(t testing.TB, name string, top topology.Topology, limit int64, see
 	return tr
 }
 
-// Every CPU must offer the same demand, or figures cannot be compared.
+// A trace must be identical on every CPU architecture, or results from different machines cannot be
+// compared.
 func TestGoldenTraces(t *testing.T) {
 	want := map[string]uint64{
 		"S1 five": 0x2aec650f8edbce91, "S2 five": 0x9e7ea3933d8f889c, "S3 five": 0xb6647f7f93255a85, "S4 five": 0xb38ab39989c46d23,

@@ -14,7 +14,7 @@ import (
 // maxWeight keeps weighted sums far from overflowing an int64.
 const maxWeight = 1_000_000
 
-// The streams of random numbers.
+// Identifiers of the independent random number streams, one for each source of noise.
 const (
 	streamMix = iota
 	streamHigh
@@ -65,7 +65,7 @@ func newDistribution(part []int64) distribution {
 	return s
 }
 
-// of returns place i's part of whole.
+// of returns the fraction of the total rate whole that place i gets.
 func (s *distribution) of(whole allocator.Rate, i int) int64 {
 	if s.part[i] == 0 {
 		return 0
@@ -192,7 +192,8 @@ func (t *Trace) floodAt(flood allocator.Rate, i int) int64 {
 	return 0
 }
 
-// highShape returns the high class's current demand at place i, as a factor of its mean there.
+// highShape returns the factor by which the high class's current demand at place i differs from its
+// mean demand at that place.
 func (t *Trace) highShape(i int) int64 {
 	s, x := &t.now, t.scenario
 	f := max(0, one+s.drift[High][i])

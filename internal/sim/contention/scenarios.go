@@ -30,9 +30,10 @@ type Scenario struct {
 	Legit config.Percent `yaml:"legit" default:"10%"`
 	// Flood is the rest of the low class. Default none.
 	Flood Flood `yaml:"flood"`
-	// Mix is how the legitimate demand of both classes is spread: weight (the default) or
-	// reversed. Reversed puts the most demand where the weight is lowest. It uses 120 - weight,
-	// or greatest + least - weight if any weight is 120 or more.
+	// Mix is how the legitimate demand of both classes is split over the places: weight (the
+	// default) or reversed. Reversed puts the most demand at the place with the lowest weight. It
+	// replaces each weight by 120 - weight or, if any weight is 120 or more, by maximum + minimum -
+	// weight.
 	Mix Mix `yaml:"mix" default:"weight"`
 	// Crowd adds a flash crowd to the high class. Pulse makes the flood periodic. Bursts adds
 	// bursts of the high class at single places. Sun makes legitimate demand follow the local
@@ -60,8 +61,8 @@ type Flood struct {
 	// At is where the flood arrives: everywhere (split by weight), at one place, in a region (split
 	// by weight), or rotating (at one place at a time). Default everywhere.
 	At Where `yaml:"at" default:"everywhere"`
-	// Place names the flooded place. By default, or if the topology lacks it, it is the first
-	// place of the greatest weight.
+	// Place names the flooded place. If it is empty or not in the topology, the flood arrives at
+	// the first place that has the greatest weight.
 	Place string `yaml:"place"`
 	// Region names the flooded region of the topology. Required if At is region.
 	Region string `yaml:"region"`
@@ -98,8 +99,7 @@ type Bursts struct {
 type Sun struct {
 	Swing config.Percent `yaml:"swing"`             // amplitude; required
 	Day   int64          `yaml:"day" default:"240"` // cycles
-	// Begins is the cycle of the day that the trace begins with. Default 0:
-	// midnight UTC.
+	// Begins is the time of day at which the trace starts, in cycles after midnight UTC. Default 0.
 	Begins int64 `yaml:"begins" default:"0"`
 }
 
@@ -116,7 +116,7 @@ const (
 // Choices implements yamlfile.Chooser.
 func (Where) Choices() []string { return []string{"everywhere", "place", "region", "rotating"} }
 
-// Mix is how legitimate demand spreads.
+// Mix selects how legitimate demand is split over the places.
 type Mix string
 
 const reversed Mix = "reversed"

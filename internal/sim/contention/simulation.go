@@ -15,7 +15,7 @@ import (
 //
 // Requests cost one unit and arrive evenly, in a group every 10 ms, the high class first. Refused
 // requests are not retried. A node cannot distinguish legitimate requests of the low class from the
-// flood, so the same fraction of both is admitted.
+// flood, so it admits the same fraction of each.
 //
 // The network has the topology's delays, with a tenth of each delay as jitter, and loses no
 // packets. All nodes start together. During the warm-up of 8 s, the demand is that of the first

@@ -69,8 +69,8 @@ func TestOfferedLoadMatchesTheTrace(t *testing.T) {
 		}
 	}
 	for i, got := range []Served{r.High, r.Low, r.Legit} {
-		// Each cell may be off by one request: one not yet offered, or one carried over from the
-		// warm-up.
+		// The count of each class at each node may be off by one request: one not yet offered, or
+		// one carried over from the warm-up.
 		if math.Abs(got.Offered-want[i]) > 6 {
 			t.Errorf("part %d: %.1f requests offered, the trace asks for %.1f", i, got.Offered, want[i])
 		}

@@ -10,8 +10,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 )
 
-// adaptSetting makes the nodes adapt only to the origin's 429 responses. The latency threshold is
-// out of reach, because on a busy machine latency does not reflect the origin's load.
+// adaptSetting makes the nodes lower their rate only in response to the origin's 429s. The latency
+// threshold is set too high to trigger, because on a busy machine latency does not reflect the
+// origin's load.
 const adaptSetting = "{latency: 30s}"
 
 // fullScript returns [script] plus a final phase in which the origin throttles above half of the
@@ -39,8 +40,8 @@ type Throttling struct {
 	Throttled     uint64 `json:"throttled"`
 }
 
-// FirstHalf holds the origin's counts for the first half of the throttling phase, as of the last
-// poll before the phase's midpoint.
+// FirstHalf holds the origin's counts for the first half of the demo phase in which the origin
+// throttles, as of the last poll before that phase's midpoint.
 type FirstHalf struct {
 	Length    time.Duration `json:"length_ns"`
 	Arrived   uint64        `json:"arrived"`
@@ -66,9 +67,9 @@ func arrivedIn(ph origin.PhaseReport) (sum uint64) {
 	return sum
 }
 
-// throttleReferences caps the requests that the two reference limiters serve, by class, at the
-// total that the origin accepts. The static split is unaware of the throttling, so every class
-// loses the same fraction. The ideal limiter serves classes by priority.
+// throttleReferences adjusts the results of the two reference limiters (requests served, by class)
+// for an origin that accepts only throttleAbove requests in total. Under the static split every
+// class loses the same fraction. The ideal limiter serves classes by priority.
 func throttleReferences(static, ideal []float64, throttleAbove float64) {
 	if sent := floats.Sum(static); sent > throttleAbove {
 		floats.Scale(throttleAbove/sent, static)

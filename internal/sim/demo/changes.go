@@ -23,17 +23,18 @@ type step struct {
 	edit        *rig.Edit
 	start       []int // nodes to start first
 	kill        []int // nodes to kill -9 first
-	limit       int64 // in force afterwards, requests/s
+	limit       int64 // the limit after the step, requests/s
 }
 
 // Thresholds for checking the changes.
 const (
-	// minServedFraction is the fraction of the smaller of the old and new limits that must reach
-	// the origin in every half second, or service counts as interrupted. It allows for the killed
-	// node's base share, a seventh of the limit, which is unavailable until the node is removed
-	// with subak forget.
+	// minServedFraction is the lowest acceptable rate at the origin in any half second of a change,
+	// as a fraction of the smaller of the old and new limits. A lower rate counts as an
+	// interruption of service. The value allows for the killed node's base share, a seventh of the
+	// limit, which is unavailable until the node is removed with subak forget.
 	minServedFraction = 0.7
-	// overlap is how long after a change a window may still contain the old limit.
+	// overlap is the time after a limit change during which a measured window may still include
+	// requests admitted under the old limit.
 	overlap = 1100 * time.Millisecond
 )
 
@@ -279,7 +280,9 @@ func (r *ChangesResult) check(l load.Report) {
 				r.Broken = append(r.Broken, fmt.Sprintf("%s, %s: %s requests reached the origin within %s, the bound is %s", s.Name, part, comma(w.Prompt), w.Window, comma(w.Bound)))
 			}
 		}
-		if s.Least < s.Floor && s.Late > 0 { // a late generator explains the dip, so the nodes are not at fault
+		// The load generator fell behind, which explains the low rate, so the nodes are not at
+		// fault.
+		if s.Least < s.Floor && s.Late > 0 {
 			r.Void = append(r.Void, fmt.Sprintf("%s: service fell to %s while the generator was late: this machine is too busy", s.Name, perSecond(s.Least)))
 		} else if s.Least < s.Floor {
 			r.Broken = append(r.Broken, fmt.Sprintf("%s: service fell to %s, at least %s was expected", s.Name, perSecond(s.Least), perSecond(s.Floor)))
@@ -289,7 +292,7 @@ func (r *ChangesResult) check(l load.Report) {
 		}
 	}
 	switch {
-	case len(r.Void) > 0: // takes precedence, because an overloaded machine also fails the other checks
+	case len(r.Void) > 0: // an inconclusive run is reported first, because an overloaded machine also fails the other checks
 		r.Verdict = "no verdict: " + r.Void[0] + more(len(r.Void)+len(r.Broken)-1)
 	case len(r.Broken) > 0:
 		r.Verdict = "BROKEN: " + r.Broken[0] + more(len(r.Broken)-1)

@@ -121,7 +121,7 @@ func TestTheEmptiestHalfSecondIsFoundInItsStepAlone(t *testing.T) {
 		want     float64
 	}{
 		{0, time.Second, 1000}, {time.Second, 2 * time.Second, 880}, {900 * time.Millisecond, 2 * time.Second, 880},
-		{1100 * time.Millisecond, 2 * time.Second, 1000}, {0, 1400 * time.Millisecond, 1000}, // halves that are only partly in the step do not count
+		{1100 * time.Millisecond, 2 * time.Second, 1000}, {0, 1400 * time.Millisecond, 1000}, // half seconds that are only partly in the step are ignored
 		{0, 3 * time.Second, 880}, {time.Second, 1200 * time.Millisecond, 0}, {5 * time.Second, 6 * time.Second, 0}, // a period without data counts as no service
 	} {
 		if got := minHalfSecondRate(r, c.from, c.to); got != c.want {

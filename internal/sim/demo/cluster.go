@@ -68,7 +68,7 @@ func (c *cluster) startNodes(cfg rig.ClusterConfig) (err error) {
 	return err
 }
 
-// startOrigin starts the origin; data is its address for requests.
+// startOrigin starts the origin process, and returns the address to which the nodes send requests.
 func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
 	var line string
 	c.originProcess, line, err = c.rig.StartAndReadLine(ctx, rig.Launch{Name: "origin", Path: c.opt.Exe, Args: []string{OriginCommand}, Env: rig.CleanEnv(), Stdin: true})

@@ -26,10 +26,11 @@ func ServeOrigin(ctx context.Context) error {
 
 // Options configures the demo. Zero values select the defaults.
 type Options struct {
-	// Exe is the subak binary to start the nodes from. It must know [OriginCommand]. Required.
+	// Exe is the subak binary from which the nodes are started. It must implement [OriginCommand].
+	// Required.
 	Exe string
-	// Out gets the table and the verdict, or the JSON. Progress goes there too,
-	// live when it is a terminal, unless JSON is set. Required.
+	// Out receives the result table and the verdict, or the JSON result. Unless JSON is set, it
+	// also receives the progress, as a live display if it is a terminal. Required.
 	Out io.Writer
 	// Err receives the progress when JSON is set (default: discarded).
 	Err io.Writer
@@ -42,8 +43,8 @@ type Options struct {
 	Scale float64
 	// Seed determines all arrivals (default: the current time). The demo reports it.
 	Seed uint64
-	// Keep leaves the cluster up under a repeating load, after the verdict, until
-	// the context ends.
+	// Keep leaves the cluster running under a repeating load from the time the verdict is printed
+	// until the context ends.
 	Keep bool
 	// JSON prints the Result as JSON in place of the table.
 	JSON bool

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// asBinary returns options with which Run starts this test binary as its child processes. The nodes
-// behave as role selects, and the origin is real.
+// asBinary returns options with which Run starts this test binary as its child processes. role
+// selects how the fake nodes behave; the origin process is the real one.
 func asBinary(t *testing.T, role string) (opt Options, out *bytes.Buffer, tmp string) {
 	t.Helper()
 	t.Setenv(helperEnv, role)
@@ -38,7 +38,7 @@ func TestANodeThatFailsEndsTheDemoWithItsLastLinesAndLeavesNothing(t *testing.T)
 	checkEmpty(t, tmp)
 }
 
-// cancelOn cancels when text is written.
+// cancelOn is a writer that calls cancel when the given text is written to it.
 type cancelOn struct {
 	text   string
 	cancel context.CancelFunc

@@ -13,8 +13,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// Durations of the workload with a greedy team. Options.Scale applies only to the length, because
-// the token buckets need the entire warm-up to fill.
+// Durations of the warm-up and of the measured part of the workload with a greedy team.
+// Options.Scale applies only to the measured part, because the token buckets need the entire
+// warm-up to fill.
 const workloadWarmup, workloadLength = 30 * time.Second, 90 * time.Second
 
 // compare runs a workload on two new clusters concurrently: one with the greedy team, and one
@@ -43,8 +44,8 @@ func compare(ctx context.Context, opt Options, workload Workload) (c Comparison,
 	return c, context.Cause(ctx)
 }
 
-// startForWorkload starts a gateway cluster and a mock provider. It prints nothing, because the
-// tour has already shown a cluster starting.
+// startForWorkload starts a gateway cluster and a mock provider. It prints nothing, because an
+// earlier part of the demo (the [Tour]) has already shown a cluster starting.
 func (g *gateways) startForWorkload(opt Options) error {
 	if err := g.prepare(opt, report.NewScreen(io.Discard, true)); err != nil {
 		return err

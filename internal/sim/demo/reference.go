@@ -17,15 +17,16 @@ func newCells(classes, nodes int) cells {
 	return c
 }
 
-// references computes how many requests of each class two reference limiters would serve from the
-// same arrivals, bin by bin. Both start with full buckets.
+// references computes, as a baseline for the demo's results, how many requests of each class two
+// reference limiters would serve from the same arrivals. It works in time steps (bins), and both
+// limiters start with full buckets.
 //
 // The static split models nodes that never communicate. Each cell (a class at a node) has a token
 // bucket with its base share as the rate and the demo's burst.
 //
-// The ideal limiter sees all arrivals of a bin at once and has the entire limit in one bucket. It
-// serves everything while the tokens last. Otherwise it splits them as the pool-first rule does:
-// every cell keeps what it needs of its base share, and the rest forms one pool that the classes
+// The ideal limiter sees all arrivals of a bin at once and has the entire limit in one bucket. If
+// the tokens do not suffice for all arrivals, it splits them as the pool-first rule does: every
+// cell keeps as much of its base share as it needs, and the rest forms one pool that the classes
 // use in order of priority.
 type references struct {
 	plan   *plan
@@ -44,8 +45,8 @@ func newReferences(p *plan) *references {
 	return r
 }
 
-// step returns what each reference serves, by class, in a bin of the given length. offered must
-// exclude the requests that no node could have served.
+// step returns the requests that each reference limiter serves, by class, in a time step of the
+// given length. offered must exclude the requests that failed before any node decided them.
 func (r *references) step(offered cells, seconds float64) (static, ideal []float64) {
 	return r.static(offered, seconds), r.ideal(offered, seconds)
 }
@@ -68,13 +69,13 @@ func (r *references) ideal(offered cells, seconds float64) []float64 {
 	have := r.pool + limit*seconds
 	served := make([]float64, len(offered))
 	left := have
-	for k := range offered { // each cell first uses its own base
+	for k := range offered { // each class at each node is first served from its own base share
 		for i, d := range offered[k] {
 			served[k] += math.Min(d, r.plan.base(k, i)*have/limit)
 		}
 		left -= served[k]
 	}
-	for k := range offered { // the pool, by priority
+	for k := range offered { // the remaining tokens go to the classes in order of priority
 		more := math.Min(floats.Sum(offered[k])-served[k], math.Max(left, 0))
 		served[k] += more
 		left -= more

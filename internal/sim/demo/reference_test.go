@@ -10,7 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// twoByTwo: limit 100, classes 60/40, nodes of weight 1 and 3, almost no burst.
+// twoByTwo returns a plan with a limit of 100/s, two classes that reserve 60 % and 40 %, two nodes
+// of weight 1 and 3, and almost no burst.
 func twoByTwo() plan {
 	return plan{
 		limit: 100, burst: time.Nanosecond,
@@ -29,7 +30,8 @@ func near(got, want []float64) bool {
 }
 
 func TestReferencesOnCasesDoneByHand(t *testing.T) {
-	// Bases: high 15 and 45, low 10 and 30.
+	// The base shares at the two nodes are 15 and 45 for the high class, and 10 and 30 for the low
+	// class.
 	for _, c := range []struct {
 		name          string
 		offered       cells

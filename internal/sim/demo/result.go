@@ -16,7 +16,7 @@ import (
 type Result struct {
 	Limit        int64         `json:"limit"` // requests/s
 	BurstSeconds float64       `json:"burst_seconds"`
-	Extra        int           `json:"extra"` // requests: the constant part of the bound
+	Extra        int           `json:"extra"` // extra requests that the bound allows in any window, one per token bucket
 	Spread       time.Duration `json:"spread_ns"`
 	Seed         uint64        `json:"seed"`
 	Nodes        []NodeResult  `json:"nodes"`
@@ -30,9 +30,10 @@ type Result struct {
 	// time until it regained its base share. Each is 0 if not observed.
 	BackAfter time.Duration `json:"back_after_ns"`
 	BaseAfter time.Duration `json:"base_after_ns"`
-	// Level is the peak level of a bucket that arrivals fill and the limit drains. It is the
-	// strictest test, since it covers windows of every length. LevelMax is the level that the
-	// burst, the spread and the buckets allow.
+	// Level is the peak level of a leaky bucket that the origin's arrivals fill and the limit
+	// drains. It is the strictest test, since it covers windows of every length. LevelMax is the
+	// highest level that the rate bound allows: the burst, the spread in transit time, and one
+	// request per token bucket.
 	Level    int64    `json:"level"`
 	LevelMax int64    `json:"level_max"`
 	Broken   []string `json:"broken"` // where the bound was broken
@@ -57,9 +58,10 @@ type PhaseResult struct {
 	Seconds float64        `json:"seconds"`
 	Classes []ClassResult  `json:"classes"`
 	Windows []WindowResult `json:"windows"`
-	Slower  uint64         `json:"slower"` // arrivals slower than the spread
+	Slower  uint64         `json:"slower"` // arrivals whose transit time exceeded Result.Spread
 	Transit load.Latency   `json:"transit"`
-	// Throttling is nil unless the origin throttled. Its 429s count among the refused.
+	// Throttling is nil unless the origin throttled in this phase. The origin's 429 responses are
+	// included in ClassResult.Refused.
 	Throttling *Throttling `json:"throttling,omitempty"`
 	Polled
 }
@@ -77,7 +79,8 @@ type Polled struct {
 	// Counters is the interval between two polls in which the nodes' admission counters came
 	// closest to the bound.
 	Counters WindowResult `json:"counters"`
-	// FirstHalf is zero unless the origin throttled.
+	// FirstHalf holds the origin's counts for the first half of the phase. It is zero unless the
+	// origin throttled.
 	FirstHalf FirstHalf `json:"first_half,omitzero"`
 }
 
@@ -92,18 +95,18 @@ type ClassResult struct {
 	Served   float64           `json:"served_percent"`
 	Static   float64           `json:"static_percent"`
 	Ideal    float64           `json:"ideal_percent"`
-	P99      time.Duration     `json:"admitted_p99_ns"` // worst node
+	P99      time.Duration     `json:"admitted_p99_ns"` // the highest p99 latency of any node
 }
 
 // WindowResult describes the time window of one length that had the most arrivals.
 type WindowResult struct {
 	Window time.Duration `json:"window_ns"`
 	Peak   int           `json:"peak"`   // all arrivals
-	Prompt int           `json:"prompt"` // arrivals whose transit time was at most the spread
+	Prompt int           `json:"prompt"` // arrivals whose transit time was at most Result.Spread
 	Bound  int           `json:"bound"`
 }
 
-// used returns the fraction of the bound that the window took.
+// used returns the window's arrivals, excluding the slow ones, as a fraction of its bound.
 func (w WindowResult) used() float64 {
 	if w.Bound == 0 {
 		return 0
@@ -220,8 +223,8 @@ func addObserved(pr *PhaseResult, p *plan, e evidence, i int) {
 	}
 }
 
-// windows returns the fullest windows that ended in a phase of the origin, with their bounds at
-// the given limit.
+// windows returns, for each window length, the window with the most arrivals among those that ended
+// in the given phase of the origin. Each comes with its bound at the given limit.
 func (p plan) windows(seen origin.Report, j origin.CheckResult, phase int, limit int64) (all []WindowResult) {
 	p.limit = limit
 	for w, length := range seen.Windows {

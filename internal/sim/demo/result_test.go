@@ -199,8 +199,8 @@ func TestTheReferencesAreComputedPerPhase(t *testing.T) {
 			t.Errorf("calm: %s: static %.1f, ideal %.1f, want all served", c.Name, c.Static, c.Ideal)
 		}
 	}
-	// The node sin has a base share of 84/s for confirmed and is offered 549/s, so the static split
-	// serves 84/s there, in addition to the demand at the other nodes.
+	// For the class confirmed, the node sin has a base share of 84/s and is offered 549/s. The
+	// static split therefore serves 84/s at sin, plus the entire demand at the other nodes.
 	if c := crowd.Classes[confirmed]; c.Static < 43 || c.Static > 47 || c.Ideal < 88 || c.Ideal > 92 {
 		t.Errorf("crowd: confirmed static %.1f, ideal %.1f; by hand 45 and 90", c.Static, c.Ideal)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// The demo's two classes, in order of priority. Both the nodes and the origin take the class
-// from the first segment of the path.
+// Indexes of the demo's two traffic classes, named confirmed and uncleared, in order of priority.
+// Both the nodes and the origin take the class from the first segment of the URL path.
 const (
 	confirmed = iota
 	uncleared
@@ -18,7 +18,7 @@ const (
 
 type classPlan struct {
 	name    string
-	percent int64 // of the limit, reserved
+	percent int64 // the class's reservation, in percent of the limit
 }
 
 type nodePlan struct {
@@ -53,25 +53,27 @@ type plan struct {
 	phases    []phasePlan
 }
 
-// seriesBin is the resolution of the offered series. Phases are whole numbers of
-// bins, so that the references do not serve one phase's arrivals in another.
+// seriesBin is the bin width of the time series of offered requests. Every phase lasts a whole
+// number of bins, so that the reference limiters never count an arrival in the wrong phase.
 const seriesBin = 100 * time.Millisecond
 
-// Indexes of the nodes that get the flood, the crowd and the kill.
+// Indexes of the node that is flooded, the node that gets the flash crowd, and the node that is
+// killed.
 const (
 	floodAt = 0 // ams
 	crowdAt = 4 // sin
 	deadAt  = 1 // fra, a quarter of the weight
 )
 
-// script returns the demo's plan. The classes always offer 35 % and 20 % of the limit, split by
-// weight. The flood adds 150 % of the limit as uncleared at one node, and the flash crowd adds
-// 50 % as confirmed at another. Then the second largest node is killed for one phase and
-// restarted. scale multiplies the length of every phase.
+// script returns the demo's plan. The high class (confirmed) and the low class (uncleared) always
+// offer 35 % and 20 % of the limit, split over the nodes by weight. The flood adds 150 % of the
+// limit in the low class at one node, and the flash crowd adds 50 % in the high class at another.
+// Then the second largest node is killed for one phase and restarted. scale multiplies the length
+// of every phase.
 //
-// The burst is 0.5 s instead of the default 1 s. A shorter burst makes the bound a stricter
-// test, but a node that uses its whole share refuses more often. Insurance of 10 % gives
-// confirmed some headroom at nodes where the flood would leave none.
+// The burst is 0.5 s instead of the default 1 s. A shorter burst makes the bound a stricter test,
+// but a node that uses its whole share refuses more often. Insurance of 10 % gives the high class
+// some headroom at nodes where the flood would leave none.
 func script(limit int64, scale float64) plan {
 	p := plan{
 		limit: limit, burst: 500 * time.Millisecond, insurance: 10, term: 2 * time.Second, tick: 200 * time.Millisecond,
@@ -127,8 +129,8 @@ func (p *plan) base(k, i int) float64 {
 	return float64(p.limit) * float64(p.classes[k].percent) / 100 * float64(p.nodes[i].weight) / float64(p.weights())
 }
 
-// extra returns the constant part of the bound, in requests. Each token bucket holds at least one
-// request, however low its rate.
+// extra returns the number of requests that the rate bound allows in addition to rate and burst. It
+// is one per token bucket, because each bucket holds at least one request, however low its rate.
 func (p *plan) extra() int { return len(p.nodes) * len(p.classes) }
 
 // bound is how many requests may be admitted in any window of length w, in

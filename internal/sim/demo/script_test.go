@@ -63,7 +63,8 @@ func TestTheBasesAddUpToTheLimit(t *testing.T) {
 
 func TestTheBoundIsTheDocumentedOne(t *testing.T) {
 	p := script(1000, 1)
-	// 1000*(1 + 0.5) for the window and its burst, 10 buckets; then 5 ms of spread.
+	// The bound of a 1 s window is 1000/s * (1 s + 0.5 s of burst), plus one request for each of
+	// the 10 token buckets. The second case adds 5 ms of variation in transit time.
 	if got := p.bound(time.Second, 0); got != 1510 {
 		t.Errorf("bound of 1 s = %d, want 1510", got)
 	}

@@ -34,8 +34,8 @@ type TokensResult struct {
 const (
 	// billWait is the timeout for the nodes to exchange their usage records.
 	billWait = time.Minute
-	// keepAlivePause is the pause between bursts of calls with [Options.Keep]. It keeps the load
-	// below the cluster's limits.
+	// keepAlivePause is the pause between bursts of calls while [Options.Keep] keeps the cluster
+	// running. It is long enough for the load to stay below the cluster's limits.
 	keepAlivePause = 20 * time.Second
 )
 

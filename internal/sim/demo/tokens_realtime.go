@@ -71,7 +71,8 @@ func (p *realTimeRun) run(ctx context.Context, c *caller) (err error) {
 	return nil
 }
 
-// try returns 0 if the call was served, or else the pause before the next attempt.
+// try makes one attempt at a call. It returns 0 if the call was served, or else the pause before
+// the next attempt.
 func (p *realTimeRun) try(ctx context.Context, c *caller, next call) (pause time.Duration, err error) {
 	req, err := next.request(ctx, p.Gateways[c.region])
 	if err != nil {

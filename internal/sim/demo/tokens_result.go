@@ -20,7 +20,7 @@ type GatewayResult struct {
 
 // Team holds one team's results.
 type Team struct {
-	Calls    int64 `json:"calls"` // that the provider served
+	Calls    int64 `json:"calls"` // calls that the provider served
 	Tokens   int64 `json:"tokens"`
 	Refusals int64 `json:"refusals"`
 	// WaitSeconds is the total time that the team paused after refusals, including for calls that
@@ -66,8 +66,8 @@ type Comparison struct {
 	Without GatewayResult `json:"without_greedy"`
 }
 
-// Claims checks the gateway's guarantees against the results. The text of each check begins with
-// label.
+// Claims checks the gateway's guarantees against the results. label is prefixed to the description
+// of each check.
 func (c *Comparison) Claims(label string) []report.Claim {
 	longer := 0.0
 	for name, alone := range c.Without.Teams {

@@ -41,10 +41,12 @@ listeners:
 `, RequestsPerMinute, TokensPerMinute, listen, provider)
 }
 
-// Workload describes which teams call the gateways, and when. Each region has one small team.
+// Workload describes which teams call the gateways, and when. Each region has one small
+// (low-volume) team, and a greedy team may call continuously.
 type Workload struct {
 	Seed uint64
-	// Warmup is a time without calls, in which the nodes' buckets fill. Length follows it.
+	// Warmup is an initial time without calls, in which the nodes' token buckets fill. Length is
+	// the duration of the measured calls.
 	Warmup, Length time.Duration
 	// GreedyRegions is the number of regions from which the greedy team calls.
 	GreedyRegions int
@@ -57,7 +59,7 @@ type Workload struct {
 const (
 	smallEvery    = 15 * time.Second // mean time between a small team's calls
 	smallSize     = 400              // minimum tokens of a prompt and of a completion; the maximum is three times that
-	greedyWorkers = 6                // in each of its regions
+	greedyWorkers = 6                // concurrent callers of the greedy team in each of its regions
 	greedyPause   = 250 * time.Millisecond
 )
 
@@ -71,7 +73,8 @@ func (c call) tokens() int64 { return c.prompt + c.completion }
 
 func (c call) duration() time.Duration { return time.Duration(c.completion) * PerToken }
 
-// caller makes one call of a small team, or the endless calls of a greedy worker.
+// caller is a simulated client. A small team's caller makes one call, and a greedy team's caller
+// makes calls until the run ends.
 type caller struct {
 	team   string
 	region int

@@ -6,15 +6,16 @@ import (
 	"time"
 )
 
-// A run that misses one of these thresholds is void, meaning inconclusive.
+// Thresholds for a meaningful demo run. A run that misses one of them is reported as void
+// (inconclusive).
 const (
 	minFlood         = 1.2  // minimum requests decided during a flood, as a multiple of the limit
 	minAdmitted      = 0.8  // requests admitted relative to the ideal limiter, with all nodes up
 	maxLate          = 0.10 // fraction of requests sent later than lateAfter
 	lateAfter        = 100 * time.Millisecond
-	maxSpread        = time.Second // more would loosen the bound of a 10 s window by over 10 %
+	maxSpread        = time.Second // a larger variation in transit time would loosen the bound of a 10 s window by over 10 %
 	maxLost          = 0.01        // fraction of a phase's requests lost with all nodes up
-	minCompletePolls = 0.5         // fraction of polls that are complete
+	minCompletePolls = 0.5         // fraction of status polls in which every live node responded
 )
 
 // voidReasons returns the reasons why the run cannot show whether the budget was enforced, if any.

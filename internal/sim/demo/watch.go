@@ -27,7 +27,7 @@ type watcher struct {
 	nodes    []nodeWatch
 	polls    []poll
 	arrivals origin.Report // the origin's latest report
-	half     FirstHalf     // of the phase in which the origin throttles
+	half     FirstHalf     // the origin's counts for the first half of the phase in which it throttles
 	backAt   time.Duration // when the restarted node was ready; 0 until then
 	baseAt   time.Duration // when the restarted node regained its base share; 0 until then
 }
@@ -52,11 +52,11 @@ type point struct {
 // poll is one round of status requests. It is complete if every node responded or is known to be
 // dead, so that the sums cover all enforcing nodes.
 type poll struct {
-	begin, end time.Duration // all snapshots were taken in this period
+	begin, end time.Duration // all status snapshots of the poll were taken between begin and end
 	phase      int
 	complete   bool
 	shares     float64 // sum of enforced shares, requests/s
-	admitted   uint64  // by the nodes' counters, since they started
+	admitted   uint64  // total admissions that the nodes have counted since they started
 }
 
 const (
@@ -189,16 +189,17 @@ func (n *nodeWatch) rate() float64 {
 	return float64(b.total-a.total) / (b.at - a.at).Seconds()
 }
 
-// steadyPolls is the number of consecutive polls over which a sum of shares must persist to count.
-// The nodes' snapshots are up to 250 ms apart, so a single poll may miscount capacity that is
-// moving between nodes.
+// steadyPolls is the number of consecutive polls over which a sum of the nodes' shares must persist
+// to be reported as steady. The nodes' snapshots are up to 250 ms apart, so a single poll may
+// miscount capacity that is moving between nodes.
 const steadyPolls = 3
 
-// summary evaluates the polls, by phase.
+// summary aggregates the status polls by phase.
 //
-// Snapshots are taken between a poll's begin and end. Requests counted between two polls were
-// therefore admitted between the first one's begin and the second one's end, and that window's
-// bound applies exactly. A killed node's last admissions are not counted.
+// A node's snapshot is taken between the begin and the end of a poll. The requests counted between
+// two polls were therefore admitted between the first poll's begin and the second poll's end, and
+// are checked against the bound of exactly that window. A killed node's last admissions are not
+// counted.
 func (w *watcher) summary() (phases []Polled, backAt, baseAt time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -30,7 +30,7 @@ func TestSumsAreTakenOverCompletePollsOnly(t *testing.T) {
 	w.recordPoll(0, 1, []*api.Status{statusWith(1, 600, 0), statusWith(1, 300, 0)})
 	w.recordPoll(2, 3, []*api.Status{statusWith(2, 1100, 0), nil}) // one node is missing, so this poll is ignored
 	w.killedNode(1)
-	w.recordPoll(4, 5, []*api.Status{statusWith(3, 950, 0), nil}) // known to be dead
+	w.recordPoll(4, 5, []*api.Status{statusWith(3, 950, 0), nil}) // the missing node is known to be dead, so this poll counts
 	phases, _, _ := w.summary()
 	if ph := phases[0]; ph.Polls != 3 || ph.PollsFull != 2 || ph.SharesPeak != 950 || ph.SharesSteady != 0 {
 		t.Errorf("phase %+v, want 3 polls, 2 complete, peak 950", ph)
@@ -76,8 +76,8 @@ func TestCountersGoOnOverARestart(t *testing.T) {
 
 func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 	w := testWatcher(1)
-	// 1000/s, 500 ms, 10 slots: 1,510 fit between the begin of one poll and the
-	// end of another 1 s later.
+	// With a limit of 1000/s, a burst of 500 ms and 10 token buckets, 1,510 requests may be
+	// admitted between the begin of one poll and the end of another 1 s later.
 	at := func(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 	for _, p := range []struct {
 		begin, end float64
@@ -89,7 +89,7 @@ func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 	}
 	phases, _, _ := w.summary()
 	n := phases[0].Counters
-	// From the begin at 1 to the end at 1.51: 1,220 where 0.51 s allow 1,020.
+	// The fullest window lasts from 1 s to 1.51 s. It has 1,220 admissions, and its bound is 1,020.
 	if n.Peak != 1220 || n.Window != 510*time.Millisecond || n.Bound != 1020 {
 		t.Errorf("fullest %+v, want 1220 of 1020 in 510ms", n)
 	}
@@ -99,7 +99,7 @@ func TestASnapshotsTimestampIsUsedIfPlausible(t *testing.T) {
 	w := testWatcher(1)
 	for _, c := range []struct{ says, want time.Duration }{
 		{2900 * time.Millisecond, 2900 * time.Millisecond}, // a cached snapshot
-		{3050 * time.Millisecond, 3050 * time.Millisecond}, // fresh; the poll began before
+		{3050 * time.Millisecond, 3050 * time.Millisecond}, // a fresh snapshot, taken after the poll began
 		{time.Hour, 1800 * time.Millisecond},               // the wall clock has jumped
 		{-time.Hour, 1800 * time.Millisecond},
 	} {

@@ -49,8 +49,8 @@ func newBudget(s *Setup, b *epoch.Budget) *Budget {
 	return st
 }
 
-// CheckExpiry updates the recorded shares for loans (capacity leases) that expired since the host's
-// last event. Call it before acting on a core directly.
+// CheckExpiry lowers the simulator's record of the host's shares if loans (capacity leases) have
+// expired since the host's last event. Call it before calling methods of h.Core directly.
 func (h *Host) CheckExpiry() {
 	w := h.w
 	if !h.Up {
@@ -71,8 +71,8 @@ func (h *Host) CheckExpiry() {
 	}
 }
 
-// checkIfChanged runs h.Check only if one of the host's shares has changed. It is used after a
-// received packet, which rarely changes a share.
+// checkIfChanged runs h.Check only if one of the host's shares has changed. This saves time after
+// received packets, since few of them change a share.
 func (w *World) checkIfChanged(h *Host) {
 	for _, s := range w.Budgets {
 		if h.Share(s.Name) != s.shares[h.ID] {
@@ -234,8 +234,10 @@ func hashCurves(view *sim.Hash, b *core.Budget) {
 type windowMin struct {
 	since     int64
 	cur, prev allocator.Rate
-	full      bool           // prev covers a whole window
-	ceiling   allocator.Rate // the node's ceiling at the last check, including takeover
+	full      bool // prev covers a whole window
+	// The most that the node could use or lend at the last check, including capacity taken over
+	// from dead nodes.
+	ceiling allocator.Rate
 }
 
 // ResetStarvationCheck restarts the host's starvation check. Call it after the node's loop was
@@ -260,7 +262,9 @@ func (w *World) checkStarvation(h *Host, i int) {
 	x := min(b.Total[pos], b.View.Ceilings[pos])
 	if p := h.Ledger.Parts(h.Reading(), b.Index); p != (ledger.Parts{}) {
 		ceiling := p.Hard + p.Soft - p.GivenUp + p.Taken
-		if ceiling < l.ceiling { // takeover votes have ended; loans granted under the higher ceiling must expire first
+		// The node has lost taken-over capacity; restart the check, since loans granted from it
+		// must expire first.
+		if ceiling < l.ceiling {
 			*l = windowMin{since: w.Now, cur: math.MaxInt64}
 		}
 		l.ceiling, x = ceiling, min(x, ceiling)

@@ -44,7 +44,7 @@ func (w *World) trackEpoch(h *Host) {
 		return
 	}
 	h.active = active
-	h.ResetStarvationCheck() // loans made from a larger base must first expire
+	h.ResetStarvationCheck() // the base share may have shrunk, and loans granted from the old one must expire first
 	h.Logf("activates epoch %v", active)
 	if active.Version > 1 {
 		w.Seen.Activated++
@@ -59,7 +59,7 @@ func (w *World) trackEpoch(h *Host) {
 	}
 	w.latestActive = active
 	for _, s := range w.Budgets {
-		s.Limit = 0 // unless the epoch has the budget
+		s.Limit = 0 // the limit stays 0 if the new epoch has removed the budget
 		for _, b := range c.Budgets {
 			if b.Name == s.Name {
 				s.Limit = b.Spec.Budget

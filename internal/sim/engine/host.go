@@ -17,7 +17,7 @@ type Host struct {
 	Hooks
 	ID    int // index in World.Hosts
 	Name  string
-	Rand  sim.Rand // a stream per host, so that a change elsewhere leaves most of a run the same
+	Rand  sim.Rand // each host has its own random source, so that a change at one host leaves most of a run the same
 	Clock sim.Clock
 	Wall  int64     // wall clock minus true time, ms
 	Load  [][]int64 // milli-units/s, by budget and class; call Feed before changing it
@@ -36,14 +36,14 @@ type Host struct {
 
 	w           *World
 	dir         *ledger.Directory
-	ids         []ledger.NodeID // of the hosts in dir, -1 while unknown
-	wakeGen     uint32          // wake-ups of other generations are cancelled
+	ids         []ledger.NodeID // by host index: that host's ID in dir, or -1 while unknown
+	wakeGen     uint32          // incremented to cancel all wake-ups that are already scheduled
 	hasInput    bool            // a packet has been received since the core's last Turn
 	pendingLoad [][]int64       // nano-units of load not yet offered
 	fedAt       int64
 	last        []ledger.Heard // newest gossip row delivered, by publisher
 
-	// As of the last check:
+	// The node's ledger state and config epochs as of the last call to Check.
 	standing      ledger.Standing
 	epoch, active ledger.EpochID
 	floor         []windowMin // state of the starvation check, by budget
@@ -56,13 +56,13 @@ type Hooks struct {
 	Outbox core.Outbox
 	// Configure may change the core's configuration before each start of the process.
 	Configure func(*core.Config)
-	// Intercept sees each packet, and each timer as the zero Packet, before the process
-	// does. It returns true to keep the event from the process.
+	// Intercept is called for each packet before the node's process receives it, and for each timer
+	// with the zero Packet. If it returns true, the event is not delivered.
 	Intercept func(Packet) bool
 	// Receiving is called just before the core reads a packet.
 	Receiving func(Packet)
-	// Died is called as soon as the core's Turn returns. It returns true if the hook has killed the
-	// process.
+	// Died is called as soon as the core's Turn returns, so that a simulation can crash the node
+	// there. It must return true if it has killed the process.
 	Died func() bool
 	// Turned is called after each Turn of the core, once the invariants have been checked.
 	Turned func()
@@ -70,7 +70,8 @@ type Hooks struct {
 	Expired func()
 }
 
-// Reading returns the host's lease clock.
+// Reading returns the current reading of the monotonic clock by which the host times its leases, in
+// ns.
 func (h *Host) Reading() int64 { return h.Clock.At(h.w.Now) }
 
 // WallMillis returns the host's wall clock.

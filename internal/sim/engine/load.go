@@ -6,10 +6,12 @@ import (
 	"github.com/subak-io/subak/internal/sim/bound"
 )
 
-// chunks is the number of requests into which a group is split, if MaxCost allows.
+// chunks is the number of requests into which Offer splits the units offered at one time. It makes
+// more if a request would otherwise cost more than MaxCost.
 const chunks = 8
 
-// backlogMax caps the load that queues up while a process is paused, as time at the offered rate.
+// backlogMax caps the load that queues up while a process is paused: at most the requests that
+// arrive in this time.
 const backlogMax = time.Second
 
 // Offer decides requests for n units of one class of budget b.
@@ -28,7 +30,8 @@ func (h *Host) Offer(b, class int, n int64) {
 	}
 }
 
-// Decide has the limiter decide one request at a clock reading.
+// Decide submits one request to the limiter of budget b at the given clock reading, and reports
+// whether it was admitted.
 func (h *Host) Decide(reading int64, b, class int, cost int64) bool {
 	w := h.w
 	s := w.Budgets[b]

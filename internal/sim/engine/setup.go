@@ -20,8 +20,8 @@ type Setup struct {
 	Limits                  []int64 // units/s, by budget
 	Burst                   time.Duration
 	InsurancePPM            int64 // of every budget
-	// Amend may edit the cluster's initial configuration, but not the number of its nodes, budgets
-	// or classes. It may be nil.
+	// Amend may edit the cluster's initial configuration, but must not change the number of nodes,
+	// budgets or classes. Amend may be nil.
 	Amend func(*epoch.Document)
 
 	Tick, GapMin, Term time.Duration
@@ -46,8 +46,9 @@ type Setup struct {
 	MaxStaleDecisions int           // maximum number of requests per run that may be decided with a stale clock reading
 }
 
-// DefaultSetup returns equal nodes with disks and the product's default timing, which
-// share one budget of two classes. There is a node for each row of delay.
+// DefaultSetup returns a setup in which equally weighted nodes share one budget of two classes. The
+// nodes have disks and use the product's default timing. There is one node for each row of the
+// matrix delay.
 func DefaultSetup(seed uint64, limit int64, delay [][]int64) Setup {
 	n := len(delay)
 	return Setup{

@@ -35,7 +35,8 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// World is one run. The zero value has no hosts and runs only the events given to At.
+// World is the state of one simulation run. The zero value has no hosts and runs only the events
+// given to At.
 type World struct {
 	Setup   Setup
 	Now     int64 // ns of true time
@@ -47,7 +48,7 @@ type World struct {
 	Log     func(line string)   // receives a line for each decision of a node; may be nil
 	OnEpoch func(*ledger.Epoch) // is called once for each new config epoch; may be nil
 	// CustomCheck, if not nil, replaces the checks of Host.Check, which assume that all hosts
-	// belong to one cluster lineage (bootstrap).
+	// descend from the same bootstrap of the cluster (one lineage).
 	CustomCheck func(*Host)
 
 	Events    int64

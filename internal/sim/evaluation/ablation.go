@@ -69,8 +69,8 @@ func estimates() (all []Method) {
 	return all
 }
 
-// product returns Subak's allocation rule, modified by change and using the demand estimator by.
-// Both may be nil.
+// product returns a method that uses Subak's allocation rule. The function change edits the rule's
+// settings, and the estimator by forecasts the demand. Either may be nil.
 func product(name, title, text string, change func(*allocator.Spec), by estimator) Method {
 	return Method{
 		Name: name, Title: title, Description: text, Revocable: true, guardPPM: allocator.Whole, estimate: by,

@@ -20,7 +20,8 @@ const longestWindow = 8
 // estimator writes a forecast of the demand to dst, which holds the newest demand.
 type estimator func(p *history, dst []allocator.Rate)
 
-// forecast records one cycle's demand, and returns the forecast of the estimator by.
+// forecast records one cycle's demand, and returns the demand that the given estimator predicts for
+// the next cycle.
 func (p *history) forecast(by estimator, seen []allocator.Rate, nodes int) []allocator.Rate {
 	if p.seen == nil {
 		*p = history{[][]allocator.Rate{slices.Clone(seen)}, slices.Clone(seen), make([]allocator.Rate, len(seen)), nodes}
@@ -85,9 +86,10 @@ func trend(p *history, dst []allocator.Rate) {
 	}
 }
 
-// revertToMean returns an estimator that moves each cell's demand toward its mean over about 32
-// cycles, by the fraction back (in ppm). If common is set, the mean is scaled to the current demand
-// of the class, so a global change is followed at once and a local one counts as noise.
+// revertToMean returns an estimator that predicts that each cell's demand moves toward the cell's
+// mean over about 32 cycles. back is the fraction of that distance, in ppm. If common is set, the
+// means are first scaled to the class's current total demand. A change at all locations is then
+// followed at once, and a change at one location is treated as noise.
 func revertToMean(back int64, common bool) estimator {
 	return func(p *history, dst []allocator.Rate) {
 		for c, d := range dst {

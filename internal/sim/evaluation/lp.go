@@ -14,8 +14,8 @@ import (
 // demand), and a solver may return any of them.
 type Range struct{ Offered, Min, Max Total }
 
-// add counts a cycle: first and rest are the demand of the first class and of all
-// others.
+// add adds one cycle to the range. first is the demand of the first class, and rest the total
+// demand of the other classes.
 func (r *Range) add(budget, first, rest allocator.Rate) {
 	r.Offered.Add(first)
 	r.Min.Add(min(first, max(0, budget-rest)))
@@ -27,9 +27,10 @@ func (r *Range) Percent() (least, most float64) {
 	return r.Min.Percent(r.Offered), r.Max.Percent(r.Offered)
 }
 
-// Throughput solves the maximum-throughput LP with gonum's simplex: maximize the sum of x over
-// all cells, subject to 0 <= x <= demand and sum(x) <= budget. It returns the vertex at which
-// the solver stops. The values are floating point, only for comparison with the closed forms.
+// Throughput solves the maximum-throughput linear program with gonum's simplex: maximize the sum of
+// x over all cells, subject to 0 <= x <= demand and sum(x) <= budget. It returns the optimal x that
+// the solver finds. The floating-point result serves only as a cross-check of this package's
+// closed-form solutions.
 func Throughput(budget allocator.Rate, demand []allocator.Rate) ([]float64, error) {
 	// The LP is in standard form, scaled to a budget of 1. Each cell has a column for x and one
 	// for the slack of its demand. The last column is the slack of the budget.
@@ -61,8 +62,9 @@ func Throughput(budget allocator.Rate, demand []allocator.Rate) ([]float64, erro
 	return x[:n], nil
 }
 
-// VertexPercent returns the percentage of the first class's demand that gonum's simplex serves. The
-// parameter every is the sampling interval, in cycles.
+// VertexPercent returns the percentage of the first class's demand that is served by the solutions
+// of [Throughput]. It solves one cycle of the trace in each group of the size given by every, and
+// also returns the number of cycles solved.
 func VertexPercent(t Trace, spec *allocator.Spec, every int) (percent float64, cycles int, err error) {
 	var offered, served float64
 	at := -1

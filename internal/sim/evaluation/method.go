@@ -26,7 +26,8 @@ type Method struct {
 	guardPPM int64
 }
 
-// Product is the name of the method that matches the configuration of the testbed's nodes.
+// Product is the name of the allocation method whose settings match those of the real nodes in the
+// testbed.
 const Product = "revocable10"
 
 // Configured is the name of the method that takes the settings of the budget file.

@@ -15,8 +15,8 @@ type ProtocolRow struct {
 	Case      string  `json:"case"`
 	Title     string  `json:"title"`
 	High      Figures `json:"high"`  // admitted requests of the high class
-	Ideal     Figures `json:"ideal"` // like High, for a central allocation at lag 1
-	IdealLag0 Figures `json:"ahead"` // like High, for a central allocation at lag 0
+	Ideal     Figures `json:"ideal"` // like High, for a central allocator that sees the previous cycle's demand
+	IdealLag0 Figures `json:"ahead"` // like High, for a central allocator that sees the current cycle's demand
 	Legit     Figures `json:"legit"` // admitted legitimate requests
 	// PeakPPM is the highest sum of enforced rates, in ppm of the budget.
 	PeakPPM int64 `json:"peak_ppm"`
@@ -34,8 +34,8 @@ type ProtocolPlan struct {
 }
 
 // RunProtocol runs contention scenarios on complete simulated nodes, which share the budget by the
-// gossip protocol. It compares each result with the ideal: the same allocation rule, computed
-// centrally at lag 1 and at lag 0.
+// gossip protocol. It compares each result with an ideal central allocator that applies the same
+// rule to the demand of the previous cycle (lag 1) and of the current cycle (lag 0).
 func RunProtocol(ctx context.Context, p *ProtocolPlan) ([]ProtocolRow, error) {
 	type runResult struct {
 		protocol   contention.Result

@@ -61,7 +61,7 @@ type csvReader struct {
 	times          *csvfile.Times
 	at             []int // by column: its position in a row, or -1 if absent
 	nodes, classes csvfile.Index
-	out            *Recorded // until finish sorts them, its cycles are indexed by the IDs that times assigns
+	out            *Recorded // the result; until finish sorts its cycles by time, they are indexed by the IDs from times.Add
 }
 
 func (p *csvReader) note(format string, args ...any) {
@@ -119,7 +119,7 @@ func (p *csvReader) sample(row csvfile.Row) (sample, error) {
 	return sample{uint32(class*len(names.Nodes) + node), uint32(row.Line), demand, legit}, nil
 }
 
-// name returns the position of a row's node or class, or 0 without such a column.
+// name returns the index in names of the row's node or class, or 0 if the file has no such column.
 func (p *csvReader) name(row csvfile.Row, column int, index csvfile.Index, names []string) (int, error) {
 	at := p.at[column]
 	if at < 0 {

@@ -17,12 +17,14 @@ type Report struct {
 	// [RunProtocol]). It may be empty.
 	Protocol []ProtocolRow `json:"protocol,omitempty"`
 	Claims   []Claim       `json:"claims,omitempty"`
-	// Vertices are the solutions of the two-class LP that gonum's simplex found.
+	// Vertices are the solutions that gonum's simplex found for the linear program that maximizes
+	// the total throughput of both classes.
 	Vertices []Vertex `json:"lp2_vertices,omitempty"`
 }
 
-// Vertex is the percentage of the first class's demand that is served by the solution that gonum's
-// simplex finds for the two-class LP, over a sample of the first seed's cycles.
+// Vertex is the result of solving one case as a maximum-throughput linear program with gonum's
+// simplex. Percent is the part of the first class's demand that the solutions serve, over a sample
+// of the first seed's cycles.
 type Vertex struct {
 	Case    string  `json:"case"`
 	Percent float64 `json:"percent"`
@@ -49,8 +51,8 @@ type Name struct {
 	Title string `json:"title"`
 }
 
-// Line is the result for one case, method and lag. Figures are percentages, summarized over the
-// seeds.
+// Line is the result of one allocation method on one case at one lag (the age of the demand that
+// the method sees, in cycles). Figures are percentages, summarized over the seeds.
 type Line struct {
 	Case    string    `json:"case"`
 	Method  string    `json:"method"`
@@ -66,8 +68,8 @@ type Line struct {
 	Worst Figures `json:"worst"`
 	// Over is the maximum amount by which the targets exceeded the budget, in units per second.
 	Over float64 `json:"over"`
-	// Min and Max are the range of the first class's demand served by the optima of the two-class
-	// LP; see [Range].
+	// Min and Max are the lowest and highest percentage of the first class's demand that an
+	// allocation with maximum total throughput can serve; see [Range].
 	Min Figures `json:"lp2_least"`
 	Max Figures `json:"lp2_most"`
 }

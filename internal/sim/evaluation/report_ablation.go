@@ -6,9 +6,10 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// Ablation shows how much each part of Subak's allocation rule contributes at lag 1, and how the
-// gain from borrowing depends on how far the low class's demand drops between the pulses of a
-// flood.
+// Ablation is a report on two experiments. The first shows how much each part of Subak's allocation
+// rule contributes, by changing one setting at a time. The second shows how the gain from borrowing
+// depends on how far a pulsing flood drops between its pulses. Both allocate by the previous
+// cycle's demand (lag 1).
 type Ablation struct {
 	Report  *Report  `json:"report"`
 	Troughs []Trough `json:"troughs"`
@@ -22,7 +23,8 @@ type Trough struct {
 	With    float64 `json:"with"`
 }
 
-// NewAblation combines two reports. troughs must include the methods no-borrowing and paper.
+// NewAblation combines the report of the rule's variants (scenarios) with the report of the pulsing
+// floods (troughs). troughs must include the methods no-borrowing and paper.
 func NewAblation(scenarios, troughs *Report) *Ablation {
 	a := &Ablation{Report: scenarios}
 	for _, c := range troughs.Cases {

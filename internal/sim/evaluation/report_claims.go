@@ -17,7 +17,7 @@ type Claim struct {
 	Note string `json:"note,omitempty"`
 }
 
-// Broken is the number of claims that are not kept.
+// Broken returns the number of expected results that did not hold.
 func (r *Report) Broken() (n int) {
 	for _, c := range r.Claims {
 		if !c.Kept {
@@ -33,10 +33,11 @@ func reference() map[string]float64 {
 	return map[string]float64{"S1": 89.8, "S2": 86.1, "S3": 80.9, "S4": 93.2, "S5": 66.8, "S6": 77.2, "S7": 85.0, "S8": 68.4}
 }
 
-// The best figures of the earlier prototype (see reference).
+// The highest percentages of the first class's demand that an earlier prototype served (see
+// reference).
 const (
-	referenceKept      = 85.8 // reservations untouched
-	referencePreempted = 94.3 // with preemption, which cost seven points of the legitimate demand served
+	referenceKept      = 85.8 // without taking from a lower class's reservation
+	referencePreempted = 94.3 // with preemption, which lowered the legitimate demand served by seven percentage points
 )
 
 // claimChecker checks expected results and adds them to the report's Claims. A figure that was not
@@ -53,9 +54,10 @@ func (j claimChecker) claim(text string, kept bool, format string, figures ...an
 // lag 1.
 func (j claimChecker) high(name, method string) float64 { return j.figure(name, method, 1, high) }
 
-// CheckClaims checks every expected result for which the report has figures, and adds it to
-// r.Claims. shifted, which may be nil, is the result of scenario S7 started at noon. 600 cycles are
-// two and a half simulated days, so the start time changes S7's result.
+// CheckClaims checks every expected result for which the report has figures, and adds the outcome
+// to r.Claims. shifted, which may be nil, is the result of scenario S7 (a daily demand cycle)
+// started at noon instead of midnight. The start time matters, because a run of 600 cycles covers
+// two and a half simulated days.
 func (r *Report) CheckClaims(shifted *Line) {
 	j, unplaced := claimChecker{r}, 0.0
 	for _, c := range r.Cases {

@@ -68,8 +68,9 @@ func describeLag(lag int) string {
 	return "targets follow the demand of the cycle before (lag 1)"
 }
 
-// grid returns a header and a row for each method. With several cases, the last column is their
-// mean or, for a what-if, their difference.
+// grid returns a table with a header, a row for each method and a column for each case. With
+// several cases, an extra column shows the mean over the cases or, in a what-if comparison, the
+// second case minus the first.
 func (r *Report) grid(of func(*Line) float64, lag int) [][]string {
 	head := []string{""}
 	for _, c := range r.Cases {
@@ -99,7 +100,8 @@ func (r *Report) grid(of func(*Line) float64, lag int) [][]string {
 
 const rangeTitle = "first class served by the optima of the two-class LP, which all have the same throughput, %, lag 0"
 
-// rangeGrid shows how much of the first class the two-class LP's optima serve.
+// rangeGrid returns a table of the minimum and maximum percentage of the first class's demand that
+// the optimal solutions of the two-class linear program serve.
 func (r *Report) rangeGrid() [][]string {
 	grid := [][]string{{""}, {"least: max(0, B - D of the others)"}, {"most: min(B, D of the first class)"}, {"gonum's simplex, some cycles of one seed"}}
 	for _, v := range r.Vertices {

@@ -22,8 +22,8 @@ type Result struct {
 	// part of that sum. Unplaced is the budget assigned to no cell although the demand known to the
 	// method reached the budget.
 	Contended, Idle, Unplaced Total
-	// LP is the range of the two-class LP's optima over the same cycles. It is always computed
-	// without lag.
+	// LP is the range of the first class's demand that an allocation with maximum total throughput
+	// can serve in the same cycles. It always uses the current cycle's demand (no lag).
 	LP Range
 	// Over is the maximum amount by which the targets exceeded the budget in any cycle.
 	Over allocator.Rate
@@ -31,8 +31,8 @@ type Result struct {
 	Worst int64
 }
 
-// WarmupCycles is the number of initial cycles excluded from the result, because a method with lag
-// needs earlier cycles.
+// WarmupCycles is the number of initial cycles excluded from the result, because a method that
+// allocates by past demand has no history at the start.
 const WarmupCycles = 2
 
 // RunMethod runs one method over a trace. Targets follow the demand of the same cycle at lag 0, and

@@ -5,16 +5,16 @@ import "github.com/subak-io/subak/allocator"
 // serving models how a location serves demand, given its targets.
 type serving struct {
 	nodes int
-	// guard is the rate that each cell can keep under revocable lending. It is nil if cells do
-	// not lend.
+	// guard is, by cell, the rate that higher classes at the same location cannot take from the
+	// cell while it has demand. It is nil if the classes of a location do not lend to each other.
 	guard []allocator.Rate
 }
 
-// serve writes the rate that each cell serves to dst.
+// serve writes the rate that each cell (one class at one location) serves to dst.
 //
-// Without lending, a cell serves its demand up to its target. With lending, a location pools its
-// targets and serves its classes in order of priority, but reserves each lower class's demand up to
-// its guard.
+// Without lending, a cell serves its demand up to its target. With lending, a location pools the
+// targets of its cells and serves its classes in order of priority. It first sets aside each lower
+// class's demand, up to that cell's value in s.guard.
 func (s *serving) serve(dst, target, demand []allocator.Rate) {
 	if s.guard == nil {
 		for c := range dst {

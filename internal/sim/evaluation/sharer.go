@@ -111,14 +111,14 @@ func cellsOf(bounds [][]allocator.Rate, i int) [][]allocator.Rate {
 	return column
 }
 
-// maxmin does water-filling over all cells, weighted by base and ignoring class. Any surplus is
-// split by base.
+// maxmin allocates max-min fairly (by water-filling) over all cells, weighted by their base shares
+// and ignoring class priority. Any surplus is split in proportion to the base shares.
 func maxmin(s *sharer, target, demand []allocator.Rate) error {
 	left, open := s.spec.Budget, slices.Clone(s.base) // open: the weights of the cells whose demand is not yet met
 	clear(target)
 	for settled := true; settled; {
 		settled = false
-		level, sum := left, sumOf(open) // as at the start of the round
+		level, sum := left, sumOf(open) // fixed for this pass, although the loop below changes left and open
 		for c, d := range demand {
 			if open[c] > 0 && d <= allocator.Rate(muldiv(level, open[c], sum)) {
 				target[c], open[c], settled = d, 0, true
@@ -145,8 +145,8 @@ func fill[W ~int64](target, demand []allocator.Rate, budget allocator.Rate, weig
 	}
 }
 
-// byDemand maximizes throughput and serves the same fraction of every cell's demand. This is the
-// centre of the two-class LP's optima.
+// byDemand maximizes throughput and serves the same fraction of every cell's demand. Among the
+// allocations with maximum throughput, this one favours neither class.
 func byDemand(s *sharer, target, demand []allocator.Rate) error {
 	fill(target, demand, s.spec.Budget, demand)
 	return nil
@@ -161,9 +161,9 @@ func perClass(s *sharer, target, demand []allocator.Rate) error {
 	return nil
 }
 
-// ranked serves one class after another. In order of priority it is the oracle, which ignores
-// reservations. In reverse order it is the opposite extreme of the two-class LP's optima.
-// Headroom goes to the class served first.
+// ranked returns a rule that serves the classes one after another and ignores reservations. In
+// order of priority, it gives the first class the most that any maximum-throughput allocation can;
+// in reverse order, the least. Unused capacity goes to the class served first.
 func ranked(reverse bool) rule {
 	return func(s *sharer, target, demand []allocator.Rate) error {
 		left, classes := s.spec.Budget, len(s.spec.Classes)

@@ -35,9 +35,9 @@ func Cycles(t *contention.Trace, first, cycles int) Trace {
 	}
 }
 
-// Without returns t without the nodes whose indexes are in lost. Their clients go to the others,
-// by weight, as they do when an anycast address is withdrawn. At least one node must remain.
-// weights covers all nodes, including the lost ones.
+// Without returns the trace t without the nodes whose indexes are in lost. The demand of those
+// nodes moves to the remaining nodes by weight, as it does when an anycast address is withdrawn. At
+// least one node must remain. weights covers all nodes, including the lost ones.
 func Without(t Trace, lost []int, weights []int64) Trace {
 	// move redistributes the demand of each class.
 	move := func(demand []allocator.Rate) (moved []allocator.Rate) {
@@ -63,8 +63,9 @@ func remaining[T any](byNode []T, lost []int) (rest []T) {
 	return rest
 }
 
-// ContendedSpec is the budget that the scenarios are made for: 60 % reserved for the
-// high class, shared in proportion, and 40 % for the low one, shared max-min.
+// ContendedSpec returns the budget that the contention scenarios are designed for. The high class
+// reserves 60 %, divided among the nodes in proportion to demand. The low class reserves 40 %,
+// divided max-min fairly.
 func ContendedSpec(t topology.Topology, limit int64) *allocator.Spec {
 	budget := allocator.Rate(limit) * allocator.Unit
 	high := allocator.Rate(muldiv(budget, int64(contention.ReserveHighPPM), allocator.Whole))

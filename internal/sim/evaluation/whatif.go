@@ -77,7 +77,9 @@ func (b *WhatIfBudget) Names() (names Names) {
 // WhatIfChange describes a hypothetical change to a budget: another limit, reservation or weight,
 // or a lost node. The zero value changes nothing.
 type WhatIfChange struct {
-	Against *WhatIfBudget     // a replacement with the same nodes and classes; the other fields apply to it
+	// A budget with the same nodes and classes that replaces the original; the other fields then
+	// modify the replacement.
+	Against *WhatIfBudget
 	Limit   string            // for example 12000/s
 	Reserve map[string]string // by class, for example 70%
 	Weights map[string]string // by node, for example 80
@@ -142,7 +144,8 @@ func (b *WhatIfBudget) With(c *WhatIfChange) (*WhatIfBudget, error) {
 	if err := changed.changeNodes(c); err != nil {
 		return nil, err
 	}
-	// Validate the result by parsing it as a file, which must name a cluster.
+	// Validate the changed configuration by serializing and parsing it. The parser requires a
+	// cluster name.
 	cfg.Cluster.Name = cmp.Or(cfg.Cluster.Name, "sim")
 	text, err := cfg.YAML()
 	if err != nil {

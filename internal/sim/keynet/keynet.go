@@ -54,7 +54,8 @@ type saved struct {
 	at time.Duration
 }
 
-// NewWorld returns n machines that are down, a quarter of a millisecond apart.
+// NewWorld returns a world of n machines that have not been started, with a one-way network delay
+// of 0.25 ms.
 func NewWorld(seed uint64, n int) *World {
 	w := &World{Rand: rand.New(rand.NewPCG(seed, 26)), Slots: table.Slots, byName: map[string]*Node{}, Tuning: replication.Tuning{MaxShards: 1 << 22, Wait: 10 * time.Millisecond}}
 	w.Delay = func(_, _ *Node) time.Duration { return 250 * time.Microsecond }
@@ -162,11 +163,11 @@ func (n *Node) Save() {
 	}
 }
 
-// Export returns the counts of a slot that Save would write.
+// Export returns the counters of one hash slot, in the form in which Save would store them.
 func (n *Node) Export(slot int) []replication.Saved { return n.Core.Export(n.now(), slot, nil) }
 
-// saveMarker persists the node's vote as n.Marker and adds all strict counters to n.Disk. Start
-// ignores the marker if Disk has been set to nil.
+// saveMarker stores the node's vote in the replication protocol as n.Marker, and adds the counters
+// of all strict limits to n.Disk. Start ignores the marker if Disk has been set to nil.
 func (n *Node) saveMarker() {
 	m, voted := n.Core.Marker(n.now())
 	if !voted {

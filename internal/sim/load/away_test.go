@@ -127,7 +127,7 @@ func TestConnectionsToARestartedTargetAreNotReused(t *testing.T) {
 	go func() {
 		<-g.Started()
 		<-served
-		timer := time.NewTimer(time.Until(g.Start().Add(400 * time.Millisecond))) // nothing is offered then
+		timer := time.NewTimer(time.Until(g.Start().Add(400 * time.Millisecond))) // no request is due at that time
 		<-timer.C
 		g.Away(0, true)
 		incarnation.Store(1)

@@ -151,7 +151,8 @@ func (c *conn) render(client uint32) []byte {
 	return b
 }
 
-// connect dials, if need be. The end of ctx closes the connection, and so ends a request in progress.
+// connect dials if there is no open connection. When ctx ends, the connection is closed, which
+// aborts any request in progress.
 func (c *conn) connect(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Canceled

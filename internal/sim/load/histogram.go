@@ -6,16 +6,16 @@ import (
 	"time"
 )
 
-// The histogram has 2^subBits cells to each power of two, so a quantile is at
-// most 1/32 (3.1 %) above the true value. Values under 2^subBits ns are exact.
+// The histogram has 2^subBits buckets (cells) for each power of two, so a quantile is at most 1/32
+// (3.1 %) above the true value. Values under 2^subBits ns are exact.
 const (
 	subBits = 5
 	subs    = 1 << subBits
 	octaves = 37 - subBits // up to 2^37 ns, 137 s; slower ones share the last cell
 )
 
-// Histogram counts durations in log-spaced cells: a fixed 4 KiB, however many
-// it counts. The zero value is ready. It is not safe for concurrent use.
+// Histogram counts durations in logarithmically spaced buckets, and has a fixed size of 4 KiB. The
+// zero value is ready to use. It is not safe for concurrent use.
 type Histogram struct {
 	cells [(octaves + 1) * subs]uint32
 	count uint64
@@ -42,9 +42,8 @@ func (h *Histogram) Merge(other *Histogram) {
 // Count is the number of durations counted.
 func (h *Histogram) Count() uint64 { return h.count }
 
-// Quantile returns an upper bound, at most 1/32 above, of the q-quantile
-// (0 < q <= 1): at least a fraction q of the durations is not above it. It is 0
-// when nothing was counted.
+// Quantile returns an upper bound on the q-quantile (0 < q <= 1) that is at most 1/32 above the
+// true value. It returns 0 for an empty histogram.
 func (h *Histogram) Quantile(q float64) time.Duration {
 	rank := max(1, uint64(math.Ceil(q*float64(h.count))))
 	var seen uint64

@@ -42,17 +42,17 @@ type Stream struct {
 	Name string
 	// URL is requested with GET, and must use plain http. Its path selects the class.
 	URL string
-	// Clients is the number of distinct clients that the requests come from, up
-	// to 2^24: each request names a random one in X-Forwarded-For, as behind a
-	// proxy. 0 sends no such header: everything is one client.
+	// Clients is the number of distinct clients that the requests come from, up to 2^24. Each
+	// request carries a random client's address in X-Forwarded-For, as if it came through a proxy.
+	// With 0 the header is omitted, so all requests come from one client.
 	Clients uint32
 	// Draw, if set, chooses each request's client. By default clients are chosen uniformly.
 	Draw func(*rand.Rand) uint32
 	// OnResponse, if set, is called for every response. Calls may be concurrent.
 	OnResponse func(client uint32, status int)
 	Arrivals   Arrivals
-	// Rates is the offered rate in requests/s for each phase or, if Every is set, for each
-	// interval of that length. Nothing is offered after the last one.
+	// Rates is the offered rate in requests/s for each phase or, if Every is set, for each interval
+	// of length Every. No requests are offered after the last entry of Rates.
 	Rates []float64
 	Every time.Duration
 	// Conns is the number of connections (default 16), and so the maximum number of requests in
@@ -169,10 +169,10 @@ func (g *Generator) Started() <-chan struct{} { return g.started }
 // Start returns the time at which the run began. It is valid once Started is closed.
 func (g *Generator) Start() time.Time { return g.start }
 
-// Away marks a stream's target as down or up. While it is down, arrivals are not sent, and failed
-// requests count as away instead of as errors. Connections are closed as they become idle, as a
-// load balancer would close them. Set it before killing the target, and clear it once the target
-// listens again.
+// Away marks a stream's target as down or up. While the target is down, arrivals are not sent, and
+// failed requests count as Cell.Away instead of as errors. Connections are closed as they become
+// idle, as a load balancer would close them. Pass true before killing the target, and false once
+// the target listens again.
 func (g *Generator) Away(stream int, away bool) {
 	s := g.streams[stream]
 	if s.away.Swap(away) != away && away {

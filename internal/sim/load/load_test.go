@@ -22,7 +22,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// bubble is an HTTP server over net.Pipe, for virtual time.
+// bubble is a net.Listener over net.Pipe, so that an HTTP server can run in the virtual time of a
+// synctest bubble.
 type bubble struct {
 	conns  chan net.Conn
 	closed chan struct{}

@@ -37,7 +37,8 @@ type Cell struct {
 	Overflow uint64            `json:"overflow"`       // never sent: the queue was full
 	Late     uint64            `json:"late"`           // sent late; also counted by outcome
 	Errors   map[string]uint64 `json:"errors,omitempty"`
-	// From the intended start to the end of the response, by outcome.
+	// Latencies of the admitted and of the refused requests, from the time a request was due to the
+	// end of its response.
 	AdmittedLatency Latency `json:"admitted_latency"`
 	RefusedLatency  Latency `json:"refused_latency"`
 	// AdmittedTime is the sum of the admitted requests' latencies.

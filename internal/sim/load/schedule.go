@@ -27,9 +27,9 @@ type arrival struct {
 // schedule yields the arrivals of one stream in order of time. The same seed gives the same
 // arrivals regardless of the responses, which makes the load open-loop.
 //
-// The rate is piecewise constant. Each gap is drawn once as an amount of cumulative hazard, which
-// elapsed time consumes at the current rate. A change of rate in the middle of a gap therefore
-// needs no special case.
+// The rate is piecewise constant. Each gap between arrivals is drawn as an expected number of
+// arrivals (the cumulative hazard), and ends when the integral of the rate reaches that number. A
+// change of rate in the middle of a gap therefore needs no special case.
 type schedule struct {
 	rng      *rand.Rand
 	kind     Arrivals

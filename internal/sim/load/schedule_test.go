@@ -107,7 +107,7 @@ func TestAGapMayStretchOverManyPhases(t *testing.T) {
 	var rates []float64
 	for i := range 40 {
 		ends = append(ends, time.Duration(i+1)*250*time.Millisecond)
-		rates = append(rates, float64(i%2)) // 0 and 1 in turns: 5 s at 1/s
+		rates = append(rates, float64(i%2)) // the rate alternates between 0 and 1/s, for a total of 5 s at 1/s
 	}
 	all := drain(newSchedule(1, 0, Stream{Rates: rates, Arrivals: Uniform}, ends))
 	if len(all) != 5 {

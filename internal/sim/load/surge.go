@@ -1,8 +1,8 @@
 package load
 
-// NewClassStream returns the stream of one class at one node, without rates. The class is the first
-// segment of the URL's path. The stream has so many clients that hardly any sends again within a
-// Retry-After period.
+// NewClassStream returns the stream of one class at one node; the caller sets its Rates. The class
+// is the first segment of the URL's path. The stream has so many clients that a refused client
+// rarely sends again before its Retry-After has passed.
 func NewClassStream(node, class, address string) Stream {
 	return Stream{Name: node + "/" + class, URL: "http://" + address + "/" + class + "/item", Clients: 1 << 22}
 }
