@@ -163,7 +163,7 @@ sim-nodes: ## the campaign of whole nodes with their files: SEEDS=n runs from th
 	@$(GO) test -c -o bin/nodes.test ./chaos/nodes
 	@scripts/sim-nodes.sh bin/nodes.test $(or $(FROM),1) $(if $(filter file,$(origin SEEDS)),500,$(SEEDS)) $(or $(JOBS),$$(nproc)) $(ARGS)
 
-sim-nodes-smoke: ## a slice of it; it joins CI once the campaign has no known failures
+sim-nodes-smoke: ## a slice of it, as in CI
 	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=100
 
 sim-smoke: bin/sim ## the part of sim and sim-timed that CI runs
@@ -327,7 +327,7 @@ fmt: ## format the Go sources
 
 # Steps marked "beside:" only compute, and run in the background at low priority. The fuzzer reports
 # a long delay as a hang, so it starts when the foreground steps mostly wait for real processes.
-CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
+CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
     test test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test demo-short demo-changes testbed-ci docker
 
 ci: ## run everything that CI runs, and print the time of each step

@@ -18,7 +18,7 @@ import (
 //nolint:gochecknoglobals // flags
 var (
 	from  = flag.Uint64("from", 1, "the first seed")
-	seeds = flag.Uint64("seeds", 1, "how many seeds to run")
+	seeds = flag.Uint64("seeds", 5, "how many seeds to run")
 	match = flag.String("match", "", "run only the seeds whose plans match this regular expression")
 	logs  = flag.Bool("logs", false, "print the logs of the nodes")
 )
