@@ -50,8 +50,8 @@ func (p *program) withJSON(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// token reads the admin token from the file named by --token-file, or else by the environment, or
-// else from the file named by otherwise. It returns "" if no file is named.
+// token reads the admin token from a file. The file's path comes from --token-file, or else from
+// the environment, or else from the argument otherwise. It returns "" if there is no path.
 func (a *nodeCommand) token(otherwise string) (string, error) {
 	if file := cmp.Or(a.tokenFile, a.getenv(config.EnvTokenFile), otherwise); file != "" {
 		return config.ReadToken(file)
@@ -68,8 +68,9 @@ func (a *nodeCommand) locate() (address, token string, err error) {
 	}
 	var admin config.Admin
 	if files := a.files(nil); len(files) > 0 && (named || address == "") {
-		// An unreadable file is an error only if --config named it. The file named by the
-		// environment may be readable only by root, while any user may query the node.
+		// An unreadable configuration file is an error only if --config named it. A file named by
+		// SUBAK_CONFIG may be readable only by root, and other users must still be able to query
+		// the node at the default address.
 		if admin, err = config.LoadAdmin(files, a.env); err != nil && named && address == "" {
 			return "", "", err
 		}

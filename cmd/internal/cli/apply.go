@@ -20,7 +20,7 @@ import (
 
 const (
 	followEvery       = 200 * time.Millisecond
-	followWithoutWait = 10 * time.Second // how long a change is followed without --wait
+	followWithoutWait = 10 * time.Second // how long a command prints a change's progress if --wait is not given
 	maxFileBytes      = 1 << 20
 )
 
@@ -285,8 +285,8 @@ func (c *changeRunner) follow(ctx context.Context, client *api.Client, now *api.
 	}
 }
 
-// progressKey changes when a change makes progress, but not when only a countdown
-// moves.
+// progressKey returns a string that identifies the progress of a configuration change, so that the
+// same state is not printed twice. It omits countdowns, which differ at every poll.
 func progressKey(c *api.Change) string {
 	key := []string{c.Epoch, string(c.State)}
 	for _, n := range c.Nodes {

@@ -136,7 +136,9 @@ func TestAChangeThatDoesNotComeIntoForceFailsWithTheReason(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			address, _ := serveChange(t, tc.status, tc.made, tc.then)
 			args := []string{"apply", "-f", file(t, "budgets: []\n"), "--wait", "--admin", address}
-			if !tc.then.State.Done() { // shorten the time limit only for a change that never finishes, so that others cannot race it
+			// Shorten the time limit only for a change that never finishes, so that the other cases
+			// cannot time out.
+			if !tc.then.State.Done() {
 				args = append(args, "--wait-max", "1ms")
 			}
 			got := subak(t, nil, args...)

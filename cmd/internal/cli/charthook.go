@@ -29,8 +29,9 @@ func (p *program) chartHookCommand() *cobra.Command {
 			if err != nil {
 				return &failure{exitBroken, err, "correct config in the chart's values"}
 			}
-			// The pods get admin.read_token_file from an environment variable, so apply that
-			// variable here too. The Job's other variables do not configure a node and are ignored.
+			// The node pods get admin.read_token_file from an environment variable, so apply that
+			// variable here too. The hook Job's other environment variables are not node settings,
+			// and are ignored.
 			cfg.Admin.ReadTokenFile = cmp.Or(p.getenv(config.EnvPrefix+"ADMIN_READ_TOKEN_FILE"), cfg.Admin.ReadTokenFile)
 			if _, err := cfg.Secrets(); err != nil {
 				return &failure{exitBroken, err, "create or correct the release's Secret: its entries gossip-keys, admin-token and, with a ServiceMonitor, read-token each need a line from subak keygen"}
@@ -42,8 +43,9 @@ func (p *program) chartHookCommand() *cobra.Command {
 			case "shrink":
 				return c.shrinkRoster(cmd.Context(), cfg.Nodes)
 			case "apply":
-				// Apply the file explicitly: a pod that restarts before the ConfigMap is updated
-				// never sees the file change.
+				// Apply the file through the admin API instead of relying on the pods' file
+				// watching. A pod that restarts during the upgrade never sees the file change, and
+				// so would not apply it.
 				_, text, err := readChange(file, nil)
 				if err != nil {
 					return err
@@ -57,7 +59,8 @@ func (p *program) chartHookCommand() *cobra.Command {
 }
 
 // shrinkRoster removes nodes from the membership roster before a scale-down, while their pods still
-// run and can acknowledge the change. It rejects a scale-up to twice the current size or more.
+// run and can acknowledge the change. It also rejects a scale-up to twice the current size or more,
+// because the existing pods would then not be a majority that can confirm the new ones.
 func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) error {
 	var status api.Status
 	err := c.withClient(ctx, func(ctx context.Context, client *api.Client) (err error) {
@@ -97,8 +100,8 @@ func (c *changeRunner) shrinkRoster(ctx context.Context, nodes []config.Node) er
 
 // applyWithRetries applies a configuration file, even one that reverts to an earlier configuration.
 // It retries until --wait-max, because during a rolling restart the pod that responds may be unable
-// to start or follow the change. Unless replace is set, it waits for a change that is already in
-// progress.
+// to start the change or to report its progress. If another change is in progress, it replaces that
+// change if replace is set, and otherwise waits for it.
 func (c *changeRunner) applyWithRetries(ctx context.Context, file string, replace bool) error {
 	for deadline := time.Now().Add(c.waitMax); ; time.Sleep(time.Second) {
 		err := c.change(ctx, api.ChangeRequest{File: file, Revert: true, Replace: replace})

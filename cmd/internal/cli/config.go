@@ -117,8 +117,9 @@ func rosterPart(p *page, s *config.Summary) {
 	p.table("  ", header, rows)
 }
 
-// withoutMajorityPart explains the configured value of membership.without_majority. The text is not
-// a warning, because every value has a drawback.
+// withoutMajorityPart prints an explanation of the configured value of membership.without_majority.
+// It is printed as plain information and not as a warning, because every possible value has a
+// drawback.
 func withoutMajorityPart(p *page, choice config.WithoutMajority) {
 	switch choice {
 	case config.Refuse:

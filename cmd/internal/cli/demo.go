@@ -37,7 +37,9 @@ The demo picks free ports and leaves no processes or files behind.`,
 			if o.Exe, err = os.Executable(); err != nil {
 				return err
 			}
-			if o.JSON = p.json; short && !changes { // --changes cannot be shortened, because it waits for the protocol's timeouts
+			// --short does not apply to the --changes demo, which must wait for the protocol's
+			// timeouts.
+			if o.JSON = p.json; short && !changes {
 				o.Scale = shortScale
 			}
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {

@@ -32,8 +32,8 @@ type explainedRoute struct {
 	Cost    float64 `json:"cost_ms"`
 }
 
-// minUsedFraction is the fraction of a node's requests from which a route counts as used. Less
-// traffic than that only measures the route.
+// minUsedFraction is the minimum fraction of a node's requests that a route must carry to count as
+// used. A smaller fraction is only probe traffic that measures the route's latency.
 const minUsedFraction = 0.02
 
 // namesListener reports whether name refers to a listener with steering and not also to a budget.
@@ -151,7 +151,8 @@ func (e *routesExplanation) compare(l *api.SteeredListener, j int) {
 	}
 }
 
-// tippingPoint describes the load at which a backend's price would be higher by rise milliseconds.
+// tippingPoint describes the load at which a backend's price (the delay that one more request adds
+// to all its requests) would be higher by rise milliseconds.
 func tippingPoint(b *api.SteeredBackend, rise float64) string {
 	load := steer.Backend{Capacity: b.Capacity, Queue: b.QueueMillis / 1000}.LoadAt((b.PriceMillis + rise) / 1000)
 	load = min(load, steer.AllowedUtilization*b.Capacity) - b.OtherLoad

@@ -33,7 +33,8 @@ func (p *program) withFields(cmd *cobra.Command, shown ...string) {
 			hideInShortHelp(cmd, f.Name)
 		}
 	})
-	// These flags are used often, so their help gets a description in front of the field's name.
+	// --node and --watch are used often, so put a description in front of their generated help
+	// text, which only names the configuration field.
 	for name, meaning := range map[string]string{"node": "the `NAME` of this node: ", "watch": "reload whenever a file changes: "} {
 		fields.Lookup(name).Usage = meaning + fields.Lookup(name).Usage
 	}

@@ -16,37 +16,39 @@ import (
 // A node has about 1 MB of live heap and allocates a few kilobytes of garbage per request, mostly
 // in net/http. With the default GOGC, Go would collect whenever the heap reaches 4 MB: fifty times
 // a second under load, using a twelfth of the CPU time. Allowing garbageAllowance bytes of garbage
-// between collections reduces that to about a hundredth.
+// between collections reduces the collector's part of the CPU time to about a hundredth.
 //
-// An idle node collects only every few seconds, so it gets a GOGC below the default to save memory;
-// a still lower value would cost more CPU time than it is worth. A node with a large live heap
-// (many tenants) gets the default.
+// An idle node collects only every few seconds, so it gets idleGOGC, which is below the default, to
+// save memory. A value below idleGOGC would cost more CPU time than the memory is worth. A node
+// with a large live heap (many tenants) gets the default.
 const (
 	idleGOGC         = 85
 	minIdleGOGC      = 15  // minimum GOGC while the node is idle
 	defaultGOGC      = 100 // GOGC under load with a large live heap
-	maxBusyGOGC      = 800 // maximum GOGC, except for a key owner during a surge
+	maxBusyGOGC      = 800 // maximum GOGC, except during a load surge at a node that owns key counters
 	garbageAllowance = 32 << 20
 
-	busyCycles       = 3    // a node is busy at this many collections per second or more
-	busyUnits        = 1000 // a busy node also sees this many cost units per second, unlike one that is starting
-	ownerBusyUnits   = 100  // replaces busyUnits for a key owner, which is busy at one collection per second
-	ownerSurgeUnits  = 2000 // units per second from which a key owner's garbage allowance doubles
+	busyCycles       = 3    // minimum garbage collections per second of a busy node
+	busyUnits        = 1000 // minimum request cost per second of a busy node; a starting node collects often, but has no load
+	ownerBusyUnits   = 100  // replaces busyUnits at a node that owns key counters, where one collection per second counts as busy
+	ownerSurgeUnits  = 2000 // request cost per second from which a node that owns key counters allows twice as much garbage
 	idleAfterSeconds = 10   // seconds without load or collections after which a node is idle
 	peakSeconds      = 5    // a rise in live bytes is treated as a transient peak for this many seconds
 )
 
 // gcTuner chooses GOGC once a second, from the node's load and the size of its live heap.
 type gcTuner struct {
-	percent     int // GOGC for the current load, before adjustments for peaks and tables
+	percent     int // GOGC for the current load, before gogcIgnoringPeak and gogcIgnoringTables lower it
 	idleSeconds int // consecutive seconds with no collection and little load
-	// ownsKeys is set if this node counts keys for the cluster. Requests at other nodes wait for a
-	// key's owner, so the owner's collections add latency everywhere. An owner therefore counts as
-	// busy at a lower load, and then uses its entire garbage allowance.
+	// ownsKeys is set if this node holds key counters for the cluster. Requests at other nodes wait
+	// for the node that owns their key, so an owner's garbage collections add latency everywhere.
+	// An owner therefore counts as busy at a lower load, and then collects as rarely as
+	// garbageAllowance permits.
 	ownsKeys     bool
 	surgeSeconds int // remaining seconds for which the garbage allowance stays doubled
-	// shedsByMemory is set if a listener sheds load by memory use. Garbage counts as used memory,
-	// so a surge must not raise the garbage allowance.
+	// shedsByMemory is set if a listener sheds load by memory use. Uncollected garbage counts as
+	// used memory and could trigger the shedding, so a load surge must not raise the amount of
+	// garbage that is allowed.
 	shedsByMemory bool
 
 	recentLive []uint64 // live heap bytes in each of the last peakSeconds seconds
@@ -60,7 +62,9 @@ func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 	if h.ownsKeys {
 		loaded, often = requested >= ownerBusyUnits, cycles > 0
 	}
-	if h.idleSeconds++; cycles > 0 || loaded { // stay busy between bursts: memory returned to the OS is slow to get back
+	// Stay in busy mode between bursts, because memory that was returned to the OS is slow to get
+	// back.
+	if h.idleSeconds++; cycles > 0 || loaded {
 		h.idleSeconds = 0
 	}
 	if h.idleSeconds >= idleAfterSeconds {
@@ -86,8 +90,8 @@ func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 }
 
 // maxGarbage returns how many bytes of garbage may accumulate between collections. The amount
-// doubles during a surge, when a key owner would otherwise collect so often that one request in a
-// hundred is delayed.
+// doubles during a load surge at a node that owns key counters. Such a node would otherwise collect
+// so often that one request in a hundred is delayed.
 func (h *gcTuner) maxGarbage() uint64 {
 	if h.surgeSeconds > 0 {
 		return 2 * garbageAllowance
@@ -95,9 +99,9 @@ func (h *gcTuner) maxGarbage() uint64 {
 	return garbageAllowance
 }
 
-// gogcIgnoringPeak returns the GOGC that gives the current live heap the same heap target as the
-// usual live heap would have. A collection during a metrics scrape finds all of the scrape's data
-// live, and would otherwise raise the target.
+// gogcIgnoringPeak returns a GOGC that keeps the heap target at its usual size during a brief peak
+// in the live heap. live is the current size of the live heap, and usual its normal size. A peak
+// occurs if a collection runs during a metrics scrape, whose temporary data is then all live.
 func gogcIgnoringPeak(live, usual uint64) int {
 	if usual == 0 { // before the first collection
 		return idleGOGC
@@ -105,10 +109,10 @@ func gogcIgnoringPeak(live, usual uint64) int {
 	return max(int(usual*(100+idleGOGC)/live)-100, minIdleGOGC)
 }
 
-// gogcIgnoringTables lowers percent so that large pointer-free tables, such as the counters of
-// millions of keys, add only about allowance bytes to the heap target. The collector does not scan
-// such tables, so they do not make collections more expensive, but GOGC=100 would double the memory
-// that they need.
+// gogcIgnoringTables lowers the GOGC value percent so that large pointer-free tables, such as the
+// counters of millions of keys, add only about allowance bytes to the heap target. With GOGC=100,
+// the heap target would include as much garbage as the tables' size. That would gain nothing: the
+// collector does not scan such tables, so they do not make collections more expensive.
 func gogcIgnoringTables(percent int, live, scanned, allowance uint64) int {
 	const minPercent = 5
 	allowance = max(allowance, scanned*uint64(percent)/100)

@@ -9,8 +9,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// helpAllOnly is the annotation of a flag that --help omits and --help-all lists. Unlike a hidden
-// flag, such a flag appears in the manual pages, the reference and the shell completions.
+// helpAllOnly is the annotation of a flag that --help omits and --help-all lists. Unlike a flag
+// that cobra marks as hidden, an annotated flag still appears in the manual pages, the reference
+// and the shell completions.
 const helpAllOnly = "folded"
 
 const helpAll = "help-all"

@@ -151,7 +151,7 @@ func (n *initRun) interview() error {
 			_, err := scaffold.New(n.Options)
 			m, ok := errors.AsType[*scaffold.AnswerError](err)
 			if !ok || m.Question != q.Name {
-				break // an error in another setting may be resolved by a later answer
+				break // do not repeat the prompt for an error in another setting, which a later answer may resolve
 			}
 			fmt.Fprintf(n.err, "  %s\n  fix: %s\n", m.What, m.Fix)
 		}
@@ -160,7 +160,8 @@ func (n *initRun) interview() error {
 	return nil
 }
 
-// answerTo reads an empty line as the default, and a job's number as its name.
+// answerTo converts the text typed at a prompt to an answer. An empty line selects the default, and
+// a number at the job prompt selects the job with that number.
 func answerTo(q scaffold.Question, text string) string {
 	if text == "" {
 		return q.Default

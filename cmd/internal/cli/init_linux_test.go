@@ -70,8 +70,8 @@ func followInit(t terminal, flag string) {
 	var arrived atomic.Int64
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { arrived.Add(1) }))
 	t.Cleanup(service.Close)
-	// Use a random loopback address, so that no other test competes for the consecutive ports that
-	// init picks.
+	// Use a random IP address in 127.0.0.0/8, so that no other test competes for the consecutive
+	// ports that init picks.
 	at, err := rig.FreePorts(fmt.Sprintf("127.%d.%d.1", 1+rand.IntN(250), rand.IntN(250)), 3)
 	if err != nil {
 		t.Fatal(err)
@@ -90,8 +90,9 @@ func followInit(t terminal, flag string) {
 		t.enter(fmt.Sprintf("subak health --wait -c n%d.yaml", i+1))
 	}
 
-	// Keep sending until every node has both admitted and refused requests, and for long enough to
-	// detect three separate limits in place of a shared one.
+	// Keep sending until every node has both admitted and refused requests. Also send for long
+	// enough that the total would show it if each node enforced the full limit instead of sharing
+	// it.
 	seen, began, before := map[string]bool{}, time.Now(), arrived.Load()
 	for len(seen) < 6 || arrived.Load()-before < 3*limit {
 		if time.Since(began) > time.Minute {

@@ -21,7 +21,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// maxKeyBytes is larger than the longest key that any frontend accepts.
+// maxKeyBytes limits the size of a key that is passed to subak key. It is larger than the longest
+// key that any frontend accepts.
 const maxKeyBytes = 80 << 10
 
 const keyArguments = `NAME is the name of an entry in key_limits. KEY is one of:
@@ -176,16 +177,17 @@ func (p *program) readKey(r *api.KeyRequest, argument string) error {
 }
 
 // resolveKeyID handles an argument of 16 hexadecimal digits, which may be either a key or a key_id
-// from the access log. If the node has data for neither, show and unset treat the argument as a
-// key_id, which is harmless. The other actions fail: they could change the wrong key, and could
-// store a secret as if it were a hash.
+// (a key's hash, from the access log). It decides by which of the two the node has data for. If the
+// node has data for neither, show and unset treat the argument as a key_id, since a wrong guess is
+// harmless for them. The other actions fail, because a wrong guess could change the wrong key, or
+// store a secret key as if it were a hash.
 func resolveKeyID(ctx context.Context, c *api.Client, action api.KeyAction, r *api.KeyRequest, argument string) error {
 	id, isID := policy.ParseKeyID(argument)
 	if _, isFingerprint := policy.ParseFingerprint(r.Name, argument); !isID || isFingerprint || r.Key == "" {
 		return nil
 	}
 	k, err := c.ShowKey(ctx, api.KeyRequest{Name: r.Name, Key: r.Key})
-	if k.ID == "" { // an older node reports neither key_id nor Unused
+	if k.ID == "" { // an older node does not report Unused, so derive it from the remaining amounts
 		k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most })
 	}
 	switch {

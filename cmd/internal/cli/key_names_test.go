@@ -122,8 +122,8 @@ func TestAKeyThatNoRequestCanHaveIsRefused(t *testing.T) {
 	}
 	p.prints(`0 overrides`, "key", "list")
 	p.prints(`^exit 0\nblocked.*had no count`, "key", "block", "pair", "bearer alice, /API/a/")
-	// An implausible key is accepted if requests have used it, or if it is given by its
-	// fingerprint.
+	// A key that looks like a mistake is normally rejected, but is accepted if requests have used
+	// it, or if it is given by its fingerprint.
 	p.statusWith("X-Key", "Bearer bob")
 	p.prints(`^exit 0\nblocked`, "key", "block", "per-key", "Bearer bob")
 	p.prints(`^exit 0\nblocked`, "key", "block", "per-key", p.prints(`give (fp:\w+)`, "key", "block", "per-key", "a,b")[1])
@@ -177,7 +177,8 @@ func TestALineOfTheAccessLogLeadsToItsKey(t *testing.T) {
 		t.Errorf("after a reset by key_id the key gets %d", status)
 	}
 
-	// A key may look like a key_id.
+	// A real key may consist of 16 hexadecimal digits, like a key_id (a key's hash) in the access
+	// log.
 	const used, unused = "00112233445566aa", "00112233445566bb"
 	p.statusWith("X-Key", used)
 	p.prints(`2 of 3/hour`, "key", "show", "per-key", used)

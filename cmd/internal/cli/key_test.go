@@ -43,8 +43,9 @@ func TestKeyCommandsWorkAtAnyOfThreeProcesses(t *testing.T) {
 	t.Error("no try had the right counts")
 }
 
-// keyAdminScenario runs the key commands against three nodes. It returns false if a count was wrong
-// after a process paused, as happens on a busy machine; two nodes may then count the same key.
+// keyAdminScenario runs the key commands against three nodes. It returns false if the run is
+// inconclusive, because a count was wrong after a process had stalled. On a busy machine, such a
+// stall can make two nodes count the same key separately.
 func keyAdminScenario(t *testing.T) (undisturbed bool) {
 	const key = "sk-secret"
 	ports, err := rig.FreePorts("127.0.0.1", 3)
@@ -123,8 +124,8 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 		return false
 	}
 	awaitOutput(1, "key reset per-key -", `exit 0\nreset: in force at 3 nodes\n.*5 of 5/hour`)
-	// Accept any number of confirming nodes: a node may confirm late, and a retry would not print
-	// that the earlier override ends.
+	// Accept any number of confirming nodes, since a node may confirm late. Retrying until all
+	// confirm would not work, because only the first attempt prints that the earlier override ends.
 	awaitOutput(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at \d nodes?\nthis ends its earlier override \(5/hour\).*until`)
 	if everywhere("blocked, by an override"); !admitted(0) {
 		return false

@@ -54,7 +54,8 @@ func (l *asyncLogWriter) Write(p []byte) (int, error) {
 func (l *asyncLogWriter) serve() {
 	defer close(l.done)
 	for line := range l.lines {
-		// An error means that there is no reader at the moment; the next line tries again.
+		// Ignore the error, which means that the log has no reader at the moment. This line is
+		// lost, and the next one is written as usual.
 		_, _ = l.to.Write(line)
 		if n := l.takeLost(); n > 0 {
 			l.report(n)

@@ -102,8 +102,9 @@ func (f *failure) Error() string {
 	return f.what.Error()
 }
 
-// failUnless returns err if it is not nil, and otherwise exit code 1 without a message unless ok.
-// It is for commands that have already printed their result.
+// failUnless returns err if it is not nil. Otherwise, if ok is false, it returns a failure that
+// exits with code 1 and prints no message. It is for commands that have already printed their
+// result.
 func failUnless(err error, ok bool) error {
 	if err == nil && !ok {
 		return &failure{code: exitBroken}

@@ -17,8 +17,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// process is a node in a process of its own. Its file is mounted as Kubernetes
-// mounts a ConfigMap: a link into a directory behind another link.
+// process is a node that runs in a separate process. Its configuration file is mounted as
+// Kubernetes mounts a ConfigMap: the file is a symlink to ..data/subak.yaml, and ..data is a
+// symlink to the current version's directory.
 type process struct {
 	t                *testing.T
 	dir, file, admin string
@@ -28,7 +29,8 @@ type process struct {
 const withListener = loneNode + `listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}, default: {budget: origin, class: a}}]
 `
 
-// launch runs a node that may open 64 files, until the test ends.
+// launch starts a node in a separate process, with a limit of 64 open files. The node runs until
+// the test ends.
 func launch(t *testing.T, text string, flags ...string) *process {
 	t.Helper()
 	p := &process{t: t, dir: t.TempDir()}

@@ -14,8 +14,8 @@ import (
 )
 
 // arguments returns the command line without the program's name. If the program is invoked under
-// the name ratelimit, it returns the ratelimit command and ignores the arguments.
-// envoyproxy/ratelimit ignores them too, and existing manifests pass some.
+// the name ratelimit, it returns only the subcommand "ratelimit" and drops all other arguments.
+// Existing manifests pass some arguments, which envoyproxy/ratelimit ignores too.
 func arguments(p *program, args []string) []string {
 	switch {
 	case len(args) == 0:

@@ -91,7 +91,8 @@ func TestReplicasStartFromTheEnvironmentAndKeepOneCountThroughADeploy(t *testing
 	if page := spender.page(spender.debug+"/metrics", "")(); strings.Count(page, "\nratelimit_service_rate_limit_total_hits{") != 1 {
 		t.Errorf("one limit must have one series of hits:\n%s", page)
 	}
-	// Simulate a rolling deployment. No more hits are added, so a lost count would stay visible.
+	// Simulate a rolling deployment. No more hits are added, so if the replicas lost the count,
+	// later hits could not hide the loss.
 	next := []replicaProcess{launch(3), launch(4), launch(5)}
 	for _, r := range next {
 		r.await(r.page(r.http+"/healthcheck", ""), `^200`)

@@ -36,7 +36,8 @@ environment, which overrides the file. "subak config example" explains each fiel
 			names := p.files(args)
 			load := func() (*config.Config, error) { return config.Load(names, p.env, cmd.Flags()) }
 			cfg, err := load()
-			// The user probably replaced envoyproxy/ratelimit's image but did not set the command.
+			// These variables belong to envoyproxy/ratelimit, so the user probably replaced that
+			// service's image with Subak's, but did not set the container's command.
 			if err != nil && p.getenv("RUNTIME_ROOT")+p.getenv("CONFIG_GRPC_XDS_SERVER_URL") != "" {
 				err = &failure{exitBroken, err, "to run in place of envoyproxy/ratelimit, set the container's command to /bin/ratelimit"}
 			}

@@ -211,8 +211,8 @@ func claimsError(broken, all int) error {
 	return nil
 }
 
-// fromNoon runs scenario S7 with its day starting at noon, using the method "paper" with a lag of
-// one cycle.
+// fromNoon runs a variant of scenario S7 whose simulated day starts at noon. It uses the allocation
+// method named "paper", with a lag of one cycle (time step).
 func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*evaluation.Line, error) {
 	one, err := contention.Find("S7")
 	if err != nil {
@@ -231,13 +231,15 @@ func (s *simRun) fromNoon(ctx context.Context, plan *evaluation.Plan) (*evaluati
 	return evaluation.NewReport(noon, rows).Find("S7", "paper", 1), nil
 }
 
-// vertexEvery is the number of cycles between simplex solutions of the two-class linear program.
-// The simplex method takes milliseconds, far longer than the closed-form methods.
+// vertexEvery is the sampling interval, in cycles (time steps), at which the allocation's linear
+// program is solved by the simplex method. Solving every cycle would be too slow: the simplex
+// method takes milliseconds, far longer than the closed-form methods.
 const vertexEvery = 60
 
-// vertices adds to the report how much demand is served by the simplex (vertex) solution of the
-// two-class linear program. It does so only if the plan includes the method lp2, and stops at a
-// case that does not have two classes or has more than 100 nodes.
+// vertices adds to the report how much demand would be served if the linear program that allocates
+// a budget to two classes were solved by the simplex method, which yields a vertex solution. It
+// does nothing unless the plan includes the method lp2. It stops at the first case that does not
+// have exactly two classes, or that has more than 100 nodes.
 func (s *simRun) vertices(r *evaluation.Report, plan *evaluation.Plan) error {
 	if !slices.ContainsFunc(plan.Methods, func(m evaluation.Method) bool { return m.Name == "lp2" }) {
 		return nil
@@ -266,8 +268,8 @@ func (s *simRun) budgetWords() string {
 	return fmt.Sprintf("%d/s", s.limit)
 }
 
-// protocolLimit is the budget, in requests per second, of the runs that simulate entire nodes and
-// decide every request. The testbed uses the same value.
+// protocolLimit is the budget, in requests per second, for the simulations that run complete nodes
+// and decide every request individually. The testbed uses the same value.
 const protocolLimit = 1100
 
 func (s *simRun) throughProtocol(ctx context.Context, plan *evaluation.Plan) ([]evaluation.ProtocolRow, error) {
@@ -282,9 +284,9 @@ func simUsageError(format string, args ...any) error {
 	return &failure{exitUsage, fmt.Errorf(format, args...), "see subak sim run --help"}
 }
 
-// plan builds the simulation plan from the command line. checkable reports whether the plan uses
-// the published settings of the eight built-in scenarios, so that the documented results can be
-// checked against it.
+// plan builds the simulation plan from the command line. checkable is true if the plan runs all
+// eight built-in scenarios with the settings used in the documentation, so that the results can be
+// compared with the documented ones.
 func (s *simRun) plan(args []string) (plan *evaluation.Plan, checkable bool, err error) {
 	plan = &evaluation.Plan{Workers: s.workers}
 	if plan.Workers <= 0 {

@@ -55,7 +55,8 @@ func (s *simRun) ablate(ctx context.Context) (*evaluation.Ablation, error) {
 	return evaluation.NewAblation(scenarios, troughs), nil
 }
 
-// troughs returns variants of scenario S6 in which the demand between floods drops lower and lower.
+// troughs returns variants of the pulsed-flood scenario S6, with successively lower demand between
+// the floods.
 func (s *simRun) troughs() (cases []evaluation.Case, err error) {
 	for _, percent := range []config.Percent{150, 100, 75, 50, 40, 30, 23, 15, 5, 0} {
 		one, err := contention.Find("S6")

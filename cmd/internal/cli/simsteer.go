@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/routing"
 )
 
-// The default values of --stale and --ticks. The documented results are checked only with these
-// values.
+// The default values of --stale and --ticks. The simulation's results are compared with the
+// documented results only if both flags have these values.
 const steerStale, steerTicks = 2, 300
 
 // simSteer holds the state of one invocation of subak sim steer.

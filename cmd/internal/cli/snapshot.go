@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// snapshotTimeout is the default --timeout of the snapshot commands. It is longer than a node
-	// waits for any one peer.
+	// snapshotTimeout is the default --timeout of the snapshot commands. It exceeds the node's own
+	// timeout for any single peer, so that the command does not give up first.
 	snapshotTimeout = 2 * time.Minute
 	// restoreAttempts is the maximum number of attempts at a restore, which is repeated if nodes
 	// start or stop while it runs.
@@ -68,8 +68,8 @@ func withTransferFlags(a *nodeCommand, cmd *cobra.Command) *cobra.Command {
 type savedSnapshot struct {
 	api.Snapshot
 	File string `json:"file"`
-	// Kept is the current path of the file that previously had the requested name, if that file was
-	// preserved.
+	// Kept is set if the output file already existed and was preserved instead of overwritten. It
+	// is the path at which that older file can be found.
 	Kept string `json:"kept,omitempty"`
 	why  string // why the previous file was preserved
 }
@@ -126,8 +126,9 @@ func saveToOutput(name string, out io.Writer, fetch func(io.Writer) (snapshot.In
 	return savedSnapshot{Snapshot: info.Describe(), File: name}, err
 }
 
-// saveToFile writes a snapshot to path. It preserves an existing file if the new snapshot is
-// incomplete, is from another cluster, or was taken after the cluster lost its state.
+// saveToFile writes a snapshot to path. It does not overwrite an existing file in three cases: if
+// the new snapshot is incomplete, if the existing file is from another cluster, or if the cluster
+// has lost its state since the existing file was saved.
 func saveToFile(path string, _ io.Writer, fetch func(io.Writer) (snapshot.Info, error)) (saved savedSnapshot, err error) {
 	if target, err := filepath.EvalSymlinks(path); err == nil && isSymlink(path) {
 		path = target

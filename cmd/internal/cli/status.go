@@ -152,9 +152,9 @@ func statusPage(s *api.Status) *page {
 	return p
 }
 
-// dedupeRemedy returns a filter that keeps the first occurrence of the advice about unresponsive
-// nodes and replaces later ones with "see above". Several sections of the status end with that
-// advice, which can take five lines.
+// dedupeRemedy returns a filter for the lines of the status. Several sections of the status end
+// with the same advice about unresponsive nodes, which can take five lines. The filter keeps the
+// first occurrence of that advice, and replaces later ones with "see above".
 func dedupeRemedy(s *api.Status) func([]string) []string {
 	const again = "If they are gone, see above"
 	remedy, said := "", false
@@ -235,8 +235,8 @@ func viewWords(s *api.Status) []string {
 	return append([]string{head, labelledList("nodes with a different view", differ)}, api.Abbreviate(notes, 8)...)
 }
 
-// idleWords lists the capacity that no node can use. A dead node affects every budget, so each
-// suggested fix is printed only once.
+// idleWords lists the capacity that no node can use. Each suggested fix is printed only once,
+// because a single dead node would otherwise repeat the same fix for every budget.
 func idleWords(s *api.Status) []string {
 	var words, fixes []string
 	for i := range s.Budgets {

@@ -56,7 +56,7 @@ func budgetSummaryLines(s *api.Status) []string {
 		for _, name := range names {
 			if b := s.Budget(name); b != nil && b.Blocked {
 				name += " blocked"
-			} else if b != nil && b.Lowered() && b.SumShare <= 1.01*b.Adapt.Rate { // the sum exceeds the lowered rate if some nodes do not apply adapt
+			} else if b != nil && b.Lowered() && b.SumShare <= 1.01*b.Adapt.Rate { // the sum of the shares exceeds the lowered limit if some nodes do not apply the adaptive limit
 				name += fmt.Sprintf(" %s of %s (lowered from %s)", rate(b.SumShare, b.ShownUnit()), rate(b.Adapt.Rate, b.ShownUnit()), rate(b.Limit, b.ShownUnit()))
 			} else if b != nil {
 				name += fmt.Sprintf(" %s of %s", rate(b.SumShare, b.ShownUnit()), rate(b.Limit, b.ShownUnit()))
@@ -94,7 +94,8 @@ func budgetSummaryLines(s *api.Status) []string {
 	return words
 }
 
-// loweredWords lists the budgets whose limit adapt has lowered, with the reason and the start time.
+// loweredWords lists the budgets whose limit has been lowered automatically (by the adapt setting),
+// with the reason and the start time.
 func loweredWords(s *api.Status) (words []string) {
 	const shown = 8
 	for i := range s.Budgets {

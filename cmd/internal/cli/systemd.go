@@ -28,9 +28,10 @@ func (p *program) systemd() systemd {
 	return systemd{p.getenv("NOTIFY_SOCKET"), p.getenv("USER"), p.getenv("STATE_DIRECTORY")}
 }
 
-// started sends READY=1 once the node is ready, which lets systemctl start return. It waits at most
-// two seconds longer than the startup quarantine of one loan term, because readiness may depend on
-// peers that are started later.
+// started sends READY=1 to systemd once the node is ready, which lets systemctl start return.
+// Readiness may depend on peers that are started later, so started does not wait indefinitely. It
+// sends READY=1 anyway after one loan term (the length of the node's startup quarantine) plus two
+// seconds.
 func (s systemd) started(ctx context.Context, ready func() (bool, string), term time.Duration) {
 	if s.socket == "" {
 		return
@@ -46,7 +47,8 @@ func (s systemd) started(ctx context.Context, ready func() (bool, string), term 
 	s.notify("READY=1")
 }
 
-// stopping keeps systemd from killing a node whose drain is longer than TimeoutStopSec.
+// stopping notifies systemd that the node is shutting down, and extends the stop timeout to atMost.
+// Otherwise systemd would kill a node that drains requests for longer than TimeoutStopSec.
 func (s systemd) stopping(atMost time.Duration) {
 	if s.socket != "" {
 		s.notify(fmt.Sprintf("STOPPING=1\nEXTEND_TIMEOUT_USEC=%d", atMost.Microseconds()))

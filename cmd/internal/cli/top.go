@@ -108,9 +108,10 @@ func explainTenants(cmd *cobra.Command, a *nodeCommand) {
 	}
 }
 
-// idsShownAs returns the ID of the tenant that subak top displays as text although its real name
-// differs, because the name is empty or has been escaped. Sixteen hexadecimal digits are not
-// treated as an ID, because they may be a secret name, which must not be sent to the node.
+// idsShownAs returns the tenant ID for a name that the user may have copied from subak top. That
+// command shows a placeholder for the empty name, and escapes special characters, so the displayed
+// text can differ from the real name. A text of 16 hexadecimal digits is not treated as an ID,
+// because it may be a secret name, which must not be sent to the node unhashed.
 func idsShownAs(text string) []string {
 	if text == api.Unnamed {
 		return []string{epoch.IDOf("").String()}

@@ -21,7 +21,8 @@ func notFound(err error) bool {
 	return ok && no.Status == http.StatusNotFound
 }
 
-// showTop shows the tenants and the keys. One name may be that of a budget, a key limit, or both.
+// showTop prints the heaviest tenants and the most refused keys. The first argument may name a
+// budget, a key limit, or both, so it is looked up as each.
 func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []string) error {
 	args = append(args, "", "")
 	q.Budget, q.Class = args[0], args[1]

@@ -177,8 +177,8 @@ func (r *recording) read(ctx context.Context, c *api.Client, trace *evaluation.C
 	}
 }
 
-// fillDemand writes the demand of each class at each node into dst, ordered by class, with -1 for
-// nodes that are not live. It returns the number of such nodes.
+// fillDemand writes the demand of each class at each node into dst, ordered by class and then by
+// node. It writes -1 for nodes that are not live, and returns the number of those nodes.
 func fillDemand(dst []allocator.Rate, s *api.Status, budget string, names evaluation.Names) (unheard int, err error) {
 	b := s.Budget(budget)
 	if b == nil || len(b.Cells) != len(names.Nodes) || len(b.Classes) != len(names.Classes) {

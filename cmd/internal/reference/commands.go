@@ -48,8 +48,9 @@ func (p *page) command(cmd *cobra.Command, common *pflag.FlagSet) {
 	}
 }
 
-// flags writes the table of a command's flags. To avoid repetition, it only names the flags that
-// are the same as in common, and lists those that set configuration fields only under subak run.
+// flags writes the table of a command's flags. To avoid repetition, a flag that is identical to one
+// in the set common is only named, not described. Flags that set configuration fields are described
+// only in the section of subak run.
 func (p *page) flags(cmd *cobra.Command, common *pflag.FlagSet) {
 	ofFields := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(ofFields)

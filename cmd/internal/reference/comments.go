@@ -43,8 +43,8 @@ func (c comments) readTypes(decl *ast.GenDecl) {
 	}
 }
 
-// of returns a field's comment on one line. The Go name that begins the comment is replaced by
-// seen, the name that users see.
+// of returns the doc comment of a struct field, joined into one line. The Go field name that begins
+// the comment is replaced by the argument seen, which is the field's name in YAML or JSON.
 func (c comments) of(owner, field, seen string) string {
 	words := strings.Fields(c[owner+"."+field])
 	if len(words) > 0 && words[0] == field {

@@ -58,8 +58,8 @@ func newPage(title, source, introduction string) *page {
 
 func (p *page) printf(format string, args ...any) { fmt.Fprintf(&p.text, format, args...) }
 
-// describe returns a description as one line of Markdown. It records an error naming what if the
-// description is empty.
+// describe returns a description as one line of Markdown. If the description is empty, it records
+// an error that identifies the undocumented item by the argument what.
 func (p *page) describe(what, description string) string {
 	words := strings.Fields(description)
 	if len(words) == 0 {

@@ -51,8 +51,8 @@ func TestWhatLacksADescriptionIsNamed(t *testing.T) {
 	}
 }
 
-// This catches a page that names a removed metric, and a collector whose Describe omits a metric
-// that it collects.
+// This test fails if a manual page or an alert rule names a metric that does not exist, or if a
+// collector's Describe method omits a metric that the manual names.
 func TestEveryMetricThatTheManualOrAnAlertNamesIsListed(t *testing.T) {
 	listed := read(t, root+"/docs/reference/metrics.md")
 	files, err := filepath.Glob(root + "/docs/*/*.md")

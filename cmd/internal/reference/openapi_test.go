@@ -76,7 +76,8 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 	doc, err := openapi3.NewLoader().LoadFromData([]byte(p.text.String()))
 	must(t, err)
 	must(t, doc.Validate(t.Context()))
-	for _, schema := range doc.Components.Schemas { // clients must accept new fields, but this test must not
+	// Forbid undocumented fields in this test, although the published schema allows them.
+	for _, schema := range doc.Components.Schemas {
 		schema.Value.AdditionalProperties.Has = new(false)
 	}
 	admin, succeeded := startNodes(t), map[string]bool{}

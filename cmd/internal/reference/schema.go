@@ -29,9 +29,9 @@ func jsonPage(value object, errs ...error) *page {
 // fileSchema writes the JSON Schema of the configuration, in draft 7, which has the best editor
 // support.
 //
-// The schema must accept every file that loads, because false errors teach people to ignore the
-// editor. It therefore derives each field's accepted spellings from the decoder, and leaves all
-// other validation to subak config check.
+// The schema must accept every file that Subak loads, because false errors teach users to ignore
+// the editor's messages. The accepted spellings of each field are therefore derived from the
+// configuration decoder. All other validation is left to subak config check.
 type fileSchema struct {
 	comments
 	definitions object
@@ -54,8 +54,9 @@ func definition(name string) object { return object{"$ref": "#/definitions/" + n
 // always matches the comment of a field that is unconditionally required.
 var always = regexp.MustCompile(`Required(\.|, unique)`)
 
-// structure returns the schema of a struct. Only fields of list entries are marked required,
-// because any other field may come from another file, a flag or the environment.
+// structure returns the schema of a struct. A field is marked required only if the struct is a list
+// entry. Any field outside a list may be absent from the file, because it can also come from
+// another file, a flag or the environment.
 func (s fileSchema) structure(t reflect.Type, inList bool) object {
 	properties, required := object{}, []string{}
 	for field := range t.Fields() {
@@ -153,8 +154,8 @@ func leaf(t reflect.Type) object {
 	return object{"anyOf": append(forms, definition("reference"))}
 }
 
-// spellings offers a field's canonical values for completion, and accepts their other spellings
-// without suggesting them.
+// spellings returns the schemas for a field with a fixed set of values. Editors offer the canonical
+// values for completion. Other spellings, such as YES for true, are accepted but not suggested.
 func spellings(t reflect.Type, words []string) []any {
 	var offered []any
 	for _, word := range words {
