@@ -90,7 +90,7 @@ func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
 	if e.Listen.Network == "unix" && w.Address == "" && e.TLS.CertFile == "" {
 		return fmt.Sprintf("{pipe: {path: %s}}", inline(e.Listen.Address)), nil
 	}
-	// For a unix socket this is the zero value, and frontendAddress then requires --address.
+	// For a unix socket, listen is zero. --address or TLS is then set, so frontendAddress ignores it.
 	listen, _ := netip.ParseAddrPort(e.Listen.Address)
 	at, err := w.frontendAddress(listen, e.TLS)
 	return fmt.Sprintf("{socket_address: {address: %q, port_value: %d}}", at.Addr(), at.Port()), err
