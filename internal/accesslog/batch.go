@@ -32,8 +32,8 @@ type record struct {
 const (
 	textFields  = 21
 	recordBytes = 208
-	// keptMax is how many bytes of a string are copied: enough to log it, and to detect that it is
-	// truncated.
+	// keptMax is the maximum number of bytes copied from a string field. It is slightly above the
+	// longest logged length, so that the formatter can tell that a string must be truncated.
 	keptMax = pathMax + utf8.UTFMax
 )
 
@@ -83,8 +83,8 @@ func (b *batch) entries() iter.Seq[*Entry] {
 	}
 }
 
-// reset empties the batch. It keeps the buffers, unless they grew large during an output stall that
-// has ended.
+// reset empties the batch. It keeps the buffers for reuse, unless they are far larger than this
+// batch needed, as after a stall of the output.
 func (b *batch) reset() {
 	if b.size() < 2*batchBytes && cap(b.records)*recordBytes+cap(b.text) > 4*batchBytes {
 		*b = batch{}

@@ -129,9 +129,9 @@ func (e *Entry) appendKey(b []byte) []byte {
 	return text(b, `,"key_plan":"`, e.KeyPlan)
 }
 
-// appendTime appends an RFC 3339 timestamp with milliseconds, and the closing quote. It appends the
-// milliseconds itself, because only the standard layout without a fraction is both fast and of
-// fixed width.
+// appendTime appends an RFC 3339 timestamp with milliseconds, and the closing quote. It formats the
+// milliseconds by hand, because the time package is fast only for its standard layouts, and none of
+// those has a fraction of fixed width.
 func appendTime(b []byte, t time.Time) []byte {
 	b = t.UTC().AppendFormat(b, time.RFC3339)
 	return append(appendThousandths(b[:len(b)-len("Z")], t.Nanosecond()/1e6), `Z"`...)

@@ -88,7 +88,7 @@ func (l *Log) Prepare(requests Requests, path string) (commit, discard func(), e
 func (l *Log) use(out *output) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.next.close() // replaced before the writer used it
+	l.next.close() // close an earlier new output that the writer has not picked up
 	l.next, l.path = out, out.path
 	if !l.started {
 		l.started = true

@@ -63,7 +63,7 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 		return r, config.FieldError(fmt.Sprintf("envoy[%d]", at), errors.New("neither rls nor quota is served"), "enable one of them, or remove the frontend")
 	}
 	rates := d.rates
-	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // always true for a new frontend
+	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // a new server is needed, as it always is for a new frontend
 		if rates = nil; service != nil {
 			rates = envoy.NewDoor(service)
 		}

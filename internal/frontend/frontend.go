@@ -72,7 +72,8 @@ type Deps struct {
 	// CountsKeys reports whether the node has its key limits and is able to count against them. It
 	// may be nil.
 	CountsKeys func() bool
-	// Ready provides the result of Envoy's health checks.
+	// Ready reports the node's readiness, which the Envoy frontends serve as their gRPC health
+	// status.
 	Ready func() (ok bool, reason string)
 	// OnCut is called when a proxy's usage report is implausible and is not accepted in full.
 	OnCut func(quota.Cut)
@@ -84,7 +85,7 @@ type Deps struct {
 
 	// Set by New.
 	access    *accesslog.Log
-	names     bool // usage.names
+	names     bool // the setting usage.names: whether tenant names may be shown
 	prices    *prices
 	waitQueue *queue.Queue
 }
@@ -109,8 +110,8 @@ type Manager struct {
 // starter runs a function in a background goroutine, with a context that ends when the node stops.
 type starter = func(func(context.Context) error)
 
-// New returns a manager with no open frontends. cfg is the configuration at startup. Its data
-// directory and gossip.term apply until the node stops.
+// New returns a manager with no open frontends. cfg is the configuration at startup; its data
+// directory and gossip.term are not affected by later reloads.
 func New(cfg *config.Config, deps Deps) *Manager {
 	deps.access, deps.waitQueue = newAccessLog(cfg, deps.Log), new(queue.Queue)
 	deps.names = cfg.Usage.Names
@@ -176,8 +177,8 @@ func (m *Manager) apply(cfg *config.Config) error {
 	return nil
 }
 
-// Serve starts the servers of all frontends through start, which is also used for frontends that
-// open later.
+// Serve starts the servers of all frontends, using start to launch each goroutine. The manager
+// keeps start for frontends that open later.
 func (m *Manager) Serve(start func(func(context.Context) error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -269,9 +270,9 @@ func (m *Manager) retire(d retiree) {
 	})
 }
 
-// end closes all listening sockets, forbids further changes, and returns the frontends to drain. An
-// open socket would queue connections that are never served, whereas a client that is refused tries
-// another node.
+// end closes all listening sockets, forbids further changes, and returns the frontends to drain.
+// The sockets are closed first because an open one would queue connections that are never served,
+// whereas a refused client tries another node.
 func (m *Manager) end() (all []retiree) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -306,7 +307,7 @@ func (m *Manager) Drain() {
 		})
 	}
 	draining.Wait()
-	m.retiring.Wait() // each retiree has its own, earlier, deadline
+	m.retiring.Wait() // frontends removed earlier finish draining within their own, earlier, deadlines
 	if m.AssignsQuotas() {
 		m.planners.recorder.recordNone()
 	}

@@ -122,7 +122,8 @@ func plan[C any, K kind[C]](e *changeSet, open []*frontend[K], configured []C, f
 	return frontends, nil
 }
 
-// open binds the socket immediately, because binding can fail and steps must not.
+// open binds the frontend's socket, and adds the step that starts serving on it. It binds during
+// planning, because binding can fail and the steps of a change must not.
 func (d *frontend[K]) open(e *changeSet, r renewal, at int, name, address string) error {
 	l, err := d.kind.listen(address, at, name)
 	if err != nil {

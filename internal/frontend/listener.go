@@ -99,7 +99,8 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 // checksOnly reports whether a listener only serves check requests, and has no backends.
 func checksOnly(l *config.Listener) bool { return l.Check.Enabled && len(l.Backends) == 0 }
 
-// planner returns nil, because all HTTP listeners share one planner.
+// planner returns nil, because an HTTP listener has no quota service of its own; all listeners
+// share one.
 func (*listener) planner() *planner { return nil }
 
 func (d *listener) close() { d.gate.Load().Close() }

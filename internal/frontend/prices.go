@@ -30,9 +30,10 @@ type prices struct {
 	problem string         // why the price table file could not be loaded, or ""
 }
 
-// planPrices reads the price table immediately, because reading can fail and steps must not. If the
-// same file was loaded before, a read error keeps the previous table, so that a file in the middle
-// of being replaced does not block other changes.
+// planPrices reads the price table, and adds the step that activates it. It reads during planning,
+// because reading can fail and the steps of a change must not. If the same file was loaded before,
+// a read error keeps the previous table, so that a file in the middle of being replaced does not
+// block other changes.
 func (e *changeSet) planPrices(cfg *config.Config) error {
 	p := e.deps.prices
 	p.mu.Lock()
@@ -67,8 +68,8 @@ func (p *prices) setLocked(table *pricing.Table) {
 	list := p.cfg.PriceList(table)
 	p.Store(list)
 	if list != nil && len(p.cfg.Prices.Providers) == 0 {
-		// Exclude providers that are derived from this node's backends from the digest, since they
-		// may differ between nodes on purpose.
+		// The digest is compared between nodes. The providers here are derived from this node's
+		// backends, which may differ between nodes on purpose, so exclude them.
 		written := *list
 		written.Providers, list = nil, &written
 	}
@@ -89,8 +90,8 @@ func (p *prices) run(ctx context.Context) error {
 	}
 }
 
-// poll reloads the price table if its file has changed. It reads the file without holding the lock,
-// which the node's main loop needs for the status.
+// poll reloads the price table if its file has changed. It reads the file without holding p.mu,
+// because the node's main loop takes that lock to report the status.
 func (p *prices) poll() {
 	p.mu.Lock()
 	cfg, watch := p.cfg, p.watch

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// checkPath is the path at which nginx and HAProxy check the requests that a key limit may match.
+// checkPath is the endpoint at which nginx and HAProxy ask the node to decide a request that may be
+// subject to a key limit.
 const checkPath = quota.Path + "/ask"
 
 // staleWarningEvery is the minimum time between two log warnings about an outdated proxy snippet.

@@ -21,12 +21,12 @@ import (
 // quotaRecordFile is the file in the data directory that records the quotas assigned to Envoys.
 //
 // Envoys keep spending their quotas while the node restarts. Without a record of those quotas, the
-// restarted node must leave its entire base rate unused until they have expired. The node therefore
-// records assignments before it sends them, and the next incarnation renews them without
-// interruption.
+// restarted node would have to leave its entire base (guaranteed) rate unused until they have
+// expired. The node therefore records assignments before it sends them, and after a restart it
+// renews them without interruption.
 //
 // The file is not synced to disk. It is valid only for a few seconds, and only on the machine and
-// boot that wrote it, which also rules out old copies.
+// during the boot in which it was written, so a restored old copy is ignored.
 
 const quotaRecordFile = "quotas.json"
 
@@ -54,8 +54,10 @@ func (a *quotaRecord) fresh(now int64, wall time.Time) bool {
 	return age >= 0 && age < a.validFor() && (wall.Sub(a.Wall)-age).Abs() < time.Second
 }
 
-// formerQuotas summarizes the record by budget, for the core. The node may have lent more capacity
-// after it wrote the record, but never capacity that backed a quota which it was renewing.
+// formerQuotas summarizes the record by budget, so that the node's core can reserve the rates after
+// a restart. Own is capped at the rate of the quotas that were being renewed. After writing the
+// record the node may have lent more capacity to its peers, but never the capacity behind those
+// quotas.
 func (a *quotaRecord) formerQuotas() map[string]core.FormerQuotas {
 	renewed := map[string]allocator.Rate{}
 	for _, list := range a.Frontends {
@@ -72,8 +74,9 @@ func (a *quotaRecord) formerQuotas() map[string]core.FormerQuotas {
 	return all
 }
 
-// fit shrinks the recorded assignments to the rates that the core has reserved. This is needed if
-// the node had borrowed capacity, because loans end with the incarnation that took them.
+// fit shrinks the recorded assignments to the rates that the node's core could reserve after the
+// restart. Those rates are lower if the node had borrowed capacity from its peers, because such
+// loans do not survive a restart.
 func (a *quotaRecord) fit(reserved map[string]allocator.Rate) {
 	byBudget := map[string][]*quota.Assignment{}
 	for _, list := range a.Frontends {
@@ -94,10 +97,10 @@ func (a *quotaRecord) fit(reserved map[string]allocator.Rate) {
 type quotaRecorder struct {
 	deps      Deps
 	path      string // "" without a data directory
-	formerEnd int64  // when the previous incarnation's quotas expire; set before the frontends open
+	formerEnd int64  // when the quotas assigned before the restart expire; set before the frontends open
 
 	mu      sync.Mutex
-	former  quotaRecord // the previous incarnation's record; each frontend removes its entry when it opens
+	former  quotaRecord // the record from before the restart; each frontend removes its entry when it opens
 	current quotaRecord
 	written bool  // the file is up to date
 	warned  bool  // a failure to write the file has been logged
@@ -112,9 +115,9 @@ func newQuotaRecorder(cfg *config.Config, deps Deps) *quotaRecorder {
 	return q
 }
 
-// DelegatedBefore returns how long after a start proxies may still use quotas that a previous
-// incarnation assigned. It cannot account for quota services that were removed from the
-// configuration between the two incarnations.
+// DelegatedBefore returns how long after the node starts proxies may still use quotas that it
+// assigned before the restart. The result is derived from cfg, so it misses a quota service that
+// was removed from the configuration during the restart.
 func DelegatedBefore(cfg *config.Config) (longest time.Duration) {
 	for i := range cfg.Envoy {
 		if e := &cfg.Envoy[i]; e.Quota.Enabled {
@@ -127,8 +130,9 @@ func DelegatedBefore(cfg *config.Config) (longest time.Duration) {
 	return longest
 }
 
-// LoadQuotas reads the previous incarnation's quota record and deletes the file, which this
-// incarnation is about to make obsolete. It must be called before the first Set.
+// LoadQuotas reads the quota record that the node wrote before it restarted, and reserves the
+// recorded rates. It deletes the file, because new assignments will make it obsolete. It must be
+// called before the first Set.
 func (m *Manager) LoadQuotas(c *core.Core, provisional bool) {
 	q := m.planners.recorder
 	q.formerEnd = q.deps.Now() + int64(DelegatedBefore(m.planners.startConfig))
@@ -176,7 +180,7 @@ func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 		a.TTL = max(a.TTL, x.TTL)
 	}
 	if a.TTL <= quota.ReportInterval {
-		return true // such short quotas expire before an Envoy reconnects, so skip the disk write
+		return true // skip the disk write: quotas this short expire before an Envoy could reconnect after a restart
 	}
 	a.At, a.Wall = q.deps.Now(), time.Now()
 	a.Delegated, a.Own = map[string]allocator.Rate{}, map[string]allocator.Rate{}
@@ -194,12 +198,12 @@ func (q *quotaRecorder) record(name string, list []quota.Assignment) bool {
 		q.warned = true
 		q.deps.Log.Warn("cannot save the Envoys' quotas in cluster.data_dir: a restart of this node will interrupt them", "err", err)
 	}
-	err = os.Remove(q.path) // the next incarnation must not trust an outdated record
+	err = os.Remove(q.path) // remove the outdated record, so that the node does not rely on it after a restart
 	return err == nil || errors.Is(err, fs.ErrNotExist) || a.At >= q.staleAt
 }
 
-// recordNone writes an empty record if all quotas have expired, so that the next incarnation need
-// not wait for them. The frontends must have been drained.
+// recordNone writes an empty quota record if all quotas have expired, so that after a restart the
+// node need not wait for any to expire. The frontends must have been drained.
 func (q *quotaRecorder) recordNone() {
 	now := q.deps.Now()
 	delegated := func(b gate.Budget) bool { return b.Limiter.Carved(now, nil) > 0 }
@@ -209,7 +213,8 @@ func (q *quotaRecorder) recordNone() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	note := quotaRecord{At: now, Wall: time.Now(), TTL: quota.ReportInterval} // the TTL only sets how long the record is valid
-	_ = note.write(q.path)                                                    // if this fails, the next incarnation merely waits
+	// If this fails, the restarted node only waits for old quotas to expire, which is safe.
+	_ = note.write(q.path)
 }
 
 func (q *quotaRecorder) upToDate() bool {

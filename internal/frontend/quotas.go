@@ -16,8 +16,8 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// planner is a quota service that can be stopped. It outlives servers, because Envoys use
-// their quotas even after their connections close.
+// planner is a quota service that can be stopped. It outlives the gRPC server that offers it,
+// because Envoys keep using their quotas after their connections close.
 type planner struct {
 	*quota.Service
 	lifetime context.Context
@@ -39,8 +39,8 @@ func (p *planner) drain(ctx context.Context) (cut bool) {
 	return p.Drain(ctx) != nil
 }
 
-// drainBefore returns a function that first drains p, while the Envoys are still connected, and
-// then calls drain. p may be nil.
+// drainBefore returns a function that first drains the planner p, while the Envoys are still
+// connected, and then calls the given function drain. p may be nil.
 func (p *planner) drainBefore(drain func(context.Context) bool) func(context.Context) bool {
 	if p == nil {
 		return drain
@@ -68,7 +68,8 @@ func newPlanners(cfg *config.Config, deps Deps) *planners {
 	return &planners{deps: deps, startConfig: cfg, recorder: newQuotaRecorder(cfg, deps), countByName: map[string]int{}}
 }
 
-// next validates qc, and returns present, or a new planner if present is nil.
+// next validates qc and returns the planner to use for it: the existing one, present, or a new one
+// if present is nil.
 func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 	if err := qc.Validate(); err != nil {
 		return nil, err
@@ -79,8 +80,9 @@ func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 	if present != nil {
 		return present, nil
 	}
-	// Quotas of an earlier service with this name may still be valid, so successive services are
-	// named NAME, NAME~2, and so on.
+	// A limiter tracks delegated rate by service name, and the quotas of an earlier service with
+	// this name may still be valid. So successive services get distinct names: NAME, NAME~2, and so
+	// on.
 	if ps.countByName[qc.Name]++; ps.countByName[qc.Name] > 1 {
 		qc.Name = fmt.Sprintf("%s~%d", qc.Name, ps.countByName[qc.Name])
 	}
@@ -104,9 +106,10 @@ func startPlanners(start starter, all []*planner) {
 	}
 }
 
-// forProxies returns the planner for nginx and HAProxy, which get their quotas at an HTTP listener.
-// All listeners share one planner. They use that of an Envoy frontend if there is one, because two
-// planners would each set capacity aside for the other's demand.
+// forProxies returns the planner (quota service) for nginx and HAProxy, which get their quotas at
+// an HTTP listener. All listeners share one planner. If an Envoy frontend has a planner, the
+// listeners use that one, because two planners would each set capacity aside for the other's
+// demand.
 func (ps *planners) forProxies(envoys []*frontend[*envoyFrontend]) (*planner, error) {
 	for _, d := range envoys {
 		if d.kind.quota != nil && !d.kind.cfg.Shadow {
@@ -145,7 +148,7 @@ func (d *quotaHandler) authorize(w http.ResponseWriter, r *http.Request) bool {
 		http.Error(w, peer.String()+" is not in the listener's trusted_peers", http.StatusForbidden)
 		return false
 	}
-	switch { // a browser may run on a trusted peer
+	switch { // block cross-site requests too, because a browser may run on a trusted peer
 	case !d.site.AllowsHost(r.Host):
 		http.Error(w, fmt.Sprintf("no quotas under the host %.255q: add the name to admin.hosts and restart the node, or use its IP address", r.Host), http.StatusMisdirectedRequest)
 	case d.site.IsCrossOrigin(r):
@@ -169,7 +172,7 @@ func (m *Manager) renewQuotaHandlers() {
 			continue
 		}
 		p, err := m.planners.forProxies(m.envoys)
-		if err != nil { // gossip.term was raised in the file, but the node was not restarted
+		if err != nil { // happens if gossip.term was raised in the file and the node has not been restarted since
 			m.deps.Log.Error("listener assigns no quotas", "listener", d.kind.cfg.Name, "err", err)
 			continue
 		}
@@ -207,9 +210,10 @@ func (m *Manager) FeedQuotas() {
 	}
 }
 
-// SuspendQuotas lets the Envoys keep their quotas across a restart, provided that the quota record
-// on disk is up to date. It must be called before the node withdraws its demand, which would shrink
-// the quotas.
+// SuspendQuotas stops the quota services so that the Envoys keep their quotas across a restart. It
+// does nothing unless the quota record on disk is up to date. Call it before the node stops
+// reporting demand to its peers, because the node's share, and with it the quotas, would then
+// shrink.
 func (m *Manager) SuspendQuotas() {
 	if m.planners.recorder.upToDate() {
 		for _, s := range m.quotaServices() {

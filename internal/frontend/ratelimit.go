@@ -70,8 +70,9 @@ func (d *envoyFrontend) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
 		return d.limits, nil
 	}
 	r := newRateLimit(c.Name, d.deps)
-	// Load the limits before the reload is committed. A frontend without limits makes its node
-	// unready, and a reload may reach all nodes at once.
+	// Load the limits now, before the reload is committed. Otherwise the frontend would briefly
+	// have no limits, which makes its node unready. A reload that reaches all nodes at once could
+	// then make all of them unready.
 	if from := sourceOf(c.RateLimit); from.xds == nil && d.nodeServes() {
 		t, err := source.LoadDir(from.dir)
 		if err != nil {
@@ -82,8 +83,8 @@ func (d *envoyFrontend) nextRateLimit(c *config.Envoy) (*rateLimit, error) {
 	return r, nil
 }
 
-// follow applies c and watches its source. After the source changes, the old rules apply until the
-// new ones are loaded.
+// follow applies the settings in c, and starts watching the directory or xDS server that c names.
+// If that differs from the previous source, the old rules apply until the new ones are loaded.
 func (r *rateLimit) follow(c *config.RateLimit) {
 	r.Set(c.Settings)
 	from := sourceOf(c)
@@ -163,7 +164,7 @@ func (m rateLimitMetrics) Collect(out chan<- prometheus.Metric) {
 	m.eachRateLimit(func(name string, r *rateLimit) {
 		all = append(all, prometheus.WrapCollectorWith(prometheus.Labels{"door": name}, r.collector))
 	})
-	for _, c := range all { // outside the manager's lock, which the node's main loop needs
+	for _, c := range all { // collect outside the manager's lock, because the node's main loop takes that lock too
 		c.Collect(out)
 	}
 }

@@ -86,12 +86,14 @@ func (t *serverLease) run(ctx context.Context) error {
 	return fmt.Errorf("node: listener at %s: %w", t.Addr(), err)
 }
 
-// handoverGrace is how long a replaced server keeps running before it is shut down. After Shutdown,
-// net/http drops even the first request of a connection that it has already accepted.
+// handoverGrace is how long a replaced server keeps running before it is shut down. The delay lets
+// it serve the connections that it has just accepted: after Shutdown, net/http drops even their
+// first request.
 const handoverGrace = 200 * time.Millisecond
 
-// replaceServer runs next on the socket, through start. It returns a function that waits for grace
-// and then drains the old server.
+// replaceServer makes the server next accept the socket's connections, using start to launch its
+// goroutine. It returns a function that waits for the duration grace and then drains the old
+// server.
 func (s *socket) replaceServer(next server, grace time.Duration, start func(func(context.Context) error)) (drain func(context.Context) (cut bool)) {
 	before := s.lease
 	_ = before.Close() // never fails

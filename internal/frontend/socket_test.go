@@ -63,7 +63,9 @@ func TestNoConnectionIsRefusedWhileServersAreReplaced(t *testing.T) {
 		})
 	}
 	for i := range 40 {
-		drain := s.replaceServer(serve(i+1), 3*time.Second, start) // a busy machine can stall a client for longer than handoverGrace
+		// Use a longer grace than handoverGrace, because a busy machine can stall a client for
+		// longer than that.
+		drain := s.replaceServer(serve(i+1), 3*time.Second, start)
 		drains.Go(func() {
 			if drain(ctx) {
 				t.Error("requests were cut off")

@@ -91,7 +91,8 @@ func (s *steeringWorkers) follow(cfg *config.Config, listeners []*frontend[*list
 
 func prober(l *config.Listener, g *gate.Gate) *gate.Prober {
 	p := g.Prober()
-	// Exported weights and sticky keys depend on the latency of probes.
+	// Probe healthy backends too if probes are configured, or if exported weights or sticky routing
+	// need the probes' latency measurements.
 	p.Always = l.Probe != nil || l.Steering.On() && (l.ExportWeights != nil || l.Sticky != nil)
 	if c := l.Probe; c != nil {
 		p.Path, p.Interval, p.Host, p.Headers = c.Path, c.Interval, c.Host, c.Headers

@@ -18,9 +18,9 @@ import (
 // have seen it, so a file that is briefly empty while it is being saved revokes no keys.
 const keyPollEvery = 250 * time.Millisecond
 
-// keyFile watches and reloads the file with a listener's team keys. It does so regardless of
-// node.watch, because revoking a key must not depend on a configuration reload, which an unrelated
-// mistake could block.
+// keyFile watches and reloads the file with a listener's team keys. The file is watched even if the
+// setting node.watch is off. Revoking a key must not depend on a configuration reload, because an
+// unrelated mistake in the configuration could block the reload.
 type keyFile struct {
 	auth    config.Auth
 	log     *slog.Logger

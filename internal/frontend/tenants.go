@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// KnownTenants returns the tenants that requests can have, given the current configuration and team
-// key files.
+// KnownTenants returns the tenant names that can occur in requests, according to the current
+// configuration and team key files.
 func (m *Manager) KnownTenants() config.KnownTenants {
 	m.mu.Lock()
 	defer m.mu.Unlock()

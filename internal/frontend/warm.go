@@ -12,16 +12,17 @@ import (
 // A restarted node has no share of the limit until its peers have received its gossip. A load
 // balancer without health checks sends it requests as soon as the port is open, and clients would
 // get 429 far below the limit. A reverse proxy listener therefore briefly lets such requests wait
-// for tokens. It must accept them first, because a node borrows capacity only for demand that it
-// has seen. Other frontends respond immediately, since their callers have short timeouts and a
-// fallback.
+// for tokens. The listener cannot just delay accepting them, because a node borrows capacity only
+// for demand that it has seen. Other frontends respond immediately, since their callers have short
+// timeouts and a fallback.
 const (
 	warmMax  = 1500 * time.Millisecond
 	warmPoll = 10 * time.Millisecond
 )
 
-// warmUp ends the period after a start in which requests may wait for tokens. It does so after
-// warmMax if the node gets no share. If a share arrives after a time t, it waits for another t.
+// warmUp ends the period after a start in which requests may wait for tokens. If the node gets no
+// share of a budget, the period ends after warmMax. If its first share arrives after a time t, the
+// period lasts for another t.
 func (m *Manager) warmUp(ctx context.Context) error {
 	defer m.deps.waitQueue.SetCold(false)
 	if waited, ok := await(ctx, m.isWarm); ok {
@@ -30,8 +31,9 @@ func (m *Manager) warmUp(ctx context.Context) error {
 	return nil
 }
 
-// onceKeysCount wraps run so that it starts when the node is able to count keys, or after warmMax.
-// A request cannot be charged before that, so it stays in the kernel's accept queue.
+// onceKeysCount wraps a server's run function so that it starts only when the node can enforce key
+// limits, or after warmMax. Until then requests could not be charged, so their connections wait in
+// the kernel's accept queue.
 func (m *Manager) onceKeysCount(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		await(ctx, m.countsKeys)

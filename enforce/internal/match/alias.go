@@ -23,8 +23,8 @@ func newPathPattern(p string) pathPattern {
 	folded := fold(p)
 	parent := strings.TrimSuffix(folded, "/*")
 	if strings.HasSuffix(folded, "*") && !strings.HasSuffix(p, "*") || strings.Contains(p, ";") {
-		// fold has removed a significant part of the pattern, which would then match far too much.
-		// Fold only the case.
+		// Normalizing the pattern with fold has removed a significant part of it, so it would match
+		// far too many paths. Only convert it to lower case instead.
 		folded = strings.ToLower(p)
 		parent = folded
 	}
@@ -37,9 +37,9 @@ func newPathPattern(p string) pathPattern {
 // aliases are the paths that a lenient router may treat as equivalent to a given path.
 type aliases struct {
 	folded string
-	// related holds other paths that often lead to the same handler; unused entries are empty. Most
-	// are omitted if a rule matches the path exactly, because rules for both /report and
-	// /report.pdf show that the two differ.
+	// related holds other paths that often lead to the same handler, such as /report for
+	// /report.pdf; unused entries are empty. Most are omitted if a rule matches the original path
+	// exactly, because a separate rule for /report.pdf shows that it is a different resource.
 	related [6]string
 	named   bool
 }
@@ -103,7 +103,7 @@ func fold(p string) string {
 	case simple:
 		return strings.ToLower(trimSlash(p))
 	}
-	// By way of upper case, so that the dotless i and the long s fold too.
+	// Convert to upper case first, so that the dotless i and the long s become i and s.
 	names := strings.Split(strings.ToLower(strings.ToUpper(p)), "/")
 	for i, name := range names {
 		name, _, _ = strings.Cut(name, ";")

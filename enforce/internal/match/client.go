@@ -15,8 +15,9 @@ func within(nets []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(nets, func(n netip.Prefix) bool { return n.Contains(a) })
 }
 
-// fromRight returns the entry of a forwarding list that the last trusted proxy has added. It stops
-// early at a missing or invalid entry, because nothing beyond it can be trusted.
+// fromRight returns the client address from X-Forwarded-For lines. It walks from the right past the
+// entries of trusted proxies. At a missing or invalid entry it stops and returns the last valid
+// address, because nothing further left can be trusted.
 func (t *Trust) fromRight(lines []string, peer netip.Addr) netip.Addr {
 	hops := t.Hops
 	for i := len(lines) - 1; i >= 0; i-- {
@@ -39,7 +40,8 @@ func (t *Trust) fromRight(lines []string, peer netip.Addr) netip.Addr {
 	return peer
 }
 
-// LastForwarded returns the client that a request's peer claims to forward for, or an invalid address.
+// LastForwarded returns the last address in X-Forwarded-For, which is the client that the peer
+// claims to forward for. It returns the zero address if there is none.
 func LastForwarded(h http.Header) netip.Addr {
 	return (&Trust{Hops: 1}).fromRight(h["X-Forwarded-For"], netip.Addr{})
 }

@@ -2,9 +2,10 @@ package match
 
 import "slices"
 
-// Covers reports whether any origin could interpret the request as one that the rule describes. Key
-// limits use this looser test. Unlike a rule that selects a class, a key limit only ever restricts,
-// so one matching header value is enough, from any peer.
+// Covers reports whether any backend could interpret the request as one that the rule describes.
+// Key limits use this test, which is looser than Match: one matching header value is enough, from
+// any peer. That is safe because matching a key limit only restricts a request, whereas matching a
+// rule can select a more generous class.
 func (r *Rule) Covers(f *Request) bool {
 	if !r.coversMethod(f) || !r.host.Matches(f.Hostname) || len(r.network) > 0 && !within(r.network, f.Client) {
 		return false
@@ -38,7 +39,8 @@ func (r *Rule) coversReading(f *Request, path string) bool {
 	return names.match(&r.path)
 }
 
-// FoldedPath returns one text for all spellings of the request's path.
+// FoldedPath returns a canonical form of the request's path, which is the same for all spellings of
+// that path.
 func (f *Request) FoldedPath() string {
 	if len(f.otherReadings) == 0 {
 		return fold(f.text)
@@ -47,13 +49,14 @@ func (f *Request) FoldedPath() string {
 	return fold(text)
 }
 
-// Vouched reports whether the request's headers come from a peer that may set them.
+// Vouched reports whether the request comes from a trusted peer, so that rules may rely on its
+// header values.
 func (f *Request) Vouched() bool { return f.vouched }
 
 // Describe fills a zero Request from the values of an Envoy descriptor. Each argument may be empty.
 func (f *Request) Describe(method, target, host, client string) {
 	f.Method, f.URI, f.vouched = method, target, true
-	f.Client, _ = parseHop(client) // anything else counts as no address
+	f.Client, _ = parseHop(client) // a value that is not an IP address leaves Client unset
 	if target != "" {
 		f.Problem = f.set(target, host)
 	} else if _, f.Hostname, _ = normalHost(host); f.Hostname == "" && host != "" {

@@ -34,7 +34,7 @@ type Request struct {
 	LLM *llm.Request
 
 	anyModel bool // see TurnsOnModel
-	vouched  bool // the peer is trusted to set the values in Header
+	vouched  bool // the peer is trusted, so rules may match on the values in Header
 
 	otherMethods  []string // see overrides
 	overridesRead bool
@@ -72,9 +72,10 @@ func (f *Request) locate(r *http.Request) {
 }
 
 // ReadCheck is like Read, for the original request that a forward-auth check describes. nginx
-// describes it in the X-Original-* headers, and Traefik and Caddy in X-Forwarded-*. A proxy passes
-// on from the client whichever family it does not set, so a check with both is forged, and ok is
-// false. With neither, or without a trusted hop, the check request itself is read.
+// describes it in the X-Original-* headers, and Traefik and Caddy in X-Forwarded-*. Each proxy sets
+// one of these families and passes the other through from the client. So a check that has both is
+// forged, and ok is false. With neither family, or without a trusted hop, the check request itself
+// is read.
 func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
 	if f.identify(r, t); !f.Trusted {
 		f.locate(r)
@@ -122,9 +123,9 @@ type Rule struct {
 	// Void is set if the rule's budget does not exist. Requests that match the rule then count as
 	// unmatched.
 	Void bool
-	// Cheap is set if the rule costs less than the default. A path that matches such a rule only
-	// after its trailing slash is removed also counts as unmatched, so that adding the slash saves
-	// nothing.
+	// Cheap is set if the rule costs less than the default. If a path matches a cheap rule only
+	// after its trailing slash is removed, the default is charged too. That way a client cannot
+	// lower its cost by adding a slash.
 	Cheap bool
 
 	methods []string
@@ -158,9 +159,10 @@ func Compile(m Pattern) Rule {
 // Rules are tried in order.
 type Rules []Rule
 
-// Match appends to found the index of each rule that a request is charged by. There is nearly
-// always one or none; path.go explains why there can be more. unmatched is true if the default
-// applies too, because some interpretation of the path matches no rule.
+// Match appends to found the indices of the rules under which the request is charged. There is
+// nearly always one or none, but a path that backends interpret differently can match several (see
+// path.go). unmatched is true if some interpretation of the path matches no rule, so that the
+// default applies too.
 func (rs Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
 	found, unmatched = rs.matchReading(f, f.text, found)
 	for _, path := range f.otherReadings {
@@ -210,14 +212,16 @@ func (rs Rules) first(f *Request, path string) int {
 	return -1
 }
 
-// shadowed reports whether, for this request, an earlier rule matches all paths of rule i, so that
-// no spelling of the path would reach rule i. An example is an earlier rule for the same path that
-// is limited to verified clients.
+// shadowed reports whether, for this request, an earlier rule matches every path that rule i
+// matches, so that rule i cannot apply however the path is spelled. For example, an earlier rule
+// for the same path that requires a header shadows rule i for requests with that header.
 func (rs Rules) shadowed(i int, f *Request) bool {
-	return rs.first(f, rs[i].path.text) != i // using the pattern as a path works because only a wildcard matches a literal *
+	// Matching the pattern's own text is enough, because only a wildcard in an earlier rule matches
+	// its literal *.
+	return rs.first(f, rs[i].path.text) != i
 }
 
-// matchesRest reports whether all but the path matches.
+// matchesRest reports whether the request meets all of the rule's conditions other than the path.
 func (r *Rule) matchesRest(f *Request) bool {
 	if len(r.methods) > 0 && !slices.Contains(r.methods, f.Method) {
 		return false
@@ -233,8 +237,9 @@ func (r *Rule) matchesRest(f *Request) bool {
 	return len(r.network) == 0 || within(r.network, f.Client)
 }
 
-// matches requires every value to match: a client must not be able to add a value beside
-// the one a trusted proxy has set. From a peer outside TrustedPeers no value matches.
+// matches reports whether the request has the header and all of its values match. Requiring all
+// values keeps a client from adding its own value beside the one that a trusted proxy has set. A
+// request from a peer outside TrustedPeers never matches.
 func (h *headerGlob) matches(f *Request) bool {
 	if h.name == "Host" {
 		return h.want.Matches(f.Hostname)
@@ -251,8 +256,9 @@ func (h *headerGlob) matches(f *Request) bool {
 	return len(values) > 0
 }
 
-// TrustedValue returns the value of a field, or "" if it is missing, repeated or untrusted.
-// All such requests thus share one name.
+// TrustedValue returns the value of a request header, or "" if the header is missing, repeated or
+// from an untrusted peer. If the value identifies a tenant, all such requests thus count as one
+// tenant.
 func (f *Request) TrustedValue(name string) string {
 	if name == "Host" {
 		return f.Hostname

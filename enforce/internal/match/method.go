@@ -31,8 +31,9 @@ func (r *Rule) coversMethod(f *Request) bool {
 	return len(r.methods) == 0 || named(f.Method) || slices.ContainsFunc(f.overrides(), named)
 }
 
-// OtherMethods returns the overrides under which a request may match other rules than under its own
-// method. Methods that no rule names all match alike, so they appear once, as "".
+// OtherMethods returns the request's method overrides (such as X-HTTP-Method-Override) that could
+// match different rules than its actual method. All methods that no rule names match the same
+// rules, so they are represented by a single "".
 func (rs Rules) OtherMethods(f *Request) (methods []string) {
 	for _, method := range f.overrides() {
 		if method == f.Method {

@@ -21,7 +21,9 @@ func (rs Rules) TurnsOnModel(f *Request) (turns bool) {
 	for _, i := range found {
 		turns = turns || rs[i].model != nil
 	}
-	for i := 0; unmatched && i < len(rs); i++ { // Match does not return a Void rule, but such a rule still hides later ones
+	// Match omits a Void rule (one whose budget is missing), but such a rule still hides the rules
+	// after it.
+	for i := 0; unmatched && i < len(rs); i++ {
 		turns = turns || rs[i].Void && rs[i].model != nil && rs[i].Covers(f)
 	}
 	f.anyModel = false

@@ -112,7 +112,7 @@ func isNormal(p string) bool {
 			return false
 		}
 		if c == '/' && i+1 < len(p) && (p[i+1] == '/' || p[i+1] == '.') {
-			return false // includes .well-known, which the slow path accepts
+			return false // this also sends /.well-known to the slow path, which accepts it
 		}
 	}
 	return true
@@ -154,7 +154,8 @@ func relevantQuirks(raw string) (open quirks, problem string) {
 	return open, ""
 }
 
-// neverEscaped reports whether URL libraries leave a byte as it is; some escape ~.
+// neverEscaped reports whether no common URL library percent-encodes c. This excludes ~, which is
+// unreserved but which some libraries encode.
 func neverEscaped(c byte) bool { return unreserved(c) && c != '~' }
 
 // reading returns the path to which an origin with the given quirks resolves a validated raw path.
@@ -195,7 +196,8 @@ func mergeSlashes(p string) string {
 	return p
 }
 
-// decode resolves the escapes of a segment; those that stay are in upper case.
+// decode resolves the percent escapes of a path segment as a backend with the given quirks would.
+// Escapes that remain are converted to upper case.
 func decode(segment string, how quirks) string {
 	if strings.IndexByte(segment, '%') < 0 {
 		return segment
@@ -221,8 +223,8 @@ func decode(segment string, how quirks) string {
 
 func appendEscape(to []byte, c byte) []byte { return append(to, '%', upperHex[c>>4], upperHex[c&15]) }
 
-// EscapeInvalid escapes the bytes that are not allowed in a URL. If RawPath contained one, net/url
-// would re-encode the entire path.
+// EscapeInvalid escapes the bytes that are not allowed in a URL. If URL.RawPath contained such a
+// byte, net/url would re-encode the entire path.
 func EscapeInvalid(path string) string {
 	var out []byte
 	for _, c := range []byte(path) {

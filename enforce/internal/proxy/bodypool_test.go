@@ -72,8 +72,9 @@ func mustKeep(t *testing.T, p *Proxy, owner string, bytes int64) *Body {
 
 func newBufferingProxy() *Proxy { return New(Deps{}).Renew(Config{}, slog.New(slog.DiscardHandler)) }
 
-// entries counts the queued bodies if waiting is set, and otherwise the bodies with a reservation
-// plus their owners. It takes the lock, because the pool's timer may run at any moment.
+// entries returns the number of queued uploads if waiting is set. Otherwise it returns the number
+// of bodies that hold memory plus the number of their owners. It takes the lock, because the pool's
+// timer may run at any moment.
 func entries(p *Proxy, waiting bool) int {
 	p.bodies.mu.Lock()
 	defer p.bodies.mu.Unlock()
@@ -105,7 +106,7 @@ func TestUploadsOfAnySizesAllEndWithinTheBound(t *testing.T) {
 					b.Free()
 				})
 			}
-			wg.Wait() // a deadlock fails the bubble, or its clock runs to the test's timeout
+			wg.Wait() // on a deadlock, synctest fails the test or the test times out
 			time.Sleep(time.Second)
 			full := false
 			for range uploads {

@@ -11,8 +11,9 @@ const (
 	// A failing address is avoided for its Retry-After, or else for backoffMin, doubling with each
 	// further failure up to backoffMax. Any successful response resets the backoff.
 	backoffMin, backoffMax = time.Second, 8 * time.Second
-	// retryAfterMax caps a backend's Retry-After, so that one wrong header cannot eject it for
-	// hours. A backend that needs longer sends the header again to the next trial request.
+	// retryAfterMax caps a backend's Retry-After, so that one wrong header cannot take the backend
+	// out of use for hours. If the backend needs longer, it sends Retry-After again in response to
+	// the next trial request.
 	retryAfterMax = time.Minute
 
 	// An address is avoided after streakMin consecutive failures, or after streakMajority if more
@@ -20,19 +21,19 @@ const (
 	// fail often but not always, and avoiding most of them would overwhelm the rest.
 	streakMin, streakMajority = 5, 20
 
-	// Failures that affect fewer than callersMin callers may be specific to those callers: their
-	// quota is exhausted, or their request triggers a bug. Such failures do not eject an address
-	// that has served a different caller within provenFor.
+	// Failures that affect fewer than callersMin callers (clients) may be specific to those
+	// callers: their quota is exhausted, or their request triggers a bug. Such failures do not take
+	// a backend address out of use if it has served a different caller within provenFor.
 	callersMin, provenFor = 3, 10 * time.Second
 )
 
-// healthState ranks addresses from healthy to unreachable. Requests go to the addresses in the best
-// available state, so they are still sent somewhere when all addresses fail.
+// healthState ranks backend addresses from healthy to unreachable. Requests go to the addresses
+// with the best state, even a bad one, so they are still sent somewhere when all addresses fail.
 type healthState int32
 
 const (
 	inUse       healthState = iota
-	avoided                 // because of its error responses
+	avoided                 // out of use for a while, because it keeps returning errors
 	failsProbes             // it accepts connections, but fails its health checks
 	unreachable
 )
@@ -52,22 +53,22 @@ type health struct {
 	// it does not apply.
 	dialFault, probeFault, responseFault string
 
-	until         int64 // when a request may try it again; 0 unless it is unreachable or avoided
-	retryAfterEnd int64 // the end of its Retry-After
+	until         int64 // when a trial request may go to the address; 0 unless the address is unreachable or avoided
+	retryAfterEnd int64 // when the address's last Retry-After expires
 	trying        bool  // a trial request is in flight
 	trials        int   // ejections since the last successful response; the exponent of the backoff
 
 	streak      int      // failures in a row
 	callers     []uint64 // the distinct callers affected by those failures, up to callersMin
-	newCallerAt int64    // the earliest time for a trial request by an unaffected caller
-	provenUntil int64    // until this time, a recent success outweighs failures of few callers
-	last        uint64   // the caller of the last failure, until that caller is served; otherwise 0
+	newCallerAt int64    // the earliest time for a trial request from a caller that has seen none of the failures
+	provenUntil int64    // until this time, failures seen by fewer than callersMin callers do not eject the address
+	last        uint64   // hash of the caller that saw the last failure; 0 once that caller has had a success
 	lastAt      int64
 }
 
 func (h *health) state() healthState { return healthState(h.rank.Load()) }
 
-// unlock publishes the changes that were made under the lock.
+// unlock updates the lock-free summaries rank and troubled, and releases h.mu.
 func (h *health) unlock() {
 	s, _ := h.faultLocked()
 	h.rank.Store(int32(s))
@@ -93,9 +94,10 @@ func (h *health) fault() (healthState, string) {
 	return h.faultLocked()
 }
 
-// claimTrial reports whether a request may be sent to an ejected address as a trial. One trial is
-// allowed per backoffMin once the backoff has expired. While fewer than callersMin callers have
-// seen failures, one is also allowed per backoffMin for an unaffected caller.
+// claimTrial reports whether a request may be sent to an ejected address as a trial, to test
+// whether the address has recovered. Once the backoff has expired, one trial is allowed per
+// backoffMin. The failures may be specific to their callers if fewer than callersMin callers have
+// seen them; in that case a different caller may also try once per backoffMin during the backoff.
 func (h *health) claimTrial(now int64, caller uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -145,8 +147,9 @@ type failure struct {
 	retryAfter time.Duration // 0 if the response had no Retry-After
 }
 
-// failed records a failure, and ejects the address after streak consecutive failures. repeated is
-// true if the previous failure had the same caller, who has not been served since.
+// failed records a failure, and ejects the address after streak consecutive failures. out is true
+// if the address is ejected. repeated is true if the previous failure had the same caller, and that
+// caller has had no success since.
 func (h *health) failed(now int64, f failure, streak int) (out, repeated bool) {
 	h.mu.Lock()
 	defer h.unlock()
@@ -178,8 +181,9 @@ func (h *health) backOffLocked(now int64) {
 	h.trials++
 }
 
-// notConnected records a failure to connect. The caller passes the state avoided if only a request
-// can show that the problem is over, as with an invalid certificate.
+// notConnected records a failure to connect, and puts the address in state s. s is normally
+// unreachable. It is avoided if only a real request, not a connection probe, can show that the
+// problem is over, as with an invalid certificate.
 func (h *health) notConnected(now int64, s healthState, why string) {
 	h.mu.Lock()
 	defer h.unlock()
@@ -192,8 +196,9 @@ func (h *health) notConnected(now int64, s healthState, why string) {
 	h.backOffLocked(now)
 }
 
-// probed records the result of probes that could connect; fault is empty if they pass. It clears a
-// connection failure, but says nothing about the address's responses to requests.
+// probed records the result of a probe that connected to the address; fault is empty if the probe
+// passed. It clears an earlier connection failure. It does not clear failures of client requests,
+// which a probe cannot test.
 func (h *health) probed(fault string) {
 	h.mu.Lock()
 	defer h.unlock()

@@ -15,12 +15,12 @@ import (
 )
 
 // inbound wraps a client's request body while it is forwarded to the backend. The transport reads
-// it on a separate goroutine, which may outlive the handler.
+// the body on a separate goroutine, which may outlive the handler.
 type inbound struct {
 	src     io.ReadCloser // nil without a body
 	control *http.ResponseController
 	http2   bool
-	sized   bool          // its length is known
+	sized   bool          // the body's length is known
 	stall   time.Duration // 0 means no limit
 	idle    *idleTimer
 	limit   int64 // the maximum body size in bytes
@@ -33,7 +33,7 @@ type inbound struct {
 
 	mu      sync.Mutex // guards ended, and deadlines after the handler's return
 	ended   bool
-	whole   bool      // all of it was read
+	whole   bool      // the entire body was read
 	stream  bool      // the body is a bidirectional stream, not an upload, so the client may be idle
 	renewal time.Time // when to extend the deadline; HTTP/1 only
 
@@ -80,8 +80,9 @@ func (b *inbound) beginResponse(w http.ResponseWriter) {
 		return
 	}
 	if !b.http2 {
-		// net/http drops a full-duplex connection whose body outlasts the handler.
-		// The client must know, or it loses the next request that it sends there.
+		// net/http closes a full-duplex HTTP/1 connection if the handler returns before the request
+		// body ends. Announce that, or the client would send its next request on this connection
+		// and lose it.
 		w.Header()["Connection"] = []string{"close"}
 	}
 	if !b.sized && !b.stream {
@@ -135,9 +136,9 @@ func (b *inbound) Read(p []byte) (int, error) {
 	return n, b.fail(errBadBody)
 }
 
-// Close unblocks a pending HTTP/2 read, for which the transport would otherwise wait. It
-// leaves an unread body open for another attempt. In HTTP/1 it does nothing, because
-// closing would drain the body.
+// Close unblocks a pending read of an HTTP/2 request body, because the transport would otherwise
+// wait for that read. If reading has not begun, the body stays open for another attempt. For
+// HTTP/1, Close does nothing, because closing would drain the body.
 func (b *inbound) Close() error {
 	if !b.http2 {
 		return nil
@@ -149,8 +150,8 @@ func (b *inbound) Close() error {
 	return b.src.Close()
 }
 
-// release interrupts a pending read from an HTTP/1 client once the response from an HTTP/2 backend
-// has ended; see Close.
+// release interrupts a pending read of an HTTP/1 client's body, which Close cannot do. Call it once
+// the response from an HTTP/2 backend has ended.
 func (b *inbound) release() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -161,9 +162,10 @@ func (b *inbound) release() {
 	}
 }
 
-// end forbids further reads and deadlines once the handler returns. It bounds net/http's
-// draining of the rest, and skips that for a bad body. Closing the body here would drain it
-// too, and delay an early response.
+// end is called when the handler returns, and forbids further reads and deadline changes. net/http
+// then drains the unread rest of the body. end sets a deadline for that drain, or prevents the
+// drain if the body was invalid, too large or too slow. It does not close the body, because Close
+// would block to drain it and so delay an early response.
 func (b *inbound) end() {
 	if b.src == nil {
 		return
@@ -188,8 +190,9 @@ func (b *inbound) over() bool {
 
 func longAgo() time.Time { return time.Unix(1, 0) }
 
-// awaitRead interrupts a pending read and waits for it. A broken connection cancels the
-// request's context before the failed read has recorded its error.
+// awaitRead interrupts a pending read of the body and waits for it to return, so that the read's
+// error is recorded. This is needed because a broken connection cancels the request's context
+// before the read returns.
 func (b *inbound) awaitRead() {
 	if !b.begun() {
 		return
@@ -202,7 +205,8 @@ func (b *inbound) awaitRead() {
 	b.reading.Unlock()
 }
 
-// interrupt ends an upload from another goroutine, while the handler reads it.
+// interrupt aborts the upload with the error why. It is called from another goroutine while the
+// handler is reading the body.
 func (b *inbound) interrupt(why *Problem) {
 	_ = b.fail(why)
 	_ = b.control.SetReadDeadline(longAgo())
@@ -213,9 +217,10 @@ func (b *inbound) fail(f *Problem) error {
 	return f
 }
 
-// deadline sets or clears the read deadline. HTTP/1 sets 1.5 times the stall limit and
-// extends it after a third, so that a busy body rarely sets a timer. HTTP/2 sets it for
-// each read, because a deadline that expires between reads would end the stream.
+// deadline sets or clears the body's read deadline. For HTTP/1, the deadline is 1.5 times the stall
+// limit, and is extended only after a third of that time has passed, so that a busy upload rarely
+// sets a timer. For HTTP/2, it is set and cleared around each read, because a deadline that expires
+// between reads would end the stream.
 func (b *inbound) deadline(on bool) {
 	if b.stall <= 0 {
 		return
@@ -237,8 +242,9 @@ func (b *inbound) deadline(on bool) {
 	}
 }
 
-// trailers returns the trailers to forward: those that were announced and cannot be mistaken for a
-// header that rules read (RFC 9110, 6.5.1). Their values are filled in at the end of the body.
+// trailers returns the map of request trailers to forward. It includes only trailers that the
+// client announced and that a backend cannot mistake for a header that the rules read (RFC 9110,
+// 6.5.1). finish fills in their values at the end of the body.
 func (b *inbound) trailers(cfg *Config, announced http.Header) http.Header {
 	b.from, b.to = announced, make(http.Header, len(announced))
 	for name := range announced {
@@ -252,7 +258,8 @@ func (b *inbound) trailers(cfg *Config, announced http.Header) http.Header {
 	return b.to
 }
 
-// finish fills the trailers in, on the goroutine that will send them.
+// finish copies the client's trailer values into the outgoing request. It must run on the goroutine
+// that will send them.
 func (b *inbound) finish() {
 	for name := range b.to {
 		b.to[name] = b.from[name]

@@ -43,9 +43,9 @@ type linkKey struct {
 // transports holds the HTTP transports for one backend address.
 type transports struct {
 	transport http.RoundTripper
-	// shortIdle uses only HTTP/1.1, and closes idle connections before the backend does. It carries
-	// upgrades, which HTTP/2 lacks, and requests that could not be retried if they raced with the
-	// backend's close.
+	// shortIdle is an HTTP/1.1 transport that closes idle connections before the backend would. It
+	// carries protocol upgrades, which HTTP/2 lacks. It also carries requests that are unsafe to
+	// retry, and so must not be sent on a connection that the backend is just closing.
 	shortIdle http.RoundTripper
 	fresh     http.RoundTripper // like shortIdle, but with a new connection for each request; see errStale
 	closeIdle func()
@@ -58,8 +58,8 @@ func newLink(key linkKey, deps Deps) *link {
 	return l
 }
 
-// to returns the transports for one of the addresses in s. When it creates them, it also drops
-// those of addresses that have left s.
+// to returns the transports for address, which belongs to the set s, creating them if needed. When
+// it creates transports, it also drops those of addresses that are not in s any more.
 func (l *link) to(s *addressSet, address netip.Addr) *transports {
 	if w := (*l.byAddress.Load())[address]; w != nil {
 		return w
@@ -108,7 +108,8 @@ func (l *link) close() {
 
 type dialFunc = func(ctx context.Context, network, hostPort string) (net.Conn, error)
 
-// dialing dials address, if it is valid, in place of a URL's host. TLS still verifies that host.
+// dialing returns a dial function that connects to address, if that is valid, instead of resolving
+// the URL's host. TLS still verifies the certificate against the URL's host.
 func dialing(d *net.Dialer, address netip.Addr) dialFunc {
 	return func(ctx context.Context, network, hostPort string) (net.Conn, error) {
 		c, err := d.DialContext(ctx, network, at(address, hostPort))

@@ -2,7 +2,7 @@
 
 package proxy
 
-// mapMemory leaves all bodies to Go's heap.
+// mapMemory returns nil on this platform, so all bodies are stored in Go's heap.
 func mapMemory(int) []byte { return nil }
 
 func unmapMemory([]byte) {}

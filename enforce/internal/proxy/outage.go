@@ -16,8 +16,8 @@ import (
 // outageEvery limits the log rate for a flapping backend.
 const outageEvery = int64(10 * time.Second)
 
-// outageLog decides which failures of a backend are logged: each cause once until the backend
-// recovers, and at most once per outageEvery.
+// outageLog decides which failures of a backend address are logged. Each cause is logged once per
+// outage, and at most once per outageEvery even across outages.
 type outageLog struct {
 	open atomic.Bool // a failure was logged, and no recovery since
 
@@ -132,7 +132,7 @@ func causeOf(err error) string {
 	case timedOut(err):
 		return "it does not answer in time"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), isA[*net.OpError](err),
-		strings.Contains(err.Error(), "server closed idle connection"): // net/http does not export it
+		strings.Contains(err.Error(), "server closed idle connection"): // matched by text, because net/http does not export this error
 		return "it closes the connection"
 	}
 	return "it sends no valid answer"

@@ -9,9 +9,9 @@ import (
 // A request first picks a backend, by weight or by steering, and then one of that backend's
 // addresses.
 
-// choose returns the backend for an attempt and moves the request's concurrency slot to it, or
-// returns nil. failed is the backend of the previous attempt, or nil; it is returned if there is no
-// alternative.
+// choose returns the backend for an attempt, or nil if there is none, and moves the request's
+// concurrency slot to that backend. failed is the backend of the previous attempt, or nil. choose
+// returns failed again only if there is no alternative.
 func (x *Exchange) choose(failed *backend) *backend {
 	var b *backend
 	if x.trial = nil; x.steered != nil {
@@ -26,9 +26,9 @@ func (x *Exchange) choose(failed *backend) *backend {
 	return seated
 }
 
-// byWeight picks a backend by weighted round robin, excluding skip. It consumes the turns of
-// unhealthy backends: if it only looked past them, the next backend in the list would get all their
-// requests.
+// byWeight picks a backend by weighted round robin, excluding skip. When the turn falls on an
+// unhealthy backend, byWeight advances the shared round-robin position past it. Merely using the
+// following backend would give that one all of the unhealthy backend's requests.
 func (x *Exchange) byWeight(skip *backend) *backend {
 	p := x.proxy.pool
 	if len(p.backends) == 1 {
@@ -46,8 +46,9 @@ func (x *Exchange) byWeight(skip *backend) *backend {
 	return p.healthiest(skip) // concurrent requests took the turns of all healthy backends
 }
 
-// claimTrial reports whether this request should be the trial for one of b's ejected addresses. The
-// trial must have been due for at least overdue nanoseconds.
+// claimTrial reports whether this request should be sent to one of b's ejected addresses, to test
+// whether the address has recovered. The address's backoff must have expired at least overdue
+// nanoseconds ago.
 func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
 	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, never) // the backend may have new addresses
 	for _, e := range b.addresses.list() {
@@ -59,8 +60,9 @@ func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
 	return false
 }
 
-// tries reports whether this request may be the trial for address e. An unreachable address is left
-// to the probes, if there are any, because a request could wait seconds for the connection.
+// tries reports whether this request may be sent to the ejected address e as a trial. If a prober
+// is running, an unreachable address is tested only by probes, because a client request could wait
+// seconds for the connection.
 func (x *Exchange) tries(b *backend, e *endpoint, overdue int64) bool {
 	if e.state() == unreachable && b.addresses.watchers.Load() > 0 {
 		return false

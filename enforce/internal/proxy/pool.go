@@ -40,7 +40,7 @@ func (b Backend) Address() string {
 	return net.JoinHostPort(b.URL.Hostname(), "80")
 }
 
-// pool spreads requests over the backends of one configuration, and follows their health.
+// pool spreads requests over the backends of one configuration, and tracks their health.
 type pool struct {
 	Deps
 	log               *slog.Logger
@@ -55,7 +55,8 @@ type pool struct {
 	hosts map[string]*host // only renew uses the map
 }
 
-// backend is an upstream server in one pool. The objects that it points to can outlive the pool.
+// backend is an upstream server in one pool. Its addresses, counters and connections are shared
+// with the pools of later configurations.
 type backend struct {
 	index    int    // in the pool
 	url      string // as configured
@@ -63,7 +64,7 @@ type backend struct {
 	hostPort string // like name, but with the scheme's default port filled in
 	scheme   string
 	base     string          // path prefix, escaped, without a slash at its end
-	query    string          // of the configured URL, sent before the client's
+	query    string          // the configured URL's query, which is sent before the client's query
 	headers  *backendHeaders // nil unless the backend has SetHeaders
 
 	addresses *addressSet
@@ -129,7 +130,8 @@ func wireScheme(u *url.URL) string {
 	return u.Scheme
 }
 
-// close releases the pool's connections. Calling it again closes those that have become idle since.
+// close releases the pool's connections. A second call closes the connections that have become idle
+// since the first.
 func (p *pool) close() {
 	p.closing.Do(func() {
 		for _, b := range p.backends {
@@ -143,8 +145,9 @@ func (p *pool) close() {
 	}
 }
 
-// roundRobin lays out one period of smooth weighted round robin: in each step every backend
-// gains its weight, and the highest is chosen and loses the total.
+// roundRobin returns one period of a smooth weighted round robin, as backend indices. In each step,
+// every backend's counter grows by its weight. The backend with the highest counter is chosen, and
+// the sum of all weights is subtracted from its counter.
 func roundRobin(weights []int) []uint16 {
 	g, total := 0, 0
 	for _, w := range weights {

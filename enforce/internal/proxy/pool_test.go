@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Every backend gets its part of each period exactly, and no run is longer than
-// the weights force.
+// In each period, every backend must get exactly its weighted share of the requests, and no more
+// consecutive requests than the weights require.
 func TestRoundRobinIsExactAndSmooth(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		weights := rapid.SliceOfN(rapid.IntRange(1, 60), 1, 6).Draw(t, "weights")

@@ -26,7 +26,8 @@ const (
 	probeTimeout = 3 * time.Second
 	// probeFailures is the number of consecutive failed probes that ejects an address.
 	probeFailures = 2
-	// firstProbes is the number of probes that measure each steered route at the start.
+	// firstProbes is how many successful probes each address gets at the start under steering, to
+	// measure its latency.
 	firstProbes = 3
 )
 
@@ -49,8 +50,8 @@ func (p *Proxy) Watch(ctx context.Context, probe Probe) {
 		w := &watcher{Probe: probe, pool: p.pool, backend: b, probers: map[*endpoint]*prober{}}
 		wg.Go(func() { w.run(ctx) })
 	}
-	// Only test the connection, because probe's path and headers are meant for the listener's
-	// backends.
+	// The backends of individual rules get only a connection test, because the probe's path and
+	// headers are meant for the listener's own backends.
 	for _, group := range p.groups {
 		wg.Go(func() { group.Watch(ctx, Probe{Interval: probe.Interval}) })
 	}

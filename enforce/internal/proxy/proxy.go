@@ -48,13 +48,14 @@ type Config struct {
 	Steering    *Steering // nil chooses by weight
 	Retries     int       // attempts after the first
 	RewriteHost bool
-	// OnlyTeams withholds the backends' own headers from a request without a team.
+	// OnlyTeams sends a backend's configured headers, such as its API key, only with requests that
+	// were authenticated as a team's.
 	OnlyTeams bool
 	// RuleHeaders are the canonical names of the headers that rules and tenant sources read. A
 	// client must not be able to send them to the backend under another spelling, or as trailers.
 	RuleHeaders []string
 
-	// From here on, 0 means no limit.
+	// In the following fields, 0 means no limit.
 	BodyBytes                                          int64
 	ResponseTimeout, BodyStall, WriteStall, StreamIdle time.Duration
 	InFlight                                           int
@@ -75,9 +76,9 @@ type Proxy struct {
 	pool              *pool
 	groups            []*Proxy // of cfg.Groups
 	hasBackendHeaders bool     // some backend of any pool has headers of its own
-	// applyLimits is nil unless the configuration limits concurrency or sheds load. It is first
-	// called by a request, not by Renew, because a new proxy is discarded if another part of a
-	// reload fails.
+	// applyLimits activates this configuration's concurrency and load shedding limits; it is nil if
+	// there are none. The first request calls it. Renew does not, because the new proxy is
+	// discarded if another part of the reload fails.
 	applyLimits func()
 	*sharedState
 }
@@ -122,7 +123,7 @@ type Problem struct {
 	Status int
 	Detail string
 	Retry  bool // the client may try again in a moment
-	Last   bool // its connection is to be closed
+	Last   bool // the client's connection is to be closed after the response
 }
 
 func (p *Problem) Error() string { return p.Detail }

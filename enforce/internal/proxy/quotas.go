@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
-// quotas determines whether an address's 429 responses come from a quota for one caller, model or
-// route. Such a refusal says nothing about the address's health.
+// quotas determines whether a backend address's 429 responses come from a quota that applies to
+// only one caller, model or route. Such a 429 does not mean that the address is unhealthy.
 type quotas struct {
 	sampling atomic.Bool // false without recent 429s, so that requests skip the lock
 
@@ -21,8 +21,9 @@ type quotas struct {
 	trialAt  int64           // the earliest time for the next trial request; see endpoint.untried
 }
 
-// overOwnQuota records a 429, and reports whether it is specific to this request, because the
-// address still serves other requests.
+// overOwnQuota records a 429 from address e. It reports whether the 429 appears to come from a
+// quota for this request's caller, model or route, judging by whether e still serves other
+// requests.
 func (x *Exchange) overOwnQuota(e *endpoint) bool {
 	q, scope := &e.quotas, x.scope("")
 	q.mu.Lock()
@@ -47,9 +48,9 @@ func (x *Exchange) recordServed(e *endpoint) {
 	q.sampling.Store(q.refusals.Sampling())
 }
 
-// untried reports whether r may be sent as a trial to an address that is avoided for its 429s,
-// because r differs from all refused requests. One such trial is allowed per backoffMin, and claim
-// consumes it.
+// untried reports whether r may be sent as a trial to an address that is avoided for its 429s. That
+// is allowed once per backoffMin, if r's caller, model or route differs from those of the refused
+// requests, so that another quota may apply. If claim is set, the trial is recorded as used.
 func (e *endpoint) untried(now int64, r *request, claim bool) bool {
 	q := &e.quotas
 	if !q.sampling.Load() {

@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// Head copies the backend response's end-to-end headers to the client's response, and returns the
-// latter's header map so that the caller can add to it.
+// Head copies the end-to-end headers of the backend's response to the client's response. It returns
+// the client response's header map, so that the caller can add to it.
 func (x *Exchange) Head() http.Header {
 	h := x.w.Header()
 	for name, v := range match.EndToEnd(x.res.Header) {
@@ -28,14 +28,15 @@ func (x *Exchange) Head() http.Header {
 
 // Pacer charges the bytes of a response to an egress budget before they are sent.
 type Pacer interface {
-	// Piece returns how many of n bytes to pay for at once, one at least.
+	// Piece returns how many of n bytes to charge and send at once; at least 1.
 	Piece(n int) int
-	// Take charges a piece of up to n bytes and returns its length. It blocks for at most stall, or
-	// until ctx ends if stall is 0, and then fails with a *Cut.
+	// Take charges up to n bytes, and returns how many it charged. It waits for capacity for at
+	// most stall, or until ctx ends if stall is 0. If the wait ends without capacity, it returns a
+	// *Cut.
 	Take(ctx context.Context, n int, stall time.Duration) (int, error)
 }
 
-// Relay sends the backend's response to the client. pacer may be nil. If it returns a Problem,
+// Relay sends the backend's response to the client. pacer may be nil. If Relay returns a Problem,
 // nothing was sent. If the body is truncated, Relay aborts the handler with a panic, so that the
 // client notices.
 func (x *Exchange) Relay(pacer Pacer) *Problem {
@@ -54,10 +55,10 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 	}
 	announced := announce(h, res.Trailer)
 	if announced > 0 && x.in.ProtoMajor < 2 && x.in.Method != http.MethodHead {
-		delete(h, "Content-Length") // HTTP/1 has trailers after chunks only
+		delete(h, "Content-Length") // HTTP/1 can send trailers only with chunked encoding
 	}
 	if _, ok := h["Content-Type"]; !ok {
-		h["Content-Type"] = nil // or net/http guesses one from the body
+		h["Content-Type"] = nil // nil keeps net/http from guessing a type from the body
 	}
 	x.body.beginResponse(x.w)
 	x.w.WriteHeader(res.StatusCode)
@@ -65,7 +66,7 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 		x.countCut(err)
 		panic(http.ErrAbortHandler)
 	}
-	out.deadline(true) // for the bytes that net/http has buffered
+	out.deadline(true) // also bound the write of the bytes that net/http still has buffered
 	x.takeLoadReport(res.Trailer)
 	x.backend.headers.redactTrailer(res.Trailer)
 	trail(h, res.Trailer, announced)
@@ -93,7 +94,8 @@ func trail(h, trailer http.Header, announced int) {
 	}
 }
 
-// relayBody copies the body. One of unknown length is a stream: what comes is flushed at once.
+// relayBody copies the response body to the client. An event stream or a body of unknown length is
+// flushed after every write.
 func (x *Exchange) relayBody(out *responseWriter, trailers bool) error {
 	out.stream = x.res.ContentLength < 0 || IsEventStream(x.res.Header)
 	if x.in.ProtoMajor >= 2 {
@@ -150,8 +152,8 @@ func (x *Exchange) countCut(err error) {
 	x.warn("backend broke off its answer", causeOf(err), err)
 }
 
-// bufferBytes is the size of a copy buffer, and so the maximum that a client must read within
-// WriteStall.
+// bufferBytes is the size of a copy buffer. It is also the largest single write, which a client
+// must read within WriteStall.
 const bufferBytes = 32 << 10
 
 // responseWriter writes a response body, paced by the egress budget and bounded by WriteStall. In

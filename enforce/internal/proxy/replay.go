@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// replayMax bounds the replay buffer of one body. A backend grants no flow control window to a
-	// stream that it will not process, so the start of a body is enough: nginx accepts 64 KiB of
-	// it, and Go 1 MiB.
+	// replayMax bounds the buffer that holds a streamed request body for a resend. The start of the
+	// body is enough, because an HTTP/2 backend does not extend the flow control window of a stream
+	// that it will not process. That initial window is 64 KiB in nginx, and 1 MiB in Go.
 	replayMax = 2 << 20
 	// replayFirst is the initial buffer size for a body of unknown length, and replayPiece the
 	// maximum that is read ahead of the transport.
@@ -18,11 +18,12 @@ const (
 )
 
 // unprocessed returns a positive value if err means that the backend has not processed the request
-// and never will (RFC 9113, 8.7), and otherwise 0. The value is what a resend counts against
-// resendsMax.
+// and never will (RFC 9113, 8.7), and otherwise 0. The value is the cost of one resend, which
+// counts against resendsMax.
 //
-// net/http exports none of these errors. Setting Request.GetBody would make it resend by itself,
-// but also after a PROTOCOL_ERROR, which guarantees nothing, and with pauses of seconds.
+// The errors are matched by text, because net/http exports none of them. Setting Request.GetBody
+// would make net/http resend by itself, but it would pause for seconds, and would also resend after
+// a PROTOCOL_ERROR, when the request may have been processed.
 func unprocessed(err error) int {
 	if err == nil {
 		return 0
@@ -79,9 +80,9 @@ func (x *Exchange) rewind() bool {
 type replayBuffer struct {
 	src  io.ReadCloser
 	size int64 // negative if unknown
-	// async makes src be read on a separate goroutine. Otherwise a failed attempt would end only
-	// when its read does, and closing an HTTP/2 client's body to force that would lose the rest of
-	// the body.
+	// async makes the buffer read src on a separate goroutine, so that a failed attempt can end
+	// while a read is pending. The only other way to end that read is to close the HTTP/2 client's
+	// body, which would lose the rest of the body.
 	async bool
 	pool  *bodyPool
 
@@ -223,8 +224,9 @@ func (c *replayReader) readBuffered(p []byte) (n int, direct bool, err error) {
 	}
 }
 
-// Close leaves the client's body open while another attempt is possible. It also leaves an unread
-// reader open, because the transport closes such a body and then retries it on another connection.
+// Close ends this attempt's reading, but leaves the client's body open while another attempt is
+// possible. A reader that has not been read from stays usable, because the transport may close an
+// unread body and then send it on another connection.
 func (c *replayReader) Close() error {
 	c.mu.Lock()
 	c.closed = c.closed || c.begun

@@ -10,25 +10,27 @@ import (
 )
 
 // Over HTTP/2, net/http resends a request by itself if the request has no body, or if its
-// connection ended before the stream began. This cannot be disabled. It pauses for 1, 2, 4 ... 32
-// seconds between such tries, and has no bound while each gets a new connection. So an attempt is
-// cancelled when the transport takes a second connection for it, which is before it writes anything
-// there, and [Exchange.sendWithResends] decides whether to resend.
+// connection ended before the stream began. This cannot be disabled. net/http pauses for 1, 2, 4
+// ... 32 seconds between such tries, and never gives up as long as each try gets a new connection.
+// So the proxy cancels an attempt as soon as the transport takes a second connection for it, before
+// anything is written to that connection. [Exchange.sendWithResends] then decides whether to
+// resend.
 
 // errStreamRetried ends an attempt that the HTTP/2 transport was about to retry. The transport does
-// not reveal the reason, so the request does not count as unprocessed, and goes to no other
-// backend.
+// not reveal why it retries, so the backend may have processed the request. The request is
+// therefore not sent to another backend.
 var errStreamRetried = errors.New("the HTTP/2 stream ended without an answer")
 
-// Over HTTP/1, net/http repeats a request without a body if its idle connection was closed and its method
-// or an Idempotency-Key allows that. It tries one idle connection after another. A request that crashes
-// its handler would reach the backend a thousand times for one charge, and a dead backend would be noticed
-// that late. So the repeat is made here, once, on a new connection.
+// Over HTTP/1, net/http resends a request without a body if its reused connection was closed, and
+// its method or an Idempotency-Key allows that. net/http tries every idle connection in turn. A
+// request that crashes the backend's handler could thus be sent a thousand times but charged once,
+// and a dead backend would be detected only after all those tries. So the proxy blocks these
+// resends, and itself resends once, on a new connection.
 
 // errStale ends an attempt that the transport was about to repeat over HTTP/1.
 var errStale = errors.New("the idle connection was closed")
 
-// exchangeKey finds the exchange in the context of its outgoing request.
+// exchangeKey is the context key under which an outgoing request carries its Exchange.
 type exchangeKey struct{}
 
 // stopRepeat serves as http.Transport.Proxy, which is the only hook that can abort a request before
@@ -41,7 +43,8 @@ func stopRepeat(r *http.Request) (proxy *url.URL, err error) {
 	return nil, err
 }
 
-// sendOnce is a round trip with at most one HTTP/2 stream.
+// sendOnce makes one round trip. It fails with errStreamRetried if the HTTP/2 transport tries to
+// resend the request.
 func (x *Exchange) sendOnce(transport http.RoundTripper) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(x.out.Context())
 	x.cancel = cancel
@@ -67,7 +70,8 @@ func (x *Exchange) gotConn(info httptrace.GotConnInfo) {
 	}
 	c, secure := info.Conn.(*tls.Conn)
 	x.overHTTP1 = x.cancel == nil || x.backend.link.scheme != "h2c" && (!secure || c.ConnectionState().NegotiatedProtocol != "h2")
-	// Over HTTP/1, a cancelled request may still be written.
+	// Cancel a resend by the transport only over HTTP/2. Over HTTP/1, a cancelled request may still
+	// be written.
 	if x.connections++; x.connections > 1 && !x.overHTTP1 {
 		x.cancel(errStreamRetried)
 	}

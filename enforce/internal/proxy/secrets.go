@@ -16,11 +16,12 @@ import (
 
 // The headers configured for a backend usually hold a provider's API key. They are written into a
 // copy of the request's headers for each attempt, so no other backend, rule or log sees them. This
-// file also blocks the ways in which they could be reflected to a client.
+// file also keeps the backend's responses from revealing the key to a client.
 
 const (
-	// secretMin is the minimum length of a word in a credential header for it to be redacted.
-	// Shorter words occur by chance.
+	// secretMin is the minimum length of a secret. Only words of at least this length in a
+	// credential header are redacted from responses, because shorter words could occur there by
+	// chance.
 	secretMin = 12
 	// errorBytesMax is how much of an error response's body is searched for secrets. Providers send
 	// a few hundred bytes.
@@ -66,8 +67,9 @@ func (o *backendHeaders) writeTo(h http.Header) {
 		return
 	}
 	if o.hasKey {
-		// A client must not select another provider account, either with its own key or among the
-		// accounts that the backend's key can use.
+		// Remove the client's own API keys and account selection headers. A client must not be able
+		// to bill another provider account, whether its own or one that the backend's key can
+		// access.
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return teams.IsKeyHeader(name) || namesAccount(name) })
 		// Restrict the response to encodings that redactBody can search for secrets.
 		if accepted := h["Accept-Encoding"]; hasToken(accepted, "gzip") && !strings.Contains(accepted[0], "gzip;q=0") {
@@ -114,9 +116,9 @@ func echoes(r *http.Request) bool {
 	return is(r.Method) || slices.ContainsFunc(methodoverride.Of(r.Header, r.URL.RawQuery), is)
 }
 
-// passesTrailers reports whether the request's trailers are forwarded. Those of a team's request
-// are not: they arrive after the gate has removed all copies of the team's key, and no provider
-// reads any.
+// passesTrailers reports whether the request's trailers are forwarded. Trailers are dropped from a
+// request that was authenticated with a team key. They could contain that key, since they arrive
+// after the gate has removed its other copies, and no provider reads trailers.
 func (x *Exchange) passesTrailers() bool { return len(x.in.Trailer) > 0 && x.team == "" }
 
 // applyBackendHeaders sets backend b's own headers on the outgoing request, and removes those of
@@ -132,7 +134,8 @@ func (x *Exchange) applyBackendHeaders(b *backend) {
 }
 
 // redact removes the backend's secrets from the response headers, and from the body of an error or
-// redirect. Providers quote an invalid key, and name the account when they refuse a request.
+// redirect. This is needed because providers' error messages quote an invalid key, and name the
+// account.
 func (x *Exchange) redact(res *http.Response) {
 	o := x.backend.headers
 	o.redactHead(res.Header)
@@ -229,8 +232,8 @@ type failedReader struct{ err error }
 
 func (f failedReader) Read([]byte) (int, error) { return 0, f.err }
 
-// loggable returns err with the backend's secrets redacted. net/http's errors quote a malformed
-// response.
+// loggable returns err with the backend's secrets redacted. An error may contain a secret because
+// net/http quotes malformed responses in its errors.
 func (b *backend) loggable(err error) any {
 	if b.headers != nil && b.headers.shownIn(err.Error()) {
 		return b.headers.hide(err.Error())

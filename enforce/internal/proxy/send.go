@@ -8,12 +8,14 @@ import (
 )
 
 const (
-	// A request that a backend declares unprocessed is resent to that backend until the resends'
-	// total cost reaches resendsMax. A GOAWAY costs 1, because a server that closes connections
-	// after a few requests rejects many and still makes progress. A refused stream costs
+	// If a backend declares a request unprocessed, the request is resent to the same backend. Each
+	// resend has a cost, and resending stops when the total reaches resendsMax. A resend after a
+	// GOAWAY costs only 1, because a server that closes its connections after a few requests
+	// rejects many streams and still makes progress. A resend after a refused stream costs
 	// refusalCost.
 	resendsMax, refusalCost = 64, 16
-	// Each resend but the first waits resendPause for each unit of cost so far.
+	// Before each resend but the first, the proxy waits resendPause times the total cost of the
+	// earlier resends.
 	resendPause = time.Millisecond
 	// addressesFor is how long a request may keep trying further addresses of one backend.
 	addressesFor = 2 * dialTimeout
@@ -112,9 +114,9 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 	switch {
 	case len(x.offers) > 0 || b.link.scheme == "http" && !repeatable(x.out):
 		res, err = wire.shortIdle.RoundTrip(x.out)
-	case b.link.scheme == "http": // only HTTP/2 can declare a request unprocessed
+	case b.link.scheme == "http": // plain HTTP/1 needs no replay buffer, because only HTTP/2 can declare a request unprocessed
 		res, err = wire.transport.RoundTrip(x.out)
-	case b.link.deps.Transport != nil: // a caller's transport may take several connections for other reasons than a retry
+	case b.link.deps.Transport != nil: // skip sendOnce, because a custom transport may take several connections without retrying
 		x.enableReplay()
 		res, err = wire.transport.RoundTrip(x.out)
 	default:
@@ -130,7 +132,8 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 	return res, err
 }
 
-// repeatable reports whether its method lets a request be sent again if its idle connection was closed.
+// repeatable reports whether a request may safely be sent again after its reused connection was
+// closed: it has a safe method and no body.
 func repeatable(r *http.Request) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:

@@ -29,8 +29,9 @@ type Sticky struct {
 type steered struct {
 	*Steering
 	key string
-	// connected is the time from which latency is measured. It excludes handshakes, or a rarely
-	// used route would seem several times slower than it is.
+	// connected is the time at which the attempt got its connection; latency is measured from then.
+	// Including the handshakes would make a rarely used backend, which has no idle connections,
+	// seem several times slower than it is.
 	connected atomic.Int64
 }
 
@@ -70,7 +71,7 @@ func (x *Exchange) stickyKey() string {
 func (x *Exchange) bySteering(failed *backend) *backend {
 	p, s := x.proxy.pool, x.steered
 	best := p.best(nil)
-	if best == failsProbes { // a misconfigured probe is more likely than a failure of all backends
+	if best == failsProbes { // all backends fail their probes; keep sending, because a misconfigured probe is the likelier cause
 		return x.despiteProbes(failed)
 	}
 	var out route.Set
@@ -78,8 +79,9 @@ func (x *Exchange) bySteering(failed *backend) *backend {
 		if b.addresses.state() != avoided || best == avoided {
 			continue
 		}
-		// Only a trial request can show that a reachable backend has recovered. A sticky request
-		// that belongs to another backend is used for that only if the trial is long overdue.
+		// Probes cannot show that a backend has stopped returning errors, so send it a client
+		// request as a trial. A sticky request that belongs to another backend is used as the trial
+		// only if the trial is long overdue.
 		overdue := int64(0)
 		if s.key != "" && s.Table.Home(s.key, 0) != j {
 			overdue = int64(backoffMax)

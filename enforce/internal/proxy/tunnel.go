@@ -13,10 +13,11 @@ import (
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 )
 
-// upgrades returns the protocols that a client offers to switch to, except those that carry HTTP,
-// because any number of requests could pass uncharged in such a tunnel. Those offers are declined
-// by responding in HTTP/1.1, as RFC 9110, 7.8 allows. An error would lock out clients that offer
-// h2c or TLS with every request, as Java's do.
+// upgrades returns the protocols in the client's Upgrade header that may be offered to the backend.
+// It omits those that carry HTTP, such as h2c and TLS, because any number of requests could pass
+// uncharged through such a tunnel. The client then gets a normal HTTP/1.1 response, as RFC 9110,
+// 7.8 allows. Returning an error instead would lock out clients that offer h2c or TLS with every
+// request, as Java's do.
 func (x *Exchange) upgrades() (offers []string) {
 	r := x.in
 	lines := r.Header["Upgrade"]

@@ -64,8 +64,9 @@ func retryAfter(h http.Header) time.Duration {
 	return max(0, time.Until(at))
 }
 
-// caller returns a non-zero hash that identifies the user as a backend could: by address, tenant
-// and credentials. It is computed only for requests to addresses with recent failures.
+// caller returns a non-zero hash of the properties by which a backend could identify the user:
+// client address, tenant and credentials. The hash is computed only for requests to backend
+// addresses with recent failures.
 func (x *Exchange) caller() uint64 {
 	if x.callerHash != 0 {
 		return x.callerHash
@@ -99,14 +100,18 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 	e.connected()
 	if status = x.failover.recordResponse(x, res); failing(status) {
 		if status == http.StatusTooManyRequests && x.overOwnQuota(e) {
-			return http.StatusBadRequest // steering should also treat this as a client error
+			// The caller is over its own quota, so steering should count a client error, not a
+			// backend failure.
+			return http.StatusBadRequest
 		}
 		why := keepsAnswering(status)
 		if status == http.StatusLoopDetected {
 			why = "it leads back to this listener"
 		}
 		if x.recordFailure(why, retryAfter(res.Header)) && status != http.StatusLoopDetected {
-			return http.StatusBadRequest // one caller's errors must not move everybody's traffic
+			// Count one caller's repeated failures as client errors, so that steering does not move
+			// other callers' traffic.
+			return http.StatusBadRequest
 		}
 		return status
 	}
@@ -115,8 +120,9 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 	}
 	now, allOut := p.Now(), p.best(nil) == avoided
 	if e.served(now, x.caller()); allOut {
-		// All addresses were failing, so a common cause has ended, such as a database outage.
-		// Readmit them all, or the first to recover would get the entire load.
+		// All addresses were failing and one has recovered, so a common cause such as a database
+		// outage has probably ended. Readmit them all, or the first to recover would get the entire
+		// load.
 		for other := range p.endpoints {
 			other.readmit(now)
 		}

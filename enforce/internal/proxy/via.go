@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// via is the listener's entry in the Via header of forwarded requests (RFC 9110, 7.6.3), which
-// detects loops. Its name is random, because nodes share their listeners' names and a chain of
-// nodes is not a loop.
+// via is the listener's entry in the Via header of forwarded requests (RFC 9110, 7.6.3). A request
+// that arrives with this entry is in a loop. The entry has a random name, because different nodes
+// use the same listener names, and a request that passes through several nodes is not in a loop.
 type via struct {
 	name    string
 	entries [3]string // for HTTP/1.0, 1.1 and 2
@@ -20,9 +20,9 @@ func newVia() *via {
 	return &via{name, [...]string{"1.0 " + name, "1.1 " + name, "2 " + name}}
 }
 
-// prior returns the Via entries of earlier hops. The proxy modifies a request's header map in
-// place, so a Go program that serves one Request twice passes this listener's own entry back in;
-// that entry is ignored.
+// prior returns the Via entries that earlier hops added. It ignores the entry that sign stored in
+// this very header map. That entry appears if a Go program passes the same Request to the handler
+// twice, because the proxy modifies the map in place.
 func (v *via) prior(h http.Header) []string {
 	lines := h["Via"]
 	for i := range v.entries {

@@ -20,21 +20,21 @@ type watched struct {
 	outcome adapt.Outcome // of the last attempt
 }
 
-// Watch makes [Exchange.Outcome] work for the following attempts.
+// Watch starts recording the latency and result of each further attempt, for [Exchange.Outcome].
 func (x *Exchange) Watch() {
 	x.traceWrites()
 	x.watched.Store(&watched{})
 }
 
-// traceWrites installs the trace hook for written requests. Its first call must precede all
-// attempts, because the transport reads the trace while it writes a request, which may continue
-// after the response.
+// traceWrites installs the httptrace hook that fires when the request has been written. It must
+// first be called before any attempt: the transport reads the hooks while it writes a request,
+// possibly even after the response, so a later change would be a data race.
 func (x *Exchange) traceWrites() {
 	if x.trace.WroteRequest != nil {
 		return
 	}
 	x.trace.WroteRequest = func(wrote httptrace.WroteRequestInfo) {
-		if wrote.Err == nil { // an error may belong to the previous attempt, whose body was withdrawn
+		if wrote.Err == nil { // ignore a failed write, which may belong to an earlier attempt whose body was closed
 			x.watchSending()
 		}
 	}
@@ -104,7 +104,8 @@ func VerdictOf(res *http.Response) adapt.Verdict {
 	return adapt.Served
 }
 
-// OverQuota reports whether a response is a 429, or has the gRPC status RESOURCE_EXHAUSTED so far.
+// OverQuota reports whether a response is a 429, or has the gRPC status RESOURCE_EXHAUSTED in its
+// headers or in the trailers received so far.
 func OverQuota(res *http.Response) bool {
 	return effectiveStatus(res) == http.StatusTooManyRequests || res.Trailer.Get("Grpc-Status") == "8"
 }
