@@ -254,10 +254,10 @@ func (bs Budgets) Limiter(budget, class string) (*enforce.Limiter, int, bool) {
 // Deps are a gate's dependencies.
 type Deps struct {
 	Limits enforce.Limits
-	// Missing is called by New and Renew for each configured budget class that is not in Limits. A
-	// rule with such a class is skipped, so OnUnknown applies to the requests that no other rule
-	// matches. If the default's class is missing, those requests are refused. If Missing is nil, a
-	// missing class is an error.
+	// Missing is called by New and Renew for each configured budget class that is not in Limits.
+	// Requests whose rule names such a class are treated as matching no rule, so OnUnknown applies.
+	// If the default's class is missing too, they are refused. If Missing is nil, a missing class
+	// is an error.
 	Missing func(Target)
 	// Now returns the time in nanoseconds on the lease clock, the clock that the limiters' rate
 	// schedules use.

@@ -40,8 +40,8 @@ const (
 // host, followed by a "name: value" line for each header. Like a quota request, it carries the
 // digest of the proxy's generated configuration snippet in X-Subak-Keys.
 //
-// mayKeep allows the proxy to cache refusals. Set it only if the proxy's snippet covers all the
-// parts of a request that a refusal depends on.
+// mayKeep allows the proxy to cache refusals. Set it only if the proxy's snippet matches the
+// current key limits, so that the proxy knows which parts of a request a refusal depends on.
 func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	if r.Method != http.MethodPost || r.Header.Get("Content-Type") != askType {
 		http.Error(w, "send a POST with Content-Type: "+askType, http.StatusUnsupportedMediaType)
