@@ -8,10 +8,10 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Mode selects the variant of the protocol that a run tests.
+// Mode selects the variant of the protocol and of the faults that a simulation run tests.
 type Mode uint8
 
-// The modes.
+// The modes of a run.
 const (
 	// Plain is the product as it ships: some nodes with a disk, some without.
 	Plain Mode = iota
@@ -20,7 +20,8 @@ const (
 	NoRelease
 	// NoDurable runs all nodes without a disk.
 	NoDurable
-	// FastQuarantine gives all nodes a disk and restarts them quickly (rule "short-quarantine").
+	// FastQuarantine gives all nodes a disk and restarts them quickly, to test the early end of the
+	// wait after a restart (rule "short-quarantine").
 	FastQuarantine
 	// MajorityProof requires a strict majority of peers to confirm every restart.
 	MajorityProof
@@ -59,9 +60,9 @@ func ParseMode(s string) (Mode, error) {
 // ModeOf returns the mode of a seed in a campaign that rotates through all modes.
 func ModeOf(seed uint64) Mode { return Mode(seed % uint64(modeCount)) }
 
-// OfLaterVersion returns a copy of a packet as the next minor version might write it in the mode
-// MixedVersions: with two more fields at its end. A packet is one MessagePack array, whose first
-// field is the version.
+// OfLaterVersion returns a copy of a packet as the next minor protocol version might write it: with
+// a higher version number and two more fields at the end. The mode MixedVersions uses it. A packet
+// is one MessagePack array, whose first field is the version.
 func OfLaterVersion(packet []byte) []byte {
 	const array16 = 0xdc // shorter arrays have their length in the low half of the first byte
 	fields, rest := int(packet[0]&0xf), packet[1:]

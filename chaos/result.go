@@ -13,8 +13,8 @@ type Runner interface {
 	// Run simulates one seed for the given number of steps, or until a check fails. It is
 	// deterministic.
 	Run(seed uint64, mode Mode, steps int) Result
-	// Explain runs a seed again and returns its schedule as text. After a violation it shrinks
-	// the schedule, and adds the last rows and decisions and the violation.
+	// Explain runs a seed again and returns its schedule of events as text. If a check fails, it
+	// first shrinks the schedule, and appends the end of the nodes' log and the violation.
 	Explain(seed uint64, mode Mode, steps int) string
 }
 
@@ -22,8 +22,8 @@ type Runner interface {
 type Result struct {
 	Seed    uint64
 	Mode    Mode
-	Profile string        // the adversary profile that the seed selected
-	Steps   int64         // number of the adversary's decisions
+	Profile string        // name of the mix of faults that the seed selected
+	Steps   int64         // number of decisions made by the adversary, which injects the faults
 	Actions int64         // number of primitive events, such as a delivered row or a clock advance
 	Virtual time.Duration // simulated time that passed
 	// Hash of all actions and their outcomes.

@@ -11,7 +11,7 @@ func Shrink[T any](items []T, tries int, fails func([]T) bool) []T {
 	without := make([]T, 0, len(list))
 	for size := (len(list) + 1) / 2; size > 0 && tries > 0; {
 		removed := false
-		// Start at the end, because the fewest other elements depend on the late ones.
+		// Remove chunks from the end first, because few other elements depend on late ones.
 		for end := len(list); end > 0 && tries > 0; end -= size {
 			start := max(0, end-size)
 			without = append(append(without[:0], list[:start]...), list[end:]...)

@@ -60,7 +60,8 @@ func named(name string) Scenario {
 	return all[slices.IndexFunc(all, func(s Scenario) bool { return s.Name == name })]
 }
 
-// checkAll checks each scenario against its entry in own, or against usual if it has none.
+// checkAll runs each scenario and checks the result against the bounds in own[name], or against the
+// default bounds usual if own has no entry.
 func checkAll(t *testing.T, scenarios []Scenario, usual expectation, own map[string]expectation) {
 	t.Parallel()
 	for _, s := range scenarios {
@@ -75,15 +76,16 @@ func checkAll(t *testing.T, scenarios []Scenario, usual expectation, own map[str
 	}
 }
 
-// The targets for real processes are: 95 % of the capacity used with 3 % or 0.5 % refused, 90 %
-// used at twice the latency, and recovery in 15 s. The bounds here are tighter, to leave real
-// processes a margin.
+// The targets for real processes are these. With a throttling origin, 95 % of its capacity is used
+// and at most 3 % of requests are refused (0.5 % with rate limit headers). With a queueing origin,
+// 90 % is used at no more than twice the unloaded latency. Recovery takes at most 15 s. The bounds
+// in this simulation are tighter, to leave real processes a margin.
 func TestTheComparedScenariosLeaveAMargin(t *testing.T) {
 	checkAll(t, Compared(), expectation{used: 0.94, latency: 1.8, back: 13}, map[string]expectation{
 		"throttles at 40 %":               {used: 0.98, refused: 0.015, back: 13},
 		"throttles at 40 %, with headers": {used: 0.98, refused: 0.002, back: 13},
 		"300 ms farther, no queue":        {lowered: 0.01},
-		"healthy":                         {lowered: 1e-9}, // a healthy origin is never probed, so probing refuses no request
+		"healthy":                         {lowered: 1e-9}, // nodes never lower their rate to probe a healthy origin
 	})
 }
 
@@ -114,7 +116,8 @@ func TestQueuesAreKeptShortAndTheBaselineDoesNotCreep(t *testing.T) {
 func TestAHealthyOriginLosesUnderOnePercent(t *testing.T) {
 	checkAll(t, Healthy(), expectation{lowered: 0.01}, map[string]expectation{
 		"one tenant of five is refused": {lowered: 0.001},
-		// Until the nodes detect that the refusals do not depend on the rate.
+		// The nodes lower their rate a little, until they detect that the refusals do not depend on
+		// the rate.
 		"one request in 20 is refused at any rate": {lowered: 0.03},
 	})
 }
@@ -144,8 +147,9 @@ func TestFiftyNodesMatchOneNodeAndBeatIndependentRules(t *testing.T) {
 	}
 }
 
-// The test averages several runs. A single run has only a few probes, which affect its median
-// latency more than the number of nodes does.
+// The test averages several runs. In a single run, the nodes lower their rate to probe the origin
+// only a few times, and the timing of those probes affects the median latency more than the number
+// of nodes does.
 func TestFiftyNodesKeepTheLatencyOfOne(t *testing.T) {
 	t.Parallel()
 	runs := max(*seeds*3, 2)

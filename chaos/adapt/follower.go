@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// follower is a simulated node that runs the product's Observer and Follower. Its encoded reports
-// reach its peers late, out of order or not at all.
+// follower is a simulated node that runs the product's adaptive limit (adapt.Observer and
+// adapt.Follower). Its encoded reports reach its peers late, out of order or not at all.
 type follower struct {
 	w        *world
 	id       int
@@ -16,7 +16,7 @@ type follower struct {
 	state    adapt.State
 	inbox    []row
 	encoded  []byte
-	began    adapt.Mark // start mark of the most recently admitted request
+	began    adapt.Mark // the observer's token for the most recently admitted request, passed back with its outcome
 }
 
 type row struct {

@@ -7,11 +7,11 @@ import (
 	"github.com/subak-io/subak/internal/adapt"
 )
 
-// Rule names an algorithm that controls the rate sent to the origin. No rule exceeds the configured
-// limit.
+// Rule names an algorithm that adapts the rate at which a node sends requests to the origin. No
+// algorithm sends more than the configured limit.
 type Rule string
 
-// The rules.
+// The algorithms that are compared.
 const (
 	Subak   Rule = "subak"
 	Fixed   Rule = "fixed limit"
@@ -38,9 +38,9 @@ func (passive) factor(float64) float64       { return 1 }
 func (passive) admit(float64) bool           { return true }
 func (passive) onResponse(float64, *request) {}
 
-// clairvoyant is the ideal rule, which is given the origin's true capacity. If the origin queues
-// requests, the rule stays slightly below that capacity, because the queue would otherwise grow
-// without bound.
+// clairvoyant is the ideal algorithm, which is given the origin's true capacity. If the origin
+// queues requests, the algorithm sends slightly less than that capacity, because the queue would
+// otherwise grow without bound.
 type clairvoyant struct {
 	passive
 	w *world
@@ -89,10 +89,10 @@ func (a *aimd) factor(now float64) float64 {
 	return 1 - a.cut
 }
 
-// gradient is the controller of Envoy's adaptive concurrency filter, with its default settings and
-// the two intervals of the example in its manual. It limits the requests in flight by comparing the
-// median latency with a baseline that it measures with three requests in flight. It ignores status
-// codes.
+// gradient models the controller of Envoy's adaptive concurrency filter. It uses Envoy's default
+// settings, and the update and measurement intervals from the example in Envoy's manual. It limits
+// the requests in flight by comparing the median latency with a baseline latency, which it measures
+// with three requests in flight. It ignores status codes.
 type gradient struct {
 	passive
 	jitter          func() float64

@@ -7,8 +7,8 @@ import (
 )
 
 // usual returns the standard scenario: a limit of 1,000/s in front of an origin that can serve
-// 1,200/s, except for 80 s during which change applies to the origin. Clients send 1.5 times the
-// limit.
+// 1,200/s. Clients send 1.5 times the limit. The function change edits the scenario, and defines
+// how the origin behaves during an incident of 80 s.
 func usual(name string, change func(*Scenario, *Origin)) Scenario {
 	healthy := Origin{Workers: 120, Service: 0.1, Network: 0.02, Spread: logNormal(0.5)}
 	s := Scenario{Name: name, Before: healthy, During: healthy, Event: 10, Settle: 20, Recovery: 90, End: 115, Limit: 1000, Demand: 1.5}
@@ -43,7 +43,8 @@ func Compared() []Scenario {
 	}
 }
 
-// Throttling returns more scenarios in which the origin refuses requests beyond its capacity.
+// Throttling returns scenarios, in addition to [Compared], in which the origin refuses requests
+// beyond its capacity.
 func Throttling() []Scenario {
 	return []Scenario{
 		usual("throttles at 10 %", func(_ *Scenario, o *Origin) { throttle(o); o.Accepts = 100 }),
@@ -68,7 +69,8 @@ func Throttling() []Scenario {
 	}
 }
 
-// Stating returns more scenarios in which the origin sends rate limit headers.
+// Stating returns scenarios, in addition to [Compared], in which the origin states its limit in
+// rate limit headers.
 func Stating() []Scenario {
 	stating := func(name string, change func(*Scenario, *Origin)) Scenario {
 		return usual(name, func(s *Scenario, o *Origin) { throttle(o); o.Headers = true; change(s, o) })
@@ -86,7 +88,8 @@ func Stating() []Scenario {
 	}
 }
 
-// Queueing returns more scenarios in which the origin queues requests beyond its capacity.
+// Queueing returns scenarios, in addition to [Compared], in which the origin queues requests beyond
+// its capacity.
 func Queueing() []Scenario {
 	small := func(s *Scenario, workers int, service float64, spread func(*rand.Rand) float64) {
 		s.Before = Origin{Workers: workers, Service: service, Network: 0.001, Spread: spread}
@@ -113,7 +116,8 @@ func Queueing() []Scenario {
 // Healthy returns scenarios in which the origin can serve the entire limit, although its latencies
 // or errors may resemble overload.
 func Healthy() []Scenario {
-	wide := func(r *rand.Rand) float64 { return math.Pow(1200, r.Float64()) } // a multiplier for 50 ms, which gives up to 60 s
+	// Multiplies the service time of 50 ms by 1 to 1200, for at most 60 s.
+	wide := func(r *rand.Rand) float64 { return math.Pow(1200, r.Float64()) }
 	pareto := func(r *rand.Rand) float64 { return math.Pow(1-r.Float64(), -1/1.1) }
 	stalling := steady("under a millisecond, the machine stalls", 500, 120, Origin{Workers: 8, Service: 0.0003, Spread: logNormal(1.5)})
 	stalling.StallEvery, stalling.Stall = 7, 2

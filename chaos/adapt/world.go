@@ -61,16 +61,18 @@ type Result struct {
 	Refused float64
 	// Latency is the median latency divided by the median latency without load.
 	Latency float64
-	// RecoveryTime is the time from Scenario.Recovery to the end of the first second whose
-	// throughput is 95 % of that under a fixed limit. It is infinite if there is no such second.
+	// RecoveryTime is how long throughput takes to return after the origin recovers at
+	// Scenario.Recovery. It ends with the first second that serves 95 % of what the configured
+	// limit and the demand allow, and is infinite if there is no such second.
 	RecoveryTime float64
 	// FactorSpread is the mean difference between the highest and the lowest rate factor among the
-	// nodes.
+	// nodes. A rate factor is the multiplier that a node applies to its share of the limit.
 	FactorSpread float64
-	// Lowered is the mean amount by which the first node's rate factor is below 1.
+	// Lowered is the mean fraction by which the first node reduced its share of the limit.
 	Lowered float64
-	// Highest is the highest rate factor of the entire run, and LongestUnder is the longest time
-	// that a factor stayed below the configured minimum.
+	// Highest is the largest multiplier that any node applied to its share in the entire run.
+	// LongestUnder is the longest time that a node's multiplier stayed below the configured
+	// minimum.
 	Highest, LongestUnder float64
 	ReportBytes           int
 	// Seconds has one entry for each second of the entire run.

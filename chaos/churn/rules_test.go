@@ -7,8 +7,9 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// chaos/mutants runs each of these tests with its protocol rule disabled. A safety checker must
-// then report a violation; an ordinary test failure does not count as catching the mutant.
+// The tests in this file each cover one protocol rule. chaos/mutants runs each test with its rule
+// disabled, and requires a violation from a safety checker. An ordinary test failure does not count
+// as detecting the disabled rule.
 
 // expectRemoved waits until the first n hosts are removed, and the remaining hosts enforce the
 // entire budget.
@@ -83,8 +84,8 @@ func TestRuleEveryRoster_TheOldRosterAloneCannotRemoveItsOnlyRemainingPeer(t *te
 	w.stop(w.Hosts[2:]...)
 	for len(w.Epochs) == 1 && w.Step(60e9) {
 	}
-	// n01 activates the two-node roster, in which it needs no membership lease. Its packets are
-	// dropped, so no other node sees the activation.
+	// n01 activates a roster of two nodes, in which a member may serve without a membership lease.
+	// n01's packets are dropped, so no other node sees the activation.
 	w.Net.Cut = func(a, _ int) bool { return a == 1 }
 	w.Run(time.Second)
 	w.isolate(w.Hosts[1])
@@ -93,8 +94,8 @@ func TestRuleEveryRoster_TheOldRosterAloneCannotRemoveItsOnlyRemainingPeer(t *te
 
 func TestRuleEveryRoster_TheNewRosterAloneRenewsNoLease(t *testing.T) {
 	w := started(t, 5)
-	// n00 creates the two-node roster, in which it would need no membership lease. No other node
-	// receives that roster.
+	// n00 proposes a roster of two nodes, in which it could serve without a membership lease. Its
+	// links are cut at that moment, so no other node receives the roster.
 	w.Net.Cut = func(a, b int) bool { return min(a, b) == 0 && len(w.Hosts[0].Core.Epoch().Roster) == 2 }
 	w.stop(w.Hosts[2:]...)
 	w.expect(t, "removed", 3*removeAfter, func() bool { return w.isFullCluster(w.Hosts[1:2]) })

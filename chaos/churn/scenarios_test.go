@@ -60,7 +60,8 @@ func TestAFormerMemberDoesNotBlockTheNextRemoval(t *testing.T) {
 	w.Hosts[4].Kill()
 	for len(w.Epochs) == 1 && w.Step(60e9) {
 	}
-	// Only n00 activates the removal of n04. The others still wait for both n03 and n04.
+	// Only n00 receives n03's packets, so only n00 activates the removal of n04. The other nodes
+	// still wait for both n03 and n04.
 	w.Net.Cut = func(from, to int) bool { return from == 3 && to != 0 }
 	w.expect(t, "active at n00", 5*time.Second, w.Hosts[0].Ledger.MayEdit)
 	w.Hosts[3].Kill()
@@ -210,7 +211,7 @@ func TestNobodyIsFencedBeforeAllMembersHaveAdoptedAuto(t *testing.T) {
 	w := newWorld(s)
 	h := w.Hosts[0]
 	w.Run(4 * time.Second)
-	w.isolate(h) // older versions could not decode this node's gossip either
+	w.isolate(h) // an isolated node stands in for an older version, which could not decode this node's gossip either
 	w.mustEdit(t, h, core.Change{}, func(d *epoch.Document) { d.Auto = rules() })
 	w.holdsFor(t, "it serves", 2*removeAfter, func() bool { return sum(h) > 0 })
 	w.Net.Cut = nil
@@ -219,7 +220,8 @@ func TestNobodyIsFencedBeforeAllMembersHaveAdoptedAuto(t *testing.T) {
 	w.expect(t, "removed", 2*removeAfter, func() bool { return w.isFullCluster(w.Hosts[1:]) })
 }
 
-// A stopping node waits only a limited time for its removal, and counts as crashed after that.
+// A stopping node waits only a limited time for the cluster to remove it, and is then treated as
+// crashed. Pending joins must therefore not delay its removal.
 func TestAQueueOfJoiningNodesDoesNotDelayStoppingOnes(t *testing.T) {
 	w := started(t, 7)
 	w.mustEdit(t, w.Hosts[0], core.Change{}, func(d *epoch.Document) {

@@ -18,10 +18,10 @@ var (
 	from  = flag.Uint64("from", 1, "first seed")
 )
 
-// Under random faults, the shares never exceed the budget, and no incarnation with a valid lease is
-// declared dead. After the faults the running nodes enforce the entire budget, unless a roster has
-// lost its majority. If all members restarted during a configuration change, recovery requires an
-// operator.
+// Under random faults, the shares never exceed the budget, and no process is declared dead while
+// its membership lease is valid. After the faults the running nodes enforce the entire budget,
+// unless a membership roster has lost its majority. If all members restarted during a configuration
+// change, recovery requires an operator.
 func TestSearch(t *testing.T) {
 	if testing.Short() {
 		*seeds = 2
@@ -190,8 +190,8 @@ func (s *search) heal() bool {
 	return s.runUntil(80*time.Second, s.settled)
 }
 
-// majorityLost reports whether half of the members of a roster that may be in force have stopped or
-// lost their persisted state.
+// majorityLost reports whether at least half of the members of some roster have stopped or lost
+// their persisted state. It considers every roster that may still be in force.
 func (s *search) majorityLost() bool {
 	var newest *engine.Host
 	for _, h := range s.running() {
@@ -217,14 +217,15 @@ func (s *search) members() []*engine.Host {
 	return slices.DeleteFunc(s.running(), func(h *engine.Host) bool { return h.Core.Position() < 0 })
 }
 
-// allRestartedInAChange reports whether every member restarted with an epoch newer than its active
-// one. Such a member no longer has all the rosters in between, so it may not declare an incarnation
-// dead.
+// allRestartedInAChange reports whether every member restarted during a configuration change, that
+// is, with a config epoch newer than its active one. The restart discards the rosters between those
+// two epochs, and without them a member may not declare another process dead.
 func (s *search) allRestartedInAChange() bool {
 	return !slices.ContainsFunc(s.members(), func(h *engine.Host) bool { return !h.Core.Active().Less(s.restarted[h]) })
 }
 
-// healByForget removes the nodes that the status asks the operator to remove with subak forget.
+// healByForget acts as the operator: it runs subak forget for the nodes that the cluster status
+// lists as needing it.
 func (s *search) healByForget() bool {
 	h, dead := s.members()[0], map[string]uint64{}
 	for _, id := range h.Ledger.Concerned() {

@@ -46,7 +46,8 @@ func newWorld(s engine.Setup) *world {
 	return w
 }
 
-// checkDeclared checks that every incarnation that h's epoch declares dead has really ended.
+// checkDeclared checks that every incarnation (process of a node) that h's config epoch declares
+// dead has really ended.
 func (w *world) checkDeclared(h *engine.Host) {
 	for id, inc := range h.Core.Epoch().Forced {
 		o := w.host(h.Core.NodeName(id))

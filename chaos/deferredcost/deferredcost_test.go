@@ -29,7 +29,7 @@ envoy: [{name: e, listen: 127.0.0.1:1, domains: [{name: ai, costs_afterwards: %v
 `, kind, setting)
 }
 
-// flood returns a client that requests at least four times the limit.
+// flood returns a client that sends calls of the given cost at four times the limit or more.
 func flood(cost int64, nodes int) *client {
 	return &client{name: "a", cost: cost, nodes: nodes, gap: min(time.Duration(cost)*time.Second/(4*perSecond), time.Second)}
 }

@@ -121,14 +121,15 @@ type client struct {
 	name             string
 	check, cost      int64
 	gap              time.Duration // mean time between two calls
-	nodes            int           // the client uses only this many nodes, starting with the first
+	nodes            int           // number of nodes that the client calls, counted from node 0
 	reportsToAnyNode bool          // report each cost to a random node, rather than to the node that checked the call
 
 	used, refused int64
 	flying, peak  [3]int64 // units in flight, for each node that checked the calls
 }
 
-// inFlight returns the sum over the nodes of the peak number of units in flight.
+// inFlight returns the peak cost of the client's admitted but not yet reported calls, summed over
+// the nodes.
 func (u *client) inFlight() int64 { return u.peak[0] + u.peak[1] + u.peak[2] }
 
 const callTakes = 500 * time.Millisecond

@@ -14,7 +14,7 @@ import (
 type lab struct {
 	*engine.World
 	r    sim.Rand
-	load []float64 // mean demand of each node, as a multiple of its base
+	load []float64 // mean demand of each node, as a multiple of its base share
 }
 
 const (
@@ -22,8 +22,8 @@ const (
 	labBase  = 1_000_000 // units/s per node, high enough to make counting noise negligible
 )
 
-// newLab returns a cluster whose start-up quarantine has ended, and whose demand is total times the
-// budget.
+// newLab returns a running cluster whose nodes have finished their start-up wait (quarantine).
+// total is its demand as a multiple of the budget.
 func newLab(seed uint64, lossPPM int64, total float64) *lab {
 	s := engine.DefaultSetup(seed, labNodes*labBase, engine.CityDelays(labNodes))
 	s.LossPPM, s.SingleRequest = lossPPM, true
@@ -34,8 +34,8 @@ func newLab(seed uint64, lossPPM int64, total float64) *lab {
 	return l
 }
 
-// spread gives the nodes random loads that differ by up to a factor of 7. Their sum is total
-// times the budget.
+// spread gives the nodes random loads that differ by up to a factor of 7. total is the sum of the
+// loads, as a multiple of the budget.
 func (l *lab) spread(total float64) {
 	sum := 0.0
 	for i := range l.load {
@@ -93,8 +93,8 @@ func (l *lab) sum() float64 {
 	return float64(sum) / float64(l.Budgets[0].Limit)
 }
 
-// reached runs for d and returns how long ok took to become true and stay true. It returns false
-// if ok is false at the end.
+// reached runs the simulation for d, and returns the time after which ok was true and stayed true.
+// The second result is false if ok is false at the end.
 func (l *lab) reached(d time.Duration, ok func() bool) (time.Duration, bool) {
 	begun, since := l.Now, int64(-1)
 	for end := l.Now + int64(d); l.Now < end; {

@@ -13,8 +13,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// reactions measures the reaction to demand steps. Each node in turn raises its demand by 1.5
-// times its base, at a total load of 0.8 and of 1.1 times the budget.
+// reactions measures how fast a node's share follows a sudden rise in its demand. Each node in turn
+// raises its demand by 1.5 times its base share. The measurement is made at a total load of 0.8 and
+// of 1.1 times the budget.
 func reactions() []report.Claim {
 	var all []report.Claim
 	for _, c := range []struct {
@@ -172,8 +173,8 @@ func healOnce(seed uint64, side int, load float64) time.Duration {
 	return d
 }
 
-// hottestCrash kills the largest borrower and measures the idle capacity once its loans have
-// ended.
+// hottestCrash kills the node that has borrowed the most capacity, and measures how much of the
+// budget is idle after its loans (capacity leases) have expired.
 func hottestCrash() report.Claim {
 	l := newLab(5, 0, 0.9)
 	l.set(3, 8)

@@ -21,9 +21,9 @@ const (
 	// Typical lengths of a node name and a cluster name.
 	nameBytes    = 6
 	clusterBytes = 5
-	// overhead is the number of bytes added to a packet: memberlist's label (2 plus the cluster
-	// name), AES-GCM's version, nonce and tag (29), checksum (5), type (1), and the frame (13
-	// plus the sender's name).
+	// overhead is the number of bytes that the gossip layer adds to a packet: memberlist's label (2
+	// plus the cluster name), AES-GCM's version, nonce and tag (29), checksum (5), type (1), and
+	// Subak's frame (13 plus the sender's name).
 	overhead = 2 + clusterBytes + 29 + 5 + 1 + 13 + nameBytes
 	// udp is the size of the IPv4 and UDP headers, which are reported separately.
 	udp = 28
@@ -100,7 +100,7 @@ func scale(nodes int, lossPPM int64, floods int) report.Claim {
 		return bare, whole
 	}
 	w.Start()
-	w.Run(2*term + 1500*time.Millisecond) // until start-up no longer affects the rows
+	w.Run(2*term + 1500*time.Millisecond) // wait until start-up no longer affects the size of gossip messages
 	t, since, w.Net.Loss = traffic{}, w.Now, lossPPM
 	w.Run(2400 * time.Millisecond)
 	quiet, quietUDP := mbit()

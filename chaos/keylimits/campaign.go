@@ -15,11 +15,11 @@ import (
 
 const (
 	faultsFor = 12 * time.Second
-	// healFor is long enough for a dead peer to return and catch up, and for the longest wait of a
-	// request.
+	// healFor is how long the simulation runs after the faults end. It is long enough for a dead
+	// peer to return and catch up, and for the slowest request to get a response.
 	healFor = 5 * time.Second
-	// lostTokensLast is how long tokens that were granted before a loss of state may still be
-	// spent.
+	// lostTokensLast is how long after a majority has lost its state a node may still spend tokens
+	// that it was granted before the loss.
 	lostTokensLast = 3 * time.Second
 )
 
@@ -43,7 +43,7 @@ type run struct {
 	oneWay         map[[2]int]bool
 	loss           float64
 	delay, jitter  time.Duration
-	lostState      []bool // by node: it has been down, and has not caught up since
+	lostState      []bool // by node: whether the node has been down and has not yet fetched the counts that it missed
 	keys           []*key
 	healed         bool
 }
@@ -137,11 +137,12 @@ func (r *run) load() {
 	}
 }
 
-// checkAdmission records an admission and checks the key's total against its limit. If a fixed
-// window can end during the run, an admission counts until the reset time in its response, minus
-// the time that the response may have taken.
+// checkAdmission records an admission and checks the key's total against its limit. An admission
+// normally counts for one period. If a fixed window can end during the run, it counts only until
+// the reset time in its response, minus a margin for the response's delay.
 func (r *run) checkAdmission(k *key, asked time.Duration, cost int64, v replication.Verdict) {
-	if r.LostState && asked <= r.lostStateAt { // the request's tokens may be among the counts that were lost
+	// The admission may rest on counts that were lost, so the limit is not guaranteed for it.
+	if r.LostState && asked <= r.lostStateAt {
 		return
 	}
 	until := r.Now + k.Rule.Period
@@ -159,7 +160,8 @@ func (r *run) checkAdmission(k *key, asked time.Duration, cost int64, v replicat
 }
 
 // trackStateLoss resets the checker's counts when more than half of a roster's members have lost
-// their state, because a majority without any counts then exists.
+// their state. Those members form a majority that has no counts, so the strict limit is no longer
+// guaranteed.
 func (r *run) trackStateLoss() {
 	for i, n := range r.Nodes {
 		r.lostState[i] = n.Core == nil || r.lostState[i] && !n.Core.CaughtUp()
@@ -263,8 +265,8 @@ func (r *run) heal() {
 	r.World.Run(healFor)
 }
 
-// checkServes sends twice the limit of a new key, one request at a time, and checks that the limit
-// is admitted.
+// checkServes checks that service has returned after the faults. For a new key, it sends twice as
+// many requests as the limit allows, one at a time, and expects the limit to be admitted.
 func (r *run) checkServes() {
 	if r.LostState { // members may wait for counts that no node has any more, until an operator accepts the loss
 		for _, n := range r.roster {

@@ -7,11 +7,11 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-const lent = 600 // a limit large enough that the owner lends spare tokens
+const lent = 600 // a limit large enough that a key's owner node lends spare tokens to other nodes
 
-// busyKeys returns three nodes, and keys that will use their entire limit at random nodes, each key
-// at its own pace. No request is sent close to the time of the crash, because it would be lost with
-// the node.
+// busyKeys returns a cluster of three nodes, and clients that will each use their key's entire
+// limit at random nodes, at different speeds. No request is sent close to the time crash, because
+// it would be lost with the crashing node.
 func busyKeys(rule count.Rule, crash time.Duration) (*World, []*client) {
 	w := NewWorld(1, 3)
 	w.Slots = 64
@@ -30,7 +30,8 @@ func busyKeys(rule count.Rule, crash time.Duration) (*World, []*client) {
 	return w, keys
 }
 
-// callTwice sends two requests at once, which makes a node near the key's owner take spare tokens.
+// callTwice sends two concurrent requests, which makes a node with a short round trip to the key's
+// owner borrow spare tokens from that owner.
 func (c *client) callTwice(n *Node) {
 	c.call(n)
 	c.call(n)
@@ -47,7 +48,7 @@ func (c *client) within(from, to time.Duration) (n int) {
 }
 
 // wantLimit checks that no key was refused below its limit, and that no key can exceed its limit by
-// more than gain returns for it.
+// more than the tolerance gain(key).
 func wantLimit(t *testing.T, w *World, keys []*client, gain func(*client) int) {
 	t.Helper()
 	for _, c := range keys {
@@ -107,7 +108,7 @@ func borrowers() (*World, []*client) {
 	return w, keys
 }
 
-// finish sends the remainder of each key's limit to one node.
+// finish sends, for each key, as many requests as its limit still allows, all to one node.
 func finish(w *World, keys []*client, to *Node) {
 	for _, c := range keys {
 		for range lent - c.passed {

@@ -29,7 +29,8 @@ func TestRuleNoSpareForDebts_CallsFarAboveTheirEstimatesStopAtTheLimit(t *testin
 		{Limit: 5_000_000, Period: month, Estimated: true},
 		{Limit: 5_000_000_000_000, Period: month, Estimated: true},
 		{Limit: 5_000_000_000, Period: time.Hour, Estimated: true},
-		// Under this limit, only the request to the owner that settles a debt could borrow tokens.
+		// This limit is so high that a node could borrow tokens only when it reports a cost
+		// correction to the key's owner.
 		{Limit: 5_000_000, Period: time.Minute},
 	} {
 		w := smallWorld(3)

@@ -56,8 +56,9 @@ func TestRuleHandOver_ADeployUnderLoadLosesNoCount(t *testing.T) {
 			}
 			w.Run(4 * second)
 			keys := append(w.clients(100, perHour(100)), w.clients(20, strictly(perHour(100)))...)
-			// Counter shards with a period of an hour are also sent along with the right to
-			// increment them. Shorter periods depend on the handover rule alone, so test those too.
+			// For limits with a period of an hour, counts also move to the new owner along with the
+			// right to increment them, which would hide a broken handover. Shorter periods rely on
+			// the handover alone, so test those too.
 			short := perHour(100)
 			short.Period /= 2
 			keys = append(keys, w.clients(100, short)...)

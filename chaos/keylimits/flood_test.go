@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Nothing slows this flood of new keys down, because the node does not wait for their distant
-// owners. Its link can carry only a tenth of the flood.
+// A node far from the keys' owners admits requests without waiting for them, so nothing slows this
+// flood of new keys down. The node's network link can carry only a tenth of the flood.
 func TestRuleFloodCountsHere_AFloodFarFromTheOwnersFillsNoQueueAndLosesNoCount(t *testing.T) {
 	t.Parallel()
 	const invented, limit = 320_000, 100

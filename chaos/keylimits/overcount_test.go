@@ -38,7 +38,7 @@ func TestRuleRepeatWhereHeard_ANodeThatHearsNobodyHasARequestCountedTwiceAtMost(
 	}
 }
 
-// The requester takes the owner for dead before the replica does.
+// The node that sent the request declares the key's owner dead before the owner's replica does.
 func TestARepeatedRequestIsNotForwardedToTheOwnerThatLeftItUnanswered(t *testing.T) {
 	t.Parallel()
 	for at := 900 * time.Millisecond; at < 1300*time.Millisecond; at += 50 * time.Millisecond {

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
-// Two nodes can disagree on whether they are far apart, and therefore on how long borrowed tokens
-// may be kept.
+// A key's owner and a node that borrows its tokens can disagree on whether their round trip counts
+// as long. They then also disagree on how long the borrowed tokens may be kept.
 func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanTheOwnerExpectsAddsNothing(t *testing.T) {
 	t.Parallel()
 	w := apart(3)
@@ -31,8 +31,8 @@ func TestRuleWriteOff_ANodeThatKeepsTokensLongerThanTheOwnerExpectsAddsNothing(t
 	}
 }
 
-// After a long pause, a node responds to requests that have already timed out, and sends requests
-// to peers that consider it dead.
+// A node that resumes after a long pause responds to requests that have already timed out, and
+// sends requests to peers that consider it dead.
 func TestALongPauseCountsNoRequestTwice(t *testing.T) {
 	t.Parallel()
 	for _, limit := range []int64{20, lent} {

@@ -63,7 +63,7 @@ func TestBucketsAndSlidingWindowsKeepTheirBounds(t *testing.T) {
 	for _, c := range []struct {
 		rule        count.Rule
 		span        time.Duration
-		most, least int // the maximum in any interval, and the minimum in total
+		most, least int // the most admissions allowed in any one interval, and the fewest required in the whole run
 	}{
 		{count.Rule{Kind: count.Sliding, Limit: 100, Period: 5 * second}, 5 * second, 100, 570},
 		{count.Rule{Kind: count.Sliding, Limit: 5, Period: 5 * second}, 5 * second, 5, 30},

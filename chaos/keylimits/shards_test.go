@@ -52,7 +52,8 @@ func TestRulePassRight_DeploysAddNoShardToAQuietKeyAndFewToABusyKey(t *testing.T
 		return near(from, to) + time.Duration(w.Rand.IntN(2000))*time.Microsecond
 	}
 	quiet := w.clients(30, perMonth(400))
-	busy := w.clients(6, count.Rule{Limit: 1_000_000, Period: month, Estimated: true}) // each request reaches the owner
+	// With estimated costs no tokens are lent, so each request reaches the key's owner.
+	busy := w.clients(6, count.Rule{Limit: 1_000_000, Period: month, Estimated: true})
 	for i := range 12 {
 		for _, step := range []func(){func() { w.Nodes[i%3].Stop(i%2 == 0) }, w.Nodes[i%3].Start} {
 			for _, c := range busy {
@@ -74,8 +75,8 @@ func TestRulePassRight_DeploysAddNoShardToAQuietKeyAndFewToABusyKey(t *testing.T
 	if _, most := w.shards(quiet); most != 1 {
 		failChecker(t, most, 1, "a quiet key has %d shards", most)
 	}
-	// A request can still arrive at a node just after that node has transferred its last write
-	// right.
+	// A busy key may have a few counter shards, because a request can arrive at a node just after
+	// that node has handed over its right to increment the existing shard.
 	if _, most := w.shards(busy); most > 4 {
 		failChecker(t, most, 4, "a busy key has %d shards", most)
 	}
@@ -160,8 +161,8 @@ func TestANodeThatCrashesAgainAndAgainLeavesABoundedNumberOfShards(t *testing.T)
 	}
 }
 
-// The figures are in docs/reference/measurements.md. Each simulated day consists of one deploy and 70
-// s, because nothing changes in an idle cluster after that time.
+// The results are in docs/reference/measurements.md. Each day of the month is simulated as one
+// deploy followed by 70 s, because nothing changes in an idle cluster after 70 s.
 func TestAMonthOfDeploysLeavesAKeyFewShards(t *testing.T) {
 	t.Parallel()
 	days := 30

@@ -50,7 +50,8 @@ func TestRuleNumberOnce_TwoOwnersGrantOneLimit(t *testing.T) {
 	atMost(t, append(known, fresh...), 5)
 }
 
-// spentWithout returns keys that were used up while the last of three nodes was cut off.
+// spentWithout returns a three-node cluster, and keys whose limits were used up while the last node
+// was partitioned from the others.
 func spentWithout(t *testing.T) (*World, []*client) {
 	w := running(3)
 	w.isolate(2)

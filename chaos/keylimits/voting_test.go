@@ -42,7 +42,7 @@ func exactly(t *testing.T, keys []*client, passed int) {
 	}
 }
 
-// spendWithoutThird uses up new keys while node 2 is cut off.
+// spendWithoutThird partitions node 2 from the others, and then uses up the limits of new keys.
 func spendWithoutThird(t *testing.T, w *World, rule count.Rule) []*client {
 	t.Helper()
 	w.isolate(2)
@@ -248,7 +248,7 @@ func TestRuleNumberOnce_ARestoreDuringARoundLosesNoCount(t *testing.T) {
 		owner, _ := c.ownerAndOther()
 		callEach(w, []*client{c}, owner.Index, 1)
 		owner.Save()
-		saved := owner.Disk[0].Saved // the snapshot has the 4 other units, in this shard or in another
+		saved := owner.Disk[0].Saved // the restored snapshot holds 4 more spent units, in the same counter shard or in another
 		if saved.Used = 5; !sameShard {
 			saved.Tag, saved.Used = saved.Tag+2, 4
 		}

@@ -10,12 +10,12 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// agentHost is the interface of a simulated process to its lineage agent. It implements
-// [lineage.Process].
+// agentHost connects a simulated process to its lineage agent, the component that decides which
+// cluster the process joins or founds. It implements [lineage.Process].
 type agentHost struct{ p *process }
 
-// open creates the core of a new process, if the process has a config epoch, and then its lineage
-// agent.
+// open initializes a new process. It creates the core if the process has a config epoch, from its
+// disk or as a bootstrap, and then creates the lineage agent.
 func (p *process) open() {
 	w, dir := p.w, ledger.NewDirectory()
 	switch {
@@ -114,8 +114,8 @@ func (s agentHost) Begin(_ int64, start lineage.Start) error {
 	return nil
 }
 
-// founded records how the lineage t was founded, which determines the exceptions that the checks
-// grant it.
+// founded records how the process founded the new cluster lineage t. The safety checks allow
+// different exceptions depending on how a lineage was founded.
 func (p *process) founded(t *lineageState) {
 	w := p.w
 	byGroup, since := p.agent.Status(p.Reading()).Pledged, p.born
@@ -140,8 +140,8 @@ func (p *process) founded(t *lineageState) {
 	w.logf("%s founds %v: by a group %v, must count %v as spent", p.Name, t, byGroup, t.spent)
 }
 
-// Send delivers a lineage greeting with the same delay and loss as gossip rows. Unlike a row, a
-// greeting also reaches a process that has no core.
+// Send delivers a greeting (a message between lineage agents) with the same delay and loss as
+// gossip rows. Unlike a row, a greeting also reaches a process that has not joined a cluster yet.
 func (s agentHost) Send(peer string, packet []byte) {
 	p, w := s.p, s.p.w
 	for q := range p.peers {

@@ -2,20 +2,22 @@ package mixed
 
 import "github.com/subak-io/subak/internal/sim/engine"
 
-// A lineage must never admit more than an allowance. The documented exception is counts that all
-// their holders have lost, so the checker tracks the minimum count that each process, disk and
-// witness record must hold. When a majority loses its state, or a new lineage begins, the checker
-// discards only the counts that no survivor holds.
+// This file checks that a cluster lineage never admits more than an allowance (a total per period).
+// The documented exception is when every copy of a spent count is lost. The checker therefore
+// tracks the minimum count that each process, disk and witness record must hold. When a majority
+// loses its state, or a new lineage begins, the checker lowers its own count to what the survivors
+// must hold.
 
-// count is the checker's record of a lineage's allowances.
+// count is the checker's record of the size and the spent units of each allowance in one cluster
+// lineage.
 type count struct {
 	amount  [budgets]int64 // the largest allowance that was ever in force; 0 for none
 	spent   [budgets]int64
-	history [][budgets]int64 // the values of spent at the most recent beats
+	history [][budgets]int64 // the value of spent at each recent simulation step, oldest first
 }
 
-// knownSpend is a lower bound on the spent units that a process, disk or witness record must have
-// recorded.
+// knownSpend is a lower bound on the spent units of each allowance that a process, disk or witness
+// record must have stored.
 type knownSpend struct {
 	lineage *lineageState
 	spent   [budgets]int64
@@ -43,8 +45,8 @@ func (p *process) charge(b int, units int64) {
 	}
 }
 
-// lag returns the time in which a node's claim on an allowance reaches all nodes on a healthy
-// network.
+// lag returns the time that a healthy network needs to inform all nodes that one node has reserved
+// part of an allowance.
 func (w *world) lag() int64 { return int64(w.plan.term) }
 
 func (w *world) followCounts() {
@@ -84,8 +86,8 @@ func (m *machine) currentKnownSpend() *knownSpend {
 	return &m.saved
 }
 
-// excuseLostCounts lowers the checker's count for a lineage to the survivors' count, while a
-// majority of the roster has lost its state.
+// excuseLostCounts handles the loss of state at a majority of lineage t's members. It lowers the
+// checker's count of spent units to the highest count that a surviving member must hold.
 func (w *world) excuseLostCounts(t *lineageState) {
 	roster, lost := t.inForce().Nodes, 0
 	var known [budgets]int64
@@ -111,8 +113,8 @@ func (w *world) excuseLostCounts(t *lineageState) {
 	}
 }
 
-// groupKnownSpend returns the minimum spent units that a new lineage must inherit if p founds it
-// with its group.
+// groupKnownSpend returns the minimum spent units that a new cluster lineage must inherit if p
+// founds it together with the peers that have pledged to join.
 func (p *process) groupKnownSpend() [budgets]int64 {
 	known := greater(p.knownSpend.spent, p.w.store.knownSpend.spent)
 	for q := range p.peers {
@@ -123,8 +125,9 @@ func (p *process) groupKnownSpend() [budgets]int64 {
 	return known
 }
 
-// countExcess records whether the run exhausted an allowance, and whether a proxy exceeded it.
-// Package nodes checks the total over several lineages.
+// countExcess updates the coverage counters: whether the run exhausted an allowance, and whether a
+// proxy overspent one. The total spent across several cluster lineages is checked in chaos/nodes,
+// not here.
 func (w *world) countExcess() {
 	for b := range budgets {
 		var amount int64

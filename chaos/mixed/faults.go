@@ -49,8 +49,8 @@ func (w *world) disturb() {
 	}
 }
 
-// span returns a random fault duration: very short, about one loan term, about remove_after, or
-// long enough for the nodes to regroup.
+// span returns a random fault duration: very short, about one loan term, about the remove_after
+// timeout, or long enough for the survivors to found a new cluster (regroup).
 func (w *world) span() time.Duration {
 	t := w.plan.timing
 	part := time.Duration(w.rand.Int64N(int64(2 * t.term)))
@@ -79,7 +79,7 @@ func (w *world) crashAndRevive(victims []*process) {
 	w.later(w.reviveAll)
 }
 
-// split partitions the given processes from the others, for two random spans.
+// split partitions the given processes from the others, for the sum of two random fault durations.
 func (w *world) split(side []*process) {
 	w.faults.side, w.faults.hidesStore = 0, w.rand.Chance(50)
 	var names []string
@@ -141,8 +141,8 @@ func (w *world) fillDisk(m *machine) {
 	})
 }
 
-// disturbFounding injects a fault that is specific to the way in which this run founds a new
-// lineage.
+// disturbFounding injects a fault that targets the creation of a new cluster lineage. The fault
+// depends on the run's policy for a lost majority: witness, regroup or refuse.
 func (w *world) disturbFounding() {
 	switch founder := w.founder.process; {
 	case w.plan.policy == witness:
@@ -165,8 +165,8 @@ func (w *world) disturbFounding() {
 	}
 }
 
-// loseMachines simulates an operator who starts a new cluster, assuming that all machines except
-// the founder's are gone. The machines that have a disk then boot again.
+// loseMachines simulates an operator who wrongly assumes that all machines except the founder's are
+// gone, and starts a new cluster. The supposedly lost machines that have a disk then boot again.
 func (w *world) loseMachines() {
 	if len(w.replicas) > w.plan.nodes {
 		return
@@ -202,8 +202,10 @@ func (w *world) endFaults() {
 	}
 }
 
-// makeRivals isolates the founder until it has founded a second lineage, if the plan allows that.
-// The subsequent faults then overlap with a merge of lineages, which would rarely happen by chance.
+// makeRivals creates two competing cluster lineages, if the founder keeps its --bootstrap flag in
+// this run. It restarts the founder without its disk, and isolates it until it has founded a second
+// lineage. The subsequent faults then overlap with the merge of the two lineages, which would
+// rarely happen by chance.
 func (w *world) makeRivals() {
 	if !w.plan.keepsFlags {
 		return

@@ -10,33 +10,35 @@ type feature uint8
 
 // The comment on each feature gives the condition under which it counts as in effect.
 const (
-	list       feature = iota // a process runs with a fixed list of nodes
-	auto                      // a process runs with nodes: auto
-	refuse                    // the policy is refuse, and a process cannot reach half of its roster
-	regroup                   // a lineage runs that a group of nodes founded without a witness
-	witness                   // a lineage runs that a group founded through the witness
-	allDisks                  // a process runs, and all machines have disks
-	noDisks                   // a process runs, and no machine has a disk
-	someDisks                 // a process runs, and some machines have disks
-	lostDisk                  // a process whose disk was lost does not serve yet
-	keptFlags                 // a restarted founder looks for a cluster, or a lineage runs that it founded
-	refounded                 // a lineage runs that the operator created by repeating the first start
-	merge                     // a process has given up its lineage, and does not serve yet
-	takeover                  // a node uses part of an absent node's base share
-	allowances                // a request is paid from an allowance
-	namedLimit                // a request is admitted under a tenant's limit
-	canary                    // a canary node runs the configuration that is on trial
-	quota                     // a proxy has a quota
-	fullDisk                  // a save fails
-	versions                  // processes of both the released and the current version run
-	crash                     // within remove_after of a crash
-	stop                      // a process is stopping as planned
-	rolling                   // a rolling deploy is under way
-	zero                      // from a scale to zero until all replacements serve
-	partition                 // two processes are cut off from each other
-	loss                      // packets are lost and late
-	pause                     // a process is paused
-	drift                     // clocks are off by as much as the protocol allows
+	list      feature = iota // a process runs with a fixed list of nodes
+	auto                     // a process runs with nodes: auto
+	refuse                   // without_majority is refuse, and a process reaches at most half of its roster
+	regroup                  // a cluster is running that a group of nodes founded without a witness
+	witness                  // a cluster is running that a group of nodes founded through the witness
+	allDisks                 // a process runs, and all machines have disks
+	noDisks                  // a process runs, and no machine has a disk
+	someDisks                // a process runs, and some machines have disks
+	lostDisk                 // a process whose disk was lost does not serve yet
+	// A founder restarted with --bootstrap is looking for a cluster, or a cluster that it founded
+	// is running.
+	keptFlags
+	refounded  // a cluster is running that the operator created by bootstrapping again
+	merge      // a process has left its cluster lineage to join another, and does not serve yet
+	takeover   // a node uses part of an absent node's base share
+	allowances // a request is paid from an allowance
+	namedLimit // a request is admitted under a tenant's limit
+	canary     // a canary node runs the configuration that is on trial
+	quota      // a proxy has a quota
+	fullDisk   // a save fails
+	versions   // processes of both the released and the current version run
+	crash      // within remove_after of a crash
+	stop       // a process is stopping as planned
+	rolling    // a rolling deploy is under way
+	zero       // from a scale to zero until all replacements serve
+	partition  // two processes are cut off from each other
+	loss       // packets are lost and late
+	pause      // a process is paused
+	drift      // clocks are off by as much as the protocol allows
 	features
 )
 
@@ -67,13 +69,14 @@ func canMeet(a, b feature) bool {
 		{allDisks, noDisks, someDisks},
 		{noDisks, lostDisk},
 		{noDisks, fullDisk},
-		// Only nodes: auto has a founder, and a witness replaces the founder.
+		// Only a cluster with "nodes: auto" has a founder (one node started with --bootstrap), and
+		// a cluster with a witness needs none.
 		{list, keptFlags},
 		{witness, keptFlags},
 		// Two lineages cannot run at once with a fixed node list or with a witness.
 		{list, merge},
 		{witness, merge},
-		// The operator repeats a first start only if the nodes cannot found a lineage by
+		// The operator bootstraps the cluster again only if the nodes cannot found a new one by
 		// themselves.
 		{refounded, regroup, witness},
 		// The released version rejects a configuration file that sets without_majority.

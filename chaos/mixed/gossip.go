@@ -8,9 +8,9 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// This file models package gossip. A process sends only to peers that it has discovered. It
-// discovers peers by contacting its seeds and its lost members, at the same intervals as the real
-// gossip layer, and drops a peer soon after that peer becomes unreachable.
+// This file models the peer discovery of package gossip. A process sends only to peers that it has
+// discovered. It discovers them by contacting its seed addresses and its former peers, at the same
+// intervals as the real gossip layer. It drops a peer soon after that peer becomes unreachable.
 
 const (
 	callEvery  = int64(7500 * time.Millisecond)
@@ -22,7 +22,7 @@ const (
 
 // link is the gossip connection state of two processes, which both share.
 type link struct {
-	met, lost   bool  // met: each is in the other's member list; lost: each was in it earlier
+	met, lost   bool  // met: the two processes are in each other's gossip member list; lost: they were earlier
 	reachableAt int64 // the last time at which they could reach each other
 	clearFrom   int64 // the time since which both have been running on a healthy network
 }
@@ -81,7 +81,7 @@ func (p *process) peers(yield func(*process) bool) {
 	}
 }
 
-// call contacts the seeds and the lost members, if the next attempt is due.
+// call attempts to connect to the process's seeds and former peers, if the next attempt is due.
 func (p *process) call() {
 	w := p.w
 	if w.Now < p.callAt || p.stopping != nil {
@@ -124,7 +124,8 @@ func (p *process) meet(q *process) {
 	}
 }
 
-// The next four methods implement the outbox through which the process's core sends and saves.
+// The next four methods implement core.Outbox, through which the process's core sends packets and
+// persists its state.
 
 // Publish sends a row to the peers of the same lineage.
 func (p *process) Publish(packet []byte, _ bool) { p.Spread(slices.Clone(packet)) }

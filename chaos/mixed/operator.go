@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// open starts the replicas: as a cluster that exists already, or for the first time.
+// open starts a process on each replica machine. Depending on the plan, the processes form an
+// already running cluster or bootstrap a new one.
 func (w *world) open() {
 	if w.plan.fresh {
 		w.firstStart(false)
@@ -46,7 +47,7 @@ func (w *world) repeatFirstStart() {
 		m.emptyDisk()
 		m.released = false
 	}
-	if !w.plan.auto { // the new lineage may have the same root hash as an old one
+	if !w.plan.auto { // with a fixed node list, the new lineage may get an old one's root hash, so clear the old hashes
 		for _, t := range w.lineages {
 			t.root = 0
 		}
@@ -124,7 +125,8 @@ func (p *process) endTrial(promote bool) bool {
 	return err == nil
 }
 
-// forget runs subak forget if the status of any node asks for it, and reports whether one did.
+// forget runs subak forget if the status of any node lists dead nodes that need it, and reports
+// whether it did.
 func (w *world) forget() (asked bool) {
 	for _, p := range w.running {
 		if !p.Up {
@@ -144,8 +146,9 @@ func (w *world) forget() (asked bool) {
 	return false
 }
 
-// upgradeRivals upgrades all processes of the released version, if one of them runs beside another
-// lineage.
+// upgradeRivals upgrades all processes of the released version if any of them runs while a
+// different cluster lineage is also running, because that version cannot merge lineages. It reports
+// whether it upgraded them.
 func (w *world) upgradeRivals() bool {
 	if !slices.ContainsFunc(w.running, func(p *process) bool {
 		return p.released && p.Up && slices.ContainsFunc(w.running, func(q *process) bool { return q.Up && q.lineage != p.lineage })

@@ -24,8 +24,8 @@ func (w *world) getsNewName(m *machine) bool {
 	return w.plan.auto && !m.Durable && m != w.founder && len(w.machines) < machinesMax
 }
 
-// machinesMax is the capacity of a set64, minus a reserve for the machines that a fault may add
-// without checking this limit.
+// machinesMax limits the machines in a run. It is below the 64 that a set64 can hold, because some
+// faults add machines without checking it.
 const machinesMax = 48
 
 func (w *world) replace(i int) *machine {
@@ -34,7 +34,8 @@ func (w *world) replace(i int) *machine {
 	return m
 }
 
-// deploy is a rolling deploy. It replaces one replica at a time, and halts at one that does not get ready.
+// deploy is the state of a rolling deploy. It replaces one replica at a time, and does not continue
+// until the replacement is ready.
 type deploy struct {
 	next     int
 	released bool     // whether the deploy installs the released version

@@ -16,13 +16,13 @@ type plan struct {
 	timing
 	nodes  int
 	auto   bool
-	policy feature // refuse, regroup or witness
+	policy feature // the without_majority setting: refuse, regroup or witness
 	disks  feature // allDisks, noDisks or someDisks
 
-	fresh      bool // the run begins with the first start, not with a running cluster
+	fresh      bool // the run begins by bootstrapping the cluster, not with a cluster that is already running
 	keepsFlags bool // the founder has --bootstrap at every start
 	oneSeed    bool // the founder is the only seed; otherwise the seeds resolve to all processes
-	service    bool // the seeds resolve to the processes that are alive
+	service    bool // the seed is a service name, which resolves to the live processes
 	released   bool // some processes run the released version
 
 	takeoverPPM int64          // the budget's takeover fraction; 0 disables takeover
@@ -35,8 +35,9 @@ type plan struct {
 // timing holds a cluster's time settings.
 type timing struct{ tick, term, removeAfter time.Duration }
 
-// coarse returns the timing with the fewest ticks per term and per remove_after that a valid
-// configuration allows, because the cost of a run is proportional to its ticks.
+// coarse returns the timing with the longest gossip tick, relative to the loan term and
+// remove_after, that a valid configuration allows. It makes runs cheap, because their CPU cost is
+// proportional to the number of ticks.
 func coarse() timing { return timing{time.Second, 4 * time.Second, 12 * time.Second} }
 
 // usual returns the product's default timing.
@@ -52,8 +53,8 @@ const (
 const (
 	limit = 600 // the limit of the budget api, in units/s
 	cost  = 20  // units per request
-	// ample is an allowance so large that no run can exhaust it, even with the units lost in
-	// crashes.
+	// ample is an allowance so large that no run can exhaust it, even if crashes waste some of its
+	// units.
 	ample = 1_000_000_000_000
 )
 
@@ -73,7 +74,8 @@ func draw(r *sim.Rand) plan {
 	if p.policy == refuse && r.Chance(40) {
 		p.released, p.fresh = true, false
 	}
-	// A tight allowance is exhausted during the run, so that a lost count shows up as overspending.
+	// A tight allowance is exhausted during the run. If the nodes lose track of spent units, the
+	// checker then sees overspending.
 	tight := func(rate int64) int64 { return rate * (5 + r.Int64N(40)) }
 	p.amounts[api] = sim.Pick(r, 0, 0, ample, tight(limit))
 	if p.named {

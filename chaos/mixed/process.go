@@ -22,7 +22,7 @@ type machine struct {
 	process *process // nil while no process runs
 
 	counts    *allowance.Stored // the allowance counts on the disk, stored beside Host.Disk
-	saved     knownSpend        // the minimum that counts must contain
+	saved     knownSpend        // lower bound on the spent units stored in the field counts
 	hadCounts *lineageState     // the last lineage in which a process on this machine was ready
 	diskLost  bool              // the disk was lost, and no process has served since
 	released  bool              // the released version is installed
@@ -30,12 +30,12 @@ type machine struct {
 	cores     uint64 // number of cores started so far
 }
 
-// process models package node. Host.Up is true while the process has a core, and therefore a config
-// epoch.
+// process models one node process, as package node implements it. Host.Up is true while the process
+// has a core, which it creates once it has a config epoch.
 type process struct {
 	*machine
 	swapped       bool // its last compare-and-swap at the witness took effect
-	frontendsOpen bool // the agent has inspected the core loaded from disk, so requests may arrive
+	frontendsOpen bool // the lineage agent has checked the state loaded from disk, so the process accepts requests
 	serial        int
 	born          int64
 	flags
@@ -62,7 +62,7 @@ type process struct {
 type flags struct {
 	bootstrap bool
 	existing  bool // it belongs to a cluster that existed before the run
-	repeats   bool // it is part of a repeated first start
+	repeats   bool // it was started when the operator bootstrapped the cluster again
 }
 
 // start begins a process, under the epoch on the disk if there is one.
@@ -135,8 +135,9 @@ func (p *process) step() {
 	}
 }
 
-// join requests the active config epoch from a peer. A process of the released version waits while
-// its peers belong to different lineages.
+// join requests the active config epoch from a peer. If the eligible peers belong to different
+// cluster lineages, it waits. That affects processes of the released version, which have no lineage
+// agent to choose one.
 func (p *process) join() {
 	var asked []*process
 	for q := range p.peers {
@@ -148,7 +149,7 @@ func (p *process) join() {
 		p.foundAt = 0
 		return
 	}
-	if p.foundAt == 0 { // the response takes one beat
+	if p.foundAt == 0 { // the peer's response arrives one simulation step later
 		p.foundAt = p.w.Now
 		return
 	}
@@ -190,15 +191,16 @@ func (p *process) command(f func(now int64)) {
 // departure is the state of a planned stop.
 type departure struct {
 	from   int64
-	freeAt int64  // when the roster no longer needed the process; 0 for not yet
+	freeAt int64  // when the cluster stopped needing the process as a member; 0 until then
 	then   func() // may be nil
 }
 
-// countsMax is the maximum time that a process waits, after it has left the roster, for the
-// handover of its allowance counts.
+// countsMax is the maximum time that a stopping process waits, after leaving the membership roster,
+// for its peers to take over its counts of spent allowances.
 const countsMax = 5 // in ticks
 
-// stop ends the process as SIGTERM does, and then calls then.
+// stop begins a graceful shutdown, as SIGTERM does. The callback then runs once the process has
+// ended.
 func (p *process) stop(then func()) {
 	if p.stopping != nil {
 		return

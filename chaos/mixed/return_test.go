@@ -31,7 +31,9 @@ func TestOfTwoLineagesWithoutAMajorityOnlyOneServes(t *testing.T) {
 }
 
 func TestTheLastMemberPersistsThatTheOtherHasLeft(t *testing.T) {
-	unsaved := 0 // counts runs in which no gossip row, and therefore no save, accompanied the activation
+	// Counts the runs in which the node activated the new roster without sending a gossip row,
+	// which would have saved its state.
+	unsaved := 0
 	for run := range 20 {
 		s := startScenario(t, 2, refuse, func(p *plan) { p.disks, p.amounts[api] = allDisks, 10*limit })
 		last, other := s.running[run%2], s.running[1-run%2]

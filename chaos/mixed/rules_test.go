@@ -7,16 +7,17 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// chaos/mutants runs each of these tests with its protocol rule disabled. A safety checker must
-// then report a violation; an ordinary test failure does not count as catching the mutant.
+// The tests in this file each cover one protocol rule. chaos/mutants runs each test with its rule
+// disabled, and requires a violation from a safety checker. An ordinary test failure does not count
+// as detecting the disabled rule.
 
 type scenario struct {
 	*world
 	t *testing.T
 }
 
-// startScenario starts a cluster, by default with nodes: auto and without disks, and waits until it
-// serves.
+// startScenario starts a cluster and waits until it serves requests. By default the cluster has
+// automatic membership and no disks; amend may change that plan.
 func startScenario(t *testing.T, nodes int, policy feature, amend func(*plan)) scenario {
 	t.Helper()
 	p := plan{timing: coarse(), nodes: nodes, auto: true, policy: policy, disks: noDisks, fresh: policy == witness}
@@ -65,7 +66,7 @@ func (s scenario) cutOff(machines ...*machine) {
 func (s scenario) secondLineage() bool { return len(s.lineages) == 2 }
 
 // replaceSecond crashes the second node and starts a replacement with the given name. The name "0"
-// makes the replacement the group's leader.
+// sorts first, which makes the replacement the leader when the nodes found a new cluster.
 func (s scenario) replaceSecond(name string) {
 	s.replicas[1].process.crash()
 	s.replace(1).Name = name

@@ -27,7 +27,8 @@ type seen struct {
 	GapTrial         int64 `may:"known gap: under refuse, all nodes were unproved during a trial, and the first start was repeated"`
 }
 
-// Counters lists the outcomes of a run, and then all pairs of features.
+// Counters lists one counter for each outcome of a run, followed by one for each pair of features
+// that may be in effect together.
 func (Runner) Counters() []chaos.Counter {
 	all := chaos.Counters(seen{})
 	for a, b := range pairs {
@@ -83,8 +84,8 @@ func (Runner) Explain(seed uint64, _ chaos.Mode, faults int) string {
 	return b.String()
 }
 
-// Summary formats the totals of the counters: the outcomes and, for each feature, the number of
-// runs that covered its least frequent pairing.
+// Summary formats the totals of the counters. It lists the outcomes and, for each feature, the
+// other feature that was least often in effect at the same time, with the number of such runs.
 func (Runner) Summary(totals []int64) string {
 	var b strings.Builder
 	outcomes := chaos.Counters(seen{})

@@ -60,8 +60,9 @@ func (w *world) serves() bool {
 	return true
 }
 
-// returnsWithin returns the time allowed for service to return. The slowest recovery is a failed
-// removal, then a regroup, and then the joins.
+// returnsWithin returns the time allowed for service to return after the faults. It covers the
+// slowest recovery: a failed attempt to remove the dead nodes, then the founding of a new cluster,
+// and then the joins of the other nodes.
 func (w *world) returnsWithin() time.Duration { return 3*w.plan.removeAfter + 12*w.plan.term }
 
 // heal ends all faults, and checks that service returns in all cases in which the manual guarantees
@@ -74,8 +75,8 @@ func (w *world) heal() {
 		if w.plan.policy != refuse || !w.majorityLost() {
 			lostFrom = w.Now
 		}
-		// Even without a majority, keep running long enough for the readiness check to be able to
-		// fail.
+		// Service cannot return without a majority, but keep running long enough for checkReadiness
+		// to detect a node that wrongly reports ready.
 		return w.serves() || time.Duration(w.Now-max(lostFrom, from)) > w.plan.removeAfter+2*w.plan.term
 	}
 	w.await(w.returnsWithin(), done)
@@ -112,8 +113,8 @@ func (w *world) rescue() bool {
 	return true
 }
 
-// majorityLost reports whether every running lineage has a roster that may be in force, and of
-// which half the members have stopped or lost their state.
+// majorityLost reports whether every running cluster lineage has lost its majority, as defined by
+// halfLost.
 func (w *world) majorityLost() bool {
 	for _, t := range w.lineages {
 		if slices.ContainsFunc(w.running, func(p *process) bool { return p.lineage == t }) && !w.halfLost(t) {
@@ -123,9 +124,10 @@ func (w *world) majorityLost() bool {
 	return true
 }
 
-// halfLost reports whether half of a roster of t has stopped or lost its state. It considers the
-// rosters from the newest epoch that a survivor has activated, because the survivors cannot see an
-// activation by nodes that have since died.
+// halfLost reports whether at least half of the members of some roster of lineage t have stopped or
+// lost their state. It considers the roster of the newest config epoch that a survivor has
+// activated, and all later ones. Activations by nodes that have since died are ignored, because the
+// survivors cannot see them.
 func (w *world) halfLost(t *lineageState) bool {
 	var from ledger.EpochID
 	for _, p := range w.running {
@@ -148,8 +150,9 @@ func (w *world) halfLost(t *lineageState) bool {
 	return false
 }
 
-// trialProvesNobody detects a known limitation. A canary and the other nodes cannot confirm each
-// other's restarts, so if no node is confirmed, no node can end the trial.
+// trialProvesNobody detects a known limitation. During a canary trial, the canary node and the
+// other nodes cannot confirm each other's restarts. If every node is waiting for that confirmation,
+// none can end the trial.
 func (w *world) trialProvesNobody() bool {
 	return slices.ContainsFunc(w.running, (*process).isCanary) &&
 		!slices.ContainsFunc(w.running, func(p *process) bool { return p.Up && p.Ledger.Standing().Proved })

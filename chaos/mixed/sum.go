@@ -15,8 +15,9 @@ type lineageState struct {
 	number int
 	root   uint64
 	origin set // the feature by which the lineage was founded, if any
-	// rival is true if the lineage may run beside an earlier one: either a group founded it without
-	// a witness, or a founder did so after wrongly concluding that no cluster exists.
+	// rival is true if this lineage is allowed to run at the same time as an earlier one. That is
+	// the case if a group of nodes founded it without a witness, or if a founder wrongly concluded
+	// that no cluster existed.
 	rival  bool
 	served bool // some process has been ready in this lineage
 
@@ -105,8 +106,9 @@ func (w *world) enforced(t *lineageState, b int) (sum allocator.Rate) {
 	return sum
 }
 
-// checkSum checks the shares of each lineage against its limits, and the shares of all lineages
-// together against the greatest of those limits. A rival lineage is exempt from the second check.
+// checkSum checks the shares of each cluster lineage against its limits, and the shares of all
+// lineages together against the greatest of those limits. The second check skips lineages that are
+// allowed to run beside an earlier one (lineageState.rival).
 func (w *world) checkSum() {
 	for b := range budgets {
 		var total, greatest allocator.Rate
@@ -134,14 +136,14 @@ func (w *world) checkSum() {
 	}
 }
 
-// meetWithin returns how long two processes of different lineages may both admit requests on a
-// healthy network. Gossip takes up to 10 s to contact a seed, and the lineages then compare their
-// ranks.
+// meetWithin returns how long two processes of different cluster lineages may both admit requests
+// on a healthy network. Gossip takes up to 10 s to contact a seed, and the two lineages then need
+// time to decide which of them stops.
 func (w *world) meetWithin() int64 { return int64(10*time.Second + 2*w.plan.term) }
 
-// checkLineages checks that two lineages both serve only while they are partitioned from each
-// other. It skips processes of the released version, which cannot yield, and stopping processes,
-// which have closed their frontends.
+// checkLineages checks that two cluster lineages serve at the same time only while they are
+// partitioned from each other. It skips processes of the released version, which cannot leave their
+// lineage for another, and stopping processes, which no longer accept requests.
 func (w *world) checkLineages() {
 	for i, p := range w.running {
 		for _, q := range w.running[:i] {

@@ -11,7 +11,7 @@ import (
 
 // traffic is the request load at one process. Requests arrive whether or not the process is ready.
 type traffic struct {
-	light      bool           // if true, one request per tenant and beat; otherwise more than the entire limit
+	light      bool           // if true, one request per tenant in each simulation step; otherwise more than the entire limit
 	admittedAt [budgets]int64 // time of the last admission for an unnamed tenant, and for the named tenant
 	readyFrom  int64          // since when the process has been ready with a running loop; 0 while it is not
 }
@@ -22,7 +22,7 @@ var requests = [budgets]enforce.Request{
 	acme: {Cost: cost, Tenant: uint64(epoch.IDOf("acme")), Name: "acme"},
 }
 
-// serve offers the requests of one beat to the process's limiter.
+// serve offers the requests of one simulation step to the process's limiter.
 func (p *process) serve() {
 	if p.Up {
 		n := 1
@@ -49,14 +49,16 @@ func (p *process) serve() {
 	p.checkReadiness()
 }
 
-// proxy models a data plane that admits requests by itself within its quotas. It outlives the
-// process that assigned the quotas, and never receives a revocation.
+// proxy models an external proxy, such as Envoy, that admits requests by itself within quotas
+// (rates with an expiry) that its node assigns. It outlives the node's process, and never receives
+// a revocation.
 type proxy struct {
 	profile []enforce.Hold // the quotas that the current core has recorded
 	quotas  []held         // the quotas assigned by all cores, including earlier ones
 }
 
-// held is a quota, and the core and lineage that it came from.
+// held is a quota that a proxy holds, with the node incarnation and the cluster lineage that
+// assigned it.
 type held struct {
 	enforce.Hold
 	incarnation uint64
@@ -67,7 +69,7 @@ type held struct {
 // proxy.
 func (w *world) quotaLasts() time.Duration { return w.plan.term * 3 / 4 }
 
-// assignQuota delegates half of the maximum possible rate to the proxy.
+// assignQuota gives the proxy a quota of half the rate that the node's limiter could delegate.
 func (p *process) assignQuota(now int64, limiter *enforce.Limiter) {
 	h := enforce.Hold{Until: now + int64(p.w.quotaLasts())}
 	if h.Rate = limiter.Carvable(now, 0, "proxy", h.Until) / 2; h.Rate == 0 {
@@ -81,8 +83,9 @@ func (p *process) assignQuota(now int64, limiter *enforce.Limiter) {
 	}
 }
 
-// quota returns the maximum rate that the proxy may spend from a lineage's budget. A quota replaces
-// the earlier ones from the same core, but the proxy may still be using any of them.
+// quota returns the maximum rate that the proxy may admit from the given lineage's budget. Of the
+// unexpired quotas from one core it counts the largest, because the proxy may not have received the
+// later ones yet. Quotas from different cores add up.
 func (m *machine) quota(of *lineageState) (sum allocator.Rate) {
 	if len(m.proxy.quotas) == 0 {
 		return 0
@@ -101,8 +104,8 @@ func (m *machine) quota(of *lineageState) (sum allocator.Rate) {
 	return sum + most
 }
 
-// spendQuota makes the proxy spend its newest quota for one beat, and report the usage if the
-// process can receive it.
+// spendQuota makes the proxy use its newest quota for one simulation step. The proxy reports the
+// usage to its node if the process that assigned the quota is still running.
 func (m *machine) spendQuota() {
 	if len(m.proxy.quotas) == 0 {
 		return

@@ -79,7 +79,9 @@ func (s agentHost) ReadWitness(pods bool) {
 // the process has ended, or receives an error.
 func (s agentHost) SwapWitness(version string, record []byte) {
 	p, w := s.p, s.p.w
-	covers := w.store.knownSpend // the record of a new lineage keeps the counts of the record that it replaces
+	// A process without a core is founding a lineage, and its record keeps the previous record's
+	// counts.
+	covers := w.store.knownSpend
 	if p.Up {
 		covers = p.sentKnownSpend()
 	}
@@ -98,8 +100,9 @@ func (s agentHost) SwapWitness(version string, record []byte) {
 	})
 }
 
-// sentKnownSpend returns the minimum counts in a witness record that the agent built before its
-// latest read. It is zero if the API server is slow or the network had a recent fault.
+// sentKnownSpend returns a lower bound on the spent units in the witness record that the agent is
+// writing. The agent built that record before its latest read, so the bound is zero if the API
+// server is slow or the network had a recent fault.
 func (p *process) sentKnownSpend() knownSpend {
 	if p.w.store.slow > 0 || p.w.Now-p.w.disturbedAt < 2*p.w.lag() {
 		return knownSpend{}

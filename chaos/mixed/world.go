@@ -29,9 +29,11 @@ type world struct {
 	faults            faults
 	store             store
 
-	lineages     []*lineageState
-	admitted     [budgets]int64 // units that an allowance must cover, over all lineages
-	spentByProxy int64          // units of api that proxies spent beyond their nodes' allowance balances, or could not report
+	lineages []*lineageState
+	admitted [budgets]int64 // units that an allowance must cover, over all lineages
+	// Units of the budget api that proxies spent without reporting them, or beyond their node's
+	// part of the allowance.
+	spentByProxy int64
 
 	crashedAt int64
 	lasting   set // features that are in effect until a fault ends them

@@ -18,7 +18,7 @@ type builder struct {
 	dir  string // for the patched sources and the binaries
 }
 
-// binary returns the path of an adversary's program.
+// binary returns the path of the simulator or test binary that implements the adversary a.
 func (b *builder) binary(a Adversary) string {
 	return filepath.Join(b.dir, filepath.Base(cmp.Or(a.Tests, "sim")))
 }
@@ -60,7 +60,8 @@ func (b *builder) output(ctx context.Context, variable, program string, args ...
 	return out, err
 }
 
-// overlay writes the patched files and returns the path of their list for go build.
+// overlay writes the source files with the mutants patched in, and returns the path of the JSON
+// file to pass to go build -overlay.
 func (b *builder) overlay() (string, error) {
 	texts, err := patchTree(os.DirFS(b.root), Mutants())
 	if err != nil {

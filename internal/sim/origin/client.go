@@ -29,7 +29,7 @@ func (c *Client) Check(ctx context.Context, expected Expectation) (j CheckResult
 	return j, c.call(ctx, http.MethodPost, "/judge", expected, &j)
 }
 
-// Enter begins a phase.
+// Enter calls [Origin.Enter] in the origin's process, which starts a new named phase of the run.
 func (c *Client) Enter(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodPost, "/phase?name="+url.QueryEscape(name), nil, nil)
 }

@@ -33,8 +33,8 @@ import (
 
 // Config selects what an [Origin] records. Zero values select the defaults.
 type Config struct {
-	// Windows are the lengths in which arrivals are counted (default 100 ms,
-	// 1 s, 10 s).
+	// Windows are the lengths of the sliding time windows for which peak arrivals are recorded
+	// (default 100 ms, 1 s, 10 s).
 	Windows []time.Duration `json:"windows_ns"`
 	// Classes lists the first path segments that are counted separately. All other requests count
 	// as "other".
@@ -44,7 +44,7 @@ type Config struct {
 	LogMax int `json:"log_max"`
 }
 
-// Upper limits on the configuration and on the recorded data.
+// The bin width of the time series, and upper limits on the configuration and on the recorded data.
 const (
 	logLimit   = 1 << 24
 	bin        = 100 * time.Millisecond
@@ -129,7 +129,8 @@ func (o *Origin) Reset(cfg Config) error {
 	return nil
 }
 
-// Enter begins a phase: later arrivals belong to it. It fails after 64 phases.
+// Enter starts a new named phase of the run, in which all later arrivals are counted. It fails
+// after 64 phases.
 func (o *Origin) Enter(name string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

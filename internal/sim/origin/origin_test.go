@@ -128,8 +128,8 @@ func TestPromptPeaksLeaveOutWhatWasLongUnderWay(t *testing.T) {
 	}
 	now := load.Monotonic()
 	get(t, o, "/", now-int64(time.Second)) // slow
-	get(t, o, "/", now)                    // prompt
-	get(t, o, "/", 0)                      // no timestamp: counts as prompt
+	get(t, o, "/", now)                    // transit time within the spread
+	get(t, o, "/", 0)                      // no timestamp: always included in the peaks
 	get(t, o, "/", now+int64(time.Hour))   // a timestamp in the future is ignored
 	p, err := o.Check(Expectation{Spread: 500 * time.Millisecond})
 	if err != nil {

@@ -78,7 +78,8 @@ func (q *Queue) enter(r *http.Request) (done time.Time, dead bool) {
 	return q.free[0], false
 }
 
-// Arrivals counts the requests in each bin from start on.
+// Arrivals returns the number of requests that arrived in each of bins consecutive intervals of
+// length bin, beginning at start.
 func (q *Queue) Arrivals(start time.Time, bin time.Duration, bins int) []uint32 {
 	q.mu.Lock()
 	defer q.mu.Unlock()

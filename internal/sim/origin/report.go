@@ -104,8 +104,8 @@ func (c *Expectation) config(windows []time.Duration) (bound.Config, error) {
 	return b, nil
 }
 
-// CheckResult is the result of [Origin.Check]. It covers the logged arrivals whose transit time was
-// at most the spread.
+// CheckResult is the result of [Origin.Check]. It covers only the logged arrivals whose transit
+// time from the load generator was at most Expectation.Spread.
 type CheckResult struct {
 	Expectation Expectation `json:"claim"`
 	Peaks       [][]int     `json:"peaks"`  // [phase][window]

@@ -58,9 +58,9 @@ func withBody[T any](f func(T) (any, error)) control {
 	}
 }
 
-// Serve runs an origin on two free ports of host and writes its [Addresses] to out as one
-// line of JSON. It stops when ctx ends or in (if not nil) is closed, so that a child
-// process ends with its parent.
+// Serve runs an origin on two free ports of host and writes its [Addresses] to out as one line of
+// JSON. It stops when ctx ends or when the reader in, which may be nil, reaches EOF. With standard
+// input as that reader, a child process ends with its parent.
 func Serve(ctx context.Context, host string, out io.Writer, in io.Reader) error {
 	o, err := New(Config{})
 	if err != nil {
@@ -77,7 +77,7 @@ func Serve(ctx context.Context, host string, out io.Writer, in io.Reader) error 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if in != nil {
-		// A read cannot be cancelled, so this may last until the process exits.
+		// A read cannot be cancelled, so this goroutine may run until the process exits.
 		go func() {
 			_, _ = io.Copy(io.Discard, in)
 			cancel(nil)

@@ -5,13 +5,14 @@ import (
 	"time"
 )
 
-// throttleBurst is the burst that a throttling origin accepts, as time at its rate.
+// throttleBurst is the burst that a throttling origin accepts: the requests that its rate allows in
+// this time.
 const throttleBurst = 250 * time.Millisecond
 
 // throttle is the origin's optional rate limiter. The zero value admits everything.
 type throttle struct {
 	every int64 // ns between two requests
-	due   int64 // time at which the requests admitted so far are paid off at the rate
+	due   int64 // theoretical arrival time of the next request, as in GCRA; each admission advances it by every
 }
 
 func (t *throttle) admits(at int64) bool {

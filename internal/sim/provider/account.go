@@ -27,21 +27,22 @@ type Limits struct {
 	Requests, Tokens int64
 	// OutputTokens gives the output of Anthropic's calls its own bucket.
 	OutputTokens int64
-	// Depth is the size of each bucket, as time at its refill rate. 0 means one minute.
+	// Depth sets the size of each token bucket: it holds the tokens that refill in this time. 0
+	// means one minute.
 	Depth time.Duration
 }
 
 // State selects whether an account serves calls or fails them.
 type State uint8
 
-// The states.
+// The states of an account.
 const (
 	Up    State = iota
 	Spent       // every call gets 429, as when the month's quota is used up
 	Down        // every call gets 500
 )
 
-// Call is one request, in tokens.
+// Call describes one request to the model. Its sizes are in tokens.
 type Call struct {
 	Anthropic                 bool // else OpenAI
 	Prompt, MaxOutput, Output int64
@@ -116,7 +117,8 @@ type Level struct {
 	Full             time.Duration // until the bucket is full again
 }
 
-// Admit decides a call that arrives. Finish must follow if it is OK.
+// Admit decides whether to accept a call that arrives at time now. If the verdict is OK, the caller
+// must later call Finish.
 func (a *Account) Admit(now time.Time, c Call) Verdict {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -13,7 +13,7 @@ func TestEachProviderReservesAsItDocuments(t *testing.T) {
 		name          string
 		limits        Limits
 		call          Call
-		during, after int64 // tokens that remain
+		during, after int64 // tokens left in the account's bucket during and after the call
 	}{
 		{"OpenAI keeps max_tokens", Limits{Tokens: 1000}, Call{Prompt: 100, MaxOutput: 600, Output: 10}, 400, 400},
 		{"OpenAI books output beyond it", Limits{Tokens: 1000}, Call{Prompt: 100, Output: 50}, 900, 850},

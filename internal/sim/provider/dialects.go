@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// levels yields the limits that an account has.
+// levels yields the bucket state of the request limit and of the token limit, skipping those that
+// the account does not have.
 func (v *Verdict) levels(yield func(unit string, l Level) bool) {
 	_ = (v.Requests.Limit == 0 || yield("requests", v.Requests)) && (v.Tokens.Limit == 0 || yield("tokens", v.Tokens))
 }
@@ -17,7 +18,7 @@ func (openAI) keyOf(h http.Header) string {
 	if key, ok := strings.CutPrefix(h.Get("Authorization"), "Bearer "); ok {
 		return key
 	}
-	return h.Get("Api-Key") // as at Azure
+	return h.Get("Api-Key") // the header that Azure OpenAI uses
 }
 
 func (openAI) setHeaders(h http.Header, v *Verdict, _ time.Time) {
@@ -80,7 +81,7 @@ func (anthropic) setHeaders(h http.Header, v *Verdict, now time.Time) {
 	for unit, l := range v.levels {
 		h.Set("Anthropic-Ratelimit-"+unit+"-Limit", number(l.Limit))
 		if unit == "tokens" {
-			l.Remaining = (l.Remaining + 500) / 1000 * 1000 // as documented
+			l.Remaining = (l.Remaining + 500) / 1000 * 1000 // Anthropic documents that it rounds to the nearest thousand
 		}
 		h.Set("Anthropic-Ratelimit-"+unit+"-Remaining", number(l.Remaining))
 		h.Set("Anthropic-Ratelimit-"+unit+"-Reset", now.Add(l.Full+time.Second-1).UTC().Format(time.RFC3339))

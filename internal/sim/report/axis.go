@@ -15,7 +15,8 @@ type Axis struct {
 	// Log requests a logarithmic axis. It takes effect only if all values are positive and span
 	// more than a factor of five.
 	Log bool
-	// Names, if any, label the values 0, 1, 2 and so on, and no others are shown.
+	// Names, if set, are the labels of the axis values 0, 1, 2 and so on. The axis then has no
+	// numeric labels.
 	Names []string
 	// Format writes the label of a value. Nil writes the bare number.
 	Format func(float64) string

@@ -62,7 +62,7 @@ const (
 	Thin   Style = "thin"
 	Dashed Style = "dashed"
 	Dotted Style = "dotted"
-	Area   Style = "area" // opaque down to the X axis: to stack areas, list the greatest sum first
+	Area   Style = "area" // filled opaquely down to the X axis; to stack areas, plot cumulative sums, the largest first
 	Dots   Style = "dots"
 	Rings  Style = "rings"
 	// Bars are vertical, with the bars of several series side by side. If the Y axis has names, the
@@ -94,7 +94,7 @@ const (
 	maxLanes = 5
 )
 
-// SVG returns the plot as a file of its own.
+// SVG returns the plot as a standalone SVG file.
 func (p Plot) SVG() string { return p.draw("<style>\n"+plotStyle+"</style>\n") + "\n" }
 
 // draw returns the plot as an SVG element, laid out from the top down. style is empty within an
@@ -236,7 +236,8 @@ func (c *canvas) bar(all []Series, k int, p Point) string {
 	if c.y.Names != nil {
 		return box(Point{c.x.from, c.y.place(p.Y - 0.3)}, Point{c.x.place(p.X), c.y.place(p.Y + 0.3)}, all[k].Name+" "+c.x.Format(p.X))
 	}
-	// The bars at one X label share the label's width equally with one bar-sized gap.
+	// The width of one X label is divided equally among its bars and one gap of the same width as a
+	// bar.
 	before, slots := 0.5, 1.0
 	for i, s := range all {
 		if s.Style == Bars {

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/term"
 )
 
-// Screen prints lines and, on a terminal, redraws a frame below them. It is safe for
-// concurrent use.
+// Screen prints lines of text. On a terminal it also redraws a live status display (the frame)
+// below them. It is safe for concurrent use.
 type Screen struct {
 	mu    sync.Mutex // guards all
 	out   io.Writer
@@ -25,7 +25,8 @@ const (
 	clearBelow = "\x1b[J"
 )
 
-// NewScreen uses out as a terminal if it is one and plain is false.
+// NewScreen returns a screen that writes to out. It draws a live display only if out is a terminal
+// and plain is false.
 func NewScreen(out io.Writer, plain bool) *Screen {
 	s := &Screen{out: out}
 	if f, ok := out.(*os.File); ok && !plain && term.IsTerminal(int(f.Fd())) {

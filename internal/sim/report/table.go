@@ -25,8 +25,8 @@ func (t Table) Text(indent string, left ...int) string {
 	return t.aligned(indent, func(i int) bool { return i == 0 || slices.Contains(left, i) })
 }
 
-// Headed returns the table for a terminal, under a header. A title that starts with >
-// aligns its column to the right. A header of empty titles is not written.
+// Headed returns the table as terminal text, below a header row. A header cell that starts with >
+// aligns its column to the right. If all header cells are empty, the header row is omitted.
 func (t Table) Headed(indent string, header ...string) string {
 	titles := make([]string, len(header))
 	for i, h := range header {

@@ -45,8 +45,8 @@ type ClusterNode struct {
 	// Absent excludes the node from the initial membership roster. It can join later through an
 	// [Edit].
 	Absent bool
-	// Routing, if not empty, holds YAML lines for the node's listener. They replace the default
-	// backend, [ClusterConfig.Origin].
+	// Routing, if not empty, holds YAML lines that configure the backends of the node's listener.
+	// They replace the default backend, [ClusterConfig.Origin].
 	Routing []string
 }
 
@@ -73,11 +73,12 @@ type ClusterConfig struct {
 	Burst     time.Duration // default 1 s
 	Insurance int64         // ppm
 	Takeover  string        // such as "50%"; empty for none
-	Adapt     string        // the value of adapt; empty for none
+	Adapt     string        // YAML value of the budget's adapt setting; empty for none
 	Classes   []Class       // in order of priority; at least two
 	// Extra is the number of additional idle budgets, which have the same classes.
 	Extra int
-	// KeyLimits, unless empty, is the value of key_limits.
+	// KeyLimits, unless empty, is the YAML value of the key_limits section in each node's
+	// configuration.
 	KeyLimits string
 	// Policy, if set, returns the budgets and listeners sections of a node's configuration. They
 	// replace the sections generated from the fields above.
@@ -162,16 +163,17 @@ const (
 // socketMax is the longest path of a unix socket, in bytes.
 const socketMax = 107
 
-// Keys returns the current gossip keys. The first one encrypts.
+// Keys returns the current gossip encryption keys. Nodes encrypt with the first key, and decrypt
+// with any of them.
 func (c *Cluster) Keys() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.keys)
 }
 
-// SetKeys sets the gossip keys for future starts of all nodes. The first one encrypts. Rotating
-// the key of a running cluster takes three rounds of restarts: append the new key, move it to
-// the front, then drop the old one.
+// SetKeys sets the gossip encryption keys for future starts of all nodes. Nodes encrypt with the
+// first key. Rotating the key of a running cluster takes three rounds of restarts: append the new
+// key, move it to the front, then drop the old one.
 func (c *Cluster) SetKeys(keys []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// File returns the current configuration of node i. The nodes' files differ only in name and
-// addresses, except that a node outside the roster adds itself to it. state is "new" or
-// "existing".
+// File returns the current configuration file of node i. The nodes' files differ only in name and
+// addresses, except that a node that is not yet a member also lists itself in its own file. state
+// is the value of cluster.state, "new" or "existing".
 func (c *Cluster) File(i int, state string) string {
 	c.mu.Lock()
 	now, keys := c.current, c.keys
@@ -110,7 +110,7 @@ func (c *ClusterConfig) listener(proxy string, routing []string) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "listeners:\n  - name: edge\n    listen: %q\n    %s\n", proxy, strings.Join(routing, "\n    "))
-	// The generator acts as a load balancer that forwards client addresses.
+	// trusted_hops is 1, because the load generator sets X-Forwarded-For as a load balancer would.
 	fmt.Fprintf(&b, "    trusted_hops: 1\n    default: {budget: %s, class: %s}\n    rules:\n", BudgetName, c.Classes[len(c.Classes)-1].Name)
 	for _, class := range c.Classes {
 		fmt.Fprintf(&b, "      - {match: {path: \"/%s/*\"}, budget: %s, class: %s}\n", class.Name, BudgetName, class.Name)

@@ -113,7 +113,8 @@ func TestKeysAreThoseOfTheNextStart(t *testing.T) {
 	t.Parallel()
 	c := run(t, testConfig(t, 3))
 	old, fresh := c.Keys()[0], NewKey()
-	// After the second restart, only node 0 can decrypt the gossip of node 1.
+	// Node 0 restarts with both keys. Node 1 then restarts and encrypts with the new key, which
+	// only node 0 has.
 	for i, keys := range [][]string{{old, fresh}, {fresh, old}} {
 		c.SetKeys(keys)
 		c.Stop(i)

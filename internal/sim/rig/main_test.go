@@ -31,7 +31,8 @@ func helper(role string) int {
 	case "stubborn": // ignores SIGTERM
 		signal.Ignore(syscall.SIGTERM)
 		fmt.Println("hanging")
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGUSR1) // or the runtime would end it as deadlocked
+		// Without a signal handler, the Go runtime would report a deadlock and exit.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGUSR1)
 		select {}
 	case "burns": // uses as much CPU as it can
 		fmt.Println("burning")

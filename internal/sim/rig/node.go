@@ -36,8 +36,9 @@ type Node struct {
 	processes []*Process
 }
 
-// Node prepares a node and starts nothing. admin is host:port or unix:/path, or empty for a
-// socket in the directory. timeout bounds each request to it.
+// Node prepares a node without starting it. admin is the node's admin address: host:port,
+// unix:/path, or empty for a socket in the rig's directory. timeout applies to each request to that
+// address.
 func (r *Rig) Node(name, admin string, timeout time.Duration) (n *Node, err error) {
 	path := filepath.Join(r.Dir, name)
 	admin = cmp.Or(admin, "unix:"+path+".sock")

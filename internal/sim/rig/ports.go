@@ -37,8 +37,9 @@ func FreePorts(host string, n int) ([]string, error) {
 	return nil, fmt.Errorf("no %d free ports on %s: %w", n, host, last)
 }
 
-// reserve checks that an address is free. On Linux it also keeps FreePorts, in any process,
-// from returning it again while its user is still starting or is down for a restart.
+// reserve checks that the address a is free. On Linux it also marks the address as taken for five
+// minutes, so that FreePorts in any process does not return it again while a node is starting or
+// restarting on it.
 func reserve(a string) error {
 	if runtime.GOOS != "linux" {
 		return tryListen(a)

@@ -26,7 +26,7 @@ type Process struct {
 	err           error         // valid after done, as is endedAt
 	endedAt       time.Time
 
-	mu sync.Mutex // guards switches
+	mu sync.Mutex // guards pauseToggles
 	// pauseToggles holds the times at which the process was paused and resumed, alternately.
 	pauseToggles []time.Time
 }
@@ -34,7 +34,7 @@ type Process struct {
 func (p *Process) wait() {
 	p.err = p.cmd.Wait()
 	p.endedAt = time.Now()
-	_ = p.log.close() // the log's tail is also in memory
+	_ = p.log.close() // the error is ignored, because the end of the log is also kept in memory
 	close(p.done)
 }
 
@@ -137,8 +137,8 @@ func (p *Process) Failure() error {
 	return fmt.Errorf("%s: %w; its last lines:\n%s", p.name, err, p.log.last(15))
 }
 
-// Last returns the last n lines of the log, indented. After a Go panic it returns n lines from
-// the start of the panic, which are more useful.
+// Last returns the last n lines of the child's log, indented. If the child has panicked, it returns
+// the first n lines of the panic instead, because they show the cause.
 func (p *Process) Last(n int) string { return p.log.last(n) }
 
 // Pause stops every thread of the child (SIGSTOP), and returns when they are
@@ -174,7 +174,7 @@ type Usage struct {
 	CPU int64 // ns of CPU time since it started, in steps of 10 ms
 }
 
-// Usage reads /proc. It fails when the child has ended.
+// Usage reads the child's memory and CPU use from /proc. It fails if the child has exited.
 func (p *Process) Usage() (Usage, error) {
 	if gone, _ := p.Ended(); gone {
 		return Usage{}, fmt.Errorf("usage of %s: it has ended", p.name)

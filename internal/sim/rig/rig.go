@@ -223,7 +223,8 @@ func Await(ctx context.Context, every time.Duration, holds func() bool) error {
 	return nil
 }
 
-// Every calls f at once and then at each period, until ctx ends or f fails. It returns the cause.
+// Every calls f immediately and then once per period, until ctx ends or f fails. It returns the
+// error of f or the context's cause.
 func Every(ctx context.Context, period time.Duration, f func() error) error {
 	ticker := time.NewTicker(period)
 	defer ticker.Stop()

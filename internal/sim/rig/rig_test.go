@@ -93,7 +93,7 @@ func TestKillIsAtOnceAndSeenAsSuch(t *testing.T) {
 	if !killed(p) {
 		t.Errorf("ended with %v, want killed", p.err)
 	}
-	p.Kill() // a second time does no harm
+	p.Kill() // killing an exited process does no harm
 	if err := p.Signal(syscall.SIGHUP); !errors.Is(err, os.ErrProcessDone) {
 		t.Errorf("a signal to a dead child: %v", err)
 	}

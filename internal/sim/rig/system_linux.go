@@ -18,8 +18,8 @@ func attributes(bound bool) *syscall.SysProcAttr {
 	return a
 }
 
-// awaitStopped waits until every thread is stopped or the process has exited. It does not
-// consume the status, so other waiters still see it.
+// awaitStopped waits until every thread of the child is stopped or the child has exited. It does
+// not consume the child's wait status (WNOWAIT), so that exec.Cmd.Wait still sees an exit.
 func (p *Process) awaitStopped() error {
 	for {
 		err := unix.Waitid(unix.P_PID, p.PID(), nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)

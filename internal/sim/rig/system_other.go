@@ -8,5 +8,6 @@ import "syscall"
 // children keep running if the parent gets SIGKILL.
 func attributes(bool) *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// awaitStopped does not wait on these systems; sending the signal must suffice.
+// awaitStopped returns immediately on systems other than Linux, without confirming that SIGSTOP has
+// taken effect.
 func (p *Process) awaitStopped() error { return nil }

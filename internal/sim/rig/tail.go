@@ -44,7 +44,8 @@ func (t *tail) close() error {
 	return err
 }
 
-// Write never fails: a full disk must not end a child.
+// Write always reports success, so that a full disk does not break the child's output pipe and end
+// the child.
 func (t *tail) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

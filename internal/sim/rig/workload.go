@@ -2,19 +2,20 @@ package rig
 
 import "time"
 
-// The CPU cost of a run, including its clients, network and origin, in bare requests (see
-// [MachineCapacity]). The figures come from the CPU time of the testbed scenarios steady, footprint
-// and reaction, plus a margin for bursts. Gossip rows get the largest margin, because nodes send
-// several per tick while demand changes.
+// The CPU cost of each offered request, admitted request and gossip message in a run, including the
+// clients, network and origin. The unit is one bare loopback HTTP request (see [MachineCapacity]).
+// The figures come from the CPU time of the testbed scenarios steady, footprint and reaction, plus
+// a margin for bursts. Gossip messages (rows) get the largest margin, because nodes send several
+// per tick while demand changes.
 const (
 	perOffered  = 4
 	perAdmitted = 6  // in addition to perOffered, for forwarding to the origin
 	perRow      = 14 // for one gossip row sent from one node to another
 )
 
-// MachineWork is the load in the busiest second of a run. Comparing its Need with the
-// [MachineCapacity] keeps a slow or busy machine from changing the verdicts of the testbed and the
-// demo.
+// MachineWork is the load in the busiest second of a run. The testbed and the demo compare its Need
+// with the measured [MachineCapacity], so that they do not mistake a slow or busy machine for a
+// failure of Subak.
 type MachineWork struct {
 	Offered, Admitted int64 // requests
 	Nodes             int

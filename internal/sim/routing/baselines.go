@@ -54,9 +54,10 @@ func static(w *world) router {
 	}}
 }
 
-// waterfall models a central controller that fills backends up to the utilization full, shortest
-// routes first. If the demand does not fit, all backends are overfilled equally. The controller's
-// load reports are as stale as a node's gossip rows, and its decisions take effect immediately.
+// waterfall models a central controller that fills backends, shortest routes first, until their
+// utilization reaches the parameter full. If the demand does not fit, all backends are overfilled
+// equally. The controller's load reports are as stale as a node's gossip rows, and its decisions
+// take effect immediately.
 func waterfall(full float64) func(*world) router {
 	return func(w *world) router {
 		newest, random := make([]int, len(w.ticks[0].Rate)), rand.New(rand.NewPCG(w.seed, 2))
@@ -74,8 +75,9 @@ func waterfall(full float64) func(*world) router {
 				left[i] -= weights[i][j]
 				spare[j] -= weights[i][j]
 			}
-			// Spread any remainder by capacity. A location may have no route to the spare capacity,
-			// or no demand, and its weights must not all be zero.
+			// Spread any unassigned demand over the backends in proportion to their capacity, since
+			// a location may have no route to those with spare capacity. The tiny constant keeps
+			// the weights of a location without demand from all being zero.
 			for i, row := range weights {
 				floats.AddScaled(row, left[i]+1e-12, w.ticks[t].hosts(i))
 			}
@@ -106,8 +108,9 @@ func loadAware(threshold float64, period int, smoothing float64) func(*world) ro
 	}
 }
 
-// localityWeights keeps all traffic except for probes local while the local utilization exceeds the
-// mean of the other backends by at most threshold. Otherwise it splits traffic by spare capacity.
+// localityWeights returns the backend weights of Envoy's load-aware policy. While the local
+// backend's utilization is at most threshold above the mean of the others, it gets all traffic
+// except for 3 % of probes. Otherwise traffic is split by spare capacity.
 func localityWeights(hosts, utilization []float64, local int, threshold float64) []float64 {
 	const probes = 0.03
 	weights, remote := make([]float64, len(hosts)), 1-hosts[local]
@@ -148,8 +151,8 @@ func leastLatency(decay float64) func(*world) router {
 						}
 						return smoothed[i][j] * (1 + inFlight[i][j]/(hosts[j]*hostsEach*float64(len(row))))
 					}) {
-						// A backend gets the request if both drawn hosts belong to it or to worse
-						// backends, but not both to worse backends.
+						// won is the probability that backend j has the better of two random hosts:
+						// both hosts are at j or at worse backends, but not both at worse ones.
 						won, latency := hosts[j]*(2*worse-hosts[j]), m.Delay[i][j]+atBackend[j]
 						worse -= hosts[j]
 						row[j] += won

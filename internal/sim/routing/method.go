@@ -21,8 +21,8 @@ type Method struct {
 	Title string `json:"title"`
 	// Ours is set for the methods that Subak's nodes implement, as opposed to the baselines.
 	Ours bool `json:"ours"`
-	// settings lists the parameter choices to try. Each scenario reports the best one, so that no
-	// baseline loses because of a bad default.
+	// settings lists the parameter choices to try for this method. Each scenario reports the choice
+	// with the lowest latency, so that no baseline method loses because of a bad default.
 	settings []setting
 }
 

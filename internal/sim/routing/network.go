@@ -18,8 +18,8 @@ const (
 	DefaultLoad = 0.7
 	// DefaultService is the time that an idle backend takes for a request.
 	DefaultService = 0.010
-	// localRTT is the round-trip time within one place, in seconds, which a topology does not
-	// specify.
+	// localRTT is the round-trip time between a location and a backend at the same place, in
+	// seconds. A topology does not specify that time.
 	localRTT = 0.001
 )
 

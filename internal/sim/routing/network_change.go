@@ -78,7 +78,8 @@ func eachPair(flag string, pairs []string, set func(name, value string, warnings
 	return nil
 }
 
-// locate finds the name of a backend or of a place. backend is -1 for a place.
+// locate looks up name as a backend, or else as a place, and returns the indexes of the backend and
+// of the place. backend is -1 if name is only a place.
 func (n *Network) locate(name string) (backend, place int, err error) {
 	if j, err := find("backend", name, n.BackendNames()); err == nil {
 		return j, slices.Index(n.Places, n.Backends[j].Place), nil

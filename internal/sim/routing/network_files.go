@@ -80,8 +80,9 @@ func numeric(cell string) bool {
 	return strings.IndexAny(strings.TrimLeft(cell, "+-.,"), "0123456789") == 0
 }
 
-// namesAboveNumbers scores a row as a possible header, by counting its text cells that have numbers
-// below them. The headings are place names, so they cannot be recognized by keyword.
+// namesAboveNumbers scores a CSV row as a possible header, by counting its text cells that have
+// numbers below them. Keywords cannot identify the header of a latency table, because its headings
+// are arbitrary place names.
 func namesAboveNumbers(cells []string, below []csvfile.Row) (score int) {
 	if slices.ContainsFunc(cells[1:], numeric) {
 		return 0

@@ -94,8 +94,8 @@ func heading(cell string) (word, unit string) {
 	return cell, ""
 }
 
-// column returns the index of the header cell that matches the earliest of words, or -1 if none
-// matches.
+// column returns the index of a header cell whose heading is one of words, or -1 if there is none.
+// Earlier words take precedence.
 func column(cells []string, words ...string) int {
 	for _, want := range words {
 		if c := slices.IndexFunc(cells, func(cell string) bool { word, _ := heading(cell); return word == want }); c >= 0 {
@@ -125,7 +125,8 @@ func (s *sheet) rate(row csvfile.Row, cell int) float64 {
 	if errors.Is(err, csvfile.ErrNoNumber) || strings.HasSuffix(text, "ms") {
 		rate, err = parseRate(text, &s.warnings)
 	} else if _, unit := heading(s.header.Cells[cell]); unit != "" {
-		// Parse the unit as 86400 per period, which converts exactly for every common period.
+		// Find the unit's conversion factor by parsing a rate of 86400 in that unit. 86400, the
+		// seconds in a day, divides exactly by every common period.
 		daily, wrong := parseRate("86400 "+strings.ReplaceAll(unit, "_", " "), &s.warnings)
 		if rate = rate * daily / 86400; wrong != nil {
 			s.fail(s.header, cell, yamlfile.Wrong(csvfile.Quote(unit)+" is not a unit of requests per time", "write req/s or req/min"))

@@ -8,9 +8,10 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 )
 
-// nodes is the router for Subak's methods. It runs one steer.Node for each distinct view of the
-// gossip rows. In a small network every location has its own view. In a large network locations
-// share views, because otherwise the run time would be quadratic in their number.
+// nodes is the router that simulates Subak's routing methods. It runs one steer.Node for each view,
+// which is the set of gossip rows (load reports) that a location has received. In a small network
+// every location has its own view. In a large network locations share views, because otherwise the
+// run time would be quadratic in the number of locations.
 type nodes struct {
 	*world
 	nodes []steer.Node
@@ -26,8 +27,8 @@ const (
 	// manyLocations is the network size above which all nodes use the market method, whatever their
 	// configured method. Nodes with the same gossip rows can then share one solution.
 	manyLocations = 50
-	// lossyViews is the number of distinct views simulated in such a large network if rows are
-	// lost.
+	// lossyViews is the number of different sets of received gossip rows that are simulated under
+	// packet loss in a network of more than manyLocations.
 	lossyViews = 16
 )
 
@@ -69,8 +70,9 @@ func (r *nodes) observe(t int, flow [][]float64) {
 	}
 }
 
-// planTogether solves the market once for each view, and derives from it the plans of all locations
-// that share that view.
+// planTogether computes the routing plans of a large network. It solves for the market prices once
+// per view (set of received gossip rows), and derives the plans of all locations with that view
+// from the one solution.
 func (r *nodes) planTogether(t int) {
 	view := steer.View{Backends: r.ticks[t].Backends, Sources: make([]steer.Source, len(r.plans))}
 	for k, newest := range r.newest {

@@ -6,14 +6,16 @@ import (
 
 const paperStep, paperIterations = 0.04, 400
 
-// State holds the figures that the paper plots for one traffic flow of its model.
+// State holds the objective, utilizations, delays and marginal costs of one traffic assignment in
+// the experiment of [RunPaper].
 type State struct {
 	Objective   float64     `json:"objective"`
 	Utilization []float64   `json:"utilization"`
 	Delay       []float64   `json:"delay_by_source"`
 	Cost        [][]float64 `json:"marginal_cost"`
 	Used        [][]bool    `json:"used"`
-	// Spread and Margin are those of [steer.Problem.Wardrop].
+	// Spread and Margin measure the distance from an equilibrium: the spread of marginal costs
+	// among used routes, and the extra cost of the best unused route. See [steer.Problem.Wardrop].
 	Spread float64 `json:"spread"`
 	Margin float64 `json:"margin"`
 }
@@ -23,7 +25,8 @@ type State struct {
 type Paper struct {
 	Step     float64 `json:"step"`
 	SafeStep float64 `json:"safe_step"`
-	// Bound is the dual certificate: no flow has a lower objective.
+	// Bound is a lower bound on the objective of any traffic assignment, obtained from the dual
+	// problem.
 	Bound       float64 `json:"bound"`
 	Centralized State   `json:"centralized"`
 	Distributed State   `json:"distributed"`

@@ -34,7 +34,8 @@ type LocationSplit struct {
 	Flow     []float64 `json:"flow"`
 }
 
-// Place sheds the demand that the backends cannot carry, and solves for the rest.
+// Place computes the optimal routing of a network's mean demand. It first drops any demand beyond
+// what the backends may admit.
 func Place(n *Network) (*Placement, error) {
 	p := n.Problem()
 	out := &Placement{Demand: n.Demand(), Admitted: min(n.Demand(), steer.Admissible(p.Backends))}

@@ -16,7 +16,7 @@ type Report struct {
 	WhatIf    string     `json:"what_if,omitempty"`
 	Changed   *Placement `json:"changed,omitempty"`
 	Stale     int        `json:"stale_ticks"`
-	// Methods are in the order of each outcome's results.
+	// Methods lists the routing methods, in the same order as Outcome.Results.
 	Methods  []Method  `json:"methods"`
 	Outcomes []Outcome `json:"scenarios,omitempty"`
 	Claims   []Claim   `json:"claims,omitempty"`

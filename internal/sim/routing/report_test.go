@@ -27,7 +27,7 @@ func TestTheClaimsAreKeptAndEachCanBreak(t *testing.T) {
 	paper.Distributed.Margin = -0.01
 	for _, o := range r.Outcomes {
 		for k := range o.Results {
-			o.Results[k] = o.Results[0] // every method does as badly as nearest
+			o.Results[k] = o.Results[0] // give every method the poor result of the baseline method "nearest"
 		}
 	}
 	if got := r.CheckClaims(); got != claims {

@@ -39,7 +39,7 @@ type Case struct {
 	Seeds   int      `json:"seeds"`
 }
 
-// LargeCase returns the flash crowds on 330 locations and 20 backends.
+// LargeCase returns the flash crowd scenario on a network of 330 locations and 20 backends.
 func LargeCase() Case {
 	return Case{Scenario{Name: "large", Title: "the flash crowds on 330 locations and 20 backends at load 0.6", event: crowds}, LargeNetwork(), 100, 1}
 }
@@ -64,7 +64,8 @@ type Result struct {
 // Outcome holds the results of all methods in one case.
 type Outcome struct {
 	Case
-	// Shed is the part of the demand that the budget refused before any method saw it.
+	// Shed is the fraction of the demand that the rate limit refused before any routing method was
+	// applied.
 	Shed    float64  `json:"shed"`
 	Optimum Result   `json:"optimum"`
 	Results []Result `json:"results"`
@@ -113,11 +114,12 @@ func (w *world) shed() float64 {
 	return 1 - admitted/offered
 }
 
-// flows returns the flow of a tick. It is called for every tick after the first, in order.
+// flows is a function that returns the request rate from each location to each backend in tick t.
+// It is called for every tick after the first, in order.
 type flows func(t int) ([][]float64, error)
 
-// optimum returns the optimal flow for tick t. Unlike the methods, it uses the demand of that same
-// tick.
+// optimum returns the optimal routing for tick t. It uses the demand of tick t itself, whereas the
+// routing methods see only earlier ticks.
 func (w *world) optimum(t int) ([][]float64, error) {
 	if t < w.warmUp {
 		return nil, nil
@@ -138,7 +140,8 @@ func (w *world) flows(r router) flows {
 	}
 }
 
-// add runs and scores one seed, and adds the result to r, which averages over seeds runs.
+// add simulates one seed and adds its score to r. The latency and the refusals are divided by
+// seeds, so that r ends up with their means over all seeds.
 func (r *Result) add(ctx context.Context, w *world, seeds int, next flows) error {
 	var admitted, waited, refused float64
 	overload := 0
@@ -167,8 +170,9 @@ func (r *Result) add(ctx context.Context, w *world, seeds int, next flows) error
 	return nil
 }
 
-// score returns the sum of rate times latency, and the refused rate. A refused request counts
-// as the location's slowest timeout, so that no method gains by refusing.
+// score returns the sum of rate times latency over all routes, and the rate of refused requests. A
+// refused request is scored as a timeout at the location's slowest backend, so that no method gains
+// by refusing.
 func score(p *steer.Problem, flow [][]float64) (total, refused float64) {
 	atBackend := backendDelays(p, flow)
 	for i, row := range flow {
@@ -189,7 +193,7 @@ func score(p *steer.Problem, flow [][]float64) (total, refused float64) {
 func timeout(b steer.Backend) float64 { return b.Base + max(1, 200*b.Queue) }
 
 // backendDelays returns the time that a request spends at each backend. It uses the exact queueing
-// curve, not the solvers' approximation above steer.Knee.
+// curve at every utilization, whereas the solvers approximate the curve above steer.Knee.
 func backendDelays(p *steer.Problem, flow [][]float64) []float64 {
 	delays := utilizations(p, flow)
 	for j, u := range delays {

@@ -23,7 +23,7 @@ func named(names ...string) (places []Place) {
 	return places
 }
 
-// four is four cities of equal weight, on both sides of the Atlantic.
+// four returns a topology of four cities of equal weight, two on each side of the Atlantic.
 func four() Topology {
 	places := named("ams", "fra", "iad", "jfk")
 	for i := range places {
@@ -32,9 +32,9 @@ func four() Topology {
 	return fromCoordinates("four", places)
 }
 
-// Scattered22 is the simulators' topology: 22 cities of equal weight, without regions or
-// time zones. The simulated reaction times are measured on it; on Cities22 the p95 of a
-// demand step is 16 ms longer.
+// Scattered22 returns the simulators' topology: 22 cities of equal weight, without regions or time
+// zones. The simulated reaction times to a step in demand are measured on this topology. On
+// Cities22, their p95 is 16 ms longer.
 func Scattered22() Topology {
 	var places []Place
 	for _, p := range []struct {
@@ -81,8 +81,8 @@ func cities() []Place {
 	}
 }
 
-// Find returns four, five, cities22, or the topology in the CSV file at that path, which is
-// named after the file. The error lists every problem of the file.
+// Find returns the built-in topology named four, five or cities22. Any other name is the path of a
+// CSV file, whose base name becomes the topology's name. The error lists every problem in the file.
 func Find(name string) (Topology, error) {
 	switch {
 	case name == "four":

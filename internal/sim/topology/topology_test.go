@@ -54,8 +54,8 @@ func TestPlacesLieWhereTheirClocksAndRegionsSay(t *testing.T) {
 	}
 }
 
-// The published great-circle distances are between airports, ours between the
-// middles of cities: within 1 %.
+// The published great-circle distances are between airports, while the topology uses city centres,
+// so the test allows a difference of 1 %.
 func TestDistancesAreThoseOfTheEarth(t *testing.T) {
 	c := Cities22()
 	for _, x := range []struct {
@@ -87,7 +87,8 @@ func TestDelayIsFibreTimeOverTheDetourPlusTheLastMile(t *testing.T) {
 	}
 }
 
-// Every CPU must emulate the same network, or the simulator's traces differ.
+// The delays must be identical on every CPU architecture, or the same seed would give different
+// simulation runs.
 func TestGoldenDelays(t *testing.T) {
 	h := fnv.New64a()
 	for _, row := range Cities22().OneWay {
