@@ -4,7 +4,8 @@ import "strings"
 
 // Mutant is the product with one rule of the protocol switched off.
 type Mutant struct {
-	// Name is the rule's name, or rule/variant. Markers in the source carry it.
+	// Name is the name of the disabled rule, or rule/variant. The //mutant: marker comments in the
+	// source refer to it.
 	Name string
 	// Change says in one line what the mutant does differently.
 	Change string
@@ -29,9 +30,9 @@ type Adversary struct {
 	// Twice runs every seed twice and requires identical traces, to check determinism.
 	Twice bool
 
-	// Tests is the package whose tests catch the mutant, if the simulator is not used. The
-	// simulator supports only fixed node lists, so the rules of automatic membership, lineages and
-	// allowances are checked by tests.
+	// Tests is the package whose tests must catch the mutant, or empty if the simulator must. The
+	// simulator supports only fixed node lists, so the rules of automatic membership, cluster
+	// lineages and allowances are checked by tests.
 	Tests string
 }
 

@@ -71,8 +71,9 @@ func patchTree(tree fs.FS, list []Mutant) (map[string]string, error) {
 	return texts, nil
 }
 
-// patchFile applies the markers of one file and returns their names. Line numbers
-// stay the same, so that the compiler's messages point into the original.
+// patchFile applies the mutant markers of one file, and returns the patched text and the mutants'
+// names. Line numbers stay the same, so that compiler errors refer to the right lines of the
+// original file.
 func patchFile(path, text string) (patched string, names []string, err error) {
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, path, text, parser.ParseComments|parser.SkipObjectResolution)
@@ -122,7 +123,8 @@ func (m *marker) locate(fset *token.FileSet, file *ast.File, line int) error {
 	return nil
 }
 
-// parameters returns the receiver (nil if none) and the parameters of the function.
+// parameters returns the receiver (nil if none) and the parameters of the function that contains
+// the marker.
 func (m *marker) parameters() []ast.Expr {
 	list := []ast.Expr{nil}
 	if f, ok := m.around[1].(*ast.FuncDecl); ok {

@@ -109,7 +109,8 @@ var (
 	placeholder = regexp.MustCompile(`#\d?|\$\d`)
 )
 
-// expand replaces #, #N and $N by the source that they stand for.
+// expand replaces the placeholders in a marker's template with source text: # with the value, #N
+// with its Nth operand, and $N with the function's Nth parameter ($0 is the receiver).
 func (p *patcher) expand(template string, m *marker, value ast.Expr) (text string, err error) {
 	text = placeholder.ReplaceAllStringFunc(template, func(s string) string {
 		list := append([]ast.Expr{value}, operands(value)...)

@@ -15,7 +15,8 @@ const rulesPage = "docs/internals/protocol.md"
 var (
 	ruleRow  = regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\|")
 	ruleTest = regexp.MustCompile(`(?m)^func (TestRule[A-Za-z]+_)`)
-	// A citation may list several rules and continue on the next line of a comment.
+	// citation matches a reference to protocol rules in a comment. It may list several rules and
+	// continue on the next line.
 	citation = regexp.MustCompile(`\b[Rr]ules?\s[\s/#]*"[a-z][a-z -]*"(?:(?:[\s,/#]|and|or)+"[a-z][a-z -]*")*`)
 	quoted   = regexp.MustCompile(`"([^"]+)"`)
 )
@@ -27,7 +28,8 @@ func matches(re *regexp.Regexp, text string) (found []string) {
 	return found
 }
 
-// ruleProblems compares the documented rules with citations, tests and mutants.
+// ruleProblems returns the mismatches between the documented protocol rules and the comments that
+// cite them, their tests and their mutants.
 func ruleProblems(t *testing.T, tree fs.FS, list []Mutant) (problems []string) {
 	t.Helper()
 	require := func(ok bool, format string, args ...any) {

@@ -86,8 +86,9 @@ func testPrefix(rule string) string {
 
 var testViolation = regexp.MustCompile(`checker "(.+?)" objects at a peak of (\d+) ppm: (.*)`)
 
-// readTests parses the output of a rule's tests, and counts each test as a seed. A test failure
-// without a checker's violation is returned as an error, and does not catch the mutant.
+// readTests converts the output of a rule's tests to a runResult, counting each test as one seed.
+// Only a violation reported by a safety checker catches the mutant; any other test failure is
+// returned as an error.
 func readTests(out []byte, err error) (runResult, error) {
 	a := runResult{Seeds: bytes.Count(out, []byte("=== RUN"))}
 	if m := testViolation.FindStringSubmatch(string(out)); m != nil {

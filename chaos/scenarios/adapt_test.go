@@ -191,7 +191,7 @@ func TestProbesStandInForRequestsThatNobodySees(t *testing.T) {
 	w := idleAdaptWorld(t, nil, adaptSize)
 	w.unseen = func(*host) bool { return true }
 	var probe func()
-	probe = func() { // a probe has the same outcome as recent requests
+	probe = func() { // each probe of the origin gets the same outcome as recent requests
 		out := adapt.Outcome{Verdict: adapt.Served, Latency: time.Millisecond}
 		if w.rng.Float64()*(w.seen.served+w.seen.throttled) < w.seen.throttled {
 			out.Verdict = adapt.Throttled
@@ -261,7 +261,7 @@ func TestAScarceBudgetTakesTurnsAtTheLowerRate(t *testing.T) {
 	h := w.hosts[0]
 	h.apply(core.Change{Document: h.edit(sized(epoch.Size{Period: time.Minute, Adapt: epoch.Adapt{MinPPM: adapt.One / 2}}))})
 	var throttle func()
-	throttle = func() { // throttle often enough to hold the rate factor at its minimum
+	throttle = func() { // report a 429 often enough to hold the adaptive limit at its minimum
 		for range 30 {
 			h.Budget("origin").Limiter.Origin().Begin().End(adapt.Outcome{Verdict: adapt.Throttled})
 		}

@@ -14,8 +14,8 @@ import (
 
 const adaptLimit = 1000
 
-// settling is the time after a change of the origin's capacity from which the manual's figures
-// apply.
+// settling is the time that the adaptive limit gets to converge after the origin's capacity
+// changes. The figures in the manual apply from then on.
 const settling = 20 * time.Second
 
 var adaptSize = epoch.Size{Adapt: epoch.Adapt{MinPPM: adapt.DefaultMin}}
@@ -109,9 +109,9 @@ func (w *adaptWorld) count(d time.Duration) adaptCounts {
 	return w.seen
 }
 
-// follows checks that the origin is well utilized but not overloaded, and that the first class is
-// served. The bounds are loose, because package adapt tests the precision; for comparison, a fixed
-// limit would have 60 % of its requests throttled.
+// follows checks that the adaptive limit tracks the origin's capacity: the origin is well utilized
+// but not overloaded, and the first class is served. The bounds are loose, because package adapt
+// tests the precision. For comparison, a fixed limit would have 60 % of its requests throttled.
 func (w *adaptWorld) follows(when string) {
 	w.t.Helper()
 	const span = 5 * time.Second

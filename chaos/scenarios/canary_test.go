@@ -69,7 +69,8 @@ func TestACanaryThatMissedItsEpochIsSentItAgain(t *testing.T) {
 	p := w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(5000, 60, 40)), Canary: "n3"})
 	w.run(500 * time.Millisecond)
 	deaf = false
-	// No gossip row mentions the epoch, so the canary cannot request it.
+	// No gossip row mentions the new config epoch, so the canary node cannot request it and must be
+	// sent it again.
 	w.until(2*time.Second, "the canary works under it", func() bool { return w.hosts[3].Core.Epoch().ID == p.Epoch })
 }
 

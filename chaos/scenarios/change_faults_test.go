@@ -71,8 +71,8 @@ func TestAnAsleepNodeGoesOnWithTheNewestEpoch(t *testing.T) {
 	w.start()
 	w.even(2000)
 	w.run(time.Second)
-	// Create three epochs that need no acknowledgement from n4, because the first one declares it
-	// dead.
+	// Create three config epochs while n4 is unreachable. They need no acknowledgement from n4,
+	// because the first of them declares n4 dead.
 	sleeper := w.hosts[4]
 	sleeper.cut = true
 	w.run(5 * time.Second)

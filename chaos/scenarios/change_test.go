@@ -267,7 +267,8 @@ func TestANodeObservesUntilAnEpochAddsIt(t *testing.T) {
 		if !h.Core.Progress(w.Now).InForce {
 			t.Errorf("progress at the new node: %+v", h.Core.Progress(w.Now))
 		}
-		// The added node is an ordinary member: it can restart and change the configuration.
+		// The added node is now an ordinary member, so it must be able to restart and to change the
+		// configuration.
 		h.Kill()
 		h.Start(false)
 		w.until(8*time.Second, "it is back", func() bool { return h.Core.Progress(w.Now).InForce })

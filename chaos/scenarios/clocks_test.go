@@ -87,8 +87,8 @@ func TestStepsOfTheWallClockMoveNoShare(t *testing.T) {
 	if low < 99 {
 		t.Errorf("the busy node fell to %.1f %%", low)
 	}
-	// Restart a node with its wall clock set far back. Its incarnations must still be
-	// distinguishable.
+	// Restart a node with its wall clock set far back. Incarnation numbers derive from the wall
+	// clock, but peers must still tell the new process from the old one.
 	w.during = nil
 	w.hosts[3].Wall = (-10 * time.Hour).Milliseconds()
 	w.hosts[3].Kill()
@@ -97,7 +97,8 @@ func TestStepsOfTheWallClockMoveNoShare(t *testing.T) {
 }
 
 // A suspended machine handles no requests and runs no control loop. When it resumes, a request may
-// arrive before any other code runs.
+// be decided before the control loop runs, and must not use capacity loans that expired in the
+// meantime.
 func TestAfterASuspendLoansAreGoneAtTheFirstDecision(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 73, fiveNodes)

@@ -20,7 +20,8 @@ func tenantCredits(span time.Duration) func(*epoch.Document) {
 	return func(d *epoch.Document) { d.Budgets[0].Tenants[0].Fair.Credits = span }
 }
 
-// The tenant "lender" pauses for 10 s out of every 50 s, and resumes at a different node.
+// The tenant "lender" pauses for 10 s out of every 50 s, and resumes at a different node. Credits
+// for its unused share must repay it there.
 func TestATenantIsPaidBackAtAnyNode(t *testing.T) {
 	for _, nodes := range []int{1, 4} {
 		for span, want := range map[time.Duration]float64{0: 80, 5 * time.Minute: 100} {
@@ -63,7 +64,8 @@ func TestNodesThatDisagreeAboutATenantsCreditsUseTheWholeClassSteadily(t *testin
 	}
 }
 
-// classWorld has four nodes, and classes with equal parts of 600/s.
+// classWorld returns a cluster of four nodes whose limit of 600/s is reserved equally for the given
+// number of classes.
 func classWorld(t *testing.T, classes int, protect allocator.PPM, span time.Duration) *tenantWorld {
 	return newTenantWorld(t, 4, 600, func(d *epoch.Document) {
 		b := &d.Budgets[0]
@@ -89,7 +91,8 @@ func (w *tenantWorld) sendClass(k int, on func(second int64) bool, nodes ...int)
 
 func everySecond(int64) bool { return true }
 
-// Class c1 pauses for 10 s out of every 40 s.
+// Class c1 pauses for 10 s out of every 40 s. With credits, it regains the unused capacity from the
+// unprotected part of c0's reservation.
 func TestAClassIsPaidBackFromWhatIsNotProtected(t *testing.T) {
 	for span, want := range map[time.Duration]float64{0: 225, 5 * time.Minute: 295} {
 		w := classWorld(t, 2, allocator.Whole/2, span)
@@ -101,8 +104,9 @@ func TestAClassIsPaidBackFromWhatIsNotProtected(t *testing.T) {
 	}
 }
 
-// Class c2 is idle, and c1 pauses for 10 s out of every 40 s. Without credits, c0 gets all spare
-// capacity because of its priority, including the base share of c1 at nodes 0 and 1.
+// Class c2 is idle, and c1 pauses for 10 s out of every 40 s. Without credits (compensation for
+// capacity that a class left unused earlier), c0 gets all spare capacity because of its priority,
+// including the base share of c1 at nodes 0 and 1.
 func TestSpareCapacityGoesToTheClassWithMoreCredits(t *testing.T) {
 	for span, want := range map[time.Duration]float64{0: 75, 5 * time.Minute: 295} {
 		w := classWorld(t, 3, allocator.Whole, span)

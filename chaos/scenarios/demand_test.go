@@ -248,8 +248,9 @@ func TestExplainAccountsForRepeats(t *testing.T) {
 	})
 }
 
-// Refused early retries use no capacity, so a refusal of new requests elsewhere has nothing to
-// reclaim from them.
+// The busy node spends its entire share on new requests, and its early retries get no capacity. A
+// refusal at another node can reclaim only capacity that retries use, so it must not lower the busy
+// node's share.
 func TestARefusalClaimsNothingFromNewRequestsElsewhere(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 5, func() *epoch.Document { return oneClass(testDocument(900, 1, 1, 1)) })

@@ -43,7 +43,8 @@ func (w *tenantWorld) call(name string, perSecond float64, c caller) {
 	})
 }
 
-// The limits are multiples of 9 CPUs and 18 GB, the example of Ghodsi et al.
+// The two budgets' limits are in the ratio of 9 CPUs to 18 GB, as in the example of Ghodsi et al.
+// for dominant resource fairness.
 func TestTenantsShareByDominantResourceOverAllNodes(t *testing.T) {
 	limits, a, b := []int64{9, 18}, []int64{1, 4}, []int64{3, 1}
 	at := func(cost []int64, nodes ...int) caller { return caller{cost: cost, nodes: nodes} }

@@ -154,7 +154,7 @@ func TestANodeSupersedesARowWithItsNameAndAFutureIncarnation(t *testing.T) {
 	forger.run(testTick)
 	var rows [][]byte
 	forger.hosts[1].seen = func(p []byte) { rows = append(rows, p) }
-	forger.run(4 * time.Second) // long enough for a row that includes its acknowledgement vector
+	forger.run(4 * time.Second) // long enough for the forging node to publish a row with its acknowledgement vector
 	for _, row := range rows {
 		w.hosts[2].Core.Receive(w.Now, "n3", row)
 	}
@@ -262,7 +262,8 @@ func TestARollingRestartNeverLeavesTheBusyNodeBelowTheOthersBases(t *testing.T) 
 		h.Start(false)
 		w.until(5*time.Second, h.Name+" is back and lends again", func() bool { return w.hosts[0].percent() >= 99 })
 	}
-	// One node's base share is missing at a time, and the largest is 32 % of the budget.
+	// During the rolling restart, one node's base share is unavailable at a time. The largest base
+	// share is 32 % of the budget.
 	if low < 67 {
 		t.Errorf("the busy node fell to %.1f %% of the budget", low)
 	}

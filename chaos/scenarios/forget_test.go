@@ -45,7 +45,8 @@ func TestADeadNodeIsForgottenAndItsBaseComesBackAfterATerm(t *testing.T) {
 		t.Errorf("its base came back after %s, before its loans can have run out", time.Duration(wait))
 	}
 	w.until(3*time.Second, "the busy node has what the dead one had", func() bool { return w.hosts[0].percent() >= 70 })
-	// The forgotten node returns after all. It becomes an observer, and can be added again.
+	// The node that was declared dead returns after all. It becomes an observer without a share,
+	// and can be added to the roster again.
 	dead.load[0] = 100
 	dead.Start(false)
 	w.run(8 * time.Second)
@@ -125,8 +126,8 @@ func TestAJoinerOfALostEditThatNeverCameIsForgotten(t *testing.T) {
 	w.run(time.Second)
 	w.hosts[4].cut = false
 	w.run(3 * time.Second)
-	// Whichever edit won, the nodes cannot rule out that n9 holds a base share under the losing
-	// edit.
+	// Of two concurrent edits, one added n9. Even if that edit lost, the nodes cannot rule out that
+	// n9 uses a base share under it.
 	h := w.hosts[1]
 	waits := func() bool {
 		for _, n := range h.Core.Progress(w.Now).Nodes {

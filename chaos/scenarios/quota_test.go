@@ -235,7 +235,8 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetUnderFaults(t *testing.T) {
 	}
 }
 
-// On an idle node, no other event would reinstall the shares after the quotas expire.
+// A restarted node must wait until the quotas that its previous process gave to proxies have
+// expired. On an idle node, no other event would then make it recompute its shares.
 func TestAnIdleNodeUsesItsBaseWhenTheQuotasOfItsPreviousIncarnationExpire(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 430, func() *epoch.Document { return testDocument(10_000, 1) })

@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/core"
 )
 
-// The population helper checks the sum of shares and quotas after every event.
+// The test needs no check of the limit of its own, because populate checks the sum of the nodes'
+// shares and the proxies' quotas after every event.
 func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 	t.Parallel()
 	for _, alone := range []bool{false, true} {

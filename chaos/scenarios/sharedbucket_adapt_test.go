@@ -20,8 +20,9 @@ type smallProvider struct {
 	calls, refused, tokens float64
 }
 
-// answer reports the provider's response to the budget as the proxy would: a refused call is
-// refunded, and forfeits the usual cost.
+// answer simulates the provider's response to a call, and reports it to the budget as the proxy
+// would. If the provider refuses the call, its charge is refunded, but the budget forfeits the cost
+// of a usual call.
 func (p *smallProvider) answer(w *sharedBucketWorld, h *engine.Host, bill *cost.Bill, first, tokens int64) bool {
 	p.missing, p.at = max(p.missing-time.Duration(w.Now-p.at).Minutes()*p.accepts, 0), w.Now
 	charge := bill.Charges[1]
@@ -51,8 +52,8 @@ func TestJointBucketFollowsAProviderThatTakesLessThanIsWritten(t *testing.T) {
 		size          int64
 		used, refused float64
 	}
-	// Calls that take a quarter of the provider's bucket miss the usual bounds, as the reference
-	// manual documents.
+	// Each case is a call size in tokens, with bounds on utilization and refusals. Calls that take
+	// a quarter of the provider's bucket get looser bounds, as the reference manual documents.
 	for _, c := range cases(expectation{2000, 0.97, 0.06}, expectation{20_000, 0.75, 1}) {
 		for _, sendsRetryAfter := range cases(false, true) {
 			t.Run(fmt.Sprint(c.size, sendsRetryAfter), func(t *testing.T) {

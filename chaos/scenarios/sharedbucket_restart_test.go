@@ -36,7 +36,9 @@ func TestJointSavedTokensOutlastAStopOfAllNodesOnce(t *testing.T) {
 		}
 		w.Run(3 * time.Second)
 		w.requireServed("search")
-		for node, h := range w.Hosts { // the provider reports an overdraft if these incarnations restore the same tokens again
+		// If these restarts restored the same saved tokens a second time, the provider would report
+		// an overdraft.
+		for node, h := range w.Hosts {
 			h.Kill()
 			h.Start(false)
 			w.flood(node, "batch", 2000)

@@ -9,8 +9,8 @@ import (
 
 var jointSeed = flag.Uint64("joint-seed", 0, "run every case of the shared bucket scenarios, with this seed")
 
-// cases returns all cases if -joint-seed is set, and otherwise only the first, which is the
-// hardest.
+// cases returns all test cases if the flag -joint-seed is set. Otherwise it returns only the first
+// case, which is the hardest.
 func cases[T any](all ...T) []T {
 	if *jointSeed == 0 {
 		return all[:1]

@@ -42,7 +42,7 @@ type sharedBucketWorld struct {
 	providerAt    int64
 	calls, tokens float64 // the amounts missing from the provider's buckets
 	overdrawn     int     // calls that the provider would have refused
-	peak          float64 // the largest deficit at such a call, as a multiple of the bucket size
+	peak          float64 // the provider's largest token deficit at an overdrawn call, as a multiple of its bucket size
 	teams         map[string]*team
 	answers       func(h *engine.Host, bill *cost.Bill, first, tokens int64) (served bool) // replaces the default provider; may be nil
 }
@@ -119,7 +119,8 @@ func (w *sharedBucketWorld) admit(node int, name string, tokens int64) bool {
 	return true
 }
 
-// call retries a call for at most patience, and then calls done unless it is nil.
+// call sends a call and retries it until it is admitted or the time patience has passed. It then
+// calls done, which may be nil.
 func (w *sharedBucketWorld) call(node int, name string, tokens int64, patience time.Duration, done func()) {
 	began := w.Now
 	var try func()
@@ -148,7 +149,7 @@ func (w *sharedBucketWorld) trickle(node int, name string, tokens int64, gap tim
 	})
 }
 
-// flood sends one call after the other.
+// flood sends calls continuously, each as soon as the previous one was admitted.
 func (w *sharedBucketWorld) flood(node int, name string, tokens int64) {
 	w.call(node, name, tokens, time.Hour, func() { w.after(time.Millisecond, func() { w.flood(node, name, tokens) }) })
 }

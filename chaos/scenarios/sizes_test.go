@@ -128,7 +128,8 @@ func TestANodeKeepsTheCostOfItsOwnRuleWithoutUndoingAChange(t *testing.T) {
 	}
 }
 
-// The test creates an epoch without bucket sizes, as a node of the released version does.
+// The test creates a config epoch without bucket sizes, as a node of the released version would,
+// and checks that the sizes are restored.
 func TestSizesComeBackAfterAnEpochWithoutThem(t *testing.T) {
 	t.Parallel()
 	w := filesWorld(t, 5, map[string]epoch.Size{"n0": perMinute})

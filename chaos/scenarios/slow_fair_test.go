@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// slowFairWorld has three nodes and a limit per minute. Its ticks grow with the time between
-// two requests, so that every limit takes as long to simulate.
+// slowFairWorld returns three nodes that share a limit of perMinute requests per minute. A lower
+// limit gets a longer gossip tick, so that every limit costs about the same CPU time to simulate.
 func slowFairWorld(t *testing.T, seed uint64, perMinute int64) *tenantWorld {
 	s := engine.DefaultSetup(seed, 1+perMinute/60, engine.Matrix(3, func(int, int) int64 { return 30e6 }))
 	s.Tick = max(s.Tick, min(time.Minute/time.Duration(4*perMinute), 5*time.Second))
@@ -46,7 +46,9 @@ func TestASmallTenantPassesAtAnyNodeOfASlowBudget(t *testing.T) {
 			w.count(time.Duration(10 + 80/rate))
 			used := w.count(time.Duration(600/rate)) / 600
 			apart, spread := w.got["apart"]/w.asked["apart"], w.got["spread"]/w.asked["spread"]
-			least := 0.94 - 2*0.001/rate // the two nodes with full buckets report the smallest demand that a gossip row can encode
+			// The two lightly loaded nodes each report 0.001/s, the smallest demand that a gossip
+			// row can encode.
+			least := 0.94 - 2*0.001/rate
 			if t.Logf("small tenants: %.3f and %.3f admitted; %.3f of the limit used", apart, spread, used); min(apart, spread) < 0.95 || used < least {
 				t.Errorf("want 0.95 admitted and %.2f used", least)
 			}

@@ -82,8 +82,8 @@ func TestWithAFullDiskANewIncarnationOfAPeerIsIgnoredAndServiceContinues(t *test
 	w.until(2*time.Second, "everything is shared again", func() bool { return w.hosts[0].percent() >= 99 })
 }
 
-// A backup of the data directory is restored after a crash. It lacks the loans that the node
-// granted after the backup.
+// A backup of a node's data directory is restored after a crash. The backup lacks the loans that
+// the node granted later, so the node must discard it.
 func TestAnOldCopyOfTheStateLeadsToAStartWithoutState(t *testing.T) {
 	t.Parallel()
 	recognised := 0

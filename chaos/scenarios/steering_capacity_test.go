@@ -9,8 +9,8 @@ import (
 )
 
 // wideSites returns three nodes with a limit of 450/s, and two backends of 300/s, each with 30
-// workers that need 100 ms per request. The configured capacity is the true capacity times written,
-// or unset if written is 0.
+// workers that need 100 ms per request. The parameter written is the ratio of the backends'
+// configured capacity to their true capacity; 0 leaves the capacity unset.
 func wideSites(t *testing.T, written float64) *steeredWorld {
 	w := newSteeredWorld(t, 3, 450, []float64{300, 300}, func(_ int, l *steering.Listener) {
 		for j := range l.Backends {
@@ -57,7 +57,7 @@ func TestACapacityThatIsFiveTimesTooHighIsCorrected(t *testing.T) {
 	w.sites[0].free, w.sites[1].free = make([]int64, 6), make([]int64, 6)
 	w.offer(160, 160, 160)
 	w.run(25)
-	w.settled(120, 330) // three times the median without load, because six workers queue well below their capacity
+	w.settled(120, 330) // three times the unloaded median latency, because with only six workers a queue forms well below capacity
 	w.wantAlarms(0, api.AlarmBackend, api.AlarmCapacity)
 }
 

@@ -218,7 +218,8 @@ func TestDifferentCapacitiesRaiseAnAlarm(t *testing.T) {
 	threeSites(t, func(i int, l *steering.Listener) { l.Backends[0].Capacity += float64(i / 5) }).wantAlarms(0, api.AlarmBackend)
 }
 
-// The simulation advances between two measured ticks, so each tick reads new rows with cold caches.
+// The benchmark advances the simulation between measured steering ticks, so that each tick reads
+// new gossip rows with cold CPU caches.
 func BenchmarkSteeringTickAt22By5(b *testing.B) {
 	w := newSteeredWorld(b, 22, 2200, slices.Repeat([]float64{500}, 5), nil)
 	w.offer(slices.Repeat([]float64{80}, 22)...)
@@ -228,7 +229,9 @@ func BenchmarkSteeringTickAt22By5(b *testing.B) {
 	for b.Loop() {
 		w.run(0.2)
 		began := time.Now()
-		h.Core.Steering().Tick(h.Reading()+int64(w.Setup.Tick), false) // runs ahead of the node's own tick, and replaces it
+		// Run the node's next tick early, so that it can be timed; the scheduled one is then
+		// skipped.
+		h.Core.Steering().Tick(h.Reading()+int64(w.Setup.Tick), false)
 		took = append(took, time.Since(began))
 	}
 	slices.Sort(took)

@@ -18,7 +18,8 @@ var (
 	quotaSearch = flag.Uint64("quota-seeds", 0, "how many more seeds the test of quotas with takeover tries")
 )
 
-// takeoverOf sets the takeover of all budgets. A negative percentage turns it off.
+// takeoverOf returns an edit that sets takeover, the percentage of an absent node's base share that
+// its peers may use, on all budgets. A negative percentage turns takeover off.
 func takeoverOf(percent int64) func(*epoch.Document) {
 	return func(d *epoch.Document) {
 		for b := range d.Budgets {
@@ -228,8 +229,9 @@ func (s idleSkippingOutbox) PublishEach(_ bool, packet func(string, bool) []byte
 	}
 }
 
-// idleFor runs an idle cluster. It returns the rows and bytes that the first node sent, and how
-// often a node lost its tenure (the majority vote that lets it use its entire base).
+// idleFor runs an idle cluster for d. It returns the number of gossip rows and bytes that the first
+// node sent, and how often any node lost its tenure (the majority vote that lets a node use its
+// entire base share).
 func (w *world) idleFor(d time.Duration, loss float64) (rows, rowBytes, lapses int) {
 	for _, h := range w.hosts {
 		h.Outbox = idleSkippingOutbox{h, loss >= 0.05}
@@ -268,7 +270,9 @@ func TestNoNodeLosesItsTenureUnderLoss(t *testing.T) {
 
 func TestEnvoysAndNodesTogetherKeepTheBudgetWithTakeover(t *testing.T) {
 	t.Parallel()
-	list := []uint64{1, 5, 21} // in these seeds a handover, a change and a loan must wait for quotas to expire
+	// In these seeds a handover of a base share, a config change and a loan must each wait for
+	// proxy quotas to expire.
+	list := []uint64{1, 5, 21}
 	for i := range *quotaSearch {
 		list = append(list, 100+i)
 	}
@@ -323,7 +327,9 @@ func TestEnvoysGetAPortionAndLoseTheSoftPartInTime(t *testing.T) {
 	w.until(4*time.Second, "the majority's Envoys have the budget", func() bool {
 		return p.all[0].spending("origin")+p.all[1].spending("origin") > w.limit*99/100
 	})
-	w.hosts[0].Kill() // its Envoys keep spending the taken-over capacity, so its next incarnation must not
+	// The node's Envoys keep spending its taken-over capacity, so its next process must not use
+	// that capacity too.
+	w.hosts[0].Kill()
 	w.hosts[0].Start(false)
 	w.run(3 * time.Second)
 }

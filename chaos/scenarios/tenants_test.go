@@ -9,9 +9,9 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// A tenant cap that is a fraction of a class's share must never be less than that fraction of the
-// class's base. Otherwise it would shrink indefinitely: the share follows the demand, and the
-// demand of a few tenants is limited by their caps.
+// A tenant's cap may be a fraction of its class's current share, but must never fall below the same
+// fraction of the class's base share. Otherwise the cap would shrink indefinitely, because the
+// share follows the demand, and the cap limits the demand when there are few tenants.
 func TestTenantsThatGetAPartOfAClassGetItOfItsBaseToo(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 17, func() *epoch.Document {

@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// scarceWorld is a cluster with a limit of a few requests per period. A tick is 1/300 of the
-// interval between two requests, which matches the default tick at a limit of 1/min.
+// scarceWorld is a cluster with a limit of only a few requests per period. Its gossip tick is 1/300
+// of the time between two allowed requests, which gives the default 200 ms at a limit of 1/min.
 type scarceWorld struct {
 	*world
 	each   time.Duration
@@ -39,8 +39,8 @@ func newScarceWorld(t *testing.T, limit int64, period time.Duration, weights ...
 	return &scarceWorld{world: w, each: each, at: make([]int, len(weights)), began: w.Now}
 }
 
-// sendInTurn sends one request per gap to the nodes in turn, for as long as the limit takes to
-// allow the given number of requests.
+// sendInTurn sends one request every gap, to the given nodes in rotation. It runs for the time in
+// which the limit allows the given number of requests.
 func (w *scarceWorld) sendInTurn(requests float64, gap time.Duration, nodes ...int) {
 	for i := range int(requests * float64(w.each) / float64(gap)) {
 		n := nodes[i%len(nodes)]
@@ -72,8 +72,8 @@ func TestAScarceLimitPassesOneRequestAtOnceAndThenOneAtATime(t *testing.T) {
 			t.Parallel()
 			w := newScarceWorld(t, c.limit, c.period, slices.Repeat([]int64{1}, c.nodes)...)
 			w.sendInTurn(4.5, w.each/60, c.asked...)
-			// Allow some slack: the turn to admit may need a gossip round to reach the next node,
-			// and each bucket has refilled slightly since the start.
+			// Allow some slack in the admission times. Nodes take turns to admit, and passing the
+			// turn may need a gossip round. Each bucket has also refilled slightly since the start.
 			slack := w.each*time.Duration(len(c.asked)+3)/60 + w.Setup.Term/3
 			ok := len(w.passed) == 5
 			for i, at := range w.passed {
@@ -106,7 +106,9 @@ func TestRuleOneFirstRequest_RestartsAndLossAddNoOther(t *testing.T) {
 		w := newScarceWorld(t, 1, time.Minute, 1, 1, 1)
 		w.loss, w.jitter = loss, 300*time.Millisecond
 		w.sendInTurn(0.02, 20*time.Millisecond, 1, 2)
-		for i := range 6 { // first restart the node that holds the initial request, while the gossip rows still show that
+		// Start with the node that holds the cluster's one initial token, while gossip still shows
+		// it as the holder.
+		for i := range 6 {
 			h := w.hosts[(i+1)%3]
 			h.Kill()
 			h.Start(false)
@@ -134,8 +136,8 @@ func TestANodeThatWaitsForItsTurnKeepsItsRequestAndNamesAFairWait(t *testing.T) 
 	}
 }
 
-// Buckets start empty, so the total admitted is at most the initial request plus the limit times
-// the elapsed time.
+// Token buckets start empty, except for one initial request in the cluster. The total admitted is
+// therefore at most one plus the limit times the elapsed time.
 func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(12) {
@@ -162,7 +164,8 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 		for _, h := range w.hosts {
 			h.cut, w.loss = false, 0
 		}
-		w.sendInTurn(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2) // each node that waited accumulates one request and keeps it
+		// Each node that waited for its turn accumulates a token for one request, and keeps it.
+		w.sendInTurn(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2)
 		w.passed = nil
 		if w.sendInTurn(6, 100*time.Millisecond, 1, 2); len(w.passed) < 5 {
 			t.Errorf("seed %d: after the faults, requests passed at %v, want one each %v", seed, w.passed, w.each)
@@ -172,7 +175,8 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 
 func TestShortTurnsWasteLittleOfTheRate(t *testing.T) {
 	t.Parallel()
-	for _, limit := range []int64{12, 30} { // limits with the shortest usable turns, and with turns that are too short
+	// At 12 the nodes' turns to admit are the shortest usable; at 30 they would be too short.
+	for _, limit := range []int64{12, 30} {
 		w := newScarceWorld(t, limit, time.Minute, 1, 1, 1, 1, 1)
 		w.jitter = 150 * time.Millisecond
 		w.sendInTurn(10, 250*time.Millisecond, 0, 1, 2, 3, 4) // warm up until the buckets reach their steady state

@@ -37,7 +37,7 @@ func newTenantWorld(t *testing.T, nodes int, limit int64, amend func(*epoch.Docu
 			amend(d)
 		}
 	}
-	for range s.Document().Budgets[1:] { // so that the engine checks the tenants' limits too
+	for range s.Document().Budgets[1:] { // the engine checks only its setup's budgets, so add one for each tenant's limit
 		s.Budgets, s.Limits = s.Budgets+1, append(s.Limits, limit)
 	}
 	w := &tenantWorld{engine.New(s), t, rand.New(rand.NewPCG(1, 2)), map[string]float64{}, map[string]float64{}, false}
@@ -183,7 +183,8 @@ func TestTenPlacesGainNothing(t *testing.T) {
 	}
 }
 
-// At each node, tenant x sends less than sixty other tenants, so not every gossip row reports it.
+// At each node, sixty other tenants send more than tenant x. Gossip rows list only the heaviest
+// tenants, so not every row reports x.
 func TestATenantCannotHideBelowTheHeaviest(t *testing.T) {
 	w := newTenantWorld(t, 5, 1505, nil)
 	for i := range 300 {
@@ -277,7 +278,9 @@ func TestAnAllowanceHoldsWhateverFailsAndIsRenewed(t *testing.T) {
 	if sum = w.count(40); sum != w.asked["a"] {
 		t.Errorf("March began with %v of %v admitted", sum, w.asked["a"])
 	}
-	if sum += early + w.count(30); sum > 20_000 || sum < 17_000 { // node 0 has also lost allowance claims for March
+	// The total may be below the allowance, because node 0 also lost units that it had reserved for
+	// March.
+	if sum += early + w.count(30); sum > 20_000 || sum < 17_000 {
 		t.Errorf("March admitted %v", sum)
 	}
 }

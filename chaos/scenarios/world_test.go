@@ -30,9 +30,11 @@ type world struct {
 	lost          func(from, to *host) bool // may be nil
 	poisson       bool                      // arrivals are random, not evenly spread
 	lenient       bool                      // the test breaks the engine's assumptions, and checks the sum of shares itself
-	baseline      bool                      // the nodes do not run the protocol, so only the sum is checked
-	during        func()                    // called after every event; may be nil
-	alter         func(*core.Config)        // changes the configuration of later incarnations; may be nil
+	// The nodes run a baseline algorithm instead of the protocol, so only the sum of shares is
+	// checked.
+	baseline bool
+	during   func()             // called after every event; may be nil
+	alter    func(*core.Config) // changes the configuration of later incarnations; may be nil
 
 	docs         map[ledger.EpochID]*epoch.Document
 	inForce      ledger.EpochID            // the greatest epoch activated anywhere
@@ -158,7 +160,8 @@ func (h *host) Publish(packet []byte, _ bool) {
 	h.Host.Publish(packet, false)
 }
 
-// id returns this node's number for a roster member, or -1.
+// id returns the NodeID that this host uses for the named roster member, or -1 if there is no such
+// member.
 func (h *host) id(name string) ledger.NodeID {
 	for _, m := range h.Core.Epoch().Roster {
 		if h.Core.NodeName(m.ID) == name {
@@ -280,7 +283,7 @@ func (h *host) shareOf(b int) allocator.Rate {
 	return h.Core.Budgets()[b].Limiter.Share(h.Reading(), nil)
 }
 
-// poisson draws the number of arrivals whose mean is given.
+// poisson returns a Poisson-distributed number of arrivals with the given mean.
 func poisson(rng *rand.Rand, mean float64) (n float64) {
 	for t := rng.ExpFloat64(); t < mean; t += rng.ExpFloat64() {
 		n++

@@ -40,7 +40,8 @@ func absence(ad *adversary) {
 	}
 }
 
-// resumeAll starts or resumes all processes, and lets quarantines and old votes expire.
+// resumeAll starts or resumes all processes, and lets enough time pass for start-up quarantines and
+// old takeover votes to expire.
 func resumeAll(ad *adversary) {
 	for i, p := range ad.w.procs[:ad.w.nodes] {
 		if p == nil {
@@ -133,8 +134,9 @@ func isolateBorrowerOf(ad *adversary, n uint8) {
 	ad.cut()
 }
 
-// repeatHandover waits until node n has returned. Other nodes then restart, and receive the last
-// row of n's previous incarnation but none from its current one.
+// repeatHandover tests that a stale handover of node n's base share has no effect. It waits until n
+// has returned. Other nodes then restart, and receive the last gossip row of n's previous
+// incarnation, with the handover, but no row of its current one.
 func repeatHandover(ad *adversary, n uint8) {
 	var last int32
 	for _, m := range ad.w.pool {

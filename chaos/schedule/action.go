@@ -14,8 +14,9 @@ const (
 	// Publish makes the process run one control cycle and send a gossip row. Arg is a sum of the
 	// flags below. The action's ID identifies the row.
 	Publish Kind = iota
-	// Deliver delivers the row that action Ref published to Node, together with the body of a
-	// config epoch. Arg is the ID of the action that created that epoch, or NoBody or OwnBody.
+	// Deliver delivers to Node the gossip row that the action with ID Ref published, together with
+	// the body of a config epoch. Arg selects that epoch: the ID of the action that created it, or
+	// NoBody or OwnBody.
 	Deliver
 	// Pass advances simulated time by Arg ns.
 	Pass
@@ -32,8 +33,9 @@ const (
 	// pause.
 	Pause
 	Resume
-	// Watchdog stalls the process's control loop. Its watchdog then enforces the fallback share,
-	// which needs no peer, if that is already safe by the process's clock.
+	// Watchdog stalls the process's control loop and runs its watchdog. The watchdog switches the
+	// process to its fallback share, which needs no peer, if enough time has passed by the
+	// process's clock for that to be safe.
 	Watchdog
 	// Crash ends the process.
 	Crash
@@ -80,7 +82,7 @@ func (k Kind) String() string {
 
 // Flags of Publish.
 const (
-	LowerFirst   = 1 << iota // also install the settled rates in the data plane before the row is built
+	LowerFirst   = 1 << iota // install the new rates in the data plane before the row is built, as well as after
 	DieUnwritten             // crash after Publish, before state is written
 	DieUnsent                // crash after state is written, before the row is sent
 )
@@ -96,12 +98,13 @@ const (
 	ForceOut   = 1 << iota // force out nodes that are really dead
 	Roster                 // members join and leave
 	Budgets                // budgets are added and removed
-	OnTop                  // the new version exceeds that of the adopted epoch, not only that of the parent
+	OnTop                  // give the edit a version above that of the newest adopted epoch, not only above its parent's
 	DropForced             // forced-out members are also removed from the roster
 	Heavy                  // one member gets nearly the entire budget
 )
 
-// leaves, added to a node's number in Action.Then, makes an edit remove that node.
+// leaves is an offset in Action.Then: an Edit with Then = leaves + n removes node n from the
+// roster.
 const leaves = 128
 
 // Action is one event of a schedule.
@@ -114,8 +117,8 @@ type Action struct {
 	Arg  int64
 	Kind Kind
 	Node uint8
-	// Then is, for Deliver, a sum of the flags below. For Edit it is 1 + the node to add, or
-	// leaves + the node to remove.
+	// Then holds options. For Deliver it is a sum of the flags below. For Edit, 1 + n adds node n
+	// to the roster, and leaves + n removes node n.
 	Then uint8
 }
 

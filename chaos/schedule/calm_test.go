@@ -74,7 +74,8 @@ func TestSettlementReachesTheTargetsAndThenRests(t *testing.T) {
 	}
 }
 
-// A restart with the bootstrap flag is safe as long as the configuration was never edited.
+// A restart with the bootstrap flag is safe as long as the configuration was never edited, because
+// the node waits for the loans of its previous incarnation to expire.
 func TestAFalseFirstStartWaitsForItsFormerLoans(t *testing.T) {
 	r := New(Options{Profile: "amnesia"})
 	for seed := uint64(1); seed <= 10; seed++ {

@@ -7,8 +7,9 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// cycle runs the steps of a node's loop that precede publishing: the control step, and then the
-// view, allocation and settlement of every budget.
+// cycle runs the part of a node's control loop that precedes publishing a gossip row. After the
+// ledger's control step, it computes the target shares of each budget and adjusts the node's loans
+// to them.
 func (w *world) cycle(p *process) {
 	now := p.clock.At(w.t)
 	w.control(p)

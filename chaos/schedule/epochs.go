@@ -177,7 +177,8 @@ func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Ep
 	if flags&ForceOut != 0 {
 		r.forced = w.force(p, parent)
 		if r.forced != nil && parent.ID != p.l.Active() {
-			// Reached only without rule "active-parent": the pending removal still applies.
+			// Only a mutant without rule "active-parent" can edit an epoch that is not active. The
+			// new epoch must keep that parent's pending forced removals.
 			maps.Copy(r.forced, parent.Forced)
 		}
 		for k := range r.forced {
@@ -203,8 +204,8 @@ func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Ep
 	return r
 }
 
-// force returns incarnations that are really dead, and that an operator at p can therefore force
-// out. They are fewer than half of the roster.
+// force selects incarnations that are really dead, so that an operator at p may force them out of
+// the roster. It selects fewer than half of the roster's members.
 func (w *world) force(p *process, parent *ledger.Epoch) map[ledger.NodeID]uint64 {
 	var forced map[ledger.NodeID]uint64
 	for _, m := range parent.Roster {

@@ -76,7 +76,9 @@ func chooseParams(rng *sim.Rand, p *Profile, mode chaos.Mode) params {
 	}
 	weights := p.Weights
 	switch {
-	case weights[replaces] > 0: // no lender may restart while a ghost (a hung, replaced process) exists
+	// Keep the profile's weights: the modes below add restarts, which are unsafe while a hung,
+	// replaced process exists.
+	case weights[replaces] > 0:
 	case mode == chaos.ForcedRemoval:
 		h.force = max(h.force, 70)
 		weights[crashes] = max(weights[crashes], 10)
@@ -302,8 +304,8 @@ func (ad *adversary) deliverSomething() {
 	ad.deliverTo(m.id, ad.body(), uint8(to))
 }
 
-// body chooses the epoch body that accompanies a delivered row: usually the row's own epoch, and
-// sometimes none or that of a relaying node.
+// body chooses the config epoch whose content accompanies a delivered gossip row. Usually it is the
+// row's own epoch; sometimes it is none, or the epoch of a random node that relays the row.
 func (ad *adversary) body() int64 {
 	switch ad.rng.IntN(12) {
 	case 0, 1, 2:
@@ -316,8 +318,8 @@ func (ad *adversary) body() int64 {
 	return OwnBody
 }
 
-// demand changes one demand of node n. In a third of the calls it instead gives n demand for an
-// entire budget and the other nodes none, so that they lend to n.
+// demand sets a random demand at node n for one budget. In a third of the calls it instead gives n
+// demand for the entire budget and the other nodes none, so that they lend to n.
 func (ad *adversary) demand(n uint8) {
 	u := ad.rng.IntN(ad.w.budgets)
 	limit := int64(ad.w.limits[u])

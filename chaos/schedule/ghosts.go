@@ -6,11 +6,12 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// A ghost is a process whose control loop has stopped while its data plane keeps running, and which
-// a second process of the same name has replaced. In general that is unsafe, because both use the
-// node's base share. But the lenders must still account for the ghost's borrowed capacity (rule
-// "count-each-life"). So only a process without a base becomes a ghost, and only in runs in which
-// no lender restarts, because rule "short-quarantine" tracks node names, not incarnations.
+// A ghost is a hung process that a second process of the same name has replaced. Its control loop
+// has stopped, but its data plane still admits requests. In general that is unsafe, because both
+// processes use the node's base share, so only a process without a base share becomes a ghost here.
+// That still tests that lenders account for the capacity that the ghost has borrowed (rule
+// "count-each-life"). No lender restarts in a run with ghosts, because rule "short-quarantine"
+// tracks node names, not incarnations.
 
 // hang turns p into a ghost, if the protocol's assumptions allow that.
 func (w *world) hang(p *process) {

@@ -43,8 +43,8 @@ func (w *world) heal() {
 	}
 	sure := w.mustHeal()
 	if !w.gossipUntil(healRounds, w.allActive) {
-		// Evaluate mustHeal again: a node that saw a higher incarnation of its own name has
-		// discarded its state in the meantime.
+		// Evaluate mustHeal again, because more state may have been lost during these rounds: a
+		// node discards its state when it sees a higher incarnation of its own name.
 		if sure && w.mustHeal() {
 			w.fail("heal", "not proved and active on one epoch after %d rounds: %s", healRounds, w.describeProcesses())
 		}
@@ -78,8 +78,8 @@ func (w *world) mustHeal() bool {
 	return true
 }
 
-// majorityHasState reports whether the nodes that belong to both e and its parent, and that have
-// their state, are a majority of each roster.
+// majorityHasState reports whether the nodes that still have their state, and belong to both epoch
+// e and its parent, are a majority of each of the two rosters.
 func (w *world) majorityHasState(e *ledger.Epoch) bool {
 	n := 0
 	for _, m := range e.Roster {
@@ -145,11 +145,12 @@ func (w *world) allActive() bool {
 	return true
 }
 
-// served reports whether the process who enforces every budget in full, and all members compute the
-// same allocation.
+// served reports whether the given process holds at least 99 % of every budget, the shares add up
+// to each limit, and all members compute the same allocation.
 func (w *world) served(who *process) bool {
 	for u := range w.budgets {
-		// Targets are rounded down, and the remainder stays with the lenders.
+		// The busy process may get slightly less than the limit, because targets are rounded down
+		// and the remainder stays with the lenders.
 		if w.sum[u] != w.limits[u] || who.planes[u].rate*100 < w.limits[u]*99 {
 			return false
 		}

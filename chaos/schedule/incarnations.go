@@ -11,9 +11,9 @@ import (
 
 const liveWindow = 2 * time.Second
 
-// incarnation returns an unused incarnation number that is greater than above, and greater than any
-// that an operator declared dead. If back is true (the wall clock was set back), the number is
-// lower than the node's previous one if possible.
+// incarnation returns an unused incarnation number for a node. The number exceeds both the argument
+// above and any incarnation that an operator declared dead. If back is true (the wall clock was set
+// back), the number is lower than the node's previous one where those bounds allow.
 func (w *world) incarnation(name ledger.NodeID, above uint64, back bool) uint64 {
 	const stride = 1 << 20 // more than the number of incarnations in a run
 	above = max(above, w.gone[name])
@@ -75,15 +75,16 @@ func (w *world) config(name ledger.NodeID, rng *sim.Rand, back bool) ledger.Conf
 	if s := w.disks[name]; s != nil {
 		floor = s.Incarnation
 		if w.mode == chaos.MajorityProof {
-			// Mark the node as recovering, because only then does its restart need a strict majority.
+			// Mark the stored state as recovering, because only a recovering node needs a strict
+			// majority to confirm its restart.
 			c := *s
 			c.Recovering = true
 			s = &c
 			w.disks[name] = s
 		}
 		cfg.Stored = s
-		// Change the configured loan term; this is allowed only with persisted state, and otherwise
-		// the term may only grow.
+		// Sometimes change the configured loan term. A shorter term is allowed only here, where the
+		// node has persisted state; without it, the term may only grow.
 		if rng.IntN(4) == 0 {
 			w.terms[name] = sim.Pick(rng, time.Second, 2*time.Second, 3*time.Second)
 		}
@@ -109,8 +110,9 @@ func (w *world) kill(p *process) {
 	w.procs[p.name] = nil
 }
 
-// amnesia restarts a node with the bootstrap flag, although it has run before. The quarantine
-// (Config.Doubt) makes that safe as long as the epoch has never changed.
+// amnesia restarts a node that has lost its state with the bootstrap flag, although it has run
+// before. As long as the configuration has never changed, the start-up wait (quarantine) that
+// Config.Doubt requests makes this safe.
 func (w *world) amnesia(name ledger.NodeID, detail uint64) {
 	if w.procs[name] != nil || w.disks[name] != nil || len(w.list) > 1 || w.members>>name&1 == 0 {
 		return
@@ -128,10 +130,10 @@ func (w *world) lose(name ledger.NodeID) {
 	}
 }
 
-// mayLoseState reports whether the node may crash without breaking the assumption that every roster
-// in force retains a member that is confirmed by its peers or has its state on disk. It checks each
-// node's adopted and active epoch, in memory or on disk. If disk is true, the node's own disk does
-// not count, because it is being lost.
+// mayLoseState reports whether the node may crash without breaking an assumption of the protocol:
+// every roster in force keeps a member that has its state on disk or whose restart its peers have
+// confirmed. It checks the adopted and the active epoch of every node. If disk is true, the
+// crashing node also loses its disk.
 func (w *world) mayLoseState(name ledger.NodeID, disk bool) bool {
 	if !w.knownWithout(w.greatest, name, disk) {
 		return false
@@ -150,8 +152,8 @@ func (w *world) mayLoseState(name ledger.NodeID, disk bool) bool {
 	return true
 }
 
-// knownWithout reports whether some member would still hold epoch e after the named node has lost
-// its state, or whether that node is irrelevant to e.
+// knownWithout reports whether the named node may lose its state as far as epoch e is concerned.
+// That is so if another copy of e's state survives at a member, or if e does not involve the node.
 func (w *world) knownWithout(e *ledger.Epoch, name ledger.NodeID, disk bool) bool {
 	if e == nil || e != w.greatest && e.Position(name) < 0 {
 		return true

@@ -17,8 +17,8 @@ func (ad *adversary) restart(n uint8) {
 	ad.startAgain(n)
 }
 
-// startUnder starts node n with a correct wall clock, and with the configuration that the action
-// with the ID file created.
+// startUnder starts node n with a correct wall clock. The parameter file selects its configuration:
+// it is the ID of the action that created that config epoch.
 func (ad *adversary) startUnder(n uint8, file int32) {
 	ad.do(Action{Kind: Start, Node: n, Ref: file, Arg: int64(ad.rng.Uint64() &^ 1)})
 }
@@ -56,9 +56,9 @@ func (ad *adversary) crashOrRevive(n uint8) {
 	ad.aftermath()
 }
 
-// crashLosesQuorum reports whether the adversary should skip a crash of n because it would leave
-// half of the members without state, after which the run can test little. One such crash in 32 is
-// allowed anyway.
+// crashLosesQuorum reports whether the adversary should skip a crash of node n. It should if the
+// crash would leave half of the members without state, because the rest of the run could then test
+// little. One such crash in 32 is allowed anyway.
 func (ad *adversary) crashLosesQuorum(n uint8) bool {
 	if ad.w.disks[n] != nil || ad.rng.IntN(32) == 0 {
 		return false
@@ -134,8 +134,8 @@ func (ad *adversary) aftermath() {
 
 func (ad *adversary) editBy(n uint8) { ad.editWith(n, 0, 0) }
 
-// editWith edits the configuration at node n, with the given flags plus random ones. joiner is the
-// value for Action.Then; 0 adds or removes no particular node.
+// editWith edits the configuration at node n, with the given Edit flags plus random ones. joiner
+// names a node to add or remove, encoded as in Action.Then, or is 0 for none.
 func (ad *adversary) editWith(n uint8, flags int32, joiner uint8) {
 	flag := func(percent int, f int32) {
 		if ad.rng.Chance(percent) {

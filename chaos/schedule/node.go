@@ -123,8 +123,8 @@ func (w *world) merge(m *message, a Action, p *process) {
 	}
 }
 
-// copyFor returns the per-peer copy of the row r, which has only the acknowledgement for the peer
-// id.
+// copyFor returns the copy of gossip row r that is sent to the peer id. Of the row's
+// acknowledgements, it keeps only the one for that peer.
 func copyFor(r *ledger.Row, id ledger.NodeID) *ledger.Row {
 	c := *r
 	c.Heard, c.Only = nil, &ledger.Entry{Of: id}
@@ -157,7 +157,7 @@ func (w *world) applied(r *ledger.Row, p *process) {
 	}
 }
 
-// adopt offers the epoch e to p's ledger.
+// adopt asks p's ledger to switch to the config epoch e, which the ledger may refuse.
 func (w *world) adopt(p *process, e *ledger.Epoch) {
 	before := p.l.Epoch()
 	if e == before || p.refuses(e) {
@@ -231,8 +231,8 @@ func (w *world) control(p *process) {
 	}
 }
 
-// install installs the ledger's rates in the data plane. The checkers treat an epoch as activated
-// only from this point, because no node uses the epoch's bases earlier.
+// install copies the ledger's rates to the process's data plane. The checkers treat a config epoch
+// as activated only from this point, because no node enforces the epoch's base shares earlier.
 func (w *world) install(p *process) {
 	w.follow(p)
 	if w.greatest.ID.Less(p.l.Active()) {

@@ -27,7 +27,8 @@ func openings(b Profile) []Profile {
 			p.Nodes, p.Members, p.Disks = []int{5, 5, 6, 7}, []int{100}, []int{0}
 			p.Weights[waitsLong] = 0
 		}),
-		// Rows arrive under an epoch that is known but not adopted (rule "exact-epoch").
+		// A node receives gossip rows of a config epoch that it has stored but not adopted (rule
+		// "exact-epoch").
 		b.with("trial", 2, func(p *Profile) {
 			p.Opening = trial
 			p.Nodes, p.Members = []int{3, 4, 5}, []int{100}
@@ -49,7 +50,8 @@ func openings(b Profile) []Profile {
 			p.Opening = soleMember
 			p.Nodes, p.Members, p.Disks = []int{3}, []int{100}, []int{100}
 		}),
-		// A borrower leaves the roster with its loan (rule "short-quarantine").
+		// A node is removed from the roster while it still uses borrowed capacity (rule
+		// "short-quarantine").
 		b.with("moved-out", 2, func(p *Profile) {
 			p.Opening = movedOut
 			p.Nodes, p.Members, p.Disks, p.PassMax = []int{3, 4, 5}, []int{100}, []int{100}, []int{30, 100}
@@ -62,8 +64,9 @@ func openings(b Profile) []Profile {
 	}
 }
 
-// trial makes two operators edit concurrently. Node m receives the other edit like an epoch on
-// canary trial: it reads rows under that epoch, but does not adopt it.
+// trial makes two operators edit the configuration concurrently, at nodes m and k. Node m stores
+// k's epoch without adopting it, as it would during a canary trial, and then receives k's gossip
+// rows under that epoch.
 func trial(ad *adversary) {
 	s := ad.shuffledNodes()
 	m, k := s[0], s[1]
@@ -215,9 +218,9 @@ func hideRestart(ad *adversary) (c uint8, rest uint64) {
 	return s[2], rest
 }
 
-// chainedEdits hides a restart, and then forces out the restarted node's previous incarnation and
-// its only witness in two consecutive edits. This tries to bypass the rule that fewer than half of
-// the nodes may be forced out at once.
+// chainedEdits restarts a node so that only one peer sees the restart, and kills that peer. Two
+// consecutive edits then force out the peer and the restarted node's previous incarnation. This
+// tries to bypass the rule that fewer than half of the nodes may be forced out at once.
 func chainedEdits(ad *adversary) {
 	c, rest := hideRestart(ad)
 	for range 2 {
@@ -227,7 +230,8 @@ func chainedEdits(ad *adversary) {
 	ad.meetForATerm(rest)
 }
 
-// loneWitness is chainedEdits with both removals in one edit.
+// loneWitness restarts a node so that only one peer sees the restart, and kills that peer. A single
+// edit then forces out both the peer and the restarted node's previous incarnation.
 func loneWitness(ad *adversary) {
 	c, rest := hideRestart(ad)
 	ad.do(Action{Kind: Edit, Node: c, Ref: ForceOut | DropForced, Arg: int64(ad.rng.Uint64() >> 1)})
@@ -253,8 +257,8 @@ func soleMember(ad *adversary) {
 	ad.meetForATerm(1 << s[0])
 }
 
-// removal searches for an Action.Arg with which a roster edit removes exactly these
-// nodes. It returns an arbitrary one if it finds none.
+// removal searches for a random seed (Action.Arg) with which a roster edit removes exactly the
+// nodes in the set who. If it finds none, it returns an arbitrary seed.
 func removal(ad *adversary, who uint64) (detail int64) {
 	for range 256 {
 		detail = int64(ad.rng.Uint64() >> 1)

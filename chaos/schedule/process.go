@@ -25,16 +25,16 @@ type process struct {
 	leaving bool
 	digest  uint32 // allocation digest of the last cycle; set only during recovery
 	written uint64 // version of the state on disk
-	// witnesses is the set of peers that had confirmed this incarnation when its restart proof
-	// completed.
+	// witnesses is the set of peers whose confirmations completed this process's restart.
 	witnesses uint64
 
 	demand    [maxBudgets]allocator.Rate
 	planes    [maxBudgets]plane
 	committed [maxBudgets]allocator.Rate // the rate used or lent from the node's own bases; see Ledger.Claim
 
-	// refused caches the epochs that the ledger rejects while refusedBy is adopted. Offering them
-	// again would be the most expensive part of a delivery.
+	// refused caches the config epochs that the ledger has rejected since it adopted refusedBy.
+	// Without the cache, offering them to the ledger again would be the most expensive part of
+	// delivering a row.
 	refusedBy *ledger.Epoch
 	refused   [4]*ledger.Epoch
 	refusals  uint8
@@ -51,8 +51,8 @@ type plane struct {
 	staticFrom int64
 }
 
-// place returns the ledger's index of the world's budget u, -1 if the adopted
-// epoch lacks it.
+// place maps the world's budget number u to the budget's index in the process's adopted config
+// epoch. It returns -1 if that epoch lacks the budget.
 func (p *process) place(u int) int {
 	return placeOf(p.l.Epoch(), budgetName(u))
 }
@@ -74,7 +74,8 @@ func (p *process) noteRefusal(e *ledger.Epoch) {
 // named b0 to b4.
 func budgetOf(e *ledger.Epoch, b int) int { return int(e.Budgets[b].Name[1] - '0') }
 
-// follow installs the ledger's schedules and commitments, and updates the sums.
+// follow copies the ledger's current rate schedules and committed base capacity into p, and updates
+// the world's sums.
 func (w *world) follow(p *process) {
 	now := p.clock.At(w.t)
 	for u := range w.budgets {
@@ -94,7 +95,8 @@ func (w *world) follow(p *process) {
 	}
 }
 
-// advance expires the steps of p's data planes that have ended by p's clock.
+// advance lowers p's enforced rates for the steps of its rate schedules that have expired by p's
+// clock.
 func (w *world) advance(p *process) {
 	now := p.clock.At(w.t)
 	for u := range w.budgets {
@@ -109,7 +111,8 @@ func (w *world) advance(p *process) {
 	}
 }
 
-// takeOver simulates the watchdog: it enforces each fallback share whose waiting time has passed.
+// takeOver simulates the watchdog of a stalled process. For each budget, it switches to the
+// fallback share (the rate that needs no peer) if the required waiting time has passed.
 func (w *world) takeOver(p *process) {
 	now := p.clock.At(w.t)
 	for u := range w.budgets {

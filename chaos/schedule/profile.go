@@ -5,7 +5,7 @@ import "slices"
 // Move is one kind of step of the adversary: a single action, or a short scripted sequence.
 type Move uint8
 
-// The moves.
+// The kinds of move that the adversary chooses from.
 const (
 	publishes    Move = iota // one process runs a cycle and publishes a row
 	rounds                   // all processes publish, and connected peers receive the rows
@@ -33,13 +33,13 @@ const (
 	earlyEdits               // a restart and an edit while a loan of the previous incarnation is in use
 	namesakes                // a dead incarnation is forced out while its successor runs
 	leavers                  // a borrower leaves, and its lender restarts
-	lapses                   // a node acknowledges an edit and then loses its state
-	oblivions                // nearly all nodes lose the active epoch
+	lapses                   // a node acknowledges an edit, and then crashes and loses its state
+	oblivions                // nearly all nodes lose their state, and with it the active config epoch
 	comebacks                // a forced-out node is added again
 	replaces                 // a process that hangs is replaced by another of its name
 	pairs                    // two nodes exchange rows
 	recovers                 // a node loses its state and exchanges rows with some peers
-	hides                    // a restart whose confirming peers are lost, followed by an edit
+	hides                    // a node restarts, the peers that confirmed the restart are lost, and an edit follows
 
 	moveCount
 )
@@ -193,8 +193,8 @@ func Profiles() []Profile {
 			p.Disks = []int{50, 100, 100}
 			p.Regress = []int{0}
 		}),
-		// Lost epochs and lost acknowledgements. Without persisted state, these cases need at least
-		// five nodes.
+		// Nodes lose their state, and with it config epochs and acknowledgements. Without disks,
+		// these cases need at least five nodes.
 		b.with("oblivion", 8, func(p *Profile) {
 			w := &p.Weights
 			w[lapses], w[oblivions], w[races] = 12, 4, 4

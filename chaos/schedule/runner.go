@@ -7,23 +7,25 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// Options select the worlds of a runner.
+// Options configure the simulations of a [Runner].
 type Options struct {
 	// Profile is the name of the only profile to use. If it is empty, each seed chooses one.
 	Profile string
-	// Takeover gives each budget of each epoch a random takeover setting, and adds graceful stops.
-	// Without it, no random numbers are consumed for takeover.
+	// Takeover gives each budget of each epoch a random takeover setting (the fraction of an absent
+	// node's base share that its peers may use), and adds graceful stops. If it is false, no random
+	// numbers are drawn for takeover.
 	Takeover bool
 
 	broken injectedBug // a bug in the simulated I/O layer that a test injects on purpose
 }
 
-// Runner is the schedule adversary as a [chaos.Runner].
+// Runner implements [chaos.Runner] with this package's adversary, which delivers messages in
+// arbitrary order.
 type Runner struct {
 	Options
 	profiles []Profile
 	shares   []int     // the selection weights of the profiles
-	forcing  []Profile // these profiles get half of the seeds of the mode forced-removal
+	forcing  []Profile // profiles that half of the seeds use in the mode forced-removal
 }
 
 // New returns a runner.

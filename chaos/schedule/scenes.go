@@ -125,8 +125,9 @@ func scene(ad *adversary) {
 	}
 }
 
-// outsider returns 1 + the number of a random node that is not a member, or 0 if there is none.
-// exclude is an earlier result that must not be returned again, or 0.
+// outsider picks a random node that is not in the roster. It returns the node's number plus 1, as
+// Action.Then encodes it, or 0 if there is none. exclude is an earlier result that must not be
+// returned again, or 0.
 func (ad *adversary) outsider(exclude uint8) uint8 {
 	if n, ok := ad.find(func(n uint8) bool { return ad.w.greatest.Position(ledger.NodeID(n)) < 0 && n+1 != exclude }); ok {
 		return n + 1
@@ -134,8 +135,8 @@ func (ad *adversary) outsider(exclude uint8) uint8 {
 	return 0
 }
 
-// race makes two edits whose acknowledgements reach few nodes, so that one node may
-// activate the first while others move on to the second.
+// race makes two configuration edits whose acknowledgements reach only a few nodes. One node may
+// then activate the first edit while other nodes adopt the second.
 func race(ad *adversary) {
 	all := ad.everybody()
 	ad.calmDown()
@@ -174,8 +175,9 @@ func race(ad *adversary) {
 	ad.gossipRounds(1, all, all)
 }
 
-// comeback adds a forced-out node again and restarts it with its persisted state, while the node
-// that received its base has not seen that change.
+// comeback forces node n out of the roster, adds it again, and restarts it with its persisted
+// state. One other node, which may have received n's base share, does not see that n was added
+// again.
 func comeback(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	if ad.crashLosesQuorum(n) {
@@ -240,7 +242,7 @@ func lenderDeath(ad *adversary, n uint8) {
 	deaf := sim.Pick(&ad.rng, dead, 0) // this node does not receive the edit
 	apart := hidden != 0 && ad.rng.IntN(2) == 0
 	for range 2 + ad.rng.IntN(2) {
-		if apart { // the new incarnation receives all rows, and the hidden node receives all but the new incarnation's
+		if apart { // only the rows from the restarted lender to the hidden node are dropped
 			ad.gossipRounds(1, all&^dead, all)
 			ad.gossipRounds(1, dead, all&^hidden)
 		} else {
@@ -275,8 +277,9 @@ func earlyEdit(ad *adversary, n uint8) {
 	ad.gossipRounds(1, all, all)
 }
 
-// namesake restarts a node with its persisted state. An operator then forces the previous
-// incarnation out, at a node that sees the new incarnation only through other nodes' rows.
+// namesake restarts node n with its persisted state. An operator then forces n's previous
+// incarnation out of the roster. The operator does so at a node that has received no gossip row
+// from n's new incarnation.
 func namesake(ad *adversary, n uint8) {
 	all, self := ad.everybody(), uint64(1)<<n
 	p := ad.anyone()
@@ -366,9 +369,9 @@ func (ad *adversary) lastOf(n uint8) int32 {
 	return 0
 }
 
-// oblivion activates an epoch everywhere. Then nearly all nodes except n lose their state at once,
-// restart with an older configuration file, and gossip among themselves. From n they receive only
-// an old row.
+// oblivion activates a new config epoch everywhere. Then nearly all nodes except n lose their state
+// at once, restart with an older configuration file, and gossip among themselves. From n they
+// receive only a gossip row that predates the new epoch.
 func oblivion(ad *adversary, n uint8) {
 	all, survivor := ad.everybody(), uint64(1)<<n
 	before := ad.w.greatest

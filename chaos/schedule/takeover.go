@@ -52,8 +52,9 @@ func (w *world) countTakeover(p *process) {
 	}
 }
 
-// expireCommitments lowers each process's recorded commitment of budget u by the amounts that have
-// expired since the process last installed its schedule.
+// expireCommitments updates each process's committed rate of budget u, which is the part of its
+// base share that it uses or has lent. It subtracts the amounts that have expired since the process
+// last installed its rates.
 func (w *world) expireCommitments(u int) {
 	for p := range w.running {
 		committed := p.planes[u].rate

@@ -8,8 +8,9 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 )
 
-// travel encodes and decodes a row in the mode MixedVersions. Every second node simulates a later
-// version, whose rows have unknown fields. All receivers get the same decoded row.
+// travel simulates the wire in the mode MixedVersions, by encoding and decoding a gossip row. In
+// other modes it returns the row unchanged. Every second node simulates a later version, whose rows
+// have unknown fields. All receivers get the same decoded row.
 func (w *world) travel(r *ledger.Row, e *ledger.Epoch) *ledger.Row {
 	if w.enc == nil {
 		return r

@@ -5,11 +5,12 @@ import (
 	"github.com/subak-io/subak/internal/sim"
 )
 
-// The other profiles gossip in rounds, so all nodes soon see a restart, and they avoid losses of
-// state that affect half of a roster. The two profiles in this file reveal a restart to only a few
-// peers, and then erase the state of exactly those peers.
+// The two profiles in this file let only a few peers see a node's restart, and then erase the state
+// of exactly those peers. The other profiles rarely reach this situation: their gossip rounds soon
+// reveal a restart to all nodes, and they avoid losing the state of half of a roster.
 
-// witnessProfiles returns the profiles that get half of the seeds of the mode forced-removal.
+// witnessProfiles returns the profiles in which the peers that confirmed a restart (its witnesses)
+// lose their state. Half of the seeds use them in the mode forced-removal.
 func witnessProfiles(b Profile) []Profile {
 	b.Nodes, b.Members, b.Budgets = []int{3, 3, 4, 5, 5, 5, 5, 6, 7}, []int{100, 100, 66}, []int{1}
 	b.Disks, b.Force, b.Roster = []int{0, 50, 100}, []int{70}, []int{0, 0, 50}
@@ -19,7 +20,8 @@ func witnessProfiles(b Profile) []Profile {
 			p.Opening = hiddenRestart
 			p.Weights[hides], p.Weights[rounds] = 4, 10
 		}),
-		// The same events without a script: rows travel between only two nodes at a time.
+		// Restarts, state loss and edits happen at random. Gossip rows travel between only two
+		// nodes at a time, so few peers see each restart.
 		b.with("pairs", 0, func(p *Profile) {
 			p.Weights = [moveCount]int{pairs: 300, recovers: 25, bounces: 20, crashes: 10, edits: 15, waitsLong: 60,
 				publishes: 100, delivers: 150, replays: 20, wakes: 60, demands: 20, rewires: 10}
@@ -35,9 +37,9 @@ func (ad *adversary) exchange(a, b uint8) {
 	ad.sendRow(b, a)
 }
 
-// restartUnder restarts n with the configuration that the action with the ID file created. It sets
-// the wall clock back only if all running nodes have seen n's latest incarnation, because the
-// ledger assumes that.
+// restartUnder restarts node n with the config epoch created by the action whose ID is file. It may
+// set n's wall clock back only if all running nodes have seen n's latest incarnation, because the
+// protocol assumes that clocks are not set back otherwise.
 func (ad *adversary) restartUnder(n uint8, file int32, loseDisk bool) {
 	ad.do(Action{Kind: Crash, Node: n})
 	if loseDisk {
@@ -52,7 +54,8 @@ func (ad *adversary) restartUnder(n uint8, file int32, loseDisk bool) {
 	ad.startWith(n, file, regress)
 }
 
-// mayRestart sometimes restarts n without any peer seeing it, and lets its quarantine pass.
+// mayRestart, with a chance of 15 %, restarts node n without any peer seeing the restart, and then
+// lets n's start-up quarantine pass.
 func mayRestart(ad *adversary, n uint8, file int32) {
 	if ad.rng.Chance(15) {
 		ad.restartUnder(n, file, false)
@@ -80,8 +83,8 @@ func changeRosterFor(ad *adversary, editor, x uint8) {
 
 // hiddenRestart restarts a node x, and lets the minimum number of peers confirm the restart. Those
 // peers crash or lose their state, during the confirmation or after it. A node that has not seen
-// the restart then reassigns x's base, either by forcing x out or by relying on an acknowledgement
-// from before the restart.
+// the restart then gives x's base share to other nodes. It either forces x out of the roster, or
+// relies on an acknowledgement that x sent before the restart.
 func hiddenRestart(ad *adversary) {
 	for ad.w.failed == nil && ad.revive() {
 		ad.w.step++

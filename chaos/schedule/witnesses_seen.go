@@ -2,11 +2,11 @@ package schedule
 
 import "github.com/subak-io/subak/allocator/ledger"
 
-// Restarts, losses of state and forced removals are each common. The counters in this file count
-// the runs in which they coincided, according to the world's true state. Each counts a run at most
-// once.
+// This file maintains the coverage counters for runs in which a restart, a loss of state and a
+// forced removal coincided. Each of these events is common by itself. The counters use the
+// simulator's global state, and count each run at most once.
 
-// noteWitnesses records which peers had confirmed p's incarnation when its restart proof completed.
+// noteWitnesses records in p.witnesses the peers whose confirmations completed p's restart.
 func (w *world) noteWitnesses(p *process) {
 	p.witnesses = 0
 	for k := range w.nodes {

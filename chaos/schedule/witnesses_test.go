@@ -38,8 +38,8 @@ func TestSchedulesThatOnceBrokeTheBudgetKeepIt(t *testing.T) {
 	}
 }
 
-// The manual cites this schedule as the reason for the protocol's assumption about clocks that are
-// set back.
+// This saved schedule exceeds the budget by setting a node's wall clock back. The manual cites it
+// to justify the protocol's assumption about such clocks.
 func TestTheAssumptionAboutClocksSetBackIsNeeded(t *testing.T) {
 	if w := replayFile(t, "clock-set-back.txt", "lost-witnesses", 1283); w.failed == nil {
 		t.Error("the schedule keeps the budget: remove the assumption from the docs and from restartUnder")

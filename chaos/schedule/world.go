@@ -90,7 +90,7 @@ type setup struct {
 	terms   [maxNodes]time.Duration
 	hasDisk [maxNodes]bool
 	members uint64
-	doubt   bool // first starts wait for a quarantine
+	doubt   bool // even a node's first start has a start-up quarantine; see ledger.Config.Doubt
 	exactly bool // the product's allocator computes the targets
 }
 
@@ -201,7 +201,8 @@ func (w *world) check() {
 	}
 }
 
-// cover checks that borrower uses no more than lender counts as lent.
+// cover checks that the borrower uses no more borrowed capacity than the lender has recorded as
+// lent to it.
 func (w *world) cover(lender, borrower *process) {
 	if lender == nil || borrower == nil {
 		return

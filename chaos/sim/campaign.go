@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// minSeedsForCoverage is the number of seeds after which every required counter must be above
-	// 0.
+	// minSeedsForCoverage is the minimum number of seeds for the coverage check. A campaign of this
+	// size or larger fails if a required event never occurred.
 	minSeedsForCoverage = 2000
 	// progressEvery is the time between two lines of progress.
 	progressEvery = 10 * time.Second

@@ -108,7 +108,8 @@ func parse(args []string, errs io.Writer) (c *campaign, err error) {
 	return c, err
 }
 
-// replay is a runner that executes a schedule from a file, and makes no random choices.
+// replay is a chaos.Runner that executes a list of actions from a file, and makes no random
+// choices.
 type replay struct {
 	*schedule.Runner
 	actions []schedule.Action

@@ -72,9 +72,10 @@ func (w *world) change(h *host, r *sim.Rand) core.Change {
 	return ch
 }
 
-// allHaveState reports whether no running node has lost its state. A roster change could leave such
-// a node with too few peers to confirm its restart (rule "former-roster"). It would then wait for
-// another change, which is safe but fails the heal check.
+// allHaveState reports whether no running node has lost its state. The roster is changed only then,
+// because a change could leave a node without state with too few peers to confirm its restart (rule
+// "former-roster"). That node would wait for another change, which is safe but would fail the
+// recovery check.
 func (w *world) allHaveState() bool {
 	return !slices.ContainsFunc(w.hosts, func(h *host) bool { return h.Up && !h.hasState() })
 }
@@ -91,8 +92,8 @@ func (w *world) gone(h *host, r *sim.Rand) map[string]uint64 {
 	return dead
 }
 
-// redraw makes one or two random changes to a config. Limits never exceed their initial values,
-// so that one bound applies to all admissions.
+// redraw makes one or two random changes to a configuration. It never raises a limit above its
+// initial value, so that the admissions of the entire run can be checked against one rate bound.
 func (w *world) redraw(d *epoch.Document, r *sim.Rand) {
 	for range 1 + r.IntN(2) {
 		b := r.IntN(len(d.Budgets))
@@ -119,7 +120,7 @@ func (w *world) redraw(d *epoch.Document, r *sim.Rand) {
 	}
 }
 
-// limit sets a budget's limit and draws new reservations.
+// limit sets a budget's limit, and gives its classes new random reservations.
 func limit(s *allocator.Spec, to allocator.Rate, r *sim.Rand) {
 	left := to
 	for k := range s.Classes {
@@ -155,8 +156,9 @@ func (w *world) changeBudgets(d *epoch.Document, r *sim.Rand) {
 	}
 }
 
-// oneEpochInForce reports whether all nodes run under one epoch and its members have activated
-// it. It need not be the newest, which may have been lost in a crash.
+// oneEpochInForce reports whether all nodes have adopted the same config epoch, and all of its
+// members have activated it. That epoch need not be the newest one created, because a newer one may
+// have been lost in a crash.
 func (w *world) oneEpochInForce() bool {
 	for _, h := range w.hosts {
 		id := w.hosts[0].Core.Epoch().ID

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// FaultKind is the type of a [Fault]. Below, Who is the affected node, For is the fault's
-// duration, and Arg is its size.
+// FaultKind is the type of a [Fault]. The comments on the kinds refer to the fields of Fault: Who
+// is the affected node, For is the fault's duration, and Arg is its size.
 type FaultKind uint8
 
 // The kinds of fault. Rates of packets are in parts per million.
@@ -33,7 +33,8 @@ const (
 	// Crash ends the process of Who, and a new one starts after For. Arg is a sum
 	// of the flags below.
 	Crash
-	// DieInPublish crashes Who while it publishes its next gossip row. With selects the stage.
+	// DieInPublish crashes Who while it publishes its next gossip row. Fault.With selects the stage
+	// of publishing: BeforeSave, AfterSave or HalfSent.
 	DieInPublish
 	// Pause stops Who's whole process, including its requests, like SIGSTOP or a suspended
 	// machine. Arg is a sum of the flags below.
@@ -46,7 +47,8 @@ const (
 	Wall
 	// DiskFull makes every save at Who fail.
 	DiskFull
-	// Demand sets the load at Who to Arg milli-units/s, for class With%8 of budget With/8.
+	// Demand sets the load at node Who to Arg milli-units/s. Fault.With encodes the target as
+	// 8*budget + class.
 	Demand
 	// Burst sends Who Arg simultaneous requests for each class of each budget.
 	Burst
@@ -91,8 +93,9 @@ const (
 
 // Flags of Pause.
 const (
-	// CutDelivery delays the pause until the node has read the clock for a packet, but has not yet
-	// used the reading. CutTurn does the same for an iteration of the control loop.
+	// CutDelivery makes the pause begin at the worst moment: just after the node has read the clock
+	// for a received packet, and before it uses that reading. CutTurn does the same for an
+	// iteration of the control loop.
 	CutDelivery = 1 << iota
 	CutTurn
 	// InboxLost drops the packets that arrive during the pause instead of queuing them.

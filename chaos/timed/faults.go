@@ -104,8 +104,8 @@ func (w *world) finish(i int) {
 	}
 	f := w.schedule[i]
 	h, was := w.hosts[max(f.Who, 0)], w.state[i]
-	// A crash may have replaced the incarnation that was leaving, and the cluster may need the new
-	// one to stay up.
+	// When a graceful stop's second is over, kill the process. If the node has crashed and
+	// restarted since the stop began, kill the new process only if the cluster can tolerate that.
 	if f.Kind == Leave && was == armed && h.Up && (h.leaving || w.mayDie(h, false)) {
 		w.dropFaults(h)
 		h.kill()
@@ -224,13 +224,14 @@ func (w *world) dropFaults(h *host) {
 	})
 }
 
-// mayDie reports whether h may crash without breaking rule "witness-remembers". In every roster, a
-// node that has lost its state must still find a majority of peers to confirm its restart.
+// mayDie reports whether h may crash without breaking an assumption of rule "witness-remembers". In
+// every roster, enough other nodes must keep their state to form the majority that confirms h's
+// restart.
 func (w *world) mayDie(h *host, losesDisk bool) bool {
 	if !losesDisk && h.Disk != nil && !h.Disk.Recovering || !h.hasState() {
 		return true
 	}
-	quorum := 0 // the largest quorum of any roster, because the parent epoch's roster also counts until activation
+	quorum := 0 // use the largest quorum of any roster, because the parent epoch's roster also counts until a change is activated
 	for _, c := range w.Epochs {
 		quorum = max(quorum, len(c.Nodes)/2+1)
 	}

@@ -11,9 +11,11 @@ import (
 
 const (
 	probeEvery = int64(20 * time.Millisecond)
-	// calmLimit is the time allowed for recovery if only the network had failed; see world.calm.
+	// calmLimit is the time allowed for recovery if the faults affected only the network
+	// (world.calm is true).
 	calmLimit = int64(time.Second)
-	// restartLimit plus one quarantine is the time allowed for recovery if world.calm is false.
+	// restartLimit is the time allowed for recovery, in addition to one start-up quarantine, if the
+	// faults affected more than the network (world.calm is false).
 	restartLimit = int64(2500 * time.Millisecond)
 	// grain is the tolerance for the noise in a share that comes from counting discrete requests.
 	grain       = 30 * allocator.Unit
@@ -51,8 +53,8 @@ func (w *world) heal(f Fault) {
 	w.At(w.Now+probeEvery, probes, w.probe)
 }
 
-// calm reports whether a working network is all that the nodes need to recover: none is down,
-// restarting or changing its epoch, and round trips are short.
+// calm reports whether the cluster can recover as soon as the network works again. That requires
+// short round trips, and that no node is down, restarting or changing its config epoch.
 func (w *world) calm() bool {
 	for _, h := range w.hosts {
 		if !h.Runs() || h.leaving || w.Now-h.StartedAt < w.Setup.LeaseWait() {
@@ -99,13 +101,14 @@ func (w *world) checkRecovery() {
 			w.logShares(i)
 		}
 		w.Fail("heal", "%s after all faults ended (%s is allowed): %s", time.Duration(took), time.Duration(w.healLimit), w.wrong)
-		return // the nodes may not even agree on the roster
+		return // skip the reservation check, because the nodes may not even agree on the roster
 	}
 	for i, s := range w.Budgets {
 		for k, got := range s.Admitted {
 			reserved := w.reserved(i, k) * checkWindow / int64(time.Second)
-			// A slow clock fills its buckets more slowly. The rest of the tolerance is for
-			// capacity in transit and for counting whole requests.
+			// Allow for slow clocks, which fill their token buckets more slowly. The comparison
+			// below also allows for capacity that is moving between nodes, and for rounding to
+			// whole requests.
 			reserved -= reserved * w.Setup.RhoPPM / 1_000_000
 			if got < reserved*97/100-2*int64(grain/allocator.Unit)-w.Setup.MaxCost*int64(2*len(w.hosts)) {
 				w.logShares(i)
@@ -115,8 +118,10 @@ func (w *world) checkRecovery() {
 	}
 }
 
-// reserved returns the rate guaranteed to class k of budget i: its demand up to its base at each
-// node or, in the paper's mode, up to its whole reservation.
+// reserved returns the rate guaranteed to class k of budget i, in units/s. Normally that is the sum
+// over the nodes of the class's demand, capped at its base share at each node. Budgets with odd
+// indexes use allocator.Paper, which guarantees the total demand up to the class's entire
+// reservation.
 func (w *world) reserved(i, k int) (units int64) {
 	var a *allocator.Allocator
 	var base, demand, withinBase allocator.Rate
@@ -158,7 +163,8 @@ func (w *world) logShares(i int) {
 	}
 }
 
-// reaction is the time allowed for a share to reach a new target: one second, counted in probes.
+// reaction is the time allowed for a share to reach a new target. It is one second, expressed as a
+// number of recovery probes.
 const reaction = int(int64(time.Second) / probeEvery)
 
 // recentRates holds the rates that the probes of the last second measured.
@@ -166,8 +172,9 @@ type recentRates []allocator.Rate
 
 func (p *recentRates) add(x allocator.Rate) { *p = append((*p)[max(0, len(*p)+1-reaction):], x) }
 
-// problem describes what has not recovered yet, or returns "". Noise in the measured demand makes
-// targets fluctuate, so a share may lag its target by one reaction time.
+// problem describes what has not yet recovered from the faults, or returns "" if the cluster is
+// healthy. Noise in the measured demand makes target shares fluctuate, so each share is compared
+// with its lowest target of the last second.
 func (w *world) problem() (wrong string) {
 	if !w.oneEpochInForce() {
 		wrong = "no one epoch is in force everywhere"

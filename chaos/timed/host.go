@@ -61,7 +61,8 @@ func (h *host) kill() {
 	h.Kill()
 }
 
-// intercept queues packets while the loop is stopped, and begins an armed pause.
+// intercept filters the host's packets and timers. It queues packets while the control loop is
+// stopped, and begins a pending Pause fault that was waiting for this kind of event.
 func (h *host) intercept(p engine.Packet) bool {
 	timer := p.From == nil
 	switch {
@@ -94,8 +95,8 @@ func (h *host) countDrop(reason string) {
 	h.Logf("drops: %s", reason)
 }
 
-// hasState reports whether the node holds the epoch in force, either in a process that will keep
-// running or on its disk.
+// hasState reports whether the node has not lost its protocol state. It examines the running
+// process or, if there is none or it is about to exit, the disk.
 func (h *host) hasState() bool {
 	if h.Up && h.stage < 0 && !h.leaving {
 		return !h.Ledger.Standing().Recovering
@@ -161,7 +162,8 @@ func (h *host) pause(i int) {
 	h.Logf("pauses for %s", time.Duration(h.w.schedule[i].For))
 }
 
-// resume ends a pause or a stall. After the last one, the process continues where it stopped.
+// resume ends one pause or stall of the process. Once no other pause or stall is active, the
+// process continues where it stopped.
 func (h *host) resume(f *Fault) {
 	if f.Kind == Pause {
 		h.Paused--
@@ -204,7 +206,8 @@ func (h *host) resume(f *Fault) {
 	}
 }
 
-// died kills the process if a DieInPublish struck during the last call of its core.
+// died kills the process if a DieInPublish fault was triggered during the last call to its core,
+// and reports whether it did.
 func (h *host) died() bool {
 	if !h.dying {
 		return false

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// Publish and the other methods of core.Outbox inject the DieInPublish fault, and rewrite packets
-// as the mode requires.
+// Publish and the host's other core.Outbox methods inject the DieInPublish fault, and rewrite
+// outgoing packets as the run's chaos.Mode requires.
 func (h *host) Publish(packet []byte, changed bool) {
 	if h.dying {
 		return

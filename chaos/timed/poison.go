@@ -12,9 +12,9 @@ import (
 
 const samplesMax = 64
 
-// guard decodes the packets that the nodes send. A corrupted packet that still decodes is never
-// delivered, because it would be a forged message, and the protocol assumes that the cluster key
-// prevents those.
+// guard is the simulator's own decoder for the packets that the nodes send. It is used to discard
+// corrupted packets that still decode. Such a packet would be a forged message, and the protocol
+// assumes that the cluster key prevents forgery.
 type guard struct {
 	dir    *ledger.Directory
 	epochs map[ledger.EpochID]*ledger.Epoch
@@ -42,7 +42,8 @@ func (g *guard) know(e *ledger.Epoch) {
 	}
 }
 
-// learn decodes a packet, because decoding later rows may depend on it.
+// learn passes a packet to the guard's decoder, which may need its content to decode later gossip
+// rows.
 func (g *guard) learn(packet []byte) { _, _ = g.dec.Decode(packet) }
 
 // rewriteForMode rewrites an outgoing gossip row as the mode requires.
@@ -153,8 +154,9 @@ func (w *world) corrupt(h *host) []byte {
 	return p
 }
 
-// readable reports whether a node might decode a packet for which the guard got err. A node
-// may have an earlier row or an epoch that the guard lacks.
+// readable reports whether a node might accept a packet for which the guard's decoder returned err.
+// Some errors mean only that the guard lacks an earlier gossip row or a config epoch, which a node
+// may have.
 func readable(err error) bool {
 	switch wire.ReasonOf(err) {
 	case wire.ReasonNone, wire.ReasonUnknownEpoch, wire.ReasonUnknownVector, wire.ReasonLostBase, wire.ReasonStale:
@@ -163,8 +165,9 @@ func readable(err error) bool {
 	return false
 }
 
-// hugeDemand returns a row whose demands add up to more than the protocol allows. The row never has
-// h's name, because h would conclude that a second process is using that name.
+// hugeDemand returns an encoded gossip row whose demands add up to more than the protocol allows.
+// It never uses a row from the receiver h itself, because h would conclude that a second process is
+// using its name.
 func (w *world) hugeDemand(h *host, p []byte) []byte {
 	m, err := w.guard.dec.Decode(p)
 	if err != nil || m.Row == nil || len(m.Row.Sections) == 0 || w.guard.dir.Name(m.Row.Node) == h.Name {

@@ -33,8 +33,8 @@ func profiles() []profile {
 				Crash, DieInPublish, Pause, Stall, Drift, Wall, DiskFull, Burst, Freeze, Leave, Poison, Edit),
 		},
 		{
-			// Loans expire just as their lenders take them back, because busy lenders are cut
-			// off from their borrowers in one direction or both.
+			// Lenders need their capacity back just as the loans expire. The faults cut busy
+			// lenders off from their borrowers, in one direction or both.
 			name: "edges", share: 12, nodes: small, places: []distance{sameRack}, extremePercent: 100, gap: 400, span: 4000,
 			faults: weights(60, Demand).and(25, Deaf, Mute, OneWay, Split).and(10, Link, Pause, Stall, Drift, Burst, Late).and(4, Crash, DieInPublish, Edit),
 		},

@@ -13,7 +13,7 @@ import (
 // Faults is the default number of faults in a run.
 const Faults = 40
 
-// Runner is the timed adversary as a [chaos.Runner].
+// Runner implements [chaos.Runner] with this package's timed faults.
 type Runner struct {
 	// Takeover gives the budgets random takeover settings, which edits also change.
 	Takeover bool

@@ -44,8 +44,9 @@ func drawTakeover(r *sim.Rand) *int64 {
 
 func (w *world) hasTakeover() bool { return w.drawn.Profile == takeoverProfile }
 
-// stoppedWithoutState reports whether a run with takeover has a node without state, even a stopped
-// one. It complements allHaveState, because these runs keep nodes down for longer.
+// stoppedWithoutState reports whether this run uses takeover and any node, running or stopped, has
+// lost its state. allHaveState checks only running nodes, which is not enough in takeover runs
+// because they keep nodes down for longer.
 func (w *world) stoppedWithoutState() bool {
 	return w.hasTakeover() && slices.ContainsFunc(w.hosts, func(h *host) bool { return !h.hasState() })
 }
@@ -57,9 +58,9 @@ func (w *world) trialStuck() bool {
 	return slices.ContainsFunc(w.hosts, func(h *host) bool { return h.Up && h.Core.Progress(h.Reading()).Canary != "" })
 }
 
-// takeoverHealLimit returns the time allowed for recovery with takeover. It covers a quarantine or
-// a term without gossip, then the expiry of a vote cast at the end of that time, and one second for
-// propagation.
+// takeoverHealLimit returns the time allowed for recovery in a run with takeover. It is the sum of
+// three parts: a start-up quarantine or a loan term without gossip, the lifetime of a takeover vote
+// cast at the end of that wait, and one second for propagation.
 func takeoverHealLimit(s *Setup) int64 { return 2*s.LeaseWait() + int64(time.Second) }
 
 // countTakeover updates the takeover counters from h's state for the first budget.

@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// few is the number of faults per seed in these tests, which is less than one round.
+// few is the number of faults per seed in these tests. It is below roundSize, so each run has only
+// one recovery period.
 const few = 8
 
 // small returns the first seed, starting at the given one, whose cluster has at most 5 nodes and 2
@@ -40,7 +41,7 @@ func TestNoCheckFailsInAnyMode(t *testing.T) {
 }
 
 func TestSeedsThatOnceFailedPass(t *testing.T) {
-	const faults = 40 // as in the campaign
+	const faults = 40 // the number of faults per seed with which the campaign found these seeds
 	r := Runner{}
 	seeds := []uint64{1075, 1090, 1110, 1200, 1224, 1695, 1736}
 	if testing.Short() {

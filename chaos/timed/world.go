@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/engine"
 )
 
-// oldMax is the maximum number of requests that keep a clock reading from before a pause: one per
-// worker.
+// oldMax is the maximum number of requests that read the clock just before a pause and are decided
+// after it. It models one request per worker thread.
 const oldMax = 8
 
 // The states of a fault.
@@ -20,7 +20,7 @@ const (
 	over
 )
 
-// The events that the adversary adds.
+// The kinds of engine event that this package schedules.
 const (
 	edge    = engine.Custom + iota // a time within 1 ns of a loan's expiry
 	watches                        // a watchdog checks a stalled loop
@@ -93,8 +93,8 @@ func (w *world) run() {
 // finishAfter ends fault i after d ns.
 func (w *world) finishAfter(d int64, i int) { w.At(w.Now+d, ends, func() { w.finish(i) }) }
 
-// edge offers requests and may run an iteration of the control loop. side is the offset from a
-// loan's expiry, in ns.
+// edge probes the moment at which a loan expires: it offers requests to h, and may run an iteration
+// of its control loop. side is the offset from the expiry: -1, 0 or 1 ns.
 func (w *world) edge(h *host, side int64) {
 	if !h.Up || h.Paused > 0 {
 		return
