@@ -66,8 +66,8 @@ type Counter struct {
 	core *replication.Core
 	last int64 // the latest time passed to the core
 	out  outbox
-	// State for Activity: the longest lifetime of any count created since its last call, and the
-	// core's number of decisions at that call.
+	// State for Activity: the longest lifetime of any count created since Activity was last called,
+	// and the number of requests that the core had decided by that call.
 	longestLifetime time.Duration
 	decided         int64
 

@@ -19,7 +19,7 @@ type Charge struct {
 	Amount policy.Amount // as configured
 	Key    uint64        // the key's hash, which is the same for all amounts of the limit
 
-	former  *formerCounts // nil unless the key may have counts under former hash secrets
+	former  *formerCounts // nil unless the key may have counts from before the secret of the key hash changed
 	paid    bool
 	pending bool
 }
@@ -32,10 +32,10 @@ func (ch *Charge) Refuses() bool { return !ch.OK && !ch.Entry.Shadow }
 // response back to the client.
 const responseTimeDivisor = 3
 
-// Decide pays either all charges or none, and reports whether it paid them. It may wait for other
-// nodes until ctx is done. If one charge is refused, Decide probes the others, so that the caller
-// sees every limit that would refuse the request. A charge whose state is unknown gets the verdict
-// OK with a Remaining of -1.
+// Decide takes the tokens for either all charges or none, and reports whether it took them. It may
+// wait for other nodes until ctx is done. If one charge is refused, Decide still checks the others
+// without taking tokens, so that the caller sees every limit that would refuse the request. A
+// charge whose count is unavailable gets the verdict OK with a Remaining of -1.
 func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 	for i := range charges {
 		if charges[i].former != nil {
@@ -56,7 +56,7 @@ func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 		}
 		ch.paid, ch.pending = true, false
 	}
-	c.mu.Unlock() // the fast path queues no packets, so the sender need not be woken
+	c.mu.Unlock() // the fast path queues no packets, so the goroutine that sends packets need not be woken
 	return true
 }
 
@@ -85,8 +85,9 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, charges []Charge, f
 	return ok
 }
 
-// probeWait is the maximum time for which a refusal is delayed to find out whether another limit
-// requires a longer Retry-After. It covers the failover from an unresponsive owner to the replica.
+// probeWait bounds how long a refused request waits for the checks of its other limits, which may
+// require a longer Retry-After. It is long enough to fail over from a key's unresponsive owner node
+// to the replica.
 const probeWait = 300 * time.Millisecond
 
 // Probe reports whether Decide would admit the charges, without consuming any tokens. The charges
@@ -104,7 +105,7 @@ func (c *Counter) Probe(ctx context.Context, charges []Charge) bool {
 	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Refuses() })
 }
 
-// probeLocked probes the charges that have no verdict yet.
+// probeLocked checks the charges that have no verdict yet, without taking tokens.
 func (c *Counter) probeLocked(ctx context.Context, now int64, charges []Charge) {
 	waits := false
 	for i := range charges {
@@ -199,9 +200,9 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 	return ok
 }
 
-// sleep waits for all responses, and reports whether they arrived in time. While Run is active, the
-// core times out every wait by itself. The timer here covers the caller's deadline, and a node that
-// is shutting down.
+// sleep waits for the responses of the keys' owner nodes, and reports whether all arrived in time.
+// While Run is active, the replication core times out every wait by itself. The timer here is
+// needed only for an earlier deadline in ctx, and for a shutdown, when Run has already stopped.
 func (w *wait) sleep(ctx context.Context, maxWait time.Duration) bool {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
@@ -239,8 +240,8 @@ func (c *Counter) refundLocked(charges []Charge) {
 	}
 }
 
-// Correct replaces the cost of a paid charge by the actual cost. Any excess over the key's
-// remaining units becomes a debt.
+// Correct replaces the estimated cost of a paid charge by the actual cost. If that exceeds the
+// key's remaining units, the excess becomes a debt, which reduces the key's later windows.
 func (c *Counter) Correct(ch *Charge, cost int64) {
 	if ch.paid {
 		if ch.Amount.Calendar != "" { // the calendar window may have advanced during a long request
@@ -252,8 +253,9 @@ func (c *Counter) Correct(ch *Charge, cost int64) {
 	}
 }
 
-// ChargeCompleted counts units of work that has already been done, regardless of the charge's
-// verdict. Any excess over the key's remaining units becomes a debt.
+// ChargeCompleted counts units of work that has already been done, even if the charge was refused.
+// If they exceed the key's remaining units, the excess becomes a debt, which reduces the key's
+// later windows.
 func (c *Counter) ChargeCompleted(ch *Charge, units int64) {
 	by := ch.Request
 	by.Rule, by.Cost = ch.debtRule(), min(units, count.MaxLimit)

@@ -27,7 +27,7 @@ const MaxSecrets = 8
 // overrides still exist.
 type FormerSecret struct {
 	Secret Secret
-	// HasCounts is false if only overrides remain.
+	// HasCounts is false if all counts under this secret have expired, and only overrides remain.
 	HasCounts bool
 	// UsedAt is when a request was last charged under this secret, in Unix milliseconds.
 	UsedAt int64
@@ -52,7 +52,9 @@ type Former struct {
 	// recent caches all hashes of recently requested keys, indexed by the current hash.
 	recent [recentKeys]atomic.Pointer[hashes]
 	usage  usageCache
-	reader Entry // for the charges that read former counts; in shadow mode, so that a read never refuses a request
+	// The limit for charges that only read counts under former secrets; in shadow mode, so that a
+	// read never refuses a request.
+	reader Entry
 }
 
 const recentKeys = 1 << 14
@@ -80,7 +82,7 @@ type Key struct {
 	// ID is the hash under the current secret, or a hash that an operator supplied in place of the
 	// key.
 	ID  uint64
-	all *hashes // nil if there is one secret, or if only ID is known
+	all *hashes // the key's hashes under all secrets; nil if there is only one secret, or if only ID is known
 }
 
 // hasher holds the SipHash keys that are derived from one secret for one limit.
@@ -154,9 +156,9 @@ func (e *Entry) FormerHashes(key Key) []uint64 {
 	return key.all[1 : 1+len(e.former)]
 }
 
-// overrideUnderAll returns the latest of a key's overrides under all secrets. The Reset field
-// always comes from the current secret, because a reset changes only the count IDs under the secret
-// that it was made with.
+// overrideUnderAll returns the latest of a key's overrides under all hash secrets. The result's
+// Reset field always comes from the override under the current secret, because a reset affects only
+// the count IDs that are derived from the same secret.
 func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 	overrides, history := e.env.Overrides, e.env.Former.history
 	o, found := overrides.Find(key.ID)

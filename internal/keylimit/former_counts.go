@@ -37,7 +37,7 @@ func (ch *Charge) addFormerID(f *Former, id uint64) {
 	ch.former.ids = append(ch.former.ids, id)
 }
 
-// usage is the number of units that a key has used under the former secrets.
+// usage is the number of units that a key has used under former secrets of the key hash.
 type usage struct {
 	used   int64
 	renews time.Duration // time until the first of these units expires
@@ -60,8 +60,8 @@ func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allow
 			own, _ = e.env.Overrides.Find(hash)
 			_, ownReset = f.history.Stamps(hash)
 		}
-		// A reset under any secret also discards the counts under a secret that was last used
-		// before that reset.
+		// Skip this secret's counts if an operator reset the key after the secret was last used,
+		// even if the reset was recorded under another secret.
 		if !f.secrets[i].HasCounts || lastReset > max(ownReset, f.secrets[i].UsedAt) {
 			continue
 		}
@@ -105,9 +105,10 @@ func (c *Counter) inspectWithFormer(ctx context.Context, charges []Charge) (all 
 	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Remaining < 0 })
 }
 
-// withLoweredRules sets the verdict of every charge. A charge that the former counts alone exhaust
-// is refused directly. The other charges are copied, with their limits lowered by the former
-// counts, and passed to decide. refused is true if a directly refused charge refuses the request.
+// withLoweredRules sets the verdict of every charge, allowing for the key's usage under former hash
+// secrets. If that usage alone leaves too little for a charge, the charge is refused here. The
+// other charges are copied, with their limits lowered by that usage, and passed to decide. refused
+// tells decide that the request has already been refused here.
 func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bool)) {
 	lowered, originals := make([]Charge, 0, len(charges)), make([]*Charge, 0, len(charges))
 	refused := false
@@ -129,8 +130,8 @@ func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bo
 	}
 }
 
-// refusedByFormerCounts reports whether the charge fails regardless of the count under the current
-// secret, and returns the verdict in that case.
+// refusedByFormerCounts reports whether the key's counts under former hash secrets are reason
+// enough to refuse the charge, and returns the verdict in that case.
 func (ch *Charge) refusedByFormerCounts() (v replication.Verdict, refused bool) {
 	switch f := ch.former; {
 	case f == nil || ch.Rule.Sum || ch.Cost > ch.Rule.Capacity():
@@ -167,10 +168,11 @@ func (ch *Charge) formerRetry() time.Duration {
 	return max(wait, time.Millisecond)
 }
 
-// debtRule returns the rule to use when the charge's cost is corrected. An owner spreads a debt
-// over the following windows according to the rule's limit. Those windows have no usage under
-// former secrets, so the limit must not be lowered. For a calendar window, the limit only decides
-// how much counts in the current window, so the lowered limit is right.
+// debtRule returns the counting rule to use when the charge's cost is corrected. Normally the limit
+// is lowered by the key's usage under former hash secrets. But excess cost (a debt) is spread over
+// the following windows, up to the limit in each, and those windows have no such usage. So an
+// ordinary fixed window gets its full limit. A calendar window keeps the lowered limit, because all
+// its debt goes into the next window, whatever the limit.
 func (ch *Charge) debtRule() count.Rule {
 	if ch.Rule.Kind == count.Window && ch.Rule.WindowLeft == 0 {
 		return ch.Rule
@@ -185,7 +187,7 @@ func (ch *Charge) addFormerToVerdict() {
 	if f == nil || f.used == 0 || ch.Remaining < 0 {
 		return
 	}
-	if ch.Rule.Sum { // a sum's Remaining does not depend on its limit, so lowering the limit had no effect
+	if ch.Rule.Sum { // a sum (a counter that never refuses) computes Remaining without its limit, so subtract the usage here
 		ch.Remaining = max(0, ch.Remaining-f.used)
 	}
 	if ch.Rule.Kind == count.Window {
@@ -202,9 +204,9 @@ func (ch *Charge) addFormerToVerdict() {
 func (ch *Charge) appendReads(to []Charge) []Charge {
 	r := ch.Rule
 	if !r.Strict && !r.Sum && r.Kind != count.Bucket {
-		// Reading the count as a sum returns the exact amount, even if the owner is in a minority
-		// partition. The limit of 1 makes the key look exhausted, so a node far from the owner
-		// caches the response.
+		// Read the count as a plain sum, whose amount is exact even if the key's owner node is in a
+		// minority partition. The limit of 1 makes the key look exhausted, so that a node with a
+		// long round trip to the owner caches the response.
 		r = count.Rule{Sum: true, Limit: 1, Period: r.Period, WindowLeft: r.WindowLeft}
 	}
 	for _, id := range ch.former.ids {
@@ -225,8 +227,9 @@ func (ch *Charge) applyReads(reads []Charge) (rest []Charge) {
 			continue
 		}
 		used, renews := read.Rule.Capacity()-read.Remaining, read.Reset
-		// In a minority partition, Remaining is reduced, but the time until the bucket is full is
-		// exact.
+		// An owner in a minority partition reports only its fraction of Remaining, which overstates
+		// the usage. The time until the bucket is full stays exact, so bound the usage by that
+		// time.
 		if r := &read.Rule; r.Kind == count.Bucket {
 			used = min(used, wide.MulDiv(int64(read.Reset), r.Limit, int64(r.Period), r.Burst)+min(1, int64(read.Reset)))
 		} else if !read.OK {
@@ -267,8 +270,9 @@ func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact 
 	}
 }
 
-// checkStrictReads corrects reads of strict counts with this node's own copies. An owner responds
-// to a read without a vote, so its response may be stale if it has not caught up since a restart.
+// checkStrictReads lowers the remaining units of each strict read to those in this node's own copy
+// of the count. The key's owner responds to a read without consulting a majority, so its response
+// may be stale after it has restarted.
 func (c *Counter) checkStrictReads(reads []Charge) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,8 +11,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// inspectTimeout is how long Inspect waits for the owners. It is shorter than the core's own
-// timeout, after which the core would return a local estimate that looks like the owner's response.
+// inspectTimeout is how long Inspect waits for the keys' owner nodes. It must be shorter than the
+// replication core's timeout, after which the core returns a local estimate that Inspect would
+// mistake for an owner's response.
 const inspectTimeout = 1500 * time.Millisecond
 
 // Inspect sets each charge's verdict to the key's current state at its owner, without consuming
@@ -69,7 +70,7 @@ const (
 	FromDefault  Source = "default"
 )
 
-// Source returns the origin of the amounts that AllowedFor returns.
+// Source returns which setting supplies the amounts that AllowedFor returns for the key.
 func (e *Entry) Source(key Key, plan string) Source {
 	switch allowed, _ := e.AllowedFor(key, plan); allowed {
 	case &e.Default:

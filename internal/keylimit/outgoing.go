@@ -6,8 +6,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// AddOutgoing sets [Entry.Outgoing] from the old limit versions that [policy.WhilePending]
-// returned, and returns l. Call it before l is published.
+// AddOutgoing attaches the old versions of limits, which stay enforced while a configuration change
+// is pending, to their entries (see [Entry.Outgoing] and [policy.WhilePending]). It returns l, and
+// must be called before requests can see l.
 func (l *Limits) AddOutgoing(outgoing []policy.Limit) *Limits {
 	for _, e := range l.Entries {
 		if i := slices.IndexFunc(outgoing, func(o policy.Limit) bool { return o.Name == e.Name }); i >= 0 {
@@ -17,8 +18,8 @@ func (l *Limits) AddOutgoing(outgoing []policy.Limit) *Limits {
 	return l
 }
 
-// Stricter returns the version of the limit to display for a key: the outgoing version if the
-// pending change raises the key's amounts, and otherwise e.
+// Stricter returns the version of the limit to display for a key while a configuration change is
+// pending: the old version if the change raises the key's amounts, and otherwise e.
 func (e *Entry) Stricter(key Key, plan string) *Entry {
 	if o := e.Outgoing; o != nil && e.Configured(key, plan).Raises(*o.Configured(key, plan)) {
 		return o

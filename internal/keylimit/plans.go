@@ -23,7 +23,8 @@ func (e *Entry) PlanNamed(requested string) (name string) {
 	return name
 }
 
-// RecordPlan counts a decided request if it names a plan that the limit does not define.
+// RecordPlan increments the limit's counter of unknown plans if a request named a plan (a customer
+// tier) that the limit does not define.
 func (e *Entry) RecordPlan(requested string) {
 	if requested != "" && e.PlanNamed(requested) == "" {
 		e.unknownPlans.add(requested)
@@ -37,8 +38,8 @@ const (
 	unknownPlanBytes = 32
 )
 
-// UnknownPlans counts the requests of one limit that named a plan which it does not have. It is safe
-// for concurrent use.
+// UnknownPlans counts the requests that named a plan (a customer tier) which one limit does not
+// define. It is safe for concurrent use.
 type UnknownPlans struct {
 	requests atomic.Int64
 	names    atomic.Pointer[[]string] // copy-on-write

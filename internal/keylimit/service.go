@@ -44,9 +44,9 @@ func (s Secret) hashKeys(name string) (k0, k1 uint64) {
 
 // Overrides provides the limits, blocks and resets that operators have set for individual keys.
 type Overrides interface {
-	// Find returns the override for a key hash, if there is one. Its Allowed is nil if the key was
-	// only reset. A new Reset value gives the key fresh counts. Find must be fast, and must not
-	// allocate.
+	// Find returns the override for a key hash, if there is one. The result's Allowed is nil if the
+	// key's counts were reset but its limits are unchanged. Each new value of Reset starts the
+	// key's counts from zero. Find must be fast, and must not allocate.
 	Find(key uint64) (Override, bool)
 }
 
@@ -57,9 +57,9 @@ type Override struct {
 	Reset   uint64
 }
 
-// Fits reports whether the override has limits that apply to a key limit in the given unit. Amounts
-// apply only in their own unit, since tokens are not microdollars. An override without amounts,
-// such as a block, applies in any unit.
+// Fits reports whether the override applies to a key limit that counts in the given unit. An
+// override with amounts applies only if its unit is the same: 100 tokens must not be read as 100
+// microdollars. An override without amounts, such as a block, applies in any unit.
 func (o Override) Fits(unit string) bool {
 	return o.Allowed != nil && (o.Unit == unit || len(o.Allowed.Amounts) == 0)
 }
@@ -139,8 +139,9 @@ func (e *Entry) Hash(text []byte) Key {
 	return Key{ID: siphash.Hash(e.k0, e.k1, text)}
 }
 
-// AllowedFor returns the amounts that apply to a key. In order of precedence, they come from its
-// override, its entry under keys, its plan, or the default. An unknown plan gets the default.
+// AllowedFor returns the amounts that apply to a key. In order of precedence, they come from an
+// operator's override, the key's entry in the limit's keys setting, the request's plan, or the
+// limit's default. An unknown plan gets the default.
 func (e *Entry) AllowedFor(key Key, plan string) (allowed *policy.Allowed, reset uint64) {
 	var o Override
 	var found bool
@@ -181,7 +182,7 @@ func (e *Entry) Configured(key Key, plan string) (allowed *policy.Allowed) {
 func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (charges []Charge, blocked bool) {
 	allowed, reset := e.AllowedFor(key, plan)
 	if n := len(to); allowed == &e.Default && reset == 0 && e.defaultCharge != nil && n < cap(to) && key.all == nil {
-		to = to[:n+1] // append would copy twice
+		to = to[:n+1] // extend in place, because append would copy the charge twice
 		ch := &to[n]
 		*ch = *e.defaultCharge
 		ch.fillIn(key.ID, cost)
@@ -212,8 +213,9 @@ func (ch *Charge) fillIn(key uint64, cost int64) {
 	ch.ID, ch.Cost, ch.Key = countID(key, ch.ID), min(cost, count.MaxLimit+1), key
 }
 
-// countID returns the ID of the count for one amount of a key. The slot depends only on the key, so
-// all amounts of a key have the same owner.
+// countID returns the ID of the count for one amount of a key, such as 10/s. The ID's top bits,
+// which select the owner node, depend only on the key, so all amounts of a key are counted on the
+// same node.
 func countID(key, amount uint64) uint64 {
 	return table.First(table.SlotOf(key)) | scramble(key+amount)/table.Slots | 1
 }

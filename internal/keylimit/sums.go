@@ -16,7 +16,8 @@ import (
 // replacement for envoyproxy/ratelimit. A sum accepts every addition and returns its total. The
 // total is exact if additions arrive one at a time and the sum's owner responds within Wait.
 type Sums struct {
-	// Wait is slightly longer than the maximum round-trip time to an owner that counts as near.
+	// Wait is how long to wait for a sum's owner node. It is slightly above Tuning.Wait, the
+	// longest round trip that requests wait for.
 	Wait time.Duration
 	// Added counts the calls of Add.
 	Added atomic.Int64
@@ -26,7 +27,7 @@ type Sums struct {
 	admin   SumsAdmin // may be nil
 	former  *Former   // may be nil
 	k0, k1  uint64
-	counted []hasher // for the former secrets that still have counts
+	counted []hasher // for the former hash secrets under which counts still exist
 	entry   Entry    // in shadow mode, so that a refused charge does not cancel the other charges
 }
 
@@ -36,7 +37,7 @@ const MaxAdd = count.MaxLimit >> 6
 // NewSums returns the sums that are stored in c. wait must be the counter's Tuning.Wait.
 func NewSums(c *Counter, s Secret, wait time.Duration) *Sums {
 	sums := &Sums{Wait: wait + wait/5, counter: c, secret: s, entry: Entry{Limit: policy.Limit{Shadow: true}}}
-	// The empty name cannot collide with the name of a key limit.
+	// Derive the hash keys from the empty name, which no key limit can have.
 	sums.k0, sums.k1 = s.hashKeys("")
 	return sums
 }
@@ -98,13 +99,14 @@ func (s *Service) Sums() *Sums {
 func (s *Service) SetSums(sums *Sums) { s.sums.Store(sums) }
 
 // NewCharge returns a zero-cost charge on the named sum, which expires after the duration left. A
-// name must always be used with the same period. The limit is not enforced. It only determines when
-// the sum is protected from eviction, and when a flood of requests need not wait for the exact
-// total.
+// name must always be used with the same period. The limit is not enforced here, and has only two
+// effects: a sum above half of it is not evicted from a full table, and a sum above it is estimated
+// locally during a flood of requests.
 func (s *Sums) NewCharge(name []byte, limit int64, period, left time.Duration) (ch Charge) {
 	ch.ID, ch.Entry = siphash.Hash(s.k0, s.k1, name)|1, &s.entry
-	// Shards belong to the same window if their expiry times differ by a small fraction of the
-	// period. For a period of a second, clock skew exceeds that fraction, so use at least a minute.
+	// Counts are assigned to the same window if their expiry times differ by at most a small
+	// fraction of Period. With a period of a second, the clock skew between nodes would exceed that
+	// tolerance, so use at least a minute.
 	ch.Rule = count.Rule{Sum: true, Limit: max(1, limit), Period: max(period, time.Minute), WindowLeft: left}
 	for i := range s.counted {
 		ch.addFormerID(s.former, s.counted[i].hash(name)|1)
@@ -121,7 +123,9 @@ func (s *Sums) Add(ctx context.Context, by time.Time, charges []Charge) {
 
 func (s *Sums) decide(ctx context.Context, by time.Time, charges []Charge) {
 	left := max(0, time.Until(by))
-	by = by.Add(left / (responseTimeDivisor - 1)) // compensates for the time that Decide reserves for the response
+	// Decide stops waiting a third of the time before its deadline, so extend the deadline to
+	// match.
+	by = by.Add(left / (responseTimeDivisor - 1))
 	if deadline, ok := ctx.Deadline(); !ok || by.Before(deadline) {
 		ctx = deadlineContext{ctx, by}
 	}
@@ -144,8 +148,8 @@ func (s *Sums) Subtract(ctx context.Context, ch *Charge, units int64) {
 		s.subtract(ch.Request, units)
 		return
 	}
-	// The sum is split across the secrets. No part can go below 0, so read the parts before
-	// subtracting from them.
+	// The sum has one part under each hash secret. No part can go below 0, so read each part to
+	// find out how much can be subtracted from it.
 	parts := ch.appendReads(nil)
 	s.decide(ctx, time.Now().Add(s.Wait), parts)
 	for i := range parts {
@@ -161,7 +165,7 @@ func (s *Sums) subtract(by replication.Request, units int64) {
 	by.Cost = -units
 	c.mu.Lock()
 	c.core.Correct(c.nowLocked(), &by, count.AnyShard)
-	c.mu.Unlock() // does not wake the sender, so that this refund and the following Add share a packet
+	c.mu.Unlock() // does not wake the goroutine that sends packets, so that this refund and the following Add share a packet
 }
 
 // Total returns the sum after an Add.

@@ -39,8 +39,8 @@ type Request struct {
 	Cost           int64
 }
 
-// Result describes the most restrictive limit of a request, and how to report that limit to the
-// client.
+// Result describes the most restrictive limit that applies to a request, and how to report that
+// limit to the client.
 type Result struct {
 	Answers *answer.Class // writes the response; nil if there is no limit to report
 	Limit   binding.Limit
@@ -58,14 +58,16 @@ type Result struct {
 // Refuses reports whether the limit refused the request.
 func (t *Result) Refuses() bool { return t.Limit.Cause != cause.None }
 
-// OutlastedBy reports whether a budget's limit would refuse the request for longer than the key
-// limit t does. It compares whole seconds, as the client sees them, and the key limit wins a tie.
+// OutlastedBy reports whether a budget would refuse the request for longer than this key limit
+// does. It compares whole seconds, as the client sees them in Retry-After, and returns false for a
+// tie.
 func (t *Result) OutlastedBy(budget *binding.Limit) bool {
 	return budget.Cause != cause.None && !t.Limit.Cause.Final() &&
 		(budget.Cause.Final() || answer.Seconds(budget.Reset) > answer.Seconds(t.Limit.Reset))
 }
 
-// Or replaces t by another limit of the same request if that limit is more restrictive.
+// Or replaces this result by other, the result of another limit for the same request, if other is
+// more restrictive.
 func (t *Result) Or(other Result) {
 	if other.Answers != nil && (t.Answers == nil || admit.Binds(&other.Limit, other.Cost, &t.Limit, t.Cost)) {
 		*t = other

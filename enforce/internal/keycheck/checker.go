@@ -78,7 +78,7 @@ type limit struct {
 	readsPath          bool // the limit reads the path or the host, which must then be well formed
 
 	readsClient bool // the key includes the client's address
-	outgoing    bool // this is the keylimit.Entry.Outgoing version of the preceding limit
+	outgoing    bool // this is the old version of the preceding limit, enforced while a configuration change is pending
 }
 
 // source is a policy.Source with a header's name in canonical form.

@@ -11,17 +11,17 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// Hold collects the keys of one request, and tracks the charges to their limits so that these can
-// be refunded or corrected. Its methods do nothing on a nil Hold.
+// Hold collects the keys of one request, and tracks what was charged to their limits, so that the
+// charges can be refunded or corrected. Its methods do nothing on a nil Hold.
 type Hold struct {
 	*compiled
 	// Shadow is set if the frontend admits the request regardless of the result.
 	Shadow bool
 	// WillRetry is set if a refused request will be retried, so that a refusal is not recorded.
 	WillRetry bool
-	// ProbeOnly is set if the request cannot be admitted yet in any case. Pay then only checks
-	// whether a key would refuse it. Taking tokens even briefly could cause requests ahead of it in
-	// the queue to be refused.
+	// ProbeOnly is set if the request must keep waiting in a queue whatever the result. Pay then
+	// only checks whether a key would refuse it. Taking tokens even briefly could cause requests
+	// ahead of it in the queue to be refused.
 	ProbeOnly bool
 
 	costs   []Cost
@@ -38,8 +38,8 @@ type Cost struct {
 	// Varies is set if Units is only an estimate.
 	Varies bool
 	// OutputMargin is charged on top of estimated Units, to cover the cost of the response. It is
-	// capped at 1/marginDivisor of the key's amount, or one high estimate would lock out a key with
-	// a small limit.
+	// capped at 1/marginDivisor of the key's limit, or a single high estimate would use up a small
+	// limit.
 	OutputMargin int64
 	// Done is the cost of work that is already complete. See [Hold.ChargeCompleted].
 	Done int64
@@ -55,10 +55,12 @@ type item struct {
 	descriptor       int  // the index of the Envoy descriptor that the key came from
 	plan             string
 	cost             Cost
-	team             bool        // the key is a team name, and therefore not a secret
-	free             bool        // the request has no cost in the budget that the limit's cost_of names
-	refusal          cause.Cause // set if the request is refused without consulting a count
-	problem          string      // the explanation for cause.BadKey
+	team             bool // the key is a team name, and therefore not a secret
+	// The limit takes its costs from a budget (cost_of), and this request is not charged to that
+	// budget.
+	free    bool
+	refusal cause.Cause // set if the request is refused without consulting a count
+	problem string      // the explanation for cause.BadKey
 }
 
 type span struct{ from, to int }
@@ -195,8 +197,9 @@ func (t *Hold) Finish(admitted bool) {
 	}
 }
 
-// Exhausted reports whether a charged key has used up a daily or monthly amount. Shorter windows
-// are ignored, because they may renew during the request without the charges showing it.
+// Exhausted reports whether a key with a variable cost has used up its daily or monthly limit.
+// Shorter windows are ignored, because they may renew while the request runs, and the hold's copy
+// of the remaining units would then be outdated.
 func (t *Hold) Exhausted() bool {
 	for i := 0; t != nil && !t.Shadow && i < len(t.items); i++ {
 		it := &t.items[i]
@@ -240,8 +243,9 @@ func (t *Hold) report(admitted bool) {
 	}
 }
 
-// reported reports whether the request was already counted under the new version of a limit. at is
-// the index of the item for the limit's outgoing version.
+// reported reports whether the metrics already include the request for the new version of a limit,
+// while a configuration change is pending and both versions are checked. at is the index of the
+// item for the old version.
 func (t *Hold) reported(at int, why cause.Cause) bool {
 	return slices.ContainsFunc(t.items[:at], func(it item) bool {
 		return it.Outgoing == t.items[at].Entry && (why == cause.None || t.refusalOf(&it) != cause.None)
@@ -289,15 +293,15 @@ func (t *Hold) ChargeCompleted() {
 	}
 }
 
-// Estimate updates the estimated cost of an admitted request in a budget's unit, capped at the
-// key's remaining units. Any excess would be carried into later windows as a debt, and could not be
-// refunded if the estimate was too high.
+// Estimate updates the estimated cost of an admitted request, for the limits that take their costs
+// from the named budget. It caps the cost at the key's remaining units. An excess would be carried
+// into later windows, from which it could not be refunded if the estimate was too high.
 func (t *Hold) Estimate(budget string, units int64) {
 	t.correct(budget, func(c *keylimit.Charge) int64 { return min(units, c.Cost+max(c.Remaining, 0)) })
 }
 
-// Settle sets the actual cost in a budget's unit. Any excess over the key's remaining units becomes
-// a debt.
+// Settle sets the actual cost of a request, for the limits that take their costs from the named
+// budget. Any excess over the key's remaining units is carried into later windows as a debt.
 func (t *Hold) Settle(budget string, units int64) {
 	t.correct(budget, func(*keylimit.Charge) int64 { return min(units, count.MaxLimit) })
 }

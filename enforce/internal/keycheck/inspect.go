@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Each calls visit for every amount of a decided hold, skipping limits in shadow mode.
+// Each calls visit with the result for every amount, such as 10/s, of every key of the request.
+// Call it after Pay. Limits in shadow mode are skipped.
 func (t *Hold) Each(visit func(keyapi.Result)) {
 	for i := 0; t != nil && i < len(t.items); i++ {
 		if it := &t.items[i]; !it.Shadow {

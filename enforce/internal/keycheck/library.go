@@ -38,7 +38,9 @@ func (t *Hold) AddKey(name, plan string, cost Cost, parts []string) (budget stri
 		return "", true, err
 	}
 	if l.Outgoing != nil {
-		_ = t.addParts(&t.limits[at+1], plan, cost, parts) // may fail if the program already passes the key parts of the new version
+		// Ignore an error: during a configuration change, the key's parts may fit only the new
+		// version of the limit.
+		_ = t.addParts(&t.limits[at+1], plan, cost, parts)
 	}
 	return l.CostOf, true, nil
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 )
 
-// logAmount adds the reported amount and its source to an access log entry. It logs the plan only
-// if that plan supplied the amount, so the entry contains no client-controlled text.
+// logAmount adds to an access log entry the amount that was reported to the client, such as
+// 100/min, and the setting that it came from. It logs the request's plan only if that is a
+// configured plan that supplied the amount, so the entry contains no client-controlled text.
 func (t *Hold) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 	for i := range t.items {
 		it := &t.items[i]

@@ -56,8 +56,8 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 	switch {
 	case !c.OK:
 		b.Remaining, b.Reset = 0, c.Retry
-		// A minority partition may briefly refuse a request although the day or month is not used
-		// up.
+		// Renews means that the day's or month's quota is used up. A minority partition also
+		// refuses requests while quota remains, but with a short retry delay, so exclude that case.
 		b.Renews = b.Name != "" && b.Cause == cause.KeyLimit && (c.Retry > count.MinorityRetry || c.Retry >= c.Reset)
 	case c.Rule.Kind == count.Bucket:
 		b = b.With(c.Remaining, c.Reset)

@@ -40,8 +40,9 @@ func (t *Hold) AppendNeeds(to []queue.Need) []queue.Need {
 	return to
 }
 
-// AppendSupplies appends, for each limit that AppendNeeds reports, an upper bound on the units that
-// become available over time. It may wait for other nodes until ctx is done.
+// AppendSupplies appends, for each limit that AppendNeeds reports, an upper bound on how many units
+// become available over time. The wait queue uses it to refuse early a request that cannot be
+// admitted before its deadline. It may wait for other nodes until ctx is done.
 func (t *Hold) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
 	charges := t.fixedCharges()
 	if len(charges) > 0 {
@@ -93,7 +94,7 @@ func (t *Hold) RefuseFor(short queue.Shortfall) bool {
 		return false
 	}
 	for i := range t.charges {
-		t.charges[i].Verdict = replication.Unknown() // the old verdict predates the wait
+		t.charges[i].Verdict = replication.Unknown() // discard the verdict from before the request was queued
 	}
 	t.charges[by].Verdict = replication.Verdict{Cause: wire.Spent, Retry: short.Wait}
 	t.report(false)

@@ -77,8 +77,8 @@ func nameOf(pair string) string {
 	return name
 }
 
-// hides reports whether a pair contains the name after one of the characters in marks, which older
-// servers treat as separators.
+// hides reports whether a name=value pair contains a second pair with the given name, after one of
+// the characters in marks. Older servers treat those characters as separators.
 func hides(pair, marks, name string) bool {
 	for {
 		at := strings.IndexAny(pair, marks)

@@ -6,13 +6,14 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// bucketTag is the tag of a token bucket's only shard. The shard expires when the bucket is full
-// again. Its amount stores the nanoseconds by which that expiry time was rounded up.
+// bucketTag is the tag of the single counter shard that stores a token bucket. That shard expires
+// when the bucket is full again. Expiry times are rounded up to a millisecond, so the shard's
+// amount field stores the rounding difference, in nanoseconds.
 const bucketTag = 0
 
-// refundBit marks the tag of a refund shard, which holds the units refunded from the shard with the
-// same tag without this bit. Refunds need their own shard because a shard never decreases: merging
-// an old copy would undo the decrease.
+// refundBit marks the tag of a refund shard, which counts the units that were refunded from another
+// counter shard. The two tags differ only in this bit. Refunds cannot simply be subtracted, because
+// copies of a shard merge to the higher amount, so an old copy would undo the subtraction.
 const refundBit = 1
 
 // IsRefund reports whether a shard holds refunded units. Ignoring such a shard is safe, because
@@ -31,7 +32,7 @@ type Copy struct {
 	ID         uint64
 	Tag        uint32
 	Used       int64
-	TTL        time.Duration // time until expiry; v0.3.0 sends 0 after folding the shard into another one
+	TTL        time.Duration // time until expiry; v0.3.0 sends 0 for a shard that it has added into another shard and deleted
 	Level      int64
 	Persistent bool
 }
@@ -53,8 +54,8 @@ type Counts struct {
 	marked [table.Slots / 64]uint64 // bitmap of the slots that may have minority markers; see minority.go
 	// horizon is the latest expiry time of any persistent shard that the table has held.
 	horizon int64
-	// series is the tag bits that identify the strict shards that this node may increment, or 0
-	// before the first Seal.
+	// series is a random value that this node puts into the seriesBits of the tags of new strict
+	// shards. The node increments only shards with that value. It is 0 before the first Seal.
 	series uint32
 }
 
@@ -101,8 +102,9 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 	return true
 }
 
-// removeFolded removes a shard that a node of v0.3.0 has added into another shard. It keeps a shard
-// with increments that have not been replicated yet, since that node cannot have included them.
+// removeFolded removes a counter shard whose amount a peer running v0.3.0 has added into another
+// shard. It keeps the shard if it has local increments that have not been replicated yet, since the
+// peer's sum cannot include them.
 func (c *Counts) removeFolded(id uint64, tag uint32) {
 	if l := withTag(c.Find(id), tag); l != nil && !l.Is(table.Dirty) {
 		c.Remove(id, tag)

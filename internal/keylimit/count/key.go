@@ -24,7 +24,7 @@ type Key struct {
 	last   int64 // the latest expiry of a counted shard
 
 	unrestricted int64 // Remaining without the effect of Restrict
-	some, all    int   // the fraction passed to Restrict, or 0
+	some, all    int   // the fraction some/all that was passed to Restrict, or 0
 }
 
 // Open initializes k with the current state of the key id under the rule r.

@@ -29,8 +29,9 @@ const (
 // minority partition may not use them. It is short because the partition may heal at any time.
 const MinorityRetry = time.Second
 
-// Restrict limits Remaining to the share of a minority partition that has some out of all members,
-// until the next Open. It has no effect on a Sum, whose limit the caller applies.
+// Restrict scales Remaining down for a node in a minority partition, until the next Open. The node
+// reaches the fraction some/all of the members. Restrict has no effect on a Sum, whose limit the
+// caller applies.
 func (k *Key) Restrict(some, all int) {
 	if !k.rule.Sum {
 		k.some, k.all = some, all
@@ -64,8 +65,8 @@ func (k *Key) markerOf(shard uint32) *table.Shard {
 	return nil
 }
 
-// mark adds a marker for a shard unless it has one. net is the shard's net amount before the
-// minority incremented it.
+// mark records a counter shard's amount from before this minority partition first incremented it,
+// unless the shard already has such a marker. net is that amount, minus refunds.
 func (k *Key) mark(shard uint32, net, end int64) {
 	//mutant:minority-part set true
 	if k.markerOf(shard) != nil {
@@ -86,9 +87,9 @@ func (k *Key) openMarker(tag uint32, end int64) *table.Shard {
 	return k.open(tag, end)
 }
 
-// minorityFullAt returns when the minority's bucket will be full. Without a marker, this is when
-// the key's own bucket will be full, so the minority starts with its fraction of the tokens in that
-// bucket.
+// minorityFullAt returns when the second token bucket, which limits a minority partition, will be
+// full. Until the minority has created that bucket, the result is the time at which the key's own
+// bucket will be full. So the minority starts with its fraction of the key's remaining tokens.
 func (k *Key) minorityFullAt() int64 {
 	at := max(k.last, k.now)
 	if l := withTag(k.shards, bucketMarkerTag); l != nil {
@@ -108,8 +109,9 @@ func (k *Key) minorityBucketRemaining() int64 {
 	return max(0, burst-wide.MulDiv(ns-1, k.rule.Limit*some, int64(k.rule.Period), burst)-1) / all
 }
 
-// chargeMinority takes n units from the minority's bucket, or refunds them if n is negative. Call
-// it before k.last is recomputed for the same change to the key's own bucket.
+// chargeMinority takes n units from the second token bucket that limits a minority partition, or
+// refunds them if n is negative. Call it whenever the key's own bucket changes, before k.last is
+// recomputed.
 func (k *Key) chargeMinority(n int64) {
 	if !k.restricted() {
 		return
@@ -125,7 +127,8 @@ func (k *Key) chargeMinority(n int64) {
 	}
 }
 
-// minorityWait returns the retry delay for n units that exceed the minority's share.
+// minorityWait returns the retry delay for a request of n units that exceeds the fraction of the
+// limit which this minority partition may use.
 func (k *Key) minorityWait(n int64) time.Duration {
 	wait := int64(MinorityRetry)
 	switch spare := k.rule.Burst*int64(k.some) - n*int64(k.all); {
@@ -138,8 +141,8 @@ func (k *Key) minorityWait(n int64) time.Duration {
 	return time.Duration(wait)
 }
 
-// hasMarker reports whether the shard with this tag is a minority marker or has one, judging by the
-// key's other shards.
+// hasMarker reports whether the key has both a counter shard and the marker that a minority
+// partition added for it. tag may be the tag of either.
 func hasMarker(shards []table.Shard, tag uint32) bool {
 	return tag == bucketMarkerTag || len(shards) > 1 && withTag(shards, tag^markerFlip) != nil
 }

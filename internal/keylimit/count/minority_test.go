@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// reloaded returns the counts of a new process that has merged the shards of key 1 in random order.
+// reloaded simulates a restart: it returns new counts into which the shards of key 1 were merged in
+// random order.
 func reloaded(t *rapid.T, c *Counts, now int64) *Counts {
 	fresh := New(1000, true, rand.Uint64)
 	for _, l := range rapid.Permutation(c.Find(1)).Draw(t, "order") {

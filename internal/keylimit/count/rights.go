@@ -11,9 +11,11 @@ import "github.com/subak-io/subak/internal/keylimit/table"
 // shard without its right once a window has one of the following numbers of shards. It picks the
 // shard at random, so that two concurrent owners rarely pick the same one.
 const (
-	// maxShardsExclusive applies while no other node appears to be counting the key.
+	// maxShardsExclusive is the number of counter shards in a window at which an owner reuses
+	// another node's shard, provided that no other node appears to be counting the key.
 	maxShardsExclusive = 4
-	// maxShards always applies, for example if a node crashes repeatedly.
+	// maxShards is the number of counter shards in a window at which an owner reuses another node's
+	// shard in any case. Repeated crashes can create that many.
 	maxShards = 32
 )
 
@@ -25,28 +27,31 @@ const (
 // the seriesBits of their tags.
 const (
 	seriesBits = 0x7fff << 16
-	// maxShardsStrict is the number of shards at which such a node takes over an older shard after
-	// all. A vote can carry 30.
+	// maxShardsStrict is the number of counter shards in a strict window at which even a sealed
+	// node (see Seal) reuses an older shard. It is well below the 30 shards that fit in a vote.
 	maxShardsStrict = 12
 )
 
-// Seal makes this node count in new shards from now on. It affects only the persistent fixed
-// windows of strict limits.
+// Seal stops this node from incrementing the existing counter shards, whose local copies may be
+// outdated, so that it creates new shards. It affects only strict limits with fixed windows that
+// are long enough to be saved to disk.
 func (c *Counts) Seal() {
 	//mutant:fresh-shards drop
 	c.series = max(1<<16, uint32(c.random())&seriesBits)
 }
 
-// SealIfAhead calls Seal if a restored shard is higher than the local one, since a later snapshot
-// may be higher still. A node that has already sealed never increments a restored shard, and need
-// not seal again.
+// SealIfAhead calls Seal if a counter shard from a disk or snapshot is higher than the local copy.
+// Another snapshot may then be higher still, and merging it later would hide this node's
+// increments. A node that has already called Seal never increments a restored shard, and need not
+// call it again.
 func (c *Counts) SealIfAhead(shard Copy) {
 	if l := withTag(c.Find(shard.ID), shard.Tag); c.series == 0 && (l == nil || l.Used() < shard.Used) {
 		c.Seal()
 	}
 }
 
-// mayIncrement reports whether this node may increment a shard without taking it over.
+// mayIncrement reports whether this node may increment a counter shard with no risk that another
+// node's increments of the same shard are lost.
 func (k *Key) mayIncrement(l *table.Shard, t TakeOptions) bool {
 	if series := k.counts.series; series != 0 && k.rule.Kind == Window && l.Is(table.Persistent) {
 		return l.Tag&seriesBits == series
@@ -62,8 +67,8 @@ func (k *Key) writable(t TakeOptions, suits func(end int64) bool) *table.Shard {
 	n := 0
 	for i := range k.shards {
 		l := &k.shards[i]
-		// Refunded estimates can push a shard above MaxLimit, and a further increment could
-		// overflow it.
+		// A shard never decreases, so estimates that were later refunded can leave it above
+		// MaxLimit. Skip such a shard, since a further increment could overflow it.
 		if IsRefund(l) || l.End() <= k.now || l.Used() > MaxLimit || !suits(l.End()) {
 			continue
 		}
@@ -81,10 +86,10 @@ func (k *Key) writable(t TakeOptions, suits func(end int64) bool) *table.Shard {
 	return nil
 }
 
-// GiveUpRights releases this node's write rights to the shards of one key, and calls visit with
-// each released shard. With keepOne, the node keeps one right for each window, so that it can
-// continue counting. Shards of short periods are skipped, since they expire before an extra shard
-// matters.
+// GiveUpRights releases this node's exclusive rights to increment the counter shards of one key,
+// and calls visit with each released shard. With keepOne, the node keeps one shard in each window,
+// so that it can continue counting. Shards of short periods are skipped: they expire too soon to
+// accumulate.
 func GiveUpRights(now int64, shards []table.Shard, keepOne bool, visit func(Copy)) {
 	owned := func(l *table.Shard) bool {
 		return l.Is(table.Writable) && l.Is(table.Persistent) && !IsRefund(l) && l.Tag != bucketTag && l.End() > now
@@ -106,13 +111,14 @@ func GiveUpRights(now int64, shards []table.Shard, keepOne bool, visit func(Copy
 	}
 }
 
-// TakeRight merges a shard whose write right another node has released, and acquires that right. It
-// must not be called twice for the same message.
+// TakeRight merges a counter shard that another node has released, and acquires the exclusive right
+// to increment it. It must not be called twice for the same message.
 func (c *Counts) TakeRight(now int64, shard Copy) {
 	if shard.TTL <= 0 || !c.Merge(now, shard, false) {
 		return
 	}
-	// If the local amount is higher, another node has taken the shard over, and the right is void.
+	// If the local copy is higher, a third node has incremented the shard and may still do so. Do
+	// not take the right in that case.
 	if l := withTag(c.Find(shard.ID), shard.Tag); l.Used() == shard.Used {
 		l.Set(table.Writable)
 	}

@@ -51,7 +51,8 @@ type Rule struct {
 }
 
 const (
-	// MaxLimit is the largest limit. It leaves half of a shard's range for debts.
+	// MaxLimit is the largest limit. It is half of a counter shard's maximum amount, which leaves
+	// space to count usage beyond the limit (debts).
 	MaxLimit = table.MaxUsed / 2
 	// MaxPeriod is a leap year.
 	MaxPeriod = 366 * 24 * time.Hour
@@ -98,7 +99,7 @@ func (r *Rule) Lifetime() time.Duration {
 	case r.Kind == Bucket:
 		return time.Duration(r.timeFor(r.Burst))
 	case r.Kind == Sliding:
-		return r.Period + r.Period/8 // its shards' expiry times are rounded up
+		return r.Period + r.Period/8 // a sliding window rounds the expiry times of its units up
 	}
 	return r.Period
 }

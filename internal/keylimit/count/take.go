@@ -8,8 +8,9 @@ import (
 
 // TakeOptions are the options of Key.Take.
 type TakeOptions struct {
-	// Exclusive is set if no other node counts this key, or if a majority will verify the result.
-	// Another node's shard may then be incremented, under the conditions in rights.go.
+	// Exclusive is set if no other node counts this key, or if a majority of nodes will verify the
+	// result. Take may then increment a counter shard that another node created, under the
+	// conditions in rights.go.
 	Exclusive bool
 	// ValidFor is the minimum time for which the units must remain usable, to cover their delivery
 	// to the requesting node.
@@ -25,14 +26,15 @@ type Taken struct {
 }
 
 const (
-	// slidingShards is the approximate number of shards in a sliding window. Units renew late by up
-	// to that fraction of the period. If the limit is at most this number, each request gets its
-	// own shard, unless refunds have already left that many shards behind.
+	// slidingShards is the approximate number of counter shards into which a sliding window is
+	// divided. A used unit becomes available again up to 1/slidingShards of the period late. If the
+	// limit is at most slidingShards, each request gets its own shard and there is no such delay,
+	// unless refunded requests have left too many shards behind.
 	slidingShards = 24
 	// Units of a sliding window that are granted to another node stay usable for at least the
 	// period divided by slidingValidityDivisor.
 	slidingValidityDivisor = 128
-	// A debt is carried into at most this many windows.
+	// Usage beyond the limit (a debt) is carried into at most this many following windows.
 	debtWindows = 24
 )
 
@@ -48,7 +50,9 @@ func (k *Key) Take(n int64, t TakeOptions) (got Taken, ok bool) {
 	}
 	k.add()
 	level, rest := int64(table.MaxLevel), k.rule.Headroom(k.Remaining)
-	if k.restricted() { // a key that has used up the minority's share must be protected from eviction too
+	// Scale the remainder back up, so that a key that has used up this partition's fraction counts
+	// as exhausted, and is not evicted.
+	if k.restricted() {
 		rest = min(k.unrestricted, max(0, rest)*int64(k.all)/int64(k.some))
 	}
 	if capacity := k.rule.Headroom(k.rule.Capacity()); rest > 0 {
@@ -162,9 +166,9 @@ func (k *Key) raise(l *table.Shard, n, until int64) Taken {
 	return Taken{Tag: l.Tag, From: from, Used: l.Used(), Net: k.net(l), Until: until}
 }
 
-// AnyShard is the tag for units that were spent before they were counted, so that their shard is
-// unknown. A refund of such units may go to a later window than the charge did, so strict limits do
-// not refund them.
+// AnyShard is passed to Refund if the counter shard that was charged is unknown, because the units
+// were spent first and counted later. Such a refund may be credited to a later window than the one
+// that was charged, so strict limits ignore it.
 const AnyShard = bucketTag
 
 // Refund returns n unused units that were counted in the shard with the given tag. It does nothing

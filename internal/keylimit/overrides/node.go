@@ -44,8 +44,8 @@ type Config struct {
 	Send func(peer string, packet []byte)
 	// Changed is called with every record that changes the set. It must not call the Node.
 	Changed func(*Record)
-	// FirstPushNumber is the starting point for the sequence numbers of pushes. It must differ
-	// between incarnations.
+	// FirstPushNumber is the first sequence number for the records that this node pushes to its
+	// peers. It must differ at every start of the process.
 	FirstPushNumber uint64
 }
 
@@ -80,7 +80,8 @@ type Push struct {
 	until   int64
 }
 
-// pull is the progress of fetching records from one peer, one group of buckets after another.
+// pull is the progress of fetching records from one peer. The hash buckets of the set are compared
+// and fetched in groups.
 type pull struct {
 	peer  string // "" if no pull is in progress
 	next  uint64 // the next group to compare
@@ -113,7 +114,7 @@ func (n *Node) Write(now Time, r Record) (*Push, error) {
 	return n.push(&r), nil
 }
 
-// Retire removes a record, unless a later one has replaced it.
+// Retire removes a record on all nodes, unless a later record for the key has replaced it.
 func (n *Node) Retire(now Time, r *Record) {
 	n.Merge(now, new(RemovalOf(now.Wall, r)))
 }
@@ -207,8 +208,10 @@ func (n *Node) merge(records []Record) {
 	}
 }
 
-// compare handles a peer's summary. It requests the next groups that differ, and then another
-// summary. That summary arrives after the records, which provides flow control for the pull.
+// compare handles a peer's summary, which has a checksum for each group of hash buckets. It
+// requests the records of the next groups that differ, and then another summary. The new summary
+// arrives after those records and triggers the next batch, so the peer never sends too much at
+// once.
 func (n *Node) compare(from string, theirs *packet) {
 	if !n.gotSummary { // the node may have stopped waiting before it reached any peer, so restart the catch-up
 		n.gotSummary, n.caughtUp, n.lastNewRecordAt = true, false, n.now.Monotonic

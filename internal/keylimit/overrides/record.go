@@ -55,8 +55,9 @@ type Record struct {
 // Applies reports whether the record is in force.
 func (r *Record) Applies(now int64) bool { return !r.Removed && (r.Ends == 0 || now < r.Ends) }
 
-// Number returns the value that a reset mixes into the IDs of its key's counts. Similar timestamps
-// must give very different values, or one amount could get an ID that another amount had before.
+// Number returns the value that a reset mixes into the IDs of its key's counts, which starts them
+// from zero. It scrambles the timestamp: the value is added to a number that identifies the
+// amount's period, and a small change could give one period the former ID of another.
 func (r *Record) Number() uint64 { return uint64(r.Stamp) * 0x9e3779b97f4a7c15 }
 
 func (r *Record) pastRetention(now int64) bool {
@@ -84,8 +85,8 @@ func newStoredRecord(r *Record) *storedRecord {
 	return &storedRecord{Record: *r, sum: siphash.Hash(0, 0, b.Bytes())}
 }
 
-// supersedes reports whether h replaces another record with the same key and kind. The order is
-// total and the same on all nodes. If the timestamps are equal, a removal loses, because it was
+// supersedes reports whether this record replaces other, which has the same key and kind. The order
+// is total and the same on all nodes. If the timestamps are equal, a removal loses, because it was
 // aimed at an earlier record.
 func (h *storedRecord) supersedes(other *storedRecord) bool {
 	rank := func(x *storedRecord) int {

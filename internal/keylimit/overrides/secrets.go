@@ -44,8 +44,8 @@ func stampsOf(bucket []*storedRecord) *[]stamps {
 	return &list
 }
 
-// Stamps implements keylimit.OverrideHistory. It ignores the tombstone of a moved record, because a
-// move is not an operator's decision.
+// Stamps implements keylimit.OverrideHistory. It ignores the tombstone that remains when a record
+// is moved to the key's current hash, because no operator removed that override.
 func (s *Set) Stamps(key uint64) (limits, reset int64) {
 	if list := s.stamps[bucketOf(key)].Load(); list != nil {
 		if i, ok := slices.BinarySearchFunc(*list, key, func(x stamps, key uint64) int { return cmp.Compare(x.key, key) }); ok {
@@ -63,8 +63,8 @@ func (s *Set) limitsOf(key uint64) *storedRecord {
 	return nil
 }
 
-// movedTo reports whether the record is the tombstone of a move, and returns the new hash. The hash
-// is stored in Note, which is empty in other removals.
+// movedTo reports whether the record is the tombstone left by moving an override to another hash of
+// its key, and returns that hash. The hash is stored in Note, which is empty in other tombstones.
 func (r *Record) movedTo() (key uint64, moved bool) {
 	if !r.Removed || r.Note == "" {
 		return 0, false
@@ -155,9 +155,10 @@ func (s *scopes) add(r *Record, n int) {
 	}
 }
 
-// HasScope reports whether any record was created under a hash secret. scopeOf returns a limit's
-// scope under that secret. Expired and removed records count too, because they supersede earlier
-// overrides under other secrets.
+// HasScope reports whether any record was created under a given secret of the key hash. scopeOf
+// returns the digest of that secret and a limit's name, which each record stores as its Scope.
+// Expired and removed records count too, because they supersede earlier overrides under other
+// secrets.
 func (s *Set) HasScope(scopeOf func(limit string) uint32) bool {
 	s.scopes.mu.Lock()
 	defer s.scopes.mu.Unlock()

@@ -32,8 +32,9 @@ const (
 	// Retention is how long a tombstone is kept. If an older copy of the record reappears after
 	// that, for example from an old disk, it takes effect again.
 	Retention = 30 * 24 * time.Hour
-	// maxMerged bounds the memory of a set, including records from peers. It is above MaxRetained
-	// because both sides of a partition may have filled their sets, and must still converge.
+	// maxMerged bounds the number of records in a set, including those from peers. It is above
+	// MaxRetained because each side of a network partition may have written MaxRetained records,
+	// and the union must fit when the sides reconnect.
 	maxMerged = 1_000_000
 
 	// Keys are assigned to buckets by the top bits of their hashes. With MaxActive records, a
@@ -54,8 +55,8 @@ type Set struct {
 	// active is the lock-free index that requests read. Each bucket is sorted and copy-on-write.
 	active [buckets]atomic.Pointer[[]activeOverride]
 
-	// stamps is a second such index, which requests read only while the cluster has former hash
-	// secrets.
+	// stamps is a lock-free index of the records' timestamps. Requests read it only while the
+	// cluster has former secrets of the key hash.
 	stamps [buckets]atomic.Pointer[[]stamps]
 	scopes scopes
 

@@ -19,8 +19,8 @@ type kind = byte
 const (
 	kindRecords        kind = iota // records, which the receiver confirms if the number is not 0
 	kindConfirm                    // confirms the records packet with that number
-	kindSummaryRequest             // the summary echoes the number
-	kindSummary                    // the checksums of all groups
+	kindSummaryRequest             // requests a summary, which echoes the packet's number
+	kindSummary                    // the checksum of each group of hash buckets
 	kindRecordsRequest             // the checksums of one group's buckets; the receiver sends the buckets that differ
 	// Kinds is the number of packet kinds. Other protocols on the same channel may use first bytes
 	// from this value up.

@@ -10,9 +10,9 @@ import (
 // may still be rolled back. A rollback cannot undo a key's usage, so a request must pass both
 // versions (rule "limit-rises-last").
 //
-// Whether a change raises a limit can depend on the request, for example if plans or match
-// conditions differ. The two versions are therefore not merged here. limits has one version of each
-// limit, and outgoing has the old version of each limit that must be checked in both versions.
+// The two versions are not merged here, because which of them is stricter can depend on the
+// request, for example if plans or match conditions differ. The result limits has one version of
+// each limit. For a limit that was modified, that is the new version, and outgoing has the old one.
 func WhilePending(inForce, adopted []Limit) (limits, outgoing []Limit) {
 	limits = slices.Clone(adopted)
 	for _, old := range inForce {

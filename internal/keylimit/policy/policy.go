@@ -26,8 +26,8 @@ type Limit struct {
 	Plans   map[string]Allowed `json:"plans,omitempty"`
 	Keys    map[string]Allowed `json:"keys,omitempty"` // by the key's text; several parts are joined by Separator
 
-	// Turns the default amount with the shortest period into a token bucket; for a plan or key, the
-	// burst scales with its rate.
+	// Burst turns the default amount with the shortest period into a token bucket of this size. For
+	// a plan or key with a different rate, the size is scaled in proportion.
 	Burst   int64 `json:"burst,omitempty"`
 	Sliding bool  `json:"sliding,omitempty"`
 	Strict  bool  `json:"strict,omitempty"`

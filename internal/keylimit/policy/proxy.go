@@ -9,10 +9,11 @@ import (
 	"github.com/subak-io/subak/internal/base/methodoverride"
 )
 
-// This file derives what a proxy that makes its own admission decisions must know about key limits:
-// which requests it must send to its node for a check, and which request fields a refusal depends
-// on. subak snippet writes this plan into the proxy's configuration. The node compares digests to
-// detect an outdated snippet.
+// This file supports proxies, such as nginx, that admit requests without calling their node. A
+// ProxyPlan tells such a proxy which requests it must still send to the node because a key limit
+// may apply, and which request fields a refusal depends on. subak snippet writes the plan into the
+// proxy's configuration. The proxy sends a digest of its plan, so that the node can detect an
+// outdated configuration.
 
 // DigestField is the header in which a proxy sends the digest of its ProxyPlan.
 const DigestField = "X-Subak-Keys"
@@ -30,8 +31,8 @@ type ProxyPlan struct {
 // ProxyCondition matches a superset of the requests that a limit applies to. The node does the
 // exact matching.
 type ProxyCondition struct {
-	Methods []string // a request with a method override always matches
-	Word    string   // a substring of every unescaped spelling of a matching path, ignoring case
+	Methods []string // a request with a header such as X-HTTP-Method-Override matches whatever its method
+	Word    string   // text that every matching path contains once it is unescaped, ignoring case
 	Strict  bool
 }
 

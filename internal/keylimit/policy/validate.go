@@ -12,8 +12,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/count"
 )
 
-// Size limits. Every request is matched against every limit and charged to every amount, and the
-// configured keys must fit in a config epoch even if they do not compress.
+// Size limits. They bound the work per request, which is matched against every limit and charged to
+// every amount. They also ensure that the configured keys fit in a config epoch (the configuration
+// that nodes exchange) even if the keys do not compress.
 const (
 	MaxLimits   = 100
 	MaxParts    = 8    // of a key

@@ -19,8 +19,8 @@ const (
 	// considered dead, and its slots are reassigned.
 	deadHeartbeats = 6
 	// silenceTimeout is how long a packet may stay unacknowledged, beyond two round trips, before
-	// the peer is marked silent. The replica then serves the peer's keys. A shorter timeout would
-	// mistake a busy machine for a failed one.
+	// the peer is marked silent. Requests for a silent peer's keys go to the keys' replica nodes. A
+	// shorter timeout would mistake a busy machine for a failed one.
 	silenceTimeout = int64(150 * time.Millisecond)
 	// evictPeerAfter is how long a non-member must be dead before its peer entry is deleted.
 	evictPeerAfter = int64(2 * time.Minute)
@@ -52,13 +52,13 @@ type peer struct {
 	sentHello wire.Hello // the last hello sent to the peer
 	helloDue  int64
 
-	handover handover // the replicator's progress in sending it entire slots
-	transfer transfer // the voter's progress in sending it the strict counts
+	handover handover // the progress of sending this peer the counts of its slots
+	transfer transfer // the progress of sending this peer the counts of strict limits
 
 	rosterAt          int64  // when the peer's current incarnation first announced its current roster
-	markerIncarnation uint64 // the peer's last incarnation, according to this node's clean-stop marker
+	markerIncarnation uint64 // the peer's last incarnation, as this node saved it at its last clean shutdown (see marker.go)
 	transferReceived  bool   // the peer has sent its strict counts under the current roster
-	markerChecked     bool   // the peer has reported which incarnation of this node it last knew; see marker.go
+	markerChecked     bool   // the peer has reported the last incarnation of this node that it saw; see marker.go
 }
 
 // cluster holds the membership, the liveness of peers and the links to them. All components of a
@@ -159,14 +159,17 @@ func (c *cluster) enqueue(peers ...*peer) {
 }
 
 func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
-	h.To = cmp.Or(h.To, p.markerIncarnation) // lets the peer verify its own clean-stop marker
+	// Before the handshake, send the peer's last known incarnation, against which it checks its
+	// saved votes (marker.go).
+	h.To = cmp.Or(h.To, p.markerIncarnation)
 	h.Code(c.head)
 	c.packet = append(append(c.packet[:0], c.head.Take()...), body...)
 	c.stats.Sent++
 	c.Send(p.name, c.packet)
 }
 
-// sendHello sends a hello to a peer if a heartbeat is due or the content has changed.
+// sendHello sends a hello (a heartbeat with this node's state) to a peer, if one is due or the
+// state has changed.
 func (c *cluster) sendHello(p *peer, h wire.Hello) {
 	if c.now < p.helloDue && (h == p.sentHello || !p.live) || !p.member && !p.live && c.now-p.liveAt > c.heartbeat()*deadHeartbeats {
 		return
@@ -240,7 +243,7 @@ func (c *cluster) discountStall(stall int64) {
 	for _, p := range c.peers {
 		p.link.DiscountStall(stall)
 	}
-	c.changedAt = c.now // replicas may have served this node's keys during the stall
+	c.changedAt = c.now // the cluster is not stable: replicas may have counted this node's keys while this process was stalled
 }
 
 // metAll reports whether every member is live, or the startup grace period for reaching them has
@@ -257,7 +260,7 @@ func (c *cluster) delivered() bool {
 	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.link.Backlog() > 0 && !p.silent })
 }
 
-// sweepsDue returns how many slots are to be swept now.
+// sweepsDue returns how many slots of the table are due to be scanned for expired counts.
 func (c *cluster) sweepsDue() int {
 	due := int((c.now - c.began) / (sweepInterval / table.Slots))
 	c.swept = max(c.swept, due-table.Slots/16) // do not make up for all sweeps that a long stall skipped

@@ -204,8 +204,9 @@ func (c *Core) Tune(t Tuning) {
 	c.proposer.counts.SetCapacity(t.MaxShards)
 }
 
-// Take decides a request if that is possible without waiting for another node. Otherwise it takes
-// nothing and reports decided as false, and the caller must call Wait. The rule must be valid.
+// Take admits or refuses a request if that is possible without waiting for another node. Otherwise
+// it takes no tokens and returns false for decided, and the caller must call Wait. r.Rule must be
+// valid.
 func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
 	if c.TakeFast(now, r, &v) {
 		return v, true
@@ -295,9 +296,9 @@ func (c *Core) Left() bool {
 		!c.voter.transferPending()
 }
 
-// Ready reports whether the node has received the counts of its slots and has caught up as a voter,
-// so that the next node can safely restart. It waits only briefly for the latter, which may depend
-// on absent nodes.
+// Ready reports whether the node has received the counts of the keys that it owns, and the counts
+// that it needs to vote on strict limits. A rolling restart can then proceed to the next node. The
+// strict counts may depend on absent nodes, so Ready waits only briefly for them.
 func (c *Core) Ready() bool {
 	s := c.cluster.state()
 	return (s == wire.Serving || s == wire.Guest && !c.cluster.self.member) &&

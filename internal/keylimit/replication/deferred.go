@@ -11,8 +11,9 @@ import (
 const maxDeferred = 1 << 12
 
 // deferredRequest is a token request from a peer that this node considers dead, typically one that
-// has just resumed from a pause. Processing it now would charge the key, but the response would be
-// dropped, and the retry would charge the key again. So it is held until the peer's next hello.
+// has just resumed from a pause. Processing the request at once would charge the key, but no
+// response is sent to a dead peer, so the retry would charge the key again. The request is
+// therefore held until the peer's next heartbeat marks it live.
 type deferredRequest struct {
 	pendingRequest
 	restarts int

@@ -87,8 +87,8 @@ type cluster struct {
 	crashes   int
 	excused   bool // a majority of a roster lost its state at once, so the limit is not guaranteed
 	backup    *keynet.Node
-	// backupState describes the backup. outdated marks the nodes that have seen an incarnation
-	// later than the backup.
+	// backupState describes the backup. outdated marks the nodes that have seen the backed-up node
+	// restart since the backup was taken.
 	backupState string
 	outdated    [3]bool
 }
@@ -304,7 +304,7 @@ func (c *cluster) check() string {
 type result struct {
 	states, sequences int
 	exhausted         bool // longer sequences cannot reach a new state
-	spent, refusing   int  // states in which the key had used its limit, and in which no node had a quorum
+	spent, refusing   int  // the number of states in which the key had used its limit, and of those in which no node had a quorum
 	failure           string
 }
 

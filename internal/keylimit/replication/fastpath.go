@@ -9,9 +9,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
-// balanceCache is a two-way associative cache of the balances that recently spent tokens. It is
-// faster than a map. Each ID has a primary entry, and may use the adjacent entry while that is
-// free. If both are taken, the primary entry is replaced.
+// balanceCache finds the locally held tokens (the balance) of recently used keys, faster than a
+// map. It is two-way associative: each ID has a primary entry, and may use the adjacent entry while
+// that is free. If both are taken, the primary entry is replaced.
 type balanceCache []atomic.Pointer[balance] // atomic because Prefetch runs without the lock
 
 const entriesPerSlot = 16
@@ -56,8 +56,9 @@ func (c *Core) Prefetch(id uint64) {
 	}
 }
 
-// The prefetch sizes cover a balance, and the range of shards in which a key is usually found. One
-// more cache line would evict a line that the next decision needs.
+// The number of bytes that Prefetch loads: the size of a balance struct, and the range of table
+// entries in which a key is usually found. Loading one more cache line would evict a line that the
+// next request needs.
 const balanceBytes, shardsBytes = 128, 192
 
 // TakeFast is the fast path of Take, for a request that is admitted at the key's owner or from

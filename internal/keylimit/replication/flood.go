@@ -7,23 +7,24 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// New keys can arrive faster than a link can carry their token requests, and a node far from the
-// owners has no backpressure, because it does not wait for responses. These bounds limit its memory
-// during such a flood.
+// New keys can arrive faster than their token requests can be sent to the owner nodes. A node with
+// a long round trip to the owners does not wait for responses, so nothing slows such a flood down.
+// These bounds limit the node's memory use during the flood.
 const (
-	// While a link's backlog is at least backlogBusy packets, replication of changes is delayed,
-	// unless maxDirtyKeys keys are waiting. So a burst of copies does not congest a link.
+	// While backlogBusy or more packets to a peer are unacknowledged, changed counts are not
+	// replicated, so that a burst of copies does not congest the link. Replication resumes
+	// regardless once maxDirtyKeys keys have changed.
 	backlogBusy, maxDirtyKeys = 128, 1 << 18
-	// A link with a backlog of at least backlogHigh packets is congested. It gets no changed shards
-	// (their slots are resent in full later), and no token requests for new keys, which may be part
-	// of an attack.
+	// A link with backlogHigh or more unacknowledged packets is congested. Changed counts are then
+	// not sent on it, and their entire slots are sent later. Token requests for new keys are not
+	// sent either, since those keys may be part of an attack.
 	backlogHigh = 384
-	// backlogMax is the backlog at which new items are dropped. It equals eight round trips, or
-	// half a megabyte.
+	// backlogMax is the number of unacknowledged packets to a peer at which further messages are
+	// dropped. That backlog takes eight round trips to send, and half a megabyte of memory.
 	backlogMax = 512
-	// Beyond maxRemoteKeys, keys that have used half of their limit stay cached, up to
-	// maxRemoteKeysSpent. Keys with only a request in flight may bring the total to
-	// maxRemoteKeysHard.
+	// The cache of other nodes' keys normally holds maxRemoteKeys entries. It grows to
+	// maxRemoteKeysSpent for keys that have used half of their limit, and to maxRemoteKeysHard for
+	// keys that stay only until their token request completes.
 	maxRemoteKeysSpent = maxRemoteKeys + maxRemoteKeys/4
 	maxRemoteKeysHard  = 2 * maxRemoteKeys
 )
@@ -35,17 +36,18 @@ func (c *replicator) shouldDelayCopies() bool {
 		slices.ContainsFunc(c.peers, func(p *peer) bool { return !p.silent && p.link.Backlog() >= backlogBusy })
 }
 
-// flooded reports whether a key is not cached here, and the cache or the link to its owner is too
-// full for another token request.
+// flooded reports whether a key is new to this node, and there is no capacity for its token
+// request: the cache of remote keys is nearly full, or the link to the key's owner is congested.
 func (a *requester) flooded(id uint64, owner *peer) bool {
 	//mutant:flood-counts-here set false
 	return (len(a.keys) >= maxRemoteKeysHard-maxRemoteKeys/4 || owner != nil && owner.congested()) && a.keys[id] == nil
 }
 
-// takeInFlood counts a new key in this node's own table, from which replication later carries it to
-// the owner. The key gets the fraction of its limit that could be admitted optimistically. A key
-// that needs more is evidently in real use, and may send token requests while the cache has any
-// space.
+// takeInFlood decides a request for a new key without contacting the key's owner, during a flood of
+// new keys. It counts the key in this node's own table, from which the count is later replicated to
+// the owner. With N serving nodes, the key may use 1/N of its limit in this way. A key that needs
+// more is evidently in real use, so it gets a regular token request unless the cache is completely
+// full.
 func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 	if r.Rule.Strict {
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
@@ -60,9 +62,9 @@ func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 	return v, true
 }
 
-// endTransient evicts a remoteKey that was created beyond maxRemoteKeys. A key that has used half
-// of its limit stays cached if possible, or each of its requests would be admitted optimistically
-// again.
+// endTransient evicts an idle remoteKey that was created while the cache was full. A key that has
+// used half of its limit stays cached if possible. Otherwise this node would lose that information,
+// and would again admit the key's requests without waiting for the owner.
 func (a *requester) endTransient(rk *remoteKey) {
 	a.returnTokens(rk)
 	if rk.rule.HalfSpent(rk.remaining) && a.cached.len() < maxRemoteKeysSpent {

@@ -13,12 +13,16 @@ const maxLeases = 1 << 17
 
 // lease is the owner's record of the nodes that may hold unspent tokens of one key.
 type lease struct {
-	id             uint64
-	rule           count.Rule
-	lessees        []lessee
-	absent         []lessee // lessees whose tokens were written off, but that may only have been paused
-	until          int64
-	inherited      bool             // all nodes have been sent a recall for tokens that a previous owner leased
+	id      uint64
+	rule    count.Rule
+	lessees []lessee
+	// Unreachable lessees whose tokens were refunded to the key; they may only be paused, and still
+	// spend them.
+	absent []lessee
+	until  int64
+	// All nodes have been asked to return the tokens that a previous owner of the key leased to
+	// them.
+	inherited      bool
 	waiting        []pendingRequest // token requests that are waiting for a recall to complete
 	recallDeadline int64            // when those requests stop waiting
 }
@@ -40,7 +44,8 @@ func indexOf(lessees []lessee, p *peer) int {
 	return slices.IndexFunc(lessees, func(d lessee) bool { return d.peer == p })
 }
 
-// leasedOut reports whether any node may hold leased tokens of a key, ignoring the peer but.
+// leasedOut reports whether any node may hold leased tokens of a key. The parameter but is a peer
+// to ignore, or nil.
 func (o *owner) leasedOut(id uint64, r *count.Rule, but *peer) bool {
 	l := o.leases[id]
 	lent := l != nil && slices.ContainsFunc(l.lessees, func(d lessee) bool { return d.peer != but }) ||
@@ -62,9 +67,9 @@ func (o *owner) mayHold(p *peer, id uint64, r *count.Rule) bool {
 	return p.live && !p.silent && (p == o.self || p != o.placementOf(id)[0]) && leasable(r, o.far(p))
 }
 
-// spare returns the number of tokens to lease to a requester on top of its need. The lease shrinks
-// to zero as the key approaches its limit. A far node that is the key's only lessee may get a
-// larger share.
+// spare returns the number of extra tokens to lease to a requesting node, beyond what its waiting
+// requests need. The lease shrinks to zero as the key approaches its limit. A node with a long
+// round trip may get more if no other node holds a lease on the key.
 func (o *owner) spare(a *pendingRequest, rest int64) int64 {
 	l, parts := o.leases[a.ID], int64(2)
 	if l != nil && len(l.lessees) > 0 || !o.far(a.from) {
@@ -110,8 +115,8 @@ func (o *owner) handleLeaseReport(from *peer, in *wire.LeaseReport) {
 	}
 }
 
-// release records that a node has spent or returned its leased tokens. If those tokens were written
-// off in the meantime, the key is charged for them again.
+// release records that a node has spent or returned its leased tokens. If those tokens were
+// refunded to the key while the node was unreachable, the key is charged for them again.
 func (o *owner) release(l *lease, p *peer) {
 	if i := indexOf(l.lessees, p); i >= 0 {
 		if l.lessees[i].restarted() {
@@ -131,7 +136,7 @@ func (o *owner) release(l *lease, p *peer) {
 	}
 }
 
-// writeOff refunds to the key the tokens that an unreachable lessee last reported as unspent.
+// writeOff refunds to the key the leased tokens that an unreachable node last reported as unspent.
 func (o *owner) writeOff(l *lease, d lessee) {
 	//mutant:write-off set true
 	if d.tokens == 0 {
@@ -143,8 +148,8 @@ func (o *owner) writeOff(l *lease, d lessee) {
 	}
 }
 
-// writeOffLessees writes off the lessees that are dead, silent or restarted, or every lessee if all
-// is set.
+// writeOffLessees refunds to the key the unspent tokens of lease holders that are dead,
+// unresponsive or restarted. If all is set, it does so for every lease holder.
 func (o *owner) writeOffLessees(l *lease, all bool) {
 	l.lessees = slices.DeleteFunc(l.lessees, func(d lessee) bool {
 		if !all && !d.gone() {
@@ -187,7 +192,8 @@ func (o *owner) assumeAllAreLessees(l *lease) {
 	}
 }
 
-// resume responds to the waiting token requests once no lessee is left.
+// resume responds to the token requests that were waiting for a recall, once no node holds leased
+// tokens of the key.
 func (o *owner) resume(l *lease) {
 	if len(l.lessees) > 0 {
 		return
@@ -214,8 +220,9 @@ func (o *owner) checkLeases() {
 		l := o.leaseQueue.pop()
 		over := o.now >= l.until && len(l.waiting) == 0
 		if over {
-			// Write off only unreachable lessees. A live one may consider this owner far and keep
-			// its tokens longer, or its reports may have been lost.
+			// The lease has expired, but refund only the tokens of unreachable nodes. A live node
+			// may have spent its tokens and lost the report, or may keep them longer because it
+			// measures a long round trip to this owner.
 			o.writeOffLessees(l, false)
 		}
 		if !over || len(l.lessees)+len(l.absent) > 0 && o.now-l.until < min(int64(l.rule.Period), evictPeerAfter) {

@@ -28,7 +28,8 @@ const (
 	// window is the maximum distance between the oldest unacknowledged packet and the newest
 	// packet.
 	window = 64
-	// bulkWindow is the part of the window that transfers of entire slots may fill.
+	// bulkWindow is how many unacknowledged packets a bulk transfer of counts may have. The rest of
+	// the send window stays free for token requests.
 	bulkWindow = 24
 	// An acknowledgement is delayed by up to ackDelay or ackEvery packets, so that it can be
 	// piggybacked on an outgoing packet.
@@ -41,8 +42,9 @@ const (
 	maxEchoAge = int64(3 * time.Second)
 	// The minimum round trip is tracked over a window of one to two times rttSpan.
 	rttSpan = int64(10 * time.Second)
-	// farAfter is how long a link must have been measured before its peer can count as far. A
-	// starting node is busy, so its first round trips are misleadingly slow.
+	// farAfter is how long the round trip must have been measured before a peer can be classified
+	// as too distant to wait for. A starting node is busy, so its first round trips are
+	// misleadingly slow.
 	farAfter = int64(3 * time.Second)
 )
 
@@ -73,9 +75,9 @@ type packet struct {
 	first, resendAt int64 // the first transmission, and the next retransmission
 }
 
-// NewLink returns a link from the incarnation self to a peer whose incarnation is not known yet.
-// Sequence numbers start from the clock, so that they keep rising for a peer that still has the
-// state of an earlier link.
+// NewLink returns a link from this process, whose incarnation is self, to a peer whose incarnation
+// is not known yet. The first sequence number is derived from the clock. So if this link replaces
+// an earlier one, the peer does not discard the new packets as duplicates.
 func NewLink(self uint64, now int64) *Link { return &Link{self: self, nextSeq: 1 + uint64(now)>>12} }
 
 // Add queues an item of at most MaxLinkBody bytes.
@@ -130,7 +132,8 @@ func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 	timeout := 2*l.rtt + resendAfter
 	for i := range l.flight {
 		if p := &l.flight[i]; now >= p.resendAt {
-			p.resendAt = now + max(timeout, (now-p.first)/4) // back off, so that a stalled peer does not resume to a flood
+			// Back off, so that a paused peer does not find a flood of duplicates when it resumes.
+			p.resendAt = now + max(timeout, (now-p.first)/4)
 			emit(l.Header(now, p.seq), p.body)
 		}
 	}
@@ -160,7 +163,7 @@ func (l *Link) Header(now int64, seq uint64) wire.Header {
 
 // LinkArrival classifies a received packet.
 type LinkArrival struct {
-	Unverified bool // the sender's incarnation is not verified: send it Reply, and ignore the items
+	Unverified bool // the sender's incarnation is not verified: respond with Link.Reply, and ignore the packet's items
 	Restarted  bool // the first packet of a new incarnation; items queued for the old one were dropped
 	New        bool // the packet is not a duplicate
 	Newest     bool // no later packet has been seen
@@ -242,7 +245,7 @@ func (l *Link) RTT() int64 { return l.rtt }
 // is busy.
 func (l *Link) Distance() int64 { return min(l.minRTT[0], l.minRTT[1]) }
 
-// Farther reports whether the distance is known to be above a bound.
+// Farther reports whether the minimum round-trip time has been measured, and exceeds than.
 func (l *Link) Farther(than int64) bool {
 	//mutant:measure-first set true at 1
 	return l.measured && l.Distance() > than

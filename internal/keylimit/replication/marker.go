@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// maxMarkerIncarnations bounds the number of incarnations that a clean-stop marker lists.
+// maxMarkerIncarnations bounds the number of this node's earlier incarnations (process runs) that a
+// [Marker] lists.
 const maxMarkerIncarnations = 8
 
 // Marker certifies that a voter stopped cleanly while it was caught up. Together with all its
@@ -25,20 +26,21 @@ type Marker struct {
 	// Incarnations lists the incarnations whose votes are all included in the saved counts, oldest
 	// first.
 	Incarnations []uint64 `json:"incarnations"`
-	// Peers has the last known incarnation of each other voter, so that those voters can check
-	// their own markers against this node.
+	// Peers has the last known incarnation of each other voter. After a restart, this node reports
+	// it to that voter, which can then detect whether its own marker is outdated.
 	Peers map[string]uint64 `json:"peers"`
 }
 
 // markerCheck is the state of verifying the previous process's clean-stop marker.
 type markerCheck struct {
-	pending      bool // the marker has been neither refuted nor used
+	pending      bool // the marker has not been used yet, and no peer has shown it to be outdated
 	incarnations []uint64
 }
 
-// Marker returns the marker to save at a clean stop, or false if this node is not caught up. The
-// Core must never send another packet, and the caller must save all of ExportStrict with the
-// marker.
+// Marker returns the marker to save at a clean shutdown, which lets the next process vote on strict
+// counts at once. It returns false if this node may lack strict counts. After the call, the Core
+// must never send another packet, and the caller must save all counts from ExportStrict together
+// with the marker.
 func (c *Core) Marker(now int64) (Marker, bool) {
 	v := c.voter
 	v.now = now
@@ -83,10 +85,11 @@ func (c *Core) UseMarker(m Marker) {
 	}
 }
 
-// checkMarker verifies a pending marker against the header of a voter's packet, and reports whether
-// to process the packet. A reply to this process's own hello is dropped until the voter's regular
-// hello has arrived. Processing the reply would complete the handshake, after which the voter would
-// report only the current incarnation.
+// checkMarker uses the header of a peer's packet to check whether the marker saved at this node's
+// last clean shutdown is outdated. It reports whether to process the packet. The check needs the
+// last incarnation of this node that the peer saw, which the peer's regular hello carries. So a
+// reply to this process's own hello is dropped until then: it would complete the handshake, after
+// which the peer would report only the current incarnation.
 func (c *voter) checkMarker(p *peer, h *wire.Header) bool {
 	switch {
 	case !c.marker.pending || !p.member || p.markerChecked:
@@ -101,8 +104,9 @@ func (c *voter) checkMarker(p *peer, h *wire.Header) bool {
 	return true
 }
 
-// markerConfirmed reports whether a majority has not refuted the pending marker, and the other
-// voters have had time to respond. Waiting for a majority delays nothing, since a vote is useless
+// markerConfirmed reports whether the marker from this node's last clean shutdown can be trusted: a
+// majority of the voters has responded without showing it to be outdated, and the other voters have
+// had time to respond. Waiting for a majority costs nothing, since no voting round can succeed
 // without one.
 func (c *voter) markerConfirmed() bool {
 	if !c.marker.pending {

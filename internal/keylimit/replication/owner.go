@@ -7,7 +7,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// markerSlots is the number of slots from which one tick deletes minority markers.
+// markerSlots is the number of slots that one tick clears of the markers which a minority partition
+// left behind (see count/minority.go).
 const markerSlots = 128
 
 // owner is this node's role for the keys of its slots: it counts them, and responds to token
@@ -22,7 +23,9 @@ type owner struct {
 	leaseQueue ring[*lease]
 	recalling  []*lease
 
-	relays   [2]map[uint64]relayed // forwarded requests by their new number, in two generations (newer first)
+	// The requests that this node forwarded, by the number that it gave them; two generations,
+	// newer first.
+	relays   [2]map[uint64]relayed
 	relaysAt int64
 }
 
@@ -45,8 +48,9 @@ func newOwner(c *cluster, replicator *replicator, r *proposer) *owner {
 
 func (o *owner) open(k *count.Key, id uint64, r *count.Rule) { o.openKey(k, o.counts, id, r) }
 
-// charge counts n units for a key. It may take over another node's shard only if no other node can be
-// counting the key. If the table is full, the units go uncounted, and the request is still admitted.
+// charge counts n units for a key. It may increment a counter shard that another node created only
+// if no other node can be counting the key. If the table is full, the units go uncounted, and the
+// request is still admitted.
 func (o *owner) charge(k *count.Key, n int64, substitute bool, validFor time.Duration) count.Taken {
 	got, ok := k.Take(n, count.TakeOptions{Exclusive: !substitute && o.stable(), ValidFor: validFor})
 	if !ok {
@@ -127,7 +131,9 @@ func (o *owner) grant(k *count.Key, a *pendingRequest) {
 	}
 	if spare > 0 {
 		o.recordLease(a, spare, got.Tag)
-		o.replicator.copyNow(a.ID) // otherwise, after a crash, the next owner could refund tokens that it never counted
+		// Replicate the charge at once, or after a crash the next owner could refund leased tokens
+		// that it never counted.
+		o.replicator.copyNow(a.ID)
 	}
 	response := responseFor(a, k, n+spare, got)
 	response.Leased = o.leasedOut(a.ID, &a.Rule, a.from)
@@ -161,8 +167,9 @@ func (o *owner) handleReturn(from *peer, b *wire.TokenReturn) {
 		o.proposer.refund(b.ID, &b.Rule, b.Tag, b.Tokens)
 	default:
 		o.correct(&Request{b.ID, b.Rule, -b.Tokens}, b.Tag, false)
-		// Send the replicated refund and the acknowledgement together. If this node crashes, the
-		// next owner then gets the refund either from the copy or from the sender's retry.
+		// Replicate the refund at the same time as the return is acknowledged. If this node
+		// crashes, the next owner then gets the refund either from the replicated copy or, if
+		// nothing was acknowledged, from the sender's retry.
 		//mutant:return-again/copy drop
 		o.replicator.copyNow(b.ID)
 		from.helloDue = 0
@@ -205,8 +212,9 @@ func (o *owner) relaying() bool { return len(o.relays[0])+len(o.relays[1]) > 0 }
 
 func (o *owner) tick() {
 	o.checkLeases()
-	// Delete the minority markers once the healed partitions have exchanged their counts, so that a
-	// later minority starts from the units that remain then.
+	// After a partition has healed and both sides have exchanged their counts, delete the markers
+	// that tracked the minority's usage. A minority in a later partition then gets its fraction of
+	// the units that remain at that time.
 	//mutant:minority-part/ends set false at 1
 	if !o.minority() && !o.viewChangedRecently() && o.replicator.done() {
 		o.counts.DeleteMarkers(markerSlots)

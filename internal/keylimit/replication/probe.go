@@ -10,11 +10,12 @@ import (
 // A probe checks whether a request would be admitted, without taking tokens. When one limit refuses
 // a request, its other limits are probed, so that the client gets the longest Retry-After.
 const (
-	// maxProbesPerSecond is the number of probes of a key per second that wait for a near owner.
-	// Further probes use the owner's last response, so that a flood of refused requests causes few
-	// messages.
+	// maxProbesPerSecond is how many probes (checks that take no tokens) of one key may wait for
+	// the key's owner in each second. Further probes use the owner's last response, so that a flood
+	// of refused requests causes few messages.
 	maxProbesPerSecond = 16
-	// probeRefresh is the age at which a probe refreshes the cached response in the background.
+	// probeRefresh is the age of the owner's cached response at which a probe requests a new one in
+	// the background.
 	probeRefresh = int64(100 * time.Millisecond)
 )
 
@@ -22,8 +23,9 @@ const (
 // is -1.
 func Unknown() Verdict { return Verdict{OK: true, Remaining: -1} }
 
-// Probe is like Take, but takes no tokens. If it does not decide, the caller must call WaitProbe.
-// It never recalls leases, so the verdict is Unknown while other nodes may hold tokens.
+// Probe is like Take, but takes no tokens. If decided is false, the caller must call WaitProbe.
+// Probe never asks other nodes to return leased tokens, so the verdict is Unknown while they may
+// hold some.
 func (c *Core) Probe(now int64, r *Request) (v Verdict, decided bool) {
 	c.cluster.now = now
 	if r.Cost > r.Rule.Capacity() {

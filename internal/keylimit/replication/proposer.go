@@ -13,7 +13,7 @@ import (
 const roundTimeout = int64(1500 * time.Millisecond)
 
 // outageAfter is how long a quorum must have been unavailable before token requests are refused
-// without waiting. A startup or a roster change takes less time.
+// without waiting. It is longer than the interruption that a startup or a membership change causes.
 const outageAfter = int64(5 * time.Second)
 
 // proposer is the owner's role for strict limits: it runs a voting round before it grants tokens.
@@ -65,16 +65,17 @@ func (t *tally) add(w wire.Weight) {
 	}
 }
 
-// isQuorum reports whether the votes are from a majority of caught-up voters, or from all members. The
-// second case lets a cluster serve while too few voters have caught up.
+// isQuorum reports whether the votes are from a majority of caught-up voters (those that have all
+// earlier counts), or from all members. The second case lets a cluster serve while too few voters
+// have caught up.
 func (r *proposer) isQuorum(t tally) bool {
 	//mutant:majority-records set true
 	return t.caughtUp >= r.majority() || t.caughtUp+t.catchingUp == len(r.members) && len(r.members) > 0
 }
 
-// quorumAvailable predicts from the members' hellos whether a round under the rule would reach a
-// quorum. Checking first matters because a failed round wastes the units that it claimed. A nil
-// rule stands for any period.
+// quorumAvailable predicts from the members' heartbeats whether a voting round for the rule would
+// reach a quorum. Checking first matters because the units of a failed round stay counted against
+// the key. With a nil rule, the quorum must hold for limits of any period.
 func (r *proposer) quorumAvailable(rule *count.Rule) bool {
 	var t tally
 	for _, p := range r.peers {
@@ -140,8 +141,9 @@ func (r *proposer) process(d *strictKey) {
 	}
 }
 
-// propose counts n units locally, and sends the resulting shard to all voters. The units must stay
-// usable for the slowest voter's round trip too.
+// propose starts a voting round: it counts n units locally, and sends the resulting counter shard
+// to all voters. It extends the units' validity by the round trip to the most distant voter, since
+// they cannot be used before the vote ends.
 func (r *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.Duration) {
 	voters := slices.DeleteFunc(slices.Clone(r.peers), func(p *peer) bool { return !p.member || p == r.self })
 	var slowest int64
@@ -169,9 +171,9 @@ func (r *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.Du
 	}
 }
 
-// handleVote merges the shards in a vote, and tallies it. If the voter already had more of the
-// proposed shard than this round started from, another round has claimed the same numbers, and this
-// round fails.
+// handleVote merges the counter shards in a vote, and tallies the vote. If the voter's copy of the
+// proposed shard was already higher than this round's starting amount, another round has claimed
+// the same units, and this round fails.
 func (r *proposer) handleVote(from *peer, v *wire.Vote) {
 	d := r.keys[v.ID]
 	if d == nil || d.number != v.Round || d.number == 0 || !from.member {
@@ -207,7 +209,7 @@ func (r *proposer) evaluate(d *strictKey) {
 		for i := range d.grants {
 			g := &d.grants[i]
 			response := responseFor(&g.pendingRequest, &k, g.tokens, d.taken)
-			response.Used = 0 // a requester must not pass a strict count on to the next owner
+			response.Used = 0 // omit the shard's amount, which a requester would forward to the key's next owner without a vote
 			r.respond(&g.pendingRequest, &response)
 		}
 		d.number, d.grants = 0, nil
@@ -217,10 +219,10 @@ func (r *proposer) evaluate(d *strictKey) {
 	}
 }
 
-// fail aborts a round, and queues its token requests again. The claimed units stay counted, since
-// another owner may have granted the same numbers, unless this round created the shard. Because
-// failures waste units, the next round waits for a tick, in which the update that caused the
-// failure, such as a new roster, can arrive.
+// fail aborts a voting round, and queues its token requests again. The round's units stay counted,
+// because a competing owner may have granted the same units. They are refunded only if this round
+// created the counter shard. Since each failure wastes units, the next round waits for a tick, so
+// that whatever caused the failure, such as a membership change, can reach this node.
 func (r *proposer) fail(d *strictKey) {
 	if d.taken.From == 0 {
 		rule := d.grants[0].Rule
@@ -253,9 +255,10 @@ func (r *proposer) announce(id uint64) {
 	}
 }
 
-// restore merges a strict count from a snapshot, and reports whether the table had space. Like a
-// vote, the snapshot fails a round whose numbers it already contains. Its other shards need no
-// check here, since evaluate sums all shards before it grants anything.
+// restore merges a strict count from a snapshot, and reports whether the table had space. If the
+// snapshot shows that the units of a voting round in progress were already used, that round fails,
+// as it would after such a vote. The key's other shards need no check here, since evaluate sums all
+// shards before it grants anything.
 func (r *proposer) restore(shard count.Copy) bool {
 	merged := r.counts.Merge(r.now, shard, false)
 	//mutant:number-once/restore set false
@@ -280,6 +283,7 @@ func (r *proposer) tick() {
 		}
 		return done
 	})
-	// Only clears the dirty flags: proposals have replicated the changes.
+	// Only clear the dirty flags. Strict counts need no separate replication, because voting rounds
+	// have already sent the changes.
 	r.counts.Changes(r.now, r.counts.Len()+1, func(count.Copy) {})
 }

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// Leased tokens are kept for a quarter of the period, up to these maximums. Leases from a near
-	// owner are shorter, because a new request is cheap, and the key's remaining count is exact
-	// only without leases.
+	// A node keeps leased tokens for a quarter of the limit's period, up to these maximums. The
+	// maximum is lower if the round trip to the key's owner is short, because a new token request
+	// is then cheap, and the key's remaining count is inexact while tokens are leased.
 	maxLeaseFar  = int64(15 * time.Second)
 	maxLeaseNear = int64(time.Second)
-	// hotRequests is the number of recent requests at which a node starts to lease tokens from a
-	// near owner.
+	// hotRequests is the number of recent requests for a key at which a node starts to lease
+	// tokens, if its round trip to the key's owner is short.
 	hotRequests = 4
-	// Leases make the remaining count inexact, so a node leases from a near owner only where that
-	// saves much: for overlapFor after two requests have waited concurrently, and for limits of at
-	// least highRate requests a second. Otherwise, a client that sends one request at a time sees
-	// the owner's exact count.
+	// Leased tokens make a key's remaining count inexact. So a node with a short round trip to the
+	// owner leases only in two cases: for overlapFor after two requests have waited for the owner
+	// at the same time, and for limits of at least highRate requests a second. Below that rate, a
+	// client that sends one request at a time sees the exact count.
 	overlapFor = int64(2 * time.Second)
 	highRate   = 2000
 	// recheckAfter is how long a cached refusal is used before the owner is asked again, since
@@ -35,8 +35,8 @@ func leaseDuration(r *count.Rule, far bool) int64 {
 	return min(int64(r.Period)/4, maxLeaseNear)
 }
 
-// leasable reports whether tokens of a limit may be leased to a node that is near to, or far from,
-// the owner.
+// leasable reports whether tokens of a limit may be leased to a node. far is set if that node's
+// round trip to the key's owner is too long for requests to wait.
 func leasable(r *count.Rule, far bool) bool {
 	return !r.Sum && (far || r.Capacity() > smallLimit || r.Period < time.Minute)
 }
@@ -54,7 +54,7 @@ type balance struct {
 	tokens         int64
 	until          int64 // the tokens expire at this time
 	remaining      int64 // units left at the owner, as of its last response
-	optimistic     int64 // units admitted optimistically since that response
+	optimistic     int64 // units admitted without tokens since the owner's last response
 	resetAt        int64
 	demand, usedAt int64 // a decaying sum of recent costs, and when it was last decayed
 	decayTime      int64 // the time in which demand decays to zero
@@ -65,8 +65,8 @@ type balance struct {
 // remoteKey is the requester's state for a key that another node owns, or whose limit is strict.
 type remoteKey struct {
 	*balance
-	final     bool // no recall can add to remaining, so a refusal may be cached
-	refunded  bool // a refund followed the in-flight request, so the response will show too few units
+	final     bool // the owner cannot recover more tokens from other nodes, so its refusal may be cached
+	refunded  bool // a refund was sent after the in-flight token request, so the response will show too few units
 	isActive  bool // the key is in requester.active
 	transient bool // the key is evicted when it becomes inactive
 	// The number of probes in the current second, and that second. These fields fit in the struct's
@@ -74,7 +74,7 @@ type remoteKey struct {
 	probes, probeSecond uint16
 	rule                count.Rule
 
-	soleUntil   int64 // until this time, this node is the only lessee: it was granted more than one node's share
+	soleUntil   int64 // until this time, this node assumes that it alone holds leased tokens of the key
 	debt        int64 // units spent without tokens, and not yet reported to the owner
 	respondedAt int64
 	retryAt     int64
@@ -85,14 +85,15 @@ type remoteKey struct {
 	reported    int64  // the unspent tokens as last reported to source
 	reporting   bool   // the key is in requester.leasing
 
-	admittedOptimistically bool // since the last token request
+	admittedOptimistically bool // a client request was admitted without tokens since the last token request
 
-	overlapUntil int64 // set when two client requests wait for the owner concurrently
+	overlapUntil int64 // leasing is enabled until this time, because two client requests waited for the owner at once
 
 	waiters []*Waiter
 	request inflightRequest
-	// An abandoned token request may still get a response. Its tokens are then returned, and so is
-	// its debt, which the retry has reported a second time.
+	// The number and the debt of a token request that timed out and was resent. If the original
+	// still gets a response, the key was charged twice, so the granted tokens and the debt are
+	// refunded.
 	resentNumber uint64
 	resentDebt   int64
 }
@@ -103,7 +104,7 @@ type inflightRequest struct {
 	session, number uint64
 	sent            int64
 	need, debt      int64
-	validFor        time.Duration // carried over to the next request
+	validFor        time.Duration // how long granted tokens must stay usable; carried over to the next request
 }
 
 // recordDemand adds a request's cost to the key's recent demand, which determines the size of a
@@ -173,9 +174,10 @@ func (rk *remoteKey) refuses(now, cost int64) bool {
 	return rk.final && now < rk.retryAt && max(cost, 1) > rk.tokens+rk.remaining
 }
 
-// floods reports whether a sum is above its limit and has concurrent requests. These then do not
-// wait for the owner, and their costs are reported once per tick. Sequential requests still go to
-// the owner, so that they see subtractions by other nodes.
+// floods reports whether a sum (a counter that never refuses) is above its limit and has concurrent
+// client requests. Such requests do not wait for the owner, and their costs are reported once per
+// tick. Requests that arrive one at a time still go to the owner, so that they see subtractions by
+// other nodes.
 func (rk *remoteKey) floods(now int64) bool {
 	return rk.rule.Sum && rk.busy() && now < rk.resetAt && rk.rule.Headroom(rk.remaining-rk.optimistic) < 0
 }

@@ -10,21 +10,22 @@ import (
 )
 
 const (
-	// copyEvery is the interval at which changed counts are replicated. An owner's crash loses at
-	// most this much of a key's usage.
+	// copyEvery is the interval at which changed counts are replicated. If a key's owner crashes,
+	// at most the usage of one such interval is lost.
 	copyEvery = int64(100 * time.Millisecond)
 	// copyKeys is the number of keys replicated in one Turn, so that requests never wait long for
 	// the lock.
 	copyKeys = 512
-	// dropAfter is how long the view must be unchanged before a node drops the counts of a slot
-	// that is not assigned to it. A rolling deploy reassigns many slots back to the node sooner
-	// than that.
+	// dropAfter is how long the assignment of slots to nodes must be unchanged before a node drops
+	// the counts of a slot that it has lost. During a rolling deploy, many slots return to the node
+	// within that time.
 	dropAfter = int64(10 * time.Second)
 )
 
-// replicator copies the counts of non-strict limits to the nodes in each slot's placement: the
-// owner, the replica, and their successors. It sends each of these nodes the entire slot once (the
-// handover), and after that only the shards that this node changes.
+// replicator copies the counts of non-strict limits to the nodes that store each slot: its owner,
+// its replica, and the nodes that will take those roles after the joins and leaves in progress. It
+// sends each of these nodes the entire slot once (the handover), and after that only the counter
+// shards that this node changes.
 type replicator struct {
 	*cluster
 	counts *count.Counts
@@ -86,8 +87,9 @@ func (c *Core) readCopy(now int64, kind wire.Kind) {
 	}
 }
 
-// newView restarts the handovers after a change of the view. It marks a slot as unsent for every
-// peer outside the slot's placement, since such a peer misses further changes.
+// newView restarts the handovers of counts after slots were reassigned. It marks each slot as
+// unsent for the peers that do not store it. Those peers receive no further changes, so they need
+// the entire slot if it is assigned to them later.
 func (c *replicator) newView() {
 	c.due = 0
 	c.rights.newView()
@@ -171,8 +173,8 @@ func (c *replicator) handOver(p *peer) {
 	}
 }
 
-// handedOver reports whether a peer has acknowledged all slots that are assigned to it, and the
-// write rights that are due to it.
+// handedOver reports whether a peer has acknowledged the counts of all slots that are assigned to
+// it, and the rights to increment their counter shards.
 func (c *replicator) handedOver(p *peer) bool {
 	return p.live && p.handover.cursor.slot == len(c.slots) && c.rights.done() && p.link.Delivered(p.handover.mark)
 }

@@ -14,20 +14,21 @@ const (
 	maxWait = int64(2500 * time.Millisecond)
 	// requestTimeout is the time after which an unanswered token request is replaced by a new one.
 	requestTimeout = int64(3 * time.Second)
-	// maxOwnerPause is the longest pause of an owner after which its late responses are still
-	// refunded.
+	// maxOwnerPause is how long this node waits for a late response from a key's owner whose
+	// process was paused. The tokens in such a response are refunded, because the request was
+	// retried elsewhere.
 	maxOwnerPause = int64(30 * time.Second)
 	// keySweepInterval is the time in which the periodic sweep visits every remoteKey once.
 	keySweepInterval = int64(500 * time.Millisecond)
 	// maxRemoteKeys is the number of remote keys that are cached. Further keys are evicted as soon
 	// as their token request completes.
 	maxRemoteKeys = 1 << 16
-	// A node that is the only lessee of a key may spend 1/soleDivisor of the key's remaining units
-	// optimistically. That is half of the share that it may lease.
+	// A node that alone holds leased tokens of a key may admit up to 1/soleDivisor of the key's
+	// remaining units without waiting for the owner. That is half of what it may lease.
 	soleDivisor = 4
-	// If a limit is at most smallLimit per minute or longer period, a near owner leases no tokens,
-	// and every request goes to the owner. The limit itself bounds that traffic, and the key's
-	// remaining count is then exact.
+	// A limit of at most smallLimit units, with a period of a minute or more, is not leased to
+	// nodes with a short round trip to the owner: they send it every request. The limit itself
+	// bounds that traffic, and the key's remaining count stays exact.
 	smallLimit = 500
 	// minValidity is added to two round trips to get the time for which granted tokens must stay
 	// usable.
@@ -38,7 +39,7 @@ const (
 // tokens from their owners, and admits client requests from those tokens.
 type requester struct {
 	*cluster
-	counts       *count.Counts // the local table, which may have a replicated copy of a key
+	counts       *count.Counts // the local table, which may have a replicated copy of a key's count
 	keys         map[uint64]*remoteKey
 	balanceCache balanceCache
 	cached       ring[*remoteKey] // all keys except the transient ones
@@ -49,8 +50,9 @@ type requester struct {
 	returning []pendingReturn
 }
 
-// take decides a client request without waiting, if possible: from leased tokens, from a cached
-// refusal, or optimistically if the owner is far.
+// take decides a client request without waiting, if possible. It uses leased tokens or a cached
+// refusal. If the round trip to the owner is too long to wait for, it may also admit the request
+// without tokens, and report the cost afterwards.
 func (a *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 	now, far := a.now, a.far(owner) && !r.Rule.Strict
 	if r.Rule.Strict && a.present < a.majority() && a.metAll() {
@@ -90,9 +92,9 @@ func (a *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 	return v, false
 }
 
-// optimisticDivisor returns n such that this node may spend 1/n of a key's remaining units
-// optimistically. Normally n is the number of serving nodes. A node that gets most of a busy key's
-// traffic may spend more, or it would have to wait for every grant.
+// optimisticDivisor returns n such that this node may admit 1/n of a key's remaining units without
+// waiting for the owner. Normally n is the number of serving nodes. A node that gets most of a busy
+// key's traffic may admit more, or its requests would have to wait for every response of the owner.
 func (a *requester) optimisticDivisor(rk *remoteKey) int {
 	if a.now < rk.soleUntil {
 		return min(max(1, a.serving), soleDivisor)
@@ -100,7 +102,7 @@ func (a *requester) optimisticDivisor(rk *remoteKey) int {
 	return max(1, a.serving)
 }
 
-// remoteKeyFor updates h with the request's rule, and returns it. If h is nil, it creates the
+// remoteKeyFor updates rk with the request's rule, and returns it. If rk is nil, it creates the
 // entry.
 func (a *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 	if rk == nil {
@@ -116,7 +118,8 @@ func (a *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 		a.returnTokens(rk)
 		rk.final, rk.resetAt, rk.retryAt = false, 0, 0
 	}
-	estimated := rk.rule.Estimated || r.Rule.Estimated // sticky, since other requests with the same key may have fixed costs
+	// Stays set, since one key may have requests with both estimated and fixed costs.
+	estimated := rk.rule.Estimated || r.Rule.Estimated
 	rk.rule, rk.limit, rk.burst = r.Rule, r.Rule.Limit, r.Rule.Burst
 	rk.rule.Estimated = estimated
 	return rk
@@ -164,7 +167,8 @@ func (a *requester) sendRequest(rk *remoteKey) {
 		return
 	}
 	a.returnTokens(rk)
-	// The receiver of a retry may not have noticed the owner's failure yet, and must not forward it.
+	// Mark a retry as forwarded, so that its receiver serves it. That node may not have noticed the
+	// owner's failure yet, and would otherwise forward the retry to the failed owner.
 	repeated := rk.resentNumber != 0 && rk.resentNumber == rk.request.number
 	request := wire.TokenRequest{Number: a.number(), ID: rk.id, Rule: rk.rule, Debt: rk.debt, Forwarded: substitute || repeated}
 	cost := rk.addNeeds(&request)
@@ -183,9 +187,10 @@ func (a *requester) sendRequest(rk *remoteKey) {
 // spareWanted returns the number of tokens to lease on top of what the waiting client requests
 // need. cost is the highest cost among those requests.
 //
-// A node admits requests from leased tokens without contacting the owner, even after another node
-// has put the key into debt. An estimated cost can be far below the actual cost, so each such
-// request can exceed the limit by an entire call (rule "no-spare-for-debts").
+// Leases are restricted where costs are corrected afterwards (rule "no-spare-for-debts"). A node
+// admits requests from leased tokens without contacting the owner, even if a correction at another
+// node has exhausted the key. An estimate can be far below the actual cost, so each request
+// admitted in this way can exceed the limit by almost its entire cost.
 func (a *requester) spareWanted(rk *remoteKey, to *peer, need, cost int64) int64 {
 	switch demand := rk.demand / demandUnit; {
 	case rk.rule.Strict || rk.rule.Sum || a.leaving || rk.transient || rk.refuses(a.now, 1):
@@ -196,7 +201,9 @@ func (a *requester) spareWanted(rk *remoteKey, to *peer, need, cost int64) int64
 	//mutant:no-spare-for-debts/estimates set false
 	case rk.rule.Estimated && rk.rule.Period >= count.PersistentPeriod:
 	case leasable(&rk.rule, false) && demand >= hotRequests*cost && rk.worthLeasing(a.now, cost):
-		return 2 * demand // the demand decays, and another round trip costs more than returning unused tokens
+		// Lease generously: the demand figure decays, and another round trip costs more than
+		// returning unused tokens.
+		return 2 * demand
 	}
 	return 0
 }
@@ -213,7 +220,9 @@ func (rk *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 		}
 	}
 	if request.Need == 0 {
-		request.Minimum = probed // so that the response reports when the probed cost will fit
+		// Only checks are waiting; pass their cost, so that the response says when that many units
+		// are available.
+		request.Minimum = probed
 	}
 	return max(highest, 1)
 }
@@ -252,12 +261,12 @@ func (a *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		rk.request.validFor, rk.final = min(2*time.Duration(now-rk.request.sent), time.Duration(requestTimeout)), false
 		a.returnTokens(rk)
 	} else {
-		if in.Tokens > 0 { // one late response must not extend the validity of all later grants
+		if in.Tokens > 0 { // shrink the requested validity again, so that one late response does not affect all later requests
 			rk.request.validFor = min(rk.request.validFor, 2*time.Duration(now-rk.request.sent))
 		}
 		a.serve(rk, in.Cause)
 	}
-	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal that a refund has overtaken
+	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal if a refund was sent after the token request
 	if short || now >= rk.until {
 		a.returnTokens(rk)
 	}
@@ -321,7 +330,7 @@ func (a *requester) decideLocally(rk *remoteKey, w *Waiter) {
 func (a *requester) correct(r *Request, tag uint32) {
 	rk := a.remoteKeyFor(a.keys[r.ID], r)
 	if r.Cost > 0 {
-		rk.rule.Estimated = true // also covers a frontend that reports costs only afterwards
+		rk.rule.Estimated = true // also set here, for a frontend that makes no estimate and reports costs only after the response
 		var paid int64
 		if a.now < rk.until {
 			paid = min(r.Cost, rk.tokens)
@@ -376,9 +385,9 @@ func (a *requester) evict(rk *remoteKey) {
 	a.balanceCache.remove(rk.balance)
 }
 
-// worthKeeping reports whether a remoteKey without tokens should stay cached. Without the cached
-// state, a node far from the owner would optimistically admit requests of a key that is nearly
-// exhausted.
+// worthKeeping reports whether a remoteKey without tokens should stay cached. A node with a long
+// round trip to the owner admits requests for an uncached key without waiting, so it should keep
+// the keys that are nearly exhausted.
 func (a *requester) worthKeeping(rk *remoteKey) bool {
 	owner, _ := a.route(rk.id)
 	far := a.far(owner)
@@ -412,8 +421,9 @@ func (a *requester) watch(rk *remoteKey) {
 func (a *requester) shouldRetry(rk *remoteKey) bool {
 	request := &rk.request
 	to, _ := a.route(rk.id)
-	// Before this time the response is not overdue, and packets that were sent before a network
-	// failure may still arrive.
+	// Do not retry before this time. Until then the response is not overdue, and a packet from the
+	// peer does not prove that the path works, since it may have been sent before a network
+	// failure.
 	due := request.sent + busyTick
 	if request.session == request.to.session && a.now-request.sent < requestTimeout && (!request.to.silent || to == request.to) {
 		if owners := a.placementOf(rk.id); request.to == owners[0] && request.to.link.Overdue(a.now, silenceTimeout/2) {
@@ -426,17 +436,17 @@ func (a *requester) shouldRetry(rk *remoteKey) bool {
 }
 
 // confirmPath reports whether a packet from the peer has arrived since the given time. If not, it
-// makes sure that the peer has a packet to acknowledge.
+// makes sure that the peer has a packet to acknowledge, so that a working path is soon confirmed.
 //
-// Every node that receives a token request charges the key, whether or not its response arrives. If
-// this node could send but not receive, and retried at one peer after another, the key would be
-// charged at all of them (rule "repeat-where-heard").
+// A token request is retried only on a confirmed path (rule "repeat-where-heard"), because every
+// node that receives the request charges the key, whether or not its response arrives. A node that
+// can send but not receive would otherwise charge the key at one peer after another.
 func (a *requester) confirmPath(p *peer, since int64) bool {
 	if p == nil || p == a.self || !p.silent && p.link.ReceivedSince(since) {
 		return true
 	}
 	if p.link.Backlog() == 0 {
-		a.sendLeaseReport(p, new(wire.AllFeatures.Announcement())) // a no-op item in every release
+		a.sendLeaseReport(p, new(wire.AllFeatures.Announcement())) // a message that has no effect in any release, but is acknowledged
 	}
 	return false
 }

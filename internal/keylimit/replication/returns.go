@@ -45,9 +45,9 @@ func (a *requester) sendLeaseReport(to *peer, held *wire.LeaseReport) {
 // returnTokens returns a key's unspent tokens to the node that granted them.
 func (a *requester) returnTokens(rk *remoteKey) { a.returnTokensTo(rk, rk.source, false) }
 
-// returnTokensTo returns a key's unspent tokens to a given node, which may be a substitute for the
-// owner. The granting node is then notified too, or it would refund the tokens a second time as a
-// write-off.
+// returnTokensTo returns a key's unspent leased tokens to a given node, which may be standing in
+// for the key's owner. In that case the node that granted the tokens is told that the lease has
+// ended, or it would later refund the same tokens again.
 func (a *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
 	if rk.tokens > 0 {
 		rk.remaining += rk.tokens
@@ -70,12 +70,12 @@ func (a *requester) sendReturn(to *peer, b *wire.TokenReturn) *peer {
 	return to
 }
 
-// sendReturnOnce sends returned tokens to a node, or to the key's owner if that node is gone, and
-// returns the recipient.
+// sendReturnOnce sends unused tokens back to a node, or to the key's owner if that node is gone,
+// and returns the recipient. It does not retry at another node.
 //
-// It is called directly to undo a request that was counted twice. The recipient's responses have
-// just been lost or delayed, so a missing acknowledgement proves little, and a second refund would
-// erase another request's charge.
+// Callers use it directly to undo a request that was counted twice. In that situation the
+// recipient's packets have just been lost or delayed, so the return may have arrived even if it is
+// not acknowledged. A retry could then refund twice, which would erase another request's charge.
 func (a *requester) sendReturnOnce(to *peer, b *wire.TokenReturn) *peer {
 	anyOwner := b.Tokens > 0 && !b.Rule.Strict
 	if to == nil || !to.live || to.silent && anyOwner {
@@ -108,7 +108,7 @@ func (a *requester) takeReturns(isLost func(*pendingReturn) bool) (lost []wire.T
 		switch r := &a.returning[i]; {
 		case r.session == r.to.session && r.to.link.Delivered(r.mark):
 		case isLost(r):
-			r.All = false // this node may have taken a new lease since
+			r.All = false // the resent return must not end a new lease that this node has taken since
 			lost = append(lost, r.TokenReturn)
 		default:
 			open = append(open, *r)
@@ -118,8 +118,8 @@ func (a *requester) takeReturns(isLost func(*pendingReturn) bool) (lost []wire.T
 	return lost
 }
 
-// handleRecall returns a key's leased tokens. The recall may come from the replica, if that has
-// found the owner silent before this node has.
+// handleRecall returns a key's leased tokens to the node that recalls them. That may be the key's
+// replica, if the replica has detected the owner's failure before this node has.
 func (a *requester) handleRecall(from *peer, id uint64) {
 	nodes := a.placementOf(id)
 	if from != nodes[0] && nodes.has(from) {

@@ -12,9 +12,9 @@ const (
 	// rightsKeys is the number of keys scanned in one Turn, so that requests never wait long for
 	// the lock.
 	rightsKeys = 4096
-	// rightsAtExit is how long a node that has left continues to hand over write rights. A lost
-	// right only costs memory, so the handover must not delay the shutdown of a node with a very
-	// large table.
+	// rightsAtExit is how long a stopping node continues to hand over its rights to increment
+	// counter shards. If a right is lost, the next owner only creates one more shard, so the
+	// handover must not delay the shutdown of a node with a very large table.
 	rightsAtExit = int64(2 * time.Second)
 )
 
@@ -44,15 +44,16 @@ func (r *rights) newView() {
 	r.at = cursor{}
 }
 
-// take accepts a write right from a peer. If this node does not become the slot's owner after all,
-// it passes the right on after the next view change.
+// take accepts the right to increment a counter shard from a peer. If this node does not become the
+// owner of the shard's slot after all, it passes the right on when slots are next reassigned.
 func (r *rights) take(shard count.Copy) {
 	slot := table.SlotOf(shard.ID)
 	r.held[slot/64] |= 1 << (slot % 64)
 	r.counts.TakeRight(r.now, shard)
 }
 
-// done reports whether all rights that are due in this view have been queued.
+// done reports whether all write rights have been queued for their next owners, under the current
+// assignment of slots.
 func (r *rights) done() bool { return r.at.slot == len(r.slots) }
 
 // send queues write rights for their next owners, and reports whether it has more work that is

@@ -45,7 +45,7 @@ func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict b
 // the initial handover includes it.
 func (c *Core) Import(now int64, s Saved) {
 	c.cluster.began = now             // the startup grace period for reaching peers begins after the disk has been read
-	if s.Strict && c.voter.caughtUp { // a single node has no peer to catch up from, and its disk may be outdated
+	if s.Strict && c.voter.caughtUp { // the node is the only member, so no peer can correct an outdated count from its disk
 		c.proposer.counts.SealIfAhead(s.Copy)
 	}
 	c.merge(now, s)

@@ -4,7 +4,8 @@ import "github.com/subak-io/subak/internal/keylimit/wire"
 
 // Stats holds a node's cumulative counters and current gauges.
 type Stats struct {
-	// How requests were decided.
+	// The number of requests by how they were decided: at the key's owner, from leased tokens, from
+	// a cached refusal, without waiting for a distant owner, or after waiting for the owner.
 	AtOwner, FromTokens, FromRefusal, Optimistic, Waited int64
 	// Requests that waited, and were decided without the owner's response.
 	TimedOut int64
@@ -21,7 +22,7 @@ type Stats struct {
 	Members, Live                    int
 	Minority                         bool // this node is in a minority partition, and enforces only its fraction of each limit
 	StrictServes                     bool // a quorum for strict counts is available
-	CaughtUp                         bool // this node is a caught-up voter on strict counts
+	CaughtUp                         bool // this node has all the earlier counts that it needs to vote on strict limits
 }
 
 // Stats returns the node's current statistics.

@@ -23,10 +23,11 @@ type transfer struct {
 	doneAt             int64 // when a hello first announced completion, or 0
 }
 
-// wantsTransfer reports whether this node requests the peers' strict counts in order to catch up.
-// It first waits for any round in which its previous incarnation voted to end, or the peers might
-// send their counts before they have that round's count. With three members this is unnecessary,
-// because the proposer is always among the senders.
+// wantsTransfer reports whether this node requests its peers' strict counts, which it needs before
+// it can vote. After a restart it first waits for roundTimeout, so that every round in which its
+// previous process voted has ended. Otherwise the peers might send counts that lack such a round.
+// With three members no wait is needed, because the round's proposer is always one of the peers
+// that send their counts.
 func (c *voter) wantsTransfer() bool {
 	return !c.caughtUp && c.self.member && (len(c.members) <= 3 || c.now-c.began > roundTimeout)
 }
@@ -60,8 +61,8 @@ func (c *voter) sendTransfers() {
 }
 
 // broadcast queues the encoded item for the given voters. A voter whose queue is full misses the
-// item, and is sent the entire table later. A transfer that the voter has requested is not
-// restarted, or it might never finish.
+// item, so it is scheduled to receive all strict counts again. That step is skipped if the voter
+// has already requested such a transfer, which might never finish if it were restarted.
 func (c *voter) broadcast(voters []*peer) {
 	for _, p := range voters {
 		if p.link.Backlog() >= backlogMax && !p.hello.WantsTransfer {
@@ -80,9 +81,9 @@ func (c *voter) describe(to *peer, h *wire.Hello) {
 	}
 }
 
-// transferPending reports whether a voter needs this node's counts in order to catch up, or will
-// need them once it sees the roster without this node. If this node stopped now, that voter might
-// have to wait for an operator.
+// transferPending reports whether another voter still needs this node's strict counts, or will need
+// them once it adopts the membership roster from which this node was removed. If this node stopped
+// at this point, that voter might be unable to vote until an operator intervenes.
 func (c *voter) transferPending() bool {
 	justRemoved := !c.self.member && c.now-c.since < c.heartbeat()*deadHeartbeats
 	//mutant:whole-vote/leaver set false
@@ -93,8 +94,8 @@ func (c *voter) transferPending() bool {
 		if p.hello.Roster != c.roster {
 			return justRemoved
 		}
-		// The hello that completes a transfer is not acknowledged, so wait until it has been sent
-		// three times.
+		// The end of a transfer is announced in heartbeats, which are not acknowledged, so wait
+		// until three of them have been sent.
 		return p.hello.WantsTransfer && (p.transfer.roster != c.roster || p.transfer.doneAt == 0 || c.now-p.transfer.doneAt <= 2*c.heartbeat())
 	})
 }

@@ -14,8 +14,8 @@ const (
 	// Timers are checked every busyTick while messages are in flight, and every idleTick otherwise.
 	busyTick = int64(10 * time.Millisecond)
 	idleTick = int64(IdleTick)
-	// stall is the gap between two ticks above which this node assumes that it was paused itself,
-	// and that its peers were not silent.
+	// stall is the gap between two ticks above which this node assumes that its own process was
+	// paused. It then does not count the gap against its peers' timeouts.
 	stall = 3 * idleTick
 )
 
@@ -140,8 +140,8 @@ func (c *Core) Turn(now int64) (next int64) {
 			continue
 		}
 		p.link.Send(now, p.emit)
-		// The hello follows the copies, so that a node has the counts by the time it becomes their
-		// owner.
+		// Send the hello after the copied counts. The hello may make the peer their owner, and the
+		// peer should have them by then.
 		cl.sendHello(p, c.helloTo(p))
 		busy = busy || p.link.Busy()
 	}
@@ -173,7 +173,7 @@ func (c *Core) tick(gap int64) {
 }
 
 // advanceState makes all lifecycle transitions that are possible now (see wire.State), and
-// recomputes the view after each.
+// recomputes the assignment of slots to nodes after each transition.
 func (c *Core) advanceState() {
 	cl := c.cluster
 	c.voter.update()

@@ -23,12 +23,12 @@ type view struct {
 	ownedSlots [table.Slots / 64]atomic.Uint64
 	gained     [table.Slots / 64]uint64 // the owned slots that were acquired shortly before rankedAt
 	rankedAt   int64
-	stale      bool // the view is outdated, and rank must run
+	stale      bool // the assignment of slots is outdated, and rank must recompute it
 	changedAt  int64
 	serving    int // nodes that own slots
 	present    int // members that are live
-	counted    int // live members that have not left
-	expected   int // members that have not left, live or not
+	counted    int // live members, excluding those that have handed over their slots to leave
+	expected   int // members, live or not, excluding those that have handed over their slots to leave
 }
 
 // placement lists the nodes that store a slot's counts, chosen by rendezvous hashing. [0] is the
@@ -108,11 +108,13 @@ func (c *cluster) rank() {
 	c.serving, c.stale, c.changedAt, c.rankedAt = len(now), false, c.now, c.now
 }
 
-// viewChangedRecently reports whether other nodes may still be using an earlier view.
+// viewChangedRecently reports whether slots were reassigned so recently that other nodes may still
+// be using the earlier assignment.
 func (c *cluster) viewChangedRecently() bool { return c.now-c.rankedAt < c.heartbeat()*deadHeartbeats }
 
-// inherits reports whether another owner may have leased tokens of a key that this node serves,
-// because this node is a substitute or acquired the slot recently.
+// inherits reports whether another node may have leased out tokens of a key that this node serves.
+// That is possible if this node stands in for an unresponsive owner, or has only recently become
+// the owner.
 func (c *cluster) inherits(id uint64) bool {
 	slot := table.SlotOf(id)
 	return c.slots[slot][0] != c.self || c.viewChangedRecently() && c.gained[slot/64]>>(slot%64)&1 != 0

@@ -61,9 +61,10 @@ type voter struct {
 	*cluster
 	counts     *count.Counts
 	caughtUp   bool
-	caughtUpIn rosterVersion // the last roster under which this node was caught up
-	// The rosters whose counts it must obtain: caughtUpIn and later ones, or all since its start;
-	// empty while caught up.
+	caughtUpIn rosterVersion // the last membership roster under which this node had all the counts that it needs to vote
+	// pastRosters lists the earlier membership rosters whose counts this node must obtain before it
+	// has caught up. They start at caughtUpIn or, if it has never caught up, at the start of the
+	// process. The list is empty while the node is caught up.
 	pastRosters     []rosterVersion
 	current         rosterVersion
 	since           int64 // when the current roster was set
@@ -83,7 +84,7 @@ func blockingSetSize(n int) int { return (n + 1) / 2 }
 // the node must catch up again.
 func (c *voter) newRoster() {
 	if !slices.Contains(c.current.names, c.Name) {
-		c.pastRosters = nil // this node was not in the outgoing roster, whose members are responsible for the earlier ones
+		c.pastRosters = nil // this node is new to the roster; the previous members supply the counts of all earlier rosters
 	}
 	if len(c.current.names) > 0 {
 		c.pastRosters = append(c.pastRosters, c.current)
@@ -99,18 +100,19 @@ func (c *voter) newRoster() {
 	}
 }
 
-// recordDroppedCopy records that a strict count did not fit in the table, which suspends this
-// node's vote until that count expires. A caught-up voter is exempt: it is responsible only for
-// counts that it has voted on, so a flood that fills its table does not stop it from voting on
-// other keys.
+// recordDroppedCopy records that a strict count from a peer did not fit in the table. A node that
+// is still catching up then cannot vote until that count expires. A node that has caught up is
+// unaffected: it needs to keep only the counts that it has voted on, so a flood that fills its
+// table does not stop it from voting on other keys.
 func (c *voter) recordDroppedCopy(left time.Duration) {
 	if !c.caughtUp {
 		c.incompleteUntil = max(c.incompleteUntil, c.now+int64(left))
 	}
 }
 
-// weight returns how much this node's vote counts. A voter that is catching up counts only in a
-// unanimous vote, and not at all if the current members together may lack a committed count.
+// weight returns how much this node's vote on strict counts is worth. While the node may lack
+// earlier counts, its vote counts only in a round in which all members vote. It does not count at
+// all if even all members together may lack a committed count.
 func (c *voter) weight() wire.Weight {
 	if c.now < c.incompleteUntil {
 		return wire.NoWeight
@@ -147,12 +149,14 @@ func (c *voter) hasTransferred(p *peer) bool {
 	return p.hello.TransferDone && p.hello.Roster == c.roster
 }
 
-// update marks this node as caught up once it has received enough counts. A non-member never
-// catches up, because it receives no proposals and would fall behind again.
+// update marks this node as caught up, so that its vote counts towards a majority, once it has
+// received enough of its peers' strict counts. A non-member never catches up, because it receives
+// no proposals and its counts would become outdated again.
 func (c *voter) update() {
 	if len(c.pastRosters) > 0 {
-		// Latch completed transfers. A peer restarts its transfer when its vote weight changes. If
-		// that lowered this node's weight in turn, the two nodes would never converge.
+		// Record each completed transfer of counts permanently. A peer restarts its transfer
+		// whenever its vote weight changes. If that restart lowered this node's weight, this node
+		// would restart its own transfer too, and the two nodes would never converge.
 		for _, p := range c.peers {
 			p.transferReceived = p.transferReceived || c.hasTransferred(p)
 		}
@@ -160,7 +164,7 @@ func (c *voter) update() {
 	//mutant:whole-vote set true at 3
 	if !c.caughtUp && c.self.member && (c.caughtUpFromPastRosters() || c.caughtUpFromVoters() || c.caughtUpFromEveryone() || c.markerConfirmed()) {
 		if !c.wasCaughtUp() && !c.caughtUpFromVoters() && !c.markerConfirmed() && c.counts.Len() > 0 {
-			c.counts.Seal() // all counts may have come from outdated disks
+			c.counts.Seal() // all counts may have come from outdated disks, so count in new shards
 		}
 		c.markCaughtUp()
 	}
@@ -170,9 +174,10 @@ func (c *voter) markCaughtUp() {
 	c.caughtUp, c.caughtUpIn, c.pastRosters, c.marker.pending = true, c.current, nil, false
 }
 
-// caughtUpFromPastRosters reports whether, for each past roster, a set of members that intersects
-// all its majorities has adopted the current roster and sent its counts. Those members vote on no
-// more proposals under the past roster, so the transfers contain every count committed under it.
+// caughtUpFromPastRosters reports whether this node has all counts that were committed under
+// earlier membership rosters. For each such roster, enough members to intersect every majority must
+// have adopted the current roster and sent their counts. Those members have stopped voting under
+// the earlier roster, so it cannot commit any further count.
 func (c *voter) caughtUpFromPastRosters() bool {
 	for i, f := range c.pastRosters {
 		hasCounts := func(p *peer) bool {
@@ -203,8 +208,8 @@ func (c *voter) caughtUpFromEveryone() bool {
 	return c.weight() != wire.NoWeight && !slices.ContainsFunc(c.peers, lacks)
 }
 
-// expiryMargin covers a voting round that was in progress, and the time for which its tokens stay
-// usable.
+// expiryMargin is added to the lifetime of a strict count. It covers the duration of a voting
+// round, and the time for which the granted tokens stay usable.
 const expiryMargin = 6 * time.Second
 
 // Expiry returns the maximum lifetime of a strict count with the given period, measured from the
@@ -212,16 +217,16 @@ const expiryMargin = 6 * time.Second
 // the period.
 func Expiry(period time.Duration) time.Duration { return period + period/16 + expiryMargin }
 
-// outlived reports whether a voter has run under the current roster for so long that all earlier
-// counts under the rule have expired. The proposer evaluates this, because a proposal does not
-// carry the period. It measures from when it first saw the voter's current incarnation, which errs
-// on the safe side.
+// outlived reports whether the voter p has run under the current membership roster for so long that
+// every count it could lack for the rule r has expired. The proposer evaluates this, and not the
+// voter, because a proposal does not carry the limit's period. The time is measured from when this
+// node first saw the voter's current process, which can only underestimate it.
 func (c *voter) outlived(p *peer, r *count.Rule) bool {
 	expiry := Expiry(r.Period)
 	if r.WindowLeft > 0 {
-		// Earlier counts expired with the previous calendar window. Period is the length of the
-		// next window, and the current one can be up to an eighth longer, as January is compared to
-		// February.
+		// The counts that the voter may lack have expired if it has run since the current calendar
+		// window began. That window's length is not known here: Period is the length of the next
+		// one. So allow an eighth more, which covers January followed by February.
 		expiry = r.Period + r.Period/8 - r.WindowLeft + expiryMargin
 	}
 	//mutant:outlive-period/vote set $0.now-max($0.since,$1.rosterAt)>70e9
@@ -254,15 +259,16 @@ func (c *voter) effectiveWeight(p *peer, w wire.Weight, r *count.Rule) wire.Weig
 func (c *voter) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
 	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Shard.ID, c.weight(), 0
 	if c.now-c.since > int64(expiryMargin) {
-		// The vote may count for a limit with a short period. For a long period, the proposer uses
-		// the weight in this node's hello.
+		// This node has run long enough to have all unexpired counts of very short periods, so give
+		// the vote a minimum weight. For a longer period, the proposer lowers it to the weight in
+		// this node's heartbeat.
 		v.Weight = max(v.Weight, wire.CatchingUp)
 	}
 	shards := c.counts.Find(p.Shard.ID)
 	for i := range shards {
 		switch {
 		case shards[i].End() <= c.now || count.IsRefund(&shards[i]):
-		// Skipped, since refunds can leave more of these than a vote can carry.
+		// Skip fully refunded shards, since a key can have more of them than fit in a vote.
 		case shards[i].Tag != p.Shard.Tag && count.FullyRefunded(shards, &shards[i]):
 		case v.Len == wire.MaxVoteShards:
 			v.Weight = wire.NoWeight

@@ -8,16 +8,18 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// minVoterWait is the minimum wait for absent voters. It applies even if there is no strict limit,
-// since one may have just been removed, and may be added again.
+// minVoterWait is the minimum time that a node waits for absent voters before it continues without
+// their counts. It applies even if no strict limit is configured, since such a limit may have just
+// been removed, and may be added again.
 const minVoterWait = 70 * time.Second
 
 // VoterStatus describes whether this node can vote on strict counts, and if not, why.
 type VoterStatus struct {
 	// CaughtUp is set if the node can vote, or need not because it is not a member.
 	CaughtUp bool
-	// Blocked is set if a majority is running and has sent all its counts, but does not form a
-	// quorum. This lasts until an absent node returns, the counts expire, or AcceptLoss is called.
+	// Blocked is set if a majority is running and has sent all its counts, but too few of those
+	// nodes are caught up to form a quorum. This lasts until an absent node returns, the counts
+	// that may be missing expire, or AcceptLoss is called.
 	Blocked bool
 
 	// The remaining fields are set only if Blocked is.
@@ -58,9 +60,9 @@ func (c *voter) transfersComplete() bool {
 	return c.countPeers(c.members, here) >= c.majority() && (c.caughtUp || !slices.ContainsFunc(c.peers, sending))
 }
 
-// AcceptLoss marks a blocked voter as caught up, and reports whether it did. Keys can then reuse
-// the units that only absent nodes have counted, until one of those nodes returns and sends its
-// counts.
+// AcceptLoss lets a node that is waiting for the counts of absent nodes vote without them, and
+// reports whether it was waiting. Keys can then reuse the units that only the absent nodes have
+// counted, until one of those nodes returns and sends its counts.
 func (c *Core) AcceptLoss(now int64) bool {
 	if !c.VoterStatus(now).Blocked {
 		return false
@@ -71,9 +73,10 @@ func (c *Core) AcceptLoss(now int64) bool {
 	return true
 }
 
-// ResumeIfExpired marks a blocked voter as caught up if all counts that it may lack have expired,
-// and reports whether it did. longest is the longest period of any strict limit. Those limits are
-// served by then in any case, but only a caught-up voter can help other voters catch up.
+// ResumeIfExpired ends this node's wait for absent nodes if all counts that it may lack have
+// expired, and reports whether it did. longest is the longest period of any strict limit. Requests
+// are admitted by then even without this call, but restarted peers can catch up only from a node
+// that is marked as caught up.
 func (c *Core) ResumeIfExpired(now int64, longest time.Duration) bool {
 	//mutant:outlive-period set #1
 	wait := max(minVoterWait, Expiry(longest))
@@ -87,9 +90,9 @@ func (c *Core) ServesStrict(now int64, longest time.Duration) bool {
 }
 
 // NewLineage sets a membership roster that does not descend from the previous one, as after a
-// regroup or a merge of two clusters. The node keeps its counts. But being caught up in the old
-// cluster means nothing in the new one, so the node catches up like a new member, without waiting
-// for members of the old rosters.
+// cluster has been re-founded without a majority, or two clusters have merged. The node keeps its
+// counts, but may lack those of the new members. So it catches up like a new member, without
+// waiting for members of the old rosters.
 func (c *Core) NewLineage(now int64, names []string) {
 	v := c.voter
 	v.now = now

@@ -2,11 +2,11 @@ package table
 
 import "slices"
 
-// In a large table, the TLB miss for a shard takes about as long as reading the shard. Huge pages
-// avoid that, but need large contiguous allocations. So a large table allocates its slot arrays
-// from blocks. Rebuilding an array leaves a hole, and when there are too many holes, the arrays of
-// the emptiest block are moved out. The garbage collector frees blocks, so a slice that is retained
-// too long is stale but memory-safe.
+// In a large table, the TLB miss for a counter shard takes about as long as reading the shard. Huge
+// pages avoid that miss, but need large contiguous allocations. So a large table allocates its
+// arrays from large blocks. Resizing an array leaves a hole in its block, and when there are too
+// many holes, the arrays of the emptiest block are moved elsewhere. Blocks are freed only by the
+// garbage collector, so a slice of a moved array is stale but memory-safe.
 const (
 	blockShards = 8 << 20 / shardBytes
 	// blocksFrom is the number of shards at which a table starts to use blocks. A smaller table

@@ -27,7 +27,7 @@ const (
 
 	// MaxUsed is the maximum amount of a shard.
 	MaxUsed = 1<<(64-usedShift) - 1
-	// MaxLevel is the level of a key that has used its whole limit.
+	// MaxLevel is the value of [Shard.Level] for a key that has used its entire limit.
 	MaxLevel = 1<<levelBits - 1
 
 	millisecond = 1_000_000

@@ -30,8 +30,8 @@ const (
 	tail = 8
 	// sampled is the number of shards that a full table examines to choose one for eviction.
 	sampled = 16
-	// protectedLevel corresponds to half of a limit. A shard at or above this level is never
-	// evicted.
+	// protectedLevel is the [Shard.Level] of a key that has used half of its limit. A shard at or
+	// above this level is never evicted.
 	protectedLevel = (MaxLevel + 1) / 2
 )
 

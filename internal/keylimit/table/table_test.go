@@ -10,7 +10,7 @@ func TestATableHoldsWhatAMapHolds(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	tab, model := New(1<<20, true), map[uint64][]uint32{}
 	var ids []uint64
-	for range 1500 { // IDs in the first and the last slot, clustered at both ends of each
+	for range 1500 { // generate IDs in the first and the last slot, close to both ends of each slot's range
 		id := First(rng.IntN(2)*(Slots-1)) | rng.Uint64()>>(slotBits+rng.IntN(4)) | 1
 		ids = append(ids, id, id^(1<<(64-slotBits)-2))
 	}

@@ -22,7 +22,7 @@ type Header struct {
 	From, To    uint64 // the incarnations of sender and receiver; To is 0 if unknown
 	Stamp, Echo int64  // the sender's clock, and the latest Stamp that it has received
 	EchoDelay   time.Duration
-	Seq, Floor  uint64 // Seq is 0 if the packet is not retransmitted; no packet below Floor will be
+	Seq, Floor  uint64 // Seq is 0 for a packet that is sent only once; no packet below Floor will be retransmitted
 	Ack, AckSet uint64 // everything below Ack has arrived, and Ack+i if bit i is set
 }
 
@@ -58,7 +58,7 @@ const (
 	KindProposal
 	KindVote
 	KindLeaseReport
-	KindRight // a shard with its write right; only for a peer that has announced TakesRights
+	KindRight // a counter shard and the right to increment it; only for a peer that has announced TakesRights
 	kinds
 )
 
@@ -80,7 +80,7 @@ type Weight uint8
 // The weights.
 const (
 	NoWeight   Weight = iota
-	CatchingUp        // the vote counts only if all members vote
+	CatchingUp        // the node may lack earlier counts, so its vote counts only if all members vote
 	CaughtUp          // the node has the counts of earlier majorities, so its vote counts towards a majority
 	weights
 )
@@ -93,9 +93,9 @@ type Hello struct {
 	Weight        Weight
 	WasCaughtUp   bool // the sender has been caught up at some time since it started
 	WantsTransfer bool // the sender needs the receiver's strict counts in order to catch up
-	// TransferDone is set once the receiver has been sent all strict counts under Roster. When that
-	// transfer began, the sender had TransferWeight, and had last been caught up under
-	// TransferRoster.
+	// TransferDone is set once the sender has delivered all its strict counts to the receiver,
+	// under the membership in Roster. The other two fields describe the sender when that transfer
+	// began: its vote weight, and the last roster under which it had caught up.
 	TransferDone   bool
 	TransferWeight Weight
 	TransferRoster uint64
@@ -125,7 +125,7 @@ type TokenRequest struct {
 	Debt      int64         // units that were already spent without tokens
 	ValidFor  time.Duration // how long the tokens must stay usable
 	Forwarded bool          // the receiver must serve the request, even if it is not the owner
-	Seen      count.Copy    // the key's shard as a previous owner reported it, if TTL is not 0
+	Seen      count.Copy    // the key's counter shard as a previous owner reported it to the sender; absent if TTL is 0
 }
 
 // Code reads or writes the item.
@@ -234,8 +234,8 @@ const (
 // featuresID cannot collide with the ID of a count, since those are odd.
 const featuresID = 2
 
-// Announcement returns the item that announces the features. It is encoded as a report on a
-// nonexistent lease, which v0.3.0 ignores.
+// Announcement returns the message that tells a peer which features this node supports. It is
+// encoded as a report on a nonexistent lease, so that v0.3.0 ignores it.
 func (f Features) Announcement() LeaseReport { return LeaseReport{ID: featuresID, Tokens: int64(f)} }
 
 // Features returns what the item announces, and whether it is an announcement.

@@ -34,7 +34,8 @@ func (s *subject) possiblePlans(given string) []string {
 	return append([]string{""}, slices.Sorted(maps.Keys(s.entry.Plans))...)
 }
 
-// dropped describes the key's current amounts whose periods do not occur in next.
+// dropped describes the key's current amounts, such as 1000/day, that would stop applying because
+// the new limit next has no amount for their period.
 func (s *subject) dropped(next policy.Allowed, given string) (text []string) {
 	usual := next.Dropped(s.currentAmounts(""))
 	for _, plan := range s.possiblePlans(given) {

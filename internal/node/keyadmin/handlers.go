@@ -235,7 +235,8 @@ func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyReq
 	if action == api.KeySet {
 		dropped = s.dropped(rec.Allowed, r.Plan)
 	}
-	unused := !rec.Removed && !s.lacksFormerCounts() && !d.inUse(ctx, &s) // checked first, since the change may hide the key's counts
+	// Checked before the change, since a reset or a new limit may switch the key to other counts.
+	unused := !rec.Removed && !s.lacksFormerCounts() && !d.inUse(ctx, &s)
 	if action == api.KeyReset && s.caller.Rule != nil {
 		done, err = d.resetCaller(ctx, &s)
 	} else {
@@ -252,9 +253,9 @@ func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyReq
 	return done, err
 }
 
-// keepScope copies the scope of the replaced record to rec, if the replaced record is under a
-// former hash secret or if rec is a removal. The scope determines which secret the cluster must
-// keep for the record.
+// keepScope copies the Scope of the key's existing record to rec, if the existing record is under a
+// former hash secret or if rec is a removal. The Scope identifies the secret under which the key
+// was hashed, and the cluster keeps a secret only while counts or records refer to it.
 func (d *Manager) keepScope(s *subject, rec *overrides.Record) error {
 	for _, old := range d.recordsOf(rec.Key) {
 		former := s.entry != nil && s.entry.HasFormerScope(old.Scope)

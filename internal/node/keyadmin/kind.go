@@ -33,7 +33,9 @@ func (k kind) Load() (durable.Loaded, error) {
 	if found {
 		d.stored.Store(d.file.extent())
 	}
-	if found && !d.file.enabled() { // saving is disabled, which catching up from the peers does not fix
+	// The file is unusable and saving is disabled, so keep reporting the problem even after the
+	// peers have supplied the overrides.
+	if found && !d.file.enabled() {
 		d.deps.Log.Error(damage.Error())
 		d.problem.Store(new(damage.Error()))
 	}

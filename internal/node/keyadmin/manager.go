@@ -42,8 +42,8 @@ const (
 	// maxInbox is the maximum number of queued packets. It is enough for one batch of pulled
 	// records, even if they have notes.
 	maxInbox = 1024
-	// peersEvery is the interval at which the list of live peers is refreshed. It can be slow,
-	// because a joining node pulls the records itself.
+	// peersEvery is the interval at which the list of live peers is refreshed. A long interval is
+	// harmless, because a joining node fetches the override records itself.
 	peersEvery = 250 * time.Millisecond
 )
 
@@ -88,7 +88,7 @@ type Manager struct {
 	mu       sync.Mutex // guards the fields below, except for the methods of set that are safe for concurrent use
 	set      overrides.Set
 	node     *overrides.Node // nil unless Run is active
-	stopping bool            // the handover has begun, so a later change might reach no peer
+	stopping bool            // the node is shutting down, so a further change might reach no peer
 	unsaved  []*overrides.Record
 	changes  int64         // the number of changes to the set so far
 	tried    int64         // the value of changes at the last attempt to save

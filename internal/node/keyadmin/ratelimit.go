@@ -14,8 +14,8 @@ import (
 
 const (
 	callerUnknown = "a fingerprint leads to a count only at a node that has refused or logged the caller lately; give the key itself"
-	// ownLimit is displayed as the limit of a domain's own rule, where each request states its
-	// limit.
+	// ownLimit is displayed in place of a limit for a ratelimit domain's catch-all rule, because
+	// each request to that rule carries its own limit.
 	ownLimit = "the limit that its calls state"
 )
 
@@ -39,9 +39,9 @@ func callerAmounts(ctx context.Context, s *subject, allowed *policy.Allowed) []a
 	return amounts
 }
 
-// resetCaller resets a ratelimit caller by lowering the shared count itself, so it needs no
-// override record. The change is not reported as saved: it reaches the disk with the next periodic
-// save, and only on the nodes that hold the count.
+// resetCaller resets one key of a ratelimit listener by lowering its cluster-wide count directly,
+// so it needs no override record. The change is not reported as saved: it reaches the disk with the
+// next periodic save, and only on the nodes that hold the count.
 func (d *Manager) resetCaller(ctx context.Context, s *subject) (api.KeyChange, error) {
 	switch {
 	case !s.caller.Countable():

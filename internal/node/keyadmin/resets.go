@@ -13,7 +13,8 @@ import (
 
 // A reset switches a key to fresh count IDs, and ending the reset switches the key back. So a reset
 // may end only while both sets of counts are empty. Otherwise, ending it would discard the key's
-// usage since the reset, or revive its usage from before. A key that is never idle keeps its reset.
+// usage since the reset, or revive its usage from before. For a key that is never idle, the reset
+// record is kept indefinitely.
 
 const (
 	// walkStep is the number of records scanned each second. A full scan takes at most five
@@ -22,7 +23,8 @@ const (
 	// minResetAge is the minimum lifetime of a reset, regardless of the key's windows. It is far
 	// longer than a reset takes to reach all nodes.
 	minResetAge = time.Minute
-	// secretDelay is longer than the round trip in which a joining node sends its hash secrets.
+	// secretDelay is how long an override may have an unknown hash secret before it is reported as
+	// ineffective. It is longer than a joining node takes to send its secrets.
 	secretDelay = 500 * time.Millisecond
 )
 
@@ -92,7 +94,7 @@ func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry
 		return false
 	}
 	switch {
-	case e != nil && e.HasFormerCounts(): // the reset may hide counts under the key's other hashes
+	case e != nil && e.HasFormerCounts(): // ending the reset could revive the key's counts under former hash secrets
 		return false
 	case e != nil && e.HasFormerScope(r.Scope):
 		return true
@@ -101,8 +103,8 @@ func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry
 	}
 	key := keylimit.Key{ID: r.Key}
 	charges := append(e.PossibleCharges(key, 0), e.PossibleCharges(key, r.Number())...)
-	// Until the longest window has ended, a node may still load a count from before the reset from
-	// its disk.
+	// Wait until the key's longest window has ended. Until then, a restarting node may load from
+	// its disk a count that predates the reset.
 	if slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return age < max(c.Rule.Period, c.Rule.WindowLeft) }) {
 		return false
 	}

@@ -84,9 +84,10 @@ func (d *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.
 	return asKey, nil
 }
 
-// teamKey handles text that is a team's secret API key. It returns an error, unless requests
-// without team authentication also use that text as their key, or the action removes an existing
-// override for it.
+// teamKey handles an admin request whose key is a team's secret API key. That is usually a mistake,
+// because limits count a team by its name, so teamKey returns an error. It accepts the key only if
+// requests are actually counted under that text, or if the action removes an existing override for
+// it.
 func (d *Manager) teamKey(ctx context.Context, action api.KeyAction, s subject, text, why string) (subject, error) {
 	if spelt, err := s.entry.Canonical(text); err == nil && s.caller.Rule == nil {
 		if s.key = s.entry.Hash([]byte(spelt)); action == api.KeyUnset && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
@@ -109,8 +110,9 @@ func (d *Manager) withHash(s subject, hash uint64) subject {
 	return s
 }
 
-// withID is like withHash, for a key_id from the access log. A key_id has no checksum, so only
-// recent refusals can reveal that it belongs to another limit.
+// withID is like withHash, for a key_id from the access log. Unlike a fingerprint, a key_id has no
+// checksum that ties it to its limit. So a key_id of another limit is detected only if that limit
+// has recently refused the key.
 func (d *Manager) withID(s subject, id uint64) (subject, error) {
 	if other := d.LimitOf(id); other != "" && other != s.name {
 		return s, refuse(web.ErrInvalid, "that is a key_id of %s; fix: give that name, as key_limit in the access log has it", other)

@@ -25,8 +25,9 @@ import (
 // is a sequence of parts, each encoded as a msgpack bin.
 const topMethod = "keys.top"
 
-// v0.3.0 uses datagrams instead of the RPC, one for each part. These constants are their first
-// bytes, which are above the packet kinds of package overrides. msgpack follows.
+// v0.3.0 exchanges the most refused keys in datagrams instead of the RPC, one datagram for each
+// part of the response. Each datagram starts with one of these bytes, followed by msgpack. The
+// values are above the packet kinds of package overrides, which shares the channel.
 const (
 	kindTopRequest  = 64 // followed by a request number
 	kindTopResponse = 65 // followed by a part and its keys
@@ -57,9 +58,10 @@ type part struct {
 	keys         []RefusedKey
 }
 
-// coversRateLimit returns a marker part, which announces that the sender applies overrides to
-// ratelimit rules. Version 0.3.0 confirms such an override but ignores it. That version also
-// ignores this part, since no limit has its scope.
+// coversRateLimit returns a special part for this node's response, which announces that the node
+// applies overrides to ratelimit rules. Version 0.3.0 confirms such overrides but ignores them, and
+// does not send this part. It also ignores the part on receipt, since the part's Scope matches no
+// limit.
 func coversRateLimit() part { return part{Refusals: 1} }
 
 // withoutRateLimit returns the sorted names of the nodes whose responses lack the coversRateLimit

@@ -12,15 +12,16 @@ import (
 
 const voidGapPrefix = durable.Overrides + "-void-"
 
-// IsVoidGap reports whether a gap stands for overrides that exist but have no effect.
+// IsVoidGap reports whether the ID of a gap (a record of possible data loss) stands for overrides
+// that exist but have no effect.
 func IsVoidGap(id string) bool { return strings.HasPrefix(id, voidGapPrefix) }
 
 // voidOverrides reports overrides that have no effect, as one open gap (a loss alarm) for each
 // limit and cause.
 type voidOverrides struct {
 	gaps durable.Gaps
-	// seen has the IDs of the gaps that this node has found. The value is true if it found the gap
-	// again in the current scan.
+	// seen has the IDs of the loss records (gaps) whose overrides this node has found to have no
+	// effect. The value is true if it found them again in the current scan.
 	seen map[string]bool
 }
 
@@ -37,8 +38,10 @@ func (v *voidOverrides) found(limit, why string) {
 	}
 }
 
-// endWalk closes the gaps whose overrides are effective again or have been removed. It ignores gaps
-// that only other nodes have found, because a canary may have different limits than this node.
+// endWalk runs after each full scan of the overrides. It closes the loss records (gaps) whose
+// overrides are effective again or have been removed. It ignores records that only other nodes have
+// opened, because a node that tests a configuration change may have different limits than this
+// node.
 func (v *voidOverrides) endWalk() {
 	for id, again := range v.seen {
 		if v.seen[id] = false; !again {

@@ -68,7 +68,7 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 	defer d.mu.Unlock()
 	entries, _ := os.ReadDir(d.path(""))
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), countsFile+".") { // a temporary file of a save that a crash interrupted
+		if strings.HasPrefix(e.Name(), countsFile+".") { // the temporary file of a save that was interrupted by a crash
 			_ = os.Remove(d.path(e.Name()))
 		}
 	}

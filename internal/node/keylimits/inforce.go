@@ -13,9 +13,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// inForceFile stores the old key limits while a change to them is pending. A node persists only the
-// config epoch that it has adopted, so without this file a restart would apply raised limits too
-// early.
+// inForceFile stores the old key limits while a change to them is pending. The node otherwise
+// persists only the new configuration. Without this file, a node that restarts during the change
+// would apply raised limits while the change can still be rolled back.
 const inForceFile = "key-limits-in-force.json"
 
 // Policy is the part of a config epoch that defines key limits.
@@ -44,9 +44,10 @@ func (f *InForce) Active(p Policy) Setting {
 	return Setting{Limits: p.Limits, Calendar: p.Calendar}
 }
 
-// Pending returns the Setting for a config epoch that this node has adopted, but that may still be
-// rolled back. parent is the policy of the previous epoch, or nil if the node does not have it. A
-// calendar change is deferred too, because it could end a month early.
+// Pending returns the Setting for a configuration that this node has adopted, but that may still be
+// rolled back. parent holds the key limits of the previous configuration, or is nil if the node
+// does not have them. The old calendar also stays in force, because a new one could start the next
+// month early and renew monthly limits.
 func (f *InForce) Pending(adopted Policy, parent *Policy) Setting {
 	if f.load(); parent != nil {
 		f.policy = parent

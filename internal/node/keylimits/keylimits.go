@@ -37,7 +37,7 @@ type Deps struct {
 	DataDir       string // "" if the node has no disk
 	GossipKey     []byte // the first gossip key at startup, or nil
 	Log           *slog.Logger
-	Now           func() int64 // lease clock
+	Now           func() int64 // the monotonic clock that also times capacity leases, in nanoseconds
 	Mux           *peer.Mux
 	Gaps          durable.Gaps
 	Recovery      Recovery
@@ -54,8 +54,9 @@ type Setting struct {
 	// Members is the membership roster, or nil while the node has not joined a cluster. Every
 	// request that a key limit applies to is then refused.
 	Members []string
-	// Lineage identifies the cluster that Members belongs to. Regroups is the number of times that
-	// this node has founded a new lineage without a majority.
+	// Lineage identifies the cluster that Members belongs to, and changes when the cluster is
+	// founded anew. Regroups is the number of times that this node has founded it anew after losing
+	// its majority.
 	Lineage  uint64
 	Regroups int
 	// Bootstrapped is set if the operator started this node with the confirmation that the cluster
@@ -158,7 +159,8 @@ func (k *Keys) Apply(s Setting) {
 	if k.setting = s; before.needsCounter() {
 		k.neededAt = k.deps.Now()
 	}
-	// Adding the first limits to a running cluster must not make all its nodes unready at once.
+	// A member that runs without key limits counts as having been ready. Otherwise, adding the
+	// first limits to a running cluster would make all its nodes unready at once.
 	k.served = k.served || !s.needsCounter() && slices.Contains(s.Members, k.deps.Name)
 	switch r := k.running.Load(); {
 	case s.Members == nil:
@@ -194,9 +196,10 @@ func (k *Keys) Suspend(on bool) {
 	k.publishLocked()
 }
 
-// canCountLocked reports whether the node may count keys. An unsettled hash secret is good enough
-// only if the node has already served without key limits, because the cluster then has no counts
-// yet. On a starting node, the wrong secret would make an exhausted key look new.
+// canCountLocked reports whether the node may count keys. That normally requires the secret of the
+// key hash to be agreed with the peers, because under the wrong secret an exhausted key would look
+// new. A node that has already served without key limits need not wait, because its cluster has no
+// counts yet.
 func (k *Keys) canCountLocked() bool {
 	return !k.suspended && k.setting.Members != nil && (!k.setting.needsCounter() || k.secrets.current().settled() || k.served)
 }
@@ -240,9 +243,9 @@ func (k *Keys) receiveOverrides(from string, packet []byte) {
 	}
 }
 
-// Served reports whether the node has ever been ready. From then on it catches up in the
-// background. Otherwise, adding the first key limits to a running cluster would make all its nodes
-// unready at once.
+// Served reports whether the node has ever been ready. From then on, it stays ready while it
+// fetches counts and overrides. Otherwise, adding the first key limits to a running cluster would
+// make all its nodes unready at once.
 func (k *Keys) Served() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -26,8 +26,8 @@ type markerHeader struct {
 	Cluster string `json:"cluster"`
 	Node    string `json:"node"`
 	Lineage uint64 `json:"lineage"`
-	// Inode is the inode of the marker file itself. It detects most restored copies, even if no
-	// peer has seen a later incarnation.
+	// Inode is the inode of the marker file itself. A copy restored from a backup usually has a
+	// different inode, so the copy is detected even if no peer knows that the node has run since.
 	Inode uint64 `json:"inode"`
 	replication.Marker
 }
@@ -97,8 +97,9 @@ func (d *disk) consumeMarker(counter *keylimit.Counter, lineage uint64) error {
 	return nil
 }
 
-// readMarker reads the marker file and merges its counts. Merging is safe even if the marker turns
-// out to be invalid, since the usage did occur.
+// readMarker reads the file that was saved at the last clean shutdown, and merges its strict
+// counts. Merging is safe even if the file turns out to be outdated or a copy, since the counted
+// requests did occur.
 func (d *disk) readMarker(file *os.File, counter *keylimit.Counter) (h markerHeader, err error) {
 	in := bufio.NewReader(file)
 	if line, err := in.ReadBytes('\n'); err != nil || json.Unmarshal(line, &h) != nil {

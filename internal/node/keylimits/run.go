@@ -15,7 +15,8 @@ const (
 	// due.
 	tickEvery = 100 * time.Millisecond
 	// lingerFor is how long the counter keeps running after the last key limit is removed. It
-	// covers lost broadcasts, and requests that are still waiting for a response.
+	// covers requests that are still waiting for a response, and lost messages from a peer that
+	// still has key limits.
 	lingerFor = int64(10 * time.Second)
 )
 
@@ -34,7 +35,7 @@ type run struct {
 	members    []string // the roster in that lineage
 	leftBehind []string // the members of the previous lineage that were missing when this lineage began
 
-	receivedFrom    map[string]bool // the nodes whose secrets have arrived; tracked until the secret is settled
+	receivedFrom    map[string]bool // the nodes whose hash secrets have arrived; tracked until this node has chosen a secret
 	nextBroadcastAt int64
 }
 

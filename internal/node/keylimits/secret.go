@@ -29,8 +29,8 @@ const (
 	// broadcastInterval is the time between two broadcasts of the secrets, once the current secret
 	// is settled.
 	broadcastInterval = int64(time.Second)
-	// proposalTimeout is how long a node waits for unresponsive members before it settles on a
-	// proposed secret.
+	// proposalTimeout is how long a node waits for the hash secrets of unresponsive members before
+	// it adopts a newly generated secret.
 	proposalTimeout = int64(2 * time.Second)
 )
 
@@ -45,8 +45,8 @@ func (k *Keys) propose() (s secret) {
 	return secret{Value: keylimit.Secret(derived)}
 }
 
-// startSecretsLocked initializes the secrets. Call it after the counts are loaded, since they
-// determine how long the saved secret stays in use.
+// startSecretsLocked initializes the secrets of the key hash. Call it after the saved counts are
+// loaded, since their expiry determines how long the saved secret must be kept.
 func (k *Keys) startSecretsLocked(r *run) {
 	if len(k.secrets.list) == 0 {
 		k.secrets.merge(secretEntry{secretUse: secretUse{secret: k.propose()}})
@@ -107,8 +107,9 @@ func (k *Keys) updateSecretsLocked(r *run) {
 	}
 }
 
-// maySettleLocked reports whether the node may settle on a proposed secret: it knows no settled
-// secret, and either every member has sent its secrets or proposalTimeout has passed.
+// maySettleLocked reports whether the node may adopt a newly generated hash secret. That requires
+// that it knows of no secret already in use, and that either every member has sent its secrets or
+// proposalTimeout has passed.
 func (k *Keys) maySettleLocked(r *run) bool {
 	if slices.ContainsFunc(k.secrets.list, func(h secretEntry) bool { return h.settled() }) {
 		return false
@@ -172,13 +173,15 @@ func (n *secretsMessage) valid() bool {
 	return len(n.Set) <= keylimit.MaxSecrets && !slices.ContainsFunc(n.Set, func(t wireSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
 }
 
-// secrets returns the secrets in the message. v0.3.0 does not report what state exists under its
-// secret, so both counts and overrides are assumed, unless the secret is only a proposal.
+// secrets returns the hash secrets in the message. A sender that runs v0.3.0 does not report
+// whether counts or overrides exist under its secret, so both are assumed to exist, unless the
+// secret is newly generated and not in use yet.
 func (n *secretsMessage) secrets(now int64) (list []secretEntry) {
 	if len(n.Set) == 0 {
 		h := secretEntry{secretUse: secretUse{secret: n.secret()}}
 		if h.settled() {
-			// The table does not track the expiry of counts with shorter periods.
+			// Assume that counts exist for at least PersistentPeriod, because the table tracks the
+			// latest expiry only for counts with longer periods.
 			h.CountsUntil, h.UsedAt = now+count.PersistentPeriod.Milliseconds(), now
 			h.overridesUntil, h.opaqueUntil = now+peerStateTTL, now+peerStateTTL
 		}

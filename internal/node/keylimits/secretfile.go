@@ -50,8 +50,9 @@ func (f *secretFile) open(dir **state.Dir, name string) (err error) {
 	return err
 }
 
-// read loads one state file, even if another node or cluster wrote it. Unlike a saved vote, a
-// secret stays valid when it is copied elsewhere together with its counts and overrides.
+// read loads one file of hash secrets, even if another node or cluster wrote it. That is safe
+// because a secret stays valid when it is copied to another node together with its counts and
+// overrides.
 func (f *secretFile) read(dir **state.Dir, name string, v any) (found bool, damage error) {
 	if info, err := os.Stat(filepath.Join(f.deps.DataDir, "keys", name)); err != nil || !info.IsDir() {
 		return false, nil

@@ -17,9 +17,10 @@ const (
 	// restoreFor is how long a restored secret is kept while its overrides are still being
 	// restored, in milliseconds.
 	restoreFor = int64(15 * time.Minute / time.Millisecond)
-	// restoredBorn is later than any real timestamp. A restored secret gets a Born value near it,
-	// with the most recently used secret first. So it becomes the current secret only in a cluster
-	// that has no state of its own.
+	// restoredBorn is later than any real timestamp. A hash secret from a snapshot gets a Born
+	// value just below it, which is lower for a more recently used secret. The lowest Born wins, so
+	// a restored secret becomes the current one only in a cluster that has no counts or overrides
+	// of its own.
 	restoredBorn = 1 << 52
 )
 
@@ -56,9 +57,9 @@ func (s secretsKind) Load() (durable.Loaded, error) {
 	defer k.mu.Unlock()
 	for _, use := range saved {
 		h := secretEntry{secretUse: use}
-		// Keep a former secret for a while, because peers may still have overrides under it. UsedAt
-		// is 0 if the secret was current until a crash or a rollback. Any saved count may then
-		// belong to it.
+		// Keep a former secret for a while, because peers may still have overrides under it. A
+		// UsedAt of 0 means that the secret was current when the node crashed or was downgraded.
+		// Any saved count may then have been created under it.
 		if until := time.Now().UnixMilli() + peerStateTTL; use.Value != saved[0].Value {
 			if h.overridesUntil = until; use.UsedAt == 0 {
 				h.opaqueUntil = until
@@ -84,8 +85,8 @@ func (k *Keys) saveSecrets() {
 	})
 }
 
-// Progress never reports waiting. The wait for the peers' secrets is reported by countsKind, which
-// depends on them.
+// Progress never reports that the node is waiting for its peers' secrets. countsKind reports that
+// wait, because counting depends on the secrets.
 func (s secretsKind) Progress() (p durable.Progress) {
 	k := s.keys
 	if k.admin != nil && k.admin.HasOverrides() {

@@ -20,7 +20,8 @@ import (
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
-// objection is the prefix by which chaos/mutants recognizes that a test has caught a mutant.
+// objection is the message prefix by which the mutation tests in chaos/mutants recognize that a
+// test has detected an injected bug.
 const objection = `checker "limit" objects at a peak of 0 ppm: `
 
 // fullNode is a test node with a real override manager.
@@ -39,7 +40,7 @@ func (w *world) bootstrap(names ...string) (nodes []fullNode) {
 	return nodes
 }
 
-// noLosses fails the test when a gap is reported.
+// noLosses fails the test when a node reports a possible data loss.
 type noLosses struct {
 	durable.Gaps
 	t *testing.T

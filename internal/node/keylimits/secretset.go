@@ -27,9 +27,10 @@ import (
 
 // Times in this file are milliseconds of the node's own wall clock.
 const (
-	// countsSlack is added to the expiry of a secret's counts, since replicated counts expire
-	// slightly later than the original. Expiry times within countsStep are treated as equal, or the
-	// network delay of each broadcast would extend them.
+	// countsSlack is added to the expiry time of the counts under a secret, since replicated counts
+	// expire slightly later than the originals. A later expiry time from a peer is ignored unless
+	// it differs by more than countsStep. Otherwise the network delay of each broadcast would keep
+	// extending the time.
 	countsSlack = int64(time.Minute / time.Millisecond)
 	countsStep  = countsSlack / 6
 	// peerStateTTL is how long a secret is kept after a peer reported overrides under it. This
@@ -38,8 +39,9 @@ const (
 	// A member counts as using a secret once it has announced that secret as current for
 	// usingAfter, and until it has sent nothing for usingFor.
 	usingAfter, usingFor = 1500, 5000
-	// promoteEvery is the minimum interval at which a node lowers a secret's Born. It keeps nodes
-	// that disagree about the majority from continually overriding each other.
+	// promoteEvery is the minimum interval at which a node makes another secret the current one, by
+	// lowering that secret's Born. It keeps nodes that disagree about which secret the majority
+	// uses from continually overriding each other.
 	promoteEvery = int64(time.Minute / time.Millisecond)
 )
 
@@ -54,7 +56,8 @@ type secret struct {
 
 func (s secret) settled() bool { return s.Born != 0 }
 
-// compare is a total order. The 0 of a proposal wraps around to come last.
+// compare orders secrets by Born, and then by value. Subtracting 1 makes the Born of 0, which marks
+// a secret that is not in use yet, wrap around and come last.
 func (s secret) compare(other secret) int {
 	return cmp.Or(cmp.Compare(s.Born-1, other.Born-1), bytes.Compare(s.Value[:], other.Value[:]))
 }
@@ -150,8 +153,9 @@ func (s *secretSet) recordActivity(now int64, a activity) {
 	if a.openedUntil > now {
 		current.extend(a.openedUntil + countsSlack)
 	}
-	// Debts, which outlast their window, are visible only in the table. But the table also has
-	// copies from other nodes, so it must not extend a secret that has no counts.
+	// Extend each secret's lifetime to the latest expiry in the table, because usage carried into
+	// later windows (debt) is visible only there. Skip secrets that have no counts: the table also
+	// has copies from other nodes, which may be under any secret.
 	for i := range s.list {
 		if h := &s.list[i]; a.tableUntil > now && (i == 0 && now < h.CountsUntil || now < h.opaqueUntil) {
 			h.extend(a.tableUntil + countsSlack)
@@ -174,9 +178,9 @@ func (s *secretSet) recordMemberSecret(now int64, member string, value keylimit.
 	s.memberSecrets[member] = u
 }
 
-// usedByMajority reports whether a majority of the members uses a secret. On a node outside the
-// membership roster, one member is enough: the members ignore that node's secrets, so they would
-// miss any count that it made under its own.
+// usedByMajority reports whether a majority of the members uses a hash secret. If this node is not
+// a member, one member is enough. Members ignore the secrets of a non-member, so they would miss
+// any request that this node counted under a secret of its own.
 func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members []string) bool {
 	outside, using := !slices.Contains(members, self), 0
 	for _, name := range members {
@@ -191,8 +195,9 @@ func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members [
 	return 2*using > len(members)
 }
 
-// update chooses the current secret, and drops former secrets that have no state. It returns the
-// secrets that still have state but had to be dropped because of keylimit.MaxSecrets.
+// update chooses the current hash secret, and drops former secrets under which no counts or
+// overrides exist. It returns the secrets that are still needed but had to be dropped because there
+// were more than keylimit.MaxSecrets.
 func (s *secretSet) update(now int64, self string, members []string) (lost []secretEntry) {
 	maps.DeleteFunc(s.memberSecrets, func(_ string, u memberSecret) bool { return now-u.lastSeen > usingFor })
 	s.recordMemberSecret(now, self, s.current().Value)

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// alarmAfter is how long members must be missing before an alarm is raised. A startup or a
-	// roster change takes less time.
+	// alarmAfter is how long members must be missing before an alarm is raised. It is longer than
+	// the interruption that a startup or a membership change causes.
 	alarmAfter = int64(5 * time.Second)
 	// tableAlarmDuration is how long the key-table alarm stays active after a full table last
 	// evicted or dropped a count.
 	tableAlarmDuration = int64(5 * time.Minute)
 )
 
-// alarmState tracks when the alarm conditions occurred. Times are on the lease clock, and 0 means
+// alarmState tracks when the alarm conditions occurred. Times are readings of Deps.Now, and 0 means
 // never.
 type alarmState struct {
 	minoritySince, strictSince int64

@@ -29,8 +29,9 @@ type Recovery struct {
 }
 
 const (
-	// Prefixes of gap IDs. A waiting node has lost nothing yet, so its gap closes when the wait
-	// ends. The gap for an actual loss stays open until an operator accepts it.
+	// Prefixes of the IDs of gaps (records of possible data loss). A node that waits for absent
+	// nodes' counts has lost nothing yet, so its gap closes when the wait ends. If it continues
+	// without those counts, the gap stays open until an operator accepts the loss.
 	waitPrefix = "strict-wait-"
 	lossPrefix = "strict-loss-"
 	// lossShownFor is the minimum duration of a loss alarm, even if all limits have shorter
@@ -40,10 +41,10 @@ const (
 
 // voteWatch is the state of watchVote. Other goroutines may read only longest.
 type voteWatch struct {
-	blockedSince int64  // lease clock, or 0
-	gapID        string // the gap of the current wait, once it has been reported
+	blockedSince int64  // by Deps.Now; 0 unless the node is waiting for absent nodes' counts
+	gapID        string // the ID under which the current wait was reported as a possible data loss, or ""
 	firstStart   bool   // the cluster is new, so the absent nodes have no counts
-	regroups     int    // the number of regroups already handled
+	regroups     int    // the value of Setting.Regroups that has already been handled
 	longest      atomic.Int64
 }
 
@@ -74,7 +75,8 @@ func (k *Keys) longestStrictPeriod() (longest time.Duration) {
 }
 
 // watchVote checks once a second whether this node can vote on strict counts. The caller must not
-// hold k.mu, because reporting a gap enters the durable.Driver, which calls Progress.
+// hold k.mu: reporting a possible data loss calls the durable.Driver, which calls Progress, and
+// that locks k.mu.
 func (k *Keys) watchVote(r *run) {
 	k.mu.Lock()
 	s, leftBehind := k.setting, r.leftBehind
@@ -152,8 +154,8 @@ func namesOf(absent []string) string {
 	return status.Names(absent)
 }
 
-// reportLoss reports a gap because this node resumed automatically without the counts of the absent
-// nodes.
+// reportLoss reports a possible data loss because this node resumed voting automatically, without
+// the counts of the absent nodes.
 func (k *Keys) reportLoss(what string, absent []string) {
 	cause := fmt.Sprintf("strict key limits may be exceeded: node %s %s without the counts of %s (membership.without_majority: %s). Keys may use again what only those nodes had counted",
 		k.deps.Name, what, namesOf(absent), k.deps.Recovery.Mode)
@@ -171,9 +173,9 @@ func (k *Keys) endWait(w *voteWatch) {
 	}
 }
 
-// recoverAbandoned closes the gaps of waiting processes that have since exited: earlier
-// incarnations of this node and, once this node has caught up, nodes that have left the membership
-// roster.
+// recoverAbandoned closes the data loss records (gaps) that other processes opened while they
+// waited for absent nodes, if those processes have since exited. It covers earlier processes of
+// this node and, once this node has caught up, nodes that have left the membership roster.
 func (k *Keys) recoverAbandoned(w *voteWatch, members []string, caughtUp bool) {
 	for _, g := range k.deps.Gaps.List(durable.KeyCounts) {
 		if !strings.HasPrefix(g.ID, waitPrefix) || g.ID == w.gapID || !g.Open(time.Now()) {
@@ -186,7 +188,8 @@ func (k *Keys) recoverAbandoned(w *voteWatch, members []string, caughtUp bool) {
 	}
 }
 
-// gapID returns a unique ID for each event, so that accepting one loss never accepts a later one.
+// gapID returns a unique ID for each possible data loss, so that an operator who accepts one loss
+// never accepts a later one too.
 func gapID(prefix, node string) string {
 	return fmt.Sprintf("%s%x", gapStem(prefix, node), time.Now().UnixMilli())
 }

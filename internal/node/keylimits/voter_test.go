@@ -73,7 +73,7 @@ func TestAnAcceptedLossEndsOneWaitButNotTheNext(t *testing.T) {
 		if gaps := b.driver.List(durable.KeyCounts); len(gaps) != 1 || gaps[0].Accepted.IsZero() {
 			t.Errorf("the gaps are %+v, want the accepted one", gaps)
 		}
-		for range 2 { // the second incarnation also closes the gap that the first one reported
+		for range 2 { // the second process also closes the data loss record that the first one opened
 			b.Close()
 			os.Remove(filepath.Join(dir, "keys", markerFile))
 			b = w.start(Deps{Name: "b", DataDir: dir})
