@@ -64,10 +64,10 @@ func (u *UnknownPlans) Read() (requests int64, names []string) {
 
 // UnknownPlans returns the unknown-plan counter of a limit. A nil Registry returns a new counter on
 // each call.
-func (t *Registry) UnknownPlans(limit string) *UnknownPlans {
-	if t == nil {
+func (r *Registry) UnknownPlans(limit string) *UnknownPlans {
+	if r == nil {
 		return &UnknownPlans{}
 	}
-	u, _ := t.unknownPlans.LoadOrStore(limit, &UnknownPlans{})
+	u, _ := r.unknownPlans.LoadOrStore(limit, &UnknownPlans{})
 	return u.(*UnknownPlans)
 }

@@ -33,11 +33,11 @@ type Counts [Results]atomic.Int64
 type Registry struct{ byName, unknownPlans sync.Map }
 
 // Of returns the request counters of a limit. A nil Registry returns new counters on each call.
-func (t *Registry) Of(limit string) *Counts {
-	if t == nil {
+func (r *Registry) Of(limit string) *Counts {
+	if r == nil {
 		return &Counts{}
 	}
-	counts, _ := t.byName.LoadOrStore(limit, &Counts{})
+	counts, _ := r.byName.LoadOrStore(limit, &Counts{})
 	return counts.(*Counts)
 }
 

@@ -40,18 +40,18 @@ func New(service *keylimit.Service, style answer.Style) *Checker {
 }
 
 // Open returns an empty hold, or nil if there are no key limits. The caller must close it.
-func (d *Checker) Open() *Hold {
-	if limits := d.service.Limits(); limits != nil {
-		return d.open(limits)
+func (ck *Checker) Open() *Hold {
+	if limits := ck.service.Limits(); limits != nil {
+		return ck.open(limits)
 	}
 	return nil
 }
 
-func (d *Checker) open(limits *keylimit.Limits) *Hold {
-	c := d.last.Load()
+func (ck *Checker) open(limits *keylimit.Limits) *Hold {
+	c := ck.last.Load()
 	if c == nil || c.Limits != limits {
-		c = compile(limits, d.style)
-		d.last.Store(c)
+		c = compile(limits, ck.style)
+		ck.last.Store(c)
 	}
 	t := holdPool.Get().(*Hold)
 	t.compiled = c

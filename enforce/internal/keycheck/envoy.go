@@ -25,7 +25,7 @@ type Descriptor struct {
 // AddDescriptors adds the keys of an Envoy request. For each limit, every matching descriptor that
 // has all parts of the key contributes one key. If no descriptor has all parts, the matching
 // descriptor with the most parts is used, and the missing parts are empty.
-func (t *Hold) AddDescriptors(all []Descriptor) {
+func (h *Hold) AddDescriptors(all []Descriptor) {
 	for i := range all {
 		d := &all[i]
 		d.request.Describe(d.first("method"), d.first("path"), d.first("host", "authority"), d.first("remote_address"))
@@ -35,8 +35,8 @@ func (t *Hold) AddDescriptors(all []Descriptor) {
 			}
 		}
 	}
-	for i := range t.limits {
-		l := &t.limits[i]
+	for i := range h.limits {
+		l := &h.limits[i]
 		var best *Descriptor
 		maxParts := -1
 		for k := range all {
@@ -46,20 +46,20 @@ func (t *Hold) AddDescriptors(all []Descriptor) {
 			}
 			n := d.parts(l)
 			if n == len(l.per) {
-				t.addDescriptor(l, d)
+				h.addDescriptor(l, d)
 			}
 			if n > maxParts {
 				best, maxParts = d, n
 			}
 		}
 		if best != nil && maxParts < len(l.per) {
-			t.addDescriptor(l, best)
+			h.addDescriptor(l, best)
 		}
 	}
 }
 
-func (t *Hold) addDescriptor(l *limit, d *Descriptor) {
-	it, from := t.itemOf(l, d.Hits), len(t.text)
+func (h *Hold) addDescriptor(l *limit, d *Descriptor) {
+	it, from := h.itemOf(l, d.Hits), len(h.text)
 	if l.CostOf == "" {
 		it.cost.Done = d.Done
 	}
@@ -68,13 +68,13 @@ func (t *Hold) addDescriptor(l *limit, d *Descriptor) {
 	}
 	for k := range l.per {
 		v := d.read(&l.per[k])
-		t.appendPart(&it, k, &d.request, v.text, v.ambiguity)
+		h.appendPart(&it, k, &d.request, v.text, v.ambiguity)
 	}
 	if len(l.Plans) > 0 {
 		v := d.read(&l.planBy)
 		it.setPlan(v.text, v.ambiguity)
 	}
-	t.add(it, from)
+	h.add(it, from)
 }
 
 // first returns the value of an entry that describes the request, with or without HTTP/2's colon.

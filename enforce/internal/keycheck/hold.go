@@ -71,62 +71,62 @@ var holdPool = sync.Pool{New: func() any { return new(Hold) }} //nolint:gocheckn
 const maxPooledText = 4 << 10
 
 // Close releases the hold. It does not refund anything.
-func (t *Hold) Close() {
-	if t == nil || cap(t.text) > maxPooledText {
+func (h *Hold) Close() {
+	if h == nil || cap(h.text) > maxPooledText {
 		return
 	}
-	clear(t.items) // the items reference the request's memory
-	*t = Hold{costs: t.costs[:0], items: t.items[:0], charges: t.charges[:0], text: t.text[:0]}
-	holdPool.Put(t)
+	clear(h.items) // the items reference the request's memory
+	*h = Hold{costs: h.costs[:0], items: h.items[:0], charges: h.charges[:0], text: h.text[:0]}
+	holdPool.Put(h)
 }
 
 // Empty reports whether no limit applies.
-func (t *Hold) Empty() bool { return t == nil || len(t.items) == 0 }
+func (h *Hold) Empty() bool { return h == nil || len(h.items) == 0 }
 
 // Identity returns a value that is equal for holds with the same keys, and 0 for a hold without
 // keys.
-func (t *Hold) Identity() (sum uint64) {
-	for i := 0; t != nil && i < len(t.items); i++ {
-		sum += t.items[i].key.ID
+func (h *Hold) Identity() (sum uint64) {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		sum += h.items[i].key.ID
 	}
 	return sum
 }
 
 // Enforces reports whether the hold has a limit that takes its costs from the named budget and is
 // not in shadow mode.
-func (t *Hold) Enforces(budget string) bool {
-	return slices.ContainsFunc(t.items, func(it item) bool { return it.CostOf == budget && !it.Shadow })
+func (h *Hold) Enforces(budget string) bool {
+	return slices.ContainsFunc(h.items, func(it item) bool { return it.CostOf == budget && !it.Shadow })
 }
 
 // AddCost records the request's cost in a budget, for the limits whose cost_of names that budget.
 // Call it before adding keys.
-func (t *Hold) AddCost(c Cost) { t.costs = append(t.costs, c) }
+func (h *Hold) AddCost(c Cost) { h.costs = append(h.costs, c) }
 
 // add adds an item whose key is t.text[from:]. A duplicate key is charged only once, at the higher
 // cost.
-func (t *Hold) add(it item, from int) {
-	it.text, it.key = span{from, len(t.text)}, it.Hash(t.text[from:])
+func (h *Hold) add(it item, from int) {
+	it.text, it.key = span{from, len(h.text)}, it.Hash(h.text[from:])
 	if it.problem != "" {
 		it.refusal = cause.BadKey
 	}
-	for i := len(t.items) - 1; i >= 0 && t.items[i].limit == it.limit; i-- {
-		if have := &t.items[i]; have.key.ID == it.key.ID && have.plan == it.plan && have.refusal == it.refusal {
-			have.cost.Units, t.text = max(have.cost.Units, it.cost.Units), t.text[:from]
+	for i := len(h.items) - 1; i >= 0 && h.items[i].limit == it.limit; i-- {
+		if have := &h.items[i]; have.key.ID == it.key.ID && have.plan == it.plan && have.refusal == it.refusal {
+			have.cost.Units, h.text = max(have.cost.Units, it.cost.Units), h.text[:from]
 			have.cost.Done = max(have.cost.Done, it.cost.Done)
 			return
 		}
 	}
-	t.items = append(t.items, it)
+	h.items = append(h.items, it)
 }
 
 // itemOf returns an item with its cost set but without a key. hits is the cost for a limit that
 // counts requests.
-func (t *Hold) itemOf(l *limit, hits int64) item {
+func (h *Hold) itemOf(l *limit, hits int64) item {
 	if l.CostOf == "" {
 		return item{limit: l, cost: Cost{Units: hits}}
 	}
 	it := item{limit: l, free: true}
-	for _, c := range t.costs {
+	for _, c := range h.costs {
 		if c.Budget == l.CostOf {
 			it.cost, it.free = Cost{c.Budget, it.cost.Units + c.Units, it.cost.Varies || c.Varies, it.cost.OutputMargin + c.OutputMargin, it.cost.Done + c.Done}, false
 		}
@@ -136,75 +136,75 @@ func (t *Hold) itemOf(l *limit, hits int64) item {
 
 // Pay charges either all keys or none, and reports whether the request is admitted. It may wait for
 // other nodes until ctx is done.
-func (t *Hold) Pay(ctx context.Context) bool {
-	if t.Empty() {
+func (h *Hold) Pay(ctx context.Context) bool {
+	if h.Empty() {
 		return true
 	}
-	t.ok = true
-	for i := range t.items {
-		it := &t.items[i]
-		t.addCharges(it)
-		t.ok = t.ok && (it.refusal == cause.None || it.Shadow)
+	h.ok = true
+	for i := range h.items {
+		it := &h.items[i]
+		h.addCharges(it)
+		h.ok = h.ok && (it.refusal == cause.None || it.Shadow)
 	}
-	if !t.ok {
-		for i := range t.charges {
-			t.charges[i].OK, t.charges[i].Remaining = true, -1 // the "unknown" verdict, which Decide also gives to charges that it skips
+	if !h.ok {
+		for i := range h.charges {
+			h.charges[i].OK, h.charges[i].Remaining = true, -1 // the "unknown" verdict, which Decide also gives to charges that it skips
 		}
-	} else if t.ProbeOnly {
-		t.ok = t.Probe(ctx, t.charges)
-	} else if len(t.charges) > 0 {
-		t.ok = t.Decide(ctx, t.charges)
+	} else if h.ProbeOnly {
+		h.ok = h.Probe(ctx, h.charges)
+	} else if len(h.charges) > 0 {
+		h.ok = h.Decide(ctx, h.charges)
 	}
-	if !t.ok && !t.WillRetry {
-		t.report(false)
+	if !h.ok && !h.WillRetry {
+		h.report(false)
 	}
-	return t.ok
+	return h.ok
 }
 
-func (t *Hold) addCharges(it *item) {
-	from := len(t.charges)
+func (h *Hold) addCharges(it *item) {
+	from := len(h.charges)
 	if it.refusal == cause.None {
 		var blocked bool
-		if t.charges, blocked = it.AppendCharges(t.charges, it.key, it.plan, it.cost.Units); blocked {
+		if h.charges, blocked = it.AppendCharges(h.charges, it.key, it.plan, it.cost.Units); blocked {
 			it.refusal = cause.Blocked
 		}
 	}
 	if it.free {
-		t.charges = t.charges[:from]
+		h.charges = h.charges[:from]
 	}
-	for i := from; i < len(t.charges) && it.cost.Varies; i++ {
+	for i := from; i < len(h.charges) && it.cost.Varies; i++ {
 		// Cap the estimate at the limit. A larger estimate would never be admitted, although the
 		// actual cost may fit.
-		c := &t.charges[i]
+		c := &h.charges[i]
 		c.Cost = min(c.Cost+min(it.cost.OutputMargin, c.Rule.Capacity()/marginDivisor), c.Rule.Capacity())
 		c.Rule.Estimated = true
 	}
 	if it.outgoing {
-		t.charges = keylimit.MergeCharges(t.charges, from)
+		h.charges = keylimit.MergeCharges(h.charges, from)
 	}
-	it.chargeSpan = span{from, len(t.charges)}
+	it.chargeSpan = span{from, len(h.charges)}
 }
 
 // Finish completes a successful Pay after the budgets have decided. If they refused the request, it
 // refunds the keys.
-func (t *Hold) Finish(admitted bool) {
+func (h *Hold) Finish(admitted bool) {
 	switch {
-	case t.Empty():
+	case h.Empty():
 	case admitted:
-		t.report(true)
-	case len(t.charges) > 0:
-		t.Refund(t.charges)
+		h.report(true)
+	case len(h.charges) > 0:
+		h.Refund(h.charges)
 	}
 }
 
 // Exhausted reports whether a key with a variable cost has used up its daily or monthly limit.
 // Shorter windows are ignored, because they may renew while the request runs, and the hold's copy
 // of the remaining units would then be outdated.
-func (t *Hold) Exhausted() bool {
-	for i := 0; t != nil && !t.Shadow && i < len(t.items); i++ {
-		it := &t.items[i]
+func (h *Hold) Exhausted() bool {
+	for i := 0; h != nil && !h.Shadow && i < len(h.items); i++ {
+		it := &h.items[i]
 		for k := it.chargeSpan.from; k < it.chargeSpan.to && it.cost.Varies && !it.Shadow; k++ {
-			if c := &t.charges[k]; c.OK && c.Amount.Calendar != "" && c.Remaining == 0 {
+			if c := &h.charges[k]; c.OK && c.Amount.Calendar != "" && c.Remaining == 0 {
 				return true
 			}
 		}
@@ -213,23 +213,23 @@ func (t *Hold) Exhausted() bool {
 }
 
 // Waive refunds all charges of an admitted request.
-func (t *Hold) Waive() {
-	if t != nil && len(t.charges) > 0 {
-		t.Refund(t.charges)
+func (h *Hold) Waive() {
+	if h != nil && len(h.charges) > 0 {
+		h.Refund(h.charges)
 	}
 }
 
 // report updates the metrics of the limits that refused the request. It updates those of the other
 // limits only if the request was admitted.
-func (t *Hold) report(admitted bool) {
-	for i := range t.items {
-		it, result := &t.items[i], keylimit.Refused
-		switch why := t.refusalOf(it); {
-		case why == cause.None && !admitted, it.outgoing && t.reported(i, why):
+func (h *Hold) report(admitted bool) {
+	for i := range h.items {
+		it, result := &h.items[i], keylimit.Refused
+		switch why := h.refusalOf(it); {
+		case why == cause.None && !admitted, it.outgoing && h.reported(i, why):
 			continue
 		case why == cause.None:
 			result = keylimit.Admitted
-		case it.Shadow || t.Shadow:
+		case it.Shadow || h.Shadow:
 			result = keylimit.Shadowed
 		case why == cause.Blocked:
 			result = keylimit.Blocked
@@ -239,24 +239,24 @@ func (t *Hold) report(admitted bool) {
 			result = keylimit.TableFull
 		}
 		it.RecordPlan(it.plan)
-		it.Report(result, it.key, t.text[it.text.from:it.text.to], it.team)
+		it.Report(result, it.key, h.text[it.text.from:it.text.to], it.team)
 	}
 }
 
 // reported reports whether the metrics already include the request for the new version of a limit,
 // while a configuration change is pending and both versions are checked. at is the index of the
 // item for the old version.
-func (t *Hold) reported(at int, why cause.Cause) bool {
-	return slices.ContainsFunc(t.items[:at], func(it item) bool {
-		return it.Outgoing == t.items[at].Entry && (why == cause.None || t.refusalOf(&it) != cause.None)
+func (h *Hold) reported(at int, why cause.Cause) bool {
+	return slices.ContainsFunc(h.items[:at], func(it item) bool {
+		return it.Outgoing == h.items[at].Entry && (why == cause.None || h.refusalOf(&it) != cause.None)
 	})
 }
 
 // refusalOf returns the cause for which an item refuses the request, even in shadow mode, or
 // cause.None.
-func (t *Hold) refusalOf(it *item) cause.Cause {
+func (h *Hold) refusalOf(it *item) cause.Cause {
 	for i := it.chargeSpan.from; i < it.chargeSpan.to; i++ {
-		if c := &t.charges[i]; !c.OK {
+		if c := &h.charges[i]; !c.OK {
 			return causeOf(c)
 		}
 	}
@@ -279,15 +279,15 @@ func causeOf(c *keylimit.Charge) cause.Cause {
 
 // ChargeCompleted counts the work that is already complete (Cost.Done). Call it after Pay. In
 // shadow mode it skips a key that is over its limit, whose debt would otherwise grow without bound.
-func (t *Hold) ChargeCompleted() {
-	for i := 0; t != nil && i < len(t.items); i++ {
-		it := &t.items[i]
-		if why := t.refusalOf(it); it.cost.Done == 0 || why != cause.None && (it.Shadow || t.Shadow) {
+func (h *Hold) ChargeCompleted() {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		it := &h.items[i]
+		if why := h.refusalOf(it); it.cost.Done == 0 || why != cause.None && (it.Shadow || h.Shadow) {
 			continue
 		}
 		for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {
-			c := &t.charges[k]
-			t.Counter.ChargeCompleted(c, it.cost.Done)
+			c := &h.charges[k]
+			h.Counter.ChargeCompleted(c, it.cost.Done)
 			c.Remaining -= min(max(c.Remaining, 0), it.cost.Done)
 		}
 	}
@@ -296,21 +296,21 @@ func (t *Hold) ChargeCompleted() {
 // Estimate updates the estimated cost of an admitted request, for the limits that take their costs
 // from the named budget. It caps the cost at the key's remaining units. An excess would be carried
 // into later windows, from which it could not be refunded if the estimate was too high.
-func (t *Hold) Estimate(budget string, units int64) {
-	t.correct(budget, func(c *keylimit.Charge) int64 { return min(units, c.Cost+max(c.Remaining, 0)) })
+func (h *Hold) Estimate(budget string, units int64) {
+	h.correct(budget, func(c *keylimit.Charge) int64 { return min(units, c.Cost+max(c.Remaining, 0)) })
 }
 
 // Settle sets the actual cost of a request, for the limits that take their costs from the named
 // budget. Any excess over the key's remaining units is carried into later windows as a debt.
-func (t *Hold) Settle(budget string, units int64) {
-	t.correct(budget, func(*keylimit.Charge) int64 { return min(units, count.MaxLimit) })
+func (h *Hold) Settle(budget string, units int64) {
+	h.correct(budget, func(*keylimit.Charge) int64 { return min(units, count.MaxLimit) })
 }
 
-func (t *Hold) correct(budget string, cost func(*keylimit.Charge) int64) {
-	for i := 0; t != nil && i < len(t.charges); i++ {
-		if c := &t.charges[i]; c.Entry.CostOf == budget && c.OK {
+func (h *Hold) correct(budget string, cost func(*keylimit.Charge) int64) {
+	for i := 0; h != nil && i < len(h.charges); i++ {
+		if c := &h.charges[i]; c.Entry.CostOf == budget && c.OK {
 			before := c.Cost
-			t.Correct(c, cost(c))
+			h.Correct(c, cost(c))
 			c.Remaining = min(max(c.Remaining+before-c.Cost, 0), c.Rule.Capacity())
 		}
 	}

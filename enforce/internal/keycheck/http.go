@@ -17,30 +17,30 @@ type Tenant struct {
 
 // AddRequest adds the keys of an HTTP request. The request must be well formed (f.Problem is
 // empty).
-func (t *Hold) AddRequest(f *match.Request, tenant Tenant) {
-	for i := range t.limits {
-		l := &t.limits[i]
+func (h *Hold) AddRequest(f *match.Request, tenant Tenant) {
+	for i := range h.limits {
+		l := &h.limits[i]
 		if l.onlyEnvoy || !l.rule.Covers(f) {
 			continue
 		}
-		it, from := t.itemOf(l, 1), len(t.text)
+		it, from := h.itemOf(l, 1), len(h.text)
 		it.team = f.Team != "" && tenant == Tenant{Name: f.Team} && len(l.per) == 1 && l.per[0].From == policy.Tenant
 		for k := range l.per {
 			part, ambiguity := l.per[k].ofRequest(f, tenant)
-			t.appendPart(&it, k, f, part, ambiguity)
+			h.appendPart(&it, k, f, part, ambiguity)
 		}
 		if len(l.Plans) > 0 && f.Vouched() {
 			plan, ambiguity := l.planBy.ofRequest(f, tenant)
 			it.setPlan(plan, ambiguity)
 		}
-		t.add(it, from)
+		h.add(it, from)
 	}
 }
 
 // ReadsClient reports whether any key of the hold includes the client's address.
-func (t *Hold) ReadsClient() bool {
-	for i := 0; t != nil && i < len(t.items); i++ {
-		if t.items[i].readsClient {
+func (h *Hold) ReadsClient() bool {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		if h.items[i].readsClient {
 			return true
 		}
 	}
@@ -48,16 +48,16 @@ func (t *Hold) ReadsClient() bool {
 }
 
 // appendPart normalizes the k-th part of a key, and appends it to the hold's text.
-func (t *Hold) appendPart(it *item, k int, f *match.Request, part string, ambiguity ambiguity) {
+func (h *Hold) appendPart(it *item, k int, f *match.Request, part string, ambiguity ambiguity) {
 	s := &it.per[k]
 	it.recordAmbiguity(s, ambiguity)
 	if s.From == policy.Client {
-		t.text = it.AppendClient(t.text, f.Client)
+		h.text = it.AppendClient(h.text, f.Client)
 	}
 	if part = s.Normalize(part); k < len(it.per)-1 {
-		t.text = policy.AppendPart(t.text, part)
+		h.text = policy.AppendPart(h.text, part)
 	} else {
-		t.text = append(t.text, part...)
+		h.text = append(h.text, part...)
 	}
 }
 

@@ -10,10 +10,10 @@ import (
 
 // Each calls visit with the result for every amount, such as 10/s, of every key of the request.
 // Call it after Pay. Limits in shadow mode are skipped.
-func (t *Hold) Each(visit func(keyapi.Result)) {
-	for i := 0; t != nil && i < len(t.items); i++ {
-		if it := &t.items[i]; !it.Shadow {
-			t.each(it, visit)
+func (h *Hold) Each(visit func(keyapi.Result)) {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		if it := &h.items[i]; !it.Shadow {
+			h.each(it, visit)
 		}
 	}
 }
@@ -21,22 +21,22 @@ func (t *Hold) Each(visit func(keyapi.Result)) {
 // Inspect calls visit with the tenant's cluster-wide usage of every limit that is keyed by the
 // tenant alone, regardless of the limit's match conditions. The hold must be empty, and nothing is
 // charged. If any count is unavailable, Inspect visits nothing and returns false.
-func (t *Hold) Inspect(ctx context.Context, tenant string, visit func(keyapi.Result)) bool {
-	if t == nil {
+func (h *Hold) Inspect(ctx context.Context, tenant string, visit func(keyapi.Result)) bool {
+	if h == nil {
 		return true
 	}
-	for i := range t.limits {
-		if l := &t.limits[i]; len(l.per) == 1 && l.per[0].From == policy.Tenant {
-			from := len(t.text)
-			t.text = append(t.text, l.per[0].Normalize(tenant)...)
-			t.add(item{limit: l}, from)
-			t.addCharges(&t.items[len(t.items)-1])
+	for i := range h.limits {
+		if l := &h.limits[i]; len(l.per) == 1 && l.per[0].From == policy.Tenant {
+			from := len(h.text)
+			h.text = append(h.text, l.per[0].Normalize(tenant)...)
+			h.add(item{limit: l}, from)
+			h.addCharges(&h.items[len(h.items)-1])
 		}
 	}
-	if len(t.charges) > 0 && !t.Counter.Inspect(ctx, t.charges) {
+	if len(h.charges) > 0 && !h.Counter.Inspect(ctx, h.charges) {
 		return false
 	}
-	t.Each(func(result keyapi.Result) {
+	h.Each(func(result keyapi.Result) {
 		if result.Limit.Cause == cause.KeyLimit { // the limit is exhausted, but no request was refused
 			result.Limit.Cause = cause.None
 		}

@@ -10,9 +10,9 @@ import (
 // logAmount adds to an access log entry the amount that was reported to the client, such as
 // 100/min, and the setting that it came from. It logs the request's plan only if that is a
 // configured plan that supplied the amount, so the entry contains no client-controlled text.
-func (t *Hold) logAmount(e *accesslog.Entry, result *keyapi.Result) {
-	for i := range t.items {
-		it := &t.items[i]
+func (h *Hold) logAmount(e *accesslog.Entry, result *keyapi.Result) {
+	for i := range h.items {
+		it := &h.items[i]
 		if it.Name != result.Name || it.key.ID != result.Key || it.refusal == cause.BadKey {
 			continue
 		}
@@ -21,7 +21,7 @@ func (t *Hold) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 			e.KeyPlan = it.PlanNamed(it.plan)
 		}
 		for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {
-			if a := t.charges[k].Amount; a.Units == result.Limit.Quota && it.Length(a) == result.Limit.Window {
+			if a := h.charges[k].Amount; a.Units == result.Limit.Quota && it.Length(a) == result.Limit.Window {
 				e.KeyAmount = a
 			}
 		}

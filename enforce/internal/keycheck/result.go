@@ -14,29 +14,29 @@ import (
 
 // Result returns the limit to report to the client after Pay: the limit that refused the request,
 // or else the limit that the client will reach first. Limits in shadow mode are skipped.
-func (t *Hold) Result() keyapi.Result { return t.resultOf(func(it *item) bool { return !it.Shadow }) }
+func (h *Hold) Result() keyapi.Result { return h.resultOf(func(it *item) bool { return !it.Shadow }) }
 
 // ResultFor is like Result, but considers only the keys from one Envoy descriptor.
-func (t *Hold) ResultFor(descriptor int) keyapi.Result {
-	return t.resultOf(func(it *item) bool { return !it.Shadow && it.descriptor == descriptor })
+func (h *Hold) ResultFor(descriptor int) keyapi.Result {
+	return h.resultOf(func(it *item) bool { return !it.Shadow && it.descriptor == descriptor })
 }
 
-func (t *Hold) resultOf(counts func(*item) bool) (result keyapi.Result) {
-	for i := 0; t != nil && i < len(t.items); i++ {
-		if it := &t.items[i]; counts(it) {
-			t.each(it, result.Or)
+func (h *Hold) resultOf(counts func(*item) bool) (result keyapi.Result) {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		if it := &h.items[i]; counts(it) {
+			h.each(it, result.Or)
 		}
 	}
 	return result
 }
 
 // each visits the amounts of one key.
-func (t *Hold) each(it *item, visit func(keyapi.Result)) {
+func (h *Hold) each(it *item, visit func(keyapi.Result)) {
 	if it.refusal != cause.None {
 		visit(it.toResult(binding.Limit{Unit: it.unit(), Window: time.Second, Cause: it.refusal}, 1))
 	}
 	for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {
-		if c := &t.charges[k]; c.Remaining >= 0 {
+		if c := &h.charges[k]; c.Remaining >= 0 {
 			visit(it.toResult(it.describe(c), c.Cost))
 		}
 	}
@@ -70,19 +70,19 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 // Log adds the most restrictive key limit to an access log entry, and reports whether that limit
 // refused the request, or would have in shadow mode. An actual refusal takes precedence over one in
 // shadow mode.
-func (t *Hold) Log(e *accesslog.Entry) (refuses bool) {
-	if t.Empty() {
+func (h *Hold) Log(e *accesslog.Entry) (refuses bool) {
+	if h.Empty() {
 		return false
 	}
-	result := t.Result()
+	result := h.Result()
 	if !result.Refuses() && e.Cause == "" {
-		if shadow := t.resultOf(func(it *item) bool { return it.Shadow }); shadow.Refuses() || result.Name == "" {
+		if shadow := h.resultOf(func(it *item) bool { return it.Shadow }); shadow.Refuses() || result.Name == "" {
 			result = shadow
 		}
 	}
 	if result.Name != "" {
 		e.KeyLimit, e.KeyID, e.KeyRemaining = result.Name, result.Key, result.Limit.Remaining
-		t.logAmount(e, &result)
+		h.logAmount(e, &result)
 	}
 	if result.Refuses() {
 		e.Cause, e.Detail = result.Limit.Cause.String(), result.Problem

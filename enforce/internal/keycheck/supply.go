@@ -19,10 +19,10 @@ func chargeID(c *keylimit.Charge) uint64 { return c.ID + uint64(c.Rule.Limit) }
 
 // fixedCharges returns copies of the charges that have a fixed cost and are not in shadow mode.
 // Variable costs are excluded because they may turn out to be zero.
-func (t *Hold) fixedCharges() (charges []keylimit.Charge) {
-	for i := 0; t != nil && i < len(t.items); i++ {
-		if it := &t.items[i]; !it.Shadow && !it.cost.Varies {
-			for _, c := range t.charges[it.chargeSpan.from:it.chargeSpan.to] {
+func (h *Hold) fixedCharges() (charges []keylimit.Charge) {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		if it := &h.items[i]; !it.Shadow && !it.cost.Varies {
+			for _, c := range h.charges[it.chargeSpan.from:it.chargeSpan.to] {
 				c.Cost = it.cost.Units // a refund has set Cost to 0
 				charges = append(charges, c)
 			}
@@ -33,8 +33,8 @@ func (t *Hold) fixedCharges() (charges []keylimit.Charge) {
 
 // AppendNeeds appends the units that a refused request will certainly be charged when it is
 // admitted later.
-func (t *Hold) AppendNeeds(to []queue.Need) []queue.Need {
-	for _, c := range t.fixedCharges() {
+func (h *Hold) AppendNeeds(to []queue.Need) []queue.Need {
+	for _, c := range h.fixedCharges() {
 		to = append(to, queue.Need{Limit: chargeID(&c), Units: c.Cost})
 	}
 	return to
@@ -43,10 +43,10 @@ func (t *Hold) AppendNeeds(to []queue.Need) []queue.Need {
 // AppendSupplies appends, for each limit that AppendNeeds reports, an upper bound on how many units
 // become available over time. The wait queue uses it to refuse early a request that cannot be
 // admitted before its deadline. It may wait for other nodes until ctx is done.
-func (t *Hold) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
-	charges := t.fixedCharges()
+func (h *Hold) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
+	charges := h.fixedCharges()
 	if len(charges) > 0 {
-		t.Probe(ctx, charges)
+		h.Probe(ctx, charges)
 	}
 	for i := range charges {
 		if c := &charges[i]; c.Remaining >= 0 && c.Cause == wire.Spent {
@@ -73,10 +73,10 @@ func supplyOf(c *keylimit.Charge) queue.Supply {
 }
 
 // ShortestWait returns the minimum retry delay among the amounts that refused the request.
-func (t *Hold) ShortestWait() time.Duration {
+func (h *Hold) ShortestWait() time.Duration {
 	shortest := time.Duration(math.MaxInt64)
-	for i := range t.charges {
-		if c := &t.charges[i]; c.Refuses() {
+	for i := range h.charges {
+		if c := &h.charges[i]; c.Refuses() {
 			shortest = min(shortest, c.Retry)
 		}
 	}
@@ -85,18 +85,18 @@ func (t *Hold) ShortestWait() time.Duration {
 
 // RefuseFor records a refusal for a queued request that cannot get its units before its deadline.
 // It does nothing and returns false if the shortfall concerns none of this hold's limits.
-func (t *Hold) RefuseFor(short queue.Shortfall) bool {
-	if t == nil {
+func (h *Hold) RefuseFor(short queue.Shortfall) bool {
+	if h == nil {
 		return false
 	}
-	by := slices.IndexFunc(t.charges, func(c keylimit.Charge) bool { return chargeID(&c) == short.Limit })
+	by := slices.IndexFunc(h.charges, func(c keylimit.Charge) bool { return chargeID(&c) == short.Limit })
 	if by < 0 {
 		return false
 	}
-	for i := range t.charges {
-		t.charges[i].Verdict = replication.Unknown() // discard the verdict from before the request was queued
+	for i := range h.charges {
+		h.charges[i].Verdict = replication.Unknown() // discard the verdict from before the request was queued
 	}
-	t.charges[by].Verdict = replication.Verdict{Cause: wire.Spent, Retry: short.Wait}
-	t.report(false)
+	h.charges[by].Verdict = replication.Verdict{Cause: wire.Spent, Retry: short.Wait}
+	h.report(false)
 	return true
 }

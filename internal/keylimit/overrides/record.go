@@ -88,7 +88,7 @@ func newStoredRecord(r *Record) *storedRecord {
 // supersedes reports whether this record replaces other, which has the same key and kind. The order
 // is total and the same on all nodes. If the timestamps are equal, a removal loses, because it was
 // aimed at an earlier record.
-func (h *storedRecord) supersedes(other *storedRecord) bool {
+func (r *storedRecord) supersedes(other *storedRecord) bool {
 	rank := func(x *storedRecord) int {
 		if x.Removed {
 			return 0
@@ -96,5 +96,5 @@ func (h *storedRecord) supersedes(other *storedRecord) bool {
 		return 1
 	}
 	//mutant:later-wins set true
-	return cmp.Or(cmp.Compare(h.Stamp, other.Stamp), cmp.Compare(rank(h), rank(other)), cmp.Compare(h.sum, other.sum)) > 0
+	return cmp.Or(cmp.Compare(r.Stamp, other.Stamp), cmp.Compare(rank(r), rank(other)), cmp.Compare(r.sum, other.sum)) > 0
 }

@@ -21,28 +21,28 @@ func newBalanceCache(slots int) balanceCache { return make(balanceCache, slots*e
 // idsPerEntry is the number of IDs that map to one entry of the balanceCache.
 const idsPerEntry = 1 << 64 / (table.Slots * entriesPerSlot)
 
-func (t balanceCache) of(id uint64) *atomic.Pointer[balance]     { return &t[id/idsPerEntry] }
-func (t balanceCache) beside(id uint64) *atomic.Pointer[balance] { return &t[id/idsPerEntry^1] }
+func (c balanceCache) of(id uint64) *atomic.Pointer[balance]     { return &c[id/idsPerEntry] }
+func (c balanceCache) beside(id uint64) *atomic.Pointer[balance] { return &c[id/idsPerEntry^1] }
 
-func (t balanceCache) find(id uint64) *balance {
-	if p := t.of(id).Load(); p != nil && p.id == id {
+func (c balanceCache) find(id uint64) *balance {
+	if p := c.of(id).Load(); p != nil && p.id == id {
 		return p
 	}
-	if p := t.beside(id).Load(); p != nil && p.id == id {
+	if p := c.beside(id).Load(); p != nil && p.id == id {
 		return p
 	}
 	return nil
 }
 
-func (t balanceCache) put(p *balance) {
-	if t.find(p.id) != p && !t.of(p.id).CompareAndSwap(nil, p) && !t.beside(p.id).CompareAndSwap(nil, p) {
-		t.of(p.id).Store(p)
+func (c balanceCache) put(p *balance) {
+	if c.find(p.id) != p && !c.of(p.id).CompareAndSwap(nil, p) && !c.beside(p.id).CompareAndSwap(nil, p) {
+		c.of(p.id).Store(p)
 	}
 }
 
-func (t balanceCache) remove(p *balance) {
-	t.of(p.id).CompareAndSwap(p, nil)
-	t.beside(p.id).CompareAndSwap(p, nil)
+func (c balanceCache) remove(p *balance) {
+	c.of(p.id).CompareAndSwap(p, nil)
+	c.beside(p.id).CompareAndSwap(p, nil)
 }
 
 // Prefetch starts loading the memory that TakeFast will need into the CPU cache. Unlike the other

@@ -31,16 +31,16 @@ const (
 
 func (p *peer) congested() bool { return p.link.Backlog() >= backlogHigh }
 
-func (c *replicator) shouldDelayCopies() bool {
-	return c.counts.DirtyKeys() < maxDirtyKeys &&
-		slices.ContainsFunc(c.peers, func(p *peer) bool { return !p.silent && p.link.Backlog() >= backlogBusy })
+func (r *replicator) shouldDelayCopies() bool {
+	return r.counts.DirtyKeys() < maxDirtyKeys &&
+		slices.ContainsFunc(r.peers, func(p *peer) bool { return !p.silent && p.link.Backlog() >= backlogBusy })
 }
 
 // flooded reports whether a key is new to this node, and there is no capacity for its token
 // request: the cache of remote keys is nearly full, or the link to the key's owner is congested.
-func (a *requester) flooded(id uint64, owner *peer) bool {
+func (rq *requester) flooded(id uint64, owner *peer) bool {
 	//mutant:flood-counts-here set false
-	return (len(a.keys) >= maxRemoteKeysHard-maxRemoteKeys/4 || owner != nil && owner.congested()) && a.keys[id] == nil
+	return (len(rq.keys) >= maxRemoteKeysHard-maxRemoteKeys/4 || owner != nil && owner.congested()) && rq.keys[id] == nil
 }
 
 // takeInFlood decides a request for a new key without contacting the key's owner, during a flood of
@@ -65,12 +65,12 @@ func (c *Core) takeInFlood(r *Request) (v Verdict, decided bool) {
 // endTransient evicts an idle remoteKey that was created while the cache was full. A key that has
 // used half of its limit stays cached if possible. Otherwise this node would lose that information,
 // and would again admit the key's requests without waiting for the owner.
-func (a *requester) endTransient(rk *remoteKey) {
-	a.returnTokens(rk)
-	if rk.rule.HalfSpent(rk.remaining) && a.cached.len() < maxRemoteKeysSpent {
+func (rq *requester) endTransient(rk *remoteKey) {
+	rq.returnTokens(rk)
+	if rk.rule.HalfSpent(rk.remaining) && rq.cached.len() < maxRemoteKeysSpent {
 		rk.transient = false
-		a.cached.push(rk)
+		rq.cached.push(rk)
 	} else {
-		a.evict(rk)
+		rq.evict(rk)
 	}
 }

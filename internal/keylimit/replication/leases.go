@@ -36,9 +36,9 @@ type lessee struct {
 	tokens          int64 // unspent, as of the node's last report
 }
 
-func (d *lessee) restarted() bool { return d.restartsAtGrant != d.restarts }
+func (l *lessee) restarted() bool { return l.restartsAtGrant != l.restarts }
 
-func (d *lessee) gone() bool { return !d.live || d.silent || d.restarted() }
+func (l *lessee) gone() bool { return !l.live || l.silent || l.restarted() }
 
 func indexOf(lessees []lessee, p *peer) int {
 	return slices.IndexFunc(lessees, func(d lessee) bool { return d.peer == p })

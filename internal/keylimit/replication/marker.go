@@ -90,14 +90,14 @@ func (c *Core) UseMarker(m Marker) {
 // last incarnation of this node that the peer saw, which the peer's regular hello carries. So a
 // reply to this process's own hello is dropped until then: it would complete the handshake, after
 // which the peer would report only the current incarnation.
-func (c *voter) checkMarker(p *peer, h *wire.Header) bool {
+func (vt *voter) checkMarker(p *peer, h *wire.Header) bool {
 	switch {
-	case !c.marker.pending || !p.member || p.markerChecked:
-	case h.To == c.Incarnation:
+	case !vt.marker.pending || !p.member || p.markerChecked:
+	case h.To == vt.Incarnation:
 		return false
 	//mutant:stop-marker/stale set false
-	case h.To != 0 && !slices.Contains(c.marker.incarnations, h.To):
-		c.marker = markerCheck{}
+	case h.To != 0 && !slices.Contains(vt.marker.incarnations, h.To):
+		vt.marker = markerCheck{}
 	default:
 		p.markerChecked = true
 	}
@@ -108,10 +108,10 @@ func (c *voter) checkMarker(p *peer, h *wire.Header) bool {
 // majority of the voters has responded without showing it to be outdated, and the other voters have
 // had time to respond. Waiting for a majority costs nothing, since no voting round can succeed
 // without one.
-func (c *voter) markerConfirmed() bool {
-	if !c.marker.pending {
+func (vt *voter) markerConfirmed() bool {
+	if !vt.marker.pending {
 		return false
 	}
-	checked := c.countPeers(c.members, func(p *peer) bool { return p == c.self || p.markerChecked })
-	return checked == len(c.members) || checked >= c.majority() && c.now-c.began > c.heartbeat()*deadHeartbeats
+	checked := vt.countPeers(vt.members, func(p *peer) bool { return p == vt.self || p.markerChecked })
+	return checked == len(vt.members) || checked >= vt.majority() && vt.now-vt.began > vt.heartbeat()*deadHeartbeats
 }

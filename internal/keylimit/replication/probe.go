@@ -64,9 +64,9 @@ func (o *owner) probe(r *Request) Verdict {
 	return v
 }
 
-func (a *requester) probe(r *Request, owner *peer) (v Verdict, decided bool) {
-	now, far := a.now, a.far(owner) && !r.Rule.Strict
-	rk := a.remoteKeyFor(a.keys[r.ID], r)
+func (rq *requester) probe(r *Request, owner *peer) (v Verdict, decided bool) {
+	now, far := rq.now, rq.far(owner) && !r.Rule.Strict
+	rk := rq.remoteKeyFor(rq.keys[r.ID], r)
 	rk.decayTime = leaseDuration(&r.Rule, far)
 	rk.recordDemand(now, 0) // keeps the key cached while it is being probed
 	switch age := now - rk.respondedAt; {
@@ -74,7 +74,7 @@ func (a *requester) probe(r *Request, owner *peer) (v Verdict, decided bool) {
 	case !far && rk.countProbe(now):
 		return v, false
 	case age > recheckAfter, !far && age > probeRefresh:
-		a.sendRequest(rk)
+		rq.sendRequest(rk)
 	}
 	return rk.probeVerdict(now, r.Cost), true
 }

@@ -109,20 +109,20 @@ type inflightRequest struct {
 
 // recordDemand adds a request's cost to the key's recent demand, which determines the size of a
 // lease.
-func (p *balance) recordDemand(now, cost int64) {
-	if now-p.usedAt >= p.decayTime/decaySteps {
-		p.decay(now)
+func (b *balance) recordDemand(now, cost int64) {
+	if now-b.usedAt >= b.decayTime/decaySteps {
+		b.decay(now)
 	}
-	p.demand = min(p.demand+cost*demandUnit, count.MaxLimit*demandUnit)
+	b.demand = min(b.demand+cost*demandUnit, count.MaxLimit*demandUnit)
 }
 
-func (p *balance) decay(now int64) {
-	if age := now - p.usedAt; age >= p.decayTime {
-		p.demand = 0
+func (b *balance) decay(now int64) {
+	if age := now - b.usedAt; age >= b.decayTime {
+		b.demand = 0
 	} else {
-		p.demand = wide.MulDiv(p.demand, p.decayTime-age, p.decayTime, p.demand)
+		b.demand = wide.MulDiv(b.demand, b.decayTime-age, b.decayTime, b.demand)
 	}
-	p.usedAt = now
+	b.usedAt = now
 }
 
 const (
@@ -133,11 +133,11 @@ const (
 )
 
 // left returns this node's estimate of the key's remaining units.
-func (p *balance) left(now int64) int64 {
-	if now >= p.until {
-		return max(0, p.remaining-p.optimistic)
+func (b *balance) left(now int64) int64 {
+	if now >= b.until {
+		return max(0, b.remaining-b.optimistic)
 	}
-	return max(0, p.remaining-p.optimistic) + p.tokens
+	return max(0, b.remaining-b.optimistic) + b.tokens
 }
 
 func (rk *remoteKey) admit(now int64) Verdict {
@@ -160,11 +160,11 @@ func (rk *remoteKey) refuse(now int64, cause wire.Cause) Verdict {
 }
 
 // spend pays for a request from the node's tokens, and reports whether there were enough.
-func (p *balance) spend(cost int64) bool {
-	if p.tokens < max(cost, 1) {
+func (b *balance) spend(cost int64) bool {
+	if b.tokens < max(cost, 1) {
 		return false
 	}
-	p.tokens -= cost
+	b.tokens -= cost
 	return true
 }
 

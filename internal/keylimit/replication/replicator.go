@@ -90,15 +90,15 @@ func (c *Core) readCopy(now int64, kind wire.Kind) {
 // newView restarts the handovers of counts after slots were reassigned. It marks each slot as
 // unsent for the peers that do not store it. Those peers receive no further changes, so they need
 // the entire slot if it is assigned to them later.
-func (c *replicator) newView() {
-	c.due = 0
-	c.rights.newView()
-	for _, p := range c.peers {
-		if !p.live || p == c.self {
+func (r *replicator) newView() {
+	r.due = 0
+	r.rights.newView()
+	for _, p := range r.peers {
+		if !p.live || p == r.self {
 			continue
 		}
-		for slot := range c.slots {
-			if !c.slots[slot].has(p) {
+		for slot := range r.slots {
+			if !r.slots[slot].has(p) {
 				p.handover.sent[slot/64] &^= 1 << (slot % 64)
 			}
 		}
@@ -107,16 +107,16 @@ func (c *replicator) newView() {
 }
 
 // send queues changed shards, write rights and handovers. It reports whether more work is ready.
-func (c *replicator) send() (more bool) {
-	if c.now >= c.due && !c.shouldDelayCopies() {
-		if more = c.counts.Changes(c.now, copyKeys, c.copy); !more {
-			c.due = c.now + copyEvery
+func (r *replicator) send() (more bool) {
+	if r.now >= r.due && !r.shouldDelayCopies() {
+		if more = r.counts.Changes(r.now, copyKeys, r.copy); !more {
+			r.due = r.now + copyEvery
 		}
 	}
-	more = c.rights.send() || more
-	for _, p := range c.peers {
-		if p.live && p != c.self {
-			c.handOver(p)
+	more = r.rights.send() || more
+	for _, p := range r.peers {
+		if p.live && p != r.self {
+			r.handOver(p)
 		}
 	}
 	return more
@@ -124,20 +124,20 @@ func (c *replicator) send() (more bool) {
 
 // copyNow replicates the changed shards of one key immediately, without waiting for the next
 // interval.
-func (c *replicator) copyNow(id uint64) {
-	shards := c.counts.Find(id)
+func (r *replicator) copyNow(id uint64) {
+	shards := r.counts.Find(id)
 	for i := range shards {
-		if l := &shards[i]; l.Is(table.Dirty) && l.End() > c.now {
-			c.copy(count.CopyOf(c.now, l))
+		if l := &shards[i]; l.Is(table.Dirty) && l.End() > r.now {
+			r.copy(count.CopyOf(r.now, l))
 		}
 	}
 }
 
 // copy sends one changed shard to the other nodes in its slot's placement. A congested peer is
 // skipped, and is sent the entire slot later.
-func (c *replicator) copy(shard count.Copy) {
-	o := c.slots[table.SlotOf(shard.ID)]
-	if i := slices.Index(o[:], c.self); i >= 0 {
+func (r *replicator) copy(shard count.Copy) {
+	o := r.slots[table.SlotOf(shard.ID)]
+	if i := slices.Index(o[:], r.self); i >= 0 {
 		o[i] = nil
 	}
 	for i, p := range o {
@@ -148,23 +148,23 @@ func (c *replicator) copy(shard count.Copy) {
 	}
 	//mutant:copy-changes set false
 	if o != (placement{}) {
-		c.begin(wire.KindCopy).Copy(&shard)
-		c.enqueue(o[:]...)
+		r.begin(wire.KindCopy).Copy(&shard)
+		r.enqueue(o[:]...)
 	}
 }
 
 // handOver sends a peer the entire slots that are assigned to it and that it has not been sent yet, as
 // far as the link has capacity.
-func (c *replicator) handOver(p *peer) {
+func (r *replicator) handOver(p *peer) {
 	h := &p.handover
-	for at := &h.cursor; at.slot < len(c.slots); *at = (cursor{slot: at.slot + 1}) {
+	for at := &h.cursor; at.slot < len(r.slots); *at = (cursor{slot: at.slot + 1}) {
 		word, bit := &h.sent[at.slot/64], uint64(1)<<(at.slot%64)
-		if *word&bit != 0 || !c.slots[at.slot].has(p) {
+		if *word&bit != 0 || !r.slots[at.slot].has(p) {
 			continue
 		}
 		//mutant:hand-over set false
-		if c.counts.LenOf(at.slot) > 0 {
-			if !c.streamSlot(p, wire.KindCopy, c.counts, at) {
+		if r.counts.LenOf(at.slot) > 0 {
+			if !r.streamSlot(p, wire.KindCopy, r.counts, at) {
 				return
 			}
 			h.mark = p.link.Mark()
@@ -175,22 +175,22 @@ func (c *replicator) handOver(p *peer) {
 
 // handedOver reports whether a peer has acknowledged the counts of all slots that are assigned to
 // it, and the rights to increment their counter shards.
-func (c *replicator) handedOver(p *peer) bool {
-	return p.live && p.handover.cursor.slot == len(c.slots) && c.rights.done() && p.link.Delivered(p.handover.mark)
+func (r *replicator) handedOver(p *peer) bool {
+	return p.live && p.handover.cursor.slot == len(r.slots) && r.rights.done() && p.link.Delivered(p.handover.mark)
 }
 
 // done reports whether the handover to every live peer is complete.
-func (c *replicator) done() bool {
-	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.live && p != c.self && !c.handedOver(p) })
+func (r *replicator) done() bool {
+	return !slices.ContainsFunc(r.peers, func(p *peer) bool { return p.live && p != r.self && !r.handedOver(p) })
 }
 
-func (c *replicator) sweep(slot int) {
-	if c.counts.LenOf(slot) == 0 {
+func (r *replicator) sweep(slot int) {
+	if r.counts.LenOf(slot) == 0 {
 		return
 	}
-	if o := &c.slots[slot]; o[0] != nil && !o.has(c.self) && c.now-c.changedAt > dropAfter && c.done() {
-		c.counts.Drop(slot)
+	if o := &r.slots[slot]; o[0] != nil && !o.has(r.self) && r.now-r.changedAt > dropAfter && r.done() {
+		r.counts.Drop(slot)
 	} else {
-		c.counts.Sweep(c.now, slot)
+		r.counts.Sweep(r.now, slot)
 	}
 }

@@ -53,40 +53,40 @@ type requester struct {
 // take decides a client request without waiting, if possible. It uses leased tokens or a cached
 // refusal. If the round trip to the owner is too long to wait for, it may also admit the request
 // without tokens, and report the cost afterwards.
-func (a *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
-	now, far := a.now, a.far(owner) && !r.Rule.Strict
-	if r.Rule.Strict && a.present < a.majority() && a.metAll() {
+func (rq *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
+	now, far := rq.now, rq.far(owner) && !r.Rule.Strict
+	if r.Rule.Strict && rq.present < rq.majority() && rq.metAll() {
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
 	}
-	rk := a.keys[r.ID]
+	rk := rq.keys[r.ID]
 	if rk == nil && !far {
 		return v, false
 	}
-	rk = a.remoteKeyFor(rk, r)
+	rk = rq.remoteKeyFor(rk, r)
 	rk.decayTime = leaseDuration(&r.Rule, far)
 	rk.recordDemand(now, r.Cost)
 	switch {
 	case now < rk.until && rk.spend(r.Cost):
-		a.stats.FromTokens++
-		a.balanceCache.put(rk.balance)
+		rq.stats.FromTokens++
+		rq.balanceCache.put(rk.balance)
 		return rk.admit(now), true
 	case rk.refuses(now, r.Cost):
 		if now-rk.respondedAt > recheckAfter {
 			if !far {
 				return v, false
 			}
-			a.sendRequest(rk)
+			rq.sendRequest(rk)
 		}
-		a.stats.FromRefusal++
+		rq.stats.FromRefusal++
 		return rk.refuse(now, wire.Spent), true
 	case rk.floods(now) && rk.spendOptimistically(r.Cost, 1):
-		a.stats.FromRefusal++
-		a.markActive(rk)
+		rq.stats.FromRefusal++
+		rq.markActive(rk)
 		return rk.admitOnDebt(now), true
-	case far && len(rk.waiters) == 0 && a.refreshEstimate(rk).spendOptimistically(r.Cost, a.optimisticDivisor(rk)):
-		a.stats.Optimistic++
+	case far && len(rk.waiters) == 0 && rq.refreshEstimate(rk).spendOptimistically(r.Cost, rq.optimisticDivisor(rk)):
+		rq.stats.Optimistic++
 		rk.admittedOptimistically = true
-		a.sendRequest(rk)
+		rq.sendRequest(rk)
 		return rk.admitOnDebt(now), true
 	}
 	return v, false
@@ -95,27 +95,27 @@ func (a *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 // optimisticDivisor returns n such that this node may admit 1/n of a key's remaining units without
 // waiting for the owner. Normally n is the number of serving nodes. A node that gets most of a busy
 // key's traffic may admit more, or its requests would have to wait for every response of the owner.
-func (a *requester) optimisticDivisor(rk *remoteKey) int {
-	if a.now < rk.soleUntil {
-		return min(max(1, a.serving), soleDivisor)
+func (rq *requester) optimisticDivisor(rk *remoteKey) int {
+	if rq.now < rk.soleUntil {
+		return min(max(1, rq.serving), soleDivisor)
 	}
-	return max(1, a.serving)
+	return max(1, rq.serving)
 }
 
 // remoteKeyFor updates rk with the request's rule, and returns it. If rk is nil, it creates the
 // entry.
-func (a *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
+func (rq *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 	if rk == nil {
-		rk = &remoteKey{balance: &balance{id: r.ID, usedAt: a.now}, rule: r.Rule}
-		if a.keys[r.ID] = rk; a.cached.len() < maxRemoteKeys {
-			a.cached.push(rk)
+		rk = &remoteKey{balance: &balance{id: r.ID, usedAt: rq.now}, rule: r.Rule}
+		if rq.keys[r.ID] = rk; rq.cached.len() < maxRemoteKeys {
+			rq.cached.push(rk)
 		} else {
 			rk.transient = true
-			a.markActive(rk)
+			rq.markActive(rk)
 		}
 	}
 	if rk.rule.Limit != r.Rule.Limit || rk.rule.Burst != r.Rule.Burst { // the key's plan or its limit has changed
-		a.returnTokens(rk)
+		rq.returnTokens(rk)
 		rk.final, rk.resetAt, rk.retryAt = false, 0, 0
 	}
 	// Stays set, since one key may have requests with both estimated and fixed costs.
@@ -127,61 +127,61 @@ func (a *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 
 // refreshEstimate re-estimates a key's remaining units once the owner's last response is outdated.
 // It uses this node's own copy of the count, if there is one.
-func (a *requester) refreshEstimate(rk *remoteKey) *remoteKey {
-	if a.now >= max(rk.resetAt, rk.retryAt) {
+func (rq *requester) refreshEstimate(rk *remoteKey) *remoteKey {
+	if rq.now >= max(rk.resetAt, rk.retryAt) {
 		var k count.Key
-		a.openKey(&k, a.counts, rk.id, &rk.rule)
+		rq.openKey(&k, rq.counts, rk.id, &rk.rule)
 		rk.remaining, rk.optimistic, rk.final = max(0, k.Remaining), rk.debt+rk.request.debt, false
-		rk.resetAt = a.now + max(int64(k.Reset()), recheckAfter)
-		rk.retryAt = a.now + int64(k.WaitFor(1))
+		rk.resetAt = rq.now + max(int64(k.Reset()), recheckAfter)
+		rk.retryAt = rq.now + int64(k.WaitFor(1))
 	}
 	return rk
 }
 
-func (a *requester) wait(r *Request, w *Waiter) {
-	rk := a.keys[r.ID]
+func (rq *requester) wait(r *Request, w *Waiter) {
+	rk := rq.keys[r.ID]
 	isNew := rk == nil
-	if rk = a.remoteKeyFor(rk, r); isNew {
-		rk.recordDemand(a.now, r.Cost)
+	if rk = rq.remoteKeyFor(rk, r); isNew {
+		rk.recordDemand(rq.now, r.Cost)
 	}
 	if slices.ContainsFunc(rk.waiters, func(other *Waiter) bool { return !other.probe }) {
-		rk.overlapUntil = a.now + overlapFor
+		rk.overlapUntil = rq.now + overlapFor
 	}
 	rk.waiters = append(rk.waiters, w)
-	a.stats.Waited++
-	a.sendRequest(rk)
+	rq.stats.Waited++
+	rq.sendRequest(rk)
 }
 
-func (a *requester) markActive(rk *remoteKey) {
+func (rq *requester) markActive(rk *remoteKey) {
 	if !rk.isActive {
-		rk.isActive, a.active = true, append(a.active, rk)
+		rk.isActive, rq.active = true, append(rq.active, rk)
 	}
 }
 
 // sendRequest sends a token request for a key, unless one is already in flight or the key has no
 // owner yet.
-func (a *requester) sendRequest(rk *remoteKey) {
-	a.markActive(rk)
-	to, substitute := a.route(rk.id)
+func (rq *requester) sendRequest(rk *remoteKey) {
+	rq.markActive(rk)
+	to, substitute := rq.route(rk.id)
 	if rk.request.to != nil || to == nil {
 		return
 	}
-	a.returnTokens(rk)
+	rq.returnTokens(rk)
 	// Mark a retry as forwarded, so that its receiver serves it. That node may not have noticed the
 	// owner's failure yet, and would otherwise forward the retry to the failed owner.
 	repeated := rk.resentNumber != 0 && rk.resentNumber == rk.request.number
-	request := wire.TokenRequest{Number: a.number(), ID: rk.id, Rule: rk.rule, Debt: rk.debt, Forwarded: substitute || repeated}
+	request := wire.TokenRequest{Number: rq.number(), ID: rk.id, Rule: rk.rule, Debt: rk.debt, Forwarded: substitute || repeated}
 	cost := rk.addNeeds(&request)
-	request.Spare, rk.admittedOptimistically = a.spareWanted(rk, to, request.Need, cost), false
+	request.Spare, rk.admittedOptimistically = rq.spareWanted(rk, to, request.Need, cost), false
 	request.ValidFor = max(rk.request.validFor, minValidity+2*time.Duration(to.link.RTT()))
 	//mutant:last-seen set $1.resetAt-$0.now
-	left := rk.usedUntil - a.now - to.link.RTT()
+	left := rk.usedUntil - rq.now - to.link.RTT()
 	if to != rk.source && rk.used > 0 && rk.rule.Kind == count.Window && left > 0 {
 		request.Seen = count.Copy{Tag: rk.tag, Used: rk.used, TTL: time.Duration(left)}
 	}
-	rk.request, rk.debt = inflightRequest{to, to.session, request.Number, a.now, request.Need, request.Debt, rk.request.validFor}, 0
-	request.Code(a.begin(wire.KindTokenRequest))
-	a.enqueue(to)
+	rk.request, rk.debt = inflightRequest{to, to.session, request.Number, rq.now, request.Need, request.Debt, rk.request.validFor}, 0
+	request.Code(rq.begin(wire.KindTokenRequest))
+	rq.enqueue(to)
 }
 
 // spareWanted returns the number of tokens to lease on top of what the waiting client requests
@@ -191,16 +191,16 @@ func (a *requester) sendRequest(rk *remoteKey) {
 // admits requests from leased tokens without contacting the owner, even if a correction at another
 // node has exhausted the key. An estimate can be far below the actual cost, so each request
 // admitted in this way can exceed the limit by almost its entire cost.
-func (a *requester) spareWanted(rk *remoteKey, to *peer, need, cost int64) int64 {
+func (rq *requester) spareWanted(rk *remoteKey, to *peer, need, cost int64) int64 {
 	switch demand := rk.demand / demandUnit; {
-	case rk.rule.Strict || rk.rule.Sum || a.leaving || rk.transient || rk.refuses(a.now, 1):
+	case rk.rule.Strict || rk.rule.Sum || rq.leaving || rk.transient || rk.refuses(rq.now, 1):
 	//mutant:no-spare-for-debts set false
 	case need == 0 && !rk.admittedOptimistically:
-	case a.far(to):
+	case rq.far(to):
 		return demand * 7 / 10
 	//mutant:no-spare-for-debts/estimates set false
 	case rk.rule.Estimated && rk.rule.Period >= count.PersistentPeriod:
-	case leasable(&rk.rule, false) && demand >= hotRequests*cost && rk.worthLeasing(a.now, cost):
+	case leasable(&rk.rule, false) && demand >= hotRequests*cost && rk.worthLeasing(rq.now, cost):
 		// Lease generously: the demand figure decays, and another round trip costs more than
 		// returning unused tokens.
 		return 2 * demand
@@ -229,65 +229,65 @@ func (rk *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 
 // handleResponse applies an owner's response to the key's state, and completes the waiting client
 // requests. A late response to an abandoned request is refunded, so that the key is not charged twice.
-func (a *requester) handleResponse(from *peer, in *wire.TokenResponse) {
-	rk, now := a.keys[in.ID], a.now
+func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
+	rk, now := rq.keys[in.ID], rq.now
 	if rk == nil || rk.request.to == nil || rk.request.number != in.Number {
 		if rk != nil && in.Tokens > 0 { // a late response to an abandoned request
-			a.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: in.Tokens, Rule: rk.rule, Tag: in.Tag, Forwarded: true})
-			a.sendLeaseReport(from, &wire.LeaseReport{Number: in.Number, ID: rk.id})
+			rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: in.Tokens, Rule: rk.rule, Tag: in.Tag, Forwarded: true})
+			rq.sendLeaseReport(from, &wire.LeaseReport{Number: in.Number, ID: rk.id})
 		}
 		if rk != nil && rk.resentNumber == in.Number && rk.resentDebt > 0 && !rk.rule.Strict {
-			a.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: rk.resentDebt, Rule: rk.rule, Tag: count.AnyShard, Forwarded: true})
+			rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: rk.resentDebt, Rule: rk.rule, Tag: count.AnyShard, Forwarded: true})
 			rk.resentDebt = 0
 		}
 		return
 	}
 	short, usable := in.Tokens < rk.request.need, rk.request.sent+int64(in.ValidFor)
-	if rk.soleUntil = 0; !in.Leased && in.Tokens-rk.request.need > in.Remaining/int64(max(1, a.serving)) {
+	if rk.soleUntil = 0; !in.Leased && in.Tokens-rk.request.need > in.Remaining/int64(max(1, rq.serving)) {
 		rk.soleUntil = min(usable, now+leaseDuration(&rk.rule, true))
 	}
 	rk.request.to, rk.request.debt = nil, 0
 	rk.remaining, rk.optimistic, rk.final = in.Remaining, rk.debt, in.Cause == wire.Spent && (short || !in.Leased)
 	rk.respondedAt, rk.resetAt, rk.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
 	if rk.tokens, rk.used = in.Tokens, in.Used; in.Tokens > 0 {
-		rk.tag, rk.source, rk.until = in.Tag, from, min(usable, now+leaseDuration(&rk.rule, a.far(from)))
+		rk.tag, rk.source, rk.until = in.Tag, from, min(usable, now+leaseDuration(&rk.rule, rq.far(from)))
 		rk.usedUntil = rk.request.sent + int64(in.Reset)
-		a.recordLease(rk, in.Number, in.Tokens-rk.request.need)
+		rq.recordLease(rk, in.Number, in.Tokens-rk.request.need)
 	}
 	// Tokens that arrive late would be spent in a different period than the one that the owner
 	// counted them in. Only a fixed window that is not strict tolerates that.
 	//mutant:tokens-in-time set false
 	if in.Tokens > 0 && now >= usable && (rk.rule.Strict || rk.rule.Kind != count.Window) {
 		rk.request.validFor, rk.final = min(2*time.Duration(now-rk.request.sent), time.Duration(requestTimeout)), false
-		a.returnTokens(rk)
+		rq.returnTokens(rk)
 	} else {
 		if in.Tokens > 0 { // shrink the requested validity again, so that one late response does not affect all later requests
 			rk.request.validFor = min(rk.request.validFor, 2*time.Duration(now-rk.request.sent))
 		}
-		a.serve(rk, in.Cause)
+		rq.serve(rk, in.Cause)
 	}
 	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal if a refund was sent after the token request
 	if short || now >= rk.until {
-		a.returnTokens(rk)
+		rq.returnTokens(rk)
 	}
 	if len(rk.waiters) > 0 || rk.debt > 0 && !rk.floods(now) {
-		a.sendRequest(rk)
+		rq.sendRequest(rk)
 	}
 }
 
 // serve completes the waiting client requests that the owner's response decides, and pays off debt
 // with any tokens that are left.
-func (a *requester) serve(rk *remoteKey, cause wire.Cause) {
+func (rq *requester) serve(rk *remoteKey, cause wire.Cause) {
 	rk.waiters = slices.DeleteFunc(rk.waiters, func(w *Waiter) bool {
 		switch {
 		case w.probe:
-			w.Done(rk.probeVerdict(a.now, w.cost))
+			w.Done(rk.probeVerdict(rq.now, w.cost))
 		case cause != wire.Spent:
-			w.Done(rk.refuse(a.now, cause))
+			w.Done(rk.refuse(rq.now, cause))
 		case rk.spend(w.cost) || w.cost == 0 && rk.remaining > 0:
-			w.Done(rk.admit(a.now))
+			w.Done(rk.admit(rq.now))
 		case (rk.final || w.cost == 0) && max(w.cost, 1) > rk.tokens+rk.remaining:
-			w.Done(rk.refuse(a.now, wire.Spent))
+			w.Done(rk.refuse(rq.now, wire.Spent))
 		default:
 			return false
 		}
@@ -297,47 +297,47 @@ func (a *requester) serve(rk *remoteKey, cause wire.Cause) {
 	rk.tokens, rk.debt, rk.optimistic = rk.tokens-paid, rk.debt-paid, rk.optimistic-paid
 }
 
-func (a *requester) timeout(id uint64, w *Waiter) {
-	rk := a.keys[id]
+func (rq *requester) timeout(id uint64, w *Waiter) {
+	rk := rq.keys[id]
 	if rk == nil {
 		return
 	}
 	if i := slices.Index(rk.waiters, w); i >= 0 {
 		rk.waiters = slices.Delete(rk.waiters, i, i+1)
-		a.decideLocally(rk, w)
+		rq.decideLocally(rk, w)
 	}
 }
 
 // decideLocally decides a client request without the owner's response. It admits the request if the
 // local estimate allows, because wrongly refusing a key is the worse error. A strict limit always
 // refuses.
-func (a *requester) decideLocally(rk *remoteKey, w *Waiter) {
+func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 	if w.probe {
-		w.Done(rk.probeVerdict(a.now, w.cost))
+		w.Done(rk.probeVerdict(rq.now, w.cost))
 		return
 	}
-	a.stats.TimedOut++
+	rq.stats.TimedOut++
 	switch {
 	case rk.rule.Strict:
-		w.Done(rk.refuse(a.now, wire.Unreachable))
-	case a.refreshEstimate(rk).spendOptimistically(w.cost, 1):
-		w.Done(rk.admitOnDebt(a.now))
+		w.Done(rk.refuse(rq.now, wire.Unreachable))
+	case rq.refreshEstimate(rk).spendOptimistically(w.cost, 1):
+		w.Done(rk.admitOnDebt(rq.now))
 	default:
-		w.Done(rk.refuse(a.now, wire.Spent))
+		w.Done(rk.refuse(rq.now, wire.Spent))
 	}
 }
 
-func (a *requester) correct(r *Request, tag uint32) {
-	rk := a.remoteKeyFor(a.keys[r.ID], r)
+func (rq *requester) correct(r *Request, tag uint32) {
+	rk := rq.remoteKeyFor(rq.keys[r.ID], r)
 	if r.Cost > 0 {
 		rk.rule.Estimated = true // also set here, for a frontend that makes no estimate and reports costs only after the response
 		var paid int64
-		if a.now < rk.until {
+		if rq.now < rk.until {
 			paid = min(r.Cost, rk.tokens)
 		}
 		rk.tokens, rk.debt, rk.optimistic = rk.tokens-paid, min(rk.debt+r.Cost-paid, count.MaxLimit), min(rk.optimistic+r.Cost-paid, count.MaxLimit)
 		if rk.debt > 0 {
-			a.sendRequest(rk)
+			rq.sendRequest(rk)
 		}
 		return
 	}
@@ -345,94 +345,94 @@ func (a *requester) correct(r *Request, tag uint32) {
 	rk.debt, rk.optimistic = rk.debt-cancelled, max(0, rk.optimistic-cancelled)
 	switch n := -r.Cost - cancelled; {
 	case n == 0:
-	case rk.tokens > 0 && tag == rk.tag && a.now < rk.until: // the tokens go back into the lease that the owner still tracks
+	case rk.tokens > 0 && tag == rk.tag && rq.now < rk.until: // the tokens go back into the lease that the owner still tracks
 		rk.tokens += n
 	default:
 		rk.remaining, rk.refunded = rk.remaining+n, rk.request.to != nil
-		a.sendReturn(nil, &wire.TokenReturn{ID: r.ID, Tokens: n, Rule: r.Rule, Tag: tag})
+		rq.sendReturn(nil, &wire.TokenReturn{ID: r.ID, Tokens: n, Rule: r.Rule, Tag: tag})
 	}
 }
 
-func (a *requester) tick(gap int64) {
-	a.watchReturns()
-	a.reportLeases()
-	a.active = slices.DeleteFunc(a.active, func(rk *remoteKey) bool {
-		a.watch(rk)
+func (rq *requester) tick(gap int64) {
+	rq.watchReturns()
+	rq.reportLeases()
+	rq.active = slices.DeleteFunc(rq.active, func(rk *remoteKey) bool {
+		rq.watch(rk)
 		if rk.isActive = rk.busy(); !rk.isActive && rk.transient {
-			a.endTransient(rk)
+			rq.endTransient(rk)
 		}
 		return !rk.isActive
 	})
-	due := (int64(a.cached.len())*min(gap, keySweepInterval) + keySweepInterval - 1) / keySweepInterval
-	if a.leaving {
-		due = int64(a.cached.len())
+	due := (int64(rq.cached.len())*min(gap, keySweepInterval) + keySweepInterval - 1) / keySweepInterval
+	if rq.leaving {
+		due = int64(rq.cached.len())
 	}
 	for range due {
-		rk := a.cached.pop()
-		if a.now >= rk.until || a.leaving {
-			a.returnTokens(rk)
+		rk := rq.cached.pop()
+		if rq.now >= rk.until || rq.leaving {
+			rq.returnTokens(rk)
 		}
-		if rk.isActive || rk.tokens > 0 || rk.reporting || a.worthKeeping(rk) {
-			a.cached.push(rk)
+		if rk.isActive || rk.tokens > 0 || rk.reporting || rq.worthKeeping(rk) {
+			rq.cached.push(rk)
 		} else {
-			a.evict(rk)
+			rq.evict(rk)
 		}
 	}
 }
 
-func (a *requester) evict(rk *remoteKey) {
-	delete(a.keys, rk.id)
-	a.balanceCache.remove(rk.balance)
+func (rq *requester) evict(rk *remoteKey) {
+	delete(rq.keys, rk.id)
+	rq.balanceCache.remove(rk.balance)
 }
 
 // worthKeeping reports whether a remoteKey without tokens should stay cached. A node with a long
 // round trip to the owner admits requests for an uncached key without waiting, so it should keep
 // the keys that are nearly exhausted.
-func (a *requester) worthKeeping(rk *remoteKey) bool {
-	owner, _ := a.route(rk.id)
-	far := a.far(owner)
+func (rq *requester) worthKeeping(rk *remoteKey) bool {
+	owner, _ := rq.route(rk.id)
+	far := rq.far(owner)
 	//mutant:advance-part/remember set false at 3
-	return a.now-rk.usedAt < leaseDuration(&rk.rule, far) || a.expectsLate(rk) ||
-		far && a.now < max(rk.resetAt, rk.retryAt) && rk.rule.HalfSpent(rk.remaining) && a.cached.len() < maxRemoteKeys/2
+	return rq.now-rk.usedAt < leaseDuration(&rk.rule, far) || rq.expectsLate(rk) ||
+		far && rq.now < max(rk.resetAt, rk.retryAt) && rk.rule.HalfSpent(rk.remaining) && rq.cached.len() < maxRemoteKeys/2
 }
 
 // expectsLate reports whether a paused owner may still respond to an abandoned token request.
-func (a *requester) expectsLate(rk *remoteKey) bool {
-	age := a.now - rk.request.sent
-	return rk.resentNumber != 0 && (age < requestTimeout || age < maxOwnerPause && a.cached.len() < maxRemoteKeys/2)
+func (rq *requester) expectsLate(rk *remoteKey) bool {
+	age := rq.now - rk.request.sent
+	return rk.resentNumber != 0 && (age < requestTimeout || age < maxOwnerPause && rq.cached.len() < maxRemoteKeys/2)
 }
 
 // watch times out client requests that have waited too long, and resends the key's token request if
 // no response is expected.
-func (a *requester) watch(rk *remoteKey) {
-	for len(rk.waiters) > 0 && a.now-rk.waiters[0].since > maxWait {
-		a.timeout(rk.id, rk.waiters[0])
+func (rq *requester) watch(rk *remoteKey) {
+	for len(rk.waiters) > 0 && rq.now-rk.waiters[0].since > maxWait {
+		rq.timeout(rk.id, rk.waiters[0])
 	}
-	if request := &rk.request; request.to != nil && a.shouldRetry(rk) {
+	if request := &rk.request; request.to != nil && rq.shouldRetry(rk) {
 		rk.debt, rk.resentNumber, rk.resentDebt = rk.debt+request.debt, request.number, request.debt
 		request.to, request.debt = nil, 0
 	}
 	if rk.busy() {
-		a.sendRequest(rk)
+		rq.sendRequest(rk)
 	}
 }
 
 // shouldRetry reports whether the key's in-flight token request should be abandoned and resent now.
-func (a *requester) shouldRetry(rk *remoteKey) bool {
+func (rq *requester) shouldRetry(rk *remoteKey) bool {
 	request := &rk.request
-	to, _ := a.route(rk.id)
+	to, _ := rq.route(rk.id)
 	// Do not retry before this time. Until then the response is not overdue, and a packet from the
 	// peer does not prove that the path works, since it may have been sent before a network
 	// failure.
 	due := request.sent + busyTick
-	if request.session == request.to.session && a.now-request.sent < requestTimeout && (!request.to.silent || to == request.to) {
-		if owners := a.placementOf(rk.id); request.to == owners[0] && request.to.link.Overdue(a.now, silenceTimeout/2) {
-			a.confirmPath(owners[1], due) // check the path to the replica early, so that a failover need not wait for it
+	if request.session == request.to.session && rq.now-request.sent < requestTimeout && (!request.to.silent || to == request.to) {
+		if owners := rq.placementOf(rk.id); request.to == owners[0] && request.to.link.Overdue(rq.now, silenceTimeout/2) {
+			rq.confirmPath(owners[1], due) // check the path to the replica early, so that a failover need not wait for it
 		}
 		return false
 	}
 	//mutant:repeat-where-heard set true at 2
-	return a.now >= due && a.confirmPath(to, due)
+	return rq.now >= due && rq.confirmPath(to, due)
 }
 
 // confirmPath reports whether a packet from the peer has arrived since the given time. If not, it
@@ -441,12 +441,12 @@ func (a *requester) shouldRetry(rk *remoteKey) bool {
 // A token request is retried only on a confirmed path (rule "repeat-where-heard"), because every
 // node that receives the request charges the key, whether or not its response arrives. A node that
 // can send but not receive would otherwise charge the key at one peer after another.
-func (a *requester) confirmPath(p *peer, since int64) bool {
-	if p == nil || p == a.self || !p.silent && p.link.ReceivedSince(since) {
+func (rq *requester) confirmPath(p *peer, since int64) bool {
+	if p == nil || p == rq.self || !p.silent && p.link.ReceivedSince(since) {
 		return true
 	}
 	if p.link.Backlog() == 0 {
-		a.sendLeaseReport(p, new(wire.AllFeatures.Announcement())) // a message that has no effect in any release, but is acknowledged
+		rq.sendLeaseReport(p, new(wire.AllFeatures.Announcement())) // a message that has no effect in any release, but is acknowledged
 	}
 	return false
 }
@@ -454,6 +454,6 @@ func (a *requester) confirmPath(p *peer, since int64) bool {
 func (rk *remoteKey) busy() bool { return rk.request.to != nil || len(rk.waiters) > 0 || rk.debt > 0 }
 
 // drained reports whether this node has no open token requests, debts or leased tokens.
-func (a *requester) drained() bool {
-	return len(a.active) == 0 && !slices.ContainsFunc(a.cached.items[a.cached.head:], func(rk *remoteKey) bool { return rk.tokens > 0 })
+func (rq *requester) drained() bool {
+	return len(rq.active) == 0 && !slices.ContainsFunc(rq.cached.items[rq.cached.head:], func(rk *remoteKey) bool { return rk.tokens > 0 })
 }

@@ -28,31 +28,31 @@ type transfer struct {
 // previous process voted has ended. Otherwise the peers might send counts that lack such a round.
 // With three members no wait is needed, because the round's proposer is always one of the peers
 // that send their counts.
-func (c *voter) wantsTransfer() bool {
-	return !c.caughtUp && c.self.member && (len(c.members) <= 3 || c.now-c.began > roundTimeout)
+func (vt *voter) wantsTransfer() bool {
+	return !vt.caughtUp && vt.self.member && (len(vt.members) <= 3 || vt.now-vt.began > roundTimeout)
 }
 
-func (c *voter) requestsTransfer(p *peer) bool {
-	return p.hello.WantsTransfer && p.hello.Roster == c.roster
+func (vt *voter) requestsTransfer(p *peer) bool {
+	return p.hello.WantsTransfer && p.hello.Roster == vt.roster
 }
 
 // sendTransfers continues the transfers of strict counts, as far as the links have capacity.
-func (c *voter) sendTransfers() {
-	for _, p := range c.peers {
+func (vt *voter) sendTransfers() {
+	for _, p := range vt.peers {
 		//mutant:voter-returns set false
 		unsolicited := p.member
-		if p == c.self || !p.live || !unsolicited && !c.requestsTransfer(p) {
+		if p == vt.self || !p.live || !unsolicited && !vt.requestsTransfer(p) {
 			continue
 		}
 		t := &p.transfer
-		if c.requestsTransfer(p) && (t.roster != c.roster || t.weight != c.weight()) {
-			*t = transfer{roster: c.roster, caughtUpIn: c.caughtUpIn.hash, weight: c.weight()}
+		if vt.requestsTransfer(p) && (t.roster != vt.roster || t.weight != vt.weight()) {
+			*t = transfer{roster: vt.roster, caughtUpIn: vt.caughtUpIn.hash, weight: vt.weight()}
 		}
-		for at := &t.cursor; at.slot < len(c.slots); *at = (cursor{slot: at.slot + 1}) {
-			if c.counts.LenOf(at.slot) == 0 {
+		for at := &t.cursor; at.slot < len(vt.slots); *at = (cursor{slot: at.slot + 1}) {
+			if vt.counts.LenOf(at.slot) == 0 {
 				continue
 			}
-			if !c.streamSlot(p, wire.KindStrictCopy, c.counts, at) {
+			if !vt.streamSlot(p, wire.KindStrictCopy, vt.counts, at) {
 				break
 			}
 			t.mark = p.link.Mark()
@@ -63,20 +63,20 @@ func (c *voter) sendTransfers() {
 // broadcast queues the encoded item for the given voters. A voter whose queue is full misses the
 // item, so it is scheduled to receive all strict counts again. That step is skipped if the voter
 // has already requested such a transfer, which might never finish if it were restarted.
-func (c *voter) broadcast(voters []*peer) {
+func (vt *voter) broadcast(voters []*peer) {
 	for _, p := range voters {
 		if p.link.Backlog() >= backlogMax && !p.hello.WantsTransfer {
 			p.transfer = transfer{}
 		}
 	}
-	c.enqueue(voters...)
+	vt.enqueue(voters...)
 }
 
-func (c *voter) describe(to *peer, h *wire.Hello) {
-	h.Roster, h.Weight, h.WasCaughtUp, h.WantsTransfer = c.roster, c.weight(), c.wasCaughtUp(), c.wantsTransfer()
-	if t := &to.transfer; t.roster == c.roster && t.cursor.slot == len(c.slots) && to.link.Delivered(t.mark) {
+func (vt *voter) describe(to *peer, h *wire.Hello) {
+	h.Roster, h.Weight, h.WasCaughtUp, h.WantsTransfer = vt.roster, vt.weight(), vt.wasCaughtUp(), vt.wantsTransfer()
+	if t := &to.transfer; t.roster == vt.roster && t.cursor.slot == len(vt.slots) && to.link.Delivered(t.mark) {
 		if h.TransferDone, h.TransferWeight, h.TransferRoster = true, t.weight, t.caughtUpIn; t.doneAt == 0 {
-			t.doneAt = c.now
+			t.doneAt = vt.now
 		}
 	}
 }
@@ -84,18 +84,18 @@ func (c *voter) describe(to *peer, h *wire.Hello) {
 // transferPending reports whether another voter still needs this node's strict counts, or will need
 // them once it adopts the membership roster from which this node was removed. If this node stopped
 // at this point, that voter might be unable to vote until an operator intervenes.
-func (c *voter) transferPending() bool {
-	justRemoved := !c.self.member && c.now-c.since < c.heartbeat()*deadHeartbeats
+func (vt *voter) transferPending() bool {
+	justRemoved := !vt.self.member && vt.now-vt.since < vt.heartbeat()*deadHeartbeats
 	//mutant:whole-vote/leaver set false
-	return slices.ContainsFunc(c.peers, func(p *peer) bool {
-		if p == c.self || !p.member || !p.live || p.silent {
+	return slices.ContainsFunc(vt.peers, func(p *peer) bool {
+		if p == vt.self || !p.member || !p.live || p.silent {
 			return false
 		}
-		if p.hello.Roster != c.roster {
+		if p.hello.Roster != vt.roster {
 			return justRemoved
 		}
 		// The end of a transfer is announced in heartbeats, which are not acknowledged, so wait
 		// until three of them have been sent.
-		return p.hello.WantsTransfer && (p.transfer.roster != c.roster || p.transfer.doneAt == 0 || c.now-p.transfer.doneAt <= 2*c.heartbeat())
+		return p.hello.WantsTransfer && (p.transfer.roster != vt.roster || p.transfer.doneAt == 0 || vt.now-p.transfer.doneAt <= 2*vt.heartbeat())
 	})
 }

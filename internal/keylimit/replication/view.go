@@ -36,7 +36,7 @@ type view struct {
 // leaves in progress. No node appears twice, and any element may be nil.
 type placement [4]*peer
 
-func (o *placement) has(p *peer) bool { return slices.Contains(o[:], p) }
+func (pl *placement) has(p *peer) bool { return slices.Contains(pl[:], p) }
 
 // owned returns 1 if this node owns the count with that ID, and 0 otherwise.
 func (v *view) owned(id uint64) uint64 {

@@ -82,16 +82,16 @@ func blockingSetSize(n int) int { return (n + 1) / 2 }
 
 // newRoster handles a roster change. Majorities of the old and the new roster need not intersect, so
 // the node must catch up again.
-func (c *voter) newRoster() {
-	if !slices.Contains(c.current.names, c.Name) {
-		c.pastRosters = nil // this node is new to the roster; the previous members supply the counts of all earlier rosters
+func (vt *voter) newRoster() {
+	if !slices.Contains(vt.current.names, vt.Name) {
+		vt.pastRosters = nil // this node is new to the roster; the previous members supply the counts of all earlier rosters
 	}
-	if len(c.current.names) > 0 {
-		c.pastRosters = append(c.pastRosters, c.current)
+	if len(vt.current.names) > 0 {
+		vt.pastRosters = append(vt.pastRosters, vt.current)
 	}
-	c.current, c.caughtUp, c.since = rosterVersion{c.roster, c.members}, false, c.now
-	c.marker.pending = false
-	for _, p := range c.peers {
+	vt.current, vt.caughtUp, vt.since = rosterVersion{vt.roster, vt.members}, false, vt.now
+	vt.marker.pending = false
+	for _, p := range vt.peers {
 		// A later roster can equal an earlier one, so a completed transfer must not count for the
 		// new roster. A peer that is not a member also misses all further proposals.
 		if p.transferReceived, p.transfer.roster = false, 0; !p.member {
@@ -104,27 +104,27 @@ func (c *voter) newRoster() {
 // is still catching up then cannot vote until that count expires. A node that has caught up is
 // unaffected: it needs to keep only the counts that it has voted on, so a flood that fills its
 // table does not stop it from voting on other keys.
-func (c *voter) recordDroppedCopy(left time.Duration) {
-	if !c.caughtUp {
-		c.incompleteUntil = max(c.incompleteUntil, c.now+int64(left))
+func (vt *voter) recordDroppedCopy(left time.Duration) {
+	if !vt.caughtUp {
+		vt.incompleteUntil = max(vt.incompleteUntil, vt.now+int64(left))
 	}
 }
 
 // weight returns how much this node's vote on strict counts is worth. While the node may lack
 // earlier counts, its vote counts only in a round in which all members vote. It does not count at
 // all if even all members together may lack a committed count.
-func (c *voter) weight() wire.Weight {
-	if c.now < c.incompleteUntil {
+func (vt *voter) weight() wire.Weight {
+	if vt.now < vt.incompleteUntil {
 		return wire.NoWeight
 	}
-	if c.caughtUp {
+	if vt.caughtUp {
 		return wire.CaughtUp
 	}
-	wasCaughtUp := func(p *peer) bool { return p.member && (p.hello.WasCaughtUp || p == c.self && c.wasCaughtUp()) }
-	received := func(p *peer) bool { return p == c.self || p.transferReceived }
-	for _, f := range c.pastRosters {
+	wasCaughtUp := func(p *peer) bool { return p.member && (p.hello.WasCaughtUp || p == vt.self && vt.wasCaughtUp()) }
+	received := func(p *peer) bool { return p == vt.self || p.transferReceived }
+	for _, f := range vt.pastRosters {
 		//mutant:whole-vote/roster set false
-		if c.countPeers(f.names, wasCaughtUp) < blockingSetSize(len(f.names)) && c.countPeers(f.names, received) < len(f.names) {
+		if vt.countPeers(f.names, wasCaughtUp) < blockingSetSize(len(f.names)) && vt.countPeers(f.names, received) < len(f.names) {
 			return wire.NoWeight // even all current members together may lack a count that a past member has
 		}
 	}
@@ -132,11 +132,11 @@ func (c *voter) weight() wire.Weight {
 }
 
 // wasCaughtUp reports whether this incarnation has been caught up under any roster.
-func (c *voter) wasCaughtUp() bool { return c.caughtUpIn.hash != 0 }
+func (vt *voter) wasCaughtUp() bool { return vt.caughtUpIn.hash != 0 }
 
-func (c *voter) countPeers(names []string, is func(*peer) bool) (n int) {
+func (vt *voter) countPeers(names []string, is func(*peer) bool) (n int) {
 	for _, name := range names {
-		if p := c.byName[name]; p != nil && is(p) {
+		if p := vt.byName[name]; p != nil && is(p) {
 			n++
 		}
 	}
@@ -145,67 +145,67 @@ func (c *voter) countPeers(names []string, is func(*peer) bool) (n int) {
 
 // hasTransferred reports whether a peer has finished sending its strict counts under the current
 // roster.
-func (c *voter) hasTransferred(p *peer) bool {
-	return p.hello.TransferDone && p.hello.Roster == c.roster
+func (vt *voter) hasTransferred(p *peer) bool {
+	return p.hello.TransferDone && p.hello.Roster == vt.roster
 }
 
 // update marks this node as caught up, so that its vote counts towards a majority, once it has
 // received enough of its peers' strict counts. A non-member never catches up, because it receives
 // no proposals and its counts would become outdated again.
-func (c *voter) update() {
-	if len(c.pastRosters) > 0 {
+func (vt *voter) update() {
+	if len(vt.pastRosters) > 0 {
 		// Record each completed transfer of counts permanently. A peer restarts its transfer
 		// whenever its vote weight changes. If that restart lowered this node's weight, this node
 		// would restart its own transfer too, and the two nodes would never converge.
-		for _, p := range c.peers {
-			p.transferReceived = p.transferReceived || c.hasTransferred(p)
+		for _, p := range vt.peers {
+			p.transferReceived = p.transferReceived || vt.hasTransferred(p)
 		}
 	}
 	//mutant:whole-vote set true at 3
-	if !c.caughtUp && c.self.member && (c.caughtUpFromPastRosters() || c.caughtUpFromVoters() || c.caughtUpFromEveryone() || c.markerConfirmed()) {
-		if !c.wasCaughtUp() && !c.caughtUpFromVoters() && !c.markerConfirmed() && c.counts.Len() > 0 {
-			c.counts.Seal() // all counts may have come from outdated disks, so count in new shards
+	if !vt.caughtUp && vt.self.member && (vt.caughtUpFromPastRosters() || vt.caughtUpFromVoters() || vt.caughtUpFromEveryone() || vt.markerConfirmed()) {
+		if !vt.wasCaughtUp() && !vt.caughtUpFromVoters() && !vt.markerConfirmed() && vt.counts.Len() > 0 {
+			vt.counts.Seal() // all counts may have come from outdated disks, so count in new shards
 		}
-		c.markCaughtUp()
+		vt.markCaughtUp()
 	}
 }
 
-func (c *voter) markCaughtUp() {
-	c.caughtUp, c.caughtUpIn, c.pastRosters, c.marker.pending = true, c.current, nil, false
+func (vt *voter) markCaughtUp() {
+	vt.caughtUp, vt.caughtUpIn, vt.pastRosters, vt.marker.pending = true, vt.current, nil, false
 }
 
 // caughtUpFromPastRosters reports whether this node has all counts that were committed under
 // earlier membership rosters. For each such roster, enough members to intersect every majority must
 // have adopted the current roster and sent their counts. Those members have stopped voting under
 // the earlier roster, so it cannot commit any further count.
-func (c *voter) caughtUpFromPastRosters() bool {
-	for i, f := range c.pastRosters {
+func (vt *voter) caughtUpFromPastRosters() bool {
+	for i, f := range vt.pastRosters {
 		hasCounts := func(p *peer) bool {
 			was := p.hello.TransferRoster
-			return p == c.self && c.wasCaughtUp() || c.hasTransferred(p) &&
-				(i > 0 || was == c.roster || slices.ContainsFunc(c.pastRosters, func(f rosterVersion) bool { return f.hash == was }))
+			return p == vt.self && vt.wasCaughtUp() || vt.hasTransferred(p) &&
+				(i > 0 || was == vt.roster || slices.ContainsFunc(vt.pastRosters, func(f rosterVersion) bool { return f.hash == was }))
 		}
-		if c.countPeers(f.names, hasCounts) < blockingSetSize(len(f.names)) {
+		if vt.countPeers(f.names, hasCounts) < blockingSetSize(len(f.names)) {
 			return false
 		}
 	}
-	return len(c.pastRosters) > 0
+	return len(vt.pastRosters) > 0
 }
 
 // caughtUpFromVoters reports whether enough caught-up voters have sent their counts to intersect
 // every majority.
-func (c *voter) caughtUpFromVoters() bool {
-	caughtUp := func(p *peer) bool { return c.hasTransferred(p) && p.hello.TransferWeight == wire.CaughtUp }
-	return c.countPeers(c.members, caughtUp) >= blockingSetSize(len(c.members))
+func (vt *voter) caughtUpFromVoters() bool {
+	caughtUp := func(p *peer) bool { return vt.hasTransferred(p) && p.hello.TransferWeight == wire.CaughtUp }
+	return vt.countPeers(vt.members, caughtUp) >= blockingSetSize(len(vt.members))
 }
 
 // caughtUpFromEveryone reports whether all members and all live non-members have sent their counts,
 // as at the first start of a cluster. No other node could then have more.
-func (c *voter) caughtUpFromEveryone() bool {
+func (vt *voter) caughtUpFromEveryone() bool {
 	lacks := func(p *peer) bool {
-		return p != c.self && (p.member || p.live) && !(c.hasTransferred(p) && (!p.member || p.hello.TransferWeight != wire.NoWeight))
+		return p != vt.self && (p.member || p.live) && !(vt.hasTransferred(p) && (!p.member || p.hello.TransferWeight != wire.NoWeight))
 	}
-	return c.weight() != wire.NoWeight && !slices.ContainsFunc(c.peers, lacks)
+	return vt.weight() != wire.NoWeight && !slices.ContainsFunc(vt.peers, lacks)
 }
 
 // expiryMargin is added to the lifetime of a strict count. It covers the duration of a voting
@@ -221,7 +221,7 @@ func Expiry(period time.Duration) time.Duration { return period + period/16 + ex
 // every count it could lack for the rule r has expired. The proposer evaluates this, and not the
 // voter, because a proposal does not carry the limit's period. The time is measured from when this
 // node first saw the voter's current process, which can only underestimate it.
-func (c *voter) outlived(p *peer, r *count.Rule) bool {
+func (vt *voter) outlived(p *peer, r *count.Rule) bool {
 	expiry := Expiry(r.Period)
 	if r.WindowLeft > 0 {
 		// The counts that the voter may lack have expired if it has run since the current calendar
@@ -230,56 +230,56 @@ func (c *voter) outlived(p *peer, r *count.Rule) bool {
 		expiry = r.Period + r.Period/8 - r.WindowLeft + expiryMargin
 	}
 	//mutant:outlive-period/vote set $0.now-max($0.since,$1.rosterAt)>70e9
-	return c.now-max(c.since, p.rosterAt) > int64(expiry)
+	return vt.now-max(vt.since, p.rosterAt) > int64(expiry)
 }
 
 // announcedWeight returns the vote weight that a voter claims for limits of any period.
-func (c *voter) announcedWeight(p *peer) wire.Weight {
-	if p == c.self {
-		return c.weight()
+func (vt *voter) announcedWeight(p *peer) wire.Weight {
+	if p == vt.self {
+		return vt.weight()
 	}
 	return p.hello.Weight
 }
 
 // effectiveWeight returns how much a vote with weight w counts in a round under the rule r. A nil
 // rule stands for any period.
-func (c *voter) effectiveWeight(p *peer, w wire.Weight, r *count.Rule) wire.Weight {
+func (vt *voter) effectiveWeight(p *peer, w wire.Weight, r *count.Rule) wire.Weight {
 	switch {
 	case w != wire.CatchingUp:
 		return w
-	case r != nil && c.outlived(p, r):
+	case r != nil && vt.outlived(p, r):
 		return wire.CaughtUp
 	}
-	return min(w, c.announcedWeight(p))
+	return min(w, vt.announcedWeight(p))
 }
 
 // vote handles a proposal: it records the proposed shard, and responds with this node's earlier
 // shards of the key. It records the shard even if the round may fail, so that any competing round
 // sees the claimed numbers.
-func (c *voter) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
-	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Shard.ID, c.weight(), 0
-	if c.now-c.since > int64(expiryMargin) {
+func (vt *voter) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
+	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Shard.ID, vt.weight(), 0
+	if vt.now-vt.since > int64(expiryMargin) {
 		// This node has run long enough to have all unexpired counts of very short periods, so give
 		// the vote a minimum weight. For a longer period, the proposer lowers it to the weight in
 		// this node's heartbeat.
 		v.Weight = max(v.Weight, wire.CatchingUp)
 	}
-	shards := c.counts.Find(p.Shard.ID)
+	shards := vt.counts.Find(p.Shard.ID)
 	for i := range shards {
 		switch {
-		case shards[i].End() <= c.now || count.IsRefund(&shards[i]):
+		case shards[i].End() <= vt.now || count.IsRefund(&shards[i]):
 		// Skip fully refunded shards, since a key can have more of them than fit in a vote.
 		case shards[i].Tag != p.Shard.Tag && count.FullyRefunded(shards, &shards[i]):
 		case v.Len == wire.MaxVoteShards:
 			v.Weight = wire.NoWeight
 		default:
-			v.Shards[v.Len] = count.CopyOf(c.now, &shards[i])
+			v.Shards[v.Len] = count.CopyOf(vt.now, &shards[i])
 			v.Len++
 		}
 	}
-	if p.Shard.TTL == 0 || !c.counts.Merge(c.now, p.Shard, true) || p.Roster != c.roster {
+	if p.Shard.TTL == 0 || !vt.counts.Merge(vt.now, p.Shard, true) || p.Roster != vt.roster {
 		v.Weight = wire.NoWeight
 	}
-	v.Code(c.begin(wire.KindVote))
-	c.enqueue(from)
+	v.Code(vt.begin(wire.KindVote))
+	vt.enqueue(from)
 }

@@ -54,10 +54,10 @@ func (c *Core) VoterStatus(now int64) VoterStatus {
 
 // transfersComplete reports whether a majority is reachable, and no transfer of strict counts to
 // this node is in progress.
-func (c *voter) transfersComplete() bool {
-	here := func(p *peer) bool { return p == c.self || p.live && p.hello.Roster == c.roster }
-	sending := func(p *peer) bool { return p != c.self && here(p) && !c.hasTransferred(p) }
-	return c.countPeers(c.members, here) >= c.majority() && (c.caughtUp || !slices.ContainsFunc(c.peers, sending))
+func (vt *voter) transfersComplete() bool {
+	here := func(p *peer) bool { return p == vt.self || p.live && p.hello.Roster == vt.roster }
+	sending := func(p *peer) bool { return p != vt.self && here(p) && !vt.hasTransferred(p) }
+	return vt.countPeers(vt.members, here) >= vt.majority() && (vt.caughtUp || !slices.ContainsFunc(vt.peers, sending))
 }
 
 // AcceptLoss lets a node that is waiting for the counts of absent nodes vote without them, and

@@ -35,39 +35,39 @@ const (
 )
 
 // Used returns the shard's amount.
-func (l *Shard) Used() int64 { return int64(l.word >> usedShift) }
+func (s *Shard) Used() int64 { return int64(s.word >> usedShift) }
 
 // SetUsed sets the amount, clamped to the range from 0 to MaxUsed.
-func (l *Shard) SetUsed(n int64) {
-	l.word = l.word&(1<<usedShift-1) | uint64(min(max(n, 0), MaxUsed))<<usedShift
+func (s *Shard) SetUsed(n int64) {
+	s.word = s.word&(1<<usedShift-1) | uint64(min(max(n, 0), MaxUsed))<<usedShift
 }
 
 // End returns the shard's expiry time, in nanoseconds of the node's clock.
-func (l *Shard) End() int64 {
-	return int64(l.word>>endShift&(1<<endBits-1)<<32|uint64(l.endLow)) * millisecond
+func (s *Shard) End() int64 {
+	return int64(s.word>>endShift&(1<<endBits-1)<<32|uint64(s.endLow)) * millisecond
 }
 
 // SetEnd sets the expiry time, rounded up to a millisecond.
-func (l *Shard) SetEnd(at int64) {
+func (s *Shard) SetEnd(at int64) {
 	ms := uint64(min((max(at, 0)+millisecond-1)/millisecond, maxEnd))
-	l.endLow = uint32(ms)
-	l.word = l.word&^((1<<endBits-1)<<endShift) | ms>>32<<endShift
+	s.endLow = uint32(ms)
+	s.word = s.word&^((1<<endBits-1)<<endShift) | ms>>32<<endShift
 }
 
 // Level returns the fraction of its limit that the key had used when it was last charged, on a
 // scale from 0 to MaxLevel. Eviction prefers low levels.
-func (l *Shard) Level() int64 { return int64(l.word >> levelShift & MaxLevel) }
+func (s *Shard) Level() int64 { return int64(s.word >> levelShift & MaxLevel) }
 
 // SetLevel sets the level, clamped to the range from 0 to MaxLevel.
-func (l *Shard) SetLevel(n int64) {
-	l.word = l.word&^(MaxLevel<<levelShift) | uint64(min(max(n, 0), MaxLevel))<<levelShift
+func (s *Shard) SetLevel(n int64) {
+	s.word = s.word&^(MaxLevel<<levelShift) | uint64(min(max(n, 0), MaxLevel))<<levelShift
 }
 
 // Is reports whether the shard has a flag.
-func (l *Shard) Is(f Flag) bool { return l.word&uint64(f) != 0 }
+func (s *Shard) Is(f Flag) bool { return s.word&uint64(f) != 0 }
 
 // Set sets flags.
-func (l *Shard) Set(f Flag) { l.word |= uint64(f) }
+func (s *Shard) Set(f Flag) { s.word |= uint64(f) }
 
 // Clear clears flags.
-func (l *Shard) Clear(f Flag) { l.word &^= uint64(f) }
+func (s *Shard) Clear(f Flag) { s.word &^= uint64(f) }

@@ -129,20 +129,20 @@ type TokenRequest struct {
 }
 
 // Code reads or writes the item.
-func (a *TokenRequest) Code(c *Coder) {
-	c.word(&a.Number)
-	c.id(&a.ID)
-	c.rule(&a.Rule)
-	c.amount(&a.Need)
-	c.amount(&a.Minimum)
-	c.amount(&a.Spare)
-	c.amount(&a.Debt)
-	c.span(&a.ValidFor)
-	c.flag(&a.Forwarded)
-	if c.span(&a.Seen.TTL); a.Seen.TTL > 0 {
-		a.Seen.ID, a.Seen.Persistent = a.ID, a.Rule.Period >= count.PersistentPeriod
-		c.tag(&a.Seen.Tag)
-		c.amount(&a.Seen.Used)
+func (r *TokenRequest) Code(c *Coder) {
+	c.word(&r.Number)
+	c.id(&r.ID)
+	c.rule(&r.Rule)
+	c.amount(&r.Need)
+	c.amount(&r.Minimum)
+	c.amount(&r.Spare)
+	c.amount(&r.Debt)
+	c.span(&r.ValidFor)
+	c.flag(&r.Forwarded)
+	if c.span(&r.Seen.TTL); r.Seen.TTL > 0 {
+		r.Seen.ID, r.Seen.Persistent = r.ID, r.Rule.Period >= count.PersistentPeriod
+		c.tag(&r.Seen.Tag)
+		c.amount(&r.Seen.Used)
 	}
 }
 
@@ -171,18 +171,18 @@ type TokenResponse struct {
 }
 
 // Code reads or writes the item.
-func (a *TokenResponse) Code(c *Coder) {
-	c.word(&a.Number)
-	c.id(&a.ID)
-	c.amount(&a.Tokens)
-	c.amount(&a.Remaining)
-	c.tag(&a.Tag)
-	c.amount(&a.Used)
-	c.span(&a.ValidFor)
-	c.span(&a.Reset)
-	c.span(&a.Retry)
-	c.flag(&a.Leased)
-	choice(c, &a.Cause, causes)
+func (r *TokenResponse) Code(c *Coder) {
+	c.word(&r.Number)
+	c.id(&r.ID)
+	c.amount(&r.Tokens)
+	c.amount(&r.Remaining)
+	c.tag(&r.Tag)
+	c.amount(&r.Used)
+	c.span(&r.ValidFor)
+	c.span(&r.Reset)
+	c.span(&r.Retry)
+	c.flag(&r.Leased)
+	choice(c, &r.Cause, causes)
 }
 
 // TokenReturn returns unused tokens to the owner. Rule and Tag are not sent if Tokens is 0.
@@ -196,13 +196,13 @@ type TokenReturn struct {
 }
 
 // Code reads or writes the item.
-func (b *TokenReturn) Code(c *Coder) {
-	c.id(&b.ID)
-	c.flag(&b.All)
-	if c.amount(&b.Tokens); b.Tokens > 0 {
-		c.rule(&b.Rule)
-		c.tag(&b.Tag)
-		c.flag(&b.Forwarded)
+func (r *TokenReturn) Code(c *Coder) {
+	c.id(&r.ID)
+	c.flag(&r.All)
+	if c.amount(&r.Tokens); r.Tokens > 0 {
+		c.rule(&r.Rule)
+		c.tag(&r.Tag)
+		c.flag(&r.Forwarded)
 	}
 }
 

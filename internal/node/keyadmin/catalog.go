@@ -22,10 +22,10 @@ type catalog struct {
 	found     map[string]*ratelimit.Rule // cache, so that listing overrides scans the rules only once for each name
 }
 
-func (d *Manager) catalog() *catalog {
-	c := &catalog{keyLimits: d.deps.Limits(), sums: d.deps.Sums(), found: map[string]*ratelimit.Rule{}}
+func (mgr *Manager) catalog() *catalog {
+	c := &catalog{keyLimits: mgr.deps.Limits(), sums: mgr.deps.Sums(), found: map[string]*ratelimit.Rule{}}
 	if c.sums != nil {
-		c.services = d.deps.RateLimits()
+		c.services = mgr.deps.RateLimits()
 	}
 	return c
 }

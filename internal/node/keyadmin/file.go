@@ -141,60 +141,60 @@ func appendLines(to []byte, records []*overrides.Record) []byte {
 }
 
 // saveLoop saves each change immediately, because the admin command waits for the save.
-func (d *Manager) saveLoop(ctx context.Context) {
+func (mgr *Manager) saveLoop(ctx context.Context) {
 	for {
-		_ = d.save() // save logs its own errors
+		_ = mgr.save() // save logs its own errors
 		select {
 		case <-ctx.Done():
 			return
-		case <-d.dirty:
+		case <-mgr.dirty:
 		}
 	}
 }
 
 // save makes all changes so far durable, or raises an alarm.
-func (d *Manager) save() error {
-	d.saving.Lock()
-	defer d.saving.Unlock()
-	err := d.saveLocked()
+func (mgr *Manager) save() error {
+	mgr.saving.Lock()
+	defer mgr.saving.Unlock()
+	err := mgr.saveLocked()
 	if err != nil {
-		text := fmt.Sprintf("the overrides of keys cannot be saved in %s, so a restart of all nodes may lose changes; fix: make room there, or repair the disk", d.deps.DataDir)
-		if d.problem.Swap(&text) == nil {
-			d.deps.Log.Error(text, "err", err)
+		text := fmt.Sprintf("the overrides of keys cannot be saved in %s, so a restart of all nodes may lose changes; fix: make room there, or repair the disk", mgr.deps.DataDir)
+		if mgr.problem.Swap(&text) == nil {
+			mgr.deps.Log.Error(text, "err", err)
 		}
-	} else if d.file.enabled() {
-		d.problem.Store(nil)
+	} else if mgr.file.enabled() {
+		mgr.problem.Store(nil)
 	}
 	return err
 }
 
 // DiskProblem says why the overrides are not being saved, with the fix, or is empty.
-func (d *Manager) DiskProblem() string {
-	if text := d.problem.Load(); text != nil {
+func (mgr *Manager) DiskProblem() string {
+	if text := mgr.problem.Load(); text != nil {
 		return *text
 	}
 	return ""
 }
 
-func (d *Manager) saveLocked() (err error) {
-	d.mu.Lock()
-	batch, changes, known, behind := d.unsaved, d.changes, d.set.Retained(), d.saved < d.changes
-	d.unsaved = nil
-	d.mu.Unlock()
-	f := &d.file
+func (mgr *Manager) saveLocked() (err error) {
+	mgr.mu.Lock()
+	batch, changes, known, behind := mgr.unsaved, mgr.changes, mgr.set.Retained(), mgr.saved < mgr.changes
+	mgr.unsaved = nil
+	mgr.mu.Unlock()
+	f := &mgr.file
 	if !f.enabled() || !behind && (f.appendable || f.lines == 0) {
 		return nil
 	}
 	if !f.appendable || f.lines > 2*known+spareLines || f.add(batch) != nil {
-		d.mu.Lock()
-		all := slices.Collect(d.set.From(0))
-		d.mu.Unlock()
+		mgr.mu.Lock()
+		all := slices.Collect(mgr.set.From(0))
+		mgr.mu.Unlock()
 		err = f.replace(all)
 	}
-	d.withLock(func() {
-		if d.tried = changes; err == nil {
-			d.saved = changes
-			d.stored.Store(f.extent())
+	mgr.withLock(func() {
+		if mgr.tried = changes; err == nil {
+			mgr.saved = changes
+			mgr.stored.Store(f.extent())
 		}
 	})
 	return err

@@ -57,8 +57,8 @@ var (
 )
 
 // addressOf returns the plaintext key for a hash if an override has recorded it, or else "".
-func (d *Manager) addressOf(name string, hash uint64) string {
-	for _, r := range d.recordsOf(hash) {
+func (mgr *Manager) addressOf(name string, hash uint64) string {
+	for _, r := range mgr.recordsOf(hash) {
 		if r.Limit == name && r.Address != "" {
 			return r.Address
 		}
@@ -66,16 +66,16 @@ func (d *Manager) addressOf(name string, hash uint64) string {
 	return ""
 }
 
-func (d *Manager) recordsOf(hash uint64) []*overrides.Record {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	both := []*overrides.Record{d.set.Get(hash, overrides.Limits), d.set.Get(hash, overrides.Reset)}
+func (mgr *Manager) recordsOf(hash uint64) []*overrides.Record {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	both := []*overrides.Record{mgr.set.Get(hash, overrides.Limits), mgr.set.Get(hash, overrides.Reset)}
 	return slices.DeleteFunc(both, func(r *overrides.Record) bool { return r == nil })
 }
 
 // Show implements web.KeyAdmin.
-func (d *Manager) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
-	s, err := d.subjectOf(ctx, api.KeyShow, &r)
+func (mgr *Manager) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
+	s, err := mgr.subjectOf(ctx, api.KeyShow, &r)
 	if err == nil {
 		err = rejectUnusedFields(api.KeyShow, &r)
 	}
@@ -85,12 +85,12 @@ func (d *Manager) Show(ctx context.Context, r api.KeyRequest) (api.Key, error) {
 	if err != nil {
 		return api.Key{}, err
 	}
-	k := d.describeKey(ctx, &s, r.Plan)
-	k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most }) && !s.lacksFormerCounts() && !d.inUse(ctx, &s)
+	k := mgr.describeKey(ctx, &s, r.Plan)
+	k.Unused = !slices.ContainsFunc(k.Amounts, func(a api.KeyAmount) bool { return a.Left < a.Most }) && !s.lacksFormerCounts() && !mgr.inUse(ctx, &s)
 	return k, nil
 }
 
-func (d *Manager) describeKey(ctx context.Context, s *subject, plan string) api.Key {
+func (mgr *Manager) describeKey(ctx context.Context, s *subject, plan string) api.Key {
 	k, e := api.Key{Name: s.name, Fingerprint: api.Fingerprint(s.name, s.key.ID), ID: policy.KeyID(s.key.ID), Address: s.address, Amounts: []api.KeyAmount{}}, s.entry
 	if e == nil {
 		return k
@@ -101,7 +101,7 @@ func (d *Manager) describeKey(ctx context.Context, s *subject, plan string) api.
 	if k.Limit, k.Source, k.Shadow = allowed.Format(e.Unit), string(source), e.Shadow; source == keylimit.FromDefault {
 		k.Plans = slices.Sorted(maps.Keys(e.Plans))
 	}
-	for _, r := range d.recordsOf(s.key.ID) {
+	for _, r := range mgr.recordsOf(s.key.ID) {
 		k.Overrides = append(k.Overrides, describeOverride(e, r))
 	}
 	if rule := s.caller.Rule; rule != nil {
@@ -210,8 +210,8 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 }
 
 // Change implements web.KeyAdmin.
-func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyRequest) (done api.KeyChange, err error) {
-	s, err := d.subjectOf(ctx, action, &r)
+func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyRequest) (done api.KeyChange, err error) {
+	s, err := mgr.subjectOf(ctx, action, &r)
 	if err != nil {
 		return done, err
 	}
@@ -219,14 +219,14 @@ func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyReq
 	if err != nil {
 		return done, err
 	}
-	if !d.inRoster(d.deps.Name) {
+	if !mgr.inRoster(mgr.deps.Name) {
 		return done, errOutside
 	}
-	if err := d.keepScope(&s, &rec); err != nil {
+	if err := mgr.keepScope(&s, &rec); err != nil {
 		return done, err
 	}
 	var replaced string
-	for _, old := range d.recordsOf(s.key.ID) {
+	for _, old := range mgr.recordsOf(s.key.ID) {
 		if old.Kind == overrides.Limits && rec.Kind == old.Kind && !rec.Removed {
 			replaced = describeOverride(s.entry, old).Limit
 		}
@@ -236,18 +236,18 @@ func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyReq
 		dropped = s.dropped(rec.Allowed, r.Plan)
 	}
 	// Checked before the change, since a reset or a new limit may switch the key to other counts.
-	unused := !rec.Removed && !s.lacksFormerCounts() && !d.inUse(ctx, &s)
+	unused := !rec.Removed && !s.lacksFormerCounts() && !mgr.inUse(ctx, &s)
 	if action == api.KeyReset && s.caller.Rule != nil {
-		done, err = d.resetCaller(ctx, &s)
+		done, err = mgr.resetCaller(ctx, &s)
 	} else {
-		done, err = d.write(ctx, rec)
+		done, err = mgr.write(ctx, rec)
 	}
 	if done.Changed && s.caller.Rule != nil && action != api.KeyReset {
-		done.Ignoring = slices.DeleteFunc(withoutRateLimit(d.queryPeers(ctx)), func(node string) bool { return slices.Contains(done.Missing, node) })
+		done.Ignoring = slices.DeleteFunc(withoutRateLimit(mgr.queryPeers(ctx)), func(node string) bool { return slices.Contains(done.Missing, node) })
 		done.Nodes -= len(done.Ignoring)
 	}
 	if err == nil {
-		done.Key, done.Replaced, done.Dropped = d.describeKey(ctx, &s, r.Plan), replaced, dropped
+		done.Key, done.Replaced, done.Dropped = mgr.describeKey(ctx, &s, r.Plan), replaced, dropped
 		done.Key.Unused = unused
 	}
 	return done, err
@@ -256,8 +256,8 @@ func (d *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyReq
 // keepScope copies the Scope of the key's existing record to rec, if the existing record is under a
 // former hash secret or if rec is a removal. The Scope identifies the secret under which the key
 // was hashed, and the cluster keeps a secret only while counts or records refer to it.
-func (d *Manager) keepScope(s *subject, rec *overrides.Record) error {
-	for _, old := range d.recordsOf(rec.Key) {
+func (mgr *Manager) keepScope(s *subject, rec *overrides.Record) error {
+	for _, old := range mgr.recordsOf(rec.Key) {
 		former := s.entry != nil && s.entry.HasFormerScope(old.Scope)
 		if former && rec.Kind == overrides.Reset && s.caller.Rule == nil {
 			return refuse(web.ErrInvalid, "nothing was reset: that fingerprint is from an earlier secret, and does not lead to the key's present counts; fix: give the key itself")
@@ -271,19 +271,19 @@ func (d *Manager) keepScope(s *subject, rec *overrides.Record) error {
 
 // write applies a record, and waits until the peers have confirmed it and it is saved, or until
 // confirmTimeout.
-func (d *Manager) write(ctx context.Context, rec overrides.Record) (done api.KeyChange, err error) {
+func (mgr *Manager) write(ctx context.Context, rec overrides.Record) (done api.KeyChange, err error) {
 	var push *overrides.Push
 	var change int64
 	var peers []string
-	d.withLock(func() {
+	mgr.withLock(func() {
 		switch {
-		case d.node == nil:
+		case mgr.node == nil:
 			err = errStarting
-		case d.stopping:
+		case mgr.stopping:
 			err = errStopping
-		case !rec.Removed || d.set.Get(rec.Key, rec.Kind) != nil:
-			if push, err = d.node.Write(d.now(), rec); err == nil {
-				change, peers = d.changes, slices.Clone(push.Missing)
+		case !rec.Removed || mgr.set.Get(rec.Key, rec.Kind) != nil:
+			if push, err = mgr.node.Write(mgr.now(), rec); err == nil {
+				change, peers = mgr.changes, slices.Clone(push.Missing)
 			}
 		}
 	})
@@ -296,16 +296,16 @@ func (d *Manager) write(ctx context.Context, rec overrides.Record) (done api.Key
 	case push == nil:
 		return done, err
 	}
-	d.await(ctx, confirmTimeout, func() bool { return len(push.Missing) == 0 && d.tried >= change })
-	d.mu.Lock()
+	mgr.await(ctx, confirmTimeout, func() bool { return len(push.Missing) == 0 && mgr.tried >= change })
+	mgr.mu.Lock()
 	peers = slices.DeleteFunc(peers, func(p string) bool { return slices.Contains(push.Missing, p) })
-	saved := d.saved >= change
-	d.mu.Unlock()
-	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missingNodes(peers), Saved: saved}, nil
+	saved := mgr.saved >= change
+	mgr.mu.Unlock()
+	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: mgr.missingNodes(peers), Saved: saved}, nil
 }
 
 // List implements web.KeyAdmin.
-func (d *Manager) List(name, after string) (api.Overrides, error) {
+func (mgr *Manager) List(name, after string) (api.Overrides, error) {
 	var from uint64
 	if after != "" {
 		last, err := strconv.ParseUint(after, 16, 64)
@@ -313,23 +313,23 @@ func (d *Manager) List(name, after string) (api.Overrides, error) {
 			return api.Overrides{}, refuse(web.ErrInvalid, "after must be the field next of the page before")
 		}
 	}
-	limits, page := d.catalog(), api.Overrides{Overrides: []api.Override{}, Most: overrides.MaxActive}
-	if !limits.empty() && !d.Ready() { // an incomplete list would look like the complete one
+	limits, page := mgr.catalog(), api.Overrides{Overrides: []api.Override{}, Most: overrides.MaxActive}
+	if !limits.empty() && !mgr.Ready() { // an incomplete list would look like the complete one
 		return page, errStarting
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	var last uint64
-	for r := range d.set.From(from) {
+	for r := range mgr.set.From(from) {
 		if len(page.Overrides) >= api.OverridesPage && r.Key != last {
 			page.Next = strconv.FormatUint(last, 16)
 			break
 		}
-		if (name == "" || r.Limit == name) && d.set.Get(r.Key, r.Kind) != nil {
+		if (name == "" || r.Limit == name) && mgr.set.Get(r.Key, r.Kind) != nil {
 			page.Overrides, last = append(page.Overrides, describeOverride(limits.entry(r.Limit), r)), r.Key
 		}
 	}
-	if page.InForce = d.set.Len(); len(page.Overrides) == 0 && after == "" && (limits.empty() || name != "" && limits.entry(name) == nil) {
+	if page.InForce = mgr.set.Len(); len(page.Overrides) == 0 && after == "" && (limits.empty() || name != "" && limits.entry(name) == nil) {
 		return page, limits.noSuchLimit()
 	}
 	return page, nil

@@ -20,7 +20,7 @@ const retrySaveEvery = 5 * time.Second
 type kind struct{ manager *Manager }
 
 // Kind returns the overrides as a kind of persisted state, for the durable.Driver.
-func (d *Manager) Kind() durable.Kind { return kind{d} }
+func (mgr *Manager) Kind() durable.Kind { return kind{mgr} }
 
 func (kind) Describe() durable.Description {
 	return durable.Description{Name: durable.Overrides, Noun: "the overrides of keys", SaveEvery: retrySaveEvery}

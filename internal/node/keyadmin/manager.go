@@ -111,23 +111,23 @@ func New(deps Deps) *Manager {
 	return d
 }
 
-func (d *Manager) now() overrides.Time {
-	return overrides.Time{Wall: time.Now().UnixMilli(), Monotonic: time.Since(d.began).Milliseconds()}
+func (mgr *Manager) now() overrides.Time {
+	return overrides.Time{Wall: time.Now().UnixMilli(), Monotonic: time.Since(mgr.began).Milliseconds()}
 }
 
 // Find implements keylimit.Overrides.
-func (d *Manager) Find(key uint64) (keylimit.Override, bool) { return d.set.Find(key) }
+func (mgr *Manager) Find(key uint64) (keylimit.Override, bool) { return mgr.set.Find(key) }
 
 // HasOverrides implements keylimit.SumsAdmin.
-func (d *Manager) HasOverrides() bool { return d.set.HasAny() }
+func (mgr *Manager) HasOverrides() bool { return mgr.set.HasAny() }
 
 // EachOverride calls visit with the amounts of each override of the named limit. visit runs under
 // the manager's lock.
-func (d *Manager) EachOverride(limit string, visit func(policy.Allowed)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (mgr *Manager) EachOverride(limit string, visit func(policy.Allowed)) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	now := time.Now().UnixMilli()
-	for r := range d.set.From(0) {
+	for r := range mgr.set.From(0) {
 		if r.Limit == limit && r.Applies(now) {
 			visit(r.Allowed)
 		}
@@ -135,40 +135,40 @@ func (d *Manager) EachOverride(limit string, visit func(policy.Allowed)) {
 }
 
 // Receive queues a packet from a peer. It does not retain the bytes.
-func (d *Manager) Receive(from string, packet []byte) {
+func (mgr *Manager) Receive(from string, packet []byte) {
 	select {
-	case d.inbox <- inbound{from, slices.Clone(packet)}:
+	case mgr.inbox <- inbound{from, slices.Clone(packet)}:
 	default: // the inbox is full: drop the packet, as the network might
 	}
 }
 
 // Ready reports whether the node has the overrides of its peers, or has waited long enough.
-func (d *Manager) Ready() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.node != nil && d.node.CaughtUp()
+func (mgr *Manager) Ready() bool {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.node != nil && mgr.node.CaughtUp()
 }
 
 // Run exchanges and saves overrides until ctx is cancelled. It may be called again afterwards.
-func (d *Manager) Run(ctx context.Context) {
-	d.running.Lock()
-	defer d.running.Unlock()
-	d.mu.Lock()
-	d.node = overrides.NewNode(overrides.Config{Send: d.deps.Send, Changed: d.changedLocked, FirstPushNumber: rand.Uint64() >> 1}, &d.set, d.now())
-	d.mu.Unlock()
+func (mgr *Manager) Run(ctx context.Context) {
+	mgr.running.Lock()
+	defer mgr.running.Unlock()
+	mgr.mu.Lock()
+	mgr.node = overrides.NewNode(overrides.Config{Send: mgr.deps.Send, Changed: mgr.changedLocked, FirstPushNumber: rand.Uint64() >> 1}, &mgr.set, mgr.now())
+	mgr.mu.Unlock()
 	var helpers sync.WaitGroup
-	helpers.Go(func() { d.saveLoop(ctx) })
-	helpers.Go(func() { d.endResetsLoop(ctx) })
-	helpers.Go(func() { d.moveLoop(ctx) })
-	d.exchange(ctx)
+	helpers.Go(func() { mgr.saveLoop(ctx) })
+	helpers.Go(func() { mgr.endResetsLoop(ctx) })
+	helpers.Go(func() { mgr.moveLoop(ctx) })
+	mgr.exchange(ctx)
 	helpers.Wait()
-	d.mu.Lock()
-	d.node = nil
-	d.mu.Unlock()
-	_ = d.save() // save logs its own errors
+	mgr.mu.Lock()
+	mgr.node = nil
+	mgr.mu.Unlock()
+	_ = mgr.save() // save logs its own errors
 }
 
-func (d *Manager) exchange(ctx context.Context) {
+func (mgr *Manager) exchange(ctx context.Context) {
 	const every = overrides.Tick * time.Millisecond
 	tick, minute := time.NewTimer(clock.UntilBeat(every)), time.NewTicker(time.Minute)
 	defer tick.Stop()
@@ -176,11 +176,11 @@ func (d *Manager) exchange(ctx context.Context) {
 	var peers []string
 	var peersAt time.Time
 	turn := func() {
-		if time.Since(peersAt) >= peersEvery || !d.Ready() {
-			peers, peersAt = d.deps.Peers(), time.Now()
+		if time.Since(peersAt) >= peersEvery || !mgr.Ready() {
+			peers, peersAt = mgr.deps.Peers(), time.Now()
 		}
-		alone := slices.Equal(d.deps.Members(), []string{d.deps.Name}) && len(peers) == 0
-		d.withLock(func() { d.node.Turn(d.now(), peers, alone) })
+		alone := slices.Equal(mgr.deps.Members(), []string{mgr.deps.Name}) && len(peers) == 0
+		mgr.withLock(func() { mgr.node.Turn(mgr.now(), peers, alone) })
 	}
 	for turn(); ; {
 		select {
@@ -190,40 +190,40 @@ func (d *Manager) exchange(ctx context.Context) {
 			tick.Reset(clock.UntilBeat(every))
 			turn()
 		case <-minute.C:
-			d.NextMinute()
-		case in := <-d.inbox:
+			mgr.NextMinute()
+		case in := <-mgr.inbox:
 			switch {
 			case len(in.packet) > 0 && in.packet[0] >= overrides.Kinds:
-				d.receiveTop(in.from, in.packet)
+				mgr.receiveTop(in.from, in.packet)
 			// A node outside the membership roster may fetch records, but not supply any.
-			case overrides.CarriesState(in.packet) && !d.inRoster(in.from):
+			case overrides.CarriesState(in.packet) && !mgr.inRoster(in.from):
 			default:
-				d.withLock(func() { d.node.Receive(d.now(), in.from, in.packet) })
+				mgr.withLock(func() { mgr.node.Receive(mgr.now(), in.from, in.packet) })
 			}
 		}
 	}
 }
 
-func (d *Manager) inRoster(name string) bool { return slices.Contains(d.deps.Members(), name) }
+func (mgr *Manager) inRoster(name string) bool { return slices.Contains(mgr.deps.Members(), name) }
 
 // withLock calls f under the lock, and then wakes the callers of await.
-func (d *Manager) withLock(f func()) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (mgr *Manager) withLock(f func()) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	f()
-	close(d.progress)
-	d.progress = make(chan struct{})
+	close(mgr.progress)
+	mgr.progress = make(chan struct{})
 }
 
 // await blocks until holds returns true, the timeout passes, or ctx is cancelled. It calls holds
 // under the lock.
-func (d *Manager) await(ctx context.Context, timeout time.Duration, holds func() bool) {
+func (mgr *Manager) await(ctx context.Context, timeout time.Duration, holds func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		d.mu.Lock()
-		ok, progress := holds(), d.progress
-		d.mu.Unlock()
+		mgr.mu.Lock()
+		ok, progress := holds(), mgr.progress
+		mgr.mu.Unlock()
 		if ok || ctx.Err() != nil {
 			return
 		}
@@ -234,21 +234,21 @@ func (d *Manager) await(ctx context.Context, timeout time.Duration, holds func()
 	}
 }
 
-func (d *Manager) changedLocked(r *overrides.Record) {
-	if d.changes++; !d.file.enabled() {
-		d.tried = d.changes
+func (mgr *Manager) changedLocked(r *overrides.Record) {
+	if mgr.changes++; !mgr.file.enabled() {
+		mgr.tried = mgr.changes
 		return
 	}
-	d.unsaved = append(d.unsaved, r)
+	mgr.unsaved = append(mgr.unsaved, r)
 	select {
-	case d.dirty <- struct{}{}:
+	case mgr.dirty <- struct{}{}:
 	default:
 	}
 }
 
 // missingNodes returns the other members and live nodes that have not responded.
-func (d *Manager) missingNodes(responded []string) []string {
-	all := slices.Concat(d.deps.Members(), d.deps.Peers())
+func (mgr *Manager) missingNodes(responded []string) []string {
+	all := slices.Concat(mgr.deps.Members(), mgr.deps.Peers())
 	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(name string) bool { return name == d.deps.Name || slices.Contains(responded, name) })
+	return slices.DeleteFunc(slices.Compact(all), func(name string) bool { return name == mgr.deps.Name || slices.Contains(responded, name) })
 }

@@ -29,55 +29,55 @@ func moveOf(e *keylimit.Entry, key keylimit.Key) move {
 }
 
 // Stamps implements keylimit.OverrideHistory.
-func (d *Manager) Stamps(hash uint64) (limits, reset int64) { return d.set.Stamps(hash) }
+func (mgr *Manager) Stamps(hash uint64) (limits, reset int64) { return mgr.set.Stamps(hash) }
 
 // Move implements keylimit.OverrideHistory.
-func (d *Manager) Move(e *keylimit.Entry, key keylimit.Key) {
+func (mgr *Manager) Move(e *keylimit.Entry, key keylimit.Key) {
 	select {
-	case d.moves <- moveOf(e, key):
+	case mgr.moves <- moveOf(e, key):
 	default:
 	}
 }
 
 // UsesSecret reports whether any override was created under the given hash secret.
-func (d *Manager) UsesSecret(s keylimit.Secret) bool { return d.set.HasScope(s.Scope) }
+func (mgr *Manager) UsesSecret(s keylimit.Secret) bool { return mgr.set.HasScope(s.Scope) }
 
-func (d *Manager) moveLoop(ctx context.Context) {
+func (mgr *Manager) moveLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case m := <-d.moves:
+		case m := <-mgr.moves:
 			batch := []move{m}
-			for range len(d.moves) {
-				batch = append(batch, <-d.moves)
+			for range len(mgr.moves) {
+				batch = append(batch, <-mgr.moves)
 			}
-			d.move(ctx, batch...)
+			mgr.move(ctx, batch...)
 		}
 	}
 }
 
 // move copies overrides to their current hashes. It removes the old records only after the peers
 // have confirmed the copies, so that a block never lapses on any node.
-func (d *Manager) move(ctx context.Context, moves ...move) {
-	if !d.inRoster(d.deps.Name) { // members ignore records from a node outside the roster
+func (mgr *Manager) move(ctx context.Context, moves ...move) {
+	if !mgr.inRoster(mgr.deps.Name) { // members ignore records from a node outside the roster
 		return
 	}
 	var copies []*overrides.Push
-	d.withLock(func() {
+	mgr.withLock(func() {
 		for _, m := range moves {
-			if r := d.set.CopyToCurrent(m.current, m.scope, m.former); r != nil && d.node != nil {
-				copies = append(copies, d.node.Merge(d.now(), r))
+			if r := mgr.set.CopyToCurrent(m.current, m.scope, m.former); r != nil && mgr.node != nil {
+				copies = append(copies, mgr.node.Merge(mgr.now(), r))
 			}
 		}
 	})
-	d.await(ctx, confirmTimeout, func() bool {
+	mgr.await(ctx, confirmTimeout, func() bool {
 		return !slices.ContainsFunc(copies, func(p *overrides.Push) bool { return p != nil && len(p.Missing) > 0 })
 	})
-	d.withLock(func() {
-		for i := 0; i < len(moves) && d.node != nil; i++ {
-			for _, r := range d.set.Superseded(d.now().Wall, moves[i].current, moves[i].former) {
-				d.node.Merge(d.now(), &r)
+	mgr.withLock(func() {
+		for i := 0; i < len(moves) && mgr.node != nil; i++ {
+			for _, r := range mgr.set.Superseded(mgr.now().Wall, moves[i].current, moves[i].former) {
+				mgr.node.Merge(mgr.now(), &r)
 			}
 		}
 	})

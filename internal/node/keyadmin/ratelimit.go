@@ -42,13 +42,13 @@ func callerAmounts(ctx context.Context, s *subject, allowed *policy.Allowed) []a
 // resetCaller resets one key of a ratelimit listener by lowering its cluster-wide count directly,
 // so it needs no override record. The change is not reported as saved: it reaches the disk with the
 // next periodic save, and only on the nodes that hold the count.
-func (d *Manager) resetCaller(ctx context.Context, s *subject) (api.KeyChange, error) {
+func (mgr *Manager) resetCaller(ctx context.Context, s *subject) (api.KeyChange, error) {
 	switch {
 	case !s.caller.Countable():
 		return api.KeyChange{}, refuse(web.ErrInvalid, "nothing was reset: %s", callerUnknown)
 	case !s.caller.Reset(ctx):
 		return api.KeyChange{}, errors.New("the node that counts this key did not answer; try again")
 	}
-	peers := d.deps.Peers()
-	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: d.missingNodes(peers)}, nil
+	peers := mgr.deps.Peers()
+	return api.KeyChange{Changed: true, Nodes: len(peers) + 1, Missing: mgr.missingNodes(peers)}, nil
 }

@@ -28,23 +28,23 @@ const (
 	secretDelay = 500 * time.Millisecond
 )
 
-func (d *Manager) endResetsLoop(ctx context.Context) {
+func (mgr *Manager) endResetsLoop(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	unknownSince := map[uint32]time.Time{} // when each scope with an unknown hash secret was first seen
-	void := voidOverrides{gaps: d.deps.Gaps, seen: map[string]bool{}}
+	void := voidOverrides{gaps: mgr.deps.Gaps, seen: map[string]bool{}}
 	for from := uint64(0); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		limits := d.deps.Limits()
-		if limits == nil || !d.deps.Settled() {
+		limits := mgr.deps.Limits()
+		if limits == nil || !mgr.deps.Settled() {
 			continue
 		}
 		var step []*overrides.Record
-		step, from = d.walk(from)
+		step, from = mgr.walk(from)
 		for _, r := range step {
 			e := entryOf(limits, r.Limit)
 			why := voidReason(e, r)
@@ -56,7 +56,7 @@ func (d *Manager) endResetsLoop(ctx context.Context) {
 				void.found(r.Limit, why)
 			}
 			if r.Kind == overrides.Reset && ctx.Err() == nil && canEndReset(ctx, limits, e, r) {
-				d.withLock(func() { d.node.Retire(d.now(), r) })
+				mgr.withLock(func() { mgr.node.Retire(mgr.now(), r) })
 			}
 		}
 		if from == 0 {
@@ -67,15 +67,15 @@ func (d *Manager) endResetsLoop(ctx context.Context) {
 
 // walk scans up to walkStep records, starting at the key from. It returns those in force, and the
 // key at which to continue, which is 0 at the end.
-func (d *Manager) walk(from uint64) (step []*overrides.Record, next uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (mgr *Manager) walk(from uint64) (step []*overrides.Record, next uint64) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
 	seen := 0
-	for r := range d.set.From(from) {
+	for r := range mgr.set.From(from) {
 		if seen++; seen > walkStep {
 			return step, r.Key
 		}
-		if d.set.Get(r.Key, r.Kind) != nil {
+		if mgr.set.Get(r.Key, r.Kind) != nil {
 			step = append(step, r)
 		}
 	}

@@ -29,10 +29,10 @@ type subject struct {
 
 // subjectOf resolves the key that an admin request names, and moves any override of the key to its
 // current hash.
-func (d *Manager) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (subject, error) {
-	s, err := d.findSubject(ctx, action, r)
+func (mgr *Manager) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (subject, error) {
+	s, err := mgr.findSubject(ctx, action, r)
 	if err == nil && s.entry != nil && s.entry.FormerHashes(s.key) != nil {
-		d.move(ctx, moveOf(s.entry, s.key))
+		mgr.move(ctx, moveOf(s.entry, s.key))
 	}
 	return s, err
 }
@@ -45,40 +45,40 @@ func (s *subject) lacksFormerCounts() bool {
 
 // findSubject parses the key or fingerprint of an admin request. An override outlives its limit, so
 // a fingerprint is accepted even if the limit has been removed.
-func (d *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (s subject, err error) {
-	settled := d.deps.Settled()
-	s = subject{limits: d.catalog(), name: r.Name}
+func (mgr *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (s subject, err error) {
+	settled := mgr.deps.Settled()
+	s = subject{limits: mgr.catalog(), name: r.Name}
 	s.entry, s.caller.Rule = s.limits.find(r.Name)
 	text := strings.TrimSpace(cmp.Or(r.Fingerprint, r.Key))
 	hash, isFingerprint := policy.ParseFingerprint(r.Name, text)
 	id, isID := policy.ParseKeyID(text)
 	marked := r.Fingerprint != "" || policy.HasFingerprintPrefix(text)
 	switch {
-	case s.limits.empty() || s.entry == nil && !(marked && isFingerprint) && !(isID && d.hasOverride(r.Name, id)):
+	case s.limits.empty() || s.entry == nil && !(marked && isFingerprint) && !(isID && mgr.hasOverride(r.Name, id)):
 		return s, s.limits.noSuchLimit()
-	case !settled || !d.Ready():
+	case !settled || !mgr.Ready():
 		return s, errStarting
 	case (strings.TrimSpace(r.Key) == "") == (r.Fingerprint == ""):
 		return s, refuse(web.ErrInvalid, "give either a key, which is not empty, or a fingerprint")
 	case marked && isFingerprint:
-		return d.withHash(s, hash), nil
+		return mgr.withHash(s, hash), nil
 	case isID && (marked || s.entry == nil):
-		return d.withID(s, id)
+		return mgr.withID(s, id)
 	case r.Fingerprint != "":
 		return s, refuse(web.ErrInvalid, "that is no fingerprint of %s: it is mistyped, or belongs to another key limit", r.Name)
 	}
-	if why := d.deps.Tenants().TeamKey(text); why != "" {
-		return d.teamKey(ctx, action, s, text, why)
+	if why := mgr.deps.Tenants().TeamKey(text); why != "" {
+		return mgr.teamKey(ctx, action, s, text, why)
 	}
 	// A plaintext key may look like a hash. Treat the text as a hash only if no such key is known.
-	asKey, err := d.withKey(ctx, action, s, text)
+	asKey, err := mgr.withKey(ctx, action, s, text)
 	switch {
-	case !isFingerprint && !isID, err == nil && d.isKnown(ctx, &asKey):
+	case !isFingerprint && !isID, err == nil && mgr.isKnown(ctx, &asKey):
 		return asKey, err
 	case isFingerprint:
-		return d.withHash(s, hash), nil
+		return mgr.withHash(s, hash), nil
 	}
-	if asID, wrong := d.withID(s, id); err != nil || wrong != nil || d.isKnown(ctx, &asID) {
+	if asID, wrong := mgr.withID(s, id); err != nil || wrong != nil || mgr.isKnown(ctx, &asID) {
 		return asID, wrong
 	}
 	return asKey, nil
@@ -88,20 +88,20 @@ func (d *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.
 // because limits count a team by its name, so teamKey returns an error. It accepts the key only if
 // requests are actually counted under that text, or if the action removes an existing override for
 // it.
-func (d *Manager) teamKey(ctx context.Context, action api.KeyAction, s subject, text, why string) (subject, error) {
+func (mgr *Manager) teamKey(ctx context.Context, action api.KeyAction, s subject, text, why string) (subject, error) {
 	if spelt, err := s.entry.Canonical(text); err == nil && s.caller.Rule == nil {
-		if s.key = s.entry.Hash([]byte(spelt)); action == api.KeyUnset && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
+		if s.key = s.entry.Hash([]byte(spelt)); action == api.KeyUnset && mgr.hasAnyOverride(&s) || mgr.inUse(ctx, &s) {
 			return s, nil
 		}
 	}
 	return s, refuse(web.ErrInvalid, "no request has that key: %s", why)
 }
 
-func (d *Manager) withHash(s subject, hash uint64) subject {
-	d.mu.Lock()
-	hash = d.set.MovedTo(hash)
-	d.mu.Unlock()
-	if s.key, s.address = (keylimit.Key{ID: hash}), d.addressOf(s.name, hash); s.entry != nil {
+func (mgr *Manager) withHash(s subject, hash uint64) subject {
+	mgr.mu.Lock()
+	hash = mgr.set.MovedTo(hash)
+	mgr.mu.Unlock()
+	if s.key, s.address = (keylimit.Key{ID: hash}), mgr.addressOf(s.name, hash); s.entry != nil {
 		s.key = s.entry.ByID(hash)
 	}
 	if s.caller.Rule != nil {
@@ -113,16 +113,16 @@ func (d *Manager) withHash(s subject, hash uint64) subject {
 // withID is like withHash, for a key_id from the access log. Unlike a fingerprint, a key_id has no
 // checksum that ties it to its limit. So a key_id of another limit is detected only if that limit
 // has recently refused the key.
-func (d *Manager) withID(s subject, id uint64) (subject, error) {
-	if other := d.LimitOf(id); other != "" && other != s.name {
+func (mgr *Manager) withID(s subject, id uint64) (subject, error) {
+	if other := mgr.LimitOf(id); other != "" && other != s.name {
 		return s, refuse(web.ErrInvalid, "that is a key_id of %s; fix: give that name, as key_limit in the access log has it", other)
 	}
-	return d.withHash(s, id), nil
+	return mgr.withHash(s, id), nil
 }
 
 // withKey treats text as a plaintext key. It rejects a key that looks like a mistake, unless
 // requests have used it, or the action shows or removes an existing override for it.
-func (d *Manager) withKey(ctx context.Context, action api.KeyAction, s subject, text string) (_ subject, err error) {
+func (mgr *Manager) withKey(ctx context.Context, action api.KeyAction, s subject, text string) (_ subject, err error) {
 	var mistake string
 	if rule := s.caller.Rule; rule != nil {
 		if s.caller, err = rule.Find(text); err != nil {
@@ -143,10 +143,10 @@ func (d *Manager) withKey(ctx context.Context, action api.KeyAction, s subject, 
 		if s.key = s.entry.Hash([]byte(spelt)); Public(&s.entry.Limit) {
 			s.address = spelt
 		}
-		mistake = cmp.Or(d.deps.Tenants().Mismatch(&s.entry.Limit, text), s.entry.LikelyMistake(text))
+		mistake = cmp.Or(mgr.deps.Tenants().Mismatch(&s.entry.Limit, text), s.entry.LikelyMistake(text))
 	}
 	readsOrRemoves := action == api.KeyShow || action == api.KeyUnset
-	if mistake == "" || readsOrRemoves && d.hasAnyOverride(&s) || d.inUse(ctx, &s) {
+	if mistake == "" || readsOrRemoves && mgr.hasAnyOverride(&s) || mgr.inUse(ctx, &s) {
 		return s, nil
 	}
 	return s, refuse(web.ErrInvalid, "no request has that key: %s (to insist on it as written, give %s)", mistake, api.Fingerprint(s.name, s.key.ID))
@@ -154,13 +154,13 @@ func (d *Manager) withKey(ctx context.Context, action api.KeyAction, s subject, 
 
 // isKnown reports whether the key has an override, is listed in the configuration, or is used by
 // requests.
-func (d *Manager) isKnown(ctx context.Context, s *subject) bool {
-	return d.hasAnyOverride(s) || s.entry.Source(s.key, "") == keylimit.FromKeys || d.inUse(ctx, s)
+func (mgr *Manager) isKnown(ctx context.Context, s *subject) bool {
+	return mgr.hasAnyOverride(s) || s.entry.Source(s.key, "") == keylimit.FromKeys || mgr.inUse(ctx, s)
 }
 
 // inUse reports whether a key has a count under any plan, or was refused at this node lately.
-func (d *Manager) inUse(ctx context.Context, s *subject) bool {
-	if d.LimitOf(s.key.ID) == s.name {
+func (mgr *Manager) inUse(ctx context.Context, s *subject) bool {
+	if mgr.LimitOf(s.key.ID) == s.name {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, inUseTimeout)
@@ -178,11 +178,11 @@ func (d *Manager) inUse(ctx context.Context, s *subject) bool {
 }
 
 // hasAnyOverride is hasOverride for all known hashes of a key.
-func (d *Manager) hasAnyOverride(s *subject) bool {
-	has := func(hash uint64) bool { return d.hasOverride(s.name, hash) }
+func (mgr *Manager) hasAnyOverride(s *subject) bool {
+	has := func(hash uint64) bool { return mgr.hasOverride(s.name, hash) }
 	return has(s.key.ID) || slices.ContainsFunc(s.entry.FormerHashes(s.key), has)
 }
 
-func (d *Manager) hasOverride(name string, hash uint64) bool {
-	return slices.ContainsFunc(d.recordsOf(hash), func(r *overrides.Record) bool { return r.Limit == name })
+func (mgr *Manager) hasOverride(name string, hash uint64) bool {
+	return slices.ContainsFunc(mgr.recordsOf(hash), func(r *overrides.Record) bool { return r.Limit == name })
 }

@@ -85,14 +85,14 @@ type topQuery struct {
 }
 
 // initTopQuery registers the RPC handler, and sets up the datagram fallback for v0.3.0.
-func (d *Manager) initTopQuery() {
-	d.topQuery.running = make(chan struct{}, 1)
-	d.topQuery.call = peer.Fallback{Method: topMethod, Numbering: peer.NumberPerAttempt, Send: func(to string, number uint64, _ []byte) {
+func (mgr *Manager) initTopQuery() {
+	mgr.topQuery.running = make(chan struct{}, 1)
+	mgr.topQuery.call = peer.Fallback{Method: topMethod, Numbering: peer.NumberPerAttempt, Send: func(to string, number uint64, _ []byte) {
 		request, _ := msgpack.Marshal(number) // encoding a number cannot fail
-		d.deps.Send(to, append([]byte{kindTopRequest}, request...))
+		mgr.deps.Send(to, append([]byte{kindTopRequest}, request...))
 	}}
-	d.deps.RPC.Handle(topMethod, func(context.Context, string, []byte) (response []byte, _ error) {
-		for _, encoded := range d.encodedParts(0) {
+	mgr.deps.RPC.Handle(topMethod, func(context.Context, string, []byte) (response []byte, _ error) {
+		for _, encoded := range mgr.encodedParts(0) {
 			response = append(response, asBin(encoded)...)
 		}
 		return response, nil
@@ -100,14 +100,14 @@ func (d *Manager) initTopQuery() {
 }
 
 // parts returns this node's response. It has at least one part, even if nothing was refused.
-func (d *Manager) parts(limits *catalog) (parts []part) {
+func (mgr *Manager) parts(limits *catalog) (parts []part) {
 	parts = append(parts, coversRateLimit())
-	for _, name := range d.Limits() {
+	for _, name := range mgr.Limits() {
 		e := limits.entry(name)
 		if e == nil {
 			continue
 		}
-		all, top := d.Top(name, api.RefusedKeysMax)
+		all, top := mgr.Top(name, api.RefusedKeysMax)
 		for some := range slices.Chunk(top, keysInPart) {
 			parts, all = append(parts, part{Scope: e.Scope(), Refusals: all, keys: some}), 0
 		}
@@ -116,8 +116,8 @@ func (d *Manager) parts(limits *catalog) (parts []part) {
 }
 
 // encodedParts encodes this node's response to the request with the given number.
-func (d *Manager) encodedParts(number uint64) (encoded [][]byte) {
-	parts := d.parts(d.catalog())
+func (mgr *Manager) encodedParts(number uint64) (encoded [][]byte) {
+	parts := mgr.parts(mgr.catalog())
 	for i, p := range parts {
 		p.Number, p.Index, p.Parts = number, uint16(i), uint16(len(parts))
 		var out bytes.Buffer
@@ -168,39 +168,39 @@ func decodeResponse(response []byte) (parts []part) {
 }
 
 // receiveTop handles a request or response datagram in the format of v0.3.0.
-func (d *Manager) receiveTop(from string, packet []byte) {
+func (mgr *Manager) receiveTop(from string, packet []byte) {
 	switch kind, body := packet[0], packet[1:]; kind {
 	case kindTopRequest:
 		var number uint64
 		if msgpack.Unmarshal(body, &number) != nil {
 			return
 		}
-		for _, encoded := range d.encodedParts(number) {
-			d.deps.Send(from, append([]byte{kindTopResponse}, encoded...))
+		for _, encoded := range mgr.encodedParts(number) {
+			mgr.deps.Send(from, append([]byte{kindTopResponse}, encoded...))
 		}
 	case kindTopResponse:
 		if p, ok := decodePart(body); ok {
-			d.topQuery.call.Deliver(from, peer.Fragment{Number: p.Number, Index: int(p.Index), Count: int(p.Parts), Data: asBin(body)})
+			mgr.topQuery.call.Deliver(from, peer.Fragment{Number: p.Number, Index: int(p.Index), Count: int(p.Parts), Data: asBin(body)})
 		}
 	}
 }
 
 // queryPeers returns the responses of the live peers, from the cache if it is fresh.
-func (d *Manager) queryPeers(ctx context.Context) map[string][]part {
-	c := &d.topQuery
+func (mgr *Manager) queryPeers(ctx context.Context) map[string][]part {
+	c := &mgr.topQuery
 	c.running <- struct{}{}
 	defer func() { <-c.running }()
 	if time.Since(c.at) < topCacheTTL {
 		return c.responses
 	}
 	ctx = context.WithoutCancel(ctx) // the result is shared, so one caller's cancellation must not truncate it
-	peers := d.deps.Peers()
+	peers := mgr.deps.Peers()
 	responses := make([][]part, len(peers))
 	var calls sync.WaitGroup
 	for i, name := range peers {
 		calls.Go(func() {
 			timing := peer.Timing{Timeout: topTimeout, Attempts: topAttempts, Interval: topRetryInterval}
-			if response, err := c.call.Call(ctx, d.deps.RPC, name, nil, timing); err == nil {
+			if response, err := c.call.Call(ctx, mgr.deps.RPC, name, nil, timing); err == nil {
 				responses[i] = decodeResponse(response)
 			}
 		})
@@ -216,17 +216,17 @@ func (d *Manager) queryPeers(ctx context.Context) map[string][]part {
 }
 
 // MostRefused implements web.KeyAdmin.
-func (d *Manager) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
-	limits, out := d.catalog(), api.RefusedKeys{Minutes: RefusalMinutes, Nodes: 1, Limits: []api.LimitRefused{}}
+func (mgr *Manager) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
+	limits, out := mgr.catalog(), api.RefusedKeys{Minutes: RefusalMinutes, Nodes: 1, Limits: []api.LimitRefused{}}
 	if name != "" && limits.entry(name) == nil {
 		return out, limits.noSuchLimit()
 	}
 	if limits.empty() {
 		return out, nil
 	}
-	responses := d.queryPeers(ctx)
-	out.Nodes, out.Missing = len(responses)+1, d.missingNodes(slices.Collect(maps.Keys(responses)))
-	all := slices.Concat(append(slices.Collect(maps.Values(responses)), d.parts(limits))...)
+	responses := mgr.queryPeers(ctx)
+	out.Nodes, out.Missing = len(responses)+1, mgr.missingNodes(slices.Collect(maps.Keys(responses)))
+	all := slices.Concat(append(slices.Collect(maps.Values(responses)), mgr.parts(limits))...)
 	for _, e := range limits.entries() {
 		if name == "" || name == e.Name {
 			out.Limits = append(out.Limits, sumUp(e, all, top))

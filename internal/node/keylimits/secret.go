@@ -162,23 +162,23 @@ type wireSecret struct {
 	Overrides  bool   `msgpack:"o,omitempty"` // the sender has overrides under this secret
 }
 
-func (n *secretsMessage) secret() secret {
-	s := secret{Born: n.Born}
-	binary.LittleEndian.PutUint64(s.Value[:], n.Low)
-	binary.LittleEndian.PutUint64(s.Value[8:], n.High)
+func (m *secretsMessage) secret() secret {
+	s := secret{Born: m.Born}
+	binary.LittleEndian.PutUint64(s.Value[:], m.Low)
+	binary.LittleEndian.PutUint64(s.Value[8:], m.High)
 	return s
 }
 
-func (n *secretsMessage) valid() bool {
-	return len(n.Set) <= keylimit.MaxSecrets && !slices.ContainsFunc(n.Set, func(t wireSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
+func (m *secretsMessage) valid() bool {
+	return len(m.Set) <= keylimit.MaxSecrets && !slices.ContainsFunc(m.Set, func(t wireSecret) bool { return len(t.Value) != len(keylimit.Secret{}) })
 }
 
 // secrets returns the hash secrets in the message. A sender that runs v0.3.0 does not report
 // whether counts or overrides exist under its secret, so both are assumed to exist, unless the
 // secret is newly generated and not in use yet.
-func (n *secretsMessage) secrets(now int64) (list []secretEntry) {
-	if len(n.Set) == 0 {
-		h := secretEntry{secretUse: secretUse{secret: n.secret()}}
+func (m *secretsMessage) secrets(now int64) (list []secretEntry) {
+	if len(m.Set) == 0 {
+		h := secretEntry{secretUse: secretUse{secret: m.secret()}}
 		if h.settled() {
 			// Assume that counts exist for at least PersistentPeriod, because the table tracks the
 			// latest expiry only for counts with longer periods.
@@ -187,7 +187,7 @@ func (n *secretsMessage) secrets(now int64) (list []secretEntry) {
 		}
 		return []secretEntry{h}
 	}
-	for _, t := range n.Set {
+	for _, t := range m.Set {
 		h := secretEntry{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt}}
 		if t.CountsLeft > 0 {
 			h.CountsUntil = now + min(t.CountsLeft, int64(maxRemainingMillis))
@@ -202,9 +202,9 @@ func (n *secretsMessage) secrets(now int64) (list []secretEntry) {
 
 // lacks reports whether the message omits any of the given secrets. It is always false for a sender
 // of v0.3.0, which sends no list.
-func (n *secretsMessage) lacks(ours []wireSecret) bool {
-	return len(n.Set) > 0 && slices.ContainsFunc(ours, func(our wireSecret) bool {
-		return !slices.ContainsFunc(n.Set, func(t wireSecret) bool { return slices.Equal(t.Value, our.Value) })
+func (m *secretsMessage) lacks(ours []wireSecret) bool {
+	return len(m.Set) > 0 && slices.ContainsFunc(ours, func(our wireSecret) bool {
+		return !slices.ContainsFunc(m.Set, func(t wireSecret) bool { return slices.Equal(t.Value, our.Value) })
 	})
 }
 
@@ -217,8 +217,8 @@ func (k *Keys) secretsMessageLocked() *secretsMessage {
 	return n
 }
 
-func (n *secretsMessage) bytes() []byte {
-	b, _ := msgpack.Marshal(n) // encoding numbers and bytes cannot fail
+func (m *secretsMessage) bytes() []byte {
+	b, _ := msgpack.Marshal(m) // encoding numbers and bytes cannot fail
 	return b
 }
 

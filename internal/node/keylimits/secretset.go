@@ -84,13 +84,13 @@ type secretEntry struct {
 	opaqueUntil int64
 }
 
-func (h *secretEntry) hasState(now int64) bool {
-	return now < h.CountsUntil || h.hasOverrides || now < h.overridesUntil
+func (e *secretEntry) hasState(now int64) bool {
+	return now < e.CountsUntil || e.hasOverrides || now < e.overridesUntil
 }
 
-func (h *secretEntry) extend(until int64) {
-	if until > h.CountsUntil+countsStep {
-		h.CountsUntil = until
+func (e *secretEntry) extend(until int64) {
+	if until > e.CountsUntil+countsStep {
+		e.CountsUntil = until
 	}
 }
 
