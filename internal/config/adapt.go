@@ -25,8 +25,9 @@ func (k *checker) adapt(path string, a *Adapt) {
 	}
 }
 
-// adapting warns if a budget has adapt but no listener in the file sees its origin's responses.
-// This is not an error, because another node's listeners or a Go program may report the responses.
+// adapting warns if a budget has adapt, which lowers its limit when the origin is overloaded, but
+// no listener in the file sees the origin's responses. This is not an error, because another node's
+// listeners or a Go program may report the responses.
 func (d *linter) adapting() {
 	c := d.c
 	if len(c.Listeners)+len(c.Envoy) == 0 {

@@ -20,8 +20,9 @@ import (
 // modelTimeout is the response timeout of the OpenAI and Anthropic SDKs.
 const modelTimeout = 10 * time.Minute
 
-// Read reads the key file. The error is a [Faults]. If every line is malformed, Read returns both
-// an error and an empty list: a starting node fails, while a running node applies the empty list.
+// Read reads the teams' key file. The error is a [Faults]. If every line is malformed, Read returns
+// both an error and an empty list. A starting node fails on the error, while a running node applies
+// the empty list, which revokes all keys.
 func (a Auth) Read() (*teams.List, error) {
 	wrong := func(line int, what, fix string) (*teams.List, error) {
 		return nil, Faults{yamlfile.Origin{File: a.KeyFile, Line: line}.Fault("auth.key_file", what, fix)}

@@ -99,8 +99,8 @@ func (l *Listener) resolvedRules(path string) (all []resolvedRule) {
 	return all
 }
 
-// backendCosts calls charge for each backend that has budgets, passing the rule's and the backend's
-// charges together.
+// backendCosts calls charge for each backend that has its own budgets, once with the rule's budget
+// and once with the backend's. Both calls get the charges of the rule and the backend together.
 func (l *Listener) backendCosts(charge func(own string, charges []Charge)) {
 	for _, c := range l.resolvedRules("") {
 		for _, b := range c.backends {
@@ -189,8 +189,9 @@ func (k frontendChecker) ruleRouting(path string, l *Listener, r *ClassRule) {
 	}
 }
 
-// requireOwnBackendChoice rejects a field that influences the choice of backend if steering or
-// concurrency.per_backend makes that choice, or if the listener serves checks.
+// requireOwnBackendChoice reports an error for the field at path, which influences the choice of
+// backend, if the listener cannot honour it. That is the case if steering or
+// concurrency.per_backend chooses the backend, or if the listener serves forward-auth checks.
 func (k frontendChecker) requireOwnBackendChoice(path string, l *Listener) {
 	switch {
 	case l.Steering.On():

@@ -32,7 +32,9 @@ func (v Values) ParseChange(name string, data []byte, roster []Node) (*Config, e
 }
 
 func (k *checker) change(roster []Node) {
-	if !k.Given("cluster.name") { // a complete configuration normally has these sections, so warn only for a partial file
+	// A complete configuration normally has per-node sections, so warn about them only in a partial
+	// file.
+	if !k.Given("cluster.name") {
 		for _, section := range []string{"node", "gossip", "protocol", "admin", "log", "access_log", "usage", "prices", "listeners", "envoy"} {
 			if k.Given(section) {
 				k.Warn(section, "is each node's own, and a change leaves it as it is; edit the nodes' files and reload them")

@@ -49,7 +49,7 @@ func (k *checker) budget(path string, b *Budget) {
 	}
 	between(k.Report, path+".burst", b.Burst, minBurst, maxBurst, "write 1s")
 	if b.Limit.Period > 0 && !k.Given(path+".burst") {
-		b.Burst = 0 // see BurstInForce
+		b.Burst = 0 // 0 selects the default for the limit's period; see BurstInForce
 	}
 	if t := b.Takeover; t != nil {
 		between(k.Report, path+".takeover", *t, 0, Whole, "write 50%, or remove the line to turn takeover off")
@@ -111,8 +111,8 @@ func (k *checker) class(path string, b *Budget, i int) {
 }
 
 // maxMinUnfit reports whether max-min sharing within a class would reward nodes for overstating
-// demand. That happens in mode paper, which divides spare capacity among classes proportionally,
-// once two classes can compete for a third's.
+// demand. That happens with "mode: paper", which divides spare capacity among classes in proportion
+// to demand, as soon as two classes can compete for the spare capacity of a third.
 func (b *Budget) maxMinUnfit() bool {
 	classes := len(b.Classes)
 	if b.Insurance > 0 {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	minKeyTable = 10_000 // allows a few counters per slot of the key table
+	minKeyTable = 10_000 // allows a few counters in each of the key table's 4,096 partitions
 	perFix      = "write {header: X-Api-Key} or {client: true}; there are also query, cookie, path, tenant and descriptor"
 )
 

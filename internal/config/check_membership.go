@@ -13,9 +13,9 @@ const (
 	maxRemoveAfter = time.Hour
 )
 
-// RemoveAfterMin returns the shortest allowed membership.remove_after for a loan term. A restarted
-// node needs time to reach its peers, and an Envoy quota must fit within the remaining membership
-// lease.
+// RemoveAfterMin returns the shortest allowed membership.remove_after for a given gossip.term. A
+// restarted node needs time to reach its peers, and a quota that a node grants to Envoy must expire
+// before the node can be removed.
 func RemoveAfterMin(term time.Duration) time.Duration { return 3 * term }
 
 // membership validates the cluster-wide membership settings.

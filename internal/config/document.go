@@ -27,8 +27,8 @@ func (c *Config) Document() *epoch.Document {
 	return d
 }
 
-// Over returns the document that results from applying a file from [ParseChange] to the present
-// document. Sections that the file omits are unchanged.
+// Over returns the cluster-wide configuration that results from applying c, which comes from
+// [ParseChange], to the present one. Sections that c omits are unchanged.
 func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	d := c.Document()
 	if d.Cluster == "" {
@@ -58,7 +58,7 @@ func RosterOf(present *epoch.Document) []Node {
 	return nodes
 }
 
-// LiveFor returns the maximum age at which a peer's gossip row is still used.
+// LiveFor returns the maximum age at which a peer's last gossip message is still used.
 func (c *Config) LiveFor() time.Duration { return cmp.Or(c.Protocol.Live, c.Gossip.Term) }
 
 // makeAuto turns the document of a file with "nodes: auto" into the first config epoch of a cluster

@@ -14,7 +14,8 @@ import (
 // Hops is a listener's trusted_hops: a number of proxies, or AutoHops.
 type Hops int
 
-// AutoHops represents "trusted_hops: auto", which trusts as many hops as come from trusted_peers.
+// AutoHops represents "trusted_hops: auto", which skips X-Forwarded-For entries from the right
+// while they are in trusted_peers.
 const AutoHops Hops = math.MaxInt
 
 const hopsFix = "write how many of your own proxies are in front, or auto"

@@ -25,8 +25,8 @@ func (c *Config) budgetUnits() (budgets []epoch.Budget) {
 	return budgets
 }
 
-// keyPolicyWithBudgets is KeyPolicy with units resolved against the given budgets. A change may
-// omit the cluster's budgets, so they are passed in.
+// keyPolicyWithBudgets is like KeyPolicy, but looks up each limit's unit in the given budgets
+// instead of the file's. A file that changes a running cluster may omit the budgets.
 func (c *Config) keyPolicyWithBudgets(budgets []epoch.Budget) (limits []policy.Limit) {
 	for i := range c.KeyLimits {
 		l := c.KeyLimits[i].policy()
@@ -57,7 +57,8 @@ func (l *KeyLimit) policy() policy.Limit {
 		Burst: l.Burst, Sliding: l.Window == Sliding, Strict: l.Strict, Shadow: l.Shadow, CostOf: l.CostOf,
 	}
 	for _, s := range l.Per {
-		// The default is always encoded as 0, so equal settings give equal epochs.
+		// Encode the default prefix length as 0, so that writing it explicitly does not change the
+		// configuration's hash.
 		if s.Client && s.IPv6Prefix != clientaddr.DefaultBits {
 			p.IPv6Prefix = s.IPv6Prefix
 		}

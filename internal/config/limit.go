@@ -48,6 +48,7 @@ func (b *Budget) BurstInForce() time.Duration {
 	return cmp.Or(b.Burst, enforce.DefaultBurstFor(b.Limit.Period))
 }
 
-// BurstInEpoch returns the burst stored in the config epoch. The default is always stored as one
-// second, so that every release computes the same epoch from a file.
+// BurstInEpoch returns the burst that is stored in the cluster-wide configuration (the epoch). The
+// default is stored as one second whatever the limit's period, so that every release computes the
+// same epoch from a file.
 func (b *Budget) BurstInEpoch() time.Duration { return cmp.Or(b.Burst, enforce.DefaultBurst) }

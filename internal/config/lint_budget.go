@@ -46,8 +46,8 @@ func (d *linter) budgets() {
 	}
 }
 
-// windows warns about calendar settings that nothing uses. It runs only without fair classes, which
-// always count usage by month.
+// windows warns about time_zone and first_day if nothing uses them. Call it only if no class shares
+// its capacity fairly among tenants, since such a class always counts usage by month.
 func (d *linter) windows() {
 	var all []Allowance
 	for _, b := range d.c.Budgets {

@@ -58,8 +58,9 @@ func (d *linter) keyAmounts(path string, allowed policy.Allowed, p *policy.Limit
 		if a.Calendar != "" && p.Sliding {
 			d.warnf(path, "%s follows the calendar and does not slide; write 24h or 30d for a period that does", a.Format(p.Unit))
 		}
-		// A long window can renew in the middle of a short one, so a short window can see up to
-		// twice the long window's amount.
+		// A long window can renew in the middle of a short one, so up to twice the long window's
+		// amount can be admitted within one short window. A short window's amount is therefore
+		// useless only from twice that amount upwards.
 		if j := slices.IndexFunc(allowed.Amounts, func(o policy.Amount) bool { return lengthOf(o) > lengthOf(a) && 2*o.Units <= a.Units }); j >= 0 && (i > 0 || p.Burst == 0) {
 			d.warnf(path, "%s is never reached: %s applies too", a.Format(p.Unit), allowed.Amounts[j].Format(p.Unit))
 		}

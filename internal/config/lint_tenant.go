@@ -12,14 +12,15 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// chargePath is one combination of a class that a frontend charges and the way it identifies the
-// tenant.
+// chargePath is one way in which a listener or Envoy service charges requests: the class that it
+// charges, and how it identifies the tenant.
 type chargePath struct {
 	Target
 	naming naming
 	// source is the path of the field that identifies the tenant, or "".
 	source string
-	// fairOnly lists the paths of the source's fields that only fair classes use.
+	// fairOnly lists the paths of the tenant's key and priority fields, which have an effect only
+	// in a class with tenants.fair.
 	fairOnly []string
 	egress   bool // paces response bodies, and is not part of a request's cost
 }

@@ -254,9 +254,9 @@ func (k *checker) unmeasured(path string, l *Listener) {
 	}
 }
 
-// dollars checks that every key limit in dollars has prices and a charge that measures tokens. A
-// change carries neither, so it is not checked: at run time, a node without prices refuses the
-// calls that such a limit covers.
+// dollars checks that the file has prices, and a charge that measures tokens, for every key limit
+// in dollars. A change to a running cluster contains neither, so it is not checked. At run time, a
+// node without prices refuses the calls that such a limit covers.
 func (k *checker) dollars() {
 	measuring := k.c.MeasuresTokens()
 	const chargeFix = "add charges: [{budget: tokens, measure: llm-tokens}] to a listener with backends"

@@ -10,8 +10,9 @@ import (
 
 // Defaults for charges that count language model tokens.
 const (
-	// typicalTokens is charged if neither the request nor the response indicates more. It is also
-	// the unit in which fair tenants leave capacity for each other.
+	// typicalTokens is the charge for a call unless its request or response indicates a higher
+	// number of tokens. It is also the typical request size that fair sharing among tenants
+	// assumes.
 	typicalTokens = 1000
 	// defaultMaxTokens is the largest context window of any model.
 	defaultMaxTokens = 10_000_000
@@ -23,8 +24,8 @@ func (c *Charge) countsTokens() bool { return enumValue[cost.Measure](c.Measure)
 // such a request use one bucket shared by all nodes.
 func (c Charge) usesSharedBucket() bool { return c.Cost == 0 && c.countsTokens() }
 
-// storedDuration returns the tokens that all nodes together can store for a budget, as a duration
-// at the budget's rate.
+// storedDuration returns how many unused tokens all nodes together can store for a budget,
+// expressed as the time in which the budget's rate yields that many.
 func (c *Config) storedDuration(b *Budget) time.Duration {
 	if b.canShareBucket() && c.frontendCosts()[b.Name].SharedBucket {
 		return sharedbucket.Depth(b.Limit.Period)

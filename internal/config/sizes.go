@@ -16,7 +16,7 @@ func (c *Config) Sizes() epoch.Sizes {
 	maps.Copy(sizes, c.frontendCosts())
 	for _, b := range c.Budgets {
 		size := epoch.Size{Typical: b.TypicalCost, Adapt: b.Adapt.inEpoch()}
-		if b.Burst != enforce.DefaultBurst { // with an explicit burst of 1s, the limit is treated as per second
+		if b.Burst != enforce.DefaultBurst { // an explicit burst of 1s must not be scaled to the limit's period, so omit the period
 			size.Period = b.Limit.Period
 		}
 		size = size.Raised(sizes[b.Name])
@@ -63,8 +63,9 @@ func (c *Config) frontendCosts() epoch.Sizes {
 	return costs
 }
 
-// sizesOver returns the bucket sizing after applying a file from [ParseChange]. A file without
-// frontends has no rule costs, so the present costs are kept unless it sets typical_cost.
+// sizesOver returns the settings that size the budgets' token buckets after c, which comes from
+// [ParseChange], is applied to a running cluster. A file without listeners or Envoy services names
+// no request costs, so the present costs are kept unless it sets typical_cost.
 func (c *Config) sizesOver(present epoch.Sizes) epoch.Sizes {
 	sizes := c.Sizes()
 	if c.frontendCosts() == nil {

@@ -46,9 +46,10 @@ func (l *Listener) charged() (budgets []string) {
 	return budgets
 }
 
-// SteeredBudget returns the first request-counting budget that a listener charges. exact is true if
-// each unit of that budget is one request to the listener's backends. With export_weights,
-// frontends without backends are assumed to serve the proxy that receives the weights.
+// SteeredBudget returns the first budget that a listener charges and whose unit is requests. exact
+// is true if each unit of that budget is one request to the listener's backends. If the listener
+// has export_weights, other frontends without backends may charge the budget too: they are assumed
+// to check requests for the external proxy, which then sends those requests to the same backends.
 func (c *Config) SteeredBudget(l *Listener) (name string, exact bool) {
 	budgets := l.charged()
 	at := slices.IndexFunc(budgets, func(name string) bool { return c.budget(name) != nil && c.budget(name).Limit.Unit == Requests })

@@ -31,7 +31,8 @@ type NodeSummary struct {
 	Self   bool   `json:"self"`
 }
 
-// BudgetSummary is one budget with each node's base.
+// BudgetSummary describes one budget, including each node's base: its own part of the limit, by
+// weight.
 type BudgetSummary struct {
 	Name         string  `json:"name"`
 	Unit         string  `json:"unit"`

@@ -20,8 +20,9 @@ func (b *Budget) TenantStart(t *Tenants) int64 {
 	return units
 }
 
-// addTenantSizes adds the details of tenant limits that the epoch record cannot express: the period
-// of tenants.each, and whether a limit equal to the budget's was set explicitly.
+// addTenantSizes adds to sizes two tenant settings for which the released format of the
+// cluster-wide configuration has no field: the period of tenants.each, and whether a tenant's limit
+// that equals the budget's limit was set explicitly.
 func (b *Budget) addTenantSizes(sizes epoch.Sizes) {
 	for _, class := range b.Classes {
 		if t := class.Tenants; t != nil && t.Each.Period > 0 {

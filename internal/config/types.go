@@ -27,7 +27,7 @@ type Config struct {
 	Node Self `yaml:"node"`
 	// Gossip configures the traffic between nodes.
 	Gossip Gossip `yaml:"gossip"`
-	// Protocol sets the timing margins of loans (capacity leases between nodes). They rarely need
+	// Protocol sets the timing margins for lending capacity between nodes. They rarely need
 	// changing.
 	Protocol Protocol `yaml:"protocol"`
 	// Admin configures the HTTP interface for status, metrics and the dashboard.
@@ -63,14 +63,17 @@ type Config struct {
 	// Envoy lists the gRPC services for Envoy proxies. Default none. See docs/reference/envoy.md.
 	Envoy []Envoy `yaml:"envoy"`
 
-	warnings      []string
-	droppedCosts  epoch.Sizes          // costs named by the frontends that ParseChange dropped
-	references    *yamlfile.References // ${env:} and ${file:} references in the loaded files; nil if none
-	standalone    bool                 // loaded with flags, so this is the subak command and not an embedded node
-	secretSources []GuardedFile        // the files that contain secret field values
+	warnings     []string
+	droppedCosts epoch.Sizes          // costs named by the frontends that ParseChange dropped
+	references   *yamlfile.References // ${env:} and ${file:} references in the loaded files; nil if none
+	// The configuration was loaded with flags, so the node runs in the subak command and is not
+	// embedded in a Go program.
+	standalone    bool
+	secretSources []GuardedFile // the files that contain secret field values
 	// droppedRateLimit is set if a frontend that ParseChange dropped had a ratelimit section.
 	droppedRateLimit bool
-	// These mark the sections that a file from ParseChange omits, which keep their current values.
+	// These fields mark the settings that a file from ParseChange omits. The cluster keeps its
+	// current values for them.
 	keepsNodes, keepsBudgets, keepsKeyLimits, keepsZone, keepsFirstDay bool
 }
 
@@ -85,9 +88,8 @@ type Cluster struct {
 	// Required.
 	Name string `yaml:"name"`
 	// State is "new" on all nodes at the cluster's first start; --bootstrap sets it. A node without
-	// saved state then starts without its peers' confirmation, after waiting one gossip.term for
-	// old capacity leases to expire. "new" is unsafe if running peers have different budgets or
-	// nodes. Default existing.
+	// saved state then starts after one gossip.term, without its peers' confirmation. "new" is
+	// unsafe if running peers have different budgets or nodes. Default existing.
 	State State `yaml:"state" default:"existing"`
 	// Single confirms that the cluster has only one node, which may then use the entire budget.
 	// Default false: a node that has never reached its peers uses only its weighted part.
@@ -125,7 +127,7 @@ type Self struct {
 	// existing member keeps its weight, and a new node gets 1.
 	Weight int64 `yaml:"weight" default:"0"`
 	// CoarseClock halves the CPU cost of Go library decisions: a busy core reads the clock once per
-	// eight admitted units. Buckets shrink by seven units per core to cover the error. Listeners
+	// eight admitted units. Token buckets shrink by seven units per core to compensate. Listeners
 	// and Envoy services are unaffected. Default false.
 	CoarseClock bool `yaml:"coarse_clock" default:"false"`
 	// Watch reloads the configuration within a second after its files change, including Kubernetes
@@ -139,9 +141,9 @@ type Self struct {
 	// needs one counter per amount in its limit, on two nodes. Strict limits use a second table of
 	// this size. 10000 to 1,000,000,000. Default 4000000.
 	KeyTable int `yaml:"key_table" default:"4000000"`
-	// KeyWait is the longest round trip that a request waits for the node that owns its key's
-	// counter. If the owner is farther away, this node decides locally and reports afterwards,
-	// except for strict limits. 1ms to 1s. Default 10ms.
+	// KeyWait is how long a round trip to the node that counts a key may take for requests to wait.
+	// Beyond it, this node decides locally and reports afterwards, except for strict limits. 1ms to
+	// 1s. Default 10ms.
 	KeyWait time.Duration `yaml:"key_wait" default:"10ms"`
 }
 
@@ -168,8 +170,8 @@ type Gossip struct {
 	// Tick is the interval between a node's gossip messages; changes above 1% are sent immediately.
 	// A longer tick saves packets and delays small changes. 20ms to 5s. Default 200ms.
 	Tick time.Duration `yaml:"tick" default:"200ms"`
-	// Term is how long a loan (a lease of capacity between nodes) lasts without renewal. A longer
-	// term tolerates more packet loss (2s 20%, 3s 40%), but recovers capacity from dead nodes
+	// Term is how long capacity lent between nodes stays valid without renewal. A longer term
+	// tolerates more packet loss (20% at 2s, 40% at 3s), but recovers capacity from dead nodes
 	// later. 4 ticks to 60s. Default 3s.
 	Term time.Duration `yaml:"term" default:"3s"`
 }

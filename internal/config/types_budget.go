@@ -19,16 +19,16 @@ type Budget struct {
 	// (w + burst). 10ms to 1h. Default 1s, or a twentieth of the limit's period if that is longer
 	// (3s for 600/min).
 	Burst time.Duration `yaml:"burst,omitempty" default:"1s"`
-	// TypicalCost is the usual cost of one limit.Try call in a Go program, used to size small
-	// buckets. A node whose own file has a higher value uses that. Default 0: none.
+	// TypicalCost is the usual cost of one limit.Try call in a Go program; small token buckets grow
+	// to fit it. A higher value in a node's own file wins. Default 0: none.
 	TypicalCost int64 `yaml:"typical_cost,omitempty" default:"0"`
 	// Mode decides how unused capacity is redistributed. With pool-first, classes draw from one
 	// pool by priority. With paper, each class first balances among its nodes, and then classes
 	// lend to each other. Default pool-first.
 	Mode Mode `yaml:"mode" default:"pool-first"`
-	// Headroom decides which nodes hold the capacity that exceeds total demand: in proportion to
-	// weight (by-base), to demand (by-demand), or the original owners (owner-keeps), which leaves
-	// busy nodes no slack. Default by-base.
+	// Headroom decides how capacity beyond total demand is spread over nodes: by weight (by-base),
+	// by demand (by-demand), or not at all (owner-keeps), which leaves busy nodes no slack. Default
+	// by-base.
 	Headroom Headroom `yaml:"headroom" default:"by-base"`
 	// Insurance is spare capacity for the highest-priority class, as a percentage of its demand. It
 	// is set aside before lower classes may borrow, even if it stays unused. 0% to 100%. Default

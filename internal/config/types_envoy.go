@@ -15,8 +15,8 @@ type Envoy struct {
 	// Shadow counts refusals but responds OK to every call. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
 	// OnUnknown handles descriptors that match no domain or rule: charge the default class, deny
-	// them, or allow them subject only to key limits. Default default; allow without budgets or
-	// with ratelimit.
+	// them, or allow them subject only to key limits. Default default, or allow if there are no
+	// budgets or ratelimit is set.
 	OnUnknown OnUnknown `yaml:"on_unknown" default:"default"`
 	// Default is the class charged for unmatched descriptors. Required unless on_unknown is deny or
 	// allow.
@@ -68,8 +68,8 @@ type Domain struct {
 	// has several, on_unknown applies.
 	Class string `yaml:"class,omitempty"`
 	// CostsAfterwards is for gateways that check with 0 or 1 hits and report the true cost after
-	// the response. Budgets, tenants and key limits then always record that cost, as debt if
-	// necessary. It needs no budget. Default false: only costs that fit are counted.
+	// the response. Budgets, tenants and key limits then count that cost even beyond their limits.
+	// It needs no budget. Default false: only costs that fit count.
 	CostsAfterwards bool `yaml:"costs_afterwards,omitempty" default:"false"`
 	// Rules are tried in order for each descriptor; the first match applies. Default none.
 	Rules []DescriptorRule `yaml:"rules"`

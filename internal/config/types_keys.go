@@ -36,8 +36,8 @@ type KeyLimit struct {
 	Strict bool `yaml:"strict" default:"false"`
 	// Shadow counts refusals but admits every request. Default false.
 	Shadow bool `yaml:"shadow" default:"false"`
-	// CostOf names a budget; a request's cost in that budget also counts against its key. Default 1
-	// per request, or for other units the only budget with that unit.
+	// CostOf names a budget; a request's cost there also counts against its key. Default 1 per
+	// request; for a limit in another unit, the only budget in that unit.
 	CostOf string `yaml:"cost_of,omitempty"`
 }
 

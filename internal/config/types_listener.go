@@ -35,24 +35,24 @@ type Listener struct {
 	Check Check `yaml:"check"`
 	// Quota lets nginx and HAProxy decide locally. See docs/reference/quotas.md.
 	Quota ListenerQuota `yaml:"quota,omitempty"`
-	// TrustedHops is the number of proxies in front whose forwarding headers are trusted for the
-	// client's address and, in a check, the original request. Too high a value lets clients forge
-	// their address. auto skips X-Forwarded-For entries from the right while they are in
-	// trusted_peers. Default 0: forwarding headers are ignored.
+	// TrustedHops is how many proxies in front are trusted to report the client's address and, in a
+	// check, the original request. Too high a value lets clients forge their address. auto skips
+	// X-Forwarded-For entries from the right while they are in trusted_peers. Default 0: forwarding
+	// headers are ignored.
 	TrustedHops Hops `yaml:"trusted_hops" default:"0"`
 	// TrustedPeers are the networks of your proxies. For connections from elsewhere, forwarding
 	// headers are ignored and header rules never match. Default none: every peer is trusted.
 	TrustedPeers []netip.Prefix `yaml:"trusted_peers,omitempty"`
 	// ProxyProtocolFrom lists the networks of TCP load balancers that must send the PROXY protocol
-	// (version 1 or 2); no other peer may. The address it carries replaces the peer's, also for
+	// (version 1 or 2); no other peer may. The address in it replaces the balancer's, also for
 	// trusted_peers. Default none.
 	ProxyProtocolFrom []netip.Prefix `yaml:"proxy_protocol_from,omitempty"`
 	// Headers selects the rate-limit response headers: ietf (RateLimit, RateLimit-Policy), draft03
 	// (RateLimit-Limit, -Remaining, -Reset) or x (X-RateLimit-Limit and so on). Default ietf.
 	Headers Headers `yaml:"headers" default:"ietf"`
-	// RetryBy selects how early retries of refused requests are recognized; they get only capacity
-	// that new requests leave. request compares address, method, host and URL; address compares
-	// only the address, so it also affects clients behind one NAT. Default request.
+	// RetryBy selects how early retries of refused requests are recognized; they get only leftover
+	// capacity. request compares address, method, host and URL; address compares only the address,
+	// so it also affects clients behind one NAT. Default request.
 	RetryBy RetryBy `yaml:"retry_by" default:"request"`
 	// RetryJitter is the maximum random addition to Retry-After, which spreads out retries. 0s to
 	// 1m. Default 0s.
@@ -71,7 +71,7 @@ type Listener struct {
 	// clients are classified, so avoid it on the open internet. Default false.
 	Debug bool `yaml:"debug" default:"false"`
 	// OnUnknown handles requests that match no rule: charge the default class, deny them, or allow
-	// them subject only to key limits. Default default; allow without budgets.
+	// them subject only to key limits. Default default, or allow if there are no budgets.
 	OnUnknown OnUnknown `yaml:"on_unknown" default:"default"`
 	// Budget is charged wherever default or a rule names no budget. If it has one class, the
 	// listener needs neither default nor rules. Default none.
@@ -276,9 +276,9 @@ type ClassRule struct {
 	Budget string `yaml:"budget,omitempty"`
 	// Class names a class of the budget. Required if it has several.
 	Class string `yaml:"class,omitempty"`
-	// Cost is the number of budget units (requests or bytes) that one request consumes. A cost
-	// above a node's rate * burst enlarges its bucket to fit one such request, allowing a larger
-	// burst. 1 to 1,000,000,000. Default 1.
+	// Cost is how many budget units one request consumes. If it exceeds a node's rate * burst, the
+	// node's token bucket grows to fit one such request, allowing a larger burst. 1 to
+	// 1,000,000,000. Default 1.
 	Cost int64 `yaml:"cost" default:"1"`
 	// Tenant overrides the listener's tenant field for this rule. Default none.
 	Tenant *TenantSource `yaml:"tenant,omitempty"`

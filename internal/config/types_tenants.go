@@ -18,17 +18,17 @@ type Tenants struct {
 	// Credits is how long a tenant's unused share is tracked for repayment. The tenant's weight is
 	// doubled until it has caught up. 10s to 24h. Default 0s: off.
 	Credits time.Duration `yaml:"credits,omitempty" default:"0s"`
-	// Each caps every tenant on each node, as a rate or a percentage above 0. A percentage refers
-	// to the class's available or reserved rate on that node, whichever is higher, so it is roughly
-	// the tenant's cluster-wide part too. A class with no reserve needs a rate. Required, unless
-	// the class is fair. For a cluster-wide cap, use key_limits.
+	// Each caps every tenant on each node, as a rate or a percentage above 0. A percentage is of
+	// the class's available or reserved rate on that node, whichever is higher, so it roughly holds
+	// cluster-wide too. A class with no reserve needs a rate. Required, unless fair is true. For a
+	// cluster-wide cap, use key_limits.
 	Each Portion `yaml:"each,omitzero"`
-	// Burst is how many seconds of its rate a tenant can accumulate, at least two requests. With
-	// each, a new tenant starts full. 10ms to 1h. Default 0s: the period of each if longer than a
+	// Burst is how many seconds of its rate a tenant can accumulate, at least two requests. Under
+	// tenants.each, a new tenant starts full. 10ms to 1h. Default 0s: that rate's period if above a
 	// second (5/min admits five at once), otherwise the budget's burst.
 	Burst time.Duration `yaml:"burst" default:"0s"`
 	// Keys is how many tenants the node tracks in this class before evicting the least active. A
-	// tenant takes 28 bytes with fair, and 64 with each. 1 to 16,000,000. Default 100000.
+	// tenant takes 28 bytes with fair, and 64 with tenants.each. 1 to 16,000,000. Default 100000.
 	Keys int `yaml:"keys" default:"100000"`
 }
 

@@ -152,8 +152,9 @@ func (b *Budget) limitedTenants() (list []*limitedTenant) {
 	return list
 }
 
-// These are bounded because each tenant limit adds a section to every gossip row, and allowances
-// are sent in rotation.
+// Bounds on the number of tenants with their own limit, and of allowances. Each tenant limit
+// enlarges every gossip message. Allowances take turns in those messages, so each additional one
+// delays the others.
 const (
 	maxLimitedTenants = 200
 	maxAllowances     = 100

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
 
-// Unit says what a budget counts.
+// Unit is the unit of a budget's rate, such as requests or bytes per second.
 type Unit string
 
 // The built-in units. Other units are stored as " NAME/s", with a leading space, so that any unit

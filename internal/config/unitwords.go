@@ -45,8 +45,9 @@ func errUnit(word, whole string) error {
 	return yamlfile.Wrong(fmt.Sprintf("%q has an unknown unit %q", whole, word), fix)
 }
 
-// meansRequests reports whether a key limit's unit is a synonym for requests. If a budget has that
-// unit, it is a separate unit, because the budget defines each request's cost.
+// meansRequests reports whether a key limit's unit, such as "calls", is just a synonym for
+// requests. It is not if some budget counts in that unit, because that budget then defines each
+// request's cost.
 func meansRequests(unit string, budgets []epoch.Budget) bool {
 	return slices.Contains([]string{"calls", "hits", "queries", "attempts"}, unit) && len(budgetsIn(unit, budgets)) == 0
 }

@@ -103,8 +103,8 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 	if l.OnUnknown == Allow && len(c.KeyLimits) == 0 {
 		warnf("listener %s lets requests that match no rule pass without limit (on_unknown: allow)", l.Name)
 	}
-	// Rule headers are untrusted even on loopback, because a local proxy passes on its clients'
-	// headers.
+	// Headers that rules match are untrusted even on loopback, because a local proxy passes on its
+	// clients' headers.
 	open := l.trustsAnyPeer()
 	// Tenant and forwarding headers are trusted on loopback, because a local proxy usually sets
 	// them.

@@ -2,14 +2,14 @@ package api
 
 import "time"
 
-// AlarmThrottled means that an origin is throttling admitted requests of a budget that does not use
-// adapt.
+// AlarmThrottled means that an origin is throttling requests that a budget admitted, and the budget
+// does not have the adapt setting, which would lower its limit.
 const AlarmThrottled AlarmKind = "throttled"
 
 // Adapt reports the limit that an adaptive budget currently enforces, and the reason.
 type Adapt struct {
-	// Factor is the fraction of the configured limit that is enforced. Rate is that limit in units
-	// per second. Both are 0 during a pause.
+	// Factor is the fraction of the configured limit that is enforced. Rate is the enforced limit
+	// in units per second. Both are 0 while the origin has requested a pause.
 	Factor float64 `json:"factor"`
 	Rate   float64 `json:"rate"`
 	// Why is unlimited, throttling, queueing, stated, loaded, paused or recovering.
@@ -29,11 +29,11 @@ type Adapt struct {
 	Seen  string `json:"seen,omitempty"`
 }
 
-// Lowered reports whether adapt enforces less than the limit.
+// Lowered reports whether the budget's limit is currently reduced because its origin is overloaded.
 func (b *Budget) Lowered() bool { return b.Adapt != nil && b.Adapt.Factor < 1 }
 
-// ShedBySteering reports whether ShedTo comes from the capacity of steered backends rather than
-// from adapt.
+// ShedBySteering reports whether the reduced limit in ShedTo is caused by a lack of backend
+// capacity, rather than by the budget's adapt setting.
 func (b *Budget) ShedBySteering() bool {
 	return b.ShedTo > 0 && (!b.Lowered() || b.ShedTo < 0.999*b.Adapt.Rate)
 }

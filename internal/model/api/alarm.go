@@ -22,7 +22,7 @@ const (
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
 
 	AlarmUnbooked AlarmKind = "unbooked" // a gateway reports costs after the response, but costs_afterwards is not set
-	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit may each allow the whole limit
+	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit are not connected, so each may allow the entire limit
 
 	AlarmTeamKeys    AlarmKind = "team-keys"    // a listener's key file cannot be read, or has ignored lines or weak keys
 	AlarmFilesDiffer AlarmKind = "files-differ" // the team files or prices persistently differ between nodes

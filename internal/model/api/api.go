@@ -27,7 +27,8 @@ type Status struct {
 	Reason   string    `json:"reason"` // why the node is or is not ready
 	Join     JoinState `json:"join"`
 	Frozen   bool      `json:"frozen"`
-	// Remaining wait after a restart until earlier loans have expired; 0 when over.
+	// Quarantine is the remaining wait after a restart, until the capacity leases of the previous
+	// process have expired; 0 when over.
 	Quarantine float64 `json:"quarantine_seconds"`
 	Proved     bool    `json:"proved"`
 	Epoch      Epoch   `json:"epoch"` // zero while Provisional
@@ -57,7 +58,7 @@ type Status struct {
 	Budgets []Budget `json:"budgets"`
 	// Summary is set only in a paginated response.
 	Summary *Summary `json:"summary,omitempty"`
-	// Steering lists the listeners that steer.
+	// Steering lists the listeners that route requests by their backends' latency and load.
 	Steering []SteeredListener `json:"steering,omitempty"`
 	// Keys is absent in a cluster without key limits.
 	Keys *KeyCounter `json:"keys,omitempty"`
@@ -84,7 +85,7 @@ func (s *Status) Budget(name string) *Budget {
 // JoinState says whether this node has ever reached its peers.
 type JoinState string
 
-// The join states. Alone means cluster.single.
+// The join states. Alone is for a node that is configured with cluster.single.
 const (
 	NeverJoined JoinState = "never-joined"
 	Joined      JoinState = "joined"
@@ -146,19 +147,19 @@ type Budget struct {
 	PeriodSeconds int64 `json:"period_s,omitempty"`
 	// LargestCost is the largest request cost that this node's buckets are sized for; 0 means 1.
 	LargestCost int64 `json:"largest_cost,omitempty"`
-	// Refills is true if demand is derived from how empty the nodes' buckets are, rather than from
-	// their traffic.
+	// Refills is true if the nodes' demand is derived from how empty their token buckets are,
+	// rather than from their traffic.
 	Refills bool `json:"refills,omitempty"`
 	// Base is the responding node's own part of the limit, by weight.
 	Base    float64 `json:"base"`
 	Ceiling float64 `json:"ceiling"`
 	Share   float64 `json:"share"` // the rate that this node currently enforces
 	Target  float64 `json:"target"`
-	Lent    float64 `json:"lent"`     // upper bound of all unexpired loans to peers, not only the latest
+	Lent    float64 `json:"lent"`     // an upper bound on the capacity lent to peers under all unexpired leases
 	Borrow  float64 `json:"borrowed"` // the rate currently borrowed from peers
-	// SumDemand and SumShare are totals over the live nodes. SumShare counts each loan at its
-	// lender, so gossip delay does not affect it. The per-node shares in Cells are affected, and
-	// may not add up to SumShare.
+	// SumDemand and SumShare are the total demand and the total enforced rate of the live nodes.
+	// SumShare counts lent capacity at the lending node, so gossip delay does not affect it. The
+	// per-node shares in Cells are affected, and may not add up to SumShare.
 	SumDemand float64    `json:"sum_demand"`
 	SumShare  float64    `json:"sum_share"`
 	Classes   []Class    `json:"classes"` // the responding node's figures
@@ -169,17 +170,18 @@ type Budget struct {
 	// the backend too.
 	SumAdmitted float64 `json:"sum_admitted"`
 	SumRefused  float64 `json:"sum_refused"`
-	// RefusesMore marks SumRefused as a lower bound, because a peer receives more early retries
-	// than it can report.
+	// RefusesMore marks SumRefused as a lower bound, because a peer refuses more early retries than
+	// its gossip can report.
 	RefusesMore bool `json:"refuses_more,omitempty"`
 	// Adapt is absent unless the budget has adapt.
 	Adapt *Adapt `json:"adapt,omitempty"`
-	// ShedTo is the effective limit while adapt has lowered it, or while a steered listener's
-	// healthy backends cannot serve the full limit.
+	// ShedTo is the effective limit while it is below the configured one, because the origin is
+	// overloaded (see Adapt) or the healthy backends lack capacity.
 	ShedTo float64 `json:"shed_to,omitempty"`
 	// Idle lists the capacity that the live nodes cannot use, by cause.
 	Idle []Idle `json:"idle,omitempty"`
-	// Takeover is absent unless the budget's takeover setting is active.
+	// Takeover describes how peers use the capacity of absent nodes. It is omitted unless the
+	// budget's takeover setting is active.
 	Takeover *Takeover `json:"takeover,omitempty"`
 }
 
@@ -200,7 +202,7 @@ type Class struct {
 	Admitted     uint64  `json:"admitted_total"`
 	Refused      uint64  `json:"refused_total"`
 	Borrowed     uint64  `json:"borrowed_total"` // admitted using another class's unused tokens
-	RefusedRate  float64 `json:"refused_rate"`   // over the last second or two; longer in a slow budget
+	RefusedRate  float64 `json:"refused_rate"`   // over the last second or two; longer if the budget's rate is low
 	AdmittedRate float64 `json:"admitted_rate"`  // over the same interval as the refused rate
 }
 
@@ -208,8 +210,8 @@ type Class struct {
 type Location struct {
 	Node string `json:"node"`
 	Live bool   `json:"live"`
-	// The node's own capacity before loans; 0 for a peer that is frozen or has no base after a
-	// restart.
+	// Ceiling is the node's own capacity, before lending and borrowing. It is 0 for a peer that an
+	// operator has frozen, or that may not use its capacity yet after a restart.
 	Ceiling float64   `json:"ceiling"`
 	Share   float64   `json:"share"` // ceiling - lent + borrowed, according to the latest gossip
 	Demand  []float64 `json:"demand"`
@@ -231,14 +233,14 @@ type Explanation struct {
 	Node     string   `json:"node"`
 	Demand   float64  `json:"demand"`
 	Base     float64  `json:"base"`
-	Kept     float64  `json:"kept"`     // the part of the node's own base that it keeps
+	Kept     float64  `json:"kept"`     // the part of the node's own capacity that it keeps for itself
 	Level1   float64  `json:"level1"`   // received from the same class on other nodes
 	Borrowed float64  `json:"borrowed"` // received from other classes
 	Lent     float64  `json:"lent"`     // given to other classes and nodes
 	Headroom float64  `json:"headroom"`
 	Repeats  float64  `json:"repeats,omitempty"` // spare capacity for early retries of refused requests
 	Tenants  float64  `json:"tenants,omitempty"` // moved between nodes to give tenants their fair shares; may be negative
-	Credits  float64  `json:"credits,omitempty"` // moved between classes by their credits; may be negative
+	Credits  float64  `json:"credits,omitempty"` // moved between classes to repay earlier lending; may be negative
 	Target   float64  `json:"target"`
 	Share    float64  `json:"share"` // the enforced rate; -1 for any node but the responding one
 	Words    []string `json:"words"`

@@ -54,9 +54,9 @@ func (s ChangeState) Done() bool {
 
 // Change is the progress of a configuration change, as the responding node sees it.
 type Change struct {
-	// Epoch is the configuration version, as VERSION-HASH. For a dry run it is the active version.
-	// If a version with the same content replaced the change, as after a canary trial, it is the
-	// replacement.
+	// Epoch is the change's configuration version, as VERSION-HASH. For a dry run it is the active
+	// version. If the change was reissued with the same content, as happens after a trial on a
+	// canary node, it is the reissued version.
 	Epoch  string      `json:"epoch"`
 	Parent string      `json:"parent,omitempty"`
 	State  ChangeState `json:"state"`
@@ -74,7 +74,7 @@ type Change struct {
 type ChangeNode struct {
 	Name      string  `json:"name"`
 	Adopted   bool    `json:"adopted"` // the node has applied all capacity reductions of the change
-	Acked     bool    `json:"acked"`   // the node also has no outstanding loans beyond its reduced capacity
+	Acked     bool    `json:"acked"`   // in addition, the node has lent no more than its reduced capacity
 	InForce   bool    `json:"in_force"`
 	AgeMillis float64 `json:"age_ms"` // age of the node's newest gossip message; -1 if none
 	Waits     string  `json:"waits,omitempty"`

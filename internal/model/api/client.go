@@ -135,7 +135,8 @@ func (c *Client) Explain(ctx context.Context, budget, class, node string) (Expla
 	return get[Explanation](ctx, c, "/v1/explain", query)
 }
 
-// Freeze stops or resumes lending and borrowing. A frozen node uses only its own base share.
+// Freeze stops or resumes the node's lending and borrowing of capacity. A frozen node uses only its
+// own part of each budget.
 func (c *Client) Freeze(ctx context.Context, on bool) error {
 	path := "/v1/unfreeze"
 	if on {
@@ -284,7 +285,7 @@ func paragraph(s string) string {
 
 // printable shortens untrusted text and strips terminal control characters.
 func printable(s string) string {
-	const limit = 1000 // long enough to keep the fix at the end of a not-ready reason
+	const limit = 1000 // long enough not to cut off the advice at the end of a readiness message
 	clean := strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
 			return -1

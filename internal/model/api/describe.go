@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Describe fills in the member notes and DroppedWords, which older nodes do not send. live is the
-// maximum age of usable gossip.
+// Describe fills in the members' Note fields and DroppedWords, which older releases do not send.
+// live is the age above which a peer's last gossip message is ignored.
 func (s *Status) Describe(live time.Duration) {
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -20,7 +20,8 @@ func (s *Status) Describe(live time.Duration) {
 	}
 }
 
-// RepairWords precedes the advice for silent nodes, which is always the last sentence of a message.
+// RepairWords introduces the advice about unreachable nodes. That advice is always the last
+// sentence of a message.
 const RepairWords = "If they run, repair the network. "
 
 // note describes the member's problem, to complete "NAME is ...". It is empty for a healthy member.

@@ -25,15 +25,18 @@ type Cause string
 const (
 	CauseDown     Cause = "down"     // the node went silent: dead or partitioned
 	CauseStopped  Cause = "stopped"  // the node shut down cleanly
-	CauseUnheard  Cause = "unheard"  // no message has ever arrived from the node
+	CauseUnheard  Cause = "unheard"  // no message from the node has arrived since the responding node started
 	CauseOneWay   Cause = "one_way"  // the peer's messages arrive, but it does not receive this node's
 	CauseRefused  Cause = "refused"  // this node rejects the peer
-	CauseStarting Cause = "starting" // the node may not use its base share yet
-	CauseWithheld Cause = "withheld" // the node is frozen or has restarted, which peers cannot distinguish
-	CauseChange   Cause = "change"   // base shares increase only after the node confirms a configuration change
+	CauseStarting Cause = "starting" // the node has just started, and may not use its part of the budget yet
+	CauseWithheld Cause = "withheld" // an operator has frozen the node, or it has restarted; peers cannot tell which
+	// The nodes' parts of the budget cannot increase until the node confirms a configuration
+	// change.
+	CauseChange Cause = "change"
 
 	CauseUnconfirmed Cause = "unconfirmed" // the node started without saved state, and too few peers have confirmed it
-	// The node lacks a majority, so it keeps only the part exempt from takeover, or is fenced.
+	// The node cannot reach a majority, so it has given up the capacity that peers may take over,
+	// or admits nothing at all.
 	CauseNoMajority Cause = "no_majority"
 )
 
@@ -106,8 +109,8 @@ func (b *Budget) IdleRate() (sum float64) {
 	return sum
 }
 
-// Absence returns why a listed member is not live, or "" if it is. live is the maximum age of
-// usable gossip.
+// Absence returns why a listed member is not live, or "" if it is. live is the age above which a
+// peer's last gossip message is ignored.
 func (m *Member) Absence(live time.Duration) Cause {
 	switch {
 	case m.Live || m.Self || !m.Listed:
@@ -120,8 +123,9 @@ func (m *Member) Absence(live time.Duration) Cause {
 		return CauseStarting
 	case m.AgeMillis < 0:
 		return CauseUnheard
-	// Halved, because a dead node stops being live shortly before its gossip reaches the maximum
-	// age.
+	// Recent messages from a member that is not live mean that the link works in one direction
+	// only. Use half the maximum age, because a dead node stops being live shortly before its last
+	// message reaches that age.
 	case m.AgeMillis < float64(live.Milliseconds())/2:
 		return CauseOneWay
 	}

@@ -5,7 +5,7 @@ const (
 	AlarmKeyTable    AlarmKind = "key-table"    // the table of counts is full
 	AlarmKeyMinority AlarmKind = "key-minority" // this node reaches fewer than half of the members, and reduces the limits
 	AlarmKeyStrict   AlarmKind = "key-strict"   // no majority confirms the counts of strict limits
-	AlarmKeyEntry    AlarmKind = "key-entry"    // an entry in keys names a team that does not exist
+	AlarmKeyEntry    AlarmKind = "key-entry"    // a key limit's keys setting names a team that does not exist
 	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts or the overrides cannot be saved
 )
 

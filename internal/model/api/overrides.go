@@ -88,8 +88,8 @@ type KeyAmount struct {
 	Unit string `json:"unit,omitempty"`
 	Kind string `json:"kind"` // window, sliding or bucket
 	Most int64  `json:"most"` // the maximum remaining quota: the amount, or a bucket's burst
-	// Left is the remaining quota, or -1 if the key's owner node did not respond. It excludes quota
-	// of a busy key that other nodes hold.
+	// Left is the remaining quota, or -1 if the node that counts the key did not respond. It
+	// excludes quota that has been leased to other nodes for a busy key.
 	Left int64 `json:"left"`
 	// Unknown explains a Left of -1 that has another cause than a missing response.
 	Unknown string `json:"unknown,omitempty"`

@@ -31,14 +31,15 @@ type Summary struct {
 	Budgets  int `json:"budgets"`
 	Matching int `json:"matching"`
 	Offset   int `json:"offset"`
-	// Listed is how many of the status's budgets belong to the page. A partial page omits classes,
-	// and gives the nodes and fix for idle capacity only in the first affected budget.
+	// Listed is how many entries of the status's budget list belong to the page; one requested
+	// budget may follow them. If the page omits any budgets, its entries have no classes, and only
+	// the first entry with idle capacity includes the affected nodes and the fix.
 	Listed   int  `json:"listed"`
 	Over     Some `json:"over"` // budgets whose enforced shares exceed the limit
 	Refusing Some `json:"refusing"`
 	Idle     Some `json:"idle"`
 	Shadow   Some `json:"shadow"`
-	Lowered  Some `json:"lowered"` // budgets whose limit adapt has lowered
+	Lowered  Some `json:"lowered"` // budgets whose limit is lowered because their origin is overloaded
 }
 
 // Some is a number of budgets, with the names of the first few.
@@ -155,8 +156,8 @@ func (b *Budget) trouble() int {
 	return 0
 }
 
-// fullness returns the admitted percentage of the limit. It is truncated to keep the sort order
-// stable.
+// fullness returns the admitted rate as a percentage of the limit. It is truncated to an integer,
+// so that small fluctuations do not change the sort order.
 func (b *Budget) fullness() int { return int(100 * b.SumAdmitted / cmp.Or(b.Limit, 1)) }
 
 // Page returns a page of the node's status. An older node sends its full status, which is then

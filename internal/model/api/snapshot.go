@@ -20,8 +20,8 @@ const (
 	SnapshotMediaType = "application/octet-stream"
 )
 
-// The choices for restoring overrides from a snapshot so old that the cluster may have discarded
-// the records of their removal.
+// The choices for restoring key overrides from an old snapshot. The cluster may have discarded the
+// records of their later removal, so restoring could revive removed overrides.
 const (
 	RestoreOld = "restore"
 	SkipOld    = "skip"

@@ -33,11 +33,12 @@ type SteeredListener struct {
 	Rate   float64 `json:"rate"`   // requests per second at this node
 	// Admissible is the total request rate that the healthy backends can serve for the cluster.
 	Admissible float64 `json:"admissible"`
-	// Reachable is the fraction of each backend's capacity that is not reserved for unreachable
-	// nodes.
+	// Reachable is the fraction of each backend's capacity that the reachable nodes may use. The
+	// rest is reserved for unreachable nodes.
 	Reachable float64 `json:"reachable"`
-	// SpreadMillis is the cost of this node's most expensive route in use minus the cost of its
-	// cheapest route. It is 0 at the optimum.
+	// SpreadMillis is the difference in cost (latency plus congestion price) between the most
+	// expensive backend that this node uses and the cheapest one. It is 0 when traffic is optimally
+	// distributed.
 	SpreadMillis float64          `json:"spread_ms"`
 	Refused      uint64           `json:"refused_total"` // requests refused because no backend had capacity
 	Backends     []SteeredBackend `json:"backends"`
@@ -56,8 +57,10 @@ type SteeredBackend struct {
 	Load        float64 `json:"load"`
 	OtherLoad   float64 `json:"other_load"` // load from other clients, inferred from the backend's load reports
 	Utilization float64 `json:"utilization"`
-	Reports     bool    `json:"reports"`  // the utilization comes from the backend's own reports
-	PriceMillis float64 `json:"price_ms"` // congestion price; -1 if no node reaches the backend
+	Reports     bool    `json:"reports"` // the utilization comes from the backend's own reports
+	// The congestion price, which steering adds to the backend's latency; -1 if no node reaches the
+	// backend.
+	PriceMillis float64 `json:"price_ms"`
 	QueueMillis float64 `json:"queue_ms"` // queueing delay at half load
 
 	// Up is true if this node can use the backend. The remaining fields also describe only this

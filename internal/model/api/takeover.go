@@ -11,21 +11,21 @@ import (
 // sees it.
 type Takeover struct {
 	Percent float64 `json:"percent"`
-	// Tenure is true if a majority receives this node's gossip, so it may use the part of its base
-	// that peers could otherwise take over.
+	// Tenure is true if a majority receives this node's gossip. Only then may the node use the part
+	// of its capacity that peers could otherwise take over.
 	Tenure      bool   `json:"tenure"`
 	Votes       int    `json:"votes"`
 	VotesNeeded int    `json:"votes_needed"`
 	TieBreaker  string `json:"tie_breaker,omitempty"` // the node that has two votes
 	HandedOver  bool   `json:"handed_over,omitempty"` // this node is stopping, and has handed its capacity to its peers
-	// Hard is the part of this node's base that cannot be taken over, and Soft the rest. The node's
-	// ceiling is Hard + Soft - GivenUp + Taken.
+	// Hard is the part of this node's own capacity that peers cannot take over, and Soft is the
+	// rest. The node's capacity before lending and borrowing is Hard + Soft - GivenUp + Taken.
 	Hard    float64 `json:"hard"`
 	Soft    float64 `json:"soft"`
 	GivenUp float64 `json:"given_up"`
 	Taken   float64 `json:"taken"`
-	// HardFor is how long a partitioned node keeps its Hard part, if automatic membership limits
-	// that.
+	// HardFor is how many seconds a node that is cut off from the majority may keep using Hard. It
+	// is set only if automatic membership would remove such a node.
 	HardFor float64 `json:"hard_for_seconds,omitempty"`
 	// Portions lists the capacity taken over, sorted by absent node.
 	Portions []Portion `json:"portions,omitempty"`
@@ -33,7 +33,7 @@ type Takeover struct {
 	Words []string `json:"words,omitempty"`
 }
 
-// Portion is the part of an absent node's base that another node uses.
+// Portion is the part of an absent node's capacity that another node uses.
 type Portion struct {
 	From   string  `json:"from"`
 	To     string  `json:"to"`

@@ -12,8 +12,10 @@ import (
 
 // Tenants is the response of GET /v1/tenants.
 type Tenants struct {
-	Node  string `json:"node"`
-	Month string `json:"month"` // the month of the totals, named after its first day, such as 2026-03
+	Node string `json:"node"`
+	// The month of the totals, such as 2026-03; a month with a custom first day is named after that
+	// day.
+	Month string `json:"month"`
 	// Names says whether this node shows the names of tenants beside their ids.
 	Names      bool          `json:"names"`
 	Classes    []TenantClass `json:"classes"`
@@ -27,11 +29,12 @@ type TenantClass struct {
 	Unit   string `json:"unit"`
 	// PeriodSeconds is the period in which the budget's limit was written, or 0 for a second.
 	PeriodSeconds int64 `json:"period_s,omitempty"`
-	// RefusalsOnly marks a class that has tenants.each but is not fair. It lists only the tenants
-	// that this node recently refused most, with their refusal rate and the refusals since they
-	// entered the list.
+	// RefusalsOnly marks a class that caps its tenants (tenants.each) without sharing fairly among
+	// them. For such a class, the list has only the tenants that this node recently refused most,
+	// with their refusal rate and the refusals since they entered the list.
 	RefusalsOnly bool `json:"refusals_only,omitempty"`
-	// Part is the cluster-wide fair share of a busy tenant of weight 1; 0 while all demand is met.
+	// Part is the cluster-wide rate that fair sharing gives a tenant of weight 1 with unmet demand;
+	// 0 while all demand is met.
 	Part    float64  `json:"part"`
 	Known   int      `json:"known"` // number of tenants, including those not listed
 	Total   Totals   `json:"total"` // totals over all tenants
@@ -131,8 +134,8 @@ func (c *TenantClass) RateWords(x float64) string {
 	return RateWords(x, InPeriod(c.Unit, c.PeriodSeconds))
 }
 
-// Of returns a copy of the class with the period in which to display a tenant's rates: the period
-// of the tenant's own limit, if it has one.
+// Of returns a copy of the class for displaying one tenant's rates. If the tenant has its own
+// limit, the copy uses that limit's period, such as a minute.
 func (c *TenantClass) Of(t *Tenant) *TenantClass {
 	shown := *c
 	if t.Limit > 0 {

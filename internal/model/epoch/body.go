@@ -39,7 +39,7 @@ type content struct {
 	History      []uint64 `json:"history,omitempty"`
 	Document     Document `json:"document"`
 
-	sealed bool // the last entry of History is the extension's hash
+	sealed bool // the last entry of History is the hash of the extension (see extension.go), not of an ancestor
 }
 
 // name is the JSON form of an epoch ID.

@@ -45,14 +45,17 @@ type Document struct {
 	Budgets []Budget `json:"budgets"`
 	// Auto is nil if the operator lists the nodes. It is never modified in place.
 	Auto *Auto `json:"auto,omitempty"`
-	// Calendar defines when days and months begin. It is in the record and not the extension, so
-	// that an older release, which would count different windows, rejects the epoch.
+	// Calendar defines when days and months begin. It is encoded in the main record, and not in the
+	// extension that older releases ignore. So an older release, which would count different days
+	// and months, rejects the epoch.
 	Calendar calendar.Spec `json:"calendar,omitzero"`
-	// KeyLimits are sorted by name, and never modified in place. They are in the record and not the
-	// extension, so that an older release, which would not enforce them, rejects the epoch.
+	// KeyLimits are sorted by name, and never modified in place. They are encoded in the main
+	// record, and not in the extension that older releases ignore. So an older release, which would
+	// not enforce them, rejects the epoch.
 	KeyLimits []policy.Limit `json:"key_limits,omitempty"`
-	// Sizes is nil if each node takes bucket sizes from its own file. It is stored in the
-	// extension, and excluded from the content hash.
+	// Sizes has the settings that size the token buckets, or is nil if each node takes them from
+	// its own file. It is encoded in the extension that older releases ignore, and excluded from
+	// the content hash.
 	Sizes Sizes `json:"-"`
 }
 
@@ -119,8 +122,8 @@ func permute[T any](in []T, order []int) []T {
 	return out
 }
 
-// normalized returns the canonical form of a table of floors or caps: unbounded cells become none,
-// and a row or table without any bound becomes nil.
+// normalized returns the canonical form of a table of floors or caps. Every entry that sets no
+// bound is replaced by the parameter none, and a row or table without any bound becomes nil.
 func normalized(bounds [][]allocator.Rate, isNone func(allocator.Rate) bool, none allocator.Rate) [][]allocator.Rate {
 	some := false
 	for k, row := range bounds {

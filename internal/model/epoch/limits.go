@@ -42,8 +42,8 @@ func ParseID(s string) (TenantID, bool) {
 	return TenantID(id), err == nil && len(s) == 16
 }
 
-// TenantOf marks a budget as the limit of one tenant within another budget. The ledger treats it
-// like any other budget, and the tenant's requests are charged to both.
+// TenantOf marks a budget that implements one tenant's limit within a parent budget. Nodes share it
+// like any other budget, and the tenant's requests are charged to both budgets.
 type TenantOf struct {
 	Budget string        `json:"budget"`
 	Name   string        `json:"name"`
@@ -52,8 +52,8 @@ type TenantOf struct {
 	Classes []string `json:"classes"`
 }
 
-// BlockedRate is the limit that represents a blocked tenant. Released versions reject a budget of
-// 0; at this rate they admit one request in eleven days.
+// BlockedRate is the limit that represents a blocked tenant. It is not 0, because earlier releases
+// reject a budget of 0. Those releases admit one request in eleven days at this rate.
 const BlockedRate allocator.Rate = 1
 
 // Blocks reports whether the budget is the limit of a blocked tenant.

@@ -14,8 +14,8 @@ import (
 const (
 	// HistoryMax is the maximum number of ancestor content hashes in a record.
 	HistoryMax = 64
-	// NodesMax is the maximum number of members. NamesMax limits the node names that epochs from
-	// peers can add to a process's directory.
+	// NodesMax is the maximum number of members. NamesMax bounds how many distinct node names a
+	// process stores in its lifetime, since each epoch from a peer can add names.
 	NodesMax = 4096
 	NamesMax = 4 * NodesMax
 )
@@ -64,8 +64,8 @@ func Root(d *Document, dir *ledger.Directory) (*ledger.Epoch, error) {
 type Edit struct {
 	// Document is the new content. It is sorted canonically and kept.
 	Document *Document
-	// Forced maps each node that the operator declared dead to the highest incarnation that the
-	// declaration covers (rule "force-one-life").
+	// Forced maps each node that the operator declared dead to the highest incarnation (process
+	// run) that the declaration covers (rule "force-one-life").
 	Forced map[string]uint64
 	// Canary names the node that tries the change first.
 	Canary string
@@ -80,15 +80,18 @@ func (r *Record) Child(e Edit, dir *ledger.Directory) (*Record, error) {
 	c := &content{Version: max(r.Epoch.ID.Version, e.Above) + 1, Parent: name(r.Epoch.ID), Root: r.Epoch.Root, Canary: e.Canary}
 	c.ParentRoster = r.Doc.NodeNames()
 	c.History = append([]uint64{r.Content}, r.History[:min(len(r.History), HistoryMax-1)]...)
-	if r.Doc.Auto != nil { // keep membership changes from evicting the operator's changes from the history
+	// Membership changes repeat the same content hash; drop the repeats, so that they do not push
+	// the operator's changes out of the history.
+	if r.Doc.Auto != nil {
 		c.History = slices.Compact(c.History)
 	}
 	c.force(e.Forced)
 	return assemble(c, e.Document, dir)
 }
 
-// Sibling creates an epoch that supersedes r, for a node that has discarded r's parent. It equals
-// the parent's Child with Above set to r's version. It fails for a first epoch.
+// Sibling creates an epoch that supersedes r and has the same parent. It is for a node that has
+// discarded r's parent, and gives the same result as the parent's Child with Above set to r's
+// version. It fails for a first epoch.
 func (r *Record) Sibling(e Edit, dir *ledger.Directory) (*Record, error) {
 	if r.IsRoot() {
 		return nil, errors.New("epoch: the first epoch cannot be replaced")

@@ -14,16 +14,18 @@ import (
 // Size holds the settings, other than rate and burst, that determine the size of a budget's
 // buckets.
 type Size struct {
-	// Period is the period in which the limit was written; 0 for a second. With a longer period, a
-	// burst of one second means the default, which is scaled to the period.
+	// Period is the period in which the limit was written, such as a minute for 600/min; 0 for a
+	// second. If it is set, a stored burst of one second stands for the default burst, which grows
+	// with the period.
 	Period time.Duration `json:"period_ns,omitempty"`
 	// Typical is the usual request cost. It is set if requests vary in cost or are charged to
 	// several budgets.
 	Typical int64 `json:"typical_cost,omitempty"`
 	// Largest is the highest request cost of any rule; 0 means 1.
 	Largest int64 `json:"largest_cost,omitempty"`
-	// Written marks a tenant limit that was explicitly set equal to its budget's limit. Without the
-	// mark it would look like a tenant that has only allowances.
+	// Written marks a tenant's limit that the operator explicitly set equal to the budget's limit.
+	// The mark is needed because a tenant with only allowances (daily or monthly totals) gets the
+	// same limit implicitly.
 	Written bool `json:"written,omitempty"`
 	// SharedBucket marks a budget whose per-node buckets act as one: together they store about one
 	// period of the limit, and they transfer tokens to each other. It applies only with a Period
@@ -57,8 +59,9 @@ func (s Sizes) Raised(least Sizes) Sizes {
 	return out
 }
 
-// Reloaded returns the cluster's new sizes when a node's file changes from former to s. Nodes may
-// have different rules, so a reload lowers only the costs that the former file had set.
+// Reloaded returns the cluster's new sizes when one node's file changes from former to s. inForce
+// has the current sizes. Other nodes' files may name higher request costs, so a cost is lowered
+// only if its current value came from this node's former file.
 func (s Sizes) Reloaded(former, inForce Sizes) Sizes {
 	others := Sizes{}
 	for name, size := range inForce {
@@ -145,8 +148,9 @@ func (f File) PeriodOfEach(d *Document, b *Budget, class string) time.Duration {
 	return f.sizesOf(d)[EachOf(b.Name, class)].Period
 }
 
-// WrittenForTenant reports whether b is an explicitly configured tenant limit. A tenant with only
-// allowances gets an implicit copy of its budget's limit.
+// WrittenForTenant reports whether b is a tenant's limit that the operator configured explicitly. A
+// tenant with only allowances (daily or monthly totals) has such a budget too, as an implicit copy
+// of its parent budget's limit.
 func (f File) WrittenForTenant(d *Document, b *Budget) bool {
 	copied := func(o Budget) bool { return o.Name == b.Tenant.Budget && o.Spec.Budget == b.Spec.Budget }
 	return b.Tenant != nil && (len(b.Allowances) == 0 || f.sizesOf(d)[b.Name].Written || !slices.ContainsFunc(d.Budgets, copied))

@@ -50,14 +50,14 @@ var ErrLocked = errors.New("another process holds this data directory")
 
 const (
 	fileName = "state.json"
-	// Releases without a spare copy delete this name at startup as a temporary file, so a downgrade
-	// leaves no stale spare behind.
+	// spareName is the spare copy of the state file. Releases that keep no spare mistake this name
+	// for a temporary file, and delete it at startup. So a downgrade leaves no stale spare behind.
 	spareName = fileName + ".spare"
 	sizeMax   = 8 << 20
 	// format is the version of the files written. Since version 2 the hash covers the header too.
 	format = 2
-	// formatVotes is format 2 plus takeover votes. It has its own number so that older versions
-	// reject the file instead of dropping the votes.
+	// formatVotes is format 2 plus the node's votes on taking over absent nodes' capacity. It has
+	// its own number so that older versions reject the file instead of dropping the votes.
 	formatVotes = 3
 )
 
