@@ -8,13 +8,13 @@ type Charge struct {
 	Budget string `yaml:"budget"`
 	// Class names a class of the budget. Required if it has several.
 	Class string `yaml:"class"`
-	// Cost is a typical request's cost; admission needs that many units free. Default 1. Required
-	// with a measure, but llm measures may omit it to pool all nodes' tokens. See
-	// docs/reference/shared-buckets.md.
+	// Cost is a typical request's cost: admission needs that much available, and small token
+	// buckets grow to fit it. Default 1. Required with a measure, but llm measures may omit it: all
+	// nodes then share one bucket. See docs/reference/shared-buckets.md.
 	Cost int64 `yaml:"cost,omitempty"`
-	// Max caps one request's cost, and so the debt from a wrongly reported cost. A response that
-	// grows beyond it is cut off. Default 10000000 for llm measures; otherwise required unless the
-	// cost is fixed.
+	// Max caps one request's cost, and so the debt from a misreported cost. Responses that exceed
+	// it are cut off. Default 10000000 for llm measures; otherwise required unless the cost is
+	// fixed.
 	Max int64 `yaml:"max,omitempty"`
 	// Estimate is the provisional charge until the true cost is known: fixed (cost), body (cost
 	// plus request body size), recent (the tenant's recent mean) or model (what the provider
@@ -29,8 +29,8 @@ type Charge struct {
 	// Fields are the response headers or dotted JSON paths whose values add up to the cost.
 	// Required with the measures header and json.
 	Fields []string `yaml:"fields,omitempty"`
-	// Unreported is the minimum charge for a response that does not report its cost. Default 0: the
-	// value of cost.
+	// Unreported is the minimum charge for responses that report no cost. Default 0: the value of
+	// cost.
 	Unreported int64 `yaml:"unreported,omitempty" default:"0"`
 	// AskUsage adds stream_options.include_usage to streamed OpenAI requests, unless the backend
 	// rejects it. Default true for llm measures without a cost, otherwise false.

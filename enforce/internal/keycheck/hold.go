@@ -102,7 +102,7 @@ func (h *Hold) Enforces(budget string) bool {
 // Call it before adding keys.
 func (h *Hold) AddCost(c Cost) { h.costs = append(h.costs, c) }
 
-// add adds an item whose key is t.text[from:]. A duplicate key is charged only once, at the higher
+// add adds an item whose key is h.text[from:]. A duplicate key is charged only once, at the higher
 // cost.
 func (h *Hold) add(it item, from int) {
 	it.text, it.key = span{from, len(h.text)}, it.Hash(h.text[from:])
