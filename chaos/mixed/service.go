@@ -80,7 +80,7 @@ func (w *world) heal() {
 		return w.serves() || time.Duration(w.Now-max(lostFrom, from)) > w.plan.removeAfter+2*w.plan.term
 	}
 	w.await(w.returnsWithin(), done)
-	for isCanary := 0; isCanary < 2 && w.Violation == nil && !w.serves() && w.rescue(); isCanary++ {
+	for attempt := 0; attempt < 2 && w.Violation == nil && !w.serves() && w.rescue(); attempt++ {
 		from = w.Now
 		w.await(w.returnsWithin(), func() bool { w.reconcile(); return w.serves() })
 	}
