@@ -97,6 +97,9 @@ linters:
       # The frontends read clocks and wait.
       - path: 'enforce/(answer|envoy|gate|internal/(charging|httpserver|proxy)|limit|seats|tlsfiles)/'
         linters: [forbidigo]
+      # The goroutine that runs the pure core supplies it with the time.
+      - path: 'internal/core/loop/'
+        linters: [forbidigo]
       - path: '_test\.go$'
         linters: [forbidigo, errcheck, bodyclose, unparam]
 formatters:

@@ -58,9 +58,10 @@ func (d *damage) apply(e Event, s Setup) {
 		d.empty(e.Nodes, e.At)
 		d.oldDisk = d.oldDisk || e.Kind == DiskOld
 		d.damaged, d.old = d.damaged&^e.Nodes, d.old&^e.Nodes
-		if e.Kind == DiskDamaged {
+		switch e.Kind {
+		case DiskDamaged:
 			d.damaged |= e.Nodes
-		} else if e.Kind == DiskOld {
+		case DiskOld:
 			d.old |= e.Nodes
 		}
 	case FoundedAgain:

@@ -71,7 +71,7 @@ func TestAnIdleHeapDoesNotGrowForABriefPeak(t *testing.T) {
 	h := gcTuner{percent: idleGOGC}
 	for i, second := range []struct {
 		live uint64
-		want  int
+		want int
 	}{{400, idleGOGC}, {500, 48}, {400, idleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, idleGOGC}} {
 		if got := h.next(0, 1, second.live); got != second.want {
 			t.Errorf("second %d with %d live: %d percent, want %d", i, second.live, got, second.want)
@@ -82,9 +82,9 @@ func TestAnIdleHeapDoesNotGrowForABriefPeak(t *testing.T) {
 func TestATableWithoutPointersDoesNotDoubleTheHeap(t *testing.T) {
 	const mb = 1 << 20
 	for _, tc := range []struct {
-		percent        int
+		percent       int
 		live, scanned uint64
-		want           int
+		want          int
 	}{{maxBusyGOGC, 4 * mb, mb, maxBusyGOGC}, {defaultGOGC, 200 * mb, 200 * mb, defaultGOGC}, {defaultGOGC, 200 * mb, 10 * mb, 19}} {
 		if got := gogcIgnoringTables(tc.percent, tc.live, tc.scanned, garbageAllowance); got != tc.want {
 			t.Errorf("%+v: %d percent", tc, got)

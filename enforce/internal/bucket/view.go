@@ -56,6 +56,7 @@ func (v View) Has(k int, amount int64) bool {
 	return v.s.lines[1+k].has(&v.g.spent[1+k], v.dt(), uint64(amount))
 }
 
+// NearFullParts defines when a bucket is nearly full.
 // The top 1/NearFullParts of a bucket is never reserved for other tenants of a fair class. A
 // request that can be paid from that part therefore needs no fairness check.
 const NearFullParts = 32
