@@ -1,6 +1,7 @@
 package keylimits
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -204,4 +205,31 @@ func TestRuleWholeVote_ANodeThatRejoinsTheSameRosterGetsTheCountsOfItsAbsence(t 
 			failChecker(t, 2, 1, "the key has used %d of its one request", used)
 		}
 	}
+}
+
+func TestASnapshotFromAnEarlierMinorityDoesNotReduceTheFractionOfALaterOne(t *testing.T) {
+	t.Parallel()
+	w := NewWorld(1, 3)
+	w.Slots = 1
+	w.startAll()
+	c := w.client(perHour(18))
+	n := w.Nodes[slices.IndexFunc(w.Nodes, func(n *Node) bool { return n.Name == n.Core.OwnerOf(c.req.ID) })]
+	send := func(requests int) {
+		w.Run(4 * second)
+		for range requests {
+			c.call(n)
+		}
+	}
+	w.isolate(n.Index)
+	send(3)
+	snapshot := n.Export(0)
+	w.cut(func(_, _ int) bool { return false })
+	send(6)
+	w.isolate(n.Index)
+	send(0)
+	for _, s := range snapshot {
+		n.With(func(core *replication.Core, now int64) { core.Restore(now, s) })
+	}
+	send(4)
+	c.want(t, 12, 1)
 }

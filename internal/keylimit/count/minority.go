@@ -147,6 +147,11 @@ func hasMarker(shards []table.Shard, tag uint32) bool {
 	return tag == bucketMarkerTag || len(shards) > 1 && withTag(shards, tag^markerFlip) != nil
 }
 
+// IsMarker reports whether a copy is the minority marker of a token bucket, or of a shard in the table.
+func (c *Counts) IsMarker(shard Copy) bool {
+	return shard.Tag == bucketMarkerTag || IsRefund(&table.Shard{Tag: shard.Tag}) && withTag(c.Find(shard.ID), shard.Tag^markerFlip) != nil
+}
+
 func (c *Counts) noteMarker(id uint64) {
 	slot := table.SlotOf(id)
 	c.marked[slot/64] |= 1 << (slot % 64)

@@ -60,6 +60,8 @@ func (c *Core) Restore(now int64, s Saved) bool {
 	}
 	if s.Strict {
 		c.proposer.counts.SealIfAhead(s.Copy)
+	} else if c.counts.IsMarker(s.Copy) {
+		return true // the marker belongs to an earlier minority, and would charge a later one for all usage since
 	}
 	return c.merge(now, s)
 }
