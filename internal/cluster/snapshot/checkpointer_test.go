@@ -211,12 +211,13 @@ func TestRuleWitnessMerge_ARegularSaveKeepsWhatAStoppedNodeHasAdded(t *testing.T
 
 func TestAnUnusableSecretIsALoss(t *testing.T) {
 	forbidden := fmt.Errorf("fix: bind a Role: %w", witness.ErrDenied)
+	const outdated = "saved when they stopped" // the only cause that leaves a usable, older checkpoint
 	for cause, spoil := range map[string]func(e *entry, older, last []byte){
-		"is empty":                func(e *entry, _, _ []byte) { e.set(nil, nil) },
-		"truncated":               func(e *entry, _, last []byte) { e.set(last[:len(last)/2], nil) },
-		"damaged":                 func(e *entry, _, _ []byte) { e.set([]byte("something else"), nil) },
-		"bind a Role":             func(e *entry, _, last []byte) { e.set(last, forbidden) },
-		"saved when they stopped": func(e *entry, older, _ []byte) { e.set(older, nil) },
+		"is empty":    func(e *entry, _, _ []byte) { e.set(nil, nil) },
+		"truncated":   func(e *entry, _, last []byte) { e.set(last[:len(last)/2], nil) },
+		"damaged":     func(e *entry, _, _ []byte) { e.set([]byte("something else"), nil) },
+		"bind a Role": func(e *entry, _, last []byte) { e.set(last, forbidden) },
+		outdated:      func(e *entry, older, _ []byte) { e.set(older, nil) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPods(t)
@@ -227,7 +228,7 @@ func TestAnUnusableSecretIsALoss(t *testing.T) {
 			p.stop("d")
 			_, last := p.secret.state()
 			spoil(p.secret, older, last)
-			if p = p.replace("e", "f"); strings.HasPrefix(cause, "could") {
+			if p = p.replace("e", "f"); cause == outdated {
 				p.expect([]int{7}, 10, cause)
 			} else {
 				p.expect(nil, 0, cause)
