@@ -20,7 +20,7 @@ type builder struct {
 
 // binary returns the path of the simulator or test binary that implements the adversary a.
 func (b *builder) binary(a Adversary) string {
-	return filepath.Join(b.dir, filepath.Base(cmp.Or(a.Tests, "sim")))
+	return filepath.Join(b.dir, strings.ReplaceAll(cmp.Or(a.Tests, "sim"), "/", "-")) // two packages may have the same name
 }
 
 // build builds the programs that the mutants need.
