@@ -9,8 +9,9 @@ import (
 	"sync"
 )
 
-// apiServer is as much of Kubernetes as the witness uses: a list of pods, and objects that are
-// changed by merge patches with a version. testbed/kube tests the same client against a real one.
+// apiServer fakes the parts of the Kubernetes API that the witness uses: the list of pods, and
+// versioned objects that are updated by merge patches. testbed/kube tests the same client against a
+// real API server.
 type apiServer struct {
 	pods func() []string
 
@@ -32,7 +33,7 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.objects[r.URL.Path]
-	if o == nil { // as the chart has made it
+	if o == nil { // start with the object as the Helm chart creates it
 		o = object{"metadata": object{"resourceVersion": "1"}}
 		if strings.Contains(r.URL.Path, "/configmaps/") {
 			o["data"] = object{"selector": "app=subak"}

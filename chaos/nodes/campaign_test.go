@@ -24,7 +24,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // the heap is small, and the collector would take a third of the time
+	debug.SetGCPercent(800) // the heap is small, and by default garbage collection would take a third of the run time
 	os.Exit(m.Run())
 }
 
@@ -48,7 +48,7 @@ func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
 	}
 }
 
-// runVirtual runs a plan in a bubble of its own.
+// runVirtual runs a plan in virtual time, in its own synctest bubble.
 func runVirtual(t *testing.T, plan *Plan) *history.History {
 	root := memoryDir(t)
 	var h *history.History
@@ -64,7 +64,8 @@ func runVirtual(t *testing.T, plan *Plan) *history.History {
 	return h
 }
 
-// memoryDir returns a temporary directory in which fsync costs nothing, if the system has such a place.
+// memoryDir returns a temporary directory in /dev/shm, where fsync is free, or an ordinary
+// temporary directory if that fails.
 func memoryDir(t *testing.T) string {
 	dir, err := os.MkdirTemp("/dev/shm", "subak-nodes")
 	if err != nil {
@@ -74,7 +75,8 @@ func memoryDir(t *testing.T) string {
 	return dir
 }
 
-// nodeLog gives times as a history does, in seconds since the start.
+// nodeLog returns the handler for the nodes' logs. It prints times in seconds since the start, to
+// match the printed history.
 func nodeLog() slog.Handler {
 	if !*logs {
 		return slog.DiscardHandler

@@ -22,15 +22,15 @@ import (
 const (
 	model           = "model"
 	tokensPerDollar = 100_000
-	// patience is how long a client or the operator waits for an answer.
+	// patience is the timeout of every client and admin request.
 	patience = 4 * time.Second
-	// pace is the mean time between two sessions of the clients.
+	// pace is the mean time between the starts of two client sessions.
 	pace = 350 * time.Millisecond
-	// largeKeys is how many keys the limit Large has.
+	// largeKeys is the number of keys that the workload uses for the key limit [history.Large].
 	largeKeys = 4
 )
 
-// provider is the backend. Each call to the model costs $1.
+// provider is a fake model provider that serves as the nodes' backend. Each model call costs $1.
 type provider struct{ log *recorder }
 
 func (p provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -47,12 +47,12 @@ type key struct {
 	name  string
 }
 
-// clients is the workload. It consists of sessions, which may overlap. In each, one key sends a few
-// requests in a row to any nodes, ready or not.
+// clients generates the workload as a series of sessions, which may overlap. A session sends a few
+// consecutive requests for one key to random nodes, ready or not.
 type clients struct {
 	plan     *Plan
 	operator *operator
-	rand     *rand.Rand // belongs to the goroutine that begins sessions
+	rand     *rand.Rand // used only by the goroutine that starts sessions
 	pace     atomic.Int64
 	cancel   context.CancelFunc
 	sessions sync.WaitGroup
@@ -65,7 +65,8 @@ func newClients(p *Plan, o *operator) *clients {
 	return &clients{plan: p, operator: o, rand: rand.New(rand.NewPCG(p.Seed, 42)), cancel: func() {}}
 }
 
-// expect slows the clients down for a long wait, which would otherwise be most of the cost of a run.
+// expect lowers the rate of client sessions before a long wait between two steps. At the full rate,
+// such waits would dominate the cost of a run.
 func (c *clients) expect(wait time.Duration) { c.pace.Store(int64(max(pace, wait/100))) }
 
 func (c *clients) start() {
@@ -102,7 +103,7 @@ func (c *clients) begin() {
 		c.session(key{history.Sliding, "k0"}, 1+c.rand.IntN(4), 0)
 	case n < 8:
 		c.session(c.keyOf(history.Plain, 6), 1+c.rand.IntN(6), 0)
-	case n < 13: // a new key spends its month at once
+	case n < 13: // a new key may exhaust its monthly limit in one session
 		c.session(c.keyOf(history.Strict, 4), history.Strict.Amount()*c.rand.IntN(2)+1, 0)
 	case n < 17:
 		c.session(c.keyOf(history.Strict, 1000), 1+c.rand.IntN(2), 0)
@@ -127,7 +128,7 @@ func (c *clients) begin() {
 	}
 }
 
-// keyOf returns a new key once in so many calls, and else one that was used before.
+// keyOf returns a new key with probability 1/newEvery, and otherwise a key that was used before.
 func (c *clients) keyOf(l history.Limit, newEvery int) key {
 	old := slices.DeleteFunc(c.usedKeys(), func(k key) bool { return k.limit != l })
 	if len(old) == 0 || c.rand.IntN(newEvery) == 0 {
@@ -145,7 +146,8 @@ func (c *clients) remember(k key) key {
 	return k
 }
 
-// session sends n requests in a row, until one is told to stay away for long.
+// session sends n consecutive requests in the background. It stops early if a response has a
+// Retry-After of more than an hour.
 func (c *clients) session(k key, n int, gap time.Duration) {
 	machines := make([]int, n)
 	for i := range machines {
@@ -162,7 +164,7 @@ func (c *clients) session(k key, n int, gap time.Duration) {
 }
 
 func (c *clients) send(machine int, k key) history.Request {
-	method, body := http.MethodPost, io.Reader(nil) // a transport would repeat a GET by itself
+	method, body := http.MethodPost, io.Reader(nil) // POST, because the transport would retry a GET automatically
 	if k.limit == history.Dollars {
 		body = strings.NewReader(`{"model": "` + model + `", "max_tokens": 10, "messages": [{"role": "user", "content": "hi"}]}`)
 	}
@@ -177,7 +179,7 @@ func (c *clients) send(machine int, k key) history.Request {
 		r.Outcome = history.Admitted
 	case a.status == http.StatusTooManyRequests:
 		var problem struct{ Cause string }
-		_ = json.Unmarshal(a.body, &problem) // a refusal without a cause is still one
+		_ = json.Unmarshal(a.body, &problem) // a 429 without a readable cause still counts as a refusal
 		seconds, _ := strconv.Atoi(a.header.Get("Retry-After"))
 		r.Outcome, r.Cause, r.RetryAfter = history.Refused, problem.Cause, time.Duration(seconds)*time.Second
 	default:

@@ -16,7 +16,8 @@ import (
 type conn struct {
 	net         *network
 	owner, peer *endpoint
-	// open reports whether bytes get through. It is called under the network's lock.
+	// open reports whether the network currently delivers this connection's bytes. It is called
+	// under the network's lock.
 	open  func() bool
 	other *conn
 	wake  chan struct{} // capacity 1
@@ -118,7 +119,7 @@ func (c *conn) RemoteAddr() net.Addr           { return (*net.TCPAddr)(c.peer.ad
 type listener struct {
 	addr  net.Addr
 	conns chan net.Conn
-	ctx   context.Context // its cause is what Accept returns
+	ctx   context.Context // Accept returns the cause of its cancellation
 	end   context.CancelCauseFunc
 
 	mu      sync.Mutex
@@ -145,7 +146,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// SetDeadline knows only the two deadlines that a node sets: now, and none.
+// SetDeadline supports only the two deadlines that a node sets: the current time, and none.
 func (l *listener) SetDeadline(t time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

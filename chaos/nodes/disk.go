@@ -12,10 +12,11 @@ import (
 	"github.com/subak-io/subak/chaos/nodes/history"
 )
 
-// diskImage is the files of a data directory, by their paths within it.
+// diskImage holds the contents of a data directory's files, by relative path.
 type diskImage map[string][]byte
 
-// readDisk leaves out files that vanish meanwhile, as the temporary ones of a running node do.
+// readDisk copies a data directory into memory. It skips files that disappear during the walk, such
+// as the temporary files of a running node.
 func readDisk(dir string) (diskImage, error) {
 	image := diskImage{}
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -33,7 +34,7 @@ func readDisk(dir string) (diskImage, error) {
 	return image, err
 }
 
-// write replaces the content of a directory.
+// write replaces the contents of dir with the image's files.
 func (image diskImage) write(dir string) error {
 	err := errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700))
 	for name, data := range image {
@@ -43,7 +44,7 @@ func (image diskImage) write(dir string) error {
 	return err
 }
 
-// damage spoils one file that is not empty, and says how.
+// damage deletes or corrupts one non-empty file, and returns a description of the damage.
 func (image diskImage) damage(choice uint64) string {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(image)), func(name string) bool { return len(image[name]) == 0 })
 	if len(names) == 0 {
@@ -79,7 +80,8 @@ func (r *run) backUp() error {
 	return nil
 }
 
-// harmDisk loses, replaces or damages the disks of machines that are down.
+// harmDisk erases the disks of the step's stopped machines, replaces them with a backup, or
+// corrupts them.
 func (r *run) harmDisk(s Step) (err error) {
 	for machine := range s.Nodes.Each {
 		dir, kind, note := r.cluster.DataDir(machine), history.DiskLost, ""

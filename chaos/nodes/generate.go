@@ -8,16 +8,16 @@ import (
 	"github.com/subak-io/subak/chaos/nodes/history"
 )
 
-// generator draws a plan. Each plan uses only a few kinds of fault, so that long sequences of those
-// kinds are likely (Groce et al., Swarm Testing, ISSTA 2012).
+// generator builds a random plan. Each plan uses only a few kinds of fault, so that long sequences
+// of those kinds are likely (Groce et al., Swarm Testing, ISSTA 2012).
 type generator struct {
 	*rand.Rand
 	plan      *Plan
 	faults    []func() (undo []Step)
-	disks     []Action    // what may happen to the disk of a node that is down
-	free      history.Set // the machines that no present fault concerns
-	snapshots bool        // the operator saves and restores them
-	// mostDown bounds how many machines one fault ends or pauses.
+	disks     []Action    // the disk faults that may hit a stopped node
+	free      history.Set // the machines not affected by any current fault
+	snapshots bool        // whether the operator saves and restores snapshots
+	// mostDown is the maximum number of machines that one fault stops, kills or pauses.
 	mostDown int
 }
 
@@ -49,7 +49,7 @@ func Generate(seed uint64) *Plan {
 	}
 	long := g.IntN(10) == 0
 	episodes := pick(g.Rand, 1, 1, 1, 2, 2, 3)
-	if long { // faults of minutes are expensive, so each gets a past to act on
+	if long { // the long episode is expensive, so earlier episodes first build up state for it to affect
 		episodes = 3 + g.IntN(2)
 	}
 	for i := range episodes {
@@ -59,12 +59,14 @@ func Generate(seed uint64) *Plan {
 	return p
 }
 
-// votersEvery is the distance between the seeds whose faults are those of votersInTurn.
+// votersEvery selects the seeds that use the fault sequence of votersInTurn: its multiples, if the
+// plan has three nodes.
 const votersEvery = 40
 
-// votersInTurn separates nodes one after the other, so that each misses some strict counts. Then one
-// loses its memory while another stays away for over a minute. Free draws reach this in one plan of a
-// thousand, and then rarely with the right nodes.
+// votersInTurn pauses or partitions nodes one after another, so that each misses some updates to
+// the counts of strict key limits. Then one node loses its persisted state while another stays
+// unreachable for over a minute. Purely random plans contain this sequence once in a thousand, and
+// then rarely with the right nodes.
 func (g *generator) votersInTurn() {
 	separate := func() []Step {
 		g.free = g.plan.All()
@@ -87,7 +89,8 @@ func (g *generator) votersInTurn() {
 	g.add(Step{Action: Settle, Choice: g.Uint64()})
 }
 
-// kinds draws the kinds of fault for a plan: planned work, accidents, or any few.
+// kinds picks the kinds of fault for a plan: planned restarts only, unplanned failures only, or a
+// random few of all kinds.
 func (g *generator) kinds() []func() []Step {
 	switch n := g.IntN(5); {
 	case g.plan.Nodes == 1:
@@ -98,14 +101,15 @@ func (g *generator) kinds() []func() []Step {
 		return []func() []Step{g.crash, pick(g.Rand, g.pause, g.partition)}
 	}
 	all := []func() []Step{g.crash, g.crash, g.restart, g.deploy, g.pause, g.partition, g.oneWay, g.lossy, g.rotateKey}
-	if g.plan.Mode != history.Witness { // with a witness, the nodes do that by themselves
+	if g.plan.Mode != history.Witness { // with a witness, the nodes bootstrap a new cluster without an operator
 		all = append(all, g.foundAgain)
 	}
 	return some(g.Rand, all, 2+g.IntN(2))
 }
 
-// GenerateShort returns a plan for three real processes on one network, of about half a minute. A
-// mixed one has one fault at a time, because the last release does not promise to survive more.
+// GenerateShort returns a plan of about half a minute for three real processes on one network. If
+// mixed is set, some nodes run the last release. Only one node then fails at a time, because that
+// release does not guarantee to survive more.
 func GenerateShort(seed uint64, mixed bool) *Plan {
 	g := newGenerator(seed)
 	p := g.plan
@@ -141,7 +145,8 @@ func (g *generator) add(steps ...Step) { g.plan.Steps = append(g.plan.Steps, ste
 
 func (g *generator) wait(d time.Duration) { g.plan.Steps[len(g.plan.Steps)-1].Wait += d }
 
-// duration returns a time that is mostly below remove_after, and sometimes well above it.
+// duration returns a random fault duration. It is usually shorter than membership.remove_after, and
+// sometimes much longer.
 func (g *generator) duration() time.Duration {
 	if g.IntN(4) == 0 {
 		return g.between(5*time.Second, 15*time.Second)
@@ -153,11 +158,11 @@ func (g *generator) settle() {
 	g.add(Step{Action: Settle, Choice: g.Uint64(), Wait: g.between(time.Second, 3*time.Second)})
 }
 
-// episode adds faults that overlap, and lets the cluster settle. In a long one, they outlast the
-// product's timers of a minute.
+// episode adds overlapping faults, and then a step that waits for the cluster to settle. If long is
+// set, the faults last longer than the nodes' one-minute timers.
 func (g *generator) episode(long bool) {
 	if g.plan.Disks && g.IntN(5) == 0 {
-		g.wait(11 * time.Second) // the counts are saved
+		g.wait(11 * time.Second) // long enough for the nodes to save their counts to disk
 	}
 	if slices.Contains(g.disks, OldDisk) {
 		g.add(Step{Action: BackUp})
@@ -191,7 +196,8 @@ func (g *generator) episode(long bool) {
 	}
 }
 
-// take removes up to n machines from the free ones, and returns them.
+// take picks up to n machines that no current fault affects, marks them as affected, and returns
+// them.
 func (g *generator) take(n int) (taken history.Set) {
 	for _, machine := range some(g.Rand, slices.Collect(g.free.Each), n) {
 		taken |= history.One(machine)
@@ -200,7 +206,7 @@ func (g *generator) take(n int) (taken history.Set) {
 	return taken
 }
 
-// victims returns one machine, or less often a majority or all.
+// victims picks the machines that a fault hits: usually one, less often a majority or all.
 func (g *generator) victims() history.Set {
 	return g.take(min(g.mostDown, pick(g.Rand, 1, 1, 1, 1, g.plan.Nodes/2+1, g.plan.Nodes)))
 }
@@ -218,7 +224,7 @@ func (g *generator) down(how Action, nodes history.Set) []Step {
 	return []Step{{Action: Start, Nodes: nodes}}
 }
 
-// deploy restarts the free machines in turn.
+// deploy adds a rolling restart of the machines that no current fault affects.
 func (g *generator) deploy() []Step {
 	for machine := range g.free.Each {
 		g.add(g.down(Stop, history.One(machine))...)
@@ -241,7 +247,8 @@ func (g *generator) lossy() []Step {
 func (g *generator) partition() []Step { return g.cut(Cut) }
 func (g *generator) oneWay() []Step    { return g.cut(pick(g.Rand, CutOut, CutIn)) }
 
-// cut separates a minority from all others, or less often from one of them.
+// cut disconnects a minority of the nodes from all other nodes or, less often, from just one other
+// node.
 func (g *generator) cut(how Action) []Step {
 	nodes := g.take(1 + g.IntN(g.plan.Nodes/2))
 	others := g.plan.All() &^ nodes
@@ -252,7 +259,8 @@ func (g *generator) cut(how Action) []Step {
 	return []Step{{Action: Heal, Nodes: nodes, To: others}}
 }
 
-// rotateKey and foundAgain are the work of an operator, who does not begin it during a fault.
+// rotateKey adds a rotation of the gossip key, unless a fault is in progress. An operator would not
+// start a rotation during a fault.
 func (g *generator) rotateKey() []Step {
 	if g.free == g.plan.All() {
 		g.add(Step{Action: RotateKey})
@@ -260,7 +268,8 @@ func (g *generator) rotateKey() []Step {
 	return nil
 }
 
-// foundAgain may overlook one machine, which boots later with its old disk.
+// foundAgain adds steps that destroy the cluster and bootstrap it again, unless a fault is in
+// progress. The operator may overlook one machine, which boots later with its old disk.
 func (g *generator) foundAgain() []Step {
 	if g.free != g.plan.All() {
 		return nil
@@ -270,7 +279,7 @@ func (g *generator) foundAgain() []Step {
 		g.add(Step{Action: FoundAgain, Nodes: g.plan.All(), Choice: g.Uint64()})
 		return nil
 	}
-	late := history.One(1 + g.IntN(g.plan.Nodes-1)) // a is the founder
+	late := history.One(1 + g.IntN(g.plan.Nodes-1)) // never machine 0, which bootstraps the cluster
 	g.add(Step{Action: FoundAgain, Nodes: g.plan.All() &^ late, Choice: g.Uint64()}, Step{Action: AwaitReady, Nodes: g.plan.All() &^ late, Wait: 3 * time.Second})
 	return []Step{{Action: Start, Nodes: late}}
 }

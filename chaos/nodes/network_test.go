@@ -16,15 +16,16 @@ import (
 
 const (
 	gossipPort = 7946
-	// socketBuffer is how many datagrams wait for a paused process.
+	// socketBuffer is the maximum number of datagrams that are buffered for a paused process.
 	socketBuffer = 256
 )
 
-// network connects the machines in virtual time. Everything in it waits on channels and timers.
+// network is an in-memory network between the machines. It blocks only on channels and timers, so
+// that it works in virtual time.
 type network struct {
-	mu     sync.Mutex // guards all, and the endpoints' paused, dead and held
+	mu     sync.Mutex // guards all fields, and each endpoint's paused, dead and held
 	rand   *rand.Rand
-	hosts  [8]*endpoint // by machine; nil without a process
+	hosts  [8]*endpoint // by machine; nil if no process runs there
 	cut    [8][8]bool
 	loss   int           // percent of the datagrams
 	change chan struct{} // closed and replaced when a link or a process changes
@@ -37,7 +38,7 @@ func newNetwork(seed uint64) *network {
 func addressOf(machine int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + machine)}) }
 
 func machineOf(address string) int {
-	at, _ := netip.ParseAddrPort(address) // the nodes know only those of addressOf
+	at, _ := netip.ParseAddrPort(address) // cannot fail: nodes use only addresses from addressOf
 	return int(at.Addr().Unmap().As4()[3]) - 1
 }
 
@@ -49,7 +50,8 @@ func (n *network) edit(change func()) {
 	n.change = make(chan struct{})
 }
 
-// await waits until the condition holds, which is called under the lock. It reports false if done ends first.
+// await blocks until holds returns true, and calls holds under the network's lock. It returns false
+// if done is closed first.
 func (n *network) await(done <-chan struct{}, holds func() bool) bool {
 	for {
 		n.mu.Lock()
@@ -85,7 +87,7 @@ type endpoint struct {
 	addr    *net.UDPAddr
 	packets chan *memberlist.Packet
 	streams chan net.Conn
-	ctx     context.Context // ends with the endpoint
+	ctx     context.Context // canceled when the endpoint shuts down
 	cancel  context.CancelFunc
 
 	paused bool
@@ -103,8 +105,8 @@ func (n *network) attach(machine int) *endpoint {
 	return e
 }
 
-// pause stands in for SIGSTOP, which a goroutine cannot get: the process sends nothing, and what
-// arrives for it waits. Its timers go on, so it also acts like a node that is cut off.
+// pause simulates SIGSTOP, which cannot be sent to a goroutine: the process sends nothing, and
+// incoming packets are buffered. Its timers keep running, so it also resembles a partitioned node.
 func (e *endpoint) pause(paused bool) {
 	e.net.edit(func() {
 		held := e.held
@@ -115,13 +117,14 @@ func (e *endpoint) pause(paused bool) {
 	})
 }
 
-// kill cuts the process off for good.
+// kill disconnects the process from the network permanently.
 func (e *endpoint) kill() {
 	e.net.edit(func() { e.dead = true })
 	_ = e.Shutdown()
 }
 
-// awaitAwake waits while the process is paused. It reports false if it is killed, or if ctx ends.
+// awaitAwake blocks while the process is paused. It returns false if the process is killed or ctx
+// ends.
 func (e *endpoint) awaitAwake(ctx context.Context) bool {
 	var dead bool
 	return e.net.await(ctx.Done(), func() bool { dead = e.dead; return !e.paused || dead }) && !dead
@@ -148,7 +151,8 @@ func (e *endpoint) WriteTo(b []byte, address string) (time.Time, error) {
 	defer n.mu.Unlock()
 	if target := n.hosts[to]; target != nil && n.hosts[e.machine] == e && !e.paused && !n.cut[e.machine][to] && n.rand.IntN(100) >= n.loss {
 		p := &memberlist.Packet{Buf: slices.Clone(b), From: e.addr}
-		// The delays are few, so that packets overtake each other, but many arrive together.
+		// Each packet gets one of only two delays, so that packets are reordered, but many still
+		// arrive at the same time.
 		time.AfterFunc(time.Duration(1+n.rand.IntN(2))*300*time.Microsecond, func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()
@@ -172,7 +176,8 @@ func (e *endpoint) deliverLocked(p *memberlist.Packet) {
 	}
 }
 
-// openLocked reports whether a stream between two processes makes progress. It needs both directions.
+// openLocked reports whether a TCP stream between two processes can make progress: neither is
+// paused, and neither direction is cut.
 func (n *network) openLocked(a, b *endpoint) bool {
 	return !a.paused && !b.paused && !n.cut[a.machine][b.machine] && !n.cut[b.machine][a.machine]
 }

@@ -19,13 +19,15 @@ import (
 
 const (
 	pollEvery = 250 * time.Millisecond
-	// settleMax is well above the documented times of recovery, for the plans' remove_after and term.
+	// settleMax is how long the cluster may take to settle after the faults end. It is well above
+	// the documented recovery times for the remove_after and lease term that the plans configure.
 	settleMax = 50 * time.Second
 	// steadyFor is how long all nodes must be ready together before the cluster counts as settled.
 	steadyFor = 2 * time.Second
 )
 
-// operator uses the admin interface, and records its answers. It is safe for concurrent use.
+// operator calls the nodes' admin API, and records the responses in the history. It is safe for
+// concurrent use.
 type operator struct {
 	cluster Cluster
 	log     *recorder
@@ -58,11 +60,11 @@ func (o *operator) exchange(method, address, path string, header http.Header, bo
 	return a
 }
 
-// call sends a GET, or a POST if in is not nil, and decodes the answer into out.
+// call sends a GET, or a POST if in is not nil, and decodes the response into out.
 func (o *operator) call(machine int, path string, in, out any) (history.Span, error) {
 	method, body := http.MethodGet, io.Reader(nil)
 	if in != nil {
-		text, _ := json.Marshal(in) // plain structs
+		text, _ := json.Marshal(in) // cannot fail for plain structs
 		method, body = http.MethodPost, bytes.NewReader(text)
 	}
 	a := o.exchange(method, o.cluster.Admin(machine), path, http.Header{"Content-Type": {"application/json"}}, body)
@@ -102,7 +104,8 @@ func (o *operator) watchStart(ctx context.Context, machine int) {
 	}
 }
 
-// awaitSettled returns "" once the cluster has settled, or else what it still lacks after settleMax.
+// awaitSettled waits until the cluster has settled, and returns "". If the cluster has not settled
+// within settleMax, it returns the reason.
 func (o *operator) awaitSettled() (why string) {
 	wait := 2 * pollEvery
 	for deadline := time.Now().Add(settleMax); time.Now().Before(deadline); wait = min(wait+wait/4, 3*time.Second) {
@@ -117,7 +120,7 @@ func (o *operator) awaitSettled() (why string) {
 		}
 	}
 	if why = o.unsettled(); why == "" {
-		return o.awaitSettled() // it got there just now
+		return o.awaitSettled() // healthy only since the deadline, so check that it stays healthy
 	}
 	return why
 }
@@ -146,12 +149,12 @@ func (o *operator) unsettled() string {
 	return ""
 }
 
-// lookForAlarms records and returns the nodes that have the alarm loss.
+// lookForAlarms records and returns the nodes whose status shows an alarm of kind "loss".
 func (o *operator) lookForAlarms(nodes history.Set) (alarmed history.Set) {
 	var words string
 	for machine := range nodes.Each {
 		var s status
-		_, _ = o.call(machine, "/v1/status", nil, &s) // without an answer there is no alarm
+		_, _ = o.call(machine, "/v1/status", nil, &s) // a failed request counts as no alarm
 		if i := slices.IndexFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss }); i >= 0 {
 			alarmed, words = alarmed|history.One(machine), s.Alarms[i].Words
 		}
@@ -173,7 +176,7 @@ func (o *operator) showKey(machine int, l history.Limit, name string) {
 	var k api.Key
 	span, err := o.call(machine, api.KeyShow.Path(), api.KeyRequest{Name: string(l), Key: name}, &k)
 	if err != nil || len(k.Amounts) == 0 || k.Amounts[0].Left < 0 {
-		return // it is blocked, or the node says that it does not know
+		return // the key is blocked, or the node reports its count as unknown
 	}
 	a := k.Amounts[0]
 	used := float64(a.Most-a.Left) * float64(l.Amount()) / float64(a.Most)
@@ -197,7 +200,7 @@ func (o *operator) override(machine int, name string, block bool) {
 	case err != nil || !change.Changed:
 	case change.Nodes == o.setup.Nodes:
 		record.Confirmed = o.setup.All()
-	default: // Missing names only members, so it does not say who has the change
+	default: // change.Missing lists only current members, so only the contacted node is certain to have the change
 		record.Confirmed = history.One(machine)
 	}
 	o.log.add(func(h *history.History) { h.Overrides = append(h.Overrides, record) })
@@ -210,7 +213,7 @@ func (o *operator) readBill(machine int) {
 		return
 	}
 	bill := history.Bill{Span: span, Node: machine, Complete: u.Complete}
-	bill.USD, _ = strconv.ParseFloat(u.USD, 64) // 0 fails the check
+	bill.USD, _ = strconv.ParseFloat(u.USD, 64) // a parse error gives 0, which fails the check of the bill
 	for _, line := range u.Lines {
 		bill.Calls += int(line.Calls)
 	}

@@ -8,13 +8,16 @@ import (
 	"github.com/subak-io/subak/chaos/nodes/history"
 )
 
-// Plan is one run: the cluster, and what is done to it.
+// Plan describes one run: the cluster's configuration, and the sequence of faults and operator
+// actions.
 type Plan struct {
 	Seed uint64
 	history.Setup
-	// SeedsByName gives gossip.seeds one name that resolves to the running nodes, and not their addresses.
+	// SeedsByName sets gossip.seeds to one DNS name that resolves to the running nodes, instead of
+	// a list of addresses.
 	SeedsByName bool
-	// MonthEndsIn is the time from the start to the end of the month, where the cluster can choose that.
+	// MonthEndsIn is the time from the start of the run to the end of the calendar month. It
+	// applies only to a [Cluster] that controls its clock.
 	MonthEndsIn time.Duration
 	// Mixed runs some nodes on the last release, which has neither prices nor bills.
 	Mixed bool
@@ -34,7 +37,7 @@ type Step struct {
 // Action is what a [Step] does.
 type Action string
 
-// The actions.
+// The actions that a [Step] can perform.
 const (
 	Start           Action = "start"
 	AwaitReady      Action = "wait until ready"
@@ -43,8 +46,8 @@ const (
 	Pause           Action = "pause"
 	Resume          Action = "resume"
 	Cut             Action = "cut"        // both directions between Nodes and To
-	CutOut          Action = "cut from"   // only what Nodes send to To
-	CutIn           Action = "cut toward" // only what To send to Nodes
+	CutOut          Action = "cut from"   // only traffic from Nodes to To
+	CutIn           Action = "cut toward" // only traffic from To to Nodes
 	Heal            Action = "heal"
 	DropPackets     Action = "lose packets"
 	DropNone        Action = "lose no more packets"
@@ -81,7 +84,8 @@ func (p *Plan) String() string {
 	return text.String()
 }
 
-// term is short with nodes: auto, where each join and leave takes terms. With a list, fewer rows
+// term returns the lease duration, gossip.term. It is short with "nodes: auto", where each join and
+// leave takes several terms. With a fixed node list it is longer, because fewer gossip messages
 // make a run cheaper.
 func (p *Plan) term() time.Duration {
 	if p.Auto {
@@ -90,8 +94,8 @@ func (p *Plan) term() time.Duration {
 	return 2 * time.Second
 }
 
-// config returns a node's file, without its name, its data directory and its gossip and admin
-// addresses. $LISTENER stands for the address of its listener.
+// config returns a node's configuration file, without the node's name, data directory, and gossip
+// and admin addresses. $LISTENER is a placeholder for the address of its listener.
 func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	var text strings.Builder
 	add := func(format string, args ...any) { fmt.Fprintf(&text, format+"\n", args...) }

@@ -12,25 +12,28 @@ import (
 	"github.com/subak-io/subak/chaos/nodes/history"
 )
 
-// Cluster is the machines on which a plan runs. Only Transport and the addresses are used concurrently.
+// Cluster controls the machines on which a plan runs. Only Transport, Listener and Admin are called
+// concurrently.
 type Cluster interface {
-	// Start starts a node, and returns once its addresses are open. In the file, $LISTENER stands for the
-	// address of its listener.
+	// Start starts a node, and returns once its ports are open. In config, $LISTENER is a
+	// placeholder for the address of the node's listener.
 	Start(machine int, config string)
-	// Reload gives a running node another file.
+	// Reload makes a running node load a new configuration.
 	Reload(machine int, config string)
-	// Stop sends SIGTERM to the nodes at once, and waits for their end.
+	// Stop sends SIGTERM to all the given nodes simultaneously, and waits for them to exit.
 	Stop(nodes history.Set)
 	Kill(nodes history.Set)
 	Pause(machine int, paused bool)
-	// Cut blocks or opens the gossip of one node to another.
+	// Cut blocks or unblocks gossip traffic in one direction between two nodes.
 	Cut(from, to int, cut bool)
-	// Drop makes the network lose that percentage of all datagrams.
+	// Drop makes the network lose the given percentage of all datagrams.
 	Drop(percent int)
-	// DataDir returns the directory of a machine. It may change when the node is killed.
+	// DataDir returns the path of a machine's data directory. The path may change when the node is
+	// killed.
 	DataDir(machine int) string
 
-	// Transport reaches the addresses. It fails with syscall.ECONNREFUSED if nothing listens.
+	// Transport returns an HTTP transport for the nodes' listener and admin addresses. A request
+	// fails with syscall.ECONNREFUSED if nothing listens on its address.
 	Transport() http.RoundTripper
 	Listener(machine int) (address string)
 	Admin(machine int) (address string)
@@ -38,7 +41,8 @@ type Cluster interface {
 	ServeBackend(h http.Handler) (url string)
 }
 
-// run is one plan in progress. Its methods are called by one goroutine, which causes the faults.
+// run is the state of a plan that is being executed. Its methods are called only by the goroutine
+// that injects the faults.
 type run struct {
 	*Plan
 	cluster  Cluster
@@ -48,17 +52,17 @@ type run struct {
 	backend  string
 	rand     *rand.Rand
 
-	keys      []string            // the gossip keys in the file
+	keys      []string            // the gossip keys in the nodes' configuration
 	backups   map[int][]diskImage // by machine, oldest first
 	snapshots []snapshot
-	running   history.Set // paused nodes too
+	running   history.Set // includes paused nodes
 	paused    history.Set
-	probes    []context.CancelFunc // by machine: ends the wait for its readiness
+	probes    []context.CancelFunc // by machine: cancels the polling of its readiness
 	probing   sync.WaitGroup
 }
 
-// Run carries out a plan, and returns what happened. The nodes still run afterwards. An error is a
-// failure of the machine, not of the product.
+// Run executes a plan, and returns the recorded history. It leaves the nodes running. An error
+// indicates a failure of the test environment, not of the product.
 func Run(p *Plan, c Cluster) (*history.History, error) {
 	log := &recorder{history: history.History{Setup: p.Setup}}
 	r := &run{
@@ -81,11 +85,11 @@ func (r *run) steps() error {
 			return fmt.Errorf("%s: %w", s.Action, err)
 		}
 		if i == 0 {
-			r.clients.start() // the first step lets the cluster settle
+			r.clients.start() // only after the first step, which waits for the cluster to settle
 		}
 		r.clients.expect(s.Wait)
 		if time.Sleep(s.Wait); s.Wait > 5*time.Second {
-			r.operator.lookForAlarms(r.running &^ r.paused) // one may end with the fault
+			r.operator.lookForAlarms(r.running &^ r.paused) // an alarm may clear when the fault ends
 		}
 	}
 	return nil
@@ -148,7 +152,8 @@ func (r *run) start(nodes history.Set, bootstrap bool) {
 	r.running |= nodes
 }
 
-// awaitReady gives up after a while, as a deploy does when another fault keeps the node from getting ready.
+// awaitReady waits until the nodes are ready. Like a real rolling deployment, it gives up after a
+// timeout, because another fault may keep a node unready.
 func (r *run) awaitReady(nodes history.Set) {
 	for deadline := time.Now().Add(15 * time.Second); r.log.unready()&nodes != 0 && time.Now().Before(deadline); {
 		time.Sleep(pollEvery)
@@ -193,7 +198,7 @@ func (r *run) cut(s Step) {
 		r.log.event(history.Rejoined, s.Nodes, note)
 	case s.Nodes|s.To == r.All():
 		r.log.event(history.Separated, s.Nodes, note)
-	default: // neither end is the smaller side
+	default: // a partial cut has no minority side, so both ends count as separated
 		r.log.event(history.Separated, s.Nodes|s.To, note)
 	}
 	for a := range s.Nodes.Each {
@@ -221,8 +226,8 @@ func (r *run) rotateKey() {
 	}
 }
 
-// foundAgain ends all nodes, and repeats the first start on some machines, with empty disks. Half of
-// the operators also make a new gossip key.
+// foundAgain kills all nodes, and bootstraps a new cluster on the given machines, with empty disks.
+// In half of the cases it also generates a new gossip key.
 func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 	r.kill(r.running)
 	note := ""
@@ -239,7 +244,8 @@ func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 	return nil
 }
 
-// settle waits for the cluster. If it is stuck, the operator does what the manual says, and founds it again.
+// settle waits for the cluster to settle, and then reads the counts, the bill and the alarms. If
+// the cluster is stuck, the operator bootstraps it again, as the manual instructs.
 func (r *run) settle(choice uint64) error {
 	if why := r.operator.awaitSettled(); why != "" {
 		r.log.event(history.Stuck, 0, why)
@@ -258,9 +264,9 @@ func (r *run) settle(choice uint64) error {
 	return nil
 }
 
-// readAll reads every count and the bill, each at any node.
+// readAll reads the count of every used key, and the bill, each from a random node.
 func (r *run) readAll() {
-	time.Sleep(time.Millisecond) // the readings are then later than the event before them
+	time.Sleep(time.Millisecond) // gives the readings a later timestamp than the preceding event
 	for _, k := range r.clients.usedKeys() {
 		r.operator.showKey(r.rand.IntN(r.Nodes), k.limit, k.name)
 	}

@@ -30,7 +30,7 @@ func TestABillIsIncompleteAfterAllPodsCrashWithTheirFirstCall(t *testing.T) {
 		}
 		start()
 		clients.send(0, key{history.Plain, "k"})
-		time.Sleep(3 * time.Second) // the witness has this count, but no bill
+		time.Sleep(3 * time.Second) // time for the witness to record that state exists; it stores no bill
 		if r := clients.send(0, key{history.Dollars, "k"}); r.Outcome != history.Admitted {
 			t.Fatal(r)
 		}

@@ -25,7 +25,7 @@ func (r *run) save(machine int) {
 	r.log.event(history.Noted, history.One(machine), fmt.Sprintf("snapshot %d is saved", len(r.snapshots)))
 }
 
-// restore restores any of the snapshots, and reads the counts afterwards.
+// restore restores the saved snapshot that choice selects, and then reads all counts.
 func (r *run) restore(machine int, choice uint64) {
 	if len(r.snapshots) == 0 {
 		return

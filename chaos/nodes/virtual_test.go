@@ -30,17 +30,17 @@ import (
 type virtual struct {
 	t         *testing.T
 	plan      *Plan
-	root      string // of the data directories
+	root      string // parent of the data directories
 	log       slog.Handler
 	net       *network
-	outside   *endpoint // where the clients and the operator are
+	outside   *endpoint // the network endpoint of the clients and the operator
 	transport *http.Transport
 	backend   http.Handler
 	kube      *apiServer
 	began     time.Time
 
 	dirs      []string   // by machine
-	processes []*process // by machine, the latest
+	processes []*process // each machine's most recent process
 	starts    int
 	exited    sync.WaitGroup
 
@@ -60,7 +60,7 @@ type process struct {
 	reload    chan os.Signal
 	done      chan struct{}
 	file      *config.Config // guarded by virtual.mu
-	ports     []*port        // likewise
+	ports     []*port        // guarded by virtual.mu
 }
 
 var errKilled = errors.New("the process was killed")
@@ -172,10 +172,11 @@ func (v *virtual) Stop(nodes history.Set) {
 	}
 }
 
-// Kill cannot end goroutines. It cuts them off, and gives the machine a copy of its directory as it
-// is at this instant. A failing listener then makes the old node end without leaving.
+// Kill simulates a crash, since goroutines cannot be killed. It disconnects each node, and switches
+// its machine to a copy of the data directory taken at this moment. It then fails a listener, so
+// that the old node exits without leaving the cluster gracefully.
 func (v *virtual) Kill(nodes history.Set) {
-	synctest.Wait() // no file is half written, unless its writer waits for something
+	synctest.Wait() // afterwards a file is half written only if its writer is blocked
 	for machine := range nodes.Each {
 		image, err := readDisk(v.dirs[machine])
 		v.dirs[machine] += "+"
@@ -203,7 +204,7 @@ func (v *virtual) Cut(from, to int, cut bool) { v.net.edit(func() { v.net.cut[fr
 
 func (v *virtual) Drop(percent int) { v.net.edit(func() { v.net.loss = percent }) }
 
-// close ends all processes, and gives their last goroutines the time to end too.
+// close stops all processes, and waits for their remaining goroutines to exit.
 func (v *virtual) close() {
 	v.discard(v.plan.All())
 	v.exited.Wait()
@@ -237,7 +238,8 @@ func (v *virtual) dial(ctx context.Context, _, address string) (net.Conn, error)
 	}
 }
 
-// lookup is a headless Service: its name resolves to all pods that run.
+// lookup simulates the DNS of a headless Kubernetes Service: it returns the addresses of all
+// running nodes.
 func (v *virtual) lookup(context.Context, string) (addresses []netip.Addr, _ error) {
 	for _, machine := range v.net.running() {
 		addresses = append(addresses, addressOf(machine))
@@ -258,7 +260,8 @@ func (v *virtual) pods() (names []string) {
 	return names
 }
 
-// direct takes the requests of one process to a handler, without a connection.
+// direct is an HTTP transport that passes one process's requests straight to a handler, without a
+// connection.
 type direct struct {
 	from    *endpoint
 	handler http.Handler

@@ -134,7 +134,8 @@ func (p prometheus) check(panels, alerts []query, noticed, silent []string) (pro
 		ask(q.where, q.expr, func(int) bool { return true }, "")
 	}
 	for _, name := range metrics(slices.Concat(panels, alerts)) {
-		// This cluster has no key limits and no adapt; testbed/recovery and internal/node check their metrics.
+		// This cluster uses neither key limits nor adaptive limits; testbed/recovery and
+		// internal/node check those metrics.
 		if !strings.HasPrefix(name, "budget_key_") && !strings.HasPrefix(name, "budget_adapt_") {
 			ask("metric "+name, "last_over_time("+name+"[10m])", some, "no node exports it")
 		}

@@ -33,7 +33,7 @@ import (
 // Ports inside the containers. The nodes' ports must match docker/subak.yaml.
 const (
 	edgePort    = "8080" // client traffic, at a node and at the origin
-	adminPort   = "7947" // a node's admin interface
+	adminPort   = "7947" // a node's admin API
 	controlPort = "8081" // metrics of origin and load generator, and the origin's verdict
 )
 
@@ -56,8 +56,8 @@ type cluster struct {
 	nodes   []config.Node
 }
 
-// slots returns the constant term of the bound on arrivals: each token bucket may hold one request,
-// however low its rate.
+// slots returns how many requests the origin may receive in addition to the budget's rate and
+// burst: one for each token bucket, because a bucket may hold one request however low its rate.
 func (s *cluster) slots() int64 { return int64(len(s.nodes) * len(s.classes)) }
 
 func (s *cluster) names() []string {

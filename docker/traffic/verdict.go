@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	// spreadMax caps the spread, which is the p99 of the transit time from client to origin.
-	// Slower requests are not checked, and the bound is widened by the spread.
+	// spreadMax caps the allowance for network jitter (the spread), which is otherwise the p99 of
+	// the transit time from client to origin. Requests that take longer than the spread are not
+	// checked, and the bound on arrivals is widened by the spread.
 	spreadMax = 250 * time.Millisecond
-	// slowerMax is the percentage of requests slower than the spread above which there is no
-	// verdict.
+	// slowerMax is the maximum percentage of requests that may be excluded from the check for their
+	// long transit time. Above it, the run gets no verdict.
 	slowerMax = 2
 	// arrivalsMin is how many requests a verdict needs.
 	arrivalsMin = 1000

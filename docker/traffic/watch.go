@@ -152,7 +152,8 @@ func (a *awaitCommand) run(ctx context.Context, s *cluster) error {
 }
 
 // mismatches lists the reasons why the nodes are not all ready and connected in exactly these
-// groups. With serving, each node must also have admitted requests since the previous poll, before.
+// groups. If serving is set, each node must also have admitted requests since the previous poll,
+// whose replies are in before.
 func mismatches(groups [][]string, now, before map[string]reply, serving bool) (problems []string) {
 	problem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	for _, group := range groups {

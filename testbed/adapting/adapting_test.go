@@ -66,8 +66,8 @@ func allScenarios() []*scenario {
 			origin: &model{}, streams: []stream{{name: "all", rate: 1.25}}, check: untouched,
 		},
 		tokens("tokens", ", cost: 1000, max: 5000", nil, 3),
-		// Without a configured cost, the nodes store a minute's worth of tokens. Those tokens must
-		// not defeat the reduction of the limit.
+		// Without a configured request cost, the nodes' buckets store a minute's worth of tokens.
+		// The stored tokens must not let traffic exceed the lowered limit.
 		tokens("saved-tokens", "", nil, 3),
 		tokens("token-headers", "", openAIHeaders("Tokens"), 0.5),
 		{
@@ -146,8 +146,8 @@ func recovers(t *testing.T, s *scenario) {
 	atLeast(t, "admitted of the limit from 15 s after the recovery, %", 100*s.over(healedAt+15*time.Second, endAt, "").admits/s.limit, 95)
 }
 
-// untouched checks that adapt did not lower the limit. It reads the node's status, because the
-// admitted rate also varies with the random arrivals.
+// untouched checks that adaptive limiting did not lower the limit. It uses the limit in the node's
+// status, because the admitted rate also varies with the random arrivals.
 func untouched(t *testing.T, s *scenario) {
 	var sum float64
 	for _, part := range s.parts {

@@ -32,7 +32,8 @@ const (
 
 const (
 	nodes = 3
-	// maxOpenRequests open requests abort the run, before the process runs out of file descriptors.
+	// maxOpenRequests is the number of requests in flight at which the run aborts, so that the
+	// process does not run out of file descriptors.
 	maxOpenRequests = 5000
 )
 

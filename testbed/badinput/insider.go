@@ -21,7 +21,7 @@ import (
 	"github.com/subak-io/subak/gossip"
 )
 
-// memberName is the insider's name in gossip.
+// memberName is the gossip name of the fake cluster member that sends invalid packets.
 const memberName = "poisoner"
 
 // maxRealPackets limits how many received packets the insider stores for later corruption.

@@ -8,8 +8,9 @@ import (
 	"github.com/vmihailenco/msgpack/v5"
 )
 
-// kinds lists the packet kinds whose first field after the header is a number: all except the
-// lineage request. The last entries are undefined kinds.
+// kinds lists the gossip packet kinds whose first field after the header is a number, which is
+// every kind except the lineage request. The last entries are kinds that the protocol does not
+// define.
 var kinds = [...]int{1, 2, 3, 4, 5, 7, 8, 9, 77, 1 << 40}
 
 // invalidPacket returns a packet that every decoder must reject. It may be a corrupted copy of one

@@ -137,7 +137,7 @@ func (s statement) untested(format string, args ...any) report.Claim {
 	return s.verdict(false, "not tested: "+format, args...)
 }
 
-// span is the range of bins [from, to).
+// span is the range [from, to) of bins, the sampling intervals of a run.
 type span struct{ from, to int }
 
 func (s span) len() int { return max(0, s.to-s.from) }

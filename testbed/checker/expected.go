@@ -19,8 +19,9 @@ func (j *checker) lease() time.Duration { return j.r.Term + j.r.Term*epsPercent/
 // change and responded: a round trip plus a gossip tick at each end.
 func (j *checker) propagationTime() time.Duration { return j.r.MaxRTT + 2*j.r.Tick }
 
-// independentAt returns the time at which the sides of a partition work independently: the loans
-// across the cut have expired, and each side has redistributed its own bases.
+// independentAt returns the time from which the sides of a partition work independently: the
+// capacity loans across the cut have expired, and each side has redistributed its own nodes'
+// guaranteed capacity.
 func (j *checker) independentAt(cut time.Duration) time.Duration {
 	return cut + j.lease() + 2*j.propagationTime() + j.r.Bin
 }
@@ -29,8 +30,8 @@ func (j *checker) independentAt(cut time.Duration) time.Duration {
 // machine.
 const startupTime = 1500 * time.Millisecond
 
-// restartTime returns how long a restarted node may be without a share (rules "quarantine" and
-// "proof").
+// restartTime returns how long a restarted node may have no share of the budget's capacity (rules
+// "quarantine" and "proof").
 func (j *checker) restartTime() time.Duration { return startupTime + j.lease() + 2*j.propagationTime() }
 
 // limit returns the budget's limit in bin b, in requests/s. During a change, it returns the smaller
@@ -49,8 +50,8 @@ func (j *checker) limit(b int) float64 {
 	return float64(now)
 }
 
-// base returns the base (guaranteed capacity) of node i in bin b under the initial membership
-// roster. Scenarios have no expectations about bases after they change the roster.
+// base returns the base (guaranteed capacity) of node i in bin b, computed from the initial
+// membership. That suffices, because no scenario checks bases after it changes the membership.
 func (j *checker) base(i, b int) float64 {
 	if slices.Contains(j.s.Absent, j.r.Nodes[i]) {
 		return 0

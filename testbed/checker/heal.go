@@ -101,7 +101,8 @@ func (j *checker) agreed(k int) bool {
 }
 
 // useful returns the fraction of the usable capacity that is in use in bin k. A node's usable
-// capacity is its ideal allocation, capped at its demand, so headroom and insurance do not count.
+// capacity is its ideal allocation, capped at its demand, so capacity allocated beyond demand
+// (headroom and insurance) does not count.
 func (j *checker) useful(k int) float64 {
 	n := len(j.r.Nodes)
 	alloc, err := allocator.New(j.spec(j.limit(k)))

@@ -99,9 +99,10 @@ func (j *checker) down(i int, w span) (n int) {
 	return n
 }
 
-// whyNoLoans returns a reason if too little capacity was on loan across the fault in the second
-// before it began, and otherwise "". Baseline variants have no loans and are exempt. So are budgets
-// with takeover, whose votes cross every fault.
+// whyNoLoans returns a reason if, in the second before the fault, too little capacity was on loan
+// between the nodes that the fault separates. Otherwise it returns "". Baseline variants are exempt
+// because they have no loans. Budgets with takeover are exempt because every fault affects their
+// votes.
 func (j *checker) whyNoLoans(f *scenario.Fault, b evidence.Band) string {
 	before := j.spanOf(max(0, b.From-time.Second), b.From)
 	if j.r.Variant != evidence.Subak || j.s.Budget.Takeover != nil || before.len() == 0 {

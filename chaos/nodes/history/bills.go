@@ -2,7 +2,8 @@ package history
 
 import "time"
 
-// billLag is the documented time after which a call is on the node's disk and at two peers. They save it within billSave.
+// billLag is the documented time after which a call's cost is on the serving node's disk and
+// replicated to two peers. The peers save it to their disks within a further billSave.
 const billLag, billSave = 6 * time.Second, 5 * time.Second
 
 // checkBills compares each bill with the calls that the provider has served, at $1 each.
@@ -51,8 +52,9 @@ func (c *checker) checkBill(b Bill, served, known, surviving int) {
 	}
 }
 
-// untraceable reports whether a bill may lack a lost call and still say complete: every node has
-// lost its state, and no witness remembers that there was any.
+// untraceable reports whether a bill may omit the lost call r and still be marked complete. That is
+// allowed if the cluster was bootstrapped again, or if every node lost its state and no witness has
+// a record that state existed.
 func (c *checker) untraceable(r Request, now time.Time) bool {
 	for _, e := range c.faults.episodes {
 		if e.begin.After(now) || !e.end.After(r.Sent) {

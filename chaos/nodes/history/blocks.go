@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// checkBlocks requires that a request is refused as blocked exactly if its key is. The later change
-// of a key wins, so a node acts on the last change that it must know, or on any later one.
+// checkBlocks checks that a request is refused as blocked if and only if its key is blocked. The
+// latest block or unblock of a key wins, so a node may act on the latest change that it is
+// guaranteed to have received, or on any later change.
 func (c *checker) checkBlocks() {
 	for _, r := range c.Requests {
 		blocked := r.Outcome == Refused && r.Cause == "blocked"
@@ -28,8 +29,9 @@ func (c *checker) checkBlocks() {
 	}
 }
 
-// explains reports whether a node may take the key for blocked or not, if it knows all changes
-// whose fate is no worse than the given one.
+// explains reports whether the node that decided r may legitimately have treated the key as blocked
+// (or as unblocked, if blocked is false). It assumes that the node has every override whose [fate]
+// is no worse than known.
 func (c *checker) explains(r Request, blocked bool, known fate) bool {
 	for _, o := range slices.Backward(c.Overrides) {
 		switch {
@@ -43,7 +45,8 @@ func (c *checker) explains(r Request, blocked bool, known fate) bool {
 	return !blocked
 }
 
-// overtaken reports whether an opposite change was under way at the same time, and may have come later.
+// overtaken reports whether an opposite override of the same key was concurrent with o, and may
+// therefore have been applied after o.
 func (c *checker) overtaken(o Override, until time.Time) bool {
 	return slices.ContainsFunc(c.Overrides, func(other Override) bool {
 		if e := c.faults.during(other.Span); other.Unanswered && e != nil {

@@ -8,15 +8,19 @@ import (
 )
 
 const (
-	// copyLag is the time in which a count reaches its replica: the documented 100 ms, and the way.
+	// copyLag is the maximum time for a count to reach its replica: the documented 100 ms, plus
+	// network delay.
 	copyLag = 250 * time.Millisecond
-	// saveLag is the documented 10 s between two saves of the counts, and the time for a save.
+	// saveLag is the maximum time until a count is on disk: the documented 10 s between saves, plus
+	// the duration of a save.
 	saveLag = 11 * time.Second
-	// failover is the least that a request has waited when its node asks a key's replica too. The
-	// owner's silence is timed from the first unanswered packet, which may be another request's. A
-	// request that took longer may have been counted by both, even if it was then refused.
+	// failover is the minimum latency of a request that its node sent to the key's replica after
+	// the key's owner did not respond. It is this short because the timeout runs from the first
+	// unanswered packet to the owner, which may belong to an earlier request. A slower request may
+	// have been counted by both owner and replica, even if it was then refused.
 	failover = 10 * time.Millisecond
-	// shortRetry bounds the Retry-After of a refusal that is due to a fault, and not to a spent amount.
+	// shortRetry is the maximum Retry-After of a refusal that is caused by a fault rather than by
+	// an exhausted limit.
 	shortRetry = time.Minute
 )
 
@@ -31,8 +35,8 @@ func (c *checker) durabilityOf(l Limit) durability {
 	}
 }
 
-// counter is the requests of one key of one limit. Each check has a lower and an upper bound for
-// its true count, and compares an answer with both.
+// counter holds the requests for one key of one limit. Its checks derive a lower and an upper bound
+// for the key's true count, and compare a node's response with both bounds.
 type counter struct {
 	*checker
 	limit    Limit
@@ -89,8 +93,9 @@ func (k *counter) checkAdmission(r Request, earlier []Request) {
 	}
 }
 
-// checkPartitionBound allows each separation to add the amount once: a key that calls both sides
-// of a partition gets up to twice its limit.
+// checkPartitionBound checks that a key is admitted at most its limit, plus the limit again for
+// each partition or pause. For example, a key whose requests reach both sides of one partition may
+// get twice its limit.
 func (k *counter) checkPartitionBound(r Request, earlier []Request) {
 	e := k.faults.during(r.Span)
 	if e == nil || len(k.Stalls) > 0 {
@@ -120,8 +125,9 @@ func (k *counter) checkReading(r Reading) {
 	}
 }
 
-// atLeast returns how many of the requests a node must count when it answers. The second result
-// includes those that may be lost, but whose loss was not reported.
+// atLeast returns how many of the earlier requests the node's count must include during the span
+// answer. The second result adds the requests whose counts may have been lost only with a loss
+// alarm, if no node raised that alarm.
 func (k *counter) atLeast(answer Span, node int, requests []Request) (certain, unlessReported int) {
 	month := monthOf(answer.Sent)
 	for _, q := range requests {
@@ -142,18 +148,21 @@ func (k *counter) atLeast(answer Span, node int, requests []Request) (certain, u
 	return certain, unlessReported
 }
 
-// precedes reports whether a request was counted before an answer was decided.
+// precedes reports whether a request was certainly counted before a node computed the response
+// whose span is answer.
 func (k *counter) precedes(request, answer Span) bool {
 	switch {
 	case k.kind.quorum:
 		return !request.Done.After(answer.Sent)
-	case k.limit == Dollars: // the true cost is sent to the owner after the call
+	case k.limit == Dollars: // the actual cost is sent to the key's owner only after the call
 		return request.Done.Add(copyLag).Before(answer.Sent)
 	}
 	return request.Done.Before(answer.Sent)
 }
 
-// reach says whether a node can get at a count that still has a copy somewhere.
+// reach returns kept if the node must be able to read the count of request q during the span
+// answer, given that a copy still exists somewhere. Otherwise it returns whether the count may be
+// missing with or without an alarm.
 func (k *counter) reach(q Request, answer Span, node int) fate {
 	made := q.Span
 	if k.limit == Allowance && k.oldDiskSince(made.Sent, answer.Done) {
@@ -169,10 +178,11 @@ func (k *counter) reach(q Request, answer Span, node int) fate {
 	d := e.until(answer.Done)
 	replicated := e.replicated(k.kind, made)
 	if k.kind.quorum && k.Auto && (d.unready & d.emptied).Has(node) && d.left|d.emptied == k.All() && d.destroyed != 0 {
-		return lostSilently // the roster had shrunk to nodes that lost their state, and the others have yet to rejoin it
+		return lostSilently // the membership had shrunk to nodes that lost their state, and the other nodes have not rejoined yet
 	}
 	if k.kind.quorum {
-		// Without a majority the node must refuse. Only regroup and witness go on with what they have.
+		// Without a majority, the node must refuse requests. Only in the modes regroup and witness
+		// may it continue with the counts that it can still reach.
 		ownCopy := (replicated || q.Node == node && q.Sent.After(e.begin)) && !d.ended.Has(node)
 		rival := k.Mode == Regroup && d.touched != 0
 		if k.Mode == Refuse && !d.refounded || d.orderly() || ownCopy || !rival && d.touched.Len() < k.faults.copies(k.kind, d, replicated) {
@@ -184,14 +194,15 @@ func (k *counter) reach(q Request, answer Span, node int) fate {
 		return lostSilently
 	}
 	if d.crashed != 0 && !replicated && !d.erasedBefore(made) {
-		return lostSilently // it may be on the disk of the crashed node alone
+		return lostSilently // the count may exist only on the crashed node's disk
 	}
 	return kept
 }
 
 func (k *counter) oldDiskSince(from, to time.Time) bool { return k.faults.saw(DiskOld, from, to) }
 
-// atMost returns the most that the key may have used in the month, up to an instant. It leaves one request out.
+// atMost returns an upper bound on the key's usage in the month of t, up to t. It excludes the
+// request except, if that is not nil.
 func (k *counter) atMost(t time.Time, except *Request) int {
 	month, used, before := monthOf(t), 0, 0
 	for _, q := range k.requests {
@@ -211,10 +222,10 @@ func (k *counter) atMost(t time.Time, except *Request) int {
 	if k.limit == Allowance {
 		return used + k.lostAdvances(t)
 	}
-	return used + max(0, before-k.limit.Amount()) // an excess is taken from the next month
+	return used + max(0, before-k.limit.Amount()) // usage above the limit is carried over to the next month
 }
 
-// weight returns how often a request may have been counted.
+// weight returns the maximum number of times that a request may have been counted.
 func (k *counter) weight(q Request) (n int) {
 	if q.Outcome != Refused {
 		n = 1
@@ -223,38 +234,41 @@ func (k *counter) weight(q Request) (n int) {
 	afterwards := Span{q.Sent, q.Done.Add(copyLag)}
 	switch {
 	case k.limit == Allowance:
-	case k.limit == Strict && slow && k.disrupted(q.Span): // each owner that it was sent to may have granted it
+	case k.limit == Strict && slow && k.disrupted(q.Span): // every node may have counted the request while it was the key's owner
 		n += k.Nodes - 1
-	case k.limit == Strict && slow && k.Auto && k.faults.during(q.Span) != nil: // a new roster may have interrupted its vote
+	// A membership change may have interrupted the vote on the request.
+	case k.limit == Strict && slow && k.Auto && k.faults.during(q.Span) != nil:
 		n++
-	case k.limit == Dollars && n == 0: // only the estimate
+	case k.limit == Dollars && n == 0: // a refused call was charged at most its small cost estimate
 	case k.limit == Dollars && k.disrupted(afterwards), slow && k.disrupted(q.Span):
 		n++
 	}
 	return n
 }
 
-// disrupted reports whether the owner of a key may have fallen silent in the span.
+// disrupted reports whether a key's owner may have been unresponsive during the span.
 func (k *counter) disrupted(s Span) bool {
 	e := k.faults.during(s)
 	return e != nil && !e.until(s.Done).orderly() || k.faults.stalled(s)
 }
 
-// lostAdvances returns how much of the allowance may count as spent although nobody got it. A node
-// that crashes loses 16 requests or 2 s of its demand, and one that loses its state a quarter of its part.
+// lostAdvances returns how much of the monthly allowance may count as spent because nodes reserved
+// it in advance and then failed. A node that crashes loses 16 requests or 2 s of its demand. A node
+// that loses its persisted state loses a quarter of its part of the allowance.
 func (k *counter) lostAdvances(t time.Time) (units int) {
 	for _, e := range k.faults.episodes {
 		switch d := e.until(t); {
 		case !e.begin.After(t) && !d.orderly() || d.oldDisk:
 			units += d.touched.Len() * max(16, k.peakDemand(t), k.limit.Amount()/4)
-		case !e.begin.After(t) && k.Disks: // a node that stops as planned keeps its advance on its disk
+		case !e.begin.After(t) && k.Disks: // after a graceful stop, the reserved amount is lost only if the disk is lost too
 			units += d.emptied.Len() * k.limit.Amount() / 4
 		}
 	}
 	return units
 }
 
-// peakDemand returns the requests of 2 s, at the highest rate that a quarter of a second has had so far.
+// peakDemand returns the number of requests that would arrive in 2 s at the peak rate before t. The
+// rate is measured over windows of 250 ms.
 func (k *counter) peakDemand(t time.Time) (most int) {
 	first := 0
 	for i, q := range k.requests {
@@ -271,7 +285,7 @@ func (k *counter) peakDemand(t time.Time) (most int) {
 
 func (k *counter) checkRefusal(r Request) {
 	amount, most := k.limit.Amount(), k.atMost(r.Done, &r)
-	if k.limit == Strict { // an earlier owner may have granted this very request
+	if k.limit == Strict { // a previous owner of the key may have counted this same request
 		most += k.weight(r)
 	}
 	said := fmt.Sprintf("%s refused %q (%s, Retry-After %v), which has used at most %d of %d", Name(r.Node), k.key, r.Cause, r.RetryAfter, most, amount)
@@ -281,7 +295,7 @@ func (k *counter) checkRefusal(r Request) {
 	case most >= amount:
 	case r.RetryAfter > shortRetry:
 		k.fail(k.violation("Retry-After is honest", r.Done), "%s", said)
-	case k.limit == Allowance: // a node may refuse for a second while it draws an advance
+	case k.limit == Allowance: // a node may refuse for a second while it reserves more of the allowance
 	case k.faults.calm(r.Span):
 		if k.limit != Strict || !k.mayAwaitOperator(r.Done) {
 			k.fail(k.violation("no wrongful refusal", r.Done), "%s, while all nodes were well", said)
@@ -291,7 +305,8 @@ func (k *counter) checkRefusal(r Request) {
 	}
 }
 
-// mayAwaitOperator reports whether strict limits may refuse until an operator accepts a loss.
+// mayAwaitOperator reports whether, at time t, strict key limits may be refusing requests until an
+// operator confirms a reported loss of state.
 func (k *counter) mayAwaitOperator(t time.Time) bool {
 	return k.Mode == Refuse && slices.ContainsFunc(k.faults.episodes, func(e *episode) bool {
 		d := e.until(t)
@@ -300,7 +315,8 @@ func (k *counter) mayAwaitOperator(t time.Time) bool {
 	})
 }
 
-// checkFraction requires that even a single node gives a key its part of what was left.
+// checkFraction checks that during a fault, even an isolated node admits 1/Nodes of the amount that
+// the key had left when the fault began.
 func (k *counter) checkFraction(r Request, most int, said string) {
 	e := k.faults.during(r.Span)
 	if e == nil || monthOf(e.begin) != monthOf(r.Sent) {

@@ -12,8 +12,8 @@ type line struct {
 	text string
 }
 
-// Explain returns the events and the operations that bear on a violation, one on each line, with
-// the seconds since the start.
+// Explain returns the events and operations that are relevant to a violation, one per line, each
+// with its time in seconds since the start.
 func (h *History) Explain(v Violation) string {
 	var lines []line
 	add := func(at time.Time, format string, args ...any) {

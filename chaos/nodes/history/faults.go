@@ -5,37 +5,39 @@ import (
 	"time"
 )
 
-// The model of faults. A run alternates between calm times and episodes. An episode begins with
-// a fault, and ends when the operator sees that the cluster has settled. In a calm time, every
-// fact has as many copies as the documentation promises. The model does not know on which nodes
-// they are, so a fact may be lost as soon as that many nodes lose their state in one episode.
+// The fault model. A run alternates between calm (fault-free) periods and episodes. An episode
+// begins with a fault, and ends when the operator observes that the cluster has settled. A fact is
+// a piece of replicated state, such as a count, a block or a billed call. In a calm period, every
+// fact has the documented number of copies. The model does not track which nodes hold the copies,
+// so a fact may be lost as soon as that many nodes lose their state in one episode.
 
-// damage is what an episode has done up to some instant.
+// damage is the cumulative effect of an episode's faults on the nodes, up to the time at.
 type damage struct {
 	at      time.Time
 	running Set
 	unready Set // started, and not yet seen ready
 	leaving Set
-	// stranded nodes were stopped as planned, but no peer was certain to take their state.
+	// stranded holds the nodes that stopped gracefully while no peer was guaranteed to be available
+	// to take over their state.
 	stranded Set
 
-	touched     Set // by any fault
+	touched     Set // affected by any fault
 	separated   Set
 	separations int
-	mostAway    int // the most nodes that were not ready at the same time
-	ended       Set // their process has ended
+	mostAway    int // the maximum number of nodes that were not serving at the same time
+	ended       Set // stopped or killed
 	crashed     Set
-	left        Set // stopped as planned
-	emptied     Set // ended, and their disk is absent, lost, old or damaged
-	destroyed   Set // emptied, and did not hand their state over
+	left        Set // stopped gracefully
+	emptied     Set // stopped or killed, and their disk is absent, lost, outdated or corrupted
+	destroyed   Set // in emptied, and did not hand their state over to a peer
 	damaged     Set
 	old         Set // their disk was replaced by an old copy
 	oldDisk     bool
 	refounded   bool
-	lastErasure time.Time // of a crashed or destroyed node
+	lastErasure time.Time // when a node last crashed or was added to destroyed
 }
 
-// orderly reports whether there were only planned stops, of one node at a time.
+// orderly reports whether the only faults were graceful stops, of one node at a time.
 func (d *damage) orderly() bool {
 	return d.separated|d.crashed|d.stranded == 0 && d.mostAway <= 1
 }
@@ -96,10 +98,10 @@ func (d *damage) empty(nodes Set, at time.Time) {
 type episode struct {
 	calmSince  time.Time // the end of the previous episode
 	begin, end time.Time
-	steps      []damage // after each event
+	steps      []damage // the cumulative damage after each event
 }
 
-// until returns the damage at an instant that is not before the episode.
+// until returns the cumulative damage at time t, which must not be before the start of the episode.
 func (e *episode) until(t time.Time) *damage {
 	i := len(e.steps) - 1
 	for i > 0 && e.steps[i].at.After(t) {
@@ -137,7 +139,7 @@ func newFaults(h *History) *faults {
 	return f
 }
 
-// during returns the last episode that overlaps the span, or nil if it was calm.
+// during returns the last fault episode that overlaps the span, or nil if there is none.
 func (f *faults) during(s Span) *episode {
 	for _, e := range slices.Backward(f.episodes) {
 		if !e.begin.After(s.Done) && e.end.After(s.Sent) {
@@ -147,7 +149,8 @@ func (f *faults) during(s Span) *episode {
 	return nil
 }
 
-// stalled reports whether a process stood still in the span, or shortly before or after it.
+// stalled reports whether a process had an unplanned pause during the span, or shortly before or
+// after the span.
 func (f *faults) stalled(s Span) bool {
 	return slices.ContainsFunc(f.Stalls, func(stall Span) bool {
 		return stall.Sent.Before(s.Done.Add(time.Second)) && s.Sent.Before(stall.Done.Add(3*time.Second))
@@ -160,37 +163,43 @@ func (f *faults) saw(kind EventKind, from, to time.Time) bool {
 	return slices.ContainsFunc(f.Events, func(e Event) bool { return e.Kind == kind && !e.At.Before(from) && !e.At.After(to) })
 }
 
-// durability is what the documentation promises for one kind of fact.
+// durability describes the documented replication and persistence of one kind of fact (replicated
+// state, such as a count or a block).
 type durability struct {
-	copies int           // in a calm time
-	spread time.Duration // until a new fact has them
-	save   time.Duration // until it is on their disks
-	// relay is added to save for the disks of other nodes than the one that made the fact.
+	copies int           // number of copies while there is no fault
+	spread time.Duration // time until a new fact has all its copies
+	save   time.Duration // time until a new fact is saved to disk
+	// relay is the time, in addition to save, until the fact is on the disks of nodes other than
+	// the node that created it.
 	relay time.Duration
-	// quorum says that a majority has recorded the fact before the client is answered.
+	// quorum is true if a majority of the nodes records the fact before the client gets its
+	// response.
 	quorum bool
-	// moves says that the copies are on some nodes only, so one that leaves may not keep its own.
+	// moves is true if only some nodes hold copies, so that a node that leaves may hand its copy
+	// over instead of keeping it.
 	moves bool
-	// volatile says that the fact is never on a disk.
+	// volatile is true if the fact is never written to disk.
 	volatile bool
 }
 
-// fate is what the faults may have done to a fact. A higher one demands less of the product.
+// fate classifies whether the faults may have destroyed a fact (replicated state, such as a count).
+// A higher value requires less of the product.
 type fate int
 
 const (
 	kept fate = iota
-	// lostLoudly facts may be missing, but only if the operator gets the alarm.
+	// lostLoudly means that the state may be missing, but only if a node raises the loss alarm.
 	lostLoudly
-	// lostSilently facts may be missing without one: the documentation states that loss, or nothing
-	// survived from which a node could learn of it.
+	// lostSilently means that the state may be missing without an alarm. Either the documentation
+	// allows that loss, or nothing survived from which a node could detect it.
 	lostSilently
 )
 
-// fate says whether a fact still has a copy at the given time.
+// fate returns whether a fact that was written during the span made must still have a copy at the
+// time now. It takes restored snapshots into account.
 func (f *faults) fate(k durability, made Span, now time.Time) fate {
 	result := f.fateSince(k, made, now)
-	if k.volatile { // it is in no snapshot either
+	if k.volatile { // snapshots do not contain volatile state either
 		return result
 	}
 	for _, r := range f.Restores {
@@ -201,7 +210,8 @@ func (f *faults) fate(k durability, made Span, now time.Time) fate {
 	return result
 }
 
-// fateSince returns the worst fate of all episodes, since a fact that one has spared can be lost in the next.
+// fateSince returns the fact's worst fate over all fault episodes between made and now, because a
+// fact that survives one episode can be lost in the next.
 func (f *faults) fateSince(k durability, made Span, now time.Time) (result fate) {
 	for _, e := range f.episodes {
 		if e.begin.After(now) || !e.end.After(made.Sent) {
@@ -230,7 +240,7 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 		k.save += k.relay
 	}
 	saved := k.save == 0 || replicated && made.Done.Add(k.save).Before(e.begin) && e.calmSince.Add(k.save).Before(e.begin)
-	if !saved || k.moves && d.left != 0 { // a node may have got its copy only just now
+	if !saved || k.moves && d.left != 0 { // a crashed node may have received its copy too recently to save it
 		erased |= d.crashed
 	}
 	if erased == 0 {
@@ -243,7 +253,7 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 		return kept
 	}
 	destroyed := d.destroyed
-	if !saved { // the crash lost it, whichever file was damaged afterwards, and a recent backup equals the disk
+	if !saved { // the crash itself lost the unsaved fact, so later corruption or a restored backup need not cause an alarm
 		destroyed &^= (d.damaged | d.old) & d.crashed
 	}
 	survivor := d.ended != f.All() || f.witnessKnows(d) || destroyed&^d.damaged == 0
@@ -253,10 +263,12 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	return lostSilently
 }
 
-// witnessLag is the documented time in which a cluster's first state reaches the witness.
+// witnessLag is the documented time within which the witness records that a cluster has begun to
+// hold state.
 const witnessLag = 2 * time.Second
 
-// witnessKnows reports whether a witness had a record of the cluster's state when the last node lost its own.
+// witnessKnows reports whether the witness had recorded that the cluster holds state by the time
+// the last node lost its state.
 func (f *faults) witnessKnows(d *damage) bool {
 	return f.Mode == Witness && slices.ContainsFunc(f.Requests, func(r Request) bool {
 		saved := r.Limit == Plain || r.Limit == Large || r.Limit == Strict || r.Limit == Dollars
@@ -264,21 +276,22 @@ func (f *faults) witnessKnows(d *damage) bool {
 	})
 }
 
-// copies returns on how many nodes a fact is, at least.
+// copies returns the minimum number of nodes that hold a copy of a fact.
 func (f *faults) copies(k durability, d *damage, replicated bool) int {
 	switch {
 	case replicated:
 		return min(k.copies, f.Nodes)
 	case !k.quorum:
 		return 1
-	case f.Auto || f.Mode != Refuse: // the roster may have shrunk to the nodes without a fault
+	case f.Auto || f.Mode != Refuse: // the membership may have shrunk to the nodes that no fault affected
 		return (f.Nodes-d.touched.Len())/2 + 1
 	}
 	return f.Nodes/2 + 1
 }
 
-// checkService requires that the cluster settles when the faults have ended. With refuse it may
-// need its operator instead, once half of the nodes have lost their state.
+// checkService checks that the cluster settles after the faults end. The exception is
+// "without_majority: refuse" after at least half of the nodes have lost their state: the cluster
+// may then need an operator. It also checks that snapshots fail only during faults.
 func (c *checker) checkService() {
 	for _, e := range c.Events {
 		if e.Kind == SnapshotFailed && c.faults.calm(Span{e.At, e.At}) {
@@ -290,7 +303,7 @@ func (c *checker) checkService() {
 		d := c.faults.during(Span{e.At, e.At}).until(e.At)
 		members := c.Nodes
 		if c.Auto {
-			members -= (d.touched &^ d.emptied).Len() // they may have been removed first
+			members -= (d.touched &^ d.emptied).Len() // these nodes may have been removed from the membership before the loss
 		}
 		if c.Mode != Refuse || 2*d.emptied.Len() < members || d.emptied == 0 {
 			c.fail(Violation{Rule: "service returns", At: e.At}, "the faults have ended, but %s", e.Note)
@@ -298,6 +311,6 @@ func (c *checker) checkService() {
 	}
 }
 
-// erasedBefore reports whether a fact is younger than every loss of state. An event is recorded just
-// before it is caused, so a moment is added.
+// erasedBefore reports whether the episode's last loss of state happened before the span made
+// began. It adds a margin, because an event is recorded just before the fault is injected.
 func (d *damage) erasedBefore(made Span) bool { return d.lastErasure.Add(copyLag).Before(made.Sent) }

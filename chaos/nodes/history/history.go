@@ -1,12 +1,13 @@
-// Package history records what the clients and the operator of a cluster were told, and checks
-// that against the documented guarantees.
+// Package history records the responses that a cluster's clients and operator received, and checks
+// them against the documented guarantees.
 //
-// A [History] has two sources. The answers come from the product: decisions, counts, bills and
-// alarms. The [Event] values come from whoever caused the faults. Whether a copy of some fact has
-// survived is computed from the events alone (faults.go), so the product cannot excuse itself.
+// A [History] has two sources. The responses come from the product: decisions, counts, bills and
+// alarms. The [Event] values come from the test harness that injected the faults. Whether a copy of
+// some state has survived is computed from the events alone (faults.go), so the product's own
+// reports cannot justify a loss.
 //
-// The package is pure, and imports nothing of the product. It does not know whether the nodes ran
-// in virtual time or as real processes.
+// The package is pure, and imports no product code. It works the same for nodes in virtual time and
+// for real processes.
 package history
 
 import (
@@ -19,7 +20,7 @@ import (
 // Mode is the value of membership.without_majority.
 type Mode string
 
-// The modes.
+// The values of membership.without_majority.
 const (
 	Refuse  Mode = "refuse"
 	Regroup Mode = "regroup"
@@ -29,7 +30,7 @@ const (
 // Setup is the part of a cluster's configuration that the guarantees depend on.
 type Setup struct {
 	Nodes int
-	Auto  bool // nodes: auto, and not a list
+	Auto  bool // "nodes: auto" instead of a fixed list
 	Mode  Mode
 	Disks bool
 }
@@ -76,8 +77,8 @@ type Limit string
 const (
 	Rate      Limit = "rate"      // a budget of RatePerSecond, with a burst of one second
 	Allowance Limit = "allowance" // a budget's monthly allowance
-	Plain     Limit = "plain"     // a monthly key limit that keys soon reach
-	Large     Limit = "large"     // one that they rarely reach; its keys get blocked
+	Plain     Limit = "plain"     // a monthly key limit that keys soon exhaust
+	Large     Limit = "large"     // a monthly key limit that is rarely exhausted; the operator blocks some of its keys
 	Strict    Limit = "strict"    // a strict monthly key limit
 	Sliding   Limit = "sliding"   // a strict sliding window of SlidingPeriod
 	Dollars   Limit = "dollars"   // a monthly key limit in dollars; each call costs $1, far above its estimate
@@ -86,23 +87,25 @@ const (
 // RatePerSecond is the limit of the budget Rate.
 const RatePerSecond = 6
 
-// Amount returns what a key, or the allowance, may use in a month. None is above 500, so the
-// documentation promises that no node holds spare tokens, and that counts are exact.
+// Amount returns how much a key, or the allowance, may use per month (per SlidingPeriod for
+// Sliding). No amount exceeds 500. For such small limits, the documentation guarantees that no node
+// holds spare tokens, and that counts are exact.
 func (l Limit) Amount() int {
 	return map[Limit]int{Allowance: 80, Plain: 18, Large: 480, Strict: 10, Sliding: 4, Dollars: 6}[l]
 }
 
-// Span is the time in which an operation took effect, if it did.
+// Span is the interval from sending a request to its response or failure. If the operation took
+// effect, it did so in this interval.
 type Span struct{ Sent, Done time.Time }
 
-// Outcome is what a client learned about its request.
+// Outcome is the result of a request, as the client observed it.
 type Outcome string
 
-// The outcomes.
+// The possible outcomes of a request.
 const (
 	Admitted Outcome = "admitted"
 	Refused  Outcome = "refused"
-	Unknown  Outcome = "no answer" // it may have been counted
+	Unknown  Outcome = "no answer" // the request may still have been counted
 )
 
 // Request is a client's request that reached a node.
@@ -112,11 +115,11 @@ type Request struct {
 	Limit      Limit
 	Key        string
 	Outcome    Outcome
-	Cause      string // of a refusal
+	Cause      string // set only for a refusal
 	RetryAfter time.Duration
 }
 
-// Reading is the answer to subak key show.
+// Reading is a key's usage, as reported by "subak key show".
 type Reading struct {
 	Span
 	Node  int
@@ -125,19 +128,21 @@ type Reading struct {
 	Used  float64 // at most the limit's amount
 }
 
-// Override is a subak key block or unset, of a key of Large.
+// Override records one "subak key block" or "subak key unset" for a key of the limit [Large].
 type Override struct {
 	Span
 	Node  int
 	Key   string
 	Block bool
-	// Confirmed are the nodes that have it in force, according to the answer. It is empty without one.
+	// Confirmed holds the nodes that have applied the override, according to the response. It is
+	// empty if there was no response.
 	Confirmed Set
-	// Unanswered says that the operator gave up waiting. A paused node makes the change when it resumes.
+	// Unanswered is true if the request timed out. A paused node still applies the override when it
+	// resumes.
 	Unanswered bool
 }
 
-// Bill is the answer to subak usage for the present month.
+// Bill is the usage of the current month, as reported by "subak usage".
 type Bill struct {
 	Span
 	Node     int
@@ -146,7 +151,7 @@ type Bill struct {
 	USD      float64
 }
 
-// Event is something that was done to the cluster, or that its operator saw.
+// Event is a fault or action applied to the cluster, or an observation by its operator.
 type Event struct {
 	At    time.Time
 	Kind  EventKind
@@ -157,7 +162,7 @@ type Event struct {
 // EventKind says what happened to the nodes of an [Event].
 type EventKind string
 
-// What was done.
+// Kinds of event for faults and actions applied to the cluster.
 const (
 	Started      EventKind = "started"
 	Stopping     EventKind = "got SIGTERM"
@@ -168,24 +173,25 @@ const (
 	DiskLost     EventKind = "disk lost"
 	DiskOld      EventKind = "disk replaced by an old copy"
 	DiskDamaged  EventKind = "disk damaged"
-	FoundedAgain EventKind = "founded again" // the operator has given up the cluster's state
-	Noted        EventKind = "note"          // it changes no guarantee
+	FoundedAgain EventKind = "founded again" // the operator discarded the cluster's state and bootstrapped it again
+	Noted        EventKind = "note"          // informational; ignored by the checks
 )
 
-// What the operator saw.
+// Kinds of event for the operator's observations.
 const (
 	Ready          EventKind = "ready"
-	Settled        EventKind = "settled"    // no fault lasts, and all nodes have been ready together for a while
-	Stuck          EventKind = "stuck"      // no fault lasts, but they do not get there
+	Settled        EventKind = "settled"    // all faults have ended, and all nodes have been ready together for a while
+	Stuck          EventKind = "stuck"      // all faults have ended, but the cluster did not settle in time
 	LossAlarm      EventKind = "alarm loss" // in the status of these nodes
 	SnapshotFailed EventKind = "snapshot failed"
 	LossAccepted   EventKind = "loss accepted" // by the operator
 )
 
-// Restore is a snapshot that was saved without a gap, and restored with success.
+// Restore records when a snapshot with no absent parts was saved, and when it was successfully
+// restored.
 type Restore struct{ Saved, Restored Span }
 
-// History is everything that is known about one run. Each list is in the order of completion.
+// History is the complete record of one run. Each list is in order of completion.
 type History struct {
 	Setup
 	Events    []Event
@@ -194,7 +200,7 @@ type History struct {
 	Overrides []Override
 	Bills     []Bill
 	Restores  []Restore
-	// Served has the time of each call that the model provider has answered.
+	// Served holds the time of each call that the model provider served.
 	Served []time.Time
 	// Stalls are pauses of real processes that were observed from outside, and not planned.
 	Stalls []Span
@@ -202,7 +208,7 @@ type History struct {
 
 // Violation is a broken guarantee.
 type Violation struct {
-	// Rule names the guarantee, in a few words that are the same for all runs.
+	// Rule is the short name of the violated guarantee. It contains no details of the run.
 	Rule   string
 	At     time.Time
 	Limit  Limit // with Key, it selects the operations that Explain shows
@@ -240,21 +246,22 @@ func (c *checker) fail(v Violation, format string, args ...any) {
 	c.found = append(c.found, v)
 }
 
-// monthOf numbers the months of UTC.
+// monthOf returns a sequential number for the UTC calendar month that contains t.
 func monthOf(t time.Time) int { return t.UTC().Year()*12 + int(t.UTC().Month()) }
 
-// monthEnd returns the first instant of the next month.
+// monthEnd returns the start of the UTC month after t.
 func monthEnd(t time.Time) time.Time {
 	return time.Date(t.UTC().Year(), t.UTC().Month()+1, 1, 0, 0, 0, 0, time.UTC)
 }
 
-// months returns the first and the last month in which an operation may have been counted. A
-// node may pass a count on to its owner a little after the answer.
+// months returns the first and the last month in which an operation may have been counted. The
+// range has a margin, because a node may forward a count to the key's owner shortly after it
+// responds.
 func (s Span) months() (first, last int) {
 	return monthOf(s.Sent.Add(-time.Second)), monthOf(s.Done.Add(3 * time.Second))
 }
 
-// within reports whether the operation was certainly counted in this month.
+// within reports whether the operation can only have been counted in the given month.
 func (s Span) within(month int) bool {
 	first, last := s.months()
 	return first == month && last == month

@@ -8,7 +8,7 @@ import (
 
 const a, b, c = 0, 1, 2
 
-// script writes a history by hand. Each entry takes a second.
+// script builds a handwritten history. Each entry advances the clock by a second.
 type script struct {
 	History
 	now time.Time
@@ -39,7 +39,8 @@ func (h *script) settle(started ...int) {
 	h.event(Settled)
 }
 
-// admit also waits until the counts are saved.
+// admit records n admitted requests, and then advances the clock until their counts would be saved
+// to disk.
 func (h *script) admit(node int, l Limit, n int) {
 	for range n {
 		h.Requests = append(h.Requests, Request{Span: h.span(), Node: node, Limit: l, Key: "k", Outcome: Admitted})
@@ -67,7 +68,8 @@ func (h *script) block() {
 	h.now = h.now.Add(saveLag)
 }
 
-// restart kills the nodes, does something to their disks, and lets the cluster settle.
+// restart records that the nodes are killed, suffer the given disk event and start again, and that
+// the cluster settles.
 func (h *script) restart(disk EventKind, machines ...int) {
 	h.event(Killed, machines...)
 	h.event(disk, machines...)

@@ -1,8 +1,9 @@
 package history
 
-// checkRate checks the budget's bound for every window: limit x (window + burst), and one request
-// for each bucket. A request counts only in windows that contain it whole. With regroup, the bound
-// does not hold while nodes are separated, nor until the groups have merged.
+// checkRate checks that no time window has more admitted requests than the budget allows: limit x
+// (window + burst), plus one request for each node's token bucket. A request counts only in windows
+// that contain its entire span. With "without_majority: regroup", the bound does not hold from the
+// start of a partition until the groups have merged.
 func (c *checker) checkRate() {
 	var admitted []Request
 	for _, r := range c.Requests {
@@ -29,7 +30,8 @@ func (c *checker) checkRate() {
 	}
 }
 
-// mayHaveRivals reports whether two lineages may have run at once. An old disk can bring one back.
+// mayHaveRivals reports whether two independent clusters (lineages) may have run at the same time.
+// Restoring an old disk can revive an earlier lineage.
 func (c *checker) mayHaveRivals(d *damage) bool {
 	return c.Mode == Regroup && !d.orderly() || d.oldDisk || d.refounded
 }

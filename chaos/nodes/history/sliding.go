@@ -2,11 +2,12 @@ package history
 
 import "time"
 
-// SlidingPeriod is the period of the limit Sliding.
+// SlidingPeriod is the window length of the key limit [Sliding].
 const SlidingPeriod = 20 * time.Second
 
-// checkSliding requires that no period holds more than the amount of a strict sliding window. Its
-// counts are never on a disk, so each node that ends loses them.
+// checkSliding checks that a strict sliding-window limit admits at most its amount in any
+// SlidingPeriod. Such counts are never written to disk, so a node loses its copy whenever it stops
+// or crashes.
 func (c *checker) checkSliding() {
 	k := &counter{checker: c, limit: Sliding, kind: durability{copies: c.Nodes, spread: copyLag, quorum: true, volatile: true}}
 	for _, r := range c.Requests {
