@@ -1,31 +1,3 @@
-// Package pricing looks up the price of a language model, and converts token counts into money.
-//
-// # Where a price is looked up
-//
-// [List.Find] (list.go) maps a model name to a [Price]. It converts the name to lower case,
-// resolves an alias (the field like in prices.models), and uses the first match among:
-//
-//   - the operator's own prices (prices.models in the configuration);
-//   - the price table, a file in LiteLLM's format (table.go), under each prefix in
-//     prices.providers;
-//   - the price table, under the bare name.
-//
-// Without a match it repeats the search without the name's date or fine-tuning suffix, and then
-// falls back to prices.default. If there is no default either, the request is refused.
-//
-// Package config builds the [List] (internal/config/prices.go). The gate calls Find once per
-// request, through charging.NewCostMeter. When the call ends, [Price.Costs] (price.go) selects the
-// rate of each kind of token by service tier and prompt length, and package spending adds the
-// result to the monthly bill. plausible.go warns of prices that were probably written in the wrong
-// unit.
-//
-// # Units
-//
-// All arithmetic uses integers (pricing.go). A [Rate] is in picodollars (10^-12) per token, and a
-// [Sum] is exact to the picodollar up to nine trillion dollars, so nothing is rounded between a
-// price and the monthly bill. Key limits count whole microdollars.
-//
-// A List is immutable, and safe for concurrent use.
 package pricing
 
 import (

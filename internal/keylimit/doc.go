@@ -1,0 +1,35 @@
+// Package keylimit enforces a separate rate limit for every key, such as an API key or a client
+// address, across all nodes of a cluster.
+//
+// A frontend gets the current [Limits] from the [Service], hashes the request's key, and builds one
+// [Charge] for each amount that applies (10/s and 1000/hour are two amounts). The [Counter] then
+// admits all charges of the request or none. It is the I/O layer around the pure core in package
+// replication: it adds a lock, a clock, and one goroutine that sends packets. Everything here is
+// safe for concurrent use.
+//
+// # Where a key's count is stored
+//
+// A key hashes to one of 4,096 slots. Each slot has an owner node, which counts its keys, and one
+// replica node, which takes over if the owner fails. replication/view.go chooses the two nodes, and
+// replication/replicator.go copies changed counts to the replica ten times a second. The counts of
+// a strict limit are instead recorded by a majority of all members before a request is admitted
+// (replication/proposer.go and replication/voter.go). Package internal/node/keylimits also saves
+// the counts of long periods to disk.
+//
+// # Files
+//
+//   - service.go, plans.go, periods.go: from configured limits and a key to charges
+//   - counter.go, decide.go, inspect.go: deciding, correcting and reading charges
+//   - outgoing.go: two versions of a limit while a configuration change is pending
+//   - former.go, former_counts.go: state under former secrets of the key hash
+//   - sums.go: plain counters for the frontend that replaces envoyproxy/ratelimit
+//   - report.go: request counts for metrics
+//
+// # Related packages
+//
+//   - policy: the limits as configuration data
+//   - replication: the protocol between nodes, with its messages in wire
+//   - count: the arithmetic of windows and token buckets, stored in a table
+//   - overrides: limits, blocks and resets that operators set for single keys
+//   - enforce/internal/keycheck: reads keys from requests
+package keylimit
