@@ -29,8 +29,8 @@ const (
 
 // counts holds an Observer's counters. They wrap at countMask, which keeps a report short. The
 // difference between two readings is correct as long as less than half of that range was added in
-// between. That allows eight million responses at one node, even if each reports the largest
-// possible remaining quota.
+// between. The fastest-growing counter sums the remaining quotas that responses report. Even with
+// the largest possible quota, one node can add eight million responses between two readings.
 type counts [counters]uint64
 
 const countMask = 1<<56 - 1

@@ -93,8 +93,8 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 		c.rows.Wake(now)
 	}
 
-	//   8. Save the state, so that a restarted node honors the row's commitments (rule
-	//     "save-first").
+	//   8. Save the state, so that a restarted node still honors the loans that this gossip row
+	//     announces (rule "save-first").
 	if c.disk.Behind() && !c.disk.Save() {
 		c.cfg.CountDrop("state-not-saved")
 		return

@@ -111,8 +111,9 @@ func (v View) RefusalCause(k int, cost int64) cause.Cause {
 	return cause.Class
 }
 
-// Payer returns the class itself if it can pay, else a class that can lend to it, else -1. can
-// reports whether class k has enough tokens for the request above the kept micro-units.
+// Payer returns the class itself if it can pay, else a class that can lend to it, else -1. The
+// callback can(k, kept) reports whether class k could pay for the request and still have at least
+// kept micro-units left.
 func (v View) Payer(class int, can func(k int, kept int64) bool) int {
 	if can(class, 0) {
 		return class

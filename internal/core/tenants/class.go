@@ -55,8 +55,8 @@ type detail struct {
 	silent    bool    // the tenant has stopped sending to the node
 }
 
-// counted returns how much a rate counts against the tenant's fair share. It adds the surcharge for
-// a tenant that uses a larger fraction of another budget.
+// counted returns how much a rate counts against the tenant's fair share. It adds a surcharge if
+// the tenant uses a larger fraction of some other budget than of this one.
 func (d detail) counted(rate float64) float64 { return rate * (1 + d.surcharge) }
 
 type tenant struct {
