@@ -105,7 +105,8 @@ func TestSilenceAfterAStartHasItsOwnBound(t *testing.T) {
 	quiet := func(i int, from, to float64) func(*evidence.Run) {
 		return func(r *evidence.Run) { fill(r.Series[i].Admitted[1], from, to, 0) }
 	}
-	// A restarted node may admit nothing for 1.5 s + 3.03 s + 2 x (300 ms + 2 x 200 ms).
+	// The allowed outage of a restarted node is startup time + lease + 2 x propagation time: 1.5 s
+	// + 3.03 s + 2 x (300 ms + 2 x 200 ms).
 	restarted := func(silent float64) func(*evidence.Run) {
 		return func(r *evidence.Run) {
 			fill(r.Series[fra].Up, 6, 8, 0)

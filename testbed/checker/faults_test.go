@@ -106,8 +106,8 @@ func TestTheLimitThatBindsIsTheSmallerWhileItChanges(t *testing.T) {
 	}
 }
 
-// A joining node has no base in the initial roster, and its refusals do not count until it is
-// ready.
+// A joining node has no guaranteed capacity under the initial membership, so the checker must
+// ignore its refusals until it is ready.
 func TestAJoiningNodeIsCheckedOnceItIsReady(t *testing.T) {
 	joins := "absent: [sin]\nfaults: [{kind: join, in: during, nodes: [sin]}]\n" + claims("kind: silence")
 	joined := func(ready, admits float64) func(*evidence.Run) {

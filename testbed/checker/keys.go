@@ -8,9 +8,9 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// keysAtHand checks the fraction of key limit decisions that did not wait for another node. The
-// nodes' metrics count decisions and waits, and the clients' responses confirm the number of
-// decisions.
+// keysAtHand checks the fraction of key limit decisions that did not wait for another node. It
+// takes the numbers of decisions and waits from the nodes' metrics, and cross-checks the number of
+// decisions against the responses that clients received.
 func keysAtHand(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"decisions on keys that wait for no other node", "at least " + part(c.Least)}
 	var all int64
@@ -28,8 +28,9 @@ func keysAtHand(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(atHand >= fraction(c.Least), "%s of %s", percent(atHand), count(int64(decided)))
 }
 
-// keysKept checks that no key exceeds its limit. It allows one extra request per node, because
-// nodes admit requests in advance and the run ends before the last window's debt is repaid.
+// keysKept checks that no key exceeds its limit. It allows one extra request per node, because a
+// node may admit a request early and deduct it from the next window, and the run ends before the
+// last such deduction.
 func keysKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	k := j.s.Keys
 	limit := k.Limit * int64((j.r.Length+k.Window-1)/k.Window)

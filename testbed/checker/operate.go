@@ -121,7 +121,8 @@ const reuseSlack = 0.01
 func reuse(j *checker, c *scenario.Expectation) []report.Claim {
 	const not, after = "what a killed node borrowed is not used before its lease is over", "and is used soon after"
 	b, ok := j.band(c.Fault)
-	// The last gossip row that a lender received was sent up to a tick before the kill.
+	// The lease runs from the last gossip message that the lender received from the killed node,
+	// which was sent up to one gossip tick before the kill.
 	first := j.spanOf(b.From, b.From+j.lease()-j.r.Tick)
 	within := j.lease() + guard + 2*j.propagationTime() + 2*j.r.Bin
 	if !ok || b.To < b.From+within {

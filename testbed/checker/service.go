@@ -51,8 +51,9 @@ func (j *checker) service(nodes []string, class string, w span) (offered, admitt
 // idle checks the unused fraction of the limit, over the seconds in which demand reached the limit.
 // Insurance (headroom for the first class) is unused on purpose and does not count.
 //
-// Usage is counted at the origin. The load generator records an admission at the time it sent the
-// request, which is too early for a request that waits for a new node's first share.
+// Usage is measured at the origin rather than at the load generator. The generator records an
+// admission at the request's send time, which is too early if the request waited for a new node's
+// first share.
 func idle(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{"part of the limit left unused" + during(c.Phase) + " while more was asked for", "at most " + part(c.Most)}
 	insured := fraction(j.s.Budget.Insurance)
@@ -85,8 +86,8 @@ func idle(j *checker, c *scenario.Expectation) report.Claim {
 // an outage.
 const minRefusedForSilence = 3
 
-// silences returns the longest period in which node i ran and admitted none of its requests: in
-// normal operation, and beginning with a process start.
+// silences returns the longest periods in which node i was running but admitted no request: one for
+// normal operation, and one for periods that begin with a process start.
 func (j *checker) silences(i int) (longest, afterStart time.Duration) {
 	classes, run, asked := j.classes(""), 0, 0.0
 	restart := false

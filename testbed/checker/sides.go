@@ -11,12 +11,14 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// By default, each side of a partition must serve minUsed of the smaller of its demand and its
-// bases, and its shares must add up to minBase of its bases.
+// Default thresholds for each side of a partition. A side must serve the fraction minUsed of its
+// demand or of its nodes' bases (guaranteed capacity), whichever is smaller. Its shares must add up
+// to the fraction minBase of those bases.
 const (
 	minUsed = 0.95
 	minBase = 0.99
-	// minFullDemand is the demand that at least one side must have, as a fraction of its bases.
+	// minFullDemand is the demand that at least one side of a partition must have for the check to
+	// be meaningful, as a fraction of that side's guaranteed capacity.
 	minFullDemand = 0.98
 )
 
@@ -32,8 +34,8 @@ func (j *checker) cut(c *scenario.Expectation) (b evidence.Band, sides [][]int, 
 type side struct {
 	nodes       []int
 	base, share float64 // requests/s
-	// could is the mean over all seconds of the smaller of the side's demand and its bases. reached
-	// is the fraction of could that the side served.
+	// could is the rate that the side could have served: the smaller of its demand and its nodes'
+	// bases, averaged over all seconds. reached is the fraction of that rate that it did serve.
 	could, reached float64
 }
 
@@ -129,7 +131,8 @@ func ownBase(j *checker, c *scenario.Expectation) report.Claim {
 
 // unseen checks how soon partitioned nodes stop counting one another as live.
 func unseen(j *checker, c *scenario.Expectation) report.Claim {
-	// A peer counts as live for one term (lease duration). Add the time until the next sample.
+	// A peer counts as live for one term (lease duration) after its last message. The default bound
+	// adds time for propagation and sampling.
 	within := cmp.Or(c.Within, j.r.Term+j.propagationTime()+3*j.r.Bin)
 	stmt := statement{"nodes that " + c.Fault + " separates stop counting on each other", "within " + duration(within)}
 	b, sides, ok := j.cut(c)

@@ -10,9 +10,10 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// simulated compares the fraction of a class's demand that real nodes served with the fraction that
-// the bare allocator serves on the same trace, one cycle late. The real nodes may serve up to
-// c.Most less.
+// simulated compares the fraction of a class's demand that real nodes served with the fraction
+// served by an offline run of the allocator. The offline run uses the same demand trace, and
+// allocates each cycle from the previous cycle's demand. The real nodes may serve up to c.Most
+// less.
 func simulated(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{c.Class + " served beside the simulated allocation, one cycle late", "at most " + part(c.Most) + " of its demand less"}
 	want, err := j.simulate(j.classes(c.Class))

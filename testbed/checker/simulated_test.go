@@ -60,8 +60,8 @@ func TestRealProcessesAreComparedWithTheSimulatedAllocation(t *testing.T) {
 	}
 }
 
-// The checker must simulate the same allocation as the evaluation report: pool-first with 10 %
-// insurance, one cycle late.
+// The checker must simulate the same allocation as the evaluation report: the pool-first algorithm
+// with 10 % insurance (headroom), using the previous cycle's demand.
 func TestTheSimulationGivesTheFiguresOfTheEvaluation(t *testing.T) {
 	for name, want := range map[string]float64{"S1": 0.898, "S2": 0.996, "S3": 0.995, "S8": 0.684} {
 		s, r := traced(t, "cities22", name, 600)

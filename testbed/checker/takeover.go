@@ -58,7 +58,7 @@ func takenOver(j *checker, c *scenario.Expectation) (out []report.Claim) {
 }
 
 // isMajority reports whether the nodes form a majority (rule "majority"). Of two equal halves, the
-// one with the heaviest node wins.
+// half that contains the node with the largest weight is the majority.
 func (j *checker) isMajority(nodes []int) bool {
 	if 2*len(nodes) != len(j.r.Nodes) {
 		return 2*len(nodes) > len(j.r.Nodes)
@@ -93,7 +93,8 @@ func baseBack(j *checker, c *scenario.Expectation) report.Claim {
 	if !ok || b.To+c.Within >= j.r.Length {
 		return stmt.untested("the run ended too soon")
 	}
-	// from returns the time after which a series never falls below the base at any of the nodes.
+	// from returns the time after which the selected series stays at or above the node's base
+	// (guaranteed capacity), at all restarted nodes.
 	from := func(series func(*evidence.Series) []float64) time.Duration {
 		k := j.bins() - 1
 		lacks := func(i int) bool { return !j.up(i, k-1) || at(series(&j.r.Series[i]), k-1) < minBase*j.base(i, k-1) }
@@ -107,8 +108,8 @@ func baseBack(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(borrowed < j.r.Term/2 && back <= c.Within, "borrowed after %s, back after %s", duration(borrowed), duration(back))
 }
 
-// oneShort checks how long the sum of all shares falls short of the limit by more than the largest
-// base.
+// oneShort checks for how long more than one node's capacity is missing: the sum of all shares is
+// below the limit by more than the largest node's base.
 func oneShort(j *checker, c *scenario.Expectation) report.Claim {
 	w, largest := j.phase(c.Phase), slices.Index(j.r.Weights, slices.Max(j.r.Weights))
 	run, longest := 0, 0

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// sinDies takes sin down from 6 s to 14 s. From the second given by taken, ams uses half of sin's
-// base.
+// sinDies takes node sin down from 6 s to 14 s. From the time taken, in seconds, node ams uses half
+// of sin's base capacity.
 func sinDies(taken float64, served uint32) func(*evidence.Run) {
 	return func(r *evidence.Run) {
 		r.Bands = append(r.Bands, band("kill", "kill", 6, 14, sin))

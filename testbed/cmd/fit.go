@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// measureFor is long enough to span several periods of a CPU quota.
+// measureFor is how long the machine's capacity is measured. It spans several periods of a cgroup
+// CPU quota.
 const measureFor = 700 * time.Millisecond
 
 // fit measures the machine and chooses one size for all variants of sc. It runs before each
@@ -35,7 +36,8 @@ func (o *options) fit(ctx context.Context, s *screen, sc *scenario.Scenario) (ev
 // smallest is the minimum size at which scenarios are run, in percent of their full size.
 const smallest = 30
 
-// largestSize returns the size, in percent, at which m can run s, or smallest and false. A
+// largestSize returns the largest scale, in percent, at which machine m can run scenario s. If m is
+// too slow even for the minimum scale, it returns that minimum and false. A scenario with a demand
 // trace is never scaled, because it is compared with the simulator at full size.
 func largestSize(s *scenario.Scenario, m evidence.Machine) (percent int, fits bool) {
 	if s.Trace != nil {

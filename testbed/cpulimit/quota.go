@@ -18,7 +18,7 @@ import (
 // empty group is left behind.
 type quota struct {
 	dir      string
-	original string // the group to which lift returns the process
+	original string // the process's original cgroup, restored when the quota is lifted
 	pid      int
 }
 
@@ -93,10 +93,10 @@ func (g cpuGroups) writes(percent, pid int) []groupWrite {
 
 var errNoGroups = errors.New("no control groups for CPU are mounted")
 
-// findCPU parses /proc/self/mountinfo and /proc/self/cgroup. It prefers the first v1 hierarchy
-// with the cpu controller, since the controller cannot then be in v2. In v2, groups are created
-// under the topmost visible group, the only one that may contain both processes and groups with
-// quotas.
+// findCPU parses /proc/self/mountinfo and /proc/self/cgroup to find where a cgroup with a CPU quota
+// can be created. It prefers the first v1 hierarchy with the cpu controller, because a controller
+// mounted in v1 is unavailable in v2. In v2, it uses the topmost visible cgroup as the parent,
+// because no other may contain both processes and child cgroups with quotas.
 func findCPU(mounts, groups []byte) (cpuGroups, error) {
 	var second *cpuGroups
 	lines := bufio.NewScanner(bytes.NewReader(mounts))
@@ -121,8 +121,8 @@ func findCPU(mounts, groups []byte) (cpuGroups, error) {
 	return *second, nil
 }
 
-// groupDir returns the directory of this process's group, given that the hierarchy's path root
-// is mounted at point. It falls back to point.
+// groupDir returns the directory of this process's cgroup. root is the cgroup path that is mounted
+// at the directory point. If the cgroup is not found, groupDir returns point.
 func groupDir(groups []byte, controller, root, point string) string {
 	for line := range strings.Lines(string(groups)) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)

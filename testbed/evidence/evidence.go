@@ -63,9 +63,9 @@ type Run struct {
 
 	// Load holds the load generator's results, indexed as Load.Streams[class*len(Nodes)+node].
 	Load load.Report `json:"load"`
-	// LegitOffered and LegitAdmitted count the legitimate traffic in a trace's last class. Nodes
-	// cannot distinguish it from the flood, so admissions are attributed in proportion, for each
-	// node and cycle.
+	// LegitOffered and LegitAdmitted count the legitimate requests in the lowest class of a demand
+	// trace, which also carries a flood. Nodes cannot tell the two apart, so each node's admissions
+	// in each cycle are divided in proportion to the offered requests.
 	LegitOffered  float64 `json:"legit_offered,omitempty"`
 	LegitAdmitted float64 `json:"legit_admitted,omitempty"`
 
@@ -105,8 +105,8 @@ type Machine struct {
 // Reduced reports whether the scenario ran below its full size.
 func (m Machine) Reduced() bool { return m.Size > 0 && m.Size < 100 }
 
-// Limit is a change of the limit. No node enforces the new value before At, and all do from In.
-// In between, the larger of the old and new values applies.
+// Limit is a change of the budget's limit. No node enforces the new value before the time At, and
+// all nodes do from the time In. In between, the larger of the old and new values applies.
 type Limit struct {
 	At    time.Duration `json:"at_ns"`
 	In    time.Duration `json:"in_ns"`
@@ -142,9 +142,9 @@ type Event struct {
 type Origin struct {
 	// Arrivals counts [class][bin].
 	Arrivals [][]uint32 `json:"arrivals"`
-	// Bound is the result of checking the entire run against the limit in force, or the larger one
-	// during a change. Its timestamps count from time 0. Spread is the tolerance for variation in
-	// transit time.
+	// Bound is the result of checking all arrivals against the limit in force, or against the
+	// larger limit during a change. Its timestamps count from the start of the load. Spread is the
+	// check's tolerance for variation in transit time.
 	Bound  bound.Report  `json:"bound"`
 	Spread time.Duration `json:"spread_ns"`
 	// Slower counts the arrivals excluded because their transit exceeded Spread.

@@ -2,8 +2,8 @@ package evidence
 
 import "time"
 
-// The static routing policies that steering is compared with. Both share the budget as the product
-// does.
+// Variants with static routing, as baselines for dynamic steering between backends. Both share the
+// budget as the product does.
 const (
 	// ByCapacity weights the backends by their capacity.
 	ByCapacity Variant = "by-capacity"

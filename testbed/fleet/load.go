@@ -24,9 +24,9 @@ type Traffic struct {
 	Rate int
 	// Tenants are sent in rotation in the header X-Tenant. Each tenant reaches every node.
 	Tenants []string
-	// ToAll spreads the rate over all nodes, ready or not. Otherwise the ready nodes get the rate,
-	// as from a load balancer, and unready nodes get an extra 10 %, so that the bound check covers
-	// them too.
+	// ToAll spreads the rate over all nodes, ready or not. Otherwise the rate goes to the ready
+	// nodes, as from a load balancer. Unready nodes then get an extra 10 %, so that the test
+	// notices if they admit requests above the limit.
 	ToAll bool
 }
 

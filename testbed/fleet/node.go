@@ -33,7 +33,7 @@ type Node struct {
 
 	fleet  *Fleet
 	binary string      // used for the latest start
-	ready  atomic.Bool // as last probed
+	ready  atomic.Bool // result of the latest readiness probe
 }
 
 // Start starts the node and waits until its admin address responds.

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// pauseMin is the shortest pause that is recorded. It is half of the timeout after which peers
-	// count a node's keys without that node.
+	// pauseMin is the shortest process pause that is recorded. It is half of the timeout after
+	// which peers treat a node as unresponsive and count its keys themselves.
 	pauseMin   = 75 * time.Millisecond
 	probeEvery = 20 * time.Millisecond
 )
@@ -21,10 +21,12 @@ const (
 // Pause is an interval in which a process did not run.
 type Pause struct{ From, To time.Time }
 
-// Pauses detects, by external probes, when a busy machine keeps a process from running. The
+// Pauses uses external probes to detect when a busy machine keeps a process from running. The
 // product's guarantees are weaker during a pause, so a test may retry a step that a pause
-// disturbed. The nodes' own view must not be used for this, because a bug that makes them consider
-// each other unresponsive would then cause retries instead of failures.
+// disturbed.
+//
+// Tests must not use the nodes' own failure detection for this purpose. A bug that makes nodes
+// wrongly suspect each other would then cause a retry instead of a test failure.
 type Pauses struct {
 	t       testing.TB
 	probing sync.WaitGroup

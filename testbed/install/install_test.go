@@ -123,8 +123,8 @@ func TestInstalledAndEmbeddedNodesShareOneLimit(t *testing.T) {
 // have.
 type program struct{ name, build string }
 
-// runCluster runs the programs as one cluster. Each in turn must borrow from the others,
-// admit requests and refuse the excess.
+// runCluster runs the programs as one cluster. Each program in turn must borrow capacity from its
+// peers, admit requests up to the limit and refuse the excess.
 func (u *user) runCluster(programs []program) {
 	origin := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer origin.Close()

@@ -69,8 +69,9 @@ func (f *traffic) use(from time.Time, span time.Duration) float64 {
 	return float64(before(from.Add(span))-before(from)) / f.limit / span.Seconds()
 }
 
-// awaitFullUse checks that 95 % of the limit is in use within 30 s of since. It requires two
-// consecutive intervals at that rate, because a burst can fill the first.
+// awaitFullUse checks that clients can use 95 % of the limit at most 30 s after the time since. It
+// requires two consecutive intervals at that rate, because a burst of stored tokens can account for
+// one.
 func (f *traffic) awaitFullUse(since time.Time) {
 	f.Helper()
 	const span, most = 4 * time.Second, 30 * time.Second

@@ -44,9 +44,9 @@ type kubelet struct {
 	dir     string
 	network *network
 	stop    func()
-	// prompt is the set of namespaces whose running pods get ConfigMap updates. Pods in other
-	// namespaces get none, because a real kubelet takes about a minute to deliver them, which is
-	// longer than a rollout.
+	// prompt is the set of namespaces whose running pods get ConfigMap updates promptly. Running
+	// pods in other namespaces get no updates. That models a real kubelet, whose delay of about a
+	// minute is longer than a rollout.
 	prompt sync.Map
 
 	mu   sync.Mutex
@@ -63,7 +63,7 @@ func startKubelet(dir string) *kubelet {
 		seen := map[string]*pod{}
 		watch(ctx, "/api/v1/pods", func(spec object, _ bool) {
 			if spec.text("spec.schedulerName") != "default-scheduler" {
-				return // a test acts as this pod itself
+				return // a test simulates this pod's process, so do not start one
 			}
 			uid := spec.text("metadata.uid")
 			if p := seen[uid]; p != nil {

@@ -130,8 +130,8 @@ func TestPoPsJoinThroughTheirPublicAddresses(t *testing.T) {
 	for _, r := range all {
 		r.awaitUnstarted(1)
 	}
-	// The emulated NAT's port mappings are fixed, so check that they match the ports that
-	// Kubernetes would forward.
+	// The emulated NAT has fixed port mappings, so check that they match the ports that Kubernetes
+	// would forward.
 	for i, ports := range []struct {
 		list            []object
 		outside, inside string

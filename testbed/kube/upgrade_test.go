@@ -25,7 +25,8 @@ func TestHelmTemplateAddsNoWitnessUnasked(t *testing.T) {
 	t.Parallel()
 	r, old := release{t, "default"}, releasedChart(t)
 	harmless := regexp.MustCompile(`(?m)^( *#.*|.*SUBAK_USAGE_HAND_OVER.*)\n`)
-	// Not sidecar, which differs by using a native sidecar container.
+	// The example "sidecar" is omitted, because its output differs on purpose: it uses a native
+	// sidecar container.
 	for _, name := range []string{"gateway", "pop", "autoscaled"} {
 		if was, is := r.helm("template", old, example(name)), r.helm("template", chart, example(name)); harmless.ReplaceAllString(was, "") != harmless.ReplaceAllString(is, "") {
 			t.Errorf("%s was:\n%s\nand is:\n%s", name, was, is)

@@ -18,8 +18,8 @@ const (
 	deployment    = "--set=config.nodes=auto"
 	lowLimit      = 15  // requests/s, as set in the witnessed values file
 	allowance     = 300 // per month
-	// longEnough exceeds remove_after, two lease terms and the initial wait of a newly bootstrapped
-	// cluster.
+	// longEnough is a wait that exceeds membership.remove_after, two lease terms and the initial
+	// wait of a newly bootstrapped cluster.
 	longEnough = 30 * time.Second
 )
 
@@ -101,8 +101,8 @@ func TestAStatefulSetRecoversFromTheLossOfAllVolumesAndOfTwo(t *testing.T) {
 	load.verify()
 }
 
-// spend sends each node one request that is charged to the allowance, and counts admissions in
-// spent. It sends none once spent reaches most.
+// spend sends each node one request that is charged to the monthly allowance, and adds the admitted
+// requests to *spent. It stops sending when *spent reaches the maximum given by most.
 func (r release) spend(spent *int, most int) bool {
 	for _, p := range r.nodes() {
 		if *spent < most {
@@ -163,7 +163,8 @@ func TestPodsThatAreCutOffFromEachOtherStartNoSecondCluster(t *testing.T) {
 	load.verify()
 }
 
-// Kubernetes replaces the pods of a machine that it cannot reach, while they may still run.
+// Kubernetes replaces the pods of an unreachable machine, although the old pods may still be
+// running.
 func TestReplacementsWaitForPodsThatAreStillTerminating(t *testing.T) {
 	t.Parallel()
 	r, load := witnessed(t, "terminating", 3, deployment, "--no-hooks")

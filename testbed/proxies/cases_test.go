@@ -8,9 +8,9 @@ import (
 )
 
 // A frontendCase is a sequence of requests, with the response that every frontend must give to
-// each. The case gets a budget with its name, and plenty of tokens in the class "c". Requests for
-// /NAME are charged to that budget, and those for /NAME/3 cost 3 if the case has such a step. The
-// header X-Tenant names the tenant.
+// each. Each case has its own budget, named after the case, with plenty of tokens in the class "c".
+// Requests for /NAME are charged to that budget, and requests for /NAME/3, if the case has any,
+// cost 3 units. The header X-Tenant names the tenant.
 type frontendCase struct {
 	name    string
 	tenants string   // the class's tenants setting
@@ -26,8 +26,8 @@ type ability int
 
 const (
 	tenants  ability = iota // every frontend has this
-	patterns                // rules by path; not the library, whose caller chooses the class
-	requests                // sees the raw HTTP request; neither the library nor the Envoy service
+	patterns                // matches rules by path; the library does not, since its caller chooses the class
+	requests                // sees the raw HTTP request; the library and the Envoy service do not
 )
 
 // A step is a request that is sent a number of times, with its expected response.
@@ -35,11 +35,12 @@ type step struct {
 	// request is METHOD TARGET, and headers after "|". "From: IP" is the client's address.
 	request string
 	times   int
-	// want is "pass", "blocked", a status, or the policy that a 429 names.
+	// want is the expected response: "pass", "blocked", a status code, or the name of the rate
+	// limit policy in a 429 response.
 	want string
 	wait int // expected Retry-After as of the start of the case; 0 skips the check
-	// after, if set, repeats the request until it passes. It must not pass earlier than this after
-	// the start of the case.
+	// after, if set, makes the test repeat the request until it passes. It is the earliest time,
+	// from the start of the case, at which the request may pass.
 	after time.Duration
 	// unlike maps a kind of frontend to its response, where that differs from want.
 	unlike map[string]difference

@@ -155,8 +155,8 @@ func TestTheEnvoyServicesRespondOverGRPC(t *testing.T) {
 	for name, way := range ways {
 		t.Run("grpcurl by "+name, func(t *testing.T) { testGrpcurl(t, way) })
 	}
-	// This subtest runs last, because its quota is taken from the capacity that admits the requests
-	// of the other subtests.
+	// This subtest runs last, because the quota that it obtains reduces the capacity left for the
+	// other subtests' requests.
 	t.Run("a client of the quota service gets a bucket", func(t *testing.T) { testQuotaService(ctx, t, c) })
 }
 

@@ -42,8 +42,8 @@ func caddySites() []guardedSite {
 
 func caddyIntegrations() (all []integration) {
 	for _, release := range []string{"caddy", currentCaddy} {
-		// Each form returns the Caddyfile text that precedes the sites, and the replacement for
-		// PROXY.
+		// add registers one way to integrate Subak. form returns the Caddyfile text that precedes
+		// the sites, and the replacement for PROXY.
 		add := func(name string, in integration, form func(g *guardedStage) (before, proxy string)) {
 			in.name = withRelease("caddy", release == currentCaddy) + "/" + name
 			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {

@@ -41,8 +41,8 @@ func nginxSites() []guardedSite {
 		{host: "login-down", outer: login + strings.Replace(askedAt, "HELPER", "NOBODY", 1) + pages, inner: pass, closed: true, refusals: []refusal{
 			{path: "/api/x", header: session, status: 500, page: "site page 500"},
 		}},
-		// If the node's 200 response entered this cache, the site would treat it as a successful
-		// login.
+		// If the node's 200 response to a rate limit check entered this cache, the site would treat
+		// it as a successful login.
 		{
 			host: "login-cached", outer: "proxy_cache logins; proxy_cache_key x$http_cookie; proxy_cache_valid 200 1h;" + login + askedAt + pages,
 			inner: "proxy_cache off;" + pass, credentials: session, user: "alice", refusals: unknown,
@@ -73,8 +73,8 @@ func nginxSites() []guardedSite {
 
 func nginxIntegrations() (all []integration) {
 	for _, current := range []bool{false, true} {
-		// Each form returns the directives for the http block, and a server block with the
-		// placeholders OUTER and INNER.
+		// add registers one way to integrate Subak. form returns the directives for the http block,
+		// and a server block with the placeholders OUTER and INNER.
 		add := func(name string, in integration, form func(g *guardedStage) (shared, server string)) {
 			in.name = withRelease("nginx", current) + "/" + name
 			in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
@@ -119,7 +119,8 @@ func (g *guardedStage) startNginxSites(shared, server string) *rig.Process {
 	return proxy
 }
 
-// A server's server_rewrite_by_lua_block replaces that of the http block, where a site may check access.
+// In nginx, a server_rewrite_by_lua_block in a server overrides the one in the http block. A site
+// may check access in the latter, so Subak's snippet must not silently override it.
 func TestNginxRefusesASnippetThatWouldReplaceTheSitesLua(t *testing.T) {
 	t.Parallel()
 	for _, current := range []bool{false, true} {

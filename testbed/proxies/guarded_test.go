@@ -54,7 +54,7 @@ type integration struct {
 	only  policy // the fixed failure policy, if the integration supports only one
 }
 
-// guardedStage is a stage whose proxy serves guarded sites.
+// guardedStage is a test fixture whose proxy serves sites with their own access rules.
 type guardedStage struct {
 	*stage
 	policy policy
@@ -164,7 +164,8 @@ func quotaNodeWith(keyLimits string) func(t *testing.T) *stage {
 // for each one.
 const everyKey = "key_limits: [{name: per-client, per: {client: true}, limit: 100000/s}]\n"
 
-// fallbackFlag returns the flag of subak snippet for the stage's policy.
+// fallbackFlag returns the --fallback flag of subak snippet that matches the fixture's policy, fail
+// open or fail closed.
 func (g *guardedStage) fallbackFlag() string {
 	if g.policy == closed {
 		return "--fallback=refuse"

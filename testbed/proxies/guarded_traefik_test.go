@@ -55,8 +55,8 @@ func traefikSites() []guardedSite {
 }
 
 func traefikIntegrations() (all []integration) {
-	// Each form returns additions to the static configuration, Subak's dynamic configuration, and
-	// the names of Subak's middlewares.
+	// add registers one way to integrate Subak. form returns additions to the static configuration,
+	// Subak's dynamic configuration, and the names of Subak's middlewares.
 	add := func(name, release string, in integration, form func(g *guardedStage) (static, dynamic, middlewares string)) {
 		in.name = name
 		in.start = func(g *guardedStage) (*rig.Process, []guardedSite) {
@@ -109,8 +109,8 @@ func (g *guardedStage) startTraefikSites(release, static, dynamic, middlewares s
 	return proxy
 }
 
-// wantNoSiteAt checks that no site is reachable through Subak's Traefik entry point, which lacks
-// the middlewares and TLS options of the site's entry point.
+// wantNoSiteAt checks that no site is reachable through the Traefik entry point that Subak adds.
+// Such access would bypass the middlewares and TLS options of the site's own entry point.
 func (g *guardedStage) wantNoSiteAt(proxy *rig.Process, address string) {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}} // Traefik's default certificate is self-signed
 	for _, scheme := range []string{"http://", "https://"} {

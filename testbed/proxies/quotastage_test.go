@@ -73,7 +73,7 @@ func linesToAdd(snippet string) (added string) {
 // module saves a proxy's Lua module, and returns its path.
 func (r *stage) module(proxy string) string {
 	text := r.subak("snippet", proxy, "--lua")
-	if r.waits { // otherwise a node that stalls for a second would let requests bypass their key limits
+	if r.waits { // lengthen the timeout, or a node that stalls for a second would let requests bypass their key limits
 		text = replaceOnce(r.t, text, "local TIMEOUT = 1 ", "local TIMEOUT = 30 ")
 	}
 	return r.write(proxy+".lua", text)
@@ -187,8 +187,9 @@ func (d *quotaProxy) checkWith(r *stage, fallback bool) {
 	})
 }
 
-// wantReportsAccepted fails if the node has treated a proxy's usage report as implausible. Reports
-// may be truncated only if the proxy admitted requests under its fallback.
+// wantReportsAccepted fails if the node has rejected or truncated a proxy's usage report as
+// implausible. Truncation is allowed if fallback is set, meaning that the proxy admitted requests
+// without a quota.
 func (r *stage) wantReportsAccepted(fallback bool) {
 	if cut := r.metric("budget_quota_cut_reports_total"); cut > 0 && !fallback {
 		r.t.Errorf("%.0f reports of honest proxies were cut", cut)
@@ -244,7 +245,7 @@ func (d *quotaProxy) reload() {
 	d.pollSlowly("the end of the old workers", func() bool {
 		if time.Since(sent) > 5*time.Second && slices.Equal(old, d.workers()) { // a master process that is still starting ignores the signal
 			sent = time.Now()
-			_ = d.process.Signal(signal) // pollSlowly detects an exited process
+			_ = d.process.Signal(signal) // the error is ignored, because pollSlowly fails if the process has exited
 		}
 		return !slices.ContainsFunc(d.workers(), func(pid string) bool { return slices.Contains(old, pid) })
 	})

@@ -38,7 +38,7 @@ func TestHAProxySurvivesEveryUsualReload(t *testing.T) {
 				r.until(old, "the reload", func() bool {
 					if time.Since(sent) > time.Second { // a master that is still starting ignores the signal
 						sent = time.Now()
-						_ = old.Signal(syscall.SIGUSR2) // until detects an exited process
+						_ = old.Signal(syscall.SIGUSR2) // the error is ignored, because the wait fails if the process has exited
 					}
 					return strings.Contains(old.Last(50), "Reloading")
 				})

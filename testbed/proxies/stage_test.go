@@ -40,7 +40,7 @@ type stage struct {
 	site      string            // where the proxy listens
 
 	current  bool   // use the current releases of nginx and HAProxy, not the machine's
-	waits    bool   // give the Lua modules the long timeouts of the policy patient
+	waits    bool   // give the Lua modules timeouts that a busy machine cannot trigger
 	warnings string // printed by the latest subak command
 }
 

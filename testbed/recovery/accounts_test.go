@@ -97,8 +97,8 @@ func TestOneDeletedFileOfABillIsReported(t *testing.T) {
 	}
 }
 
-// The new cluster has the same configuration file and node names, and therefore the same lineage
-// (cluster identity).
+// The re-bootstrapped cluster has the same configuration file and node names as the old one, and
+// therefore the same lineage (cluster identity).
 func TestARestoreAddsToWhatAClusterHasSpentSinceItWasFoundedAgain(t *testing.T) {
 	t.Parallel()
 	f := billedGateway(t, "nodes: [{name: a}, {name: b}]")

@@ -78,7 +78,8 @@ func (c *processes) check(err error) {
 // Start starts a node. In a mixed-version run, node b begins on the last release, and every restart
 // switches a node to the other version.
 func (c *processes) Start(machine int, config string) {
-	// On a busy machine, loopback latency may exceed the default wait.
+	// On a busy machine, loopback latency may exceed the default time that a node waits for a key's
+	// owner.
 	o := fleet.Options{Disk: true, Flags: []string{"--node-key-wait", "1s"}}
 	was, ran := c.released[machine]
 	if c.released[machine] = c.release != "" && (ran && !was || !ran && machine == 1); c.released[machine] {

@@ -105,8 +105,8 @@ key_limits:
 				admitted++
 			}
 		}
-		// A busy machine may pause a node, which adds a few requests. If the two nodes counted
-		// separately, they would add about a third.
+		// A pause on a busy machine may let a few extra requests through. If the two nodes counted
+		// separately, about a third more would be admitted, which is well above that tolerance.
 		if t.Logf("%s: %d admitted", header, admitted); admitted > keys*limit+slack || admitted < keys*limit*9/10 {
 			t.Errorf("%s: %d requests were admitted, want %d", header, admitted, keys*limit)
 		}
@@ -146,8 +146,8 @@ func launchProxiedReplica(t *testing.T, f *fleet.Fleet, n *fleet.Node, advertise
 	}
 }
 
-// A rate limit replica shares counts only with peers that gossip considers alive, so a peer that is
-// reachable only through a relay must stay alive.
+// Replicas of subak ratelimit share counts only with peers that gossip considers alive. So gossip
+// must not declare a peer dead while it is still reachable through a third replica.
 func TestRateLimitReplicasCountTogetherThroughAThird(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, "")
@@ -193,8 +193,8 @@ func TestRateLimitReplicasCountTogetherThroughAThird(t *testing.T) {
 	})
 }
 
-// awaitSuspicion waits until node n's failure detector suspects the other node. Without a relay,
-// key ownership would have moved long before that.
+// awaitSuspicion waits until node n's failure detector suspects the other node. By then, key
+// ownership would already have moved unless traffic is relayed through a third node.
 func awaitSuspicion(f *fleet.Fleet, n *fleet.Node, other *gossipProxy) {
 	f.Await(n.Name+" suspects "+other.address, func() bool {
 		return slices.ContainsFunc(n.Status().Members, func(m api.Member) bool { return m.Address == other.address && m.Gossip == "suspect" })

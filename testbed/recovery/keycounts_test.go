@@ -81,8 +81,8 @@ func TestAMinorityAdmitsItsFractionOfWhatKeysHadLeftOnce(t *testing.T) {
 			return k != nil && k.Minority && k.Live == 1 && k.State == "serving"
 		})
 	}
-	// With one member down, both of the others hold every count. So whichever node survives has all
-	// keys.
+	// With one of three members down, each of the other two holds a copy of every count. So
+	// whichever of those two survives has the counts of all keys.
 	f.members[2].Kill()
 	f.Await("a has given c up", func() bool { return a.Status().Keys.Live == 2 })
 	for _, path := range paths {

@@ -24,7 +24,8 @@ var fullSize = flag.Bool("full", false, "try 100,000 keys, and ten nodes in ever
 const (
 	hourly = 20
 	large  = 600 // a limit large enough for nodes to borrow spare tokens
-	// One in slackPart requests may get the wrong verdict after an unplanned failure.
+	// slackPart sets the tolerance after an unplanned failure: one in this many requests may be
+	// wrongly admitted or refused.
 	slackPart = 30
 )
 
@@ -134,9 +135,9 @@ func (f *keyFleet) slack(requests int) int {
 	return 0
 }
 
-// shortfall returns how many requests may be wrongly refused during a deploy. A strict limit always
-// allows some: a node that is not ready may refuse, nginx still sends to it, and a failed voting
-// round does not return its units.
+// shortfall returns how many requests may be wrongly refused during a deployment. For a strict
+// limit, the result is never zero, for two reasons: nginx still sends requests to unready nodes,
+// which may refuse them, and units reserved by a failed quorum vote are not refunded.
 func (f *keyFleet) shortfall(path string, requests int) int {
 	if strings.HasPrefix(path, "/strict") {
 		return requests / slackPart
@@ -144,7 +145,8 @@ func (f *keyFleet) shortfall(path string, requests int) int {
 	return f.slack(requests)
 }
 
-// excess returns how many requests may be wrongly admitted: the slack, or 0 for a strict limit.
+// excess returns how many requests may be wrongly admitted: 0 for a strict limit, and otherwise the
+// result of [keyFleet.slack].
 func (f *keyFleet) excess(path string, requests int) int {
 	if strings.HasPrefix(path, "/strict") {
 		return 0

@@ -49,7 +49,8 @@ func TestKeyLimitsOutlastACrash(t *testing.T) {
 		_ = rig.Sleep(f.t.Context(), time.Second)
 		victim, half := f.members[1], busy*large/2
 		f.expect("busy keys", f.burst("http://"+victim.Listener+"/large", half, 8, inTurn("busy", busy)), half, half)
-		// By then the node has reported the tokens it spent, and still holds the rest.
+		// By then the node has reported the borrowed tokens that it has spent, and still holds the
+		// unspent ones.
 		_ = rig.Sleep(f.t.Context(), 400*time.Millisecond)
 		victim.Kill()
 		_ = rig.Sleep(f.t.Context(), 5*time.Second) // the dead node's keys get new owners after 1.2 s
@@ -101,7 +102,8 @@ func (f *keyFleet) reload(config string) {
 	}
 }
 
-// rotate replaces the gossip key, so that new nodes would derive a different hash secret from it.
+// rotate replaces the gossip key. A node that derived the secret for hashing client keys from the
+// new gossip key would get a different secret.
 func (f *keyFleet) rotate() {
 	key, config := rig.NewKey(), f.Config
 	f.reload(config + fmt.Sprintf("gossip: {keys: [%q, %q]}\n", key, f.Key))

@@ -47,8 +47,8 @@ func (f *keyFleet) excused(since int, last bool) bool {
 	return false
 }
 
-// undisturbed runs a scenario, and retries it on a new cluster if a process pause made it miss an
-// expectation.
+// undisturbed runs a scenario. If the scenario fails an expectation while the machine has paused a
+// process, it is retried on a new cluster.
 func undisturbed(t *testing.T, start func(*testing.T) *keyFleet, scenario func(*testing.T, *keyFleet)) {
 	for try, again := 1, true; again && !t.Failed(); try++ {
 		again = false

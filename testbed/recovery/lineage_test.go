@@ -15,7 +15,8 @@ import (
 const (
 	regroup     = "\nmembership: {without_majority: regroup}"
 	threeListed = "nodes: [{name: a}, {name: b}, {name: c}]"
-	// backWithin is how soon a cluster must use its limit again after its replacement nodes start.
+	// backWithin is how soon after replacement nodes start the cluster must admit requests at its
+	// limit again.
 	backWithin = 30 * time.Second
 )
 

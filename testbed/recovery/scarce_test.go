@@ -41,8 +41,8 @@ func oneAMinute(t *testing.T) {
 	}
 	for _, x := range trials {
 		t.Logf("%s: %v", x.name, x.passed)
-		// Tokens that a node accumulated before the first request let later requests pass early, by
-		// up to a third of the elapsed time.
+		// A node accumulates tokens before the first request, so a later request may pass early, by
+		// up to a third of that idle time.
 		ok := len(x.passed) == 3 && x.passed[0] < 5*time.Second
 		for i := 1; ok && i < len(x.passed); i++ {
 			gap := x.passed[i] - x.passed[i-1]

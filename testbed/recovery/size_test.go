@@ -58,7 +58,7 @@ func TestStatusAnswersWithinASecondAtTheLargestStatedSizes(t *testing.T) {
 		f := fleet.New(t, sized(nodes, budgets, ""))
 		n := f.Node("n0").Start(fleet.Options{})
 		f.AwaitReady(n)
-		// The tests that run in parallel may keep all cores busy for that long.
+		// Other tests run in parallel, and may keep all cores busy for this entire timeout.
 		f.Patience = 5 * time.Minute
 		f.Await("a status with a new snapshot takes less than a second", func() bool { // retried, because the machine may be busy
 			asked := time.Now()

@@ -149,7 +149,8 @@ func runJSON[T any](t *testing.T, n *fleet.Node, args ...string) (value T) {
 	return value
 }
 
-// useEveryKind creates every kind of persisted state, and returns the expected result of left.
+// useEveryKind creates every kind of persisted state, and returns the key states that
+// [backedUp.left] should then report.
 func (b *backedUp) useEveryKind() map[string]string {
 	want := map[string]string{"plain abuser": "blocked", "spend search": "4930000"}
 	for i := range backedUpKeys {

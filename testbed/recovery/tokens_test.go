@@ -45,8 +45,8 @@ func chat(client *http.Client, n *fleet.Node, body io.Reader) int {
 	return answer.StatusCode
 }
 
-// The model responds only after it has received all calls, so a call must release its buffer memory
-// before its response arrives.
+// The fake model responds only after it has received all calls. So the test passes only if the node
+// frees each call's request buffer before the response arrives.
 func TestAHundredPicturesPassWithin200MiBWhileTheModelThinks(t *testing.T) {
 	const calls = 100
 	picture := []byte(`{"model":"gpt-4o","stream":true,"messages":[{"role":"user","content":[{"type":"image_url","image_url":{"url":"data:image/png;base64,` +
@@ -66,7 +66,9 @@ func TestAHundredPicturesPassWithin200MiBWhileTheModelThinks(t *testing.T) {
 			var arrived atomic.Int64
 			all := make(chan struct{})
 			model := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				if n, _ := io.Copy(io.Discard, r.Body); n > int64(len(picture)) && arrived.Add(1) == calls { // longer, because the node adds a request for token usage
+				// The forwarded body is longer, because the node adds a field that requests token
+				// usage.
+				if n, _ := io.Copy(io.Discard, r.Body); n > int64(len(picture)) && arrived.Add(1) == calls {
 					close(all)
 				}
 				select {

@@ -50,8 +50,8 @@ func (v voters) awaitQuorum(nodes ...*fleet.Node) time.Duration {
 	})
 }
 
-// spend uses up a key's limit. A voting round that a busy machine delays does not return its units,
-// so fewer requests than the limit may pass.
+// spend uses up a key's strict limit. Fewer requests than the limit may pass, because units
+// reserved by a quorum vote that times out on a busy machine are not refunded.
 func (v voters) spend(n *fleet.Node, key string) (left int) {
 	v.t.Helper()
 	got := v.passes(n, key, strictAmount+5)

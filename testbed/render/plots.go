@@ -16,7 +16,7 @@ const (
 	cardWidth, cardHeight, cardColumns = 255, 70, 45
 )
 
-// headroom keeps the highest line off the upper edge.
+// headroom is the factor by which a plot's y axis extends above its highest value.
 const headroom = 1.12
 
 // timePlots returns a plot with phases and faults for each variant. All have the same axes.

@@ -42,7 +42,7 @@ func Write(dir string, outcomes []evidence.Outcome, about About) error {
 		os.WriteFile(filepath.Join(dir, "summary.md"), summary.Bytes(), 0o644))...)
 }
 
-// shown is the scenario whose variants the summary shows.
+// shown is the name of the scenario whose variants are plotted in the Markdown summary.
 const shown = "partition-11-11"
 
 // pictures returns the summary's plots that have data, keyed by file name.

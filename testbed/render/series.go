@@ -13,12 +13,12 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// second is the window for plotted rates. It is short enough to show a burst, and long enough
-// that its bound is comparable to the limit.
+// second is the averaging window for plotted rates. It is short enough to show a burst, and long
+// enough that the allowed rate in one window, including the burst, is comparable to the limit.
 const second = time.Second
 
-// series has one value per bin. bin is in seconds, and the first value belongs to the end of
-// bin number skip.
+// series is a time series with one value per sampling interval (bin). bin is the interval's length
+// in seconds. The first value belongs to the end of bin number skip.
 type series struct {
 	bin    float64
 	skip   int
@@ -127,9 +127,10 @@ func limits(r *evidence.Run) []report.Point {
 	return append(out, report.Point{X: end, Y: level})
 }
 
-// allowed returns the bound for a window as a rate over time: limit * (window + burst +
-// spread)/window, or the exact bound that the origin checked if the limit never changed. A window
-// that spans a change gets the larger limit, so a reduction takes effect one window later.
+// allowed returns, as a step line over time, the highest mean rate that the budget allows in a
+// window of the given length. That rate is limit * (window + burst + spread)/window or, if the
+// limit never changed, the exact bound that the origin checked. A window that spans a change gets
+// the larger limit, so a reduction appears one window later.
 func allowed(r *evidence.Run, window time.Duration) []report.Point {
 	steps := limits(r)
 	factor := float64(window+r.Burst+r.Origin.Spread) / float64(window)
@@ -193,7 +194,8 @@ func result(r *evidence.Run, window time.Duration) (bound.Result, bool) {
 	return bound.Result{}, false
 }
 
-// above returns how long the 10 s mean exceeded its bound, and the peak of that mean.
+// above returns for how long the 10 s mean of the arrival rate at the origin exceeded its bound,
+// and the peak of that mean.
 func above(r *evidence.Run) (long time.Duration, peak float64) {
 	const width = 10 * second
 	mean := arrivals(r, width)
@@ -242,9 +244,9 @@ func rate(counter []int64, up []uint8, r *evidence.Run) (mean, peak float64) {
 	return floats.Sum(rises.values) / (float64(bins) * rises.bin), top(rises.window(second).envelope(1))
 }
 
-// broken returns the periods in which the bound was exceeded: the origin's worst window of each
-// length, and the 1 s and 10 s windows found in the bins. It returns nil if the origin's exact
-// check passed.
+// broken returns the periods in which arrivals at the origin exceeded the bound. They combine the
+// worst window of each length from the origin's exact check with the 1 s and 10 s windows found in
+// the sampled series. It returns nil if the exact check passed.
 func broken(r *evidence.Run) (merged []report.Span) {
 	if r.Origin.Bound.OK() {
 		return nil

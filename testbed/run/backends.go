@@ -15,8 +15,8 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// queuedTime is the latency for which clients get enough extra connections, in scenarios whose
-// backends queue requests.
+// queuedTime is the expected request latency in scenarios whose backends queue requests. Clients
+// get enough extra connections to sustain their rate at this latency.
 const queuedTime = 2 * time.Second
 
 // backendHost returns the host index of backend j. The backends' hosts come after the origin's.

@@ -168,8 +168,8 @@ func reserves(classes []scenario.Class) (all []int64) {
 const (
 	minConns = 4
 	maxConns = 64
-	// requestTime is the latency that connsFor plans for. Above it, a stream runs out of
-	// connections.
+	// requestTime is the request latency from which connsFor computes a load stream's number of
+	// connections. At a higher latency, the stream runs out of connections.
 	requestTime = 40 * time.Millisecond
 )
 

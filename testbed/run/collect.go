@@ -13,10 +13,11 @@ import (
 	"github.com/subak-io/subak/testbed/scenario"
 )
 
-// The spread is the tolerance for transit time in the bound check. It is the p99.9 of the transit
-// time, clamped between minSpread and maxSpread, so that requests delayed by a paused node are
-// excluded instead of lengthening all windows. If more than 1 % of the requests exceed maxSpread,
-// the machine is slow, and the cap is spreadSlow instead.
+// Bounds on the spread, which is the tolerance for transit time when arrivals are checked against
+// the limit. The spread is the p99.9 of the transit time, clamped between minSpread and maxSpread.
+// The cap excludes the few requests that a paused node delayed, which would otherwise loosen the
+// check for all windows. If more than 1 % of the requests exceed maxSpread, the machine is slow,
+// and the cap is spreadSlow instead.
 const (
 	minSpread  = time.Millisecond
 	maxSpread  = 250 * time.Millisecond
@@ -89,7 +90,8 @@ func (r *session) addLoad(out *evidence.Run) {
 	}
 }
 
-// addLegit estimates the legitimate traffic in the last class of a trace.
+// addLegit estimates how many offered and admitted requests in a demand trace's lowest class were
+// legitimate rather than part of the flood.
 func (r *session) addLegit(out *evidence.Run) {
 	if r.spec.Trace == nil {
 		return

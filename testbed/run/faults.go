@@ -74,8 +74,8 @@ func (d *activeFault) waitForEnd(ctx context.Context) (more bool) {
 	return d.until(ctx, min(d.At+d.For, d.length())) == nil && d.At+d.For < d.length()
 }
 
-// do injects the fault and undoes it. The band's end is the time of the undo, which may be before
-// all its effects are visible.
+// do injects the fault and later undoes it. The recorded period (band) ends at the time of the
+// undo, although the cluster may recover only later.
 func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 	if c := cutOf(d.Fault, d.indices); c != nil {
 		undo := d.fabric.with(d.net.Set, c)
@@ -156,7 +156,7 @@ func (d *activeFault) stream(ctx context.Context) error {
 			at := d.record.now()
 			status, n, err := load.Endless(inner, d.host(i).DialContext, "http://"+d.at(i, proxyPort)+"/"+d.Class+origin.EndlessSuffix)
 			if inner.Err() != nil {
-				return nil // we closed it because the fault ended
+				return nil // the response was canceled on purpose, because the fault ended
 			}
 			d.record.event(d.Name, i, "exit", "broke after %s, status %d, %d bytes: %v", (d.record.now() - at).Round(time.Millisecond), status, n, err)
 			if status != 200 {

@@ -8,10 +8,10 @@ import (
 	"github.com/subak-io/subak/testbed/evidence"
 )
 
-// limitChanges returns the effective limit over time, given the initial limit first. During a
-// change the larger limit applies. Changes must be sorted by time and may overlap; once in
-// force, a change supersedes earlier ones. zero is the clock reading at time 0 and is added to
-// all times.
+// limitChanges returns the effective limit over time. first is the initial limit. During a change,
+// the larger of the old and new limits applies. changes must be sorted by time and may overlap;
+// once in force, a change supersedes earlier ones. zero is the clock reading at the start of the
+// load, and is added to all times.
 func limitChanges(first int64, changes []evidence.Limit, zero int64) (all []origin.Change) {
 	var instants []time.Duration
 	for _, c := range changes {

@@ -128,7 +128,8 @@ func (d *activeFault) conflict(ctx context.Context) error {
 	})
 }
 
-// tilted returns the reserves with percent points moved from the first class to the last.
+// tilted returns the class reserves with the given number of percentage points moved from the first
+// class to the last.
 func (d *activeFault) tilted(percent int64) []int64 {
 	reserve := reserves(d.spec.Budget.Classes)
 	move := min(percent*10_000, reserve[0])

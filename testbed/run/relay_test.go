@@ -32,9 +32,10 @@ type relayNetwork struct {
 	nodes []*rig.Node
 }
 
-// TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne cuts each link in turn, and reads from the logs
-// which relay its two ends choose. The round trip through any relay follows from the emulated delays, so
-// the expectation of a random choice is exact.
+// TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne cuts each link in turn, and reads from
+// the logs which relay the link's two nodes choose. The round trip time through every possible
+// relay follows from the emulated delays, so the mean for a randomly chosen relay can be computed
+// exactly.
 func TestTheRelayThatCoordinatesChooseIsNearerThanARandomOne(t *testing.T) {
 	w := startRelayNetwork(t, strings.Split(*relayCities, ","))
 	_ = rig.Sleep(t.Context(), *relayWarmUp)

@@ -19,8 +19,9 @@ const (
 	stepEvery = 10 * time.Millisecond
 	stepEarly = 100 * time.Millisecond // start this early, to read the previous share
 	stepEnd   = 50 * time.Millisecond  // stop this early, to read the target
-	// stepWake is how long before a step's end the node's status is first queried. A node refreshes
-	// its status four times a second, but only after a query.
+	// stepWake is how long before the end of a demand step the node's status is first queried. The
+	// early query is needed because a node refreshes its status, four times a second, only while it
+	// is being queried.
 	stepWake = 400 * time.Millisecond
 	// reached is the fraction of the target at which a step is complete.
 	reached = 0.99

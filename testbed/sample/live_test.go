@@ -60,8 +60,9 @@ func TestFaultsShowInANodesSeriesAndDelayNoOtherNode(t *testing.T) {
 	c, sampler, stop := watched(t)
 	latest := func(i int) Point { p, _ := sampler.Latest(i); return p }
 	const bin = 10 * time.Millisecond
-	// Injecting a fault takes time. So the state before a fault is checked in the last bin before
-	// the injection began, and the state after it in the bin in which the injection ended.
+	// Injecting a fault takes time. So the test reads the state before a fault from the last
+	// sampling interval before the injection began. It reads the state after the fault from the
+	// interval in which the injection ended.
 	wholeBin := func() {
 		t.Helper()
 		since := time.Now()

@@ -81,8 +81,8 @@ type usagePoint struct {
 	rss, cpu int64
 }
 
-// snapshotAge is the age above which a snapshot's timestamp is not trusted. Nodes refresh their
-// snapshot within a second.
+// snapshotAge is the age above which the timestamp of a node's status snapshot is not trusted.
+// Nodes refresh that snapshot within a second.
 const snapshotAge = 2 * time.Second
 
 // Watch samples all running nodes until ctx ends. Then it writes the last metrics of each beside
@@ -136,8 +136,8 @@ func (n *node) take(s *api.Status, got time.Time) {
 		p.At = got // the node's wall clock was changed, or its snapshot is stale
 	}
 	for _, m := range s.Members {
-		// Skip a member that has announced its leave, although its last gossip rows count as fresh
-		// for the length of a lease.
+		// Skip a member that has announced that it is leaving, although its last gossip messages
+		// still make it look live for one lease term.
 		if m.Self || m.Live && m.Gossip != gossip.Left.String() {
 			p.Live++
 		}

@@ -81,8 +81,8 @@ func (s *scaler) scaleTo(count int) {
 	s.Logf("%s after %.1f s", what, time.Since(start).Seconds())
 }
 
-// phase logs how much of the budget is used while run runs. With -stay, that must be at
-// least the given percentage.
+// phase logs the percentage of the budget that is used during the call of run. With the flag -stay,
+// it fails if that percentage is below least.
 func (s *scaler) phase(name string, least float64, run func()) {
 	s.Helper()
 	start, before := time.Now(), s.load.Counts()

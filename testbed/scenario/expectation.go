@@ -50,15 +50,17 @@ const (
 	// Served expects that running nodes admitted at least the percentage Least of the requests
 	// offered to them. Class, Nodes and Phase select the requests.
 	Served ExpectationKind = "served"
-	// Simulated expects that the percentage of Class's requests that were admitted is at most Most
-	// below the percentage that the bare allocator serves on the same trace, one cycle late.
+	// Simulated expects that real nodes admit nearly as many of Class's requests as an offline run
+	// of the allocator on the same demand trace. The offline run allocates each cycle from the
+	// previous cycle's demand. The real nodes may be up to Most percentage points lower.
 	Simulated ExpectationKind = "simulated"
 	// Used expects that each side of a partition serves at least the percentage Least of its demand
-	// or of its bases, whichever is smaller, and enforces at least its own bases. The check starts
-	// one lease term after the partition.
+	// or of its nodes' bases (guaranteed capacity), whichever is smaller. The side's shares must
+	// also add up to at least those bases. The check starts one lease term after the partition
+	// begins.
 	Used ExpectationKind = "used"
-	// OwnBase expects that each of Nodes enforces at most its own base, starting one lease after it
-	// is cut off.
+	// OwnBase expects that each of Nodes enforces at most its own base (guaranteed capacity),
+	// starting one lease term after it is cut off.
 	OwnBase ExpectationKind = "own-base"
 	// Unseen expects that partitioned nodes stop counting each other as live within the duration
 	// Within. The default is one term plus the time for propagation and sampling.
@@ -91,8 +93,8 @@ const (
 	// at most Within above the p99 in the phase Versus.
 	Latency ExpectationKind = "latency"
 	// Ready expects that each node that Fault restarted is ready at most Within after its start.
-	// The default allows for the startup quarantine and the proof that the node's earlier loans
-	// have ended.
+	// The default allows the time that a restarted node must wait to be sure that its previous
+	// process's capacity loans have ended.
 	Ready ExpectationKind = "ready"
 	// InForce expects that the change that Fault applied is in force at every node after at most
 	// Within.
@@ -105,15 +107,18 @@ const (
 	// Reuse expects that other nodes use the capacity that a killed node had borrowed once the
 	// lease term and its safety margin have passed, and not before.
 	Reuse ExpectationKind = "reuse"
-	// TakenOver expects that, at most Within after Fault begins, each side enforces the hard parts
-	// of its bases, and a majority side also the soft parts (those subject to takeover) of all
-	// bases. From then on, each side must serve that rate, to within 2% of the limit.
+	// TakenOver checks the takeover of unreachable nodes' capacity. Each node's base (guaranteed
+	// capacity) has a soft part, which a majority may take over, and a hard part, which it may not.
+	// At most Within after Fault begins, each side must enforce the hard parts of its own nodes,
+	// and a majority side also the soft parts of all nodes. From then on, each side must serve that
+	// rate, to within 2% of the limit.
 	TakenOver ExpectationKind = "taken-over"
-	// BaseBack expects that the nodes that restart at the end of Fault first borrow as much as
-	// their bases, and have their own bases back after at most Within.
+	// BaseBack expects that the nodes that restart at the end of Fault first borrow the amount of
+	// their bases (guaranteed capacity) from peers. They must regain the bases themselves after at
+	// most Within.
 	BaseBack ExpectationKind = "base-back"
-	// OneShort expects that, during Phase, the sum of all shares never falls short of the limit by
-	// more than one base for longer than Within.
+	// OneShort expects that, during Phase, more than one node's base (guaranteed capacity) is never
+	// missing from the sum of all shares for longer than Within.
 	OneShort ExpectationKind = "one-short"
 	// Refused expects that all invalid input that Fault sent was refused, and that none of it took
 	// effect.
@@ -138,8 +143,8 @@ const (
 	// CapacityKept expects that no backend gets more than its capacity in any window of length
 	// Within.
 	CapacityKept ExpectationKind = "capacity-kept"
-	// Ejected expects that the backends that Fault kills get no requests from Within after the
-	// fault's start until its end, and get requests again afterwards.
+	// Ejected expects that the backends that Fault kills stop getting requests at most Within after
+	// the fault begins, and get requests again after it ends.
 	Ejected ExpectationKind = "ejected"
 	// KeysAtHand expects that at least the percentage Least of key limit decisions do not wait for
 	// another node.

@@ -8,9 +8,9 @@ import (
 
 // Fault is one scheduled action on the cluster: an injected failure, or an operator's action.
 //
-// For each fault, the runner records an [evidence.Band] from its start to its end, labeled with its
-// name. It also records the events that the kind's comment lists; their text starts with the
-// fault's name.
+// For each fault, the runner records its period as an [evidence.Band], labeled with the fault's
+// name. It also records the events listed in the comment of the fault's [FaultKind]. Each event's
+// text starts with the fault's name.
 type Fault struct {
 	// Name is the unique name by which expectations refer to the fault. The default is its kind.
 	Name string    `yaml:"name"`
@@ -35,8 +35,8 @@ type Fault struct {
 	CPU config.Percent `yaml:"cpu" default:"0%"`
 	// Signal is how a restart stops a node: kill (SIGKILL) or term (SIGTERM). Default term.
 	Signal Signal `yaml:"signal" default:"term"`
-	// Every is the time between two nodes of a rolling restart, or between
-	// two steps of a key rotation. 0: all at once.
+	// Every is the interval between the restarts of two nodes in a rolling restart, or between two
+	// steps of a key rotation. 0 means all at once.
 	Every time.Duration `yaml:"every" default:"0s"`
 	// Rest is how long a restarted node stays down. Default 0.
 	Rest time.Duration `yaml:"rest" default:"0s"`
@@ -72,8 +72,8 @@ const (
 	// of the run. Recorded events: stop (when the signal is sent), exit, start, ready.
 	Stop FaultKind = "stop"
 	// Restart stops each of Nodes with Signal and starts it again after Rest, with the interval
-	// Every between nodes. It is a one-off action whose band ends when the last node starts.
-	// Recorded events: kill or stop, exit, start, ready.
+	// Every between nodes. It is a one-off action whose recorded period ends when the last node
+	// starts. Recorded events: kill or stop, exit, start, ready.
 	Restart FaultKind = "restart"
 	// Pause suspends Nodes with SIGSTOP, and resumes them when the fault ends.
 	Pause FaultKind = "pause"
@@ -93,8 +93,8 @@ const (
 	Apply FaultKind = "apply"
 	// Rotate replaces the gossip key in three rolling restarts, with the interval Every between
 	// them: the first adds the new key, the second makes it primary, and the third removes the old
-	// key. It is a one-off action whose band ends with the last step. Recorded events: stop, exit,
-	// start, ready.
+	// key. It is a one-off action whose recorded period ends with the last restart. Recorded
+	// events: stop, exit, start, ready.
 	Rotate FaultKind = "rotate"
 	// PoisonKind is a one-off action that sends the invalid inputs listed in Poison. It records a
 	// refused or accepted event for each.

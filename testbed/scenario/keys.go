@@ -8,15 +8,15 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// Keys gives every client address its own limit, and draws the client of each request from a Zipf
-// distribution. Keys are assigned to cities round-robin. That assignment also determines how the
-// load is divided among the nodes, overriding [Load.Spread].
+// Keys gives every client address its own key limit, and draws the client of each request from a
+// Zipf distribution. Each client is assigned to one node's city, round-robin. That assignment also
+// determines how the load is divided among the nodes, overriding [Load.Spread].
 type Keys struct {
 	Count  int           `yaml:"count"`
 	Limit  int64         `yaml:"limit"` // requests per key and window
 	Window time.Duration `yaml:"window"`
-	// Local is the percentage of a key's requests that always go to the key's city. The rest go to
-	// a random city.
+	// Local is the percentage of a client's requests that go to the node in the client's assigned
+	// city. The rest go to a random node.
 	Local config.Percent `yaml:"local"`
 }
 

@@ -103,8 +103,8 @@ func (s *Scenario) fill() {
 }
 
 // ByDefault reports whether the scenario runs when none is named on the command line. The default
-// list must fit in 25 minutes, so it excludes the comparisons with the simulator, and those of
-// adapt with a fixed limit.
+// list must fit in 25 minutes, so it excludes two groups: "contention", which compares with the
+// simulator, and "adapt", which compares adaptive and fixed limits.
 func (s *Scenario) ByDefault() bool { return s.Group != "contention" && s.Group != "adapt" }
 
 // Lists reports whether the scenario has the variant.

@@ -20,7 +20,7 @@ const Seed = 1
 // on arrivals is tight enough to expose small errors.
 const Burst = 500 * time.Millisecond
 
-// tracePhase is the phase of a Trace.
+// tracePhase is the name of the single phase of a scenario that replays a demand trace.
 const tracePhase = "trace"
 
 // For resolves the scenario for one variant. Phases get the variant's lengths, and steps and traces

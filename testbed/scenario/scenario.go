@@ -200,9 +200,9 @@ type Trace struct {
 // Each is the trace name that expands into one scenario per contention trace.
 const Each = "each"
 
-// Steps describes Count step increases in demand. Each waits for Rest, and then offers an extra
-// Rate of Class to the next of Nodes for the duration Gap. Only the reaction to the increase is
-// timed.
+// Steps describes Count step increases in demand. Each step begins with a pause of length Rest. It
+// then offers the extra load Rate, in class Class, to the next node in Nodes for the duration Gap.
+// Only the reaction to the increase is timed.
 type Steps struct {
 	Count int            `yaml:"count"`
 	Gap   time.Duration  `yaml:"gap"`

@@ -47,8 +47,9 @@ func (s *Scenario) Sized(percent int) Scenario {
 	return out
 }
 
-// spareNodes picks the nodes to drop at the given size, evenly among those that the scenario does
-// not name. It drops none for a trace, which needs all locations of its topology.
+// spareNodes picks the nodes to drop when the scenario is scaled down to percent. It picks evenly
+// among the nodes that the scenario does not refer to by name. It drops none if the scenario has a
+// demand trace, which needs all locations of its topology.
 func (s *Scenario) spareNodes(percent int) (dropped []string) {
 	all := s.nodes()
 	if s.Trace != nil {

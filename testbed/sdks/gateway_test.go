@@ -214,8 +214,8 @@ func (g *gateway) await(what string, holds func() bool) {
 	}
 }
 
-// unlessStalled checks an expectation, but ignores a failure if the machine has stalled, because an
-// SDK gives up after about two seconds. It always logs the expectation.
+// unlessStalled logs and checks an expectation. It ignores a failure if the machine has stalled,
+// because an SDK stops retrying after about two seconds, so a stall alone can fail a call.
 func (g *gateway) unlessStalled(holds bool, format string, args ...any) {
 	g.t.Helper()
 	if !holds && !*timing {

@@ -71,8 +71,8 @@ func TestABatchThatWaitsUsesTheLimitAndASmallTeamNoticesNothing(t *testing.T) {
 		defer a.mu.Unlock()
 		if last := len(a.arrivals) - 1; last >= measured {
 			use := 100 * measured * each / a.arrivals[last].Sub(a.arrivals[last-measured]).Minutes() / float64(limits.Tokens)
-			// A rate far above the limit means that those calls used stored tokens, because the
-			// machine was too slow to empty the bucket earlier.
+			// The upper bound detects an invalid measurement: if the machine was too slow to empty
+			// the bucket earlier, the measured calls use stored tokens and far exceed the limit.
 			g.timed(use >= 97 && use <= 110, "the last %d calls used %.1f %% of the limit; 97 to 110 %%", measured, use)
 		}
 	})

@@ -50,8 +50,8 @@ envoy: [{name: e, listen: "$LISTENER", on_unknown: allow, domains: [%s]}]`, stri
 	}
 }
 
-// gateway simulates a gateway whose demand is at least twice the limit. It checks each call with 0
-// hits, and reports the cost when the call is done.
+// gateway simulates a gateway whose demand is at least twice the limit. Before each call it sends a
+// rate limit request with 0 hits, and after the call it reports the actual cost.
 func gateway(t *testing.T, s *side, domain, key string, cost, burst int64) {
 	var mu sync.Mutex
 	var used int64

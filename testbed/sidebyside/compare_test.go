@@ -55,8 +55,8 @@ type comparison struct {
 	calls     map[string]int       // number of calls, by cause
 }
 
-// compare sends the calls to both services in parallel lanes. Each domain uses one lane, so each
-// counter gets one call at a time.
+// compare sends the calls to both services from several goroutines. All calls of a domain are sent
+// by the same goroutine, so each counter gets one call at a time.
 func compare(t *testing.T, limits *tree.Tree, calls []*rls.RateLimitRequest, theirs, ours *side) {
 	c := &comparison{
 		t: t, tree: limits, units: map[window]tree.Unit{}, diffCause: map[window]string{},
@@ -189,8 +189,9 @@ func (c *comparison) cover(call *rls.RateLimitRequest, res *rls.RateLimitRespons
 	}
 }
 
-// differences returns the response fields that differ, and their cause. The cause is unexplained
-// unless known causes explain every field. No known cause explains a different limit.
+// differences returns the response fields that differ between the two services, and the cause. The
+// cause is the constant unexplained, unless known causes account for every differing field. A
+// difference in the limit field is always unexplained.
 func differences(want, got *rls.RateLimitResponse, causes []string) (cause string, fields []string) {
 	if len(want.GetStatuses()) != len(got.GetStatuses()) {
 		return unexplained, []string{"statuses"}

@@ -16,8 +16,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// These tests cover the state that v0.3.0 added: key counts, the hash secret, overrides, the bill
-// and stored tokens.
+// These tests check that the state that v0.3.0 introduced survives an upgrade and a rollback: key
+// counts, the secret for hashing keys, overrides, the bill and stored tokens.
 
 // Each call uses 1,000 output tokens and costs $1. The generous timeouts keep a busy machine from
 // looking like an unresponsive peer, which would make non-strict key limits inexact.

@@ -25,7 +25,7 @@ func addsKeyLimits(t *testing.T, old release) {
 		for _, n := range nodes {
 			n.Stop(patience)
 			o := fleet.Options{Disk: true, Binary: binary}
-			if binary == present { // on a busy machine, loopback latency may exceed the default wait
+			if binary == present { // on a busy machine, loopback latency may exceed the default wait for a key's owner
 				o.Flags = []string{"--node-key-wait", "1s"}
 			}
 			n.Start(o)
@@ -71,8 +71,8 @@ func addsKeyLimits(t *testing.T, old release) {
 		awaitLimits(true)
 	}
 
-	// Key counters keep running for a while after the limits are removed, so the first node that is
-	// rolled back has peers that still run them.
+	// The key counting service keeps running for a while after the key limits are removed. So the
+	// first node that is rolled back has peers that still run it.
 	f.Await("the change back is taken", func() bool { return change("key_limits: []") == nil })
 	awaitLimits(false)
 	replace(old.binary, all...)

@@ -16,8 +16,8 @@ import (
 )
 
 // load floods selected nodes with twice the limit each. It records when each admitted request was
-// sent and when its response arrived. The decision lies between those times, so the bound can be
-// checked exactly, even on a busy machine.
+// sent and when its response arrived. The node's decision lies between those times, so the test can
+// check exactly that the limit held, even on a busy machine.
 type load struct {
 	flooded atomic.Uint32 // bit i is set while node i is flooded
 	stalled atomic.Int64  // total ns by which this process's timers fired late
@@ -54,8 +54,8 @@ func startLoad(r *trio) *load {
 	return l
 }
 
-// send makes one request. One in ten is for the same URL, so that the gossip rows report repeats
-// (early retries) as well as new demand.
+// send makes one request. One request in ten uses a fixed URL, so that nodes see early retries and
+// gossip them as well as new demand.
 func (l *load) send(client *http.Client, address string) {
 	page := rand.Uint64()
 	if page%10 == 0 {

@@ -50,7 +50,8 @@ func TestUpgradeLetsAnEnvoyKeepItsQuota(t *testing.T) {
 	})
 }
 
-// The restarted process can get the Envoy's current quota only from the persisted quota file.
+// The restarted node has only its persisted quota file from which to recover the quota that it had
+// assigned to the Envoy.
 func keepsQuota(t *testing.T, from, to string) {
 	f := fleet.New(t, "")
 	listener := f.FreeAddress()

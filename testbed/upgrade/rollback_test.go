@@ -49,8 +49,9 @@ func snapshotOfAnotherSecret(t *testing.T) string {
 	return file
 }
 
-// After the rollback, the released binary finds data that it does not know: a manifest that records
-// a loss, a second hash secret, a clean-stop marker, and a minority's markers among the counts.
+// After the rollback, the released binary finds persisted data that only newer versions write: a
+// manifest that records a data loss, a second secret for hashing keys, a clean-stop marker, and
+// markers that a minority of nodes stored among the key counts.
 func TestUpgradeAndRollbackKeepCountsAndBlocksBesideAllNewFiles(t *testing.T) {
 	between(t, v030, v030, func(t *testing.T, old release) {
 		snapshot := snapshotOfAnotherSecret(t)
@@ -89,8 +90,8 @@ func TestUpgradeAndRollbackKeepCountsAndBlocksBesideAllNewFiles(t *testing.T) {
 		}
 		f.Stop(patience, nodes...)
 
-		// The released binary did not use the counts under the second hash secret, but it must have
-		// preserved them.
+		// The released binary ignored the key counts that are stored under the second hash secret,
+		// but it must have preserved them.
 		f.Start(fleet.Options{Disk: true, Binary: present}, "ams", "fra", "sin")
 		g.awaitServing()
 		expectAdmitted(t, f, "plain", "thief", 3, 0)

@@ -93,10 +93,10 @@ func (r *trio) borrow(node int) float64 {
 	return r.await(node, "loans from both peers", func(s api.Status) bool { return s.Budgets[0].Share > 0.7*limit }).Budgets[0].Share
 }
 
-// replace restarts a node with the given binary while the node lends its base to a peer. Both the
-// node and its borrower are flooded, so capacity that is used twice shows in the admitted requests.
-// It returns how long the new process was without its base, and how long the machine stalled in
-// that time.
+// replace restarts a node with the given binary while the node lends its base (guaranteed capacity)
+// to a peer. Both nodes are flooded, so the limit is exceeded if both use the lent capacity. It
+// returns how long the new process was without its base, and how long the machine stalled in that
+// time.
 func (r *trio) replace(step string, node int, binary string) (took, stalled time.Duration) {
 	r.t.Helper()
 	began, admitted := time.Now(), r.load.Admitted()
@@ -115,8 +115,8 @@ func (r *trio) replace(step string, node int, binary string) (took, stalled time
 	s := r.await(node, "its base", hasBase)
 	took, stalled = time.Duration(s.Uptime*float64(time.Second)), time.Duration(r.load.stalled.Load()-before)
 	share := r.borrow(node)
-	// Stay at the limit long enough for a small excess to exceed the burst: first while the node
-	// borrows capacity, and then while the lenders reclaim it.
+	// Keep admitting at the limit until even a small excess would add up to more than the burst. Do
+	// so first while the node borrows capacity, and then while the lenders reclaim that capacity.
 	for _, flooded := range []uint32{1 << node, 1<<nodes - 1} {
 		r.load.flooded.Store(flooded)
 		enough := r.load.Admitted() + limit*2/3
@@ -154,7 +154,7 @@ func nodeByNodeAndBack(t *testing.T, from release) {
 		for node := range nodes {
 			took, stalled := r.replace(to.step, node, to.binary)
 			times = append(times, took-stalled)
-			if node == 0 { // the other two nodes must be able to read this version's config epoch
+			if node == 0 { // the other two nodes must be able to read a configuration epoch that this version creates
 				r.change(node)
 			}
 		}
@@ -170,8 +170,9 @@ func nodeByNodeAndBack(t *testing.T, from release) {
 
 func TestUpgradeOpensTheOtherVersionsStateFiles(t *testing.T) { since(t, v010, opensStateFiles) }
 
-// With every node down, no peer can compensate for a state file that a node failed to read. The
-// first start mixes versions, so both must derive the same config epoch from the same file.
+// With every node down, no peer can supply the state if a node fails to read its state file. In the
+// first start, the nodes run different versions, so both versions must derive the same
+// configuration epoch from the same configuration file.
 func opensStateFiles(t *testing.T, old release) {
 	r := newRig(t, old)
 	r.Use(0, present)

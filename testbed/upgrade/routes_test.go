@@ -94,8 +94,9 @@ func jsonKeys(path string, v any) (all []string) {
 	return all
 }
 
-// withParent returns the paths whose parent object also occurs in others. A path below a list that
-// is empty in others cannot be compared.
+// withParent returns the JSON paths whose parent object also occurs in the list others. This
+// excludes paths inside an array that is empty in the other response, since they cannot be
+// compared.
 func withParent(paths, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
 		parent := path[:strings.LastIndex(path, ".")+1]
@@ -117,7 +118,8 @@ func subset(some, all []string) bool {
 	return !slices.ContainsFunc(some, func(name string) bool { return !slices.Contains(all, name) })
 }
 
-// eventually returns once met holds, or after half of patience. The caller reports what is missing.
+// eventually polls until met returns true, or until half of the timeout patience has passed. It
+// does not fail the test; the caller checks the result.
 func eventually(met func() bool) {
 	for deadline := time.Now().Add(patience / 2); !met() && time.Now().Before(deadline); {
 		time.Sleep(100 * time.Millisecond)

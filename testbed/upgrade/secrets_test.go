@@ -12,8 +12,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// The old machine runs the released binary, which gossips its hash secret and adopts the oldest
-// secret that it receives.
+// The old machine runs the released binary, which gossips its secret for hashing client keys, and
+// adopts the oldest such secret that it receives.
 func TestUpgradeKeepsLiveCountsAndBlocksOverAnOldMachineAndARollback(t *testing.T) {
 	between(t, v030, v030, func(t *testing.T, old release) {
 		const limit = 20

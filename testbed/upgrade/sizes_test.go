@@ -16,8 +16,8 @@ import (
 
 func TestUpgradePassesSizesThroughReleasedNodes(t *testing.T) { between(t, v010, v020, passesSizesOn) }
 
-// No node's configuration file has the period or the cost, so nodes can get them only from the
-// config epoch.
+// No node's configuration file has the budget's period or request cost, so nodes can get them only
+// from the cluster's configuration epoch.
 func passesSizesOn(t *testing.T, old release) {
 	r := newRig(t, old)
 	r.startAll()
@@ -51,14 +51,14 @@ func passesSizesOn(t *testing.T, old release) {
 	restart(1, old.binary) // a released node joins late
 	r.Stop(2)
 	must(t, os.RemoveAll(r.Nodes[2].DataDir))
-	check(restart(2, present), 60, 3) // gets the sizes from released peers
+	check(restart(2, present), 60, 3) // gets the period and cost from peers that run the release
 	check(restart(1, present), 60, 3) // loads a state file that the release wrote
 	allActive(2)
 
 	_, err = r.Apply(t.Context(), 0, rig.Edit{Reserve: []int64{500_000, 500_000}})
 	must(t, err)
 	allActive(3)
-	check(r.await(1, "its base", hasBase), 0, 0) // the release created an epoch without sizes
+	check(r.await(1, "its base", hasBase), 0, 0) // the release created a config epoch without period and cost
 }
 
 const slowWithCosts = listed + `
@@ -91,7 +91,8 @@ func agreesOnSizes(t *testing.T, old release) {
 		}
 	}
 
-	// All three nodes compute the first config epoch, although one has a rule with a lower cost.
+	// All three nodes must compute the same first configuration epoch, although one node's file has
+	// a rule with a lower request cost.
 	sin.Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first})
 	ams.Start(fleet.Options{Disk: true, Binary: present, Flags: first})
 	cheaper := strings.Replace(slowWithCosts, "cost: 5", "cost: 2", 1)
@@ -103,7 +104,8 @@ func agreesOnSizes(t *testing.T, old release) {
 		t.Errorf("the files are said to differ: %v", differs)
 	}
 
-	// A reload lowers the cost only at the node whose file had set that cost.
+	// A reload lowers the cluster's request cost only if it happens at the node whose file had set
+	// that cost.
 	before := fra.Status().Epoch
 	must(t, fra.Process().Signal(syscall.SIGHUP))
 	f.Await("the reload", func() bool { return fra.Status().Reload.Succeeded == 1 })

@@ -19,8 +19,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
-// These tests cover the state that v0.2.0 added. They check behavior that an operator can observe,
-// not the layout of the files.
+// These tests check that the persisted state that v0.2.0 introduced survives an upgrade and a
+// rollback. They check behavior that an operator can observe, not the layout of the files.
 
 const (
 	listed = "nodes: [{name: ams}, {name: fra}, {name: sin}]\n"
@@ -179,8 +179,9 @@ func keepsCountsOnDisk(t *testing.T, old release) {
 
 func TestUpgradeOpensTheVotesOfTakeover(t *testing.T) { since(t, v020, opensVotes) }
 
-// One node is dead, and the others are killed while they have taken over its base. A node that
-// could not read its state file would lose the applied limit.
+// One node is dead. The other nodes are killed after they have taken over its capacity, so their
+// state files record that takeover. A node that could not read its state file would lose the
+// applied limit.
 func opensVotes(t *testing.T, old release) {
 	f := newFleet(t, listed)
 	nodes := f.Start(fleet.Options{Disk: true, Binary: old.binary, Flags: first}, "ams", "fra", "sin")

@@ -83,7 +83,7 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
-// kept fails for each name in old, from the release, that is missing in now, from this tree.
+// kept fails the test for each name that the release has (old) and the current tree lacks (now).
 func kept(t *testing.T, what string, old, now []string) {
 	t.Helper()
 	old = slices.Compact(slices.Sorted(slices.Values(old)))
@@ -156,8 +156,9 @@ func keepsMetrics(t *testing.T, oldNode, newNode string) {
 	kept(t, "metrics and labels", old, now)
 }
 
-// A small cluster does not send every kind of packet. The codec's golden packets cover the other
-// kinds, and this test ensures that nobody edits them along with the codec.
+// A small cluster does not send every kind of packet. The codec's golden packets cover the
+// remaining kinds. This test compares them with each release's, so that a wire format change cannot
+// be hidden by updating them.
 func TestUpgradeKeepsTheGoldenPackets(t *testing.T) {
 	run(t, "go", "test", "-run", "IsStable", "../../gossip/wire")
 	since(t, v010, keepsGoldenPackets)

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-// eventually is like await, for a cluster in which some node is down or cannot read its peers'
+// eventually is like [trio.await], but tolerates nodes that are down or cannot read their peers'
 // messages.
 func (r *trio) eventually(node int, what string, met func(api.Status) bool) api.Status {
 	r.t.Helper()

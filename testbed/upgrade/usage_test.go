@@ -52,7 +52,7 @@ func TestUpgradeAndRollbackWithoutDisksCountUsageOnce(t *testing.T) {
 		a.Stop(patience)
 		awaitClusterUsage(t, f, b, admitted)
 
-		c := add("c", old.binary) // a complete rollback, which only the totals survive
+		c := add("c", old.binary) // after this complete rollback, only the usage totals remain
 		b.Stop(patience)
 		d := add("d", present)
 		c.Stop(patience)

@@ -20,8 +20,8 @@ type table struct {
 	cuts  []uint32 // incremented whenever the link is blocked, to drop packets in flight
 }
 
-// core is the switch without I/O: given packets and the time, it returns those that are
-// due. Only replace and snapshot may be called from another goroutine.
+// core is the packet switch's logic, without I/O: it queues packets, and returns each when its
+// delivery time has come. Only replace and snapshot may be called from another goroutine.
 type core struct {
 	hosts    int
 	capacity int // maximum number of packets in flight
@@ -99,7 +99,7 @@ func (c *core) receive(host int, packet []byte, now int64) {
 func (c *core) enter(at int, packet []byte, now int64) {
 	t := c.table.Load()
 	if len(c.queue) >= c.capacity {
-		c.links[at].number++ // so that later packets get the same random draws
+		c.links[at].number++ // count the dropped packet, so that an overflow does not change later packets' random draws
 		c.counts.overflow.Add(1)
 		return
 	}

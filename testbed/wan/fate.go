@@ -29,7 +29,7 @@ type plan struct {
 type link struct {
 	key    uint64 // seed of the link's random draws
 	number uint64 // number of packets that entered, including dropped ones
-	rule   Rule   // the rule under which last was computed
+	rule   Rule   // the rule in force when the field last was set
 	last   int64  // when the latest packet is due
 }
 

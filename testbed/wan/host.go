@@ -66,7 +66,8 @@ func goOnOwnThread(f func()) {
 			f()
 			return
 		}
-		// While this goroutine occupies the main thread, the next one must take another.
+		// This goroutine is on the main thread. Keeping that thread locked forces the next
+		// goroutine onto another thread.
 		defer runtime.UnlockOSThread()
 		placed := make(chan struct{})
 		goOnOwnThread(func() {
@@ -217,8 +218,8 @@ func (h *Host) Do(f func() error) error {
 	})
 }
 
-// Start starts cmd in the host's network namespace. The parent thread, whose exit triggers
-// Pdeathsig, lives until Close.
+// Start starts cmd in the host's network namespace. The thread that starts it lives until the
+// network is closed, so a Pdeathsig of cmd fires only then.
 func (h *Host) Start(cmd *exec.Cmd) error {
 	h.inside.mu.RLock()
 	defer h.inside.mu.RUnlock()

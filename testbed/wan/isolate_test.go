@@ -212,8 +212,9 @@ func TestKillingTheOuterProcessKillsEverythingInside(t *testing.T) {
 	_ = cmd.Wait()
 }
 
-// device0666 mounts a tmpfs over /dev/net for the duration of a test. If there is set, it contains
-// a TUN device node that any user may open. The mounts of this process are private.
+// device0666 mounts a tmpfs over /dev/net for the duration of a test. If the argument there is
+// true, the tmpfs contains a TUN device node that any user may open. The mount is not visible
+// outside this process's namespace.
 func device0666(t *testing.T, there bool) {
 	t.Helper()
 	needIsolation(t)

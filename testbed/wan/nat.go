@@ -7,7 +7,8 @@ import "encoding/binary"
 const (
 	protocolTCP = 6
 	protocolUDP = 17
-	// Unmapped ports get public ports from dynamicFirst on.
+	// dynamicFirst is the first public port that the NAT assigns to ports without a configured
+	// mapping.
 	dynamicFirst = 40_000
 )
 

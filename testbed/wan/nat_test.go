@@ -262,7 +262,7 @@ func TestHostsBehindNATWithUnequalPortsReachOneAnother(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for _, from := range n.Hosts() {
-		c, err := from.DialContext(ctx, "tcp", "203.0.113.2:27946") // b reaches itself, too
+		c, err := from.DialContext(ctx, "tcp", "203.0.113.2:27946") // b can also reach itself through its public address
 		if err != nil {
 			t.Fatalf("from %s: %v", from.Name, err)
 		}

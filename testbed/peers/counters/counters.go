@@ -20,8 +20,8 @@ import (
 
 // Scale sets the length and number of measurement batches.
 type Scale struct {
-	Batch   time.Duration // duration of one batch of one side
-	Batches int           // batches per side in a round
+	Batch   time.Duration // duration of one batch of one probe build
+	Batches int           // batches per probe build in a round
 }
 
 // maxOverhead is the maximum time that counters may add to a decision, in ns.
@@ -91,8 +91,8 @@ func start(ctx context.Context, r *rig.Rig, repo string, counting bool) (*probe,
 	return &probe{in: in, out: bufio.NewScanner(out)}, nil
 }
 
-// batch makes decisions for about span. It reports the operations of one goroutine, which gives the
-// time per decision on one core.
+// batch makes decisions for about the duration span. It reports the number of decisions of a single
+// goroutine, so that the derived figure is the time per decision on one core.
 func (p *probe) batch(span time.Duration, goroutines int) (measure.Reading, error) {
 	for n := 1000; p.n == 0; n *= 2 {
 		took, err := p.decide(n*goroutines, goroutines)

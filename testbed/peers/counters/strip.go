@@ -50,9 +50,10 @@ func writeOverlay(repo, dir string) (string, error) {
 	return overlay, errors.Join(err, os.WriteFile(overlay, all, 0o600))
 }
 
-// One statement reads a counter: a core gets a lease of tokens only after enough admissions.
-// Without counters, that statement is replaced by one that always finds the core busy. The leading
-// tab prevents a match on a longer variable name that ends in n.
+// One statement in package enforce reads a counter: a core gets a lease of tokens only after enough
+// admissions. The build without counters replaces that statement (counterRead) by one that always
+// reports enough admissions (busy). The leading tab prevents a match on a longer variable name that
+// ends in n.
 const (
 	counterRead = "\tn := c.admitted.Load()"
 	busy        = "\tn := c.mark.Load() + busyRun*cost"

@@ -62,7 +62,8 @@ type Target struct {
 	// written. Requests cycle through Keys distinct keys. If Keys is 0, no key repeats.
 	Vary int
 	Keys uint32
-	// VaryToo lists further key offsets in a gRPC message. Each gets the next key.
+	// VaryToo lists further offsets in a gRPC message at which keys are written, each with the next
+	// key of the sequence.
 	VaryToo []int
 	// Zipf, if above 1, draws the keys from a Zipf distribution with this exponent instead of
 	// cycling.

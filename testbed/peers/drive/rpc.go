@@ -14,8 +14,8 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// rpcConn is an HTTP/2 connection with several unary calls in flight. Like a busy client,
-// it buffers its writes until it has handled all input. A write that fails shows in the next flush.
+// rpcConn is an HTTP/2 connection with several unary calls in flight. Like a busy client, it
+// buffers its writes until it has handled all input. Write errors are reported by the next flush.
 type rpcConn struct {
 	d       *Driver
 	io      *bufio.ReadWriter

@@ -49,8 +49,8 @@ type Scale struct {
 	Batch   time.Duration // duration of one batch against one server
 	Batches int           // batches per server in a round
 	Keys    int64         // how many distinct keys are sent
-	// Smoke lets a proxy pass requests while it has no quota, so that a stalled machine does not
-	// fail a smoke run.
+	// Smoke configures nginx and HAProxy to pass requests while they have no quota from the node,
+	// so that a stalled machine does not fail a smoke run.
 	Smoke bool
 }
 
@@ -65,8 +65,9 @@ func ofFloor(name, kind string, more ...string) contender {
 	return contender{name, func(ctx context.Context, r *harness) (server, error) { return r.floor(ctx, kind, more...) }}
 }
 
-// nodeGCFlag makes a baseline server collect garbage as rarely as a busy node. Expectations use
-// Go's default; the extra figure shows how much of a node's speed comes from this setting.
+// nodeGCFlag makes a baseline server collect garbage as rarely as a busy Subak node. Pass/fail
+// comparisons use baselines with Go's default GOGC. A baseline with this flag is only reported, to
+// show how much of a node's speed comes from GC tuning.
 const nodeGCFlag = "--gogc=400"
 
 // ofNode returns a contender that is a Subak node with one frontend; see [harness.node].
@@ -109,12 +110,13 @@ func (s server) cpu() (time.Duration, error) {
 	return own + more, err
 }
 
-// atLeast expects that the requests/s of side are at least bound times those of other.
+// atLeast expects that the throughput of the contender at index side is at least bound times that
+// of the contender at index other.
 func atLeast(id, what string, side, other int, bound float64) measure.Expectation {
 	return measure.Expectation{ID: id, What: what, Metric: measure.Rate, Side: side, Other: other, Sense: measure.AtLeast, Bound: bound}
 }
 
-// atMost expects that metric m of the first side is at most bound times that of the second.
+// atMost expects that metric m of the first contender is at most bound times that of the second.
 func atMost(id, what string, m measure.Metric, bound float64) measure.Expectation {
 	return measure.Expectation{ID: id, What: what, Metric: m, Other: 1, Bound: bound}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// growthMax is how many MB a node's memory may grow, whatever the number of distinct keys. The
-// tables for a class's default maximum of 100,000 tenants take about 6 MB. The rest is garbage
-// collector headroom under load.
+// growthMax is how many MB a node's memory may grow, however many distinct tenant names it
+// receives. The tables for a class's default maximum of 100,000 tenants take about 6 MB. The
+// remainder is headroom for the garbage collector under load.
 const growthMax = 32
 
 // keys measures how a node's memory and metric series grow when a frontend receives many distinct

@@ -14,16 +14,16 @@ import (
 const (
 	// fillKeys is the maximum number of descriptors in one call.
 	fillKeys = 32
-	// flatWithin is the ratio up to which a time counts as independent of the number of keys. It
-	// allows for noise and cache misses.
+	// flatWithin is the maximum ratio between the time with many keys and the time with few keys.
+	// The margin above 1 allows for noise and cache misses.
 	flatWithin = 1.25
 )
 
-// amongMany compares an end-to-end call to three real nodes that hold many keys with one to three
-// nodes that hold few. Unlike perkey/size, it includes all costs of a large table: sweeps,
-// replication and garbage collection. No key is frequent enough for nodes to hold spare tokens for
-// it, so each decision reads the table. Only CPU time is compared, because both clusters share the
-// cores.
+// amongMany compares the CPU time of an end-to-end call in two clusters of three real nodes, one
+// with many keys and one with few. Unlike the case perkey/size, it includes all costs of a large
+// key table: sweeps, replication and garbage collection. No key is frequent enough for nodes to
+// cache tokens for it, so each decision reads the table. Throughput is not compared, because both
+// clusters share the cores.
 func (b *Bench) amongMany() measure.Case {
 	const id = "perkey/nodes"
 	few, many := uint32(b.Scale.Keys/10), uint32(b.Scale.Keys*10)

@@ -69,7 +69,7 @@ backend site
 type otherProxy struct {
 	name, limiter   string
 	main            string // template of the top-level configuration
-	own             string // a site with the proxy's own limiter
+	own             string // site configuration that uses the proxy's built-in limiter
 	site            string // a site template with a placeholder for the lines that a snippet requires
 	forwardAuthFile string // the manual's file for forward-auth
 }

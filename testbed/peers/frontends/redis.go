@@ -44,8 +44,8 @@ func (b *Bench) versusRedis() measure.Case {
 		What: fmt.Sprintf("RLS: one call for one of a million keys, by Zipf's law, %d in flight", t.Conns*t.Streams),
 		Expectations: []measure.Expectation{
 			cpu(id, "key limits: decisions for each CPU second of all processes, beside counting in Redis", 1),
-			// At saturation, the p99 mostly measures waiting for the shared core, so only
-			// perkey/same-rate sets a bound on it.
+			// At saturation, the p99 latency mostly measures waiting for the shared core. So it is
+			// only reported here, and the case perkey/same-rate bounds it at a lower load.
 			reportOnly(atMost(id+"-p99", "key limits: the p99 beside that", measure.Tail, 0)),
 			reportOnly(cpu(id+"-batched", "the same beside a client that batches concurrent requests", 2)), batchedTail,
 		},
@@ -71,8 +71,8 @@ func (b *Bench) withoutCounting() measure.Case {
 	return b.withBackgroundCPU(c, t, contender{"three servers alone", uncounted}, nodesAndRedis()[1])
 }
 
-// atOneRate offers both sides of versusRedis the same rate: half of the maximum throughput of the
-// Redis side.
+// atOneRate compares the Subak nodes and the Redis-backed servers at the same request rate: half of
+// the maximum throughput of the Redis-backed servers.
 func (b *Bench) atOneRate() measure.Case {
 	const id = "perkey/same-rate"
 	t, r, contenders := zipfTarget(), &harness{bench: b}, nodesAndRedis()

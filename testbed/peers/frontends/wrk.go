@@ -13,7 +13,8 @@ import (
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
-// wrk cross-checks our load generator, if wrk is installed: the ratios should agree.
+// wrk repeats a comparison with the wrk tool, if it is installed, to cross-check our load
+// generator. Both should give the same throughput ratio between the servers.
 func (b *Bench) wrk(id, what string, t drive.Target, path string, fields []string, contenders ...contender) []measure.Case {
 	program, err := exec.LookPath("wrk")
 	if err != nil {

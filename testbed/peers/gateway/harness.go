@@ -50,8 +50,9 @@ listeners:
       - {match: {model: "gpt-4o*"}, budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}
 `
 
-// litellmFile is a template that takes the provider's address. Per-team keys would need a database,
-// so LiteLLM checks its master key, which is less work.
+// litellmFile is the template of LiteLLM's configuration, which takes the provider's address.
+// Per-team API keys would need a database, so LiteLLM only checks its master key, which is less
+// work than Subak does.
 const litellmFile = `model_list:
   - model_name: gpt-4o
     litellm_params:
@@ -71,7 +72,7 @@ type harness struct {
 	rig      *rig.Rig
 	provider *httptest.Server
 	node     *rig.Node
-	targets  [3]target // by side
+	targets  [3]target // indexed by ours, theirs and direct
 }
 
 type target struct {

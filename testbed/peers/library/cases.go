@@ -18,7 +18,8 @@ func (s Scale) Cases() []measure.Case {
 	return append(all, s.tenants()...)
 }
 
-// atMost expects that the time per decision of side is at most bound times that of other.
+// atMost expects that the time per decision of the limiter at index side is at most bound times
+// that of the limiter at index other.
 func atMost(id, what string, side, other int, bound float64) measure.Expectation {
 	return measure.Expectation{ID: id, What: what, Metric: measure.Nanos, Side: side, Other: other, Bound: bound}
 }

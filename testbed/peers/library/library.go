@@ -30,9 +30,9 @@ import (
 
 // Scale sets the length and number of measurement batches.
 type Scale struct {
-	// Batch is the approximate duration of one batch of one side.
+	// Batch is the approximate duration of one batch of decisions by one limiter.
 	Batch time.Duration
-	// Batches is the number of batches per side in a round.
+	// Batches is the number of batches per limiter in a round.
 	Batches int
 }
 
@@ -58,7 +58,7 @@ func (o singleLimiter) Limiter(string, string) (*enforce.Limiter, int, bool) { r
 func newSubject(now func() int64, perSecond int64, cfg enforce.LimiterConfig) *subject {
 	cfg.Classes, cfg.Burst = 2, cmp.Or(cfg.Burst, burst)
 	start := now()
-	if cfg.Fair != nil { // a fair class is slower until its bucket is full; the other limiters start full too
+	if cfg.Fair != nil { // a class with fair sharing is slower until its bucket is full; the other limiters also start full
 		start -= int64(cfg.Burst)
 	}
 	l := enforce.NewLimiter(cfg, start)
@@ -123,7 +123,7 @@ func (o outcome) check(n, admitted int) error {
 	return nil
 }
 
-// side returns a side that runs a loop on one goroutine.
+// side returns a benchmark contender that runs a decision loop on one goroutine.
 func (s Scale) side(name string, want outcome, l loop) measure.Side {
 	return s.timed(name, want, func(n int) (int, time.Duration) {
 		start := time.Now()
@@ -132,13 +132,13 @@ func (s Scale) side(name string, want outcome, l loop) measure.Side {
 	})
 }
 
-// parallelSide returns a side that runs a loop on all cores at once.
+// parallelSide returns a benchmark contender that runs a decision loop on all cores at once.
 func (s Scale) parallelSide(name string, want outcome, l loop) measure.Side {
 	return s.timed(name, want, func(n int) (int, time.Duration) { return together(l, n) })
 }
 
-// timed returns a side that calibrates the number of decisions per batch on its first batch, and
-// checks their outcome.
+// timed returns a benchmark contender that times batches of decisions and checks their outcome. Its
+// first batch calibrates the batch size.
 func (s Scale) timed(name string, want outcome, run func(n int) (int, time.Duration)) measure.Side {
 	n := 0
 	return measure.Side{Name: name, Batch: func(context.Context) (measure.Reading, error) {
@@ -187,7 +187,7 @@ func together(l loop, n int) (admitted int, took time.Duration) {
 	return int(total.Load()), time.Since(start)
 }
 
-// allocs is a side that reports how many allocations a decision makes.
+// allocs returns a benchmark contender that reports how many allocations a decision makes.
 func allocs(name string, l loop) measure.Side {
 	return measure.Side{Name: name, Batch: func(context.Context) (measure.Reading, error) {
 		return measure.Reading{Value: testing.AllocsPerRun(2000, func() { l(1) })}, nil

@@ -17,8 +17,8 @@ import (
 
 const (
 	tenantCount = 10_000
-	// orderSize is the length of the repeating tenant sequence: a power of two too large for the
-	// CPU to predict.
+	// orderSize is the length of the repeating sequence of tenants. It is a power of two, and too
+	// long for the CPU to predict the sequence.
 	orderSize  = 1 << 16
 	tenantRate = 1_000_000 // units per second of each tenant
 )
@@ -116,7 +116,8 @@ func (s Scale) tenants() []measure.Case {
 		return tenantsOf(precise(), enforce.LimiterConfig{Fair: []*enforce.FairConfig{{Weights: map[string]enforce.Weight{"customer-00001": 3000}}, nil}})
 	})
 	const theirs = "RWMutex map of x/time/rate"
-	// Longer batches keep the cache misses caused by the other sides out of the result.
+	// Use longer batches, so that the cache misses after switching from another limiter are
+	// negligible.
 	s.Batch, s.Batches = 10*s.Batch, (s.Batches+1)/2
 	return []measure.Case{{
 		ID: "library/tenants", What: "one decision for one of 10,000 tenants, uniform, one goroutine", Show: nanos, Batches: s.Batches,

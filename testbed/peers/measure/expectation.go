@@ -6,10 +6,11 @@ import (
 	"slices"
 )
 
-// Relation is how an expectation combines the figures of two sides into one value.
+// Relation is how an expectation combines the measurements of two compared implementations (sides)
+// into one value.
 type Relation uint8
 
-// The relations.
+// The possible values of [Relation].
 const (
 	Ratio      Relation = iota // side / other
 	Difference                 // side - other
@@ -19,7 +20,7 @@ const (
 // Sense says whether an expectation's bound is a maximum or a minimum.
 type Sense uint8
 
-// The senses.
+// The possible values of [Sense].
 const (
 	AtMost Sense = iota
 	AtLeast
@@ -45,7 +46,7 @@ type Expectation struct {
 // State is the verdict on one expectation.
 type State uint8
 
-// The states.
+// The possible verdicts on an expectation.
 const (
 	OK      State = iota
 	Short         // measured, and on the wrong side of its bound
@@ -138,7 +139,8 @@ func Figure(v float64, unit string) string {
 	return text
 }
 
-// Untimed drops the verdict if the expectation is about speed, so that the value is only reported.
+// Untimed returns the result without its pass/fail verdict if the expectation is about speed, so
+// that the value is only reported.
 func (r Result) Untimed() Result {
 	if r.Expectation.IsTiming() && r.State != Missing {
 		r.State = Noted
@@ -159,6 +161,6 @@ func Verdict(all []Result) (line string, ok bool) {
 	return fmt.Sprintf("ok, %d claims hold", count[OK]), true
 }
 
-// IsTiming reports whether the expectation is about speed, in which case a few short batches cannot
-// decide it.
+// IsTiming reports whether the expectation is about speed. A smoke run is too short to check such
+// an expectation.
 func (c Expectation) IsTiming() bool { return c.Metric != Value }

@@ -17,10 +17,10 @@ import (
 const (
 	// lan is the one-way network latency within a data center.
 	lan = 250 * time.Microsecond
-	// readingTakes is how many ns each clock reading advances virtual time, so that no two
-	// decisions share a timestamp.
+	// readingTakes is the number of ns by which virtual time advances at each clock read, so that
+	// no two decisions share a timestamp.
 	readingTakes = 20
-	// perHour is a limit that no loop reaches.
+	// perHour is an hourly key limit that is too high for any benchmark to reach.
 	perHour = 1_000_000_000
 )
 
@@ -32,8 +32,8 @@ type cluster struct {
 	owners  [table.Slots]uint8 // the node that owns each slot
 	flight  []packet           // in the order of arrival
 	charges []keylimit.Charge
-	// canceled is a canceled context. It makes a request that would wait be decided immediately, as
-	// at a deadline.
+	// canceled is a canceled context. With it, a request that would wait for another node is
+	// decided immediately, as if its deadline had passed.
 	canceled context.Context
 }
 

@@ -54,15 +54,16 @@ func uniform(n int) []uint32 {
 	return order
 }
 
-// decision measures one node's decision for one of 10,000 keys, the same number as in
-// library/tenants. The node owns a third of the keys, and holds tokens for the others.
+// decision measures one node's decision for one of 10,000 keys, the same number as in the case
+// library/tenants. The node owns a third of the keys. For the other keys it holds tokens borrowed
+// from their owners.
 func (s Scale) decision() measure.Case {
 	const id, keyBytes = "perkey/decision", len("customer-00000")
 	var (
 		c     *cluster
 		texts [][]byte
-		// The keys of all requests, concatenated. As in a frontend, each side gets the key without
-		// a lookup.
+		// The keys of all requests, concatenated, so that each limiter gets a request's key without
+		// a lookup, as it would in a frontend.
 		stream []byte
 		names  string
 		allow  func(string) bool
@@ -110,8 +111,8 @@ func (s Scale) decision() measure.Case {
 	}
 }
 
-// borrow sends the first node so many requests for the keys that their owners grant it enough
-// tokens for a batch.
+// borrow sends the first node enough requests for each key that the key's owner grants that node
+// the tokens for an entire batch.
 func (c *cluster) borrow(texts [][]byte) {
 	const requests, cost = 6, 100
 	c.advance(2 * time.Second) // lets earlier tokens return to their owners

@@ -81,8 +81,8 @@ func (s Scale) size() measure.Case {
 	}
 }
 
-// maxFloodHeap is the maximum live heap of three flooded nodes, in MB. Their tables take 9 MB, and
-// a node's records of token holders at most 36 MB.
+// maxFloodHeap is the maximum live heap of three flooded nodes, in MB. Their key tables take 9 MB,
+// and a node's records of which peers hold tokens for its keys take at most 36 MB.
 const maxFloodHeap = 64
 
 // flood sends requests with distinct keys to one node, much faster than its links can carry the

@@ -1,7 +1,7 @@
-// Command probe times decisions for package counters, which builds it with and without
-// counters. It uses a fake clock, so that the cost of a real one hides nothing. Each input
-// line has a number of decisions and of goroutines; each output line has the nanoseconds
-// that they took.
+// Command probe times decisions for package counters, which builds it with and without metrics
+// counters. It uses a fake clock, so that the cost of reading a real clock does not mask the cost
+// of the counters. Each input line has a number of decisions and of goroutines; each output line
+// has the nanoseconds that the decisions took.
 package main
 
 import (

@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// PerMinute is every key's limit. No load reaches it, so no response is served from a cached
-	// refusal.
+	// PerMinute is every key's limit. It is too high for any benchmark to reach, so no response is
+	// served from a cached refusal.
 	PerMinute = 100_000_000
 	// poolSize is envoyproxy/ratelimit's default, and batchWindow is the value that its manual
 	// suggests for batching.

@@ -1,9 +1,9 @@
-// Package stress counts every token while all cores request a hundred times the rate.
+// Package stress checks that a limiter admits no excess while all cores request a hundred times its
+// rate. No window of any length may admit more than rate x length + burst, plus one token per core.
 //
-// No window of any length may admit more than rate x length + burst, plus one token per
-// core. The buckets start full and never refill, so admissions stay right at the bound and
-// a single extra token shows. The buckets are large enough for cores to lease tokens. Each
-// admission is timed just before its decision.
+// The token buckets start full and the load then keeps them empty, so admissions stay right at the
+// bound and a single extra token is detected. The buckets are large enough for cores to lease
+// tokens. Each admission's timestamp is taken just before its decision.
 package stress
 
 import (
@@ -33,7 +33,7 @@ type outcome struct {
 	offered, admitted int64
 	rate              int64 // units per second
 	took              time.Duration
-	over              int64 // tokens above rate*t + burst in the worst window; negative when there were fewer
+	over              int64 // excess over rate*t + burst in the worst window; negative if the bound was not reached
 }
 
 // Case is a stress test of length span. coarse selects the limiter's coarse clock, and
