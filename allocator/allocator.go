@@ -22,11 +22,13 @@ type Allocator struct {
 	n, k    int    // number of locations, and of configured classes
 	weights []Rate // scaled, see scaledWeights
 
-	// The configured base of each cell, class-major: [k*n+i].
+	// confBase holds the configured base (own part of the budget) of class k at location i, at
+	// index k*n+i.
 	confBase []Rate
 	confPark []Rate // by class
 
-	// The bases, parked capacity and bounds in force: as configured, or scaled by SetCeilings.
+	// The values that currently apply: each cell's base, floor and cap, and the capacity that the
+	// caps keep out of all cells (parked). They are as configured, or scaled by SetCeilings.
 	base            []Rate
 	park            []Rate
 	floors          []Rate // nil if no cell has one
@@ -108,7 +110,8 @@ func scaledWeights(weights []int64) []Rate {
 	return out
 }
 
-// layOutCells copies floors and caps and splits the reservations into bases.
+// layOutCells copies the floor and cap of each cell (one class at one location) from s, and splits
+// each class's reservation into the bases of its cells.
 func (a *Allocator) layOutCells(s *Spec) {
 	n, k := a.n, a.k
 	a.confBase, a.confPark = make([]Rate, n*k), make([]Rate, k)
@@ -136,8 +139,8 @@ func (a *Allocator) layOutCells(s *Spec) {
 	a.maxSafe = uint64(1) << (63 - bits.Len(uint(n*(k+1))))
 }
 
-// layOutClasses builds a.classes: the configured classes, plus the insurance of class 0 (see
-// Spec.InsurancePPM) as a virtual class right below class 0.
+// layOutClasses builds a.classes: the configured classes, plus a virtual class for class 0's extra
+// headroom (Spec.InsurancePPM), whose priority is right below that of class 0.
 func (a *Allocator) layOutClasses() {
 	a.classIndex, a.capacityScratch = make([]int, a.k), make([]Rate, a.n)
 	a.reservedRates = make([]Rate, a.k)
@@ -159,7 +162,8 @@ func (a *Allocator) layOutClasses() {
 	}
 }
 
-// row is class k's part of a class-major vector.
+// row returns the entries of class k, one for each location, from a vector that is indexed by
+// k*n+i.
 func (a *Allocator) row(v []Rate, k int) []Rate { return v[k*a.n : k*a.n+a.n : k*a.n+a.n] }
 
 // Classes is the number of classes K.
@@ -168,8 +172,9 @@ func (a *Allocator) Classes() int { return a.k }
 // Nodes is the number of locations N.
 func (a *Allocator) Nodes() int { return a.n }
 
-// Base is the configured base of a cell: the largest-remainder split of the
-// class's reservation by weight, within floor and cap. Ceilings do not change it.
+// Base returns location i's own part of class k's reservation, as configured. The reservation is
+// split by weight, within each location's floor and cap, and rounded by largest remainder.
+// SetCeilings does not change the result.
 func (a *Allocator) Base(k, i int) Rate { return a.confBase[k*a.n+i] }
 
 // NodeBase returns the configured base of location i, summed over all classes. The budget is the
@@ -250,9 +255,9 @@ func (a *Allocator) measure(demand []Rate) error {
 	return nil
 }
 
-// needs sums the demand of the cells up to their bases (met) and above them (unmet), and ORs the
-// demands together. It is not inlined, because the loop would then keep its sums in memory instead
-// of registers.
+// needs sums the demand of the cells up to their bases (met) and above them (unmet). It also ORs
+// the demands together, as a cheap test for negative or huge values. The function is not inlined,
+// because the loop would then keep its sums in memory instead of registers.
 //
 //go:noinline
 func needs(demand, base []Rate) (met, unmet Rate, seen uint64) {
@@ -289,7 +294,8 @@ func checkedSum(rates []Rate) (sum Rate, err error) {
 	return sum, nil
 }
 
-// clamp writes class k's demand within floors and caps, and ORs the demands together.
+// clamp stores class k's demand, limited to each location's floor and cap. It returns the bitwise
+// OR of the demands, as a cheap test for negative or huge values.
 func (a *Allocator) clamp(k int, demand []Rate) (seen uint64) {
 	out := a.row(a.clamped, k)
 	for _, d := range demand {

@@ -111,10 +111,10 @@ func (a *Allocator) restoreBases() {
 // becomes the sum of the ceilings. An absent location has ceiling 0. nil restores the configured
 // bases.
 //
-// To keep all laws, a class's reservation becomes the sum of its cells, and lend, borrow and
-// protect are fractions of that. A floor comes out of the location's own base, so it is limited to
-// the cell's base. Any excess over a cap is parked. The configured parked capacity is in no
-// location's ceiling, so it is not distributed.
+// So that the invariants in the package comment still hold, a class's reservation becomes the sum
+// of its cells, and lend, borrow and protect are fractions of that. A floor comes out of the
+// location's own base, so it is limited to the cell's base. Any excess over a cap is parked. The
+// configured parked capacity is in no location's ceiling, so it is not distributed.
 //
 // It fails, changing nothing, with ErrShape, ErrNegative or ErrOverflow. It allocates memory at the
 // first call only, and does nothing if the ceilings are unchanged.

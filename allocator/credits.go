@@ -23,8 +23,8 @@ func (a *Allocator) SetCredits(credits []Rate) error {
 // creditMax keeps the differences of credits from overflowing.
 const creditMax = 1 << 60
 
-// Lent returns by how much the last cycle left class k below its reservation in force. It is
-// negative for a class that borrowed.
+// Lent returns how much of its current reservation class k gave to other classes in the last
+// Allocate. The result is negative for a class that borrowed.
 func (a *Allocator) Lent(k int) Rate {
 	c := &a.classes[a.classIndex[k]]
 	return c.reserve - c.quota - a.insuranceOf(k)

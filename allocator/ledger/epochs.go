@@ -93,13 +93,14 @@ func (l *Ledger) learn(e *Epoch) {
 	}
 }
 
-// layoutInUse reports whether the cached epoch layout y belongs to the current config epoch or to a
-// peer's newest row. Such a layout must not be evicted.
+// layoutInUse reports whether y, the cached budget order of a config epoch, must not be evicted.
+// That is so if the epoch is the current one, or a peer's newest gossip row was published under it.
 func (l *Ledger) layoutInUse(y *loanbook.Layout) bool {
 	return EpochID(y.Epoch().ID) == l.epoch.ID || l.peers.UsesLayout(y)
 }
 
-// Knows reports whether rows under epoch id can be read.
+// Knows reports whether config epoch id is registered, which is necessary to read the gossip rows
+// published under it.
 func (l *Ledger) Knows(id EpochID) bool { return l.books.Layout(model.EpochID(id)) != nil }
 
 // Epoch returns the adopted epoch.
@@ -167,8 +168,9 @@ func (l *Ledger) Concurs(now int64, k NodeID) bool {
 // only then (rules "stale-ack" and "rival-change").
 func (l *Ledger) LivesClosed() bool { return l.chain.NoRestartMissed(l.chain.WaitClosure()) }
 
-// LostWitness reports whether activation of the adopted epoch is delayed because k lost its
-// persisted state (rule "lost-witness"). k may be this node.
+// LostWitness reports whether activation of the adopted epoch is delayed because node k lost its
+// persisted state, which may have held the only record of another node's restart (rule
+// "lost-witness"). k may be this node.
 func (l *Ledger) LostWitness(k NodeID) bool {
 	if k == l.cfg.Self {
 		return l.incarnation.Recovering()

@@ -68,8 +68,8 @@ func (l *Ledger) Fallback(b int) (ceiling allocator.Rate, from int64) {
 // either direction.
 func (l *Ledger) Ceiling(now int64, b int) allocator.Rate { return l.lending.Ceiling(now, l.book(b)) }
 
-// Own returns the ceiling of budget b that is in force at now, and the part of it that is
-// not lent.
+// Own returns the rate of budget b that this node may use or lend at now (its ceiling), and how
+// much of that rate is not lent.
 func (l *Ledger) Own(now int64, b int) (ceiling, unlent allocator.Rate) {
 	ceiling = l.Ceiling(now, b)
 	return ceiling, max(0, ceiling-l.book(b).Outstanding(now))

@@ -34,11 +34,11 @@ func (p Pressure) Equal(o Pressure) bool {
 	return p.Section == o.Section && p.Tenants == o.Tenants && p.Refusing == o.Refusing && slices.Equal(p.Repeats, o.Repeats)
 }
 
-// SetPressure sets the pressure that the next rows report for budget p.Section. Rows share
-// p.Repeats, so the caller must not modify it afterwards.
+// SetPressure sets the additional load information that this node gossips for budget p.Section.
+// p.Repeats is not copied, so the caller must not modify it afterwards.
 func (l *Ledger) SetPressure(p Pressure) { l.book(p.Section).Pressure = loanbook.Pressure(p) }
 
-// pressures lists the pressure for the next row.
+// pressures collects each budget's additional load information (Pressure) for the next gossip row.
 func (l *Ledger) pressures() (out []Pressure) {
 	for i, b := range l.books.Listed() {
 		if p := Pressure(b.Pressure); !p.None() && !l.books.Frozen() && len(out) < MaxPressures {

@@ -61,7 +61,8 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 	return r
 }
 
-// SetDigest sets the digest that the next rows carry.
+// SetDigest sets Row.Digest for this node's next gossip rows. Operators compare that hash to see
+// whether the nodes agree.
 func (l *Ledger) SetDigest(d uint32) { l.digest = d }
 
 // rowClock converts a lease-clock time to the value of Row.Clock, in milliseconds modulo 2^32. The

@@ -32,8 +32,8 @@ type Row struct {
 	// therefore also acknowledges the loans in that row. A zero entry, or an index beyond the
 	// slice, means none. An entry with an incarnation but Seq 0 means that the incarnation is known
 	// (from disk or from a peer), but none of its rows was merged. Heard is either complete or nil.
-	// nil means that this copy of the row omits it, and the row then counts neither for the proof
-	// of a restart nor for the activation of an epoch.
+	// nil means that this copy of the row omits it, and the row then counts neither as confirmation
+	// of a peer's restart nor towards the activation of an epoch.
 	Heard []Heard
 	// Only replaces Heard, which is then nil, in a copy of the row made for a single peer. It holds
 	// just that peer's entry of Heard, which is enough for loans, acknowledgements and liveness
@@ -72,7 +72,7 @@ func (r *Row) heardOf(id NodeID) Heard {
 // Heard identifies one row by its publisher's incarnation and sequence number.
 type Heard struct{ Inc, Seq uint64 }
 
-// Section is one budget's part of a row.
+// Section holds the data about one budget in a gossip row.
 type Section struct {
 	// Ceiling is the part of its base that the publisher may use or lend. After a restart it is 0
 	// until peers have confirmed the restart, the quarantine is over, and the node has an active
@@ -88,7 +88,8 @@ type Section struct {
 // the allocation from the rounded value.
 const DemandGrain allocator.Rate = 1000
 
-// Loan is a part of the publisher's base that it leases to one node for a term.
+// Loan is capacity that the publishing node leases to another node. It expires after Row.Term
+// unless it is renewed.
 type Loan struct {
 	To     NodeID
 	Amount allocator.Rate

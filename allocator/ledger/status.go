@@ -72,7 +72,7 @@ type BudgetStatus struct {
 	Borrowed allocator.Rate // in use now
 }
 
-// LoanStatus is one loan seen in the rows.
+// LoanStatus describes one loan of capacity between two nodes, as reported by gossip.
 type LoanStatus struct {
 	Budget   int
 	From, To NodeID

@@ -27,8 +27,8 @@ const (
 // owns a tag validates the bytes, and unknown tags are ignored.
 type Tagged []byte
 
-// With returns t with one more part. An empty part adds nothing. Like append, it may
-// use the memory of t.
+// With returns t with part appended as the extension field for tag. An empty part adds nothing.
+// Like append, With may reuse the memory of t.
 func (t Tagged) With(tag Tag, part []byte) Tagged {
 	if len(part) == 0 {
 		return t
@@ -36,8 +36,8 @@ func (t Tagged) With(tag Tag, part []byte) Tagged {
 	return append(binary.AppendUvarint(t, uint64(len(part))*tagCount+uint64(tag%tagCount)), part...)
 }
 
-// Part returns the first part with the tag, or nil. The caller must not modify the result. A
-// truncated part counts as absent.
+// Part returns the bytes of the first extension field with the given tag, or nil. A truncated field
+// counts as absent. The caller must not modify the result.
 func (t Tagged) Part(tag Tag) []byte {
 	for len(t) > 0 {
 		head, n := binary.Uvarint(t)

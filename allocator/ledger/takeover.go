@@ -72,8 +72,9 @@ type Tenure struct {
 	// During a membership change, the node needs a majority of several rosters; the numbers then
 	// refer to the roster in which Votes - Needed is smallest.
 	Votes, Needed int
-	// Returning is set after a handover or a start without persisted state. The node then has no
-	// base at all until a majority votes it alive.
+	// Returning is set after a planned stop or a start without persisted state, when other nodes
+	// may be using all of this node's capacity. The node then uses none of its own until a majority
+	// votes it alive.
 	Returning           bool
 	Leaving, HandedOver bool
 }

@@ -17,7 +17,8 @@ type View struct {
 	// Live says, by roster position, which nodes have recently exchanged rows with this node in
 	// both directions. This node itself is always live.
 	Live []bool
-	// Ceilings in force by roster position; 0 for nodes that are not live.
+	// Ceilings holds the capacity that each member may use or lend, by roster position. It is 0 for
+	// nodes that are not live.
 	Ceilings []allocator.Rate
 	// Demand is class-major, [k*N+i], and 0 for nodes that are not live. Use Live to distinguish
 	// "no report" from "reported 0".
@@ -55,8 +56,8 @@ func (l *Ledger) View(now int64, b int, v *View) {
 	}
 }
 
-// noteRow adds the given section of r, the row of the node at roster position i. A section of -1
-// adds nothing.
+// noteRow copies one budget's data into the view from r, the gossip row of the member at position
+// i. section is that budget's index in r, or -1 if r has no data for it.
 func (v *View) noteRow(i int, r *Row, section int) {
 	if section < 0 {
 		return

@@ -21,9 +21,10 @@ func (p *Problem) Iterate(flow [][]float64, prices []float64, step float64) {
 // SafeStep returns the step below which Iterate converges near the optimum, with prices that
 // are stale iterations old. It is 0 for a problem without Link.
 //
-// Near the optimum an error e follows e' = (1-step)*e - step*gain*(e of stale iterations ago).
-// The gains are the eigenvalues of the loads' response to themselves through the prices. In
-// each row of that matrix the other cells sum to the diagonal, so a gain is at most twice it.
+// Near the optimum an error e follows e' = (1-step)*e - step*gain*(e of stale iterations ago). The
+// gains are the eigenvalues of the loads' response to themselves through the prices. In each row of
+// that matrix, the magnitudes of the other entries add up to the diagonal entry, so no gain exceeds
+// twice the largest diagonal entry.
 func (p *Problem) SafeStep(optimum [][]float64, stale int) float64 {
 	if p.Link == nil {
 		return 0

@@ -30,7 +30,8 @@ func (m Method) String() string {
 const (
 	// DefaultExplore is the value of Node.Explore that nodes use.
 	DefaultExplore = 0.005
-	// manySources is the number of sources above which the steps of method Price are too small.
+	// manySources is the number of traffic sources above which a node always uses method Market,
+	// because the steps of method Price become too small.
 	manySources = 50
 	// capacityJump is the relative change in a backend's capacity, within one tick, that makes a
 	// node use method Market for that tick.
@@ -48,8 +49,8 @@ type Plan struct {
 	// Allotment is the highest rate that the node may send to each backend.
 	Allotment []float64
 	// Order lists the reachable backends, cheapest first. Traffic that exceeds a backend's
-	// Allotment goes to the first listed backend that is still below its own, and is refused if
-	// there is none.
+	// Allotment goes to the first listed backend that is still below its own Allotment, and is
+	// refused if there is none.
 	Order []int
 	// Load is the load from all sources, and Price the price at that load.
 	Load, Price []float64

@@ -37,8 +37,8 @@ func (p *Problem) Optimum() (Solution, error) {
 	if s.Total == 0 {
 		return s, nil
 	}
-	// The gap between Total and Bound can close while the routes' marginal costs still differ, so
-	// always run at least ten rounds.
+	// The duality gap (Total minus Bound) can be tiny while the routes' marginal costs still
+	// differ, so always run at least ten rounds.
 	for round := 0; round < 10 || round < 20 && s.Gap() > wantedGap; round++ {
 		// Use the previous barrier weight for the curvature of the first Newton step, so that the
 		// step follows the central path.

@@ -47,8 +47,8 @@ type count struct {
 	now   int64 // time of the last Tally
 
 	// rosters lists the config epochs in each of which this node needs a majority of the members'
-	// votes (rule "both-rosters"). The first is the active epoch, if this incarnation got its
-	// ceiling from that epoch. TryBind appends the epochs adopted since.
+	// votes (rule "both-rosters"). The first is the active epoch, provided that this process's
+	// usable capacity comes from that epoch. TryBind appends the epochs adopted since.
 	rosters    []electorate
 	returning  bool // the entire base is unusable until a majority votes this node alive (rule "handover-ends")
 	returned   bool // returning has become false since the last save
@@ -77,8 +77,8 @@ func New(cfg model.Config, t *peers.Table, c *epochchain.Chain, l *restart.Incar
 	return &Tenure{cfg: cfg, peers: t, chain: c, incarnation: l, books: s, disk: d}
 }
 
-// Begin starts counting, with no votes. returning is set if other nodes may be using this node's
-// entire base.
+// Begin starts to count takeover votes, from zero. returning is set if other nodes may have taken
+// over all of this node's capacity, as after a planned stop.
 func (t *Tenure) Begin(now int64, returning bool) {
 	t.count = count{now: now, returning: returning, stale: true, until: model.Never}
 	t.Grow()
@@ -198,7 +198,8 @@ func (t *Tenure) support(k int) int64 {
 	return t.nodes[k].supports
 }
 
-// Until returns when this node must stop using the soft part of its base, unless votes are renewed.
+// Until returns when the majority of alive votes for this node expires, unless they are renewed.
+// The node must then stop using the capacity that others may take over (the soft part of its base).
 func (t *Tenure) Until() int64 { return t.until }
 
 // Horizon returns the minimum time for which capacity must remain usable before this node may lend

@@ -42,7 +42,8 @@ func (t *Tenure) HandsOverSoon(now int64) bool {
 	return t.leaving && t.chain.IsActive() && (t.handedOver || t.mayHandOver(now)) && t.handOverFrom <= now+int64(t.cfg.Term)
 }
 
-// Returning reports whether other nodes may be using this node's entire base.
+// Returning reports whether other nodes may have taken over this node's entire base (its own part
+// of each budget), as after a planned stop.
 func (t *Tenure) Returning() bool { return t.returning }
 
 // Unsaved reports whether this node has regained its base (Returning has become false) since the

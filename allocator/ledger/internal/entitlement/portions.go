@@ -89,7 +89,8 @@ func (t *Tenure) remains(at int64, k int) bool {
 	return k == t.cfg.Self || t.Verdict(at, k) == ballot.NoVote
 }
 
-// freedBy returns the part of k's base that other nodes may use. position is k's roster position.
+// freedBy returns how much of node k's capacity the other nodes may take over at the given time.
+// position is k's index in the member list.
 func (t *Tenure) freedBy(at int64, k int, spec *model.Budget, position int) allocator.Rate {
 	switch t.Verdict(at, k) {
 	case ballot.Left:

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// MayActivate reports whether the adopted epoch is not yet active, and all nodes in its wait set
-// have acknowledged it (rule "raise-last").
+// MayActivate reports whether the adopted config epoch is ready to be activated: it is not active
+// yet, and every node that must acknowledge it has done so (rule "raise-last").
 func (c *Chain) MayActivate(now int64) bool {
 	if !c.acked || c.IsActive() {
 		return false
@@ -105,8 +105,9 @@ func (c *Chain) ShowsActive(r *peers.Row) bool {
 	return len(wait) > 0 && slices.ContainsFunc(c.cur.Removed, func(k int) bool { return !slices.Contains(wait, k) })
 }
 
-// someMemberShows reports whether, for some member, the newest row with a full Heard vector was
-// published under the current config epoch and satisfies ok.
+// someMemberShows reports whether any member has a gossip row that was published under the current
+// config epoch and satisfies ok. It checks only each member's newest row that carries
+// acknowledgements of all nodes (a full Heard vector).
 func (c *Chain) someMemberShows(ok func(*peers.Row) bool) bool {
 	return slices.ContainsFunc(c.cur.Roster, func(k int) bool {
 		r := c.peers.FullRow(k)
@@ -144,8 +145,9 @@ func (c *Chain) ForcedOut(k int) bool {
 // epoch. So it is enough to wait for the longest term in any received row.
 func (c *Chain) ForceEnd() int64 { return c.adoptedAt + c.cfg.LeaseWait(c.peers.LongestTerm()) }
 
-// incarnationsClosed reports whether no row mentions a later incarnation of a node in w than the
-// one that acknowledged the epoch or was declared dead (rules "stale-ack" and "force-one-life").
+// incarnationsClosed reports whether the peers' gossip rows show no restart of a node in w since
+// that node acknowledged the config epoch or was declared dead (rules "stale-ack" and
+// "force-one-life").
 func (c *Chain) incarnationsClosed(w model.Set) bool {
 	for x, in := range w {
 		if !in {

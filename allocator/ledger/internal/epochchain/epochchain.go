@@ -84,8 +84,9 @@ func (c *Chain) Active() model.EpochID { return c.active }
 // IsActive reports whether this node has activated the adopted epoch.
 func (c *Chain) IsActive() bool { return c.active == c.cur.ID }
 
-// Strayed reports whether this node has adopted an epoch that is not a child of the active epoch,
-// or that does not list this node (rule "force-by-member").
+// Strayed reports whether this node may have missed a config epoch, and so must not declare other
+// nodes dead (rule "force-by-member"). That is the case once it has adopted an epoch that is not a
+// child of the active one, or that does not list this node.
 func (c *Chain) Strayed() bool { return c.strayed }
 
 // Acked reports whether this node has acknowledged the adopted epoch.
@@ -98,7 +99,8 @@ func (c *Chain) AckDue(now int64) bool { return !c.acked && now >= c.ackFrom }
 // DeferAck delays acknowledgements until the given time.
 func (c *Chain) DeferAck(until int64) { c.ackFrom = max(c.ackFrom, until) }
 
-// Acknowledge records that this node uses and lends no more than its bases in the adopted epoch.
+// Acknowledge marks the adopted config epoch as acknowledged. This node thereby promises that it
+// uses and lends no more capacity than that epoch gives it.
 func (c *Chain) Acknowledge() { c.acked = true }
 
 // Activate makes the adopted epoch the active one.

@@ -62,8 +62,8 @@ func (d *Manager) Offered(now int64, b *loanbook.Book) allocator.Rate {
 	return d.Ceiling(now, b)
 }
 
-// Apply records the loans, acknowledgements and releases that r, the newest row of k, contains for
-// this node.
+// Apply processes r, the newest gossip row of node k. It records the entries that concern this
+// node: k's loans, acknowledgements, and releases (early returns of a loan).
 func (d *Manager) Apply(k int, r *peers.Row) {
 	lease, mine := d.peers.Lease(r)
 	for _, b := range d.books.All() {
@@ -107,8 +107,8 @@ func (d *Manager) mayBorrow(now int64, k int) bool {
 		now < d.peers.MergedAt(k)+d.cfg.LeaseWait(d.cfg.Term)
 }
 
-// RecordBorrowers adds the borrowers of a row published at now to the state to persist, and reports
-// whether any of them is not yet on disk.
+// RecordBorrowers adds to the persisted state the nodes to which a gossip row published at now
+// would lend. It reports whether any of them is not yet on disk.
 func (d *Manager) RecordBorrowers(now int64) (save bool) {
 	if !d.mayLend() {
 		return false
@@ -140,8 +140,8 @@ func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 	b.Publish(d.Offered(now, b), plan)
 }
 
-// feasible returns the part of b's requested loans that the next row may list. The result is valid
-// until the next call.
+// feasible reduces the loans that this node intends to make in budget b to those that its next
+// gossip row may really grant. The result is valid until the next call.
 func (d *Manager) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
 	if !d.mayLend() {
 		return nil

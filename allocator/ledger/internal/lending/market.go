@@ -45,7 +45,7 @@ func (m *Market) Join(i int, ceiling, target allocator.Rate) {
 // Live reports whether Join was called for the node at roster position i.
 func (m *Market) Live(i int) bool { return m.live[i] }
 
-// Need returns by how much node i's target exceeds its ceiling.
+// Need returns by how much node i's target rate exceeds its own usable capacity (its ceiling).
 func (m *Market) Need(i int) allocator.Rate { return m.need[i] }
 
 // Loans returns the loans of lender i, sorted by borrower. Some amounts may be 0.

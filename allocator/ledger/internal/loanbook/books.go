@@ -99,7 +99,8 @@ func (s *Books) Recalled(now int64) bool {
 	return true
 }
 
-// Activate raises the ceilings to the bases of the current epoch.
+// Activate raises each budget's ceiling (the capacity that this node may use or lend) to the base
+// that the current config epoch assigns to this node.
 func (s *Books) Activate() {
 	s.books = s.Listed() // drop the books of removed budgets; their loans ended before this node acknowledged the epoch
 	s.bind(s.layouts...)

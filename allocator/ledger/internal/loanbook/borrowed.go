@@ -18,7 +18,8 @@ type Lease struct {
 	End   int64
 }
 
-// Borrow applies a lender's row that lists amount for this node (0 for no loan).
+// Borrow records that the lender's newest gossip row lends amount to this node. An amount of 0
+// means no loan.
 func (b *Book) Borrow(lender int, amount allocator.Rate, s Lease) {
 	if c := &b.caps[lender]; c.Seq != 0 {
 		b.changed = true
@@ -78,7 +79,8 @@ func (b *Book) Trim(now int64, lender int, over, rest allocator.Rate, next uint6
 	return over - (x.amount - rest)
 }
 
-// Releases returns the releases in force, by lender. They must not be changed.
+// Releases returns this node's current promises to use less of a loan, sorted by lender. The caller
+// must not modify them.
 func (b *Book) Releases() []model.Release { return b.caps }
 
 // Released returns how much this node has released since it published its last row.

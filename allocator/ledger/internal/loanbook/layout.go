@@ -21,7 +21,8 @@ type Layout struct {
 // Epoch returns the config epoch that y describes.
 func (y *Layout) Epoch() *model.Epoch { return y.epoch }
 
-// Section returns which section of a row is about b, or -1.
+// Section returns the index of budget b's section in a gossip row with this layout, or -1 if there
+// is none.
 func (y *Layout) Section(b *Book) int {
 	if i := b.index; i >= 0 && i < len(y.books) && y.books[i] == b {
 		return i

@@ -39,7 +39,8 @@ type Book struct {
 	caps []model.Release // by lender
 	out  [][]lentRow     // by borrower
 
-	// The outstanding total, valid before outUntil while outKnown.
+	// outTotal caches the sum of the outstanding loans. It is valid if outKnown is set and the time
+	// is before outUntil.
 	outTotal allocator.Rate
 	outUntil int64
 	outKnown bool

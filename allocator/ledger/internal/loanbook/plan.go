@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-// Planned is one loan that the next row will list.
+// Planned is a loan that this node will grant in its next gossip message (row).
 type Planned struct {
 	To         int
 	inc        uint64 // the borrower's incarnation

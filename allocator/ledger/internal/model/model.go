@@ -59,8 +59,9 @@ type Loan struct {
 	Amount allocator.Rate
 }
 
-// Release is a borrower's promise to use at most Amount of loans that the lender published before
-// it received row Seq (rule "release"). Seq 0 means no release.
+// Release is a borrower's promise to use at most Amount of a loan, which returns capacity early
+// (rule "release"). It covers the loans that the lender published before receiving the borrower's
+// gossip row number Seq. Seq 0 means no release.
 type Release struct {
 	Seq    uint64
 	Amount allocator.Rate

@@ -28,7 +28,8 @@ type Row struct {
 	Lists
 }
 
-// Lists gives access to the lists in the original row, so that merging copies none of them.
+// Lists lets the components read the lists of a ledger.Row in place, so that a received gossip row
+// need not be copied.
 type Lists interface {
 	HeardOf(k int) Heard
 	AppendWait(dst []int) []int
@@ -48,7 +49,8 @@ func (r *Row) OfferOf(b *loanbook.Book) (ceiling allocator.Rate, lends bool) {
 	return 0, false
 }
 
-// With returns, for budget b, the publisher's loan to k and its release of a loan from k.
+// With returns, for budget b, how much the row's publisher lends to node k, and the publisher's
+// release (early return) of a loan from k.
 func (r *Row) With(k int, b *loanbook.Book) (loan allocator.Rate, release model.Release) {
 	if i := r.Layout.Section(b); i >= 0 {
 		return r.Between(i, k)

@@ -23,7 +23,8 @@ type Table struct {
 	distrusted model.Set
 }
 
-// peer is the state of one other node. A row with incarnation 0 means no row.
+// peer is the state of one other node. A stored gossip row with incarnation 0 means that none has
+// been received.
 type peer struct {
 	row   Row    // newest by (inc, seq)
 	full  Row    // newest row of the same incarnation that carries the full Heard vector

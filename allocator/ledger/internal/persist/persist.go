@@ -2,13 +2,15 @@
 // the list of borrowers that is part of that state. It does no I/O: the ledger's caller writes the
 // file. A State is not safe for concurrent use.
 //
-// A full disk must not stop a node from publishing: a row may be sent if all state that it depends
-// on is saved. While saves fail, the ledger takes no step that it would have to save. Lost messages
-// could delay the same steps, so this costs liveness and never safety.
+// A full disk must not stop a node from sending its periodic gossip messages (rows). A message may
+// be sent if all state that it depends on is saved, so while saves fail, the ledger takes no step
+// that it would have to save. That delays progress but is safe, because lost messages could delay
+// the same steps.
 //
-// The change whose save failed first may already be in a row. New borrowers are therefore recorded
-// in advance. After other changes (a peer's new incarnation, an epoch, the proof of a restart) no
-// row is sent until a save succeeds.
+// The first failed save is a special case: the ledger has already made that change, so the next
+// message depends on it. For a new borrower, this is avoided by saving the borrower's name before
+// the loan is made. After any other change (a peer has restarted, the configuration has changed, or
+// peers have confirmed this node's restart), the node sends nothing until a save succeeds.
 package persist
 
 import (

@@ -91,16 +91,17 @@ func (l *Incarnation) enoughWitnesses(witnesses model.Set) bool {
 	return l.chain.IsActive() || l.quorumOf(e.Former, witnesses)
 }
 
-// quorumOf reports whether enough members of a roster are among the witnesses. All the other
-// members are always enough.
+// quorumOf reports whether enough members of roster are witnesses, that is, have confirmed this
+// node's restart. Confirmation by all the other members is always enough.
 //
 // A node with persisted state and its witnesses must together be half of the roster, because a
 // forced removal covers fewer than half. Otherwise a removal could cover the previous incarnation
 // and every witness, and no remaining node would have a record of this incarnation. A node outside
 // the roster does not count itself.
 //
-// A node without persisted state needs a strict majority. If it had been a witness itself, that
-// majority contains the node that it confirmed, or another of that node's witnesses.
+// A node without persisted state needs a strict majority. Its lost state may have recorded the
+// restart of some node x. A strict majority includes x or another of x's witnesses, so that record
+// is recovered.
 //
 // A node with persisted state needs no witness if it is the only member, or one of two under an
 // inactive epoch: no change could have been made without it. A node without persisted state is

@@ -8,8 +8,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 )
 
-// voteOn returns this node's vote on k in a row published at now. While saves fail, it withholds a
-// vote that would need a save.
+// voteOn returns the takeover vote on node k for a gossip row published at now. While this node
+// cannot save its state, it withholds any vote that would have to be persisted first.
 func (v *Voter) voteOn(now int64, k int) ballot.Vote {
 	c, vote := &v.nodes[k], v.desiredVote(now, k)
 	if v.disk.SavesFailing() && (c.unsaved || c.gone != (vote != ballot.Alive)) {
@@ -57,14 +57,14 @@ func (v *Voter) present(now int64, k int) bool {
 	return now-v.peers.MergedAt(k) < v.cfg.LeaseWait(v.cfg.Term) && now-c.echo < 2*int64(v.cfg.Term)
 }
 
-// RecordVotes adds the votes of a row published at now to the state to persist, and reports whether
-// a save is needed or useful.
+// RecordVotes adds to the persisted state the takeover votes that this node would publish at now.
+// It reports whether a save is needed or useful.
 func (v *Voter) RecordVotes(now int64) (save bool) {
 	return v.Voting() && !v.disk.SavesFailing() && (v.record(now) || v.unsaved || v.tenure.Unsaved())
 }
 
-// record adds the votes of a row published at now to the state to persist, and reports whether that
-// row depends on a save.
+// record adds to the persisted state the takeover votes that this node would publish at now. It
+// reports whether they must be saved before they are sent.
 func (v *Voter) record(now int64) (save bool) {
 	for k := range v.nodes {
 		c := &v.nodes[k]
@@ -139,7 +139,8 @@ func (v *Voter) RenewOften(now int64) { v.renewOftenUntil = now + int64(v.cfg.Te
 // Busy reports whether, at the last tally, some node needed votes renewed at every tick.
 func (v *Voter) Busy() bool { return v.begun() && v.tenure.TalliedAt() < v.busyUntil }
 
-// Due reports whether peers are waiting for the votes of the next row.
+// Due reports whether peers are waiting for this node's takeover votes, so that its next gossip row
+// should be sent soon.
 func (v *Voter) Due(now int64) bool {
 	if !v.Voting() || v.incarnation.Superseded() {
 		return false

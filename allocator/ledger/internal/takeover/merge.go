@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 )
 
-// Merge reads the ballot of r, the newest row of the voter.
+// Merge records the takeover votes in r, the newest gossip row from node voter.
 func (v *Voter) Merge(now int64, voter int, r *peers.Row) {
 	if !v.begun() {
 		return
