@@ -36,8 +36,9 @@ type Usage struct {
 	Inherited [][]byte
 }
 
-// Accounts holds a core's accounting beyond the current rates: tenants, credits and allowances.
-// Only the core's goroutine may use it.
+// Accounts holds the accounting that spans longer periods: each tenant's usage, the credits that
+// classes earn by lending, and daily or monthly totals (allowances). Only the core's goroutine may
+// use it.
 type Accounts struct {
 	node       *local.Node
 	shares     *share.Set
@@ -77,8 +78,8 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunk
 	return a
 }
 
-// replaceBudgets puts the budgets that were drafted from doc in force, with their credits, tenants
-// and allowances.
+// replaceBudgets switches to the budgets that were built from the new configuration doc, and
+// updates the accounting of credits, tenants and allowances to match.
 func (a *Accounts) replaceBudgets(now int64, doc *epoch.Document, budgets []*Budget) {
 	a.tenants.Collect(now)         // record tenant usage first, because the new epoch may remove a class
 	days, _ := doc.Calendar.Load() // the epoch was validated
@@ -173,7 +174,7 @@ func (a *Accounts) CopiedTo(members int) bool { return a.allowances.CopiedTo(mem
 
 // missing reports whether the node is unready because it lacks units of its allowances (daily or
 // monthly totals). There are two cases: the node has not yet obtained its first units, or it has
-// spent its units in every budget and too few members have confirmed its claim for more.
+// spent its units in every budget and too few members have approved its request for more.
 //
 // While a member is unreachable, either case may last long. So a node that also has a budget
 // without an allowance is unready only in the first case, and only while all members are reachable.

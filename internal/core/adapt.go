@@ -63,8 +63,9 @@ func newAdaptiveBudgets(node *local.Node, shares *share.Set, record func(ledger.
 	return s
 }
 
-// replace applies the current factors to the drafted budgets, and then calls install to put them in
-// force. In the opposite order, a new config epoch would briefly admit the full limit.
+// replace scales the new budgets down by the current adapt factors, and only then calls install to
+// put them in force. In the opposite order, a configuration change would briefly send the full
+// limit to an overloaded origin.
 func (s *AdaptiveBudgets) replace(now int64, rec *epoch.Record, budgets []*share.Budget, install func()) {
 	before := s.budgets
 	s.budgets = nil
@@ -147,7 +148,8 @@ func (s *AdaptiveBudgets) enforce(o *adaptiveBudget, state adapt.State) {
 	s.shares.Adapt(o.budget, max(state.Factor, o.budget.Adapt.MinPPM), state.Until)
 }
 
-// busy reports whether some budget has a report that all peers need every tick.
+// busy reports whether any budget has measurements of its origin that must be gossiped to all peers
+// at every tick.
 func (s *AdaptiveBudgets) busy() bool {
 	return slices.ContainsFunc(s.budgets, (*adaptiveBudget).busy)
 }

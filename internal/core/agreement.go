@@ -33,7 +33,8 @@ func newAgreementTracker(node *local.Node, shares *share.Set) *agreementTracker 
 	return &agreementTracker{node: node, shares: shares}
 }
 
-// currentDigest returns the digest of this node's view of all rows, including its own next row.
+// currentDigest returns a hash of this node's allocation inputs: the peers' newest gossip rows, and
+// the row that this node is about to send.
 func (a *agreementTracker) currentDigest() uint32 {
 	if at := a.shares.ViewChanges(); at != a.digestAt {
 		a.digest, a.digestAt = a.sumViews(), at
@@ -73,7 +74,8 @@ func (a *agreementTracker) agrees(now int64, id ledger.NodeID) bool {
 	return at != 0 && now-at <= a.node.Term.Nanoseconds()
 }
 
-// pendingRow is a row whose digest could not be checked yet, with the hash of its content.
+// pendingRow is a peer's gossip row whose digest cannot be checked yet, because the digest covers
+// rows of other nodes that have not arrived here.
 type pendingRow struct {
 	row  *ledger.Row
 	hash uint32

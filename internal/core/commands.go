@@ -31,8 +31,8 @@ func (c *Core) Abandon(now int64, wallMillis uint64) (Plan, error) {
 	return p, c.announce(now, wallMillis, err)
 }
 
-// announce runs a control pass if err is nil, so that peers see the change promptly. It returns
-// err.
+// announce runs one iteration of the control loop if err is nil, so that peers see the change
+// promptly. It returns err.
 func (c *Core) announce(now int64, wallMillis uint64, err error) error {
 	if err == nil {
 		c.wakeDue = c.pass(now, wallMillis, true)
@@ -48,8 +48,9 @@ func (c *Core) Freeze(now int64, wallMillis uint64, on bool) {
 	c.pass(now, wallMillis, true)
 }
 
-// Stow calls [share.Set.Stow]. Call it after the frontends are closed, and before Leave, because a
-// bucket whose rate falls to zero loses its tokens.
+// Stow removes and returns the unspent tokens of shared buckets, for use after a restart (see
+// [share.Set.Stow]). Call it after the frontends are closed, and before Leave, because a bucket
+// whose rate falls to zero loses its tokens.
 func (c *Core) Stow(now int64) Stowed { return c.shares.Stow(now) }
 
 // Leave makes the node publish zero demand, which releases all borrowed capacity. If takeover is
@@ -87,8 +88,8 @@ func (c *Core) ReserveKnown(now int64, former map[string]FormerQuotas, ttl time.
 	return c.quotas.reserveKnown(now, former, ttl)
 }
 
-// Chunked returns the transport for messages that are too large for a row. The next Turn sends the
-// queued messages.
+// Chunked returns the transport for messages that are too large for a gossip row. The next call of
+// Turn sends the queued messages.
 func (c *Core) Chunked() *chunked.Transport { return c.chunks }
 
 // TryDisk saves the state now and reports whether that worked.

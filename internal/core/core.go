@@ -61,8 +61,8 @@ type Config struct {
 	// value must not be given to a second core. It is ignored unless it comes from the incarnation
 	// that saved Stored.
 	Stowed Stowed
-	// KeepsBase lets a node whose membership lease has expired keep using its base until it reaches
-	// its peers again.
+	// KeepsBase lets a node whose membership lease has expired keep using its own part of each
+	// budget (its base) until it reaches its peers again.
 	KeepsBase bool
 	// NewIncarnation returns an incarnation above floor that no other process with this name uses.
 	NewIncarnation func(floor uint64) (uint64, error)
@@ -82,7 +82,7 @@ type Config struct {
 	CountDrop func(reason string)
 	// Installed, if set, is called on the core's goroutine after the budgets have been replaced.
 	// The old limiters admit nothing by then, so frontends must look up the new ones. The slice,
-	// and each budget's name, document, limiter and plane, are immutable.
+	// and each budget's name, configuration, Limiter and Plane, are immutable.
 	Installed func(budgets []*Budget)
 }
 

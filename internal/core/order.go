@@ -104,5 +104,6 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 	c.rows.Send(now, row, urgent, quiet && !c.hasReports())
 }
 
-// hasReports reports whether this node's rows carry measurements that all peers need every tick.
+// hasReports reports whether this node's gossip carries measurements of backends or origins that
+// all peers need every tick.
 func (c *Core) hasReports() bool { return c.steering.Busy() || c.adapting.busy() }

@@ -48,7 +48,9 @@ type quotaGuard struct {
 // newQuotaGuard returns the guard of a node whose previous incarnation's quotas last until
 // formerEnd.
 func newQuotaGuard(node *local.Node, source share.Source, formerEnd int64) *quotaGuard {
-	// Only the base is reserved for those quotas, so take over no peer's base until they expire.
+	// Proxies may still hold quotas from before the restart, and only this node's own capacity is
+	// set aside to cover them. The quotas may also include capacity taken over from absent peers,
+	// so take over none until they expire.
 	node.Ledger.DeferPortions(formerEnd)
 	return &quotaGuard{node: node, source: source, formerEnd: formerEnd, delayed: map[ledger.NodeID]delayedRow{}}
 }

@@ -116,7 +116,8 @@ func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Ro
 	return false
 }
 
-// recalled returns the total capacity that the delayed rows will take away when they are merged.
+// recalled returns how much borrowed capacity this node will lose when it applies the lenders'
+// gossip rows that it is currently delaying.
 func (g *quotaGuard) recalled(now int64, b *share.Budget) (sum allocator.Rate) {
 	for _, x := range g.delayed {
 		before, after := g.node.Ledger.Foresee(b.Index, x.row)

@@ -14,15 +14,16 @@ import (
 // no proxy quota is granted beyond the expiry. This file handles the cases in which the capacity
 // could end before its expiry.
 
-// hasVotes reports whether the node's own part of the budget depends on takeover votes.
+// hasVotes reports whether takeover applies to the budget, so that this node keeps its full
+// capacity only while a majority votes it alive.
 func (g *quotaGuard) hasVotes(now int64, b *share.Budget) bool {
 	return g.node.Ledger.Parts(now, b.Index) != ledger.Parts{}
 }
 
 // awaitQuotas delays two ledger actions until the proxies' quotas have expired: acknowledging a new
 // roster, and handing over the base at shutdown. Both would lower the node's share immediately. It
-// also pins the limiter, so that no quota grows until this control pass has installed the new
-// schedule.
+// also pins the limiter, so that no quota grows until this iteration of the control loop has
+// installed the new schedule.
 func (g *quotaGuard) awaitQuotas(now int64, b *share.Budget) {
 	led := g.node.Ledger
 	if led.AwaitsVotes() {

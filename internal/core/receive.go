@@ -108,7 +108,7 @@ type clockMonitor struct {
 	drift *drift.Detector
 }
 
-// observe feeds a merged row to the drift detector.
+// observe passes the timestamps in a peer's gossip row to the detector of clock drift.
 func (c clockMonitor) observe(now int64, row *ledger.Row) {
 	if sent, ok := c.node.Ledger.EchoOf(row); ok && c.drift.Observe(drift.Observation{
 		Peer: int(row.Node), Inc: row.Inc, Clock: row.Clock, Sent: sent, Merged: now,

@@ -23,7 +23,7 @@ const (
 	idleEvery = int64(100 * time.Millisecond)
 )
 
-// timing decides when the meters are read and when a row is sent.
+// timing decides when the node measures its demand and when it sends a gossip row.
 type timing struct {
 	node   *local.Node
 	shares *share.Set
@@ -94,9 +94,9 @@ func (t *timing) rowDue(now int64, tick, steers bool) (due bool, wake int64) {
 	return true, wake
 }
 
-// listening reports whether a node that started from a state file is still delaying its first row.
-// The node waits up to two ticks for a peer's row, which reveals whether the file is an outdated
-// copy.
+// listening reports whether a node that started from a state file is still delaying its first
+// gossip message. The node waits up to two ticks for a peer's message, which reveals whether the
+// file is an outdated copy.
 func (t *timing) listening(now int64) bool {
 	return t.published == 0 && now < t.listenEnd && t.node.Ledger.Unconfirmed()
 }

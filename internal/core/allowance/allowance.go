@@ -228,8 +228,9 @@ func (b *Tracker) Step(now int64, wall time.Time, active bool) (urgent bool) {
 	return urgent
 }
 
-// followRoster marks all tables as incomplete after a change of the roster. A majority of the new
-// roster need not overlap a majority of the old one, so it could miss a confirmed claim.
+// followRoster handles a change of membership by marking all tables of claims (the units reserved
+// by each node) as incomplete. A majority of the new members need not overlap a majority of the old
+// ones, so the new majority could be unaware of a confirmed claim.
 func (b *Tracker) followRoster(wall time.Time, active bool) {
 	if b.sinceUnder == b.roster {
 		return
@@ -263,15 +264,17 @@ func (b *Tracker) openWindows(wall time.Time) {
 	b.migrateWindows(wall)
 }
 
-// openTable returns the table of the window that contains the time at, and creates it if necessary.
+// openTable returns the allowance's table for the day or month that contains the time at, and
+// creates the table if necessary.
 func (b *Tracker) openTable(budget *Budget, a epoch.Allowance, at time.Time) *table {
 	start, end := b.calendar.Window(a.Per, at)
 	former, _ := b.calendar.Window(a.Per, start.Add(-1))
 	s := StoredTable{Budget: budget.Name, Per: a.Per, Start: start}
 	t := b.tables[s.key()]
 	if t == nil {
-		// The node has lost no state since this window's table first opened, so no claim is
-		// missing.
+		// Nodes can first reserve units of a window when the previous window begins (former). If
+		// this node has lost no state since before then, it cannot have lost any entry of this
+		// table.
 		s.Complete = b.since.Before(former)
 		t = newTable(s)
 		b.tables[t.id] = t
@@ -298,8 +301,9 @@ func (b *Tracker) followAmount(t *table, active bool) {
 	}
 }
 
-// pruneEnded drops the tables of windows that have ended, but only if a majority has agreed with
-// this node on a currently open table. So a node whose clock jumps ahead does not erase any count.
+// pruneEnded deletes the counts of days and months that have ended. It first requires a majority to
+// agree with this node on the table of a current day or month, so that a node whose clock jumps
+// ahead does not erase counts that are still in use.
 func (b *Tracker) pruneEnded() {
 	if slices.ContainsFunc(b.open, func(t *table) bool { return t.synced }) {
 		maps.DeleteFunc(b.tables, func(_ uint64, t *table) bool { return t.end().Before(b.day) })

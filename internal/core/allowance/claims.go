@@ -33,12 +33,16 @@ const (
 )
 
 const (
-	// foreignBit is set in the version of a claim that was made in another lineage.
+	// foreignBit is set in Claim.Version if the claim was copied from another bootstrap of the
+	// cluster (another lineage).
 	foreignBit = 1 << 61
-	// claimsMax is the maximum number of claims in one window. If there are more, the nodes' tables
-	// cannot converge, and no node can claim more units.
+	// claimsMax bounds the size of a table: it holds at most this many claims (per-node
+	// reservations of units), and ignores further ones. The bound must stay far above real use,
+	// because nodes that ignore different claims never agree on a table, and so cannot reserve more
+	// units.
 	claimsMax = 1 << 14
-	// unitsMax caps a single claim, including overspent units, and the sum of all claims.
+	// unitsMax is the upper bound on Claim.Units and on the sum over all claims. It exceeds the
+	// largest allowance because a claim also counts overspent units.
 	unitsMax = 2 * epoch.MaxAllowance
 )
 
@@ -46,16 +50,19 @@ func (c Claim) foreign() bool { return c.Version&foreignBit != 0 }
 
 func (c Claim) correction() bool { return c.Node == addedID || c.Node == removedID }
 
-// ofNode reports whether a node of this lineage made the claim for itself.
+// ofNode reports whether c is an ordinary claim: one that a node made for itself since the
+// cluster's last bootstrap, rather than a bookkeeping entry or an imported count.
 func (c Claim) ofNode() bool { return c.Node > removedID && !c.foreign() }
 
-// append encodes the claim without its lineage. All releases read and hash this form.
+// append encodes the claim without its Lineage field, which is the form that all Subak releases
+// read and hash.
 func (c Claim) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, c.Node)
 	return binary.AppendUvarint(binary.AppendUvarint(dst, c.Version), uint64(c.Units))
 }
 
-// appendWithLineage encodes the claim, followed by its lineage if it is foreign.
+// appendWithLineage is like append, but adds the Lineage field if the claim comes from another
+// bootstrap of the cluster.
 func (c Claim) appendWithLineage(dst []byte) []byte {
 	if dst = c.append(dst); c.foreign() {
 		dst = binary.BigEndian.AppendUint64(dst, c.Lineage)
@@ -89,7 +96,8 @@ func (t *table) claimOf(node uint64) Claim {
 	return Claim{Node: node}
 }
 
-// merge keeps the newer of two claims of a node, and reports whether the table has changed.
+// merge adds c to the table, unless the table is full or already has a claim of the same node that
+// is at least as new. It reports whether the table changed.
 func (t *table) merge(c Claim) bool {
 	i, ok := t.find(c.Node)
 	if !ok && len(t.Claims) >= claimsMax {
@@ -119,8 +127,8 @@ type totals struct {
 	digest, digestRoster uint64
 }
 
-// free returns the unclaimed units. The result is negative while concurrent claims exceed the
-// allowance.
+// free returns how many units of the allowance no node has reserved (claimed). The result is
+// negative while concurrent claims exceed the allowance.
 func (t *table) free() int64 {
 	if !t.totals.known {
 		t.totals.known = true

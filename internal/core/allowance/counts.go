@@ -123,8 +123,8 @@ func readCounts(counts []byte) (s Stored, ok bool) {
 	return s, format == countsFormat && !r.Failed
 }
 
-// join merges the claims of s into the tables. It ignores the saved bounds on spending (marks), so
-// this node's own claims in s count as fully spent.
+// join merges the stored tables in s into this node's tables. It ignores the record in s of how far
+// this node had spent (Mark), so all units that this node had reserved in s count as spent.
 func (b *Tracker) join(s *Stored) {
 	for _, from := range s.Tables {
 		t := b.tables[from.key()]
@@ -161,9 +161,9 @@ func (c Claim) moved(from, to uint64) Claim {
 	return c
 }
 
-// Retire permanently empties the purses, and lowers the node's claims to the units that it has
-// spent. If saving fails, the claims are not lowered, because the state on disk still allows the
-// node to spend them.
+// Retire permanently stops this node from spending its allowances, and gives back the units that it
+// has reserved but not spent. If saving fails, the units stay reserved, because the state on disk
+// would still let a restarted node spend them.
 func (b *Tracker) Retire() {
 	b.budgets, b.open, b.part = nil, nil, nil
 	for _, t := range b.tables {

@@ -25,8 +25,9 @@ import (
 
 const (
 	originID = 0
-	// originBit keeps the version of an origin claim higher than the version of any compaction
-	// (fold.go). A compaction drops all claims with lower versions.
+	// originBit is set in the version of an origin claim, the marker that identifies one bootstrap
+	// of the cluster. Compaction (fold.go) drops claims with low versions, and this bit keeps the
+	// marker from being dropped.
 	originBit = 1 << 60
 )
 
@@ -68,7 +69,8 @@ func (b *Tracker) source(t *table, lineage uint64) uint64 {
 
 func scrambled(x uint64) uint64 { return xxhash.Sum64(binary.BigEndian.AppendUint64(nil, x)) }
 
-// withLineageID returns the claim as a foreign claim of the given lineage.
+// withLineageID returns a copy of c that is marked as imported from the given lineage (bootstrap of
+// the cluster).
 func (c Claim) withLineageID(lineage uint64) Claim {
 	return Claim{Node: c.Node ^ c.Lineage ^ lineage, Version: c.Version | foreignBit, Units: c.Units, Lineage: lineage}
 }
@@ -137,7 +139,8 @@ func (b *Tracker) newFacts(from *StoredTable) (claims []Claim) {
 	const own = 0
 	known := map[uint64]uint64{b.cfg.Root: own}
 	if !b.auto {
-		// A static cluster reuses its lineage id, so treat the claim as one from an earlier
+		// A cluster with a static node list has the same lineage id after every bootstrap. So map
+		// that id to a different one, which marks the snapshot's counts as coming from an earlier
 		// bootstrap.
 		known[b.cfg.Root] = scrambled(b.cfg.Root)
 	}
@@ -148,8 +151,8 @@ func (b *Tracker) newFacts(from *StoredTable) (claims []Claim) {
 			}
 		}
 	}
-	// Only this window's origins can name other lineages; origins elsewhere predate a change of
-	// calendar.
+	// Identify other bootstraps of the cluster only by the markers (origins) in this window's
+	// table. Markers in other tables predate a change of calendar.
 	if t := b.tables[from.key()]; t != nil {
 		for _, c := range t.Claims {
 			if c.isOrigin() {

@@ -16,12 +16,14 @@ import (
 // A node that returns and finds its claim folded continues counting from 0. Older versions never
 // drop a claim, so nothing is folded or dropped while one of them is a member.
 
-// foldFrom is the number of departed nodes at which their claims are compacted.
+// foldFrom is how many departed nodes a table must list before their entries are compacted into one
+// sum.
 const foldFrom = 8
 
 func (t *table) floor() uint64 { return max(t.claimOf(floorID).Version, t.claimOf(foldID).Version) }
 
-// folded reports whether c is already included in the compacted sum of its lineage.
+// folded reports whether compaction has already added c to the total of departed nodes, so that c
+// must not be counted again.
 func (t *table) folded(c Claim) bool {
 	return c.Node > removedID && c.Version < t.claimOf(foldID^c.Lineage).Version
 }

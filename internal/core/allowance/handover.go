@@ -13,9 +13,9 @@ type handover struct {
 	leftAs      Claim
 }
 
-// Initialized reports whether the node has received the tables and has a first confirmed claim in
-// each. Once true, the result stays true, so that adding an allowance later does not make all nodes
-// unready at once.
+// Initialized reports whether the node has received the cluster's count for every allowance, and
+// peers have confirmed its first reservation (claim) in each. Once true, the result stays true, so
+// that adding an allowance later does not make all nodes unready at once.
 func (b *Tracker) Initialized() bool { return b.initialized || len(b.budgets) == 0 }
 
 // MemberUnreachable reports whether some member has sent nothing recently, in which case waiting
@@ -29,8 +29,9 @@ func (b *Tracker) MemberUnreachable(now int64) bool {
 	return false
 }
 
-// Leave gives up most of the node's unspent claims, starting with the next Step. With automatic
-// membership, the node keeps its claims and serves requests until it is removed from the roster.
+// Leave makes the node give back most of the units that it has reserved but not spent, starting
+// with the next Step. With automatic membership, the node keeps those units and serves requests
+// until it is removed from the cluster.
 func (b *Tracker) Leave() { b.leaving = true }
 
 // Withdraw records that the node has requested its removal from the roster.
@@ -53,8 +54,8 @@ func (b *Tracker) HandedOver() bool {
 	})
 }
 
-// CopiedTo reports whether at least the given number of other members has the node's final claims.
-// It is for a node that stops while most members are down.
+// CopiedTo reports whether at least the given number of other members has this node's final counts.
+// Use it instead of HandedOver for a node that stops while most members are down.
 func (b *Tracker) CopiedTo(members int) bool {
 	return b.everyOpen(func(t *table) bool { return t.agreed.others >= members && t.claimOf(b.self).Units >= t.spent() })
 }

@@ -27,7 +27,8 @@ const (
 	claimsPer  = 8   // maximum claims of other nodes per table in a row
 )
 
-// entry is one table as encoded in a row or a sync message.
+// entry is the wire form of one table (the counts of one allowance in one day or month), as sent by
+// gossip or in a sync message.
 type entry struct {
 	key, digest, flags, spent uint64
 	claims                    []Claim
@@ -69,7 +70,8 @@ func (b *Tracker) AppendPart(_ int64, dst []byte) []byte {
 	return append(dst, b.part...)
 }
 
-// awaitsPeers reports whether this node is waiting for its peers' digests of a table.
+// awaitsPeers reports whether this node is waiting for its peers to vote on table t, which they do
+// by gossiping a digest of their own copy.
 func (m *membership) awaitsPeers(t *table) bool {
 	if !m.peers.members[m.self] && !m.leaving {
 		return false // peers may never respond to a non-member, which gets the tables from sync messages instead

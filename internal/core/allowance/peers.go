@@ -19,8 +19,8 @@ type membership struct {
 	adopted *Roster // the pending roster, which replaces the members once it is in force; nil for none
 	auto    bool
 
-	// This node has lost no state since the time in the field since. sinceUnder is the hash of the
-	// roster for which that time holds.
+	// since is a time after which this node has lost none of its allowance state. It is valid only
+	// for the member list whose hash is sinceUnder.
 	since      time.Time
 	sinceUnder uint64
 

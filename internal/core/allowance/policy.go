@@ -2,10 +2,12 @@ package allowance
 
 import "time"
 
-// This file decides how much a node claims. No choice here can exceed the allowance. A larger claim
-// lets a node serve through a longer partition, but wastes more units if the node is lost.
+// This file decides how many units of an allowance a node reserves (claims). No choice made here
+// can cause the allowance to be exceeded. A larger claim lets a node serve through a longer
+// partition, but wastes more units if the node is lost.
 
-// Lookahead is the duration of current demand that a node's claim should cover.
+// Lookahead is how far ahead a node reserves units of an allowance: enough to serve its current
+// demand for this long.
 const Lookahead = 2 * time.Second
 
 const (
@@ -15,9 +17,9 @@ const (
 	reserveParts = 4
 	markParts    = 100
 	minRequests  = 16
-	// A node whose claim would be wasted by a crash keeps a smaller reserve,
-	// allowance/(nodes*markParts) units. That reserve is raised to cover minRequests requests, but
-	// not beyond 1/minParts of the allowance.
+	// If a crash would waste the node's unspent units (see minimizesClaims), the node keeps a
+	// smaller reserve, allowance/(nodes*markParts) units. That reserve is raised to cover
+	// minRequests requests, but not beyond 1/minParts of the allowance.
 	minParts = 200
 
 	// claimAhead is how long before the start of a day or month a node first claims units for it. A
@@ -35,7 +37,8 @@ const (
 	peerTimeout = int64(3 * time.Second)
 )
 
-// demandState is the state of the claim policy for one table. Timestamps are on the lease clock.
+// demandState holds the inputs from which a node decides how many units of one allowance to
+// reserve. Timestamps are on the lease clock.
 type demandState struct {
 	counted, countedAt int64   // total units spent as of the last step, and the time of that step
 	recent             float64 // units requested, decaying over Lookahead
@@ -70,15 +73,17 @@ func (t *table) need(now, spent int64, minimizesClaims bool) int64 {
 	return max(int64(min(max(t.recent, ahead*float64(asked)), float64(t.budget.MaxUnits))), t.cost)
 }
 
-// anticipate gives t, the table of the next window, the demand estimate of the current window
-// shortly before the next window begins.
+// anticipate copies the demand estimate from the current day or month to t, the table of the next
+// one. It does so shortly before the boundary, so that the node has enough units reserved when the
+// new window begins.
 func (t *table) anticipate(present *table, wall time.Time) {
 	if t.Start.Sub(wall) < time.Duration(policyWindow) {
 		t.recent, t.busyUntil = present.recent, present.busyUntil
 	}
 }
 
-// plan updates the node's claim and its saved high-water mark.
+// plan decides how many units the node reserves in table t (its claim), and how many it may spend
+// before it must save its state again (its mark).
 func (b *Tracker) plan(t *table, now int64, wall time.Time) {
 	spent := t.spent()
 	need := t.need(now, spent, b.minimizesClaims())
@@ -129,10 +134,10 @@ func (b *Tracker) nextClaim(t *table, now, need, stride int64) int64 {
 	return t.Granted
 }
 
-// minimizesClaims reports whether the node keeps its claim small, because a crash would probably
-// waste the unspent units. The result is false while a member runs an older release, because such
-// members take seconds to confirm a claim, and the node needs the larger reserve to bridge that
-// delay.
+// minimizesClaims reports whether the node reserves (claims) as few units as it can, because a
+// crash would probably waste the unspent units. The result is false while a member runs an older
+// release, because such members take seconds to confirm a claim, and the node needs the larger
+// reserve to bridge that delay.
 func (b *Tracker) minimizesClaims() bool { return (!b.durable() || b.auto) && !b.peers.mixed }
 
 // reserve returns the unspent units that a node keeps claimed even without demand.
@@ -160,7 +165,8 @@ func (b *Tracker) claimIncrease(t *table, now, need int64) (more int64) {
 	return min(more, free)
 }
 
-// unconfirmed reports whether the node is waiting for a majority to confirm its table or its claim.
+// unconfirmed reports whether the node is waiting for a majority to agree with its copy of table t,
+// or to approve the units that it has reserved in t.
 func (m *membership) unconfirmed(t *table) bool {
 	return !t.synced || t.claimOf(m.self).Units > max(t.Granted, t.Mark)
 }

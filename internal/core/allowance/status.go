@@ -14,8 +14,8 @@ type Status struct {
 	Per    calendar.Period
 	Ends   time.Time
 	Amount int64
-	// Used is the number of units that all nodes have spent. For a node that has not reported, its
-	// entire claim is counted.
+	// Used is the number of units that all nodes have spent. For a node that has not reported, all
+	// the units that it has reserved count as spent.
 	Used int64
 	// Here is the number of units that this node can still spend without contacting its peers.
 	Here int64
@@ -39,8 +39,8 @@ func (b *Tracker) Status(now int64) (all []Status) {
 	return all
 }
 
-// reported returns the sum of the spent units that members have reported, plus all claims without
-// such a report.
+// reported returns the cluster's spent units according to the members' reports. For a node without
+// a report, all the units that it has reserved count as spent.
 func (m *membership) reported(t *table) (sum int64) {
 	for _, c := range t.Claims {
 		if v, ok := t.votes[c.Node]; ok && m.peers.members[c.Node] {
@@ -51,11 +51,13 @@ func (m *membership) reported(t *table) (sum int64) {
 	return sum
 }
 
-// updatePurseTotals stores in the purse how much of the allowance remains in the entire cluster,
-// which responses to clients report. Once all nodes have reported the entire allowance as spent,
-// the responses can say so without waiting for the timeout in [table.final].
+// updatePurseTotals stores in the purse (the local counter that requests spend from) how much of
+// the allowance remains in the entire cluster, which responses to clients report. Once all nodes
+// have reported the entire allowance as spent, the responses can say so without waiting for the
+// timeout in [table.final].
 func (b *Tracker) updatePurseTotals(t *table) {
-	// The unspent units of all nodes, excluding those in this purse.
+	// Compute the cluster's unspent units, excluding those that this node's requests can already
+	// spend (its purse).
 	unspent := t.Amount - t.corrected(b.reported(t)-t.votes[b.self].spent+t.issued)
 	t.purse.SetWhole(enforce.Whole{
 		Per: string(t.Per), Amount: cmp.Or(t.Amount, t.adoptedAmount), Length: t.end().Sub(t.Start), Outside: max(unspent, 0),

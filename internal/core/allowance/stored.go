@@ -36,11 +36,11 @@ type StoredTable struct {
 	End time.Time `json:"end,omitzero"`
 	// Shared is roughly when a peer last voted on this window; zero if unknown.
 	Shared time.Time `json:"shared,omitzero"`
-	// Complete means that the node has lost no claim of this table, so its vote counts towards a
-	// majority.
+	// Complete means that this node has lost none of the entries that it ever had in this table.
+	// Only then does its vote count towards a majority.
 	Complete bool `json:"complete"`
-	// Granted is the confirmed part of the node's own claim. Mark is an upper bound on the units
-	// that the node has spent.
+	// Granted is how many units peers have confirmed that this node may spend. Mark is an upper
+	// bound on the units that the node has spent.
 	Granted int64 `json:"granted"`
 	Mark    int64 `json:"mark"`
 }
@@ -121,8 +121,8 @@ func (b *Tracker) setAside() bool { return b.cfg.SetAside != nil && b.cfg.SetAsi
 // Disk returns the state of the disk.
 func (b *Tracker) Disk() Disk { return b.disk }
 
-// Close empties the purses and saves the exact number of spent units, so that a restart wastes
-// none.
+// Close stops all spending from the allowances and saves the exact number of spent units, so that a
+// restart wastes none.
 func (b *Tracker) Close() {
 	for _, t := range b.open {
 		t.issued -= t.purse.Trim(0)

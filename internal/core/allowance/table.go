@@ -24,8 +24,8 @@ type table struct {
 	votes   map[uint64]vote // the latest report on this table from each node
 	matched map[uint64]bool // the nodes whose table has at some time been equal to this one
 	agreed  agreement       // as of the current step
-	// Since this process started, a majority has had the same table, so it includes the node's own
-	// last claim.
+	// synced is set once a majority has had the same table as this process. The table then includes
+	// the units that this node reserved before it restarted.
 	synced   bool
 	claimed  bool // this incarnation has written a claim
 	voted    bool // a peer has voted on this table since the last step
@@ -109,7 +109,8 @@ func (m *membership) hasAllTables(t *table) bool {
 	return m.settled()
 }
 
-// confirm allows the node to spend its claim if enough members have the same table.
+// confirm lets the node spend the units that it has reserved (claimed), once enough members have an
+// identical copy of table t.
 func (b *Tracker) confirm(t *table) {
 	t.agreed = b.countVotes(t)
 	if !t.Complete && b.hasAllTables(t) {
@@ -179,9 +180,9 @@ func (b *Tracker) mergeClaims(t *table, claims []Claim) {
 	}
 }
 
-// yieldIfOverdrawn gives up the unspent part of the node's claim if all claims together exceed the
-// allowance. That happens if a correction, or counts from another lineage, arrive after the claim
-// was confirmed.
+// yieldIfOverdrawn gives back this node's reserved but unspent units if the reservations (claims)
+// of all nodes exceed the allowance. That happens if an operator's correction, or counts from
+// another bootstrap of the cluster, arrive after this node's claim was confirmed.
 func (t *table) yieldIfOverdrawn() {
 	if t.free() < 0 && t.Granted > t.spent() {
 		t.lower(0)
@@ -189,7 +190,8 @@ func (t *table) yieldIfOverdrawn() {
 	}
 }
 
-// inherit counts the claim of an earlier incarnation, whose state was lost, as fully spent.
+// inherit counts as spent all units that this node reserved before it lost its state, because it no
+// longer knows how many of them it used.
 func (t *table) inherit(units int64) {
 	t.lower(0)
 	t.issued += units - t.inherited
@@ -204,8 +206,9 @@ func (t *table) lower(keep int64) {
 	t.Mark = min(t.Mark, max(t.Granted, t.spent()))
 }
 
-// fund refills the purse that requests spend from. The node's total may exceed neither its
-// confirmed claim nor the bound on its spending that is saved on disk (Mark).
+// fund refills the purse, the local counter that requests spend from. The total issued to the purse
+// may exceed neither the units that peers have confirmed for this node nor the bound that is saved
+// on disk (Mark).
 func (t *table) fund() {
 	t.purse.Trim(t.issued) // discard refunds for requests of the previous window
 	if more := min(t.Granted, t.Mark) - t.issued; more > 0 {

@@ -57,8 +57,8 @@ func (c *Tracker) ForJoiner() *ledger.Epoch {
 	return c.node.Epoch
 }
 
-// triedElsewhere reports whether the epoch r is a canary trial at another node. This node never
-// adopts such an epoch.
+// triedElsewhere reports whether config epoch r is being tested on another node as a canary. Only
+// the canary adopts such an epoch.
 func (c *Tracker) triedElsewhere(r *epoch.Record) bool {
 	return r.Canary != "" && r.Canary != c.node.Name
 }

@@ -44,7 +44,8 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	}
 	p.Differences = epoch.Diff(c.sized(c.Document()), doc)
 	same := c.hasContent(c.lineage.cur, doc, content) || c.hasContent(top, doc, content)
-	// Publishing the periods and costs is a change, since other nodes' files may differ.
+	// If the cluster's configuration has no periods and costs yet, adding this node's counts as a
+	// change, because other nodes may be using different values from their own files.
 	if c.Document().Sizes == nil && len(doc.Sizes) > 0 && c.maySize(now) {
 		p.Differences, same = append(p.Differences, firstSizes), false
 	}
@@ -103,7 +104,8 @@ func (c *Tracker) declaredDead(now int64, names map[string]uint64) (map[string]u
 			return nil, fmt.Errorf("%w: %s was seen in a later incarnation (%d) than the one declared dead (%d)", ErrAlive, name, high, inc)
 		}
 		// If no incarnation of the node is known, it is declared dead up to incarnation 1. If the
-		// node is in fact running, its first row overrides the declaration.
+		// node is in fact running, its gossip shows a higher incarnation, which the declaration
+		// does not cover.
 		dead[name] = max(inc, high, 1)
 	}
 	return dead, nil

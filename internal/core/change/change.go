@@ -64,8 +64,8 @@ type Plan struct {
 	// MustAck lists, in sorted order, the nodes that must acknowledge the change before any node's
 	// base share is raised.
 	MustAck []string
-	// Forgotten lists the nodes that are declared dead. Their bases become available one loan term
-	// after a node has adopted the change.
+	// Forgotten lists the nodes that are declared dead. A node can reuse their capacity one loan
+	// term after it has adopted the change.
 	Forgotten []string
 }
 

@@ -12,7 +12,8 @@ import (
 // Progress describes how far the newest configuration change has come. The field Nodes describes
 // the epoch on trial if there is one, and otherwise the adopted epoch.
 type Progress struct {
-	// Epoch is the adopted epoch. Active is the newest epoch whose bases are in force at this node.
+	// Epoch is the newest config epoch that this node has adopted. Active is the newest one that is
+	// fully in force here, including any increases in capacity.
 	Epoch, Active ledger.EpochID
 	// Canary and Trial are the canary node and the epoch of a trial in progress; empty and zero for
 	// none.

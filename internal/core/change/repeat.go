@@ -38,8 +38,8 @@ func (c *Tracker) repeatIfStalled(now int64) {
 	}
 }
 
-// proofStalls reports whether the active epoch changed the roster, and some member is still
-// unconfirmed and without persisted state.
+// proofStalls reports whether a member may be stuck after a restart: the active epoch changed the
+// membership, and peers have not yet confirmed a member that lost its persisted state.
 func (c *Tracker) proofStalls(now int64) bool {
 	if heard, recovering := c.allLive(now); !heard || !recovering || c.lineage.cur.IsRoot() {
 		return false

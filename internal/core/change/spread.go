@@ -26,7 +26,7 @@ const (
 // backoff is the resend schedule for one peer.
 type backoff struct{ due, gap int64 }
 
-// forward sends a newly adopted epoch to this node's neighbours.
+// forward sends a newly adopted config epoch to the few peers that neighbours selects.
 func (c *Tracker) forward(now int64, r *epoch.Record) {
 	for _, id := range c.neighbours(r) {
 		c.lag[id] = backoff{now + lagTicks*c.node.Tick.Nanoseconds(), c.node.Tick.Nanoseconds()}

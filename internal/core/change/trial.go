@@ -27,7 +27,8 @@ const (
 	trialDeadline = TrialMax + 5*time.Minute
 )
 
-// The roles that a node publishes in its rows during a trial.
+// During a canary trial, each node gossips one of these roles, which say whether it is the process
+// that evaluates the trial.
 const (
 	bystander = 1 + iota
 	evaluator

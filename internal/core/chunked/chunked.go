@@ -35,8 +35,8 @@ const (
 )
 
 const (
-	// Each large chunk uses one of the gossip transport's few streams, so at most burst of them are
-	// sent per gap, which is 12 MB/s.
+	// Each large chunk uses one of the gossip transport's few streams, so at most burst chunks are
+	// sent in each interval of length gap. That limits the rate to 12 MB/s.
 	burst = 4
 	gap   = int64(20 * time.Millisecond)
 

@@ -71,7 +71,7 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 		return jumped
 	}
 	// Demand above the limit has no effect, so cap it. Otherwise the fluctuations of a flood would
-	// trigger urgent rows.
+	// keep triggering immediate gossip messages.
 	rate, jump := c.repeat.update(now, repeats)
 	rate = min(rate, m.cfg.Limit)
 	jumped = jumped || jump && rate != c.repeatRate

@@ -32,8 +32,8 @@ type Config struct {
 type Meter struct {
 	Demand   []allocator.Rate // by class, as of the last Claim
 	Pressure ledger.Pressure  // as of the last Claim
-	// RepeatsHold is set by the caller. It means that spare capacity, which would otherwise be
-	// spread over the nodes as headroom, is allocated to repeats (early retries) at some node.
+	// RepeatsHold is set by the caller. It means that, at some node, repeats (early retries) are
+	// using spare capacity that would otherwise be spread over all nodes as headroom.
 	RepeatsHold bool
 	// Eased is set by the caller. It means that this node's part of a shared bucket covers its own
 	// requests, while peers are short of tokens.
@@ -127,8 +127,9 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 	return jumped, busy
 }
 
-// Claim updates Demand and Pressure for the node at roster position pos, and reports whether they
-// changed. A leaving node still serves arriving requests, but reports zero demand.
+// Claim computes Demand and Pressure, the figures to gossip, for the node at roster position pos,
+// and reports whether they changed. A leaving node still serves arriving requests, but reports zero
+// demand.
 func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bool) (changed bool) {
 	p := ledger.Pressure{Section: m.cfg.Section}
 	clear(m.first)
@@ -195,8 +196,8 @@ const claimTicks = 2
 //
 // A high-rate budget uses the shortcut only while repeats hold capacity, since it would otherwise
 // take capacity from new requests at other nodes. If the class has already begun to demand its
-// base, it continues while any node has repeats, because its own demand may be why they hold no
-// capacity.
+// base, it continues while any node has repeats, because the repeats may have lost their capacity
+// only through this demand, and would otherwise take it back.
 func (m *Meter) claimSpan(cluster []ledger.PressureAt, begun bool) time.Duration {
 	repeats := func(p ledger.PressureAt) bool { return p.Repeats != nil }
 	if !m.cfg.Pace.slow() && (m.RepeatsHold || begun && slices.ContainsFunc(cluster, repeats)) {

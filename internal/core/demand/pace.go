@@ -15,9 +15,9 @@ import (
 type Pace struct {
 	Burst  time.Duration // the bucket size, as a duration of the bucket's rate
 	Period time.Duration // 0 for a second
-	// Turn is the time in which the cluster earns one request, if the limit is so low that the
-	// nodes take turns; otherwise 0. Pooled means that the node whose turn it is gets the entire
-	// rate.
+	// Turn is nonzero if the limit is so low that the nodes take turns to admit a request. It is
+	// then the time in which the cluster earns the tokens for one request. Pooled means that the
+	// node whose turn it is gets the entire rate.
 	Turn   time.Duration
 	Pooled bool
 	// Shared means that the buckets of all nodes act as one bucket that holds a period's worth of
@@ -31,11 +31,11 @@ type Pace struct {
 	refusing time.Duration  // how long a node reports a refusal; 0 if the burst is configured explicitly
 	recent   time.Duration  // the minimum time over which displayed traffic is averaged
 	refills  bool           // see refill.go
-	// The budget has a class with fair sharing, so demand depends on the bucket level while some
-	// node refuses requests.
+	// fair is set if the budget has a class that tenants share fairly. While any node refuses
+	// requests, demand is then derived from how full the token bucket is (refill.go).
 	fair bool
-	// Tokens at which the bucket of a class with fair sharing counts as full; it can hold that many
-	// at any rate.
+	// enough is the number of tokens at which the bucket of a class with fair sharing counts as
+	// full. The bucket can hold that many however low its refill rate is.
 	enough int64
 }
 
@@ -59,9 +59,9 @@ const (
 // budget's entire rate.
 const turnTicks = 25
 
-// WithTick adjusts the pace to a node's tick. If turns are short, it stops giving the entire rate
-// to one node at a time (Pooled). Passing the rate to the next node takes about one tick, during
-// which no node can use it.
+// WithTick adjusts the pace to a node's gossip interval. With a very low limit, the nodes take
+// turns to get the entire rate (Pooled); WithTick disables that if a turn would last only a few
+// ticks. Passing the rate to the next node takes about one tick, during which no node can use it.
 func (p Pace) WithTick(tick time.Duration) Pace {
 	p.Pooled = p.Pooled && p.Turn >= turnTicks*tick
 	return p

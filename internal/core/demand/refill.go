@@ -28,8 +28,8 @@ func (p Pace) WithRefill() Pace {
 	return p
 }
 
-// WithSharedBucket returns the pace for a budget with a shared bucket. Its nodes do not take turns,
-// because they transfer tokens instead.
+// WithSharedBucket returns the pace for a budget with a shared bucket. Even with a very low limit,
+// its nodes need not take turns to get the rate, because they can transfer tokens to each other.
 func (p Pace) WithSharedBucket() Pace {
 	p.Shared, p.refills, p.Turn, p.Pooled = true, true, 0, false
 	return p
@@ -48,12 +48,12 @@ func (m *Meter) Refills() bool {
 	return slices.ContainsFunc(m.classes, func(c *class) bool { return c.refills })
 }
 
-// A class with a full bucket demands 1/trickle of its base, because at a rate of zero the bucket
-// would lose its tokens.
+// A class whose token bucket is full still demands 1/trickle of its base share instead of nothing,
+// because a bucket whose rate falls to zero loses its tokens.
 const trickle = 256
 
-// If Meter.Eased is set, a node demands its mean request rate plus 1/easedMargin of that rate,
-// instead of its entire base.
+// If a node has enough tokens while its peers are short (Meter.Eased), it demands only its mean
+// request rate plus 1/easedMargin of that rate, instead of its entire base share.
 const easedMargin = 8
 
 // refillWindow applies to low-rate budgets with fair sharing. It is how long after its last request

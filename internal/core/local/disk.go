@@ -8,9 +8,10 @@ import (
 
 // Disk persists the ledger's state for the node's next incarnation.
 //
-// A row must not be sent before the state behind it is saved (rule "save-first"). But a full disk
-// should not stop the node's gossip and leave its base unused. So the disk is tested before the
-// ledger makes any new commitment, and while the disk fails, the ledger makes none.
+// A gossip row must not be sent until the state that it depends on is saved (rule "save-first").
+// But a full disk should not stop the node's gossip and leave its capacity unused. So the disk is
+// tested before the ledger makes any new commitment, and while the disk fails, the ledger makes
+// none.
 type Disk struct {
 	node    *Node
 	write   func(ledger.Stored) error

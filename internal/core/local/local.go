@@ -41,8 +41,9 @@ type Node struct {
 	// side of a split) is serving.
 	Aside bool
 
-	// WallMillis is the wall clock at the last turn. It may be used to order peers, but no safety
-	// guarantee may depend on it.
+	// WallMillis is the wall-clock time at the start of the latest iteration of the control loop.
+	// Nodes compare such timestamps to decide whose request has waited longest for a shared bucket.
+	// Wall clocks can be wrong, so no safety guarantee may depend on it.
 	WallMillis uint64
 
 	Urgent bool // the next row should not wait for the tick
@@ -62,11 +63,12 @@ func (n *Node) ScheduleEnd() int64 {
 	return n.Until
 }
 
-// Base returns the node's base in a budget. The node must be in the roster.
+// Base returns this node's own part of a budget's rate, before any loans. The node must be a member
+// of the cluster.
 func (n *Node) Base(budget int) allocator.Rate { return n.Epoch.Budgets[budget].Base[n.Pos] }
 
-// PartWriter appends a feature's extension field of the next gossip row to dst. It may append
-// nothing.
+// PartWriter appends to dst the data that one feature adds to this node's next gossip message
+// (row), as an extension field. It may append nothing.
 type PartWriter func(now int64, dst []byte) []byte
 
 type part struct {

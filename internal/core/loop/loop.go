@@ -15,7 +15,7 @@ import (
 )
 
 // A Turn gives a function access to the core while it runs on the control loop. Do not retain it,
-// because the loop can replace the core between two turns.
+// because the loop can replace the core between two calls.
 type Turn struct {
 	Now  int64 // lease clock
 	Core *core.Core

@@ -26,7 +26,8 @@ type roster struct {
 	removeAfter time.Duration
 }
 
-// renewals is how many times per remove_after the limiters get a new lease expiry.
+// renewals is how many times the limiters are given the renewed expiry of the membership lease
+// during one lease duration (the setting remove_after).
 const renewals = 10
 
 // Adopted must be called when an epoch is adopted, before the limiters are updated.
@@ -80,7 +81,8 @@ func (m *Manager) knows(id ledger.EpochID) bool {
 	return slices.ContainsFunc(m.rosters, func(r roster) bool { return r.epoch == id })
 }
 
-// noteActive drops the earlier rosters once any node has activated the adopted epoch.
+// noteActive discards the member lists of earlier config epochs once any node has activated the
+// adopted epoch, because they can no longer be in force.
 func (m *Manager) noteActive(now int64) {
 	e := m.node.Epoch
 	if m.node.Ledger.Active() == e.ID {

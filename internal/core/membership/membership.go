@@ -38,8 +38,8 @@ type Manager struct {
 	changes *change.Tracker
 	cfg     Config
 
-	// rosters holds the rosters of the adopted epochs, from the epoch in the field base onwards.
-	// base is the newest epoch known to be active at any node.
+	// rosters holds the member list of every config epoch that may still be in force at some node.
+	// The oldest is that of base, the newest epoch that any node is known to have activated.
 	rosters    []roster
 	base       ledger.EpochID
 	baseAt     int64

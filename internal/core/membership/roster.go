@@ -33,8 +33,8 @@ func (m *Manager) changeRoster(now int64) {
 	}
 	dead := m.dead(now)
 	if m.changes.OnTrial() && m.missesMember(now) {
-		// The canary's rows belong to another epoch, so they cannot prove that an unreachable node
-		// is dead. End the canary trial first.
+		// End the canary trial first. The canary gossips under a different config epoch, so its
+		// messages cannot count as evidence that an unreachable node is dead.
 		_, _ = m.changes.Abandon(now) // on an error another member may succeed, and this node retries
 		return
 	}

@@ -11,7 +11,8 @@ import (
 // lease lasts, all leases that this member granted have expired. If that holds for a majority at
 // the same time, the silent incarnation has ended, even if its rows arrive later.
 
-// silence is the evidence that one incarnation of a node has lost its lease.
+// silence collects the evidence that an unreachable node's membership lease has expired. It applies
+// to one incarnation of that node.
 type silence struct {
 	incarnation uint64
 	own         *ledger.Row // the silent node's newest row at this node

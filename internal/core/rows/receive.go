@@ -13,8 +13,8 @@ const (
 	// Maximum number of tracked requests for missing acknowledgement vectors and epochs.
 	maxRequested = 256
 	requestGap   = int64(time.Second) // minimum interval between requests for the same acknowledgement vector
-	// Minimum interval between requests for the same epoch; shorter, since many peers can supply
-	// it.
+	// epochGap is the minimum interval between requests for the same config epoch. It is shorter
+	// than requestGap because many peers can supply an epoch.
 	epochGap    = 3 * requestGap / 10
 	responseGap = 8 * int64(time.Millisecond)   // minimum interval between responses that may take many packets
 	repairGap   = 300 * int64(time.Millisecond) // minimum interval between requests for one peer's row
@@ -65,8 +65,9 @@ func (x *Exchange) mayRequest(now int64, what uint64, gap int64) bool {
 	return true
 }
 
-// awaitBase handles a delta whose base row has not arrived. It buffers the delta, in case the base
-// row is merely delayed, and requests the complete row from its publisher.
+// awaitBase handles a delta-encoded gossip row that cannot be decoded, because the earlier row that
+// it builds on (its base) has not arrived. It buffers the delta in case the base is merely delayed,
+// and asks the publisher for the complete row.
 func (x *Exchange) awaitBase(now int64, packet []byte, e *wire.LostBaseError) {
 	if e.Node < 0 || e.Node == x.node.ID {
 		return
@@ -81,7 +82,7 @@ func (x *Exchange) awaitBase(now int64, packet []byte, e *wire.LostBaseError) {
 	x.sendTo(x.node.Dir.Name(e.Node), x.enc.RowWanted(e.Inc, e.Have))
 }
 
-// Unblocked returns the buffered delta that was waiting for the row just merged, or nil.
+// Unblocked returns the buffered delta packet that can be decoded now that row has arrived, or nil.
 func (x *Exchange) Unblocked(row *ledger.Row) []byte {
 	h, ok := x.early[row.Node]
 	if !ok || row.Inc < h.inc || row.Inc == h.inc && row.Seq < h.base {

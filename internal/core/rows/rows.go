@@ -36,7 +36,8 @@ type EachNetwork interface {
 	Lossy() bool
 }
 
-// Epochs looks up the epochs that rows are written under.
+// Epochs looks up config epochs. A gossip row can be decoded only with the epoch under which it was
+// published.
 type Epochs interface {
 	// Epoch returns nil for an unknown id.
 	Epoch(id ledger.EpochID) *ledger.Epoch
@@ -72,7 +73,7 @@ type Exchange struct {
 	rowServedAt    map[string]int64 // at most wire.MaxNodes
 }
 
-// earlyDelta is a delta whose base is not here yet.
+// earlyDelta is a delta-encoded gossip row that arrived before the row that it builds on.
 type earlyDelta struct {
 	inc, base, seq uint64
 	packet         []byte

@@ -45,11 +45,12 @@ const Overhead = 60
 // large change may exceed it.
 const rowBudget = 850
 
-// Send sends the node's row. changed means that the row is urgent, and quiet that the node has no
-// loans.
+// Send gossips this node's row to its peers. changed means that the row has an urgent update, and
+// quiet that the node has no loans.
 func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 	ep := x.epochs.Epoch(row.Epoch)
-	// The encoder fills unused bytes with earlier changes, for peers that lost them.
+	// Compute the bytes that this row may use. The encoder fills any spare bytes by repeating
+	// earlier changes, for peers that missed them.
 	share := rowBudget * min(now-x.at, x.node.Tick.Nanoseconds()) / x.node.Tick.Nanoseconds()
 	x.enc.SetLimit(int(share) - Overhead)
 	packet, extra, err := x.enc.Row(row, ep)
@@ -106,7 +107,7 @@ func (x *Exchange) Send(now int64, row *ledger.Row, changed, quiet bool) {
 	})
 }
 
-// Last returns the last row sent, or nil.
+// Last returns the last gossip row that this node sent, or nil.
 func (x *Exchange) Last() *ledger.Row { return x.own }
 
 // Wake records that the node has an update to publish, so that it does not count as idle.
@@ -128,8 +129,8 @@ func (x *Exchange) MaySkip(now int64) bool {
 // idle reports whether the node has had no update and no loan for a liveness window.
 func (x *Exchange) idle(now int64) bool { return now-x.activeAt >= x.node.Live.Nanoseconds() }
 
-// maySendLess reports whether a node without loans may send fewer rows. The timeout after which
-// peers consider the node down must be long enough to cover three of the rarer rows.
+// maySendLess reports whether a node without loans may gossip less often. The timeout after which
+// peers consider the node down must be long enough to cover three messages at the lower frequency.
 func (x *Exchange) maySendLess() bool { return x.node.Live >= 3*quietEvery*x.node.Tick }
 
 // ticksSince returns the time since at, rounded to the nearest tick.

@@ -18,8 +18,8 @@ type Explanation struct {
 
 	// The following fields are set only for the local node.
 	Held allocator.Rate // the part of Demand that is not new requests, such as the base that a node demands after a refusal
-	// The rate that the class could obtain here, if tenants' parts are computed from that instead
-	// of its share.
+	// Reach is the rate that the class could obtain at this node. It is set only if the tenants'
+	// limits are computed from that rate instead of from the class's current share.
 	Reach allocator.Rate
 }
 

@@ -6,12 +6,13 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// Source decides a node's share. It is [Loans] except in comparison builds.
+// Source decides the rate that a node may enforce (its share). It is [Loans], except in the builds
+// that compare Subak with simpler protocols.
 type Source interface {
 	// View returns the view that targets are computed from.
 	View(b *Budget) *ledger.View
 	// Trade lends, recalls and releases capacity to move towards the targets in b.Total. It returns
-	// the size of the resulting change in the node's row.
+	// the total rate by which the node's next gossip row will differ from the last.
 	Trade(now int64, b *Budget) allocator.Rate
 	// Allowed appends to dst[:0] the rates that the node may enforce from now on.
 	Allowed(now int64, b *Budget, dst []ledger.Step) []ledger.Step
@@ -24,7 +25,8 @@ type Quotas interface {
 	// lend or release capacity below it. Floor also pins the limiter, so no quota grows until the
 	// next schedule is installed.
 	Floor(now int64, b *Budget) allocator.Rate
-	// Extend adds the quotas carried over from a previous incarnation to the allowed steps.
+	// Extend adds to the rate schedule in steps the quotas that proxies still hold from before this
+	// node restarted.
 	Extend(now int64, b *Budget, steps []ledger.Step) []ledger.Step
 	// Entitle sets, in each step of a limiter's schedule, how much of the rate may be delegated to
 	// proxies as quotas.

@@ -96,9 +96,10 @@ func (s *Set) schedule(now int64, b *Budget) {
 		return
 	}
 	b.steps = s.quotas.Extend(now, b, s.source.Allowed(now, b, b.steps))
-	// The canary of a tenant's first limit allows the entire limit, but only while it may use its
-	// base. Once its membership lease has expired, the other nodes may have removed it and divided
-	// the limit.
+	// If this node is the canary for a limit on a previously unlimited tenant, it admits the entire
+	// limit. It does so only while the ledger lets it use its own capacity: once its membership
+	// lease has expired, the other nodes may have removed it and divided the limit among
+	// themselves.
 	if b.firstTried && s.node.Ledger.Usable() {
 		b.steps = append(b.steps[:0], ledger.Step{Until: math.MaxInt64, Rate: b.Doc.Spec.Budget})
 	}

@@ -11,7 +11,8 @@ func (b *Budget) LargestCost() int64 { return b.shape.LargestCost }
 // Allowance returns the enforcer of the budget's daily and monthly totals, or nil if it has none.
 func (b *Budget) Allowance() *enforce.Allowance { return b.shape.Allowance }
 
-// shapeLimits adds the state for allowances and for cluster-wide tenants to a drafted budget.
+// shapeLimits sets up a newly built budget's state for allowances (daily or monthly totals) and for
+// tenants that are tracked across all nodes.
 func (b *Budget) shapeLimits(old *Budget) {
 	b.Divisions = newDivisions(b.shape.Fair, len(b.Total))
 	if b.Doc.Tenant != nil {

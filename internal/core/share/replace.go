@@ -33,8 +33,8 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 	return budgets, nil
 }
 
-// Replace puts drafted budgets in force under the epoch that the ledger has adopted.
-// Lower shares apply when it returns (rule "lower-first").
+// Replace puts in force the budgets that Draft built, after the ledger has adopted their config
+// epoch. Any reduced rates are already enforced when it returns (rule "lower-first").
 func (s *Set) Replace(now int64, budgets []*Budget) {
 	old := s.budgets
 	s.budgets = budgets

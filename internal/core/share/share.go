@@ -69,8 +69,8 @@ type Budget struct {
 	previousView ledger.View      // the previous value of View
 	due          bool             // View has changed since Target was computed
 	satisfied    bool             // no node's target is above its ceiling, so no loan is needed
-	// By class: the rate that the class could obtain here, for Leeway.Reach; replaced, never
-	// modified.
+	// reach holds, for each class, the rate that the class could obtain at this node. The limiter
+	// gets it as Leeway.Reach, so the slice is replaced and never modified.
 	reach     []allocator.Rate
 	shed      shed
 	turn      turn

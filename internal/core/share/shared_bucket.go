@@ -58,8 +58,9 @@ func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 	j := &b.shared
 	if old != nil {
 		*j = old.shared
-		// Cancel a pending initial fill if the nodes' weights changed. This node's part of the
-		// bucket may have grown at the expense of a peer that has already filled it with tokens.
+		// Do not start with a full bucket if the nodes' weights have changed. Bucket capacity may
+		// have moved to this node from a peer that has already filled that capacity with tokens,
+		// which would then be issued twice.
 		j.fills = j.fills && slices.Equal(b.Doc.Spec.Weights, old.Doc.Spec.Weights)
 		j.fills = j.fills && (j.stowed == nil || len(j.stowed) == b.Classes())
 	} else {

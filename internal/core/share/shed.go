@@ -20,7 +20,7 @@ type shed struct {
 	adapted     allocator.Rate // the rate that package adapt has estimated, or 0
 	pausedUntil int64          // end of a pause that the origin requested; 0 if there is none
 
-	// The allocator for the lowered rate, which is in the next field; nil unless the budget is
+	// alloc divides the lowered rate among the nodes and classes. It is nil unless the budget is
 	// lowered.
 	alloc                    *allocator.Allocator
 	to                       allocator.Rate
@@ -53,7 +53,8 @@ func (s *Set) Adapt(b *Budget, factor, pausedUntil int64) {
 	}
 }
 
-// wanted returns the lower of the steered and adapted rates, or 0 if neither is set.
+// wanted returns the rate to which the budget should be lowered: the smaller of those set by Shed
+// and by Adapt, or 0 if neither is set.
 func (sh *shed) wanted() allocator.Rate {
 	if sh.steered == 0 || sh.adapted == 0 {
 		return max(sh.steered, sh.adapted)
@@ -114,8 +115,8 @@ func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.Vi
 	}
 }
 
-// shedTurn handles a budget whose nodes take turns and whose origin is overloaded: it gives the
-// entire lowered rate to the node whose turn it is.
+// shedTurn gives the entire lowered rate of an overloaded origin to one node. It applies to a limit
+// so low that the nodes take turns to use it (turns.go).
 func (b *Budget) shedTurn() {
 	if b.shed.alloc != nil && b.Pace().Pooled {
 		for i, target := range b.Target {
@@ -173,7 +174,8 @@ func (b *Budget) ShedTarget(pos int) (total allocator.Rate) {
 	return total
 }
 
-// Split divides a part of a node's share over the classes, by ShedTargets.
+// Split divides the rate share among the classes of the node at roster position pos, according to
+// ShedTargets.
 func (b *Budget) Split(dst []allocator.Rate, share allocator.Rate, pos int) {
 	b.shedAlloc().Split(dst, share, pos, b.ShedTargets())
 }

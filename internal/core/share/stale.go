@@ -79,7 +79,8 @@ func sameSection(a, b *ledger.Section) bool {
 	return len(a.Caps) == 0 && len(b.Caps) == 0 && a.Ceiling == b.Ceiling && same(a.Demand, b.Demand) && same(a.Loans, b.Loans)
 }
 
-// same is slices.Equal with a shortcut for the memory that a delta shares with its base.
+// same is slices.Equal, with a shortcut for slices that share their memory. That is common, because
+// decoding a delta reuses the unchanged slices of the previous gossip row.
 func same[T comparable](a, b []T) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
 }

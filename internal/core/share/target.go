@@ -142,9 +142,9 @@ func (s *Set) trade(now int64, b *Budget) allocator.Rate {
 	return moved
 }
 
-// negligible returns the largest change in loans that can wait for the next tick: 1 % of the base,
-// and at least one unit per tick. Without that minimum, every row about a small budget would
-// trigger an urgent row from every peer.
+// negligible returns the largest change in loans that can wait for the next tick: 1 % of the node's
+// base share, and at least one unit per tick. Without that minimum, every gossip message about a
+// small budget would trigger an immediate message from every peer.
 func (s *Set) negligible(b *Budget) allocator.Rate {
 	if s.node.Pos < 0 {
 		return 0

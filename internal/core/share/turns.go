@@ -30,12 +30,12 @@ const (
 	// increments, so each node's number of turns is proportional to its weight.
 	turnSteps = 16
 	ticketMax = 1 << 48
-	// ticketsMax limits the number of budgets in which a node holds a ticket, and thus the size of
-	// its row.
+	// ticketsMax limits the number of budgets in which a node can queue for its turn at the same
+	// time, because each ticket takes space in the node's gossip row.
 	ticketsMax = 16
-	// keepAlive is the tiny rate that a node gets while it is another node's turn, because at a
-	// rate of 0 its bucket would lose its tokens. Nodes get no such rate if it would add up to more
-	// than 1/keepAliveWithin of the limit.
+	// keepAlive is the tiny rate that a node gets while another node has the budget's entire rate,
+	// because a bucket with a rate of 0 would lose its tokens. Nodes get no such rate if it would
+	// add up to more than 1/keepAliveWithin of the limit.
 	keepAlive       = allocator.Rate(1)
 	keepAliveWithin = 32
 )
@@ -89,8 +89,8 @@ func (s *Set) beginsHere(rec *epoch.Record) bool {
 	return isNew && rec.Epoch.Position(s.node.ID) == 0
 }
 
-// takeTurns updates the queues of the budgets whose nodes take turns, and reports whether a change
-// should be gossiped immediately.
+// takeTurns updates the queues of the budgets whose limit is so low that the nodes take turns to
+// use it, and reports whether a change should be gossiped immediately.
 func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 	tickets, peersRead := 0, false
 	for _, b := range s.budgets {
@@ -124,8 +124,9 @@ func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 	return changed
 }
 
-// readPeerTickets reads the live peers' tickets into Budget.peerQueue, and accepts initial tokens
-// that are handed to this node.
+// readPeerTickets reads from gossip which live peers are queueing for a turn at a budget's rate,
+// and stores that in Budget.peerQueue. It also accepts a new budget's initial tokens if a peer
+// hands them to this node.
 func (s *Set) readPeerTickets(now int64) {
 	for _, b := range s.budgets {
 		b.peerQueue = queue{}
@@ -184,8 +185,9 @@ func (s *Set) passFirstRequest(now int64, b *Budget) {
 func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 	t := &b.turn
 	requested, admitted := b.Decided()
-	// A turn ends when the bucket holds one request, or after a timeout. The timeout is needed
-	// because the bucket never fills while its rate is delegated to proxies.
+	// This node's turn at the entire rate ends when its bucket has the tokens for one request, or
+	// after a timeout. The timeout is needed because the bucket never fills while its rate is
+	// delegated to proxies.
 	done := b.Limiter.Quota(now, 0).Tokens >= b.LargestCost() || t.since != 0 && now-t.since > 2*b.Pace().Turn.Nanoseconds()
 	t.wants = may && !done && (t.wants || requested != t.requested)
 	if t.ticket != 0 && (!t.wants || admitted != t.admitted) {
@@ -215,8 +217,8 @@ func (b *Budget) poolForTurn() {
 	if b.InTurn = -1; !b.Pace().Pooled {
 		return
 	}
-	// If no node is waiting, the one with the largest target only supplies the others' keepAlive
-	// rates.
+	// If no node is waiting for a turn, the targets stay almost unchanged: the node with the
+	// largest target gives up only the tiny keepAlive rates of the others.
 	to := slices.Index(b.Target, slices.Max(b.Target))
 	if q := &b.turn.queue; q.length > 0 && b.View.Live[q.head.pos] {
 		to, b.InTurn = q.head.pos, q.head.pos

@@ -57,8 +57,8 @@ func (p *pool) newTracker(now int64, j int) *adapt.Tracker {
 	return adapt.NewTracker(now, xxhash.Sum64String(fmt.Sprint(p.node.Name, p.node.Ledger.Incarnation(), now, j)))
 }
 
-// settings returns the capacity estimator's settings for backend j. Their limits are the rate that
-// the nodes would send at most, which is a little below the backend's capacity.
+// settings returns the capacity estimator's settings for backend j. The limit in these settings is
+// the highest rate that the nodes would send, which is a little below the backend's capacity.
 func (p *pool) settings(j int) adapt.Settings {
 	maxAdmitted := steer.MaxUtilization * p.ceiling(j)
 	return adapt.Settings{Limit: millionths(p.part * maxAdmitted), Written: millionths(maxAdmitted), Min: max(1, millionths(min(minRate/maxAdmitted, minFraction)))}

@@ -17,7 +17,8 @@ type meter struct {
 	responses, probes latencyWindow
 	unanswered        int   // requests since the last response
 	stuckSince        int64 // when unanswered reached stuckAfter
-	// drift is the rate sent beyond the plan, for example because of a busy sticky key.
+	// drift is how much more traffic goes to the backend than the routing plan intends, for example
+	// because a busy key is pinned to that backend.
 	drift float64
 	sent  uint64
 

@@ -65,9 +65,9 @@ type pool struct {
 
 func newPool(now int64, node *local.Node, l Listener) *pool {
 	if l.Sticky || l.Exported {
-		// Sticky and exported listeners route by weights, which change slowly, so they must use the
-		// market method. The other method expects traffic to follow each adjustment within a tick,
-		// and would oscillate.
+		// Listeners that route by key (Sticky) or through an external proxy (Exported) use weights
+		// that change slowly, so they need steer.Market. steer.Price expects traffic to follow each
+		// adjustment within a tick, and would oscillate.
 		l.Method = steer.Market
 	}
 	n := len(l.Backends)

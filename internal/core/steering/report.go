@@ -50,7 +50,7 @@ func newReport(backends int) report {
 	return report{load: m[0], latency: m[1], queue: m[2], capacity: m[3], gap: m[4]}
 }
 
-// layout identifies a listener and its backends in rows.
+// layout holds the hashes that identify a listener and its backends in gossip messages.
 type layout struct {
 	id       uint32
 	digest   uint16

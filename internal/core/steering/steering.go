@@ -98,7 +98,8 @@ func (s *Set) appendReports(_ int64, dst []byte) []byte {
 func (s *Set) Tick(now int64, leaving bool) {
 	for _, p := range s.pools {
 		p.budget, p.own.leaving = share.Named(s.shares.Budgets(), p.Budget), leaving
-		// Commands cause extra ticks, which are too short to measure a rate.
+		// Skip a tick that closely follows the previous one, as happens after a command, because
+		// the interval is too short to measure a rate.
 		if now-p.measured >= int64(s.node.Tick/4) {
 			p.tick(now)
 		}
@@ -108,7 +109,8 @@ func (s *Set) Tick(now int64, leaving bool) {
 	}
 }
 
-// Busy reports whether there is traffic, in which case all peers need a row every tick.
+// Busy reports whether there is traffic, in which case this node must gossip its measurements to
+// all peers at every tick.
 func (s *Set) Busy() bool {
 	return slices.ContainsFunc(s.pools, func(p *pool) bool { return p.own.rate > 0 })
 }

@@ -74,7 +74,8 @@ func (p *pool) followRoster() {
 	p.solver = steer.Node{Method: p.Method, Explore: steer.DefaultExplore}
 }
 
-// readSources fills the view's sources from the newest reports.
+// readSources updates each node's traffic figures in the solver's input from that node's newest
+// report.
 func (p *pool) readSources(now int64) {
 	p.followRoster()
 	p.ages = p.ages[:0]

@@ -55,8 +55,8 @@ func (c *class) updateBalance(x *tenant, elapsed, level float64) {
 	for _, r := range x.reports {
 		served, refused = served+r.counted(r.used)/x.weight, refused+r.counted(r.refused)/x.weight
 	}
-	// The second term compensates for the lag of the moving average, which would make the weight
-	// overshoot.
+	// Estimate the units served since the last update. served is a moving average, and the second
+	// term compensates for its lag, which would otherwise make the tenant's weight overshoot.
 	got := served*elapsed + (served-x.served)*c.window
 	x.served = served
 	full, due := ramp*c.window*level, max(level-x.wasted, 0)

@@ -34,8 +34,8 @@ const (
 	surchargeSteps = 1 << 10
 	surchargeMax   = 1 << 16
 
-	// A tenant is omitted from rows if its demand would be below 1/negligible of its fair share
-	// even with the same demand at every node.
+	// A tenant is not gossiped if its demand would be below 1/negligible of its fair share even
+	// with the same demand at every node.
 	negligible = 32
 )
 
@@ -50,7 +50,8 @@ func expand(code uint16) int64 { return int64(code&(1<<10-1)) << min(code>>10, 5
 
 func shortRate(perSecond float64) uint16 { return shorten(perSecond * float64(allocator.Unit)) }
 
-// AppendPart appends the row's extension field, as prepared by the last Tick.
+// AppendPart appends to dst the tenant reports for this node's next gossip row, as prepared by the
+// last Tick.
 func (t *Tracker) AppendPart(_ int64, dst []byte) []byte { return append(dst, t.part...) }
 
 func (t *Tracker) writePart(now int64) {

@@ -35,11 +35,12 @@ const (
 	// A tenant that sends in batches counts as having left a node only after pauseMargin times its
 	// last pause. The margin is needed because pauses are measured only to the nearest reading.
 	pauseMargin = 1.25
-	// If a tenant leaves a node with at most this fraction of its demand, it is not charged for
-	// moving: only one of its many nodes has gone idle.
+	// A tenant is normally charged for the capacity that goes unused when it stops sending to a
+	// node. It is not charged if that node had at most the fraction slightMove of the tenant's
+	// demand.
 	slightMove = 0.1
-	// wastedTicks is how long capacity stays at a node that its tenant has left: one tick, plus the
-	// network delay of rows.
+	// wastedTicks is how long capacity stays unused at a node after a tenant has stopped sending
+	// there: one tick, plus the network delay of gossip.
 	wastedTicks = 1.25
 	// A tenant counts as moving for movingFor averaging windows after it has left a node.
 	movingFor = 4
@@ -51,13 +52,13 @@ const (
 
 // Balances.
 const (
-	// A tenant's weight is doubled when its credit equals its fair share of ramp averaging windows.
-	// The weight rises gradually up to that point, so that a balance near zero does not make it
-	// flap.
+	// A tenant's weight is doubled when its credit equals what its fair share would earn in ramp
+	// averaging windows. The weight rises gradually up to that point, so that a balance near zero
+	// does not make it flap.
 	ramp = 1
 	// A tenant that moves between nodes loses up to the fraction debtCut of its weight while it is
-	// in debt. The maximum is reached at a debt of its fair share of ramp averaging windows. The
-	// remaining weight keeps the tenant from starving.
+	// in debt. The maximum is reached when the debt equals what the tenant's fair share would earn
+	// in ramp averaging windows. The remaining weight keeps the tenant from starving.
 	debtCut = 0.75
 	// Without credits, a balance decays over this many averaging windows, so that small errors do
 	// not accumulate.

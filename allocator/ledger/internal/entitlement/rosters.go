@@ -146,8 +146,8 @@ func (t *Tenure) readyToBind(now int64) bool {
 	if now < t.majorityOf(r.epoch, t.support) {
 		return known || t.InForce()
 	}
-	// Wait for three loan terms at most, because a majority of the new config epoch's members may
-	// never vote.
+	// Stop waiting after about three loan terms, because a majority of the new config epoch's
+	// members may never vote.
 	return known && now >= t.chain.AdoptedAt()+3*t.cfg.LeaseWait(t.cfg.Term)
 }
 
