@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Conflict is a name claimed by two nodes.
+// Conflict describes two nodes that use the same name.
 type Conflict struct {
 	Name  string
 	Addr  string // the node that holds the name in this node's member list

@@ -18,8 +18,9 @@ type dedupeResult uint8
 
 const (
 	verdictFresh dedupeResult = iota // newer than all packets seen with this key
-	// Not newer, but the table's entry has expired: deliver it, and relay it only if it came
-	// directly.
+	// verdictRevived means that the packet is not newer than the last one with its key, but the
+	// record of that one has expired. The packet is delivered, but is relayed only if it came
+	// directly from its publisher.
 	verdictRevived
 	verdictDuplicate // already seen, or older than a packet seen
 	verdictRefused   // the inbox was full, so the packet was not recorded

@@ -50,7 +50,8 @@ func (d delegate) NotifyMsg(buf []byte) {
 	}
 }
 
-// takeRow delivers a published row to the inbox unless it is a duplicate, and queues it for relay.
+// takeRow handles a peer's periodic state packet (its row). Unless the packet is a duplicate,
+// takeRow delivers it to the inbox and queues it for relay.
 func (g *Gossip) takeRow(f *frame) {
 	via, now := Relay, time.Now()
 	if f.kind == kindRow {
@@ -76,7 +77,7 @@ func (g *Gossip) takeRow(f *frame) {
 	}
 }
 
-// queueRelay queues a row for relay.
+// queueRelay queues a published packet so that memberlist passes it on to other peers.
 func (g *Gossip) queueRelay(key string, f *frame) {
 	r := frame{kind: kindRelay, fingerprint: f.fingerprint, counter: f.counter, from: f.from, packet: f.packet}
 	g.relay.add(key, r.encode())

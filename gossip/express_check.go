@@ -25,7 +25,8 @@ import (
 const probeBytes = 1 + 8
 
 const (
-	// The first round of a path check lasts directTimeout plus one round trip.
+	// When a peer stops responding, the node first probes only the direct path. It waits
+	// directTimeout plus one round trip for a reply before it looks for a relay.
 	directTimeout = 30 * time.Millisecond
 	// While searching for a peer that can relay, each of the first fastRounds rounds of probes
 	// lasts searchEvery. The interval then doubles with each round, up to searchEveryMax.

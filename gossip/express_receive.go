@@ -11,7 +11,8 @@ const (
 	// maxOpeners bounds the cache of senders' derived keys. A full cache is cleared, and the keys
 	// in use are derived again.
 	maxOpeners = 2 * maxPeers
-	// maxUnopened is the length of each queue of datagrams with an unknown salt.
+	// maxUnopened is the length of each queue of datagrams that are waiting for their decryption
+	// key to be derived.
 	maxUnopened = 256
 	// expressMax is the size of the largest express datagram.
 	expressMax = expressHeader + expressFixed + MaxName + relayHeader + MaxPacket + 16

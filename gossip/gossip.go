@@ -32,8 +32,8 @@ const (
 	// high packet loss.
 	resendAfter = 25 * time.Millisecond
 	maxResends  = 64
-	// reconnectEvery is the minimum interval between contacts to a peer that is marked dead but
-	// sends rows.
+	// reconnectEvery is the minimum interval between contacts to a peer that is marked dead but is
+	// still sending gossip.
 	reconnectEvery = 2 * time.Second
 	// reconnectRetry is the shorter interval that applies instead of reconnectEvery after an
 	// attempt to reconnect has failed.

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// relation is the result of comparing two nodes' fingerprints.
+// relation says whether two nodes belong to the same cluster, according to their cluster
+// fingerprints.
 type relation uint8
 
 const (

@@ -201,7 +201,8 @@ func joinHint(text string) string {
 	return "the node keeps trying"
 }
 
-// requestReconnect schedules a push/pull with a peer that is marked dead but sends rows.
+// requestReconnect schedules a push/pull with a peer that is marked dead but is still sending
+// gossip.
 func (k *joiner) requestReconnect(name string) {
 	select {
 	case k.reconnects <- name:

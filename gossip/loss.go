@@ -12,9 +12,8 @@ const (
 	lossyUntil = 30_000 // a peer stays lossy until its loss is below 3 %, so that a borderline link does not flap
 )
 
-// rowLoss estimates how many published rows of one peer never arrive directly,
-// from the counter in their frames. A row that comes late fills its gap.
-// The zero value is ready.
+// rowLoss estimates the packet loss on the direct path from one peer, from gaps in the counter that
+// the peer's periodic packets (rows) carry. A late packet fills its gap. The zero value is ready.
 type rowLoss struct {
 	head  uint16
 	width int       // number of rows, up to head, that the window covers
@@ -50,7 +49,8 @@ func (l *rowLoss) shift(n uint) {
 	l.seen[0] <<= n
 }
 
-// estimate returns the fraction of rows lost, in parts per million.
+// estimate returns the fraction of the peer's periodic packets that were lost, in parts per
+// million.
 func (l *rowLoss) estimate() (lost int, ok bool) {
 	if l.width < rowMin {
 		return 0, false
@@ -74,7 +74,7 @@ func (l *pingLoss) add(ok bool) {
 	l.width = min(l.width+1, pingWindow)
 }
 
-// streak is how many of the latest pings in a row went unanswered.
+// streak returns the number of consecutive unanswered pings, up to and including the latest.
 func (l *pingLoss) streak() int {
 	return min(bits.TrailingZeros32(^l.failed), l.width)
 }

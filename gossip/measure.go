@@ -16,8 +16,8 @@ func (t *peerTable) rowArrived(name string, counter uint16, copied bool, now tim
 	if p == nil {
 		return false
 	}
-	// The peer sends rows, so it has this node's fingerprint, although its new metadata has not
-	// arrived yet.
+	// The peer's metadata has no cluster fingerprint yet. But rows are accepted only from this
+	// node's own cluster, so the peer must have this node's fingerprint by now.
 	if p.member && p.fingerprint == 0 {
 		p.fingerprint = t.own.Load()
 		t.publishLocked()

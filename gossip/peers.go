@@ -70,8 +70,8 @@ type Member struct {
 // otherwise.
 type peer struct {
 	node *memberlist.Node // an immutable copy of memberlist's entry, replaced as a whole
-	// A new node that has taken over this name at another address, before memberlist accepts it;
-	// usually nil.
+	// successor is a new node that has taken over this name at another address, and that memberlist
+	// has not accepted yet. It is usually nil.
 	successor   *memberlist.Node
 	state       State // Alive, Dead or Left; Suspect is computed only for Member
 	since       time.Time
@@ -249,8 +249,8 @@ func (t *peerTable) refuse(name string, n *memberlist.Node, fingerprint uint64, 
 		p.since = now
 	}
 	p.refused, p.refusedAt, p.refusedFP = reason, now, fingerprint
-	// The peer has joined another cluster; record its fingerprint, because the refusal alone would
-	// expire.
+	// The peer has joined another cluster. Record that cluster's fingerprint, so that the peer
+	// stays excluded after the temporary refusal expires.
 	if p.member && p.fingerprint == 0 {
 		p.fingerprint = fingerprint
 	}

@@ -114,8 +114,8 @@ func (k *joiner) introduce() {
 // rows for that name are sent to the new node from then on.
 func (k *joiner) resolveConflict(c nameConflict) {
 	if to, ok := k.peers.find(c.holder.Name); ok {
-		// Ping the address to which rows go now, which may be an earlier replacement that
-		// memberlist has not accepted yet.
+		// Ping the address that currently gets this name's traffic. It may belong to an earlier
+		// replacement node that memberlist has not accepted yet.
 		c.holder = to.node
 	}
 	if k.anyResponds(holderWait, holderPings, c.holder) || !k.anyResponds(holderWait, holderPings, c.other) || k.ctx.Err() != nil {

@@ -90,7 +90,8 @@ func (g *Gossip) PublishEach(changed bool, packet func(name string, lossy bool) 
 	g.queue(again)
 }
 
-// Lossy reports whether rows to any live peer are often lost (see "Loss").
+// Lossy reports whether the path to any live peer has high packet loss (see "Loss" in the package
+// comment).
 func (g *Gossip) Lossy() bool {
 	return slices.ContainsFunc(*g.peers.targets.Load(), func(t target) bool { return t.lossy })
 }
@@ -136,8 +137,8 @@ func (g *Gossip) sendAll(frame []byte, to []target, via string) {
 	}
 }
 
-// SendTo sends a packet in one datagram to one live peer, which may be provisional. The
-// packet may be lost, is not relayed and never counts as a duplicate. The error is
+// SendTo sends a packet in one datagram to one live peer, even one that has no cluster fingerprint
+// yet. The packet may be lost, is not relayed and never counts as a duplicate. The error is
 // ErrOversize, ErrUnknownPeer (also for refused peers) or a network error.
 func (g *Gossip) SendTo(name string, packet []byte) error {
 	if !g.fits(packet, MaxPacket) {

@@ -35,8 +35,8 @@ func (s JoinState) String() string {
 type Join struct {
 	State JoinState
 	Live  int // peers that rows are exchanged with
-	// Isolated means that seeds are configured but no peer is live, not even a provisional
-	// one.
+	// Isolated means that seeds are configured but no peer is live, not even one that is still
+	// without a cluster fingerprint.
 	Isolated bool
 	// Health is memberlist's health score for this node, from 0 (healthy) to 7. A high score means
 	// that the node is too slow to meet its own probe deadlines, so its view of other nodes is

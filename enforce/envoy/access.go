@@ -39,9 +39,8 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 	s.deps.Access.Write(&e)
 }
 
-// explain fills in the log entry from the descriptor that determined the response. In shadow mode
-// another descriptor may have a worse outcome than that one; the entry then describes the worse
-// outcome.
+// explain fills in the log entry from the descriptor that determined the response. In shadow mode,
+// a different descriptor may have had a worse outcome, and the entry then describes that outcome.
 func (c *call) explain(e *accesslog.Entry) {
 	if c.tree.decisive {
 		c.tree.explain(e)

@@ -19,8 +19,8 @@ type call struct {
 	results  []result // by descriptor
 	tickets  []admit.Ticket
 	reported []admit.Ticket // tickets for the costs of completed work that the call reports
-	// The tickets were decided in this call; otherwise their outcomes are left over from the pooled
-	// object's previous use.
+	// decided is set once the budgets have decided this call's charges (tickets). Until then, the
+	// tickets' outcomes are left over from the pooled object's previous use.
 	decided bool
 	now     int64
 	out     out
@@ -118,8 +118,9 @@ func (s *Service) count(ok bool) {
 	}
 }
 
-// classify finds the class that a descriptor is charged to, and adds a ticket for the charge. The
-// result's ok is false if there is no such class and OnUnknown does not let the descriptor pass.
+// classify finds the class that a descriptor is charged to, and adds that charge to the call's list
+// of tickets. The result's ok is false if there is no such class and OnUnknown does not let the
+// descriptor pass.
 func (s *Service) classify(c *call, d *descriptor) result {
 	pairs := c.pairs[d.from:d.to]
 	to, known, afterwards := s.matcher.find(c.domain, pairs)
@@ -178,7 +179,8 @@ func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p boundTarget, a
 	}
 }
 
-// decide charges all of the call's tickets or none, and reports whether it charged them.
+// decide makes either all of the call's budget charges (tickets) or none, and reports whether it
+// made them.
 func (s *Service) decide(c *call) bool {
 	ok := admit.DecideAll(c.now, c.tickets)
 	for i := range c.results {

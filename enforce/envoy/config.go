@@ -92,8 +92,8 @@ type Target struct {
 	Tenant        string // descriptor key whose value names the tenant; "" means none
 	// TenantKey and TenantPriority are as in a Rule.
 	TenantKey, TenantPriority string
-	// Allow marks the target of a rule with Allow. It has no budget, and is not among
-	// Matcher.Targets.
+	// Allow is set for the target of a rule that admits requests without charging them
+	// (Rule.Allow). Such a target has no budget, and is not among Matcher.Targets.
 	Allow bool
 
 	at int // index in Matcher.Targets
@@ -121,7 +121,8 @@ type Deps struct {
 	Access *accesslog.Log
 	// Keys has the key limits of a node, or is nil.
 	Keys *keylimit.Service
-	// RateLimit has a node's configuration of envoyproxy/ratelimit, or is nil.
+	// RateLimit enforces limits that are written in the configuration format of
+	// envoyproxy/ratelimit. It is nil if the node has none.
 	RateLimit *ratelimit.Service
 }
 

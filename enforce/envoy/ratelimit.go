@@ -203,7 +203,7 @@ func (o *out) treeLimit(st *ratelimit.Status) {
 	o.end(at)
 }
 
-// explain fills in the log entry with the tree's limit that was exceeded, if any.
+// explain fills in the log entry with the envoyproxy/ratelimit limit that was exceeded, if any.
 func (t *treeCall) explain(e *accesslog.Entry) {
 	if !t.Over && !t.Shadowed {
 		return
@@ -217,7 +217,8 @@ func (t *treeCall) explain(e *accesslog.Entry) {
 	}
 }
 
-// exceeded returns the first descriptor for which the call is refused or would be, or nil.
+// exceeded returns the index and status of the first descriptor for which the call is refused, or
+// would be without shadow mode. The status is nil if there is none.
 func (t *treeCall) exceeded() (int, *ratelimit.Status) {
 	for i := 0; i < len(t.Statuses) && (t.Over || t.Shadowed); i++ {
 		if st := &t.Statuses[i]; st.Over || st.Exceeded && !t.Over {

@@ -59,5 +59,6 @@ func (t *treeCall) longestRefusal() (longest keyapi.Result) {
 	return longest
 }
 
-// refuses reports whether the tree has refused the call for its i-th descriptor.
+// refuses reports whether the limits in the envoyproxy/ratelimit configuration have refused the
+// call because of its i-th descriptor.
 func (t *treeCall) refuses(i int) bool { return t.decisive && t.Over && t.Statuses[i].Over }

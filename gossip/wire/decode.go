@@ -44,8 +44,8 @@ type Decoder struct {
 	names   refCache
 	parts   assemblies
 	learned int // names added to the directory, at most MaxLearned
-	// By publisher: the decoded sections of its newest row, if their encoding is at most MaxPacket
-	// bytes.
+	// cache holds the decoded budget sections of each publisher's newest row, for reuse if its next
+	// row has the same bytes. Sections whose encoding exceeds MaxPacket bytes are not cached.
 	cache map[ledger.NodeID]cachedSections
 
 	// Scratch space for decoding one row.

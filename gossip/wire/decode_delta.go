@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/allocator/ledger"
 )
 
-// base reads the field that identifies a delta's base row, as the difference between seq and the
-// base row's sequence number. If needed is set, 0 (no base) is an error.
+// base reads the field that says which earlier row a delta builds on (its base). The field holds
+// seq minus that row's sequence number, or 0 for no base, which is an error if needed is set.
 func (r *reader) base(seq uint64, needed bool) uint64 {
 	base := r.uint(MaxValue, "base")
 	if base == 0 && needed || base >= max(seq, 1) {
@@ -17,7 +17,8 @@ func (r *reader) base(seq uint64, needed bool) uint64 {
 	return base
 }
 
-// copyFrame holds the fields that only the per-peer copy of a row has.
+// copyFrame holds the additional fields of a gossip row that was encoded for a single recipient
+// (KindCopy).
 type copyFrame struct {
 	of        int // ref of the peer for which the copy was made
 	inc, code uint64
@@ -27,7 +28,8 @@ func (r *reader) copyFrame() copyFrame {
 	return copyFrame{of: int(r.uint(MaxRefs-1, "of")), inc: r.uint(1<<64-1, "life"), code: r.uint(1<<64-1, "heard")}
 }
 
-// only fills row.Only, the acknowledgement that a per-peer copy carries.
+// only fills row.Only for a gossip row that was encoded for a single recipient. Such a row
+// acknowledges only that recipient's rows.
 func (d *Decoder) only(row *ledger.Row, f *copyFrame) error {
 	if f.of >= len(d.ids) {
 		return malformed(ReasonMismatch, "of")
@@ -66,7 +68,8 @@ func (d *Decoder) changes(row *ledger.Row, f *rowFrame) error {
 	return nil
 }
 
-// mergedOf returns the newest row merged of row's publisher, nil if there is none.
+// mergedOf returns the newest gossip row that this node has applied from the publisher of row, or
+// nil if there is none.
 func (d *Decoder) mergedOf(row *ledger.Row) *ledger.Row {
 	if d.merged == nil || int(row.Node) >= d.dir.Len() {
 		return nil

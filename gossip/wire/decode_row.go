@@ -204,8 +204,8 @@ func (d *Decoder) learn(n *refTable) error {
 	return nil
 }
 
-// heard fills row.Heard, sized to include the row's new names. It stays nil if the row does not
-// carry the field.
+// heard decodes the publisher's acknowledgements of other nodes' rows into row.Heard, which gets
+// entries for newly seen node names too. row.Heard stays nil if the packet omits the field.
 func (d *Decoder) heard(row *ledger.Row, f *rowFrame) error {
 	if len(f.heard) == 0 {
 		if len(f.incs) > 0 {
@@ -237,8 +237,8 @@ func (d *Decoder) heard(row *ledger.Row, f *rowFrame) error {
 	return r.err()
 }
 
-// heardOf decodes one entry of the heard list of row seq. It reports false for an
-// impossible one.
+// heardOf decodes one acknowledgement, whose sequence number is encoded relative to seq, that of
+// the row that carries it. ok is false for an invalid entry.
 func heardOf(seq, inc, code uint64) (h ledger.Heard, ok bool) {
 	if code == heardNever {
 		return h, true

@@ -179,7 +179,8 @@ const (
 	MaxTermMillis = 24 * 60 * 60 * 1000
 	// MaxBody is the size in bytes of an epoch's body over all its parts.
 	MaxBody = 256 << 10
-	// PartSize is the payload in bytes of every part but the last.
+	// PartSize is the payload size in bytes of each packet, except the last, when a large value
+	// such as a config epoch is split over several packets.
 	PartSize = 1000
 )
 

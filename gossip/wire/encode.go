@@ -36,8 +36,8 @@ type Encoder struct {
 	copied   copied
 }
 
-// vectorState identifies the incarnation vector that this node's rows refer to, and counts the rows
-// that have used it.
+// vectorState identifies the incarnation vector (the list of all nodes' incarnation numbers) that
+// this node's rows refer to, and counts the rows that have used it.
 type vectorState struct {
 	digest uint64
 	rows   uint64

@@ -17,7 +17,8 @@ type history struct {
 	seqs    []uint64     // sequence numbers of the rows before last, ascending; a delta can be based on any of them
 }
 
-// changeSeqs holds the sequence numbers of the rows in which each part of a section last changed.
+// changeSeqs holds, for each field of one budget's section, the sequence number of the gossip row
+// in which that field last changed.
 type changeSeqs struct{ ceiling, demand, loans, caps uint64 }
 
 // historyMax is how many rows back a delta's base row may be, which is about 12 s at the default
@@ -68,7 +69,8 @@ func (s *changeSeqs) note(was, is *ledger.Section, seq uint64) {
 	}
 }
 
-// since returns the mask of what changed after row base.
+// since returns a bit mask of the section's fields that changed after the row with sequence number
+// base.
 func (s *changeSeqs) since(base uint64) (mask uint64) {
 	if s.ceiling > base {
 		mask |= changedCeiling
@@ -94,7 +96,8 @@ const (
 	maskSize
 )
 
-// putChanges fills sections with what changed after row base.
+// putChanges encodes the body of a delta: the fields of each budget that changed after the row with
+// sequence number base.
 func (e *Encoder) putChanges(r *ledger.Row, n *refTable, self int, base uint64) error {
 	e.sections, e.base = e.sections[:0], r.Seq-base
 	last := -1

@@ -124,7 +124,7 @@ func (e *Encoder) vectorOf() (digest uint64, fresh, repeat bool) {
 }
 
 // prepare validates the row and encodes all its parts except the sections into the scratch space.
-// It returns the epoch's table of refs and the publisher's ref.
+// It returns the table of indices by which the packet refers to nodes, and the publisher's index.
 func (e *Encoder) prepare(r *ledger.Row, ep *ledger.Epoch) (n *refTable, self int, err error) {
 	if ep.Root != e.root {
 		return nil, 0, &ForeignRootError{Tag: RootTag(ep.Root)}
@@ -396,7 +396,7 @@ func marksOf(r *ledger.Row) (marks uint64) {
 	return marks
 }
 
-// Bits of a row's marks field.
+// Flag bits in the field "marks" of an encoded gossip row.
 const (
 	markAcked      = 1
 	markRecovering = 2

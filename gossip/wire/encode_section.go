@@ -28,7 +28,7 @@ func (e *Encoder) putSections(r *ledger.Row, n *refTable, self int) error {
 	return nil
 }
 
-// putSection appends one budget's part.
+// putSection appends the encoding of s, which holds one budget's data in the gossip row r.
 func (e *Encoder) putSection(r *ledger.Row, n *refTable, self int, s *ledger.Section) error {
 	k := len(s.Demand)
 	if k < 1 || k > MaxClasses {
@@ -45,7 +45,8 @@ func (e *Encoder) putSection(r *ledger.Row, n *refTable, self int, s *ledger.Sec
 	return e.putParts(r, n, self, s, mask)
 }
 
-// putParts appends the parts of a section that mask names.
+// putParts appends the fields of section s (ceiling, demand, loans, releases) whose bits are set in
+// mask.
 func (e *Encoder) putParts(r *ledger.Row, n *refTable, self int, s *ledger.Section, mask uint64) (err error) {
 	if mask&changedCeiling != 0 {
 		if s.Ceiling < 0 || s.Ceiling > MaxValue {

@@ -91,8 +91,9 @@ func (e *ForeignRootError) Error() string {
 // Reason returns ReasonForeignRoot.
 func (e *ForeignRootError) Reason() Reason { return ReasonForeignRoot }
 
-// UnknownEpochError is a row that cannot be read before the epoch is known. The
-// receiver treats the row as lost and sends [Encoder.EpochWanted].
+// UnknownEpochError means that a gossip row cannot be decoded, because this node lacks the config
+// epoch that the row refers to. The receiver treats the row as lost and sends
+// [Encoder.EpochWanted].
 type UnknownEpochError struct{ ID ledger.EpochID }
 
 func (e *UnknownEpochError) Error() string {
@@ -102,9 +103,9 @@ func (e *UnknownEpochError) Error() string {
 // Reason returns ReasonUnknownEpoch.
 func (e *UnknownEpochError) Reason() Reason { return ReasonUnknownEpoch }
 
-// UnknownVectorError is a row that cannot be read before the incarnation vector
-// is known. The receiver treats the row as lost and sends
-// [Encoder.VectorWanted] to the publisher or to the peer that relayed the row.
+// UnknownVectorError means that a gossip row cannot be decoded, because it refers by hash to a list
+// of the nodes' incarnation numbers (a vector) that this node lacks. The receiver treats the row as
+// lost and sends [Encoder.VectorWanted] to the publisher or to the peer that relayed the row.
 type UnknownVectorError struct {
 	Node   ledger.NodeID // the publisher; -1 if the directory does not know it
 	Digest uint64
@@ -133,8 +134,8 @@ func (e *LostBaseError) Error() string {
 // Reason returns ReasonLostBase.
 func (e *LostBaseError) Reason() Reason { return ReasonLostBase }
 
-// StaleError is a row that is not newer than the one merged already. Duplicates
-// cause it, so it is normal.
+// StaleError means that a gossip row is not newer than one already applied from the same node. This
+// is normal, because rows often arrive more than once.
 type StaleError struct{}
 
 func (StaleError) Error() string { return "wire: row is not newer than the merged one" }

@@ -9,8 +9,8 @@ import (
 // Incarnation vectors and epochs are sent in parts of PartSize bytes; the last is shorter. Each
 // part identifies the entire value, and carries its total length and the part's offset.
 
-// assemblyKey identifies the value to which a part belongs. Two parts belong together only if all
-// fields agree.
+// assemblyKey identifies a large value that arrives split over several packets (parts). Two parts
+// belong to the same value only if all fields agree.
 type assemblyKey struct {
 	kind   Kind
 	digest uint64 // of a vector

@@ -6,9 +6,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Vectors stores incarnation vectors by their hash, both this node's and its peers'. It is
-// bounded in number and in bytes, and drops the least recently used. A dropped vector must
-// be requested from a peer again.
+// Vectors stores incarnation vectors (lists of all nodes' incarnation numbers) by their hash, both
+// this node's and its peers'. It is bounded in number and in bytes, and drops the least recently
+// used. A dropped vector must be requested from a peer again.
 //
 // It starts empty and is shared by one Encoder and one Decoder.
 type Vectors struct {

@@ -21,8 +21,8 @@ type meter struct {
 	busy     int64          // time of the last non-zero report
 	carry    int64          // units reported since the last demand update
 	demand   allocator.Rate // units/s
-	// The stable demand value used to divide the class's rate; set to demand when the two differ by
-	// more than an eighth.
+	// used is the demand by which the class's rate is divided. To keep assignments stable, it is
+	// set to the field demand only when the two differ by more than an eighth.
 	used allocator.Rate
 	backlog
 }

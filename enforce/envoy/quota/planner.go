@@ -20,8 +20,8 @@ const (
 	idBytesMax = 1024 // total size of a bucket id's keys and values
 )
 
-// planner decides what every data plane is assigned. It reads no clock. Not safe for
-// concurrent use.
+// planner decides the quota that is assigned to each Envoy and each polling proxy. It reads no
+// clock, and is not safe for concurrent use.
 type planner struct {
 	cfg          Config
 	limits       enforce.Limits
@@ -300,8 +300,8 @@ func (p *planner) evictIdle(now int64, subs []*sub) {
 
 func (p *planner) inShadow(x *pool) bool { return x.limiter.Shadow() || p.cfg.Shadow }
 
-// planPool plans one pool, reserves the planned rates in the limiter, and then queues the
-// assignments.
+// planPool divides one budget class's rate among its Envoys and proxies. It reserves the planned
+// rates in the limiter before it queues the assignments.
 func (p *planner) planPool(now int64, x *pool) {
 	if p.inShadow(x) {
 		for _, s := range x.subs {
@@ -312,9 +312,9 @@ func (p *planner) planPool(now int64, x *pool) {
 		return
 	}
 	if !x.limiter.Carving() {
-		// The first call of Carvable enables the delegation of rate to Envoys in the limiter.
-		// Assign nothing until the next planning round, because the node may be lowering the
-		// limiter's rate concurrently, without having called Pin.
+		// The first call of Carvable tells the limiter that rate may be delegated to Envoys. Assign
+		// nothing until the next planning round: the node may be lowering the limiter's rate right
+		// now, on the assumption that none of it is delegated.
 		x.limiter.Carvable(now, x.class, x.delegator, now)
 		return
 	}
@@ -402,8 +402,8 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 	p.out = append(p.out, a)
 }
 
-// markUnsent records that actions were not sent, so that the next turn sends their assignments
-// again.
+// markUnsent records that actions were not sent, so that the next planning round sends their
+// assignments again.
 func (p *planner) markUnsent(now int64, actions []action) {
 	for _, a := range actions {
 		if s := a.sub; s != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/enforce"
 )
 
-// pool is one class of one budget, and the subscriptions that share its rate.
+// pool holds the state of one budget class, and the subscriptions (buckets at Envoys or proxies)
+// that share its rate.
 type pool struct {
 	budget, name string // of budget and class
 	delegator    string // the service's name, under which the limiter tracks its delegated rate
@@ -31,8 +32,8 @@ type localDemand struct {
 	seen   int64 // units offered so far, excluding Envoys' reports
 	at     int64
 	smooth allocator.Rate
-	// The stable demand value used to divide the class's rate; set to smooth when the two differ by
-	// more than a tenth.
+	// used is the demand by which the class's rate is divided. To keep assignments stable, it is
+	// set to the field smooth only when the two differ by more than a tenth.
 	used allocator.Rate
 }
 
@@ -324,8 +325,8 @@ func (p *pool) cut(now int64, live []*sub, share []allocator.Rate, over allocato
 	}
 }
 
-// overlap returns for how many nanoseconds the current assignment's rate stays reserved after a
-// replacement, if sent now, has reached the Envoy.
+// overlap returns the time, in nanoseconds, from when a new assignment sent now reaches the Envoy
+// until the reservation for the current assignment ends.
 func (s *sub) overlap(now int64, t timing) int64 {
 	if len(s.holds) == 0 {
 		return 0

@@ -120,14 +120,15 @@ func (s *sub) confirm(now, got int64) {
 	}
 }
 
-// respondToPoll issues the rates that the last planning turn reserved.
+// respondToPoll builds the response to a proxy's poll, from the rates that the last planning round
+// reserved for that proxy.
 func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 	p.lastResponse++
 	out := pollResponse{Number: p.lastResponse, Again: pollInterval.Seconds(), Buckets: make([]bucketQuota, len(subs))}
 	for i, s := range subs {
 		rate, ttl := s.poll.offer.Rate, min(proxyTTL, p.t.ttlWithin(s.poll.offer.Until-now))
-		// The reservation ends too soon to offer; send a rate of 0, because an expired quota would
-		// trigger the proxy's fallback.
+		// The reserved rate expires too soon to be useful. Send a rate of 0 instead, because a
+		// quota that expired would make the proxy switch to its fallback limit.
 		if ttl < proxySilent {
 			rate, ttl = 0, proxyTTL
 		}

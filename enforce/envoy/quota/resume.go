@@ -61,8 +61,8 @@ type orphan struct {
 	Assignment
 	sentAt int64
 	until  int64 // when the assignment's rate stops being reserved
-	// The pool whose departed list reserves the rate; nil if the assignment predates a restart, in
-	// which case the limiter reserves it.
+	// pool keeps this assignment's rate reserved, in its list departed. It is nil if the assignment
+	// predates a restart of the node; the limiter then reserves the rate.
 	pool *pool
 }
 
@@ -71,8 +71,8 @@ type orphans struct {
 	byKey map[string][]orphan
 	count int
 	// No assignment is resumed before the time unsureUntil. It is set when the table is too full to
-	// store an orphan, because that orphan's Envoy could otherwise resume the assignment of another
-	// Envoy with the same identity.
+	// store the assignment of a disconnected Envoy, because that Envoy could otherwise resume the
+	// assignment of another Envoy with the same identity.
 	unsureUntil int64
 }
 
@@ -84,8 +84,9 @@ const (
 	// freezeMargin is the minimum time between the end of a resumed assignment's freeze (see
 	// maxFreeze) and its expiry, so that a few planning rounds can renew it.
 	freezeMargin = int64(3 * turnEvery)
-	// orphanRetention is how long an orphan is kept after its assignment expires. For that long,
-	// its Envoy may still report requests admitted under the assignment.
+	// orphanRetention is how long the record of a disconnected Envoy's assignment (an orphan) is
+	// kept after the assignment expires. For that long, the Envoy may still report requests that it
+	// admitted under the assignment.
 	orphanRetention = int64(ReportInterval + time.Second)
 )
 
@@ -167,15 +168,15 @@ func (p *planner) resume(now int64, s *sub) {
 	if s.matched || s.poll != nil || s.stream.envoy == unrecognised {
 		return
 	}
-	// Search the orphans only once: later, this Envoy's orphan may have expired, or another Envoy's
-	// may have appeared.
+	// Look for this Envoy's earlier assignment only once. In a later search, that assignment might
+	// have expired, and one left by another Envoy with the same identity could be mistaken for it.
 	s.matched = true
 	alike := p.orphans.byKey[s.resumeAs]
 	if len(alike) == 0 || !s.returned() || s.sentAt != 0 || now < p.orphans.unsureUntil {
 		return
 	}
-	// Of the orphans with this identity, take the one that expires first. The remaining ones keep
-	// rate reserved for the Envoys that have not reconnected.
+	// Of the assignments left by disconnected Envoys with this identity, take the one that expires
+	// first. The remaining ones keep rate reserved for the Envoys that have not reconnected.
 	slices.SortStableFunc(alike, func(a, b orphan) int { return cmp.Compare(a.until, b.until) })
 	x, highest := lowestOrphan(alike, s.pool.subs)
 	g := grantFor(x.Rate, s.cost)
@@ -206,7 +207,8 @@ func (p *planner) resume(now int64, s *sub) {
 	p.counters.resumed++
 }
 
-// returned reports whether the Envoy may have an assignment from another stream.
+// returned reports whether the Envoy appears to have come back after losing an earlier stream. It
+// may then still be enforcing an assignment for this bucket that it got on that stream.
 func (s *sub) returned() bool { return s.stream.returned && !s.startedUnassigned }
 
 // lowestOrphan takes the orphaned assignments of Envoys with the same identity. It returns the
@@ -237,9 +239,9 @@ func rateAt(holds []enforce.Hold, t int64) allocator.Rate {
 	return 0
 }
 
-// takeOver transfers the reservation of rate from the orphan x to the caller, and reports whether
-// it could. The caller must keep the rate reserved until the returned time, when the last orphan
-// with the same identity expires.
+// takeOver transfers the reservation of rate from x, the assignment of a disconnected Envoy (an
+// orphan), to the caller, and reports whether it could. The caller must keep the rate reserved
+// until the returned time, when the last orphan with the same identity expires.
 func (p *pool) takeOver(now int64, x *orphan, rate allocator.Rate, last int64) (until int64, ok bool) {
 	if x.pool == nil {
 		return p.limiter.TakeOver(now, p.class, p.delegator, rate)

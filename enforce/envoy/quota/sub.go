@@ -10,7 +10,8 @@ import (
 	"github.com/subak-io/subak/enforce/envoy"
 )
 
-// sub is one bucket of one stream: a subscription to assignments.
+// sub is a subscription: one rate limit bucket at one Envoy or proxy, for which this node assigns
+// quotas.
 type sub struct {
 	stream *stream
 	id     *pb.BucketId
@@ -34,8 +35,9 @@ type sub struct {
 	sentAt   int64          // when current was sent or renewed
 	ttl      int64          // of the last assignment sent, in nanoseconds
 	holds    []enforce.Hold // the rates that the data plane may be enforcing, by increasing Until and decreasing Rate
-	// reserved is the rate set aside for this subscription, at least the rate of current. It is
-	// higher while the unused difference accrues the initial tokens for a larger bucket.
+	// reserved is the rate set aside for this subscription. It is at least the rate of the current
+	// assignment. Before a larger bucket is assigned, it is higher, so that the unused difference
+	// pays for that bucket's initial tokens.
 	reserved allocator.Rate
 	saved    int64 // tokens accrued to pay for a new bucket's initial fill, in micro-units
 	at       int64 // when saved was brought up to date

@@ -8,7 +8,8 @@ type timing struct {
 	transit int64
 }
 
-// reservedFor returns how long after sending an assignment may still be enforced.
+// reservedFor returns how long an assignment with this TTL may still be enforced after it is sent,
+// allowing for clock drift and network delay.
 func (t timing) reservedFor(ttl int64) int64 { return ttl + ttl/100 + t.transit }
 
 // ttlWithin returns the longest time to live whose reservedFor does not exceed span.
