@@ -13,8 +13,8 @@ func (t *Ticket) valid() bool {
 	return t.Limiter.Has(t.Request.Class) && bucket.ValidCost(t.Request.Cost)
 }
 
-// refreshTenant reloads the state of the request's tenant, or looks the tenant up if the ticket was
-// never decided. The request must be valid. again means that the request is an early retry.
+// refreshTenant reloads the state of the request's tenant, or looks the tenant up if that has not
+// been done yet. The request must be valid. again means that the request is an early retry.
 func (t *Ticket) refreshTenant(again bool) {
 	t.Limiter.tenants[t.Request.Class].Refresh(&t.tenant, &t.Request, again)
 }
@@ -72,8 +72,8 @@ func (t *Ticket) paid() bool {
 	return t.pays() && t.Limiter.Has(int(t.from)) && t.Limiter.Has(t.Request.Class)
 }
 
-// RefundAll returns the tokens of an admitted call. Call it at most once. The counts of classes
-// do not change.
+// RefundAll returns the tokens of an admitted call. Call it at most once. The classes' counters of
+// admitted work are not reduced.
 func RefundAll(ts []Ticket) {
 	for i := range ts {
 		if t := &ts[i]; t.paid() && t.valid() {
@@ -84,8 +84,8 @@ func RefundAll(ts []Ticket) {
 	}
 }
 
-// AdjustAll replaces the costs of an admitted call by the actual costs so far, and recomputes the
-// tenant's charge under dominant resource fairness.
+// AdjustAll corrects an admitted call's estimated costs to its actual costs so far, and recomputes
+// the tenant's charge under dominant resource fairness.
 func AdjustAll(now int64, ts []Ticket, costs []int64) {
 	for i := range ts {
 		ts[i].adjust(now, bucket.BoundCost(costs[i])-ts[i].Request.Cost, dominant(ts, nil, i), dominant(ts, costs, i))

@@ -29,9 +29,10 @@ func DecideAll(now int64, ts []Ticket) bool {
 		if t.Peek {
 			continue
 		}
-		// Reload the tenant and the record of an earlier refusal. Counting the earlier tickets may
-		// have changed both, and RetryAfter leaves the tenant in the state for a new request, not
-		// for an early retry.
+		// Reload the tenant's state and the request's retry record, which may be stale for two
+		// reasons. Counting an earlier ticket of the same limiter may have changed them. And
+		// computing Retry-After has ranked the tenant as for a new request, although this one may
+		// be an early retry.
 		if (t.sharesLimiter(ts[:i]) || !ok && t.mark.Repeat()) && t.valid() {
 			t.mark = t.Limiter.markOf(now, &t.Request)
 			t.refreshTenant(t.mark.Repeat())

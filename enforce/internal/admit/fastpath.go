@@ -46,8 +46,8 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 			l.deficits[class].record(now, cost*bucket.Unit)
 		}
 		why = l.attributeToOrigin(now, why)
-		// Record before counting: after the counter's atomic add, the loads in recordRefusal would
-		// stall.
+		// This order is faster: the memory loads in recordRefusal would have to wait for the atomic
+		// add in CountRefused if they came after it.
 		l.recordRefusal(now, class, why)
 		c.CountRefused(cost, false)
 		return Verdict{l.shadow, why, -1}

@@ -18,18 +18,21 @@ import (
 // call can starve the other.
 
 const (
-	// A large call must leave 1/leaveParts of its cost in the bucket.
+	// A large call is admitted only if 1/leaveParts of its cost remains in the bucket afterwards,
+	// for small calls.
 	leaveParts = 8
 	// A call needs a bucket whose size exceeds the call's cost by 1/headroomParts of that cost. The
 	// extra space is for the tokens that the call must leave for small calls and for other tenants
 	// of a fair class.
 	headroomParts = 4
-	// A refused call places a claim on future tokens if it costs at least this many typical calls.
+	// A refused call counts as large if it costs at least claimRequests typical calls. Future
+	// tokens are then set aside for it (a claim), so that small calls cannot starve it.
 	claimRequests = 4
 	// shortFor is how long after a refusal the class is considered short of tokens. Queued requests
 	// retry at shorter intervals, so the shortage lasts as long as they wait.
 	shortFor = int64(300 * time.Millisecond)
-	// A large call's claim on future tokens expires claimGrace after the call's Retry-After.
+	// The tokens that are set aside for a refused large call (its claim) are released claimGrace
+	// after the call's Retry-After.
 	claimGrace = int64(3 * time.Second)
 	// fetchWaitMax is how long a call may wait for tokens that are being fetched from peers.
 	fetchWaitMax = 2 * time.Second
@@ -116,8 +119,8 @@ func (s *SharedBuckets) Advise(class int, a sharedbucket.Advice) {
 // succeed after a short wait for tokens from peers.
 func (l *Limiter) HasSharedBucket() bool { return l.buckets.Shared() }
 
-// AccumulatesSlowly reports whether a call of the given cost is large enough to place a claim on a
-// shared bucket's future tokens, and the entire cluster needs longer than fetchWaitMax to earn that
+// AccumulatesSlowly reports whether a call of the given cost is so large that a shared bucket sets
+// future tokens aside for it, and the entire cluster needs longer than fetchWaitMax to earn that
 // cost. Small calls should not queue behind such a call.
 func (l *Limiter) AccumulatesSlowly(class int, units int64) bool {
 	if !l.HasSharedBucket() || !l.Has(class) || units < claimRequests*l.buckets.Largest() {
@@ -156,8 +159,8 @@ func (t *Ticket) need(now int64) need {
 	return n
 }
 
-// meets reports whether a call costs at least seven eighths of the amount that a refused large call
-// has claimed. Such a call may use the tokens earmarked for the claim.
+// meets reports whether a call may use the tokens that were set aside for a refused large call of
+// cost claim. To qualify, it must cost at least seven eighths of claim.
 func meets(call, claim int64) bool { return call >= claim-claim/leaveParts }
 
 // required returns the micro-units that a bucket of the given size must contain for the ticket to

@@ -60,8 +60,8 @@ func (t *Ticket) Cause() cause.Cause { return t.why }
 // From returns the class whose tokens paid, or -1.
 func (t *Ticket) From() int { return int(t.from) }
 
-// resolve looks up the request's class, tenant and retry mark. It returns false if the request is
-// invalid.
+// resolve looks up the request's class, tenant and the record of any earlier refusal. It returns
+// false if the request is invalid.
 func (t *Ticket) resolve(now int64) bool {
 	l, r := t.Limiter, &t.Request
 	t.why, t.from, t.stripe = cause.None, -1, nil
@@ -88,8 +88,8 @@ func (t *Ticket) resolve(now int64) bool {
 	return t.why == cause.None
 }
 
-// check sets the outcome that take would have after the earlier tickets of the call. Decide does
-// not need it.
+// check predicts the outcome of take, assuming that the call's earlier tickets are charged first. A
+// call with a single ticket (Decide) skips this step.
 func (t *Ticket) check(now int64, earlier []Ticket) {
 	var spent func(k int) int64
 	byTenant := int64(0)

@@ -37,8 +37,9 @@ func (t *Ticket) countAgain(now int64) {
 	r := &t.Request
 	t.tenant.CountAgain(now, int(t.core), t.why)
 	if t.why == cause.None {
-		// Increment this counter before the stripe's, so that a concurrent call of Repeats never
-		// counts the request as an early retry.
+		// Repeats computes the early retries as the count from CountAdmitted below minus this
+		// counter. Increment this counter first, so that a concurrent call of Repeats never
+		// mistakes the waiting request for an early retry.
 		t.Limiter.waited[r.Class].units.Add(r.Cost)
 		t.stripe.CountAdmitted(r.Cost, true, int(t.from) != r.Class)
 	}
@@ -83,7 +84,8 @@ func (w *waited) served(cost int64) {
 	}
 }
 
-// ReportWaitingCold is called after ReportWaiting if the node has not yet received its first share.
+// ReportWaitingCold records that the queued requests are waiting because this node has just started
+// and has no share of the budget yet. Call it after ReportWaiting.
 func (t *Ticket) ReportWaitingCold(now int64) {
 	if t.valid() {
 		t.Limiter.waited[t.Request.Class].coldAt.Store(now | 1)

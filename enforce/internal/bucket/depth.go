@@ -36,8 +36,8 @@ type shape struct {
 type role struct {
 	lends  bool // the bucket lends to other classes, or is the budget's bucket of such classes
 	tenant bool // the bucket limits one tenant, and keeps its tokens while the rate is 0
-	// The bucket limits a tenant of a fair class, has no configured burst, and must be large enough
-	// to prioritise the tenant's keys.
+	// sorts is set if the bucket must be large enough to prioritise among one tenant's keys. That
+	// applies to a per-tenant bucket in a fair class, unless a burst is configured.
 	sorts bool
 	deep  bool // the cluster allows deep buckets; see [Group.SetLeeway]
 }
@@ -63,11 +63,12 @@ func (sh shape) depth(r allocator.Rate, as role) uint64 {
 	return min(max(burst, requests*uint64(sh.largest*Unit)), capMax)
 }
 
-// line returns the credit function of a bucket with rate r, starting from the given credit.
+// line returns the function that gives a bucket's total earned tokens (its credit) over time, for
+// the rate r and the starting point from.
 func (sh shape) line(r allocator.Rate, from point, as role) line {
-	// A lending class never lends half of its normal bucket size. That amount does not grow when
-	// the bucket is enlarged (deep), because an idle class would then withhold tokens that a busy
-	// class needs.
+	// A class that lends tokens to other classes always keeps half of its normal bucket size for
+	// itself. That amount does not grow when the bucket is enlarged (deep), because an idle class
+	// would then withhold tokens that a busy class needs.
 	shallow := sh.depth(r, role{lends: as.lends})
 	return line{c0: from.credit, frac: from.frac, mult: slope(r), cap: sh.depth(r, as), kept: shallow - shallow/2, rate: r}
 }

@@ -191,9 +191,9 @@ func (g *Group) advance(now int64) *segment {
 	}
 }
 
-// clamp limits the tokens carried from segment s to its successor n to the smaller of the two
-// bucket sizes. Every goroutine calls clamp before it tries to install n; the call is idempotent.
-// See rules "no-fresh-burst" and "scaled-burst".
+// clamp runs when the rates change from segment s to its successor n. It caps the tokens that carry
+// over at the smaller of the old and the new bucket size. Every goroutine calls clamp before it
+// tries to install n; the call is idempotent. See rules "no-fresh-burst" and "scaled-burst".
 func (g *Group) clamp(s, n *segment) {
 	for b := range g.spent {
 		floor := n.lines[b].c0 - min(s.lines[b].cap, n.lines[b].cap)

@@ -30,8 +30,8 @@ func (sh shape) leaseSize(lines []line, k int) int64 {
 	return min(size, leaseMax)
 }
 
-// refill charges cost plus a full lease to class and budget. It fails if that would leave either
-// bucket less than 1/leaseSpare full.
+// refill takes cost, plus a new batch of tokens for this CPU core (a lease), from the buckets of
+// the class and the budget. It fails if that would leave either bucket less than 1/leaseSpare full.
 func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) bool {
 	ln, all := &s.lines[1+class], &s.lines[0]
 	if ln.lease < leaseCosts*cost || now < s.t0 || !c.filling.CompareAndSwap(false, true) {
@@ -73,7 +73,8 @@ func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) 
 	return false
 }
 
-// spare returns the minimum tokens that a bucket must hold for leases to begin.
+// spare returns the minimum tokens that a bucket must hold before batches of its tokens are leased
+// to CPU cores.
 func (ln *line) spare() uint64 { return ln.cap / leaseSpare }
 
 // leaseIfBusy checks, once every busyRun decisions, whether the class is busy enough for per-core
@@ -159,8 +160,8 @@ func (g *Group) endLeases(now int64) *segment {
 	}
 }
 
-// withLeases returns a copy of s, which must have no leases, with leases for a set of
-// classes.
+// withLeases returns a copy of s in which the classes in the bit set lease tokens to CPU cores. s
+// itself must have no leases.
 func (s *segment) withLeases(set uint64, sh shape) *segment {
 	n := *s
 	n.exact, n.lines = s, append([]line(nil), s.lines...)
@@ -181,7 +182,8 @@ func (s *segment) withLeases(set uint64, sh shape) *segment {
 	return &n
 }
 
-// ending returns a copy of s that has no leases but keeps the reduced bucket sizes.
+// ending returns a copy of s for use while per-core token leases are being taken back. The copy
+// grants no leases, but keeps the bucket sizes that were reduced to make up for them.
 func (s *segment) ending() *segment {
 	n := *s
 	n.exact, n.leased, n.lines = nil, 0, append([]line(nil), s.lines...)
@@ -191,7 +193,7 @@ func (s *segment) ending() *segment {
 	return &n
 }
 
-// inLeases returns the micro-units of bucket b that are leased to stripes.
+// inLeases returns the micro-units of bucket b that are leased to CPU cores.
 func (g *Group) inLeases(s *segment, b int) (sum int64) {
 	if s.leased == 0 {
 		return 0

@@ -14,7 +14,7 @@ package bucket
 const clocklessMax = 7
 
 // Prepaid admits and counts a request from this core's leased tokens, without reading the clock.
-// False is not a refusal.
+// False is not a refusal: the caller must then use the normal path.
 func (g *Group) Prepaid(class int, cost int64) bool {
 	if uint(class) >= uint(g.classes) {
 		return false
@@ -38,8 +38,9 @@ func (c *Stripe) spendClockless(g *Group, cost int64) bool {
 	return uint64(cost-1) < w&c.clockless.Load() && c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
 }
 
-// shrinkForPrepaid shrinks the buckets by the units that an earlier segment's leases may still pay
-// without reading the clock.
+// shrinkForPrepaid reduces the bucket sizes by the tokens that CPU cores may still spend from
+// leases of an earlier segment. A core can spend those few tokens late because it does not read the
+// clock for every request (see clocklessMax).
 func (s *segment) shrinkForPrepaid(cores int) {
 	margin := uint64(clocklessMax * Unit * int64(cores))
 	for k := range len(s.lines) - 1 {

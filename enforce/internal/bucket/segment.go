@@ -27,8 +27,8 @@ const (
 
 	Unit = int64(allocator.Unit) // micro-units in one unit
 
-	// shift is the number of fraction bits of a line's slope. MaxRate x 2^36
-	// / 10^9 just fits in 63 bits; at 1 unit per second the slope is exact to
+	// shift is the number of fraction bits of a bucket's fixed-point refill rate (line.mult).
+	// MaxRate x 2^36 / 10^9 just fits in 63 bits; at 1 unit per second the slope is exact to
 	// 1.5e-8.
 	shift    = 36
 	fracMask = 1<<shift - 1
@@ -39,13 +39,13 @@ const (
 	gainMax = 1 << 61
 	capMax  = 1 << 60
 
-	// spanMax limits the time that a chain of segments covers. After that, a new chain is built
-	// from the current time.
+	// spanMax limits how far ahead the rate schedule is precomputed as a chain of segments. When
+	// that time has passed, a new chain is built from the current time.
 	spanMax = int64(time.Hour)
 )
 
-// line is one bucket's credit as a function of time inside one segment:
-// C(t) = c0 + (mult*(t-t0) >> shift), in micro-units.
+// line gives the total tokens that one bucket has earned (its credit) as a function of time, while
+// its rate is constant: C(t) = c0 + (mult*(t-t0) >> shift), in micro-units.
 type line struct {
 	c0   uint64
 	mult uint64 // micro-units per ns, shift fraction bits, rounded down

@@ -42,7 +42,8 @@ type Stripe struct {
 	markedAt atomic.Int64 // the time of the last check by leaseIfBusy
 }
 
-// tally counts units. It shares the lease's cache line, which the core already owns.
+// tally holds one CPU core's counters of decided units. It is on the same cache line as the core's
+// token lease, so counting causes no extra cache miss.
 type tally struct {
 	admitted atomic.Int64 // admitted on the first attempt
 	refused  atomic.Int64 // refused on the first attempt
@@ -54,7 +55,8 @@ const (
 	leftBits = 32
 	leftMask = 1<<leftBits - 1
 
-	// StripesMax is the maximum number of stripes per class. Additional cores share stripes.
+	// StripesMax is the maximum number of per-core sets of counters (stripes) in a class. On a
+	// machine with more cores, several cores share a stripe.
 	StripesMax = 64
 )
 
@@ -105,8 +107,9 @@ func (c *Stripe) Pay(w uint64, cost int64) bool {
 	return c.lease.CompareAndSwap(w, w-uint64(cost))
 }
 
-// TryTake is one attempt at Take for a class that has no leases, no allowance and no need to
-// borrow. False is not a refusal.
+// TryTake is a fast path of Take, for a class that has no per-core token leases, no allowance and
+// no need to borrow. It makes one attempt. False is not a refusal: the caller must then use the
+// slow path.
 func (g *Group) TryTake(c *Stripe, now int64, class int, cost int64) bool {
 	s := g.at(now)
 	v, ln := View{g, s, now}, &s.lines[1+class]
@@ -131,8 +134,8 @@ func (c *Stripe) end() (left int64, s *segment) {
 	}
 }
 
-// begin starts a lease of units, charged by s at now. The previous lease must have ended,
-// and c.filling must be held.
+// begin gives this CPU core a lease of units tokens, which were taken from the buckets at now,
+// under segment s. The previous lease must have ended, and c.filling must be held.
 func (c *Stripe) begin(s *segment, now, units int64) {
 	c.from.Store(now)
 	c.span.Store(uint64(s.until - now))

@@ -39,7 +39,8 @@ type TenantRate struct {
 	written binding.Limit // the limit as configured, for a fixed rate
 }
 
-// tenantLine is each tenant's credit as a function of time, from the start of one segment.
+// tenantLine gives the total tokens that each tenant has earned (its credit) as a function of time,
+// from the start of one interval of constant rates (a segment).
 type tenantLine struct {
 	seg *segment // nil for a fixed rate, which counts from time 0
 	line
@@ -128,7 +129,8 @@ func (p *TenantRate) follow(g *Group, s *segment) *tenantLine {
 			return old
 		}
 		from := old.pointAt(min(s.t0, old.seg.until) - old.seg.t0)
-		// Segments that passed without a request are credited at the lowest possible rate.
+		// The rates may have changed several times since the last request, and the rates in between
+		// are unknown. Credit that gap at the lowest possible rate.
 		if gap := s.t0 - old.seg.until; gap > 0 {
 			lowest := p.lineAt(0, from)
 			from = lowest.pointAt(gap)

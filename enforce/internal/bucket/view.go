@@ -18,7 +18,8 @@ const NoToken = 10 * time.Second
 // waitMax caps every wait that is reported to a client.
 const waitMax = time.Hour
 
-// View is a group at one point in time, under one share. Its amounts are micro-units.
+// View is a budget's token buckets at one point in time, under the rates then in force. Its amounts
+// are micro-units.
 type View struct {
 	g   *Group
 	s   *segment
@@ -177,8 +178,8 @@ func (g *Group) wait(s *segment, b int, now, cost int64) (int64, bool) {
 	return 0, false
 }
 
-// timeFor returns the nanoseconds in which a line with slope mult earns micro micro-units, rounded
-// up, at most MaxInt64.
+// timeFor returns the nanoseconds in which a bucket with the fixed-point refill rate mult earns
+// micro micro-units, rounded up, at most MaxInt64.
 func timeFor(micro int64, mult uint64) int64 {
 	if micro <= 0 {
 		return 0

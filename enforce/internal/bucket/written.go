@@ -84,7 +84,8 @@ func (v View) Allowance(cost int64) (tightest binding.Limit) {
 	return tightest
 }
 
-// Whole mirrors enforce.Whole: the cluster-wide allowance that a purse belongs to.
+// Whole mirrors enforce.Whole: the cluster-wide daily or monthly total, of which a Purse holds this
+// node's part.
 type Whole struct {
 	Per     string
 	Amount  int64

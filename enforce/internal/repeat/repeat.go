@@ -86,11 +86,12 @@ const (
 	// clear the mark, because a client that retries in a loop would then turn every admission into
 	// new demand.
 	impatient
-	// watched means that an impatient mark has expired and was renewed. The sender's retries count
-	// as early for one more Retry-After period.
+	// watched means that the Retry-After of a sender in the state impatient has passed. Its retries
+	// still count as early for one more Retry-After period.
 	watched
-	// due means that an impatient mark has just expired. This one request counts as new, like the
-	// request of a client that waited. The state is derived and never stored.
+	// due means that the Retry-After of a sender in the state impatient has just passed. This one
+	// request counts as new, like the request of a client that waited. The state is derived and
+	// never stored.
 	due
 	// waited means that the sender was refused once and has obeyed Retry-After. The state is
 	// derived and never stored.

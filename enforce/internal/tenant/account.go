@@ -48,15 +48,16 @@ type account struct {
 	recentUse int64  // exponentially decaying sum of recent units; guarded by registry.mu
 }
 
-// entry is the part of an account that the fast path touches. Entries are in a separate array,
-// which is small enough to stay in the processor's cache.
+// entry holds the fields of a tenant's account that the fast path uses. Entries are in a separate
+// array, which is small enough to stay in the processor's cache.
 type entry struct {
 	key      atomic.Uint64 // of the account's tenant; 0 while unknown
 	requests atomic.Int64  // admitted
 }
 
-// pinnedNote is a flag in the note (32 spare bits) beside a tenant's tag. It marks a pinned
-// account, which is never freed. Only pinned accounts have a weight or a limit.
+// pinnedNote is a flag in the 32 spare bits (the note) of a tenant's slot in the fairness table. It
+// means that the tenant's account is pinned, that is, never freed. Only pinned accounts have a
+// weight or a limit.
 const pinnedNote = 1 << 15
 
 // usage holds the counters since the last Collect. A typical admission updates only one field.
@@ -145,8 +146,9 @@ func (b *registry) usageOf(a *account, core int) *usage {
 	return &b.account(uint64(restOf(core))).usage
 }
 
-// noted returns the account whose index is cached in the note of a tenant's tag, if the account
-// still belongs to that tenant. current reports whether the note is up to date.
+// noted returns the account whose index is cached in note, the spare bits of a tenant's slot in the
+// fairness table, if the account still belongs to that tenant. current reports whether note is up
+// to date.
 func (b *registry) noted(note uint32, key uint64) (a *account, current bool) {
 	current = note>>16 == b.version.Load()
 	if uint16(note) == 0 {
@@ -158,8 +160,8 @@ func (b *registry) noted(note uint32, key uint64) (a *account, current bool) {
 	return a, current
 }
 
-// find returns a tenant's account, or nil, and the note to cache beside the tenant's tag. had is
-// the tenant's previous account, or nil.
+// find returns a tenant's account, or nil, and the value (note) with which to cache this lookup in
+// the tenant's table slot. had is the tenant's previous account, or nil.
 func (b *registry) find(had *account, key uint64, name string) (*account, uint32) {
 	note := b.version.Load() << 16 // read first, so that the note's version is never newer than the pinned names
 	a := lookUp(*b.pinned.Load(), name)

@@ -78,8 +78,8 @@ func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 	if st.account == nil {
 		return
 	}
-	// Not for anonymous clients: those behind one address would share a retry budget, and could
-	// lock each other out.
+	// Only named tenants have a retry budget. Anonymous clients behind one address would have to
+	// share one, and could lock each other out.
 	if f.cfg.RetryBudget > 0 && t.named {
 		f.spendRetryBudget(st, cost)
 	}

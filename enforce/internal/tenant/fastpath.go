@@ -110,9 +110,10 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	if (e.key.Load()^r.Tenant)&^none|uint64(b.free.Load())&none|uint64(note>>16^b.version.Load()) != 0 {
 		return false
 	}
-	// At rates high enough for per-core leases, the rules for a tenant's keys, addresses and
-	// consecutive requests hardly matter, and are skipped. At lower rates, it is worth a cache miss
-	// to check whether the request needs the slow path for them.
+	// Take the slow path if the request may need the finer fairness rules: those among one tenant's
+	// keys and addresses, and those for its consecutive requests. Finding out costs a cache miss.
+	// Skip the check at rates high enough for per-core token leases, where those rules hardly
+	// matter.
 	if !leased && (g.Deep() || index != 0 && b.account(index).hasSeveralFlows(r)) {
 		return false
 	}

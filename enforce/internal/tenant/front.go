@@ -19,7 +19,8 @@ const (
 // scale returns a*b/c, at most scaleMax. a and b must not be negative, and c is positive.
 func scale(a, b, c int64) int64 { return wide.MulDiv(a, b, c, scaleMax) }
 
-// stepOf returns the amount by which a cost advances the tag of a tenant with weight w.
+// stepOf returns the amount by which a cost advances the tag (the counter of received service) of a
+// tenant with weight w.
 func stepOf(cost int64, w Weight) int64 {
 	if w == UnitWeight {
 		return min(cost*unitStep, stepMax)
@@ -92,24 +93,24 @@ func (v *front) push(at uint64, lead, step, cost int64) {
 	v.at.CompareAndSwap(at, at+uint64(min(lead, pushStrides*v.stride.Load())))
 }
 
-// shrink rescales the stride and speed estimates after a tenant's weight rose. The arguments are
-// the old and the new weight. Under the old, low weight, the tenant's requests advanced its tag in
-// large steps, which inflated both estimates. Other tenants could then go first with many requests
-// for each request of that tenant.
+// shrink rescales the estimates of how fast virtual time advances (stride and speed) after a
+// tenant's weight rose. The arguments are the old and the new weight. Under the old, low weight,
+// the tenant's requests advanced its tag in large steps, which inflated both estimates. Other
+// tenants could then go first with many requests for each request of that tenant.
 func (v *front) shrink(was, is int64) {
 	v.stride.Store(scale(v.stride.Load(), was, is))
 	v.speed.Store(scale(v.speed.Load(), was, is))
 	v.atRound.Store(v.at.Load())
 }
 
-// recordRound stores the current round's start time in the field that in points to. Only the first
-// call in a round writes the field and returns true.
+// recordRound notes that an event occurred in the current measurement round, by storing the round's
+// start time in *in. Only the first call in a round writes the field and returns true.
 func (v *front) recordRound(in *atomic.Int64) (first bool) {
 	began := v.began.Load()
 	return in.Load() != began && in.Swap(began) != began
 }
 
-// advanceRound starts a new round if the current one is over.
+// advanceRound starts a new measurement round if the current one is over.
 func (f *Fair) advanceRound(now int64) {
 	if now-f.front.began.Load() >= int64(f.cfg.Burst) {
 		f.endRound(now)

@@ -54,7 +54,8 @@ type level struct {
 // senderOf hashes a request's tenant, key and address into one sender ID.
 func senderOf(r *Request) uint64 { return repeat.Mix(r.Tenant^repeat.Mix(flow(r.Flow).place(), 0), 0) }
 
-// manyFlows is the value of account.flow once the tenant has used more than one flow.
+// manyFlows is the value of account.flow once the tenant has used more than one flow (combination
+// of key and client address).
 const manyFlows = 1
 
 // hasSeveralFlows records a request's flow, and reports whether the tenant has also used a
@@ -72,8 +73,8 @@ func (a *account) hasSeveralFlows(r *Request) bool {
 	return true
 }
 
-// rank sets st.bonus, the adjustment to the tenant's lag that orders the requests of one tenant by
-// key, address and priority.
+// rank sets st.bonus, an offset to the tenant's position in the fair order, which ranks the
+// requests of one tenant by key, address and priority.
 func (f *Fair) rank(st *position, r *Request, again bool) {
 	priority, n := flow(r.Flow).priority()*st.window, &st.nest
 	n.depth, n.lag = 0, 0
@@ -137,12 +138,14 @@ func (f *Fair) lagAt(lv *level, window int64) int64 {
 	return max(lagOf(tag.Value.Load()-uint64(lv.shift), front.Value.Load(), window), -window)
 }
 
-// chargeNest advances the tags of a request's key and address. It is the only function that inserts
-// into Fair.flows, so a flood of refused keys or addresses evicts nothing.
+// chargeNest adds step to the service counters (tags) of a request's key and address. It is the
+// only function that inserts into Fair.flows, so a flood of refused keys or addresses evicts
+// nothing.
 func (f *Fair) chargeNest(st *position, step int64, admission bool) {
 	for _, lv := range st.nest.levels[:st.nest.depth] {
-		// If the group's front was evicted from the table, restart it at a pseudo-random value. The
-		// members' old tags are then far from it, and count as new.
+		// If the group's virtual time (its front) was evicted from the table, restart it at a
+		// pseudo-random value. The members' old service counters (tags) are then far from that
+		// value, so the members are treated as new.
 		front := &f.slot(f.flows, lv.group, repeat.Mix(st.front, 0)).Value
 		at, spared := front.Load(), max(lv.shift, 0)
 		tag := &f.slot(f.flows, lv.member, at-unknownLag).Value

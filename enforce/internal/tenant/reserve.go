@@ -26,7 +26,8 @@ func (t *Tenant) Payer(v bucket.View) int {
 	})
 }
 
-// farBehindLag returns the lag from which a tenant counts as far behind the most-served tenants.
+// farBehindLag returns how much less service than the most-served tenants a tenant must have
+// received to count as far behind.
 func (f *Fair) farBehindLag(st *position) int64 {
 	return min(farBehindStrides*max(f.front.stride.Load(), st.step), st.window/2)
 }

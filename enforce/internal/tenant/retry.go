@@ -65,15 +65,15 @@ func (f *Fair) penalize(st *position) {
 	}
 }
 
-// spend advances the tag of a retry budget by step. It reports whether the tag advanced although
-// the budget was already overspent, that is, ahead of the front.
+// spend charges step to a sender's retry budget. It reports whether it made the charge although the
+// budget was already overspent.
 func (f *Fair) spend(st *position, budget uint64, step int64) bool {
 	tag, size := &f.slot(f.senders, budget, st.front-unknownLag).Value, retryWindows*st.window
 	return lagOf(tag.Load(), st.front, size) > -st.window/2 && advance(tag, st.front, size, step) < 0
 }
 
-// overspent returns the amount by which a sender has exceeded a retry budget, or 0. That amount is
-// the distance of the budget's tag ahead of the front.
+// overspent returns the amount by which a sender has exceeded a retry budget, or 0. The budget is a
+// counter (a tag), and the excess is how far that counter is ahead of the class's virtual time.
 func (f *Fair) overspent(st *position, budget uint64) int64 {
 	if tag := f.senders.Find(budget); tag != nil {
 		return -lagOf(tag.Value.Load(), st.front, 0)

@@ -7,8 +7,8 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// position is the place of one request's tenant in its class's fair order. All distances are in the
-// units of tags.
+// position is the place of one request's tenant in its class's fair order. All distances are
+// amounts of service, that is, admitted cost divided by weight.
 type position struct {
 	key     uint64
 	tag     *keyed.Tag
@@ -25,7 +25,8 @@ type position struct {
 	lag     int64  // distance behind the front, including bonus; negative for a lead
 }
 
-// lagOf returns how far a tag is behind a front, at most window.
+// lagOf returns how far a tenant's service counter (tag) is behind the virtual time (front), capped
+// at window.
 func lagOf(tag, front uint64, window int64) int64 {
 	if lag := int64(front - tag); lag >= -2*leadMax && lag < window {
 		return lag
@@ -81,8 +82,9 @@ func (f *Fair) insert(key, front uint64) *keyed.Tag {
 	})
 }
 
-// reweigh rescales a tenant's lead over the front after a change of weight, so that the lead still
-// represents the same number of units.
+// reweigh handles a change in the weight of a tenant that has received more than its fair share.
+// Service is counted as cost divided by weight, so reweigh rescales the tenant's excess to
+// represent the same number of units as before.
 func (f *Fair) reweigh(st *position, cost int64) {
 	was, tag := st.account.tagWeight.Swap(int64(st.weight)), st.tag.Value.Load()
 	if was == 0 {
@@ -96,8 +98,9 @@ func (f *Fair) reweigh(st *position, cost int64) {
 	}
 }
 
-// advance advances a tag by step, after limiting its lag behind the front to window. It returns the
-// lag before the step.
+// advance adds step to a service counter (tag). It first raises a counter that is more than window
+// behind the virtual time (front) to that bound. It returns how far behind the counter was before
+// the step.
 func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag int64) {
 	for {
 		was := tag.Load()
@@ -108,8 +111,8 @@ func advance(tag *atomic.Uint64, front uint64, window, step int64) (lag int64) {
 	}
 }
 
-// serve charges an admitted request to the tags of its tenant, key and address. dominant is its
-// cost under dominant resource fairness, in micro-units.
+// serve charges an admitted request to the service counters (tags) of its tenant, key and address.
+// dominant is its cost under dominant resource fairness, in micro-units.
 func (f *Fair) serve(st *position, cost, dominant int64) {
 	step := st.step
 	if dominant != cost*bucket.Unit {
@@ -124,13 +127,15 @@ func (f *Fair) serve(st *position, cost, dominant int64) {
 	}
 }
 
-// charge advances the tenant's tag by step, and returns the previous lag.
+// charge adds step to the tenant's service counter (tag), and returns how far that counter was
+// behind the most-served tenants before.
 func (st *position) charge(step int64) int64 {
 	return advance(&st.tag.Value, st.front+uint64(st.bonus), st.window, step)
 }
 
-// recharge corrects the tags of an admitted request whose cost under dominant resource fairness has
-// changed. The last two arguments are the old and the new cost, in micro-units.
+// recharge corrects the service counters (tags) for an admitted request whose cost under dominant
+// resource fairness has changed. The last two arguments are the old and the new cost, in
+// micro-units.
 func (f *Fair) recharge(st *position, was, is int64) {
 	more := microStep(is, st.weight) - microStep(was, st.weight)
 	f.chargeNest(st, more, false)

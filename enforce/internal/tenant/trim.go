@@ -12,8 +12,8 @@ import (
 // bucket in a round with refusals. Without that decrease, tenants that send their batches at the
 // same time would each leave tokens for the other, and waste them.
 
-// measureOthers updates the peak demand of the tenants behind the front, and the feedback
-// correction (trim) to the reserve.
+// measureOthers updates the two inputs that decide how many tokens the most-served tenants must
+// leave in the bucket: the peak demand of the other tenants, and a feedback correction (the trim).
 func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	v, view := f.front, f.buckets.At(now)
 	total, starved := f.buckets.Exact(f.class).Admitted, v.starved.Swap(0)
@@ -39,8 +39,8 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	switch decayed := earned / trimDecayBuckets; {
 	case v.waiting() && size <= rate+rate/sleepMarginParts && (trim < 0 || lost > 0):
 		// This bucket is small enough to fill up while a refused client waits for its Retry-After.
-		// If all clients wait, the entire reserve overflows. So lower the reserve, and do not let a
-		// higher peak demand raise it again.
+		// If all clients wait, the tokens that were reserved for other tenants are lost to
+		// overflow. So lower the reserve, and do not let a higher peak demand raise it again.
 		change := -lost
 		if v.deprivedAt.Load() == began { // fairness takes precedence over using the last few tokens
 			change = size / sleepRaiseParts

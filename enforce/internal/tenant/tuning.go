@@ -10,17 +10,18 @@ import (
 // quarter. A "large request" costs LargestCost, or the current request's cost if that is higher.
 // docs/internals/fairness.md names the test that fails without each rule.
 
-// The window is the maximum lag of a tag behind the front. It limits the extra service that an idle
-// tenant can accumulate.
+// The window is the furthest that a tenant's service counter (tag) may fall behind that of the
+// most-served tenants (the front). It limits the extra service that an idle tenant can accumulate.
 const (
-	// The window (maximum lag) is the front's progress in one round, plus a margin of
-	// 1/windowMarginParts of that progress because a tenant's batch may arrive slightly late.
+	// A tenant may fall behind by the service that the most-served tenants get in one round, plus
+	// 1/windowMarginParts of that service, because its batch of requests may arrive slightly late.
 	windowMarginParts = 4
-	// The window also includes this many strides (largest recent steps of the front). Otherwise one
-	// request of a low-weight tenant would truncate the lag of a high-weight tenant.
+	// A tenant may also fall behind by this many strides. A stride is the largest recent advance of
+	// virtual time by one request. Without this margin, one request of a low-weight tenant would
+	// erase service that a high-weight tenant is owed.
 	windowStrides = 3
-	// The window also includes this many large requests, so that a tenant with random arrivals
-	// loses nothing.
+	// A tenant may also fall behind by this many large requests, so that random gaps between its
+	// requests cost it none of its fair share.
 	windowRequests = 9
 	// A tenant counts as far behind if it lags this many strides (largest recent steps) behind the
 	// most-served tenants. Busy tenants take turns being served, so their lag stays smaller than
@@ -30,45 +31,47 @@ const (
 	// window) counts as deprived. Lag beyond the maximum is discarded, so the tenant is about to
 	// lose some of its fair share.
 	deprivedParts = 3
-	// One admission advances the front (the class's virtual time) by at most this many strides.
-	// Otherwise a tenant with a debt or penalty could cancel it with one admission, which would
-	// move the front all the way to its tag.
+	// One admission advances the front (the class's virtual time) by at most this many strides
+	// (largest recent steps). Otherwise a tenant with a debt or penalty could cancel it with one
+	// admission, because virtual time would jump forward by the entire debt.
 	pushStrides = 2
-	// If a tenant's weight grows by more than this factor, the stride and speed estimates are far
-	// too large, and are rescaled.
+	// If a tenant's weight grows by more than this factor, the estimates of how fast virtual time
+	// advances (stride and speed) are far too large, and are rescaled.
 	reweighFactor = 4
 )
 
-// In each round, each of the front's estimates shrinks by 1/n of its value, where n is the constant
-// below.
+// The estimates in type front decay: in each measurement round, an estimate loses 1/n of its value,
+// where n is its constant below.
 const (
 	speedDecayParts  = 2  // fast, because the front's speed is measured again in every round
 	strideDecayParts = 8  // slower, because large requests may be several rounds apart
 	peakDecayParts   = 16 // slowest, because the batches of low-traffic tenants may be several rounds apart too
 )
 
-// The reserve is the tokens that a request must leave in the class's bucket.
+// The reserve is the tokens that a request must leave in the class's bucket, for tenants that have
+// received less service.
 const (
 	// A most-served tenant must leave at least this many large requests' worth of tokens, for
 	// low-traffic tenants that arrive at the same time.
 	reserveRequests = 4
-	// The reserve at the front is also at least 1/reserveLeastParts of a large bucket, for the
-	// first batch of a new tenant.
+	// In a large bucket, a most-served tenant must also leave at least 1/reserveLeastParts of the
+	// bucket's size, for a new tenant's first batch of requests.
 	reserveLeastParts = 32
-	// The reserve leaves free space in the bucket for this many requests, so that tokens for
-	// requests that arrive close together can accumulate above it. In a small bucket, that space is
-	// at most half of the bucket.
+	// The tokens reserved for other tenants never fill the bucket: space for this many requests
+	// stays unreserved, so that a busy tenant can save up for requests that arrive close together.
+	// In a small bucket, that space is at most half of the bucket.
 	headroomRequests = 6
-	// The free space above the reserve is at least 1/headroomParts of a large bucket.
+	// In a large bucket, at least 1/headroomParts of the size stays unreserved.
 	headroomParts = 8
-	// For a tenant that is ahead of the front, the reserve grows by at most leadRequests large
-	// requests. At least 1/leadSpareParts of the bucket space above the normal reserve stays free.
+	// A tenant that has received more than its fair share must leave extra tokens in the bucket, up
+	// to the cost of leadRequests large requests. At least 1/leadSpareParts of the bucket space
+	// above the normal reserve stays free.
 	leadRequests, leadSpareParts = 6, fullParts / headroomParts
 	// No reserve extends into the top 1/fullParts of a bucket. A bucket filled to that level counts
 	// as full.
 	fullParts = bucket.NearFullParts
-	// Tenants that are far behind must still leave up to 1/tailParts of the reserve, so that they
-	// too are served in the order of their lag.
+	// Even tenants that have received far less than their fair share must leave some tokens, up to
+	// 1/tailParts of the normal reserve, so that the least-served among them goes first.
 	tailParts = 32
 )
 
@@ -77,17 +80,18 @@ const (
 // a busy tenant's batches may be more than a round apart.
 const lendPauseRounds = 3
 
-// The trim is a feedback correction to the reserve, based on the refusals and overflow of the last
-// round.
+// The trim is a feedback correction to the number of tokens reserved for low-traffic tenants. It
+// rises when such tenants are refused, and falls when tokens overflow the bucket.
 const (
-	// The trim adds at most this many large requests, which covers the random variation in the
-	// other tenants' peak demand.
+	// The correction reserves extra tokens for at most this many large requests, which covers the
+	// random variation in the other tenants' peak demand.
 	trimRequests = 3
-	// In one round, refusals of tenants that are far behind raise the trim by at most 1/missedParts
-	// of the bucket, so that one flood cannot reserve the entire bucket.
+	// In one round, refusals of tenants that are far behind raise the reserved tokens by at most
+	// 1/missedParts of the bucket, so that one flood cannot reserve the entire bucket.
 	missedParts = 8
-	// The trim decays over the time in which the class earns this many full buckets. That is long
-	// enough for the correction to persist between a tenant's batches.
+	// The correction to the reserve (the trim) decays over the time in which the class earns this
+	// many full buckets. That is long enough for the correction to persist between a tenant's
+	// batches.
 	trimDecayBuckets = 16
 	// A refused client waits at least a second, the minimum Retry-After. A bucket is assumed to
 	// fill up during that wait if it holds at most 1 + 1/sleepMarginParts seconds' worth of tokens.
@@ -148,8 +152,9 @@ const (
 // These constants order the requests of one tenant. Offsets are fractions of the window, the
 // maximum lag in the fair order.
 const (
-	// In a tenant with one flow, the three priorities are 1/priorityParts of a window apart. An
-	// early retry counts as one priority lower.
+	// If a tenant uses a single key and address, its three request priorities are ranked
+	// 1/priorityParts of the window (the maximum lag in the fair order) apart. An early retry
+	// counts as one priority lower.
 	priorityParts = 3
 	// In a tenant with several flows (keys and addresses), each flow has a lag of up to half a
 	// window in either direction. High-priority requests are moved forward by highEighths eighths
