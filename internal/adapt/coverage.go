@@ -36,8 +36,8 @@ type Mark struct{ ended, served int64 }
 type coverage struct {
 	reference reference
 	window    time.Duration // the longest reset time seen together with the reference's limit
-	// refilled is how much more the quota has risen than its refill rate explains, up to the
-	// response in the field reference.
+	// refilled is the total rise in the origin's remaining quota that its refill rate does not
+	// explain, as of the response that the field reference holds.
 	refilled int64
 	spentRun int // consecutive responses that showed the quota nearly empty
 	ranOut   bool
@@ -139,7 +139,9 @@ func (c *coverage) contradicts(s *statement) bool {
 			return true
 		}
 	} else if rise > slack {
-		// The quota may have been reset in between, but only once per window.
+		// A reset of the quota between the two responses could explain the rise, but a reset
+		// happens only once per window. So add up the rises, and report a contradiction if they
+		// exceed one full quota.
 		c.advance(s, size)
 		c.refilled += rise - slack
 		return c.refilled > size+c.refill(size, clockSlack+time.Duration(s.answered-s.sent))

@@ -80,8 +80,8 @@ func (e *Estimator) State(now, stepped int64, set Settings) State {
 	return s
 }
 
-// Due reports whether the next step is due. With ago above 0, it reports whether the sums already
-// had enough data that long before their end.
+// Due reports whether s has collected enough responses and time for the estimator's next step. If
+// ago is positive, it reports whether that was already the case ago before the end of s.
 func (e *Estimator) Due(s *Sums, ago time.Duration) bool {
 	length := s.length - ago
 	switch {
@@ -123,7 +123,8 @@ type proposal struct {
 	reason Reason
 }
 
-// Step applies the rules to the sums, and sets the next rate.
+// Step computes the next rate from sums, the responses that all nodes have seen since the previous
+// step.
 func (e *Estimator) Step(sums *Sums, set Settings) {
 	s := e.measure(sums, set)
 	var best proposal
@@ -181,7 +182,7 @@ func (e *Estimator) measure(sums *Sums, set Settings) step {
 	return s
 }
 
-// grow returns the rate for a step in which no rule has proposed one.
+// grow returns a higher rate, for a step in which no rule has found a sign of overload.
 func (e *Estimator) grow(s *step) proposal {
 	e.growth = clamp(e.growth+e.gain(s), minGrowth, maxGrowth)
 	if Reason(e.reason) == Throttling && e.factor(s.Settings) <= Scale(s.Settings.minFactor(), One+2*overshoot) {

@@ -41,8 +41,8 @@ type Follower struct {
 // step (from).
 type source struct {
 	from, to Report
-	// before is the value of from in the previous step. It is used while no report newer than from
-	// has arrived.
+	// before is the report at which the previous step began (the previous value of from). It stands
+	// in for from until a newer report arrives.
 	before     Report
 	receivedAt int64
 }
@@ -75,9 +75,9 @@ func (f *Follower) Receive(now int64, peer uint64, r Report) {
 	}
 }
 
-// take computes the estimator's next step. If that step begins to drain the origin's queue, the
-// step number advances by four. The decision then wins over the steps that other nodes compute
-// before they receive it.
+// take computes the estimator's next step. If that step lowers the rate to drain the origin's
+// queue, the step number advances by four instead of one. Nodes adopt the decision with the highest
+// step number, so this one overrides the steps that they compute before they receive it.
 func (d *decision) take(sums *Sums, set Settings, author int64) {
 	e, steps := &d.estimator, int64(1)
 	wasCalm := e.phase == calm

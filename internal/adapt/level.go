@@ -9,7 +9,8 @@ import (
 // robust against a few very slow responses, and unlike a median it can be summed over nodes.
 const (
 	levelBits = 5
-	// doubling is the difference between the levels of a latency and of twice that.
+	// doubling is how much a level (a fixed-point logarithm of latency) grows when the latency
+	// doubles.
 	doubling = 1 << levelBits
 	// Latencies are clamped to the range from shortest to longest.
 	shortest, longest = 128 * time.Microsecond, time.Hour

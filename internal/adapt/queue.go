@@ -42,8 +42,8 @@ const (
 )
 
 type queueState struct {
-	// Steps is the number of steps spent in this phase; in the phases calm and trying it is
-	// microseconds instead.
+	// steps is how long the estimator has been in this phase. The unit is microseconds in the
+	// phases calm and trying, and estimator steps otherwise.
 	phase, steps          int64
 	latency, baseline     int64
 	floor, lastMinLatency int64 // the lowest latency without a queue, and the lowest in the last step
@@ -141,8 +141,9 @@ func (e *Estimator) watch(s *step) proposal {
 	if e.highSteps <= 1 {
 		e.firstMinLatency = s.fastestLatency().Microseconds()
 	}
-	// While steps are shortened, two consecutive ones have too little data to show a growing queue.
-	// So compare with the first step that had high latency.
+	// While the estimator takes shorter steps (hurry), two consecutive steps have too little data
+	// to show that a queue is growing. So compare the latency with that of the first step in which
+	// it was high.
 	hurried := s.hurry && e.highSteps >= risingSteps && s.fastestLatency() > duration(e.firstMinLatency)+max(duration(e.steps)/25, slack)
 	switch rising := e.rose(s); {
 	case rising >= risingSteps && !s.hurry || hurried:
@@ -245,8 +246,8 @@ func (e *Estimator) hold(s *step) proposal {
 	atLeast, _ := s.bounds()
 	delay, tolerated := s.latency()-duration(e.baseline), e.tolerated(s)
 	if s.slack > 0 && s.fastestLatency() < duration(e.floor)+min(s.slack/4, slack) {
-		// For a steered backend trust only the fastest response, since typical latency depends on
-		// which nodes send.
+		// For one of several steered backends, ignore the typical latency and rely on the fastest
+		// response. The typical latency also varies with which nodes, near or far, are sending.
 		atLeast, delay = 0, 0
 	}
 	if e.highSteps++; !e.high(s) {

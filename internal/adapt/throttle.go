@@ -63,7 +63,8 @@ func (e *Estimator) throttlingRule(s *step) proposal {
 		return proposal{Scale(s.rate, One-e.throttled), Throttling}
 	}
 	if !s.used() {
-		// The traffic may have come in a burst, and then the step's mean rate says nothing.
+		// The traffic may have come in one burst, in which case its mean rate does not show what
+		// the origin can accept.
 		e.runAccepted = 0
 		return proposal{max(s.accepted, Scale(s.rate, Scale(One-e.throttled, unusedCut))), Throttling}
 	}

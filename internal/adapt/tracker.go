@@ -10,8 +10,8 @@ const (
 	// test for a queue. The delay gives steering time to move traffic away from a link that is
 	// merely slow.
 	trackTrialDelay = 10 * time.Second
-	// trackGrowth is a tracker's maximum growth per step. It is small because traffic follows a
-	// backend's estimated rate only loosely.
+	// trackGrowth is the largest fraction by which a backend's estimated capacity rises in one
+	// step. It is small because traffic follows a backend's estimated rate only loosely.
 	trackGrowth = 5 * percent
 	// A tracker publishes reports for reportFor after the last sign of a queue.
 	reportFor = 2 * time.Second

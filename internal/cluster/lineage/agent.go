@@ -32,7 +32,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Mode says what processes do when their lineage has no majority. Its values are sent to peers.
+// Mode says what the processes do when their cluster has lost its majority. Its values are sent to
+// peers.
 type Mode uint8
 
 // The modes.
@@ -46,11 +47,12 @@ const (
 type Config struct {
 	Name string
 	Mode Mode
-	// Pod is the name under which the witness lists this process.
+	// Pod is this process's name in the pod list of the Kubernetes API (the witness).
 	Pod string
 	// Term is the duration of a loan. Wait is Term plus the margin for clock drift.
 	Term, Wait time.Duration
-	// RemoveAfter is how long a majority may be missing before the processes regroup.
+	// RemoveAfter is how long a majority may be missing before the remaining processes bootstrap a
+	// new cluster together (regroup).
 	RemoveAfter time.Duration
 	// Single means that the process is a single-node cluster, and never stops in order to join
 	// another lineage.
@@ -62,7 +64,8 @@ type Config struct {
 	Random func() uint64
 }
 
-// Process is what an agent acts on. Its methods must not call the agent.
+// Process is the interface through which an Agent controls the node that it runs in. Its methods
+// must not call the Agent.
 type Process interface {
 	// Core returns the running core, or nil while the process is stopped.
 	Core() *core.Core
@@ -73,9 +76,10 @@ type Process interface {
 	Begin(now int64, s Start) error
 	// Send sends a packet to a peer of any lineage, best effort.
 	Send(peer string, packet []byte)
-	// ReadWitness reads the witness's record and then, if pods is set, its list of pods.
-	// SwapWitness replaces the record if it still has the given version. Each call must be followed
-	// by exactly one call of [Agent.OnRead] or [Agent.OnSwapped], even if it fails.
+	// ReadWitness reads the cluster's record from the Kubernetes API (the witness) and then, if
+	// pods is set, the list of pods. SwapWitness replaces the record if it still has the given
+	// version. Each call must be followed by exactly one call of [Agent.OnRead] or
+	// [Agent.OnSwapped], even if it fails.
 	ReadWitness(pods bool)
 	SwapWitness(version string, record []byte)
 }
@@ -92,7 +96,8 @@ type Start struct {
 	// Above is the highest incarnation number that this process has used so far. The new one must
 	// be higher.
 	Above uint64
-	// Inherited holds allowance counts from earlier lineages, for [core.Usage].
+	// Inherited holds the spent daily and monthly totals from earlier bootstraps of the cluster,
+	// for [core.Usage].
 	Inherited [][]byte
 }
 
@@ -103,7 +108,7 @@ type Peer struct {
 	HasAgent   bool   // false if the peer runs an older release without this package
 }
 
-// Environment is the input that the I/O layer supplies at each turn.
+// Environment is the input that the I/O layer supplies with each call of [Agent.Turn].
 type Environment struct {
 	WallMillis uint64 // used only to order lineages by age
 	Addr       string // this process's gossip address
@@ -114,7 +119,7 @@ type Environment struct {
 	Services [][]string
 	// Founder means that the operator has told this process to bootstrap a cluster.
 	Founder bool
-	// SawPacket means that a packet of some lineage has arrived since the process started.
+	// SawPacket means that a packet from any running cluster has arrived since the process started.
 	SawPacket bool
 	// Leaving means that the process is shutting down.
 	Leaving bool
@@ -148,10 +153,10 @@ type retained struct {
 // or with none.
 func New(now int64, cfg Config, p Process) *Agent {
 	a := &Agent{cfg: cfg, process: p, neighbours: newNeighbours(cfg.Random()), majority: majority{lostAt: now}, founder: founder{since: now}}
-	// With a witness, a node does not resume from its disk until it has seen a peer running the
-	// same lineage, because the lineage may have been replaced (rule "witness-disk"). A static node
-	// list is exempt: its lineage is replaced only with all nodes present, so no disk is left with
-	// an old lineage.
+	// If Kubernetes acts as the witness, the cluster may have been bootstrapped again while this
+	// node was down. So the node does not resume from its disk until it has seen a peer that runs
+	// the same lineage (rule "witness-disk"). A static node list is exempt: its lineage is replaced
+	// only with all nodes present, so no disk is left with an old lineage.
 	//mutant:witness-disk set false
 	if c := p.Core(); c != nil && cfg.Mode == Witness && c.Document().Auto != nil {
 		a.stop(now)
@@ -177,7 +182,8 @@ func (a *Agent) Turn(now int64, env Environment) {
 	a.pollPeers(now)
 }
 
-// lineage returns the lineage of the running core, or 0 if the process is stopped.
+// lineage returns the id of the cluster bootstrap (lineage) to which the running core belongs, or 0
+// if the process is stopped.
 func (a *Agent) lineage() uint64 {
 	if c := a.process.Core(); c != nil {
 		return c.Epoch().Root

@@ -83,7 +83,8 @@ func (a *Agent) standAside(now int64) {
 	own, aside := rank{lineage: a.lineage()}, false
 	lost := a.majority.since == 0 && a.majority.without(now) >= int64(a.cfg.RemoveAfter)
 	for _, n := range a.neighbours.byName {
-		// A process that has stopped admitting resumes only when the other lineage stops serving.
+		// Once this process has stopped admitting requests, it stays that way as long as any peer
+		// serves in a different lineage (a separately bootstrapped cluster).
 		if n.Serves && n.Lineage != own.lineage {
 			aside = aside || a.rival.aside || lost && (rank{n.Since, n.Lineage}).beats(own)
 		}

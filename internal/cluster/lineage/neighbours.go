@@ -97,7 +97,8 @@ func (ns *neighbours) sorted() []*neighbour {
 	return slices.SortedFunc(maps.Values(ns.byName), func(a, b *neighbour) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// since returns the earliest majority.since that the peers of a lineage report.
+// since returns the earliest wall time from which, according to its peers' reports, the given
+// lineage has continuously had a majority.
 func (ns *neighbours) since(lineage uint64) (since uint64) {
 	for _, n := range ns.byName {
 		if n.Lineage == lineage {
@@ -126,8 +127,9 @@ func (ns *neighbours) best(pledge uint64) (best *neighbour) {
 	return best
 }
 
-// invites reports whether the lineage has just been bootstrapped by a regrouping in which this
-// process took part with the given pledge.
+// invites reports whether a peer has just bootstrapped the given lineage for a group that includes
+// this process. pledge is the id of the promise to stay stopped that this process gave to that
+// group.
 func (ns *neighbours) invites(lineage, pledge uint64) bool {
 	best := ns.best(pledge)
 	return pledge != 0 && best != nil && best.Lineage == lineage && best.Invites == pledge

@@ -109,8 +109,9 @@ func (a *Agent) regroup(now int64) {
 	}
 }
 
-// pledgeBroken reports whether a process that this leader invited is running another lineage,
-// because it restarted from its disk before it could join.
+// pledgeBroken reports whether a peer that promised to join this leader's new cluster is running in
+// a different lineage instead. That happens if the peer restarted from its disk before it could
+// join.
 func (a *Agent) pledgeBroken() bool {
 	for name := range a.group.invited {
 		if n := a.neighbours.byName[name]; n != nil && n.Lineage != 0 && n.Lineage != a.lineage() {
@@ -132,7 +133,8 @@ func (a *Agent) leaderOf(peers []*neighbour) (leader string) {
 	return leader
 }
 
-// obstacle returns why the leader cannot yet call for a regrouping.
+// obstacle returns why the leader cannot yet ask its peers to stop and bootstrap a new cluster
+// together (regroup).
 func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 	longest, running := a.majority.without(now), a.process.Core() != nil
 	var incompatible []string
@@ -147,9 +149,9 @@ func (a *Agent) obstacle(now int64, peers []*neighbour) Obstacle {
 			incompatible = append(incompatible, p.Name)
 		}
 	}
-	// Normally the group first waits for the missing majority to return. With a witness and no
-	// running process it need not wait, because the witness confirms that the missing nodes are
-	// dead.
+	// Normally the group first waits for the missing majority to return. It need not wait if all
+	// its processes are stopped and Kubernetes acts as the witness, because the pod list then
+	// confirms that the missing nodes are dead.
 	patient := a.group.pledge == 0 && (running || a.cfg.Mode != Witness)
 	switch absent := a.absent(a.document(), peers); {
 	case incompatible != nil:
@@ -175,8 +177,8 @@ func (a *Agent) document() *epoch.Document {
 }
 
 // absent returns the nodes of a static list that are not in the group. Such nodes may be running
-// anywhere and keep their bases forever, so regrouping a static list needs all its nodes (rule
-// "whole-list").
+// anywhere and never give up their part of the budget, so a static cluster can be bootstrapped
+// again only with all its nodes present (rule "whole-list").
 func (a *Agent) absent(d *epoch.Document, peers []*neighbour) (names []string) {
 	for _, x := range d.Nodes {
 		here := x.Name == a.cfg.Name || slices.ContainsFunc(peers, func(n *neighbour) bool { return n.Name == x.Name })

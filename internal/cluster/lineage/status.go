@@ -16,7 +16,8 @@ const (
 	PodsRun                   // pods that may be running, and are not in the group
 )
 
-// Obstacle is what the leader of a regrouping is waiting for.
+// Obstacle says what the processes that have lost their majority are waiting for, before they can
+// bootstrap a new cluster.
 type Obstacle struct {
 	Kind  ObstacleKind `msgpack:"k"`
 	Names []string     `msgpack:"n"`
@@ -26,8 +27,9 @@ type Obstacle struct {
 type Events struct {
 	Merges   int // times that the process yielded and joined the winning lineage
 	Regroups int // times that the process bootstrapped a lineage with a group
-	// RegroupedAt is the time of the last regrouping. FromFile means that no epoch was known then,
-	// so the configuration file was used.
+	// RegroupedAt is the time at which the processes last bootstrapped a new cluster after losing
+	// their majority. FromFile means that no epoch was known then, so the configuration file was
+	// used.
 	RegroupedAt int64
 	FromFile    bool
 	RecordsLost int   // times that the witness's record was found corrupt
@@ -49,8 +51,8 @@ type Status struct {
 	MetCluster bool
 	// Rivals are the peers of other lineages.
 	Rivals []string
-	// WitnessErr is the error of the requests to the witness, which have been failing for
-	// WitnessFor.
+	// WitnessErr is the error with which requests to the Kubernetes API (the witness) currently
+	// fail. WitnessFor is how long they have been failing.
 	WitnessErr error
 	WitnessFor time.Duration
 }

@@ -24,7 +24,7 @@ import (
 // ErrChanged is the result of a compare-and-swap that lost against another writer.
 var ErrChanged = errors.New("the record has changed")
 
-// WitnessState is the result of reading the witness.
+// WitnessState is the result of one read from the witness (the Kubernetes API).
 type WitnessState struct {
 	Version string
 	Record  []byte   // empty until the first save
@@ -39,7 +39,8 @@ type observation struct {
 	requestedAt, receivedAt int64
 }
 
-// witness is the state of a process's requests to the witness. At most one request is in flight.
+// witness is the state of a process's requests to the Kubernetes API, which acts as the witness. At
+// most one request is in flight.
 type witness struct {
 	busy        bool
 	requestedAt int64 // when the last read began
@@ -60,11 +61,13 @@ type witness struct {
 	savedOf  uint64 // the hash of the epoch in saved
 }
 
-// readWitness starts a read of the witness, unless one was started within the last two turns.
+// readWitness starts a read from the witness (the Kubernetes API), unless one was started within
+// the last two calls of [Agent.Turn].
 func (a *Agent) readWitness(now int64) {
 	if w := &a.witness; !w.busy && now >= w.next {
 		w.busy, w.requestedAt, w.next = true, now, now+2*int64(a.Interval())
-		// A save needs the list of pods only if it replaces the record of another lineage.
+		// Skip the list of pods if this read only prepares a routine save of this cluster's own
+		// record. The list is needed before the record of another lineage is replaced.
 		w.withPods = w.saving == nil || w.recorded != a.lineage()
 		a.process.ReadWitness(w.withPods)
 	}
@@ -127,12 +130,13 @@ func (a *Agent) OnSwapped(now int64, err error) {
 	}
 }
 
-// unwitnessed returns an obstacle if the witness has not responded, or lists pods that are not in
-// the group.
+// unwitnessed returns an obstacle to bootstrapping a new cluster if the witness (the Kubernetes
+// API) has not responded, or lists pods outside this group of processes. Such pods could still be
+// serving.
 func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
 	w := &a.witness
-	// Each attempt to regroup needs a read of the witness that began after the attempt did. While
-	// there is no attempt, keep polling the list of pods.
+	// An attempt to bootstrap a new cluster may rely only on a pod list that was requested after
+	// the attempt began. While there is no attempt, keep polling the list of pods.
 	if at := a.group.attempt; at == nil || w.observation == nil || w.observation.requestedAt < at.from {
 		a.readWitness(now)
 	}
@@ -152,9 +156,10 @@ func (a *Agent) unwitnessed(now int64, peers []*neighbour) Obstacle {
 	return Obstacle{}
 }
 
-// witnessed returns the time of a read of the witness that began at or after from, which is when
-// the peers' pledges last changed. If there is no such read yet, it starts one and returns false.
-// [Agent.unwitnessed] has already checked the read's list of pods in this turn.
+// witnessed returns the time of a read from the witness (the Kubernetes API) that began at or after
+// from, when the set of peers that promised to stay stopped last changed. If there is no such read
+// yet, it starts one and returns false. The caller has already checked the read's pod list with
+// [Agent.unwitnessed].
 func (a *Agent) witnessed(now, from int64) (at int64, ok bool) {
 	if w := &a.witness; !w.busy && w.observation != nil && w.observation.requestedAt >= from {
 		return w.observation.receivedAt, true
@@ -173,8 +178,8 @@ func (a *Agent) swapFor(f *founding, counts []byte) {
 	a.process.SwapWitness(w.observation.version, record.encode())
 }
 
-// saves reports whether this process is responsible for the witness's record: it is the first live
-// member of a lineage with a majority.
+// saves reports whether this process is the one that writes the cluster's record to the witness
+// (the Kubernetes API). That is the first live member of a cluster that has a majority.
 func (a *Agent) saves(now int64) bool {
 	c := a.process.Core()
 	if a.cfg.Mode != Witness || c == nil || !c.Majority(now) {
@@ -189,8 +194,8 @@ func (a *Agent) saves(now int64) bool {
 }
 
 const (
-	// saveTurns is the number of calls of [Agent.Turn] between two saves of the allowance counts at
-	// the witness. A new config epoch is saved sooner.
+	// saveTurns is the number of calls of [Agent.Turn] between two saves of the allowance counts to
+	// the witness (the Kubernetes API). A new config epoch is saved sooner.
 	saveTurns = 4
 	// saveAgain is the interval after which an unchanged record is saved again, in case it was
 	// deleted.
@@ -227,7 +232,8 @@ func (a *Agent) Record(now int64) []byte {
 	return s.encode()
 }
 
-// SameLineage reports whether two records are of one lineage.
+// SameLineage reports whether two encoded records come from the same bootstrap of the cluster
+// (lineage).
 func SameLineage(x, y []byte) bool {
 	a, _ := decodeSnapshot(x)
 	b, _ := decodeSnapshot(y)

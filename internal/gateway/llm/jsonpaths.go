@@ -8,7 +8,8 @@ import "bytes"
 // kind classifies a JSON value in a response.
 type kind uint8
 
-// The kinds. Those declared before the constant counts are token counts.
+// The kinds of value in a response. All kinds up to the marker constant named counts are token
+// counts.
 const (
 	input      kind = iota
 	toolInput       // results of the provider's built-in tools; not included in input

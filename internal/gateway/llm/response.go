@@ -21,7 +21,8 @@ type ResponseReader struct {
 	perToken int64           // text weight (roughly letters) per token
 
 	turn
-	// A WebSocket session has many turns, whose usage is summed in past.
+	// session is set for a WebSocket session, which carries many model responses (turns). The usage
+	// of the finished ones is summed in past.
 	session   bool
 	past      Tally
 	lastInput int64
@@ -30,8 +31,8 @@ type ResponseReader struct {
 	groq        bool
 	raisedIn    int64 // the last document that raised the cost
 	ended       bool  // the last event of the stream was seen
-	// HasTokenCount: the response contains a count_tokens result; hasOtherValues: it contains any
-	// other value.
+	// hasTokenCount is set if the response contains a count_tokens result, and hasOtherValues if it
+	// contains any other value.
 	hasTokenCount, hasOtherValues bool
 	embeds                        bool
 	omitsZero                     bool // Ollama omits the input count if the entire prompt was cached

@@ -39,7 +39,8 @@ func (t *Tally) Raise(input, output int64) {
 	t.Output, t.Usage.Output = t.Output+output, t.Usage.Output+output
 }
 
-// reportedInTurn returns the usage that the provider has reported for the current turn.
+// reportedInTurn returns the usage that the provider has reported for the current model response
+// (one turn of a WebSocket session).
 func (a *ResponseReader) reportedInTurn() Tally {
 	v := a.values
 	for step, k := range [...]kind{input, readExtra, writeExtra, writeHour, output} {
@@ -173,7 +174,8 @@ func (a *ResponseReader) Reports() (input, output, sum bool) {
 	return input, output, output && (input || a.values[total] > 0)
 }
 
-// Ended reports whether a stream has sent its last event, or a session is between two turns.
+// Ended reports whether a stream has sent its last event, or a WebSocket session is between two
+// model responses.
 func (a *ResponseReader) Ended() bool {
 	if a.session {
 		return !a.inTurn()

@@ -42,8 +42,8 @@ func (s Sum) CeilMicro() int64 { return Add(s.Micro, min(s.Pico, 1)) }
 func (s Sum) String() string { return string(s.appendTo(nil)) }
 
 func (s Sum) appendTo(dst []byte) []byte {
-	// Adding one preserves the fraction's leading zeros; its digit 1 is then overwritten by the
-	// decimal point.
+	// To print the fraction with its leading zeros, add one dollar to it. The resulting leading
+	// digit 1 is then overwritten with the decimal point.
 	const one = Dollar * picoInMicro
 	dst = strconv.AppendInt(dst, s.Micro/Dollar, 10)
 	point := len(dst)

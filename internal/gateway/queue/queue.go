@@ -32,8 +32,9 @@ import (
 )
 
 const (
-	// The first call of a lane waits at least retryMin between attempts, plus retryPerLane for each
-	// lane. So all lanes together make at most 20,000 refused attempts per second.
+	// The call at the head of each FIFO queue (lane) waits at least retryMin between attempts, plus
+	// retryPerLane times the number of lanes. So all lanes together make at most 20,000 refused
+	// attempts per second.
 	retryMin     = time.Millisecond
 	retryPerLane = 50 * time.Microsecond
 )
@@ -144,7 +145,8 @@ func (w *waiter) signal() {
 	}
 }
 
-// SetCold records whether the node is still waiting for its first share.
+// SetCold records whether the node has just started and has not yet received any capacity to admit
+// requests with.
 func (q *Queue) SetCold(cold bool) { q.cold.Store(cold) }
 
 // Cold reports whether the node is still waiting for its first share, as last set by SetCold. q may
@@ -274,8 +276,8 @@ func (q *Queue) refused(w *waiter, found AttemptResult) time.Duration {
 	}
 	switch l := w.lane; {
 	case l == nil: // the call was removed from the queue, and has been signalled
-	// Give up the turn: keeping it would block the other tenants, for which the fair limit is
-	// reserving the tokens.
+	// Let another lane try next. The limit refused this call in order to keep its tokens for other
+	// tenants, and their calls cannot attempt admission while this lane has the turn.
 	case found.Shared && found.Fair && !w.PoolIsFair:
 		q.withdrawLocked(l)
 		q.setShortLocked(l, true)

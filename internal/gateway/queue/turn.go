@@ -17,7 +17,8 @@ type turn struct {
 	last   map[uint64]int64 // each tenant's last finish tag; kept only while it is ahead of the virtual clock
 }
 
-// turnKey returns the key of the group of lanes that take turns with each other.
+// turnKey returns the key under which lanes (FIFO queues) that wait for the same shared limits are
+// grouped. The lanes of one group attempt admission one at a time.
 func (l LaneKey) turnKey() LaneKey {
 	if l.PoolIsFair {
 		return LaneKey{Pool: l.Pool, Tenant: l.Tenant, PoolIsFair: true, Large: l.Large}
@@ -42,7 +43,8 @@ func (q *Queue) leaveTurnLocked(of LaneKey) {
 	}
 }
 
-// setShortLocked sets whether a lane's calls count as waiting for their pool's shared limits.
+// setShortLocked sets whether the calls in lane l count as waiting for limits that they share with
+// other tenants.
 func (q *Queue) setShortLocked(l *lane, short bool) {
 	if l.short == short {
 		return
@@ -55,7 +57,8 @@ func (q *Queue) setShortLocked(l *lane, short bool) {
 	}
 }
 
-// contendLocked queues a lane for the turn, or gives it the turn if no lane holds it.
+// contendLocked gives lane l the turn (the exclusive right to attempt admission against its shared
+// limits) if no lane holds it, and otherwise queues l for the turn.
 func (q *Queue) contendLocked(l *lane) {
 	if l.contends {
 		return

@@ -14,9 +14,9 @@ import (
 const ReserveRequests = 6
 
 // Depth returns the size of a shared bucket as a duration: the bucket holds the tokens that the
-// limit allows in that time. The result is slightly less than the period, which the origin's own
-// bucket holds. The difference is a margin for requests that are reordered on their way to the
-// origin.
+// limit allows in that time. The result is slightly less than the limit's period, whereas the
+// origin's own bucket holds a full period's tokens. The difference is a margin for requests that
+// are reordered on their way to the origin.
 func Depth(period time.Duration) time.Duration { return period - min(period/20, 3*time.Second) }
 
 // Buckets is the token buckets of one budget at one node. It is safe for concurrent use.

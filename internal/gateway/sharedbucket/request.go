@@ -30,8 +30,8 @@ type peerState struct {
 	request       Message
 	repeatAt, due int64
 	borrowed      BorrowedCapacity
-	// The peer leaves capacity unused for its last grant until this node's next request
-	// acknowledges the grant.
+	// needsAck is set while the peer's last grant of tokens is unacknowledged. The peer cannot
+	// refill that part of its bucket until this node's next request acknowledges the grant.
 	needsAck                bool
 	unresponsive, offered   bool
 	offeredClass            int
@@ -133,8 +133,9 @@ func (a *Account) planFetch(now int64) fetchPlan {
 		}
 		o := fetchPlan{class: k, tokens: a.freeSpace(now, k)}
 		if goal := a.classes[k].goal(); goal > size && a.hasOldestClaim(now, a.since, a.Self) {
-			// Since may still be 0, because one class's bucket can be too small while the node's
-			// total capacity suffices.
+			// Mark this node as waiting for bucket capacity, with a nonzero a.since. That may not
+			// have happened yet, because one class's bucket can be too small while the node's total
+			// capacity suffices.
 			a.since = max(a.since, 1)
 			o.capacity = goal - size
 			for _, d := range a.peerStates {

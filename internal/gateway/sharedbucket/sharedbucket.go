@@ -223,8 +223,8 @@ func (a *Account) Step(now int64, wallMillis uint64, used bool, send func(to str
 	return short || len(a.overflow.batches) > 0 || slices.ContainsFunc(a.peerStates, func(d *peerState) bool { return d.pending })
 }
 
-// readDeficits updates each class's deficit and earmark, and reports whether any class lacks
-// tokens.
+// readDeficits updates how many tokens each class lacks and how many are set aside for its waiting
+// large call, and reports whether any class lacks tokens.
 func (a *Account) readDeficits(now int64, wallMillis uint64) (short bool) {
 	passed := min(max(now-a.steppedAt, 0), int64(time.Second))
 	a.steppedAt = now

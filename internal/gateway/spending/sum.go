@@ -11,16 +11,17 @@ import (
 type Bill struct {
 	Lines []*Line // sorted by team, and then by model
 	Parts []parts.Head
-	// Damaged counts the files that could not be read. Full is set if some parts were dropped for
-	// lack of space.
+	// Damaged counts the files that could not be read. Full is set if the totals of some processes
+	// were dropped for lack of space.
 	Damaged int
 	Full    bool
 }
 
-// Total adds up serialized parts. The zero value is ready to use.
+// Total adds up the serialized monthly totals of several processes (parts). The zero value is ready
+// to use.
 type Total struct{ lines lineSet }
 
-// AddPart adds the body of a valid part.
+// AddPart adds one process's serialized monthly totals, which must already have been validated.
 func (t *Total) AddPart(body []byte) {
 	if t.lines == nil {
 		t.lines = lineSet{}
@@ -71,8 +72,8 @@ func (t linesByTeam) add(l *Line) {
 	t[l.Team].add(l)
 }
 
-// refresh recomputes the cache, and skips unreadable parts. [Store.Sum] reports such errors to the
-// operator.
+// refresh recomputes the cache, and skips any process's totals that cannot be read. [Store.Sum]
+// reports such errors to the operator.
 func (c *teamCache) refresh(b *Store, month string) {
 	if c.openTotals = (linesByTeam{}); c.month != month {
 		c.month, c.added, c.closedTotals = month, map[uint64]bool{}, linesByTeam{}
