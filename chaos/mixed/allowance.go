@@ -114,7 +114,7 @@ func (w *world) excuseLostCounts(t *lineageState) {
 }
 
 // groupKnownSpend returns the minimum spent units that a new cluster lineage must inherit if p
-// founds it together with the peers that have pledged to join.
+// founds it together with the peers that have promised to join it.
 func (p *process) groupKnownSpend() [budgets]int64 {
 	known := greater(p.knownSpend.spent, p.w.store.knownSpend.spent)
 	for q := range p.peers {

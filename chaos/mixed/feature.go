@@ -19,8 +19,8 @@ const (
 	noDisks                  // a process runs, and no machine has a disk
 	someDisks                // a process runs, and some machines have disks
 	lostDisk                 // a process whose disk was lost does not serve yet
-	// A founder restarted with --bootstrap is looking for a cluster, or a cluster that it founded
-	// is running.
+	// keptFlags is in effect if a node was restarted with --bootstrap still set, while that node
+	// looks for an existing cluster or while a cluster that it founded is running.
 	keptFlags
 	refounded  // a cluster is running that the operator created by bootstrapping again
 	merge      // a process has left its cluster lineage to join another, and does not serve yet
@@ -73,7 +73,8 @@ func canMeet(a, b feature) bool {
 		// a cluster with a witness needs none.
 		{list, keptFlags},
 		{witness, keptFlags},
-		// Two lineages cannot run at once with a fixed node list or with a witness.
+		// Two separately bootstrapped clusters cannot run at once with a fixed node list, or with
+		// Kubernetes as the witness, so there is nothing to merge.
 		{list, merge},
 		{witness, merge},
 		// The operator bootstraps the cluster again only if the nodes cannot found a new one by

@@ -127,7 +127,8 @@ func (p *process) meet(q *process) {
 // The next four methods implement core.Outbox, through which the process's core sends packets and
 // persists its state.
 
-// Publish sends a row to the peers of the same lineage.
+// Publish sends a gossip row to the peers that belong to the same bootstrap of the cluster
+// (lineage).
 func (p *process) Publish(packet []byte, _ bool) { p.Spread(slices.Clone(packet)) }
 
 // Spread sends a packet to the peers of the same lineage.

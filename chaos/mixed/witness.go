@@ -9,7 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/cluster/lineage"
 )
 
-// store models the Kubernetes API server, which holds the witness record.
+// store models the Kubernetes API server, which acts as the witness: it stores one record with the
+// cluster's identity, configuration and spent allowances.
 type store struct {
 	record     []byte
 	version    int
@@ -79,8 +80,8 @@ func (s agentHost) ReadWitness(pods bool) {
 // the process has ended, or receives an error.
 func (s agentHost) SwapWitness(version string, record []byte) {
 	p, w := s.p, s.p.w
-	// A process without a core is founding a lineage, and its record keeps the previous record's
-	// counts.
+	// A process that has no core yet is founding a new cluster. The record that it writes keeps the
+	// spent counts of the previous record.
 	covers := w.store.knownSpend
 	if p.Up {
 		covers = p.sentKnownSpend()
@@ -121,7 +122,8 @@ func (s *store) swap(version string, record []byte, covers knownSpend) error {
 	return nil
 }
 
-// saveLast writes the witness record when a process stops, after its last request.
+// saveLast writes the final spent counts to the simulated API server when a process stops, after
+// its last request.
 func (p *process) saveLast() {
 	w := p.w
 	if record := p.agent.Record(p.Reading()); record != nil && p.reachesStore() {

@@ -31,8 +31,8 @@ type world struct {
 
 	lineages []*lineageState
 	admitted [budgets]int64 // units that an allowance must cover, over all lineages
-	// Units of the budget api that proxies spent without reporting them, or beyond their node's
-	// part of the allowance.
+	// spentByProxy counts the units of the budget named "api" that proxies spent without reporting
+	// them, or beyond their node's part of the allowance.
 	spentByProxy int64
 
 	crashedAt int64

@@ -134,9 +134,9 @@ func isolateBorrowerOf(ad *adversary, n uint8) {
 	ad.cut()
 }
 
-// repeatHandover tests that a stale handover of node n's base share has no effect. It waits until n
-// has returned. Other nodes then restart, and receive the last gossip row of n's previous
-// incarnation, with the handover, but no row of its current one.
+// repeatHandover tests that an outdated handover (the message with which a stopping node gives its
+// capacity to its peers) has no effect. It waits until node n is running again. Other nodes then
+// restart, and receive n's old handover but no gossip from its current incarnation.
 func repeatHandover(ad *adversary, n uint8) {
 	var last int32
 	for _, m := range ad.w.pool {

@@ -76,8 +76,8 @@ func chooseParams(rng *sim.Rand, p *Profile, mode chaos.Mode) params {
 	}
 	weights := p.Weights
 	switch {
-	// Keep the profile's weights: the modes below add restarts, which are unsafe while a hung,
-	// replaced process exists.
+	// Ignore the mode if this profile replaces hung processes. The modes below add restarts, which
+	// are unsafe while a replaced process is still running.
 	case weights[replaces] > 0:
 	case mode == chaos.ForcedRemoval:
 		h.force = max(h.force, 70)
@@ -246,7 +246,8 @@ func (ad *adversary) names() uint64 {
 	return some
 }
 
-// round lets the given nodes publish, and delivers their rows over the links that are up.
+// round lets each node in the bit set who publish a gossip row, and delivers the rows over the
+// links that are up.
 func (ad *adversary) round(who uint64) {
 	var sent [maxNodes]int32
 	for n := range each(who) {
@@ -286,7 +287,8 @@ func (ad *adversary) deliverTo(message int32, body int64, to uint8) {
 	ad.do(a)
 }
 
-// deliverSomething delivers a recent row over a link that is up, or any old row.
+// deliverSomething delivers one random gossip row: either a recent one over a link that is up, or
+// any that was ever sent.
 func (ad *adversary) deliverSomething() {
 	if len(ad.w.pool) == 0 {
 		return

@@ -13,7 +13,8 @@ import (
 // "count-each-life"). No lender restarts in a run with ghosts, because rule "short-quarantine"
 // tracks node names, not incarnations.
 
-// hang turns p into a ghost, if the protocol's assumptions allow that.
+// hang stops p's control loop for good while p keeps admitting requests (p becomes a ghost). It
+// does nothing if that would break the protocol's assumptions.
 func (w *world) hang(p *process) {
 	if !w.mayHang(p) || !w.mayLoseState(p.name, false) {
 		return
@@ -43,8 +44,8 @@ func (w *world) mayHang(p *process) bool {
 	return borrows
 }
 
-// advanceGhosts expires the ghosts' loans by their own clocks, and removes the ghosts whose loans
-// have all expired.
+// advanceGhosts expires the loans that hung processes (ghosts) still use, each by its own clock,
+// and removes the ghosts whose loans have all expired.
 func (w *world) advanceGhosts() {
 	w.ghosts = slices.DeleteFunc(w.ghosts, func(g *process) bool {
 		w.advance(g)

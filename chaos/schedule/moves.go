@@ -177,7 +177,7 @@ func (ad *adversary) spreadUpdates() {
 	}
 }
 
-// echo delivers one of node n's own rows back to it.
+// echo delivers one of node n's own gossip rows back to it.
 func (ad *adversary) echo(n uint8) {
 	for range 8 {
 		if len(ad.w.pool) == 0 {
@@ -190,7 +190,8 @@ func (ad *adversary) echo(n uint8) {
 	}
 }
 
-// replay delivers a few old rows to one process, preferably rows of incarnations that have ended.
+// replay delivers a few old gossip rows to one process, preferably rows of incarnations that have
+// ended.
 func (ad *adversary) replay() {
 	to := ad.anyone()
 	for range 4 {

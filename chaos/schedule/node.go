@@ -44,7 +44,7 @@ func (w *world) publish(a Action, p *process) {
 	w.post(a.ID, r, p)
 }
 
-// post adds a row to the pool of deliverable messages.
+// post adds a sent gossip row to the pool of deliverable messages.
 func (w *world) post(id int32, r *ledger.Row, p *process) {
 	w.seen.Published++
 	w.logRow(r)
@@ -249,8 +249,8 @@ func (w *world) persist(p *process) bool {
 	return !w.hasDisk[p.name] || p.written == p.l.StoredVersion() || w.save(p)
 }
 
-// save writes the ledger's state. If the disk is full, it puts the ledger on hold and returns
-// false.
+// save writes the ledger's state. If the disk is full, it tells the ledger that saves are failing,
+// and returns false.
 func (w *world) save(p *process) bool {
 	ok := w.full>>p.name&1 == 0
 	if ok {

@@ -160,7 +160,8 @@ func (ad *adversary) meet(who uint64, times int) {
 	ad.up = links
 }
 
-// sendRow publishes a row at the node from, and delivers it with its epoch to the node to.
+// sendRow makes node from publish a gossip row, and delivers the row and its config epoch to node
+// to.
 func (ad *adversary) sendRow(from, to uint8) int32 {
 	ad.do(Action{Kind: Publish, Node: from})
 	row := ad.w.nextID

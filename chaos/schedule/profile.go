@@ -82,7 +82,8 @@ type Profile struct {
 	Back []int
 	// Regress is the chance (%) that a node starts with its wall clock set back.
 	Regress []int
-	// Unsent is the chance (per mille) that a publishing process crashes before its row is sent.
+	// Unsent is the chance (per mille) that a publishing process crashes before its gossip row is
+	// sent.
 	Unsent []int
 	// Exact is the chance (%) that the product's allocator computes targets.
 	Exact []int

@@ -30,7 +30,8 @@ func witnessProfiles(b Profile) []Profile {
 	}
 }
 
-// exchange delivers a new row from a to b, and then one from b to a.
+// exchange lets two nodes gossip with each other: a sends a new row to b, and then b sends one to
+// a.
 func (ad *adversary) exchange(a, b uint8) {
 	ad.w.step++
 	ad.sendRow(a, b)

@@ -104,8 +104,8 @@ func (w *world) finish(i int) {
 	}
 	f := w.schedule[i]
 	h, was := w.hosts[max(f.Who, 0)], w.state[i]
-	// When a graceful stop's second is over, kill the process. If the node has crashed and
-	// restarted since the stop began, kill the new process only if the cluster can tolerate that.
+	// A graceful stop ends after one second, so kill the process now. If the node has crashed and
+	// restarted in the meantime, kill the new process only if the cluster can tolerate that.
 	if f.Kind == Leave && was == armed && h.Up && (h.leaving || w.mayDie(h, false)) {
 		w.dropFaults(h)
 		h.kill()

@@ -53,8 +53,8 @@ func (w *world) heal(f Fault) {
 	w.At(w.Now+probeEvery, probes, w.probe)
 }
 
-// calm reports whether the cluster can recover as soon as the network works again. That requires
-// short round trips, and that no node is down, restarting or changing its config epoch.
+// calm reports whether the cluster can recover as soon as the network works again. That is so if
+// round trips are short, and no node is down, restarting or changing its config epoch.
 func (w *world) calm() bool {
 	for _, h := range w.hosts {
 		if !h.Runs() || h.leaving || w.Now-h.StartedAt < w.Setup.LeaseWait() {

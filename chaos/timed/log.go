@@ -15,7 +15,7 @@ func (w *world) noteFault(what string, f Fault) {
 	}
 }
 
-// noteRow logs a row that h receives.
+// noteRow logs a gossip row that h receives.
 func (h *host) noteRow(p engine.Packet) {
 	w := h.w
 	if w.Log == nil {

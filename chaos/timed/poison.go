@@ -78,7 +78,7 @@ func (w *world) withoutReleases(h *host, packet []byte) []byte {
 	return append([]byte(nil), p...)
 }
 
-// newer adds unknown fields to a row, as a later minor version might.
+// newer adds unknown fields to an encoded gossip row, as a later minor version might.
 func (g *guard) newer(packet []byte) []byte {
 	before, err := g.dec.Decode(packet)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 
 const takeoverProfile = "takeover"
 
-// drawForTakeover derives the setup of a run with takeover. Clusters are small, because their
-// majorities are the narrowest and their runs are cheap. Faults last longer than a loan term,
-// because otherwise no takeover vote would change.
+// drawForTakeover derives the setup of a run with takeover. Clusters are small, because a single
+// vote then often decides a majority, and because their runs are cheap. Faults last longer than a
+// loan term, because otherwise no takeover vote would change.
 func drawForTakeover(seed uint64, mode chaos.Mode) (Setup, *profile, sim.Rand) {
 	r := sim.NewRand(seed * 2)
 	p := &profile{
