@@ -129,7 +129,8 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	return c.arm()
 }
 
-// arm sets the real deadline if it is due within two sweeps. c.mu must be held.
+// arm sets the requested read deadline on the socket if it is due within two of the periodic sweeps
+// (see conns). A later deadline is left to a future sweep, which saves a timer. c.mu must be held.
 func (c *conn) arm() error {
 	soon := c.want
 	if soon > c.of.coarse.Load()+2*int64(sweepEvery) {

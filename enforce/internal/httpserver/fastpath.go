@@ -140,8 +140,8 @@ func (c *fastConn) needsMore(unfinished []byte) bool {
 		return false
 	}
 	var rest missingRest
-	// Always fails, because the head is incomplete; only whether the parser reads from rest
-	// matters.
+	// Run the parser only to see whether it asks rest for more bytes. Its result is always an
+	// error, because the request head is incomplete.
 	_, _ = http.ReadRequest(bufio.NewReader(io.MultiReader(bytes.NewReader(unfinished), &rest)))
 	return rest.wanted
 }

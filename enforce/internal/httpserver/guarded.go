@@ -46,8 +46,8 @@ const (
 	probeEvery = 250 * time.Millisecond
 	firstByte  = "H" // of "HTTP/1.x"
 
-	// Delay before reading ahead on a reused connection, which saves a read if the response is
-	// fast.
+	// watchAfter is how long a reused connection waits before it starts the background read that
+	// detects a disconnect. If the response is faster than that, the read is saved.
 	watchAfter = 50 * time.Millisecond
 	// The most input that is buffered after a complete request; the rest stays in the kernel's
 	// buffer.

@@ -70,7 +70,8 @@ func (h *head) await(waiting bool) {
 	}
 }
 
-// reset stops counting the head's weight, because the head is complete or its connection is closed.
+// reset removes this request head's bytes from the server's total, because the head is complete or
+// its connection is closed.
 func (h *head) reset() {
 	if h != nil && h.weight.Swap(0) > headFree {
 		h.of.mu.Lock()
@@ -79,8 +80,8 @@ func (h *head) reset() {
 	}
 }
 
-// grow adds to the head's weight, and closes the oldest connections until all heads fit the
-// capacity.
+// grow counts weight more bytes for this unfinished request head, and closes the oldest connections
+// until all unfinished heads fit the memory limit.
 func (h *head) grow(weight int) {
 	if h == nil || h.serving.Load() || h.weight.Add(int64(weight)) <= headFree {
 		return
@@ -91,8 +92,8 @@ func (h *head) grow(weight int) {
 	}
 }
 
-// count updates the total with a head's weight, and returns the heads whose connections must be
-// closed.
+// count adds the bytes of the unfinished request head h to the total, and returns the heads whose
+// connections must be closed to stay within the limit.
 func (s *openHeads) count(h *head) (evicted []*head) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

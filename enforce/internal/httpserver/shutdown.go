@@ -63,7 +63,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	_ = s.conns.awaitNone(last) // usually times out, because idle connections stay open
 	s.stopped.begin()
 	err := s.http.Shutdown(ctx)
-	// Connections that net/http does not track: hijacked ones, and those on the fast path.
+	// Also wait for the connections that net/http does not track: hijacked ones, and those on the
+	// fast path.
 	if late := s.conns.awaitNone(ctx); late != nil {
 		return late
 	}

@@ -216,8 +216,9 @@ func (rs Rules) first(f *Request, path string) int {
 // matches, so that rule i cannot apply however the path is spelled. For example, an earlier rule
 // for the same path that requires a header shadows rule i for requests with that header.
 func (rs Rules) shadowed(i int, f *Request) bool {
-	// Matching the pattern's own text is enough, because only a wildcard in an earlier rule matches
-	// its literal *.
+	// Use rule i's pattern itself as a sample path, such as "/api/*". An earlier rule can match the
+	// character * in that path only with a wildcard, which would match any other text there too. So
+	// a rule that matches the sample matches every path that rule i does.
 	return rs.first(f, rs[i].path.text) != i
 }
 

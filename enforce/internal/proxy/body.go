@@ -15,7 +15,7 @@ import (
 
 const (
 	// unsizedFirst is how many bytes of a body of unknown length are read before memory is reserved
-	// for it. A body that turns out to be longer is assumed to need BodyMax.
+	// for it. A body that turns out to be longer is assumed to need BodyMax bytes.
 	unsizedFirst = 128 << 10
 	// heapMax is the largest body that is stored in Go's heap. Larger bodies use a memory mapping,
 	// because under the garbage collector they could take twice their size and would be freed late.

@@ -95,8 +95,8 @@ func (r *bodyPool) reserve(ctx context.Context, b *Body, size, end int64) *Probl
 	return nil
 }
 
-// grantLocked reserves memory for at least b's current step, provided that the entire rest of b
-// would fit too.
+// grantLocked reserves memory for at least the next chunk of upload b, provided that the entire
+// rest of b would fit too.
 func (r *bodyPool) grantLocked(b *Body) bool {
 	free := KeptMax - r.used.Load()
 	if r.byOwner[b.owner]-b.held+b.size > lightBytes {

@@ -185,9 +185,9 @@ func (s *Seat) Leave() {
 	s.concurrency.seats.Leave(s.tenant)
 }
 
-// moveTo moves the seat to backend b, or to another backend of the pool if b already has limit
-// requests in flight. It returns nil if no backend other than the seat's current one has a free
-// slot.
+// moveTo moves a request's concurrency slot (its seat) to backend b, or to another backend of the
+// pool if b already has limit requests in flight. It returns nil if no backend other than the
+// seat's current one has a free slot.
 func (s *Seat) moveTo(b *backend, p *pool, limit int) *backend {
 	if limit == 0 || b == nil || b == s.backend {
 		return b

@@ -81,7 +81,8 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 	return order
 }
 
-// trialDue reports whether r could serve as a trial request for an unhealthy address of b.
+// trialDue reports whether r could be sent to an unhealthy address of b, to test whether that
+// address has recovered.
 func (p *pool) trialDue(b *backend, r *request) bool {
 	return slices.ContainsFunc(b.addresses.list(), func(e *endpoint) bool {
 		return (e.state() != unreachable || b.addresses.watchers.Load() == 0) && (e.trialDue(p.Now()) || e.untried(p.Now(), r, false))

@@ -114,7 +114,8 @@ func (h *health) claimTrial(now int64, caller uint64) bool {
 	return false
 }
 
-// trialDue reports whether the address's backoff has expired, without claiming the trial.
+// trialDue reports whether the address's backoff has expired, so that a request may test whether it
+// has recovered. Unlike claimTrial, it does not use up that opportunity.
 func (h *health) trialDue(now int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -26,9 +26,9 @@ func (x *Exchange) choose(failed *backend) *backend {
 	return seated
 }
 
-// byWeight picks a backend by weighted round robin, excluding skip. When the turn falls on an
-// unhealthy backend, byWeight advances the shared round-robin position past it. Merely using the
-// following backend would give that one all of the unhealthy backend's requests.
+// byWeight picks a backend by weighted round robin, excluding skip. If the next backend in the
+// rotation is unhealthy, byWeight advances the shared round-robin position past it. Merely using
+// the following backend would give that one all of the unhealthy backend's requests.
 func (x *Exchange) byWeight(skip *backend) *backend {
 	p := x.proxy.pool
 	if len(p.backends) == 1 {

@@ -94,7 +94,8 @@ func (w *watcher) run(ctx context.Context) {
 	}
 }
 
-// round probes the addresses that need it, and reports the result to the routing table.
+// round runs one round of health checks: it probes the addresses that need it, and reports the
+// result to the routing table.
 func (w *watcher) round(ctx context.Context) {
 	b, routes, list := w.backend, w.pool.routes, w.backend.addresses.list()
 	w.keepOnly(list)

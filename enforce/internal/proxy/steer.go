@@ -80,7 +80,7 @@ func (x *Exchange) bySteering(failed *backend) *backend {
 			continue
 		}
 		// Probes cannot show that a backend has stopped returning errors, so send it a client
-		// request as a trial. A sticky request that belongs to another backend is used as the trial
+		// request as a trial. A request whose key pins it to another backend is used as the trial
 		// only if the trial is long overdue.
 		overdue := int64(0)
 		if s.key != "" && s.Table.Home(s.key, 0) != j {
