@@ -12,8 +12,8 @@ import (
 )
 
 // identify sets st.rule and st.key, which identify the limit and the caller of a descriptor, and
-// leaves the key's text in c.name. While no key has an operator's override, only calls that are
-// refused or logged need this work. Otherwise every call does.
+// leaves the key's text in c.name. This work is normally needed only for calls that are refused or
+// logged. Once an operator has overridden the limit of any key, it is needed for every call.
 func (s *Service) identify(c *Call, st *Status, m tree.Match) bool {
 	set := s.rules()
 	if set == nil {
@@ -129,8 +129,8 @@ func (c Caller) limit() (l tree.Limit) {
 	return l
 }
 
-// claims returns references to the caller's counters for the current window. If the argument only
-// is a time unit, there is one counter, for that unit. If it is 0, there is one for every unit.
+// claims returns references to the caller's counters for the current window. It returns the counter
+// for the time unit in the parameter only or, if that is 0, a counter for every unit.
 func (c Caller) claims(only tree.Unit) (claims []keylimit.Charge) {
 	s := c.Rule.set.service
 	call, now := Call{Settings: s.settings.Load()}, s.deps.Wall()

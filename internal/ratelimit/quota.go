@@ -28,7 +28,8 @@ func (d *Descriptor) model() (m model) {
 	return m
 }
 
-// evaluateQuotas sets the quota and spent fields of each status.
+// evaluateQuotas records in each descriptor's status whether its limit is in quota mode (field
+// quota), and whether that quota counts as exhausted (field spent).
 func (c *Call) evaluateQuotas() {
 	for i := range c.Statuses {
 		st := &c.Statuses[i]

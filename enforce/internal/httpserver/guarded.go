@@ -198,8 +198,8 @@ func (c *guarded) pause(d time.Duration) error {
 			over = true
 		}
 	}
-	// Clear pausing before the checks below, so that a concurrent interruption is either seen there
-	// or sets the socket's deadline.
+	// Clear c.pausing before the checks below. A concurrent interruption is then never missed:
+	// either those checks see it, or it finds c.pausing clear and sets the socket's deadline.
 	c.pausing.Store(false)
 	switch {
 	case c.closed.Load():

@@ -73,8 +73,9 @@ type Call struct {
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
 	x := &Exchange{proxy: p, w: w, seat: c.Seat, request: requestOf(r, f)}
 	x.trace.Got1xxResponse = x.informational
-	// Without steering, skip this hook for a custom transport, which may take several connections
-	// at once.
+	// The GotConn hook treats a second connection as a resend by the transport. A custom transport
+	// may take several connections at once, so it gets the hook only if steering needs it to
+	// measure latency.
 	if p.pool.Transport == nil || p.cfg.Steering != nil {
 		x.trace.GotConn = x.gotConn
 	}

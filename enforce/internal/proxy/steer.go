@@ -112,7 +112,8 @@ func (s *steered) among(p *pool, some []int) *backend {
 	return p.backends[some[0]]
 }
 
-// despiteProbes spreads requests by capacity over the backends that accept connections.
+// despiteProbes picks a backend when all of them fail their health probes. It ignores the probes,
+// and spreads requests by capacity over the backends that accept connections.
 func (x *Exchange) despiteProbes(failed *backend) *backend {
 	p, s := x.proxy.pool, x.steered
 	var out route.Set

@@ -193,9 +193,9 @@ func changesOf(p auditPolicy, remedies []remedy) []change {
 // strategy s.
 func (g *classAudit) compare(ctx context.Context, p auditPolicy, s strategy) (Line, error) {
 	l := Line{Strategy: s.name}
-	// Limits on tenants and cells can make a tenant's fair rate much smaller than the class's
-	// capacity suggests. A calibration round measures the fair rate first. Honest clients scale
-	// their load to it, so that they do not send enough to exceed a retry budget.
+	// Limits per tenant and per node can make a tenant's fair rate much smaller than the class's
+	// capacity suggests. A calibration run measures the fair rate first. Honest clients scale their
+	// load to it, so that they do not send enough to exceed a retry budget.
 	lenient := p
 	lenient.retryBudget = 0
 	first, err := g.measure(ctx, round{policy: lenient, fairRate: g.capacity / tenants})

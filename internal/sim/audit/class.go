@@ -126,8 +126,8 @@ func (g *classAudit) tick() time.Duration {
 	return min(max(g.cfg.Gossip.Tick, g.periods(0.05).Truncate(100*time.Millisecond)), 5*time.Second)
 }
 
-// document returns the audited budget with the round's policy applied, restricted to the simulated
-// nodes.
+// document returns the audited budget with the settings of simulation run r applied, restricted to
+// the simulated nodes.
 func (g *classAudit) document(r round) epoch.Budget {
 	b, p := *g.budget, r.policy
 	b.Classes = slices.Clone(b.Classes)

@@ -34,7 +34,8 @@ type round struct {
 // served is the rate of useful work admitted for the attacker and for all tenants, in units/s.
 type served struct{ attacker, all float64 }
 
-// measure runs a round. Results are cached, because several strategies use the same honest round.
+// measure runs the simulation that r describes. Results are cached, because several strategies are
+// compared with the same run of an honest client.
 func (g *classAudit) measure(ctx context.Context, r round) (served, error) {
 	r.attacker.listed = r.attacker.listed && r.policy.lists
 	once, _ := g.results.LoadOrStore(r, sync.OnceValues(func() (served, error) { return g.run(ctx, r) }))

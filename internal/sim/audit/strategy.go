@@ -8,8 +8,8 @@ import (
 // behavior describes how a client sends requests. The zero value is an honest client: one key, one
 // node, a steady rate.
 type behavior struct {
-	// The config lists this client as a named tenant, in a class that pools unnamed tenants; honest
-	// tenants are always listed.
+	// listed is set if the configuration names this client as a tenant, in a class that pools all
+	// unnamed tenants into one. Honest tenants are always listed.
 	listed   bool
 	keys     int  // uses this many keys at random
 	fresh    bool // takes a new key after each refusal
@@ -64,7 +64,8 @@ var (
 	uncap    = remedy{"no cells", func(p *auditPolicy) { p.cells = false }}
 
 	againstNames = []remedy{nest, trust, fair, separate}
-	// Deepen is tried last, because a longer burst also lets larger spikes reach the origin.
+	// The remedy deepen (a longer burst) is tried last, because it also lets larger spikes reach
+	// the origin.
 	againstFlood = []remedy{identify, fair, separate, penalize, deepen}
 	againstTime  = []remedy{identify, fair, forget, shorten, separate}
 )

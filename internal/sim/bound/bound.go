@@ -239,7 +239,7 @@ func (c *Checker) Add(a Admission) error {
 	for i := range c.windows {
 		c.windows[i].slide(c, a)
 	}
-	// No window needs admissions from before the tail of the longest one.
+	// Admissions from before the start of the longest window are no longer needed.
 	tail := c.windows[len(c.windows)-1].tail
 	c.recent, c.dropped = c.recent[tail-c.dropped:], tail
 	return nil

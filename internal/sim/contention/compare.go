@@ -12,9 +12,9 @@ import (
 // when demand moves.
 //
 // minCycleForClaims and minInsuranceForClaims are the shortest demand cycle and the smallest
-// insurance at which two checks apply: this idle limit, and that sharing serves the high class no
-// worse than static shares. Without insurance, capacity that the high class briefly leaves unused
-// is lent to a flood and is missing when needed.
+// insurance at which two checks apply: that idle capacity stays within maxIdlePercent, and that
+// sharing serves the high class no worse than static shares. Without insurance, capacity that the
+// high class briefly leaves unused is lent to a flood and is missing when needed.
 const (
 	maxIdlePercent        = 3.0
 	minCycleForClaims     = 2 * time.Second
@@ -73,8 +73,8 @@ func scoreOf(c Simulation, r Result) Score {
 	return f
 }
 
-// Claims checks the row against the results expected of simulation c, and returns the outcome of
-// each check.
+// Claims compares the measured results with those expected of simulation c, and returns the outcome
+// of each check.
 func (r Row) Claims(c Simulation) []report.Claim {
 	about := c.Topology.Name + ", " + r.Scenario + ": "
 	violation := cmp.Or(r.Subak.Violation, r.Static.Violation)

@@ -181,7 +181,7 @@ func (t *Trace) flood() allocator.Rate {
 	return t.part(t.limit, t.scenario.Flood.Part)
 }
 
-// floodAt is place i's part of the flood.
+// floodAt returns how much of the total flood rate arrives at place i.
 func (t *Trace) floodAt(flood allocator.Rate, i int) int64 {
 	switch {
 	case t.scenario.Flood.At != rotating:

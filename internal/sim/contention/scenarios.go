@@ -215,7 +215,7 @@ func (c *validator) crowd(x *Crowd) {
 	}
 }
 
-// part checks a percentage. A required one must be above 0.
+// part validates a percentage field of the scenario. If required is set, the value must be above 0.
 func (c *validator) part(field string, p config.Percent, required bool) {
 	switch {
 	case required && p == 0:

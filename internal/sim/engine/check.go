@@ -235,8 +235,8 @@ type windowMin struct {
 	since     int64
 	cur, prev allocator.Rate
 	full      bool // prev covers a whole window
-	// The most that the node could use or lend at the last check, including capacity taken over
-	// from dead nodes.
+	// ceiling is the highest rate that the node could use or lend at the last check, including
+	// capacity taken over from dead nodes.
 	ceiling allocator.Rate
 }
 
@@ -262,8 +262,9 @@ func (w *World) checkStarvation(h *Host, i int) {
 	x := min(b.Total[pos], b.View.Ceilings[pos])
 	if p := h.Ledger.Parts(h.Reading(), b.Index); p != (ledger.Parts{}) {
 		ceiling := p.Hard + p.Soft - p.GivenUp + p.Taken
-		// The node has lost taken-over capacity; restart the check, since loans granted from it
-		// must expire first.
+		// The node has lost capacity that it had taken over from a dead peer. Restart the
+		// starvation check, because the node cannot reach its share until the loans that it made
+		// from that capacity have expired.
 		if ceiling < l.ceiling {
 			*l = windowMin{since: w.Now, cur: math.MaxInt64}
 		}
@@ -316,8 +317,8 @@ func (w *World) CheckAdmissions() {
 	}
 }
 
-// checkTargetSum checks that the nodes' target shares add up to the sum of their ceilings. That
-// holds while no cell has a cap.
+// checkTargetSum checks that the nodes' target shares add up to the sum of their usable capacities
+// (ceilings). That holds as long as no class has a per-node cap.
 func (w *World) checkTargetSum(h *Host, i int) {
 	b := h.Budget(w.Budgets[i].Name)
 	if b == nil {

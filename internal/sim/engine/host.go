@@ -61,10 +61,11 @@ type Hooks struct {
 	Intercept func(Packet) bool
 	// Receiving is called just before the core reads a packet.
 	Receiving func(Packet)
-	// Died is called as soon as the core's Turn returns, so that a simulation can crash the node
-	// there. It must return true if it has killed the process.
+	// Died is called as soon as an iteration of the control loop (Core.Turn) returns, so that a
+	// simulation can crash the node there. It must return true if it has killed the process.
 	Died func() bool
-	// Turned is called after each Turn of the core, once the invariants have been checked.
+	// Turned is called after each iteration of the control loop (Core.Turn), once the invariants
+	// have been checked.
 	Turned func()
 	// Expired is called when a share has dropped because a loan (capacity lease) expired.
 	Expired func()
@@ -190,8 +191,8 @@ func (h *Host) Receive(p Packet, reading int64) {
 	h.Core.Receive(reading, p.From.Name, p.Data)
 }
 
-// scheduleTurn arranges for the core's Turn to run after a packet was received. Packets that arrive
-// before it runs are batched.
+// scheduleTurn schedules an iteration of the control loop after a packet was received. That one
+// iteration also handles any packets that arrive before it runs.
 func (h *Host) scheduleTurn() {
 	lag := h.w.Setup.TurnLag
 	if h.Slow > 0 {

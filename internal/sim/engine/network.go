@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/gossip/wire"
 )
 
-// As in package gossip, a gossip row that requests a change is sent a second time, after
+// As in package gossip, a gossip row with an urgent change is sent a second time, after
 // resendAfter, if packet loss is at least lossyFrom ppm.
 const (
 	resendAfter = int64(25 * time.Millisecond)

@@ -21,8 +21,8 @@ type Method struct {
 	rule rule
 	// estimate forecasts the demand; it may be nil.
 	estimate estimator
-	// guardPPM is the fraction of a cell's base share that revocable lending cannot take away while
-	// the cell has demand for it.
+	// guardPPM is the fraction of a class's base share at a location that the other classes there
+	// cannot take, as long as the class has demand for it. It applies only with Revocable.
 	guardPPM int64
 }
 

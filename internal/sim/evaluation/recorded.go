@@ -18,7 +18,8 @@ type Recorded struct {
 	names  Names
 	cycles [][]sample
 	rows   int
-	// Missing is the number of cells that had no row in their cycle. Their demand is 0.
+	// Missing is the number of combinations of cycle, location and class for which the file has no
+	// row. Their demand is 0.
 	Missing int64
 	// Notes are messages for the user about what was ignored or assumed in the file.
 	Notes []string

@@ -61,8 +61,8 @@ type Line struct {
 	Legit   Figures   `json:"legit"`   // legitimate demand of the last class served
 	All     Figures   `json:"all"`     // total demand served
 	Idle    Figures   `json:"idle"`    // budget left unused while demand reached it
-	// Unplaced is the percentage of the budget that was assigned to no cell although the demand
-	// known to the method reached the budget.
+	// Unplaced is the percentage of the budget that was assigned to no location or class, although
+	// the method knew of enough demand to use the entire budget.
 	Unplaced Figures `json:"unplaced"`
 	// Worst is the part of the first class's demand served in its worst cycle.
 	Worst Figures `json:"worst"`

@@ -13,7 +13,8 @@ type Claim struct {
 	Statement string `json:"claim"`
 	Figure    string `json:"figure"`
 	Kept      bool   `json:"kept"`
-	// Note explains a claim that does not hold, or a figure that differs from the published one.
+	// Note explains an expected result that does not hold, or a figure that differs from the
+	// published one.
 	Note string `json:"note,omitempty"`
 }
 

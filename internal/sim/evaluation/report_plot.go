@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/report"
 )
 
-// HTML writes a page with plots, the tables and the claims.
+// HTML writes a page with plots, the tables and the checks of the expected results.
 func (r *Report) HTML(w io.Writer) error {
 	lag := r.Settings.Lags[0]
 	d := report.Document{Title: "Ways to share a budget, and what they serve"}

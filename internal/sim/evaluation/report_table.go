@@ -165,7 +165,8 @@ func (r *Report) document(sections ...report.Section) report.Document {
 	return report.Document{Sections: append([]report.Section{{Note: r.about()}}, sections...)}
 }
 
-// verdict says whether the budget held, and lists the claims with their notes.
+// verdict says whether the budget held, and lists the checks of the expected results with their
+// notes.
 func (r *Report) verdict() []report.Section {
 	all := []report.Section{{Note: "no target ever exceeded the budget"}}
 	if over := r.maxExcess(); over > 0 {
@@ -183,7 +184,7 @@ func (r *Report) verdict() []report.Section {
 	return all
 }
 
-// Document returns the tables and the claims for people to read.
+// Document returns the tables and the checks of the expected results, for people to read.
 func (r *Report) Document() report.Document { return r.document(append(r.tables(), r.verdict()...)...) }
 
 // CSV writes a row for every case, method, lag and figure.

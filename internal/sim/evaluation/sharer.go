@@ -145,8 +145,8 @@ func fill[W ~int64](target, demand []allocator.Rate, budget allocator.Rate, weig
 	}
 }
 
-// byDemand maximizes throughput and serves the same fraction of every cell's demand. Among the
-// allocations with maximum throughput, this one favours neither class.
+// byDemand maximizes throughput and serves the same fraction of the demand of every class at every
+// location. Among the allocations with maximum throughput, this one favours neither class.
 func byDemand(s *sharer, target, demand []allocator.Rate) error {
 	fill(target, demand, s.spec.Budget, demand)
 	return nil

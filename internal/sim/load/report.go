@@ -130,7 +130,7 @@ func (s *StreamReport) series() []*[]uint32 {
 	return []*[]uint32{&s.Offered, &s.Admitted, &s.Refused, &s.Away, &s.Failed}
 }
 
-// count adds an arrival to a counter of its cell and to a series.
+// count increments counter, and the bin of series in which the arrival was due.
 func (t *tally) count(a arrival, counter *uint64, series []uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,17 +12,17 @@ type Claim struct {
 	Kept                   bool
 }
 
-// AtMost returns a claim that holds if got <= bound.
+// AtMost returns the outcome of a check that passes if got <= bound.
 func AtMost(claim string, got, bound float64) Claim {
 	return Claim{claim, fmt.Sprintf("%.3f", got), fmt.Sprintf("at most %g", bound), got <= bound}
 }
 
-// AtLeast returns a claim that holds if got >= bound.
+// AtLeast returns the outcome of a check that passes if got >= bound.
 func AtLeast(claim string, got, bound float64) Claim {
 	return Claim{claim, fmt.Sprintf("%.3f", got), fmt.Sprintf("at least %g", bound), got >= bound}
 }
 
-// Mark returns the word that labels a passed or failed claim.
+// Mark returns the word that labels a passed or failed check.
 func Mark(kept bool) string {
 	if kept {
 		return "kept"
@@ -30,7 +30,7 @@ func Mark(kept bool) string {
 	return "BROKEN"
 }
 
-// Claims formats the claims as a text table with one row per claim.
+// Claims formats the outcomes of checks as a text table, one per row.
 func Claims(claims []Claim) string {
 	var t Table
 	for _, c := range claims {
@@ -39,8 +39,8 @@ func Claims(claims []Claim) string {
 	return t.Text("  ", 1, 2, 3)
 }
 
-// Conclude writes the claims and the overall verdict of the named command, and reports whether all
-// claims held.
+// Conclude writes the outcomes of the checks and the overall verdict of the named command, and
+// reports whether all checks passed.
 func Conclude(w io.Writer, name string, claims []Claim) bool {
 	kept, verdict := len(claims), "ok"
 	for _, c := range claims {
@@ -52,7 +52,8 @@ func Conclude(w io.Writer, name string, claims []Claim) bool {
 	return kept == len(claims)
 }
 
-// claimTable returns claims under a header, or nothing if there are none.
+// claimTable returns a table with a header and one row per check, or an empty table if there are no
+// checks.
 func claimTable(claims []Claim) Table {
 	if len(claims) == 0 {
 		return nil

@@ -35,7 +35,7 @@ func NewScreen(out io.Writer, plain bool) *Screen {
 	return s
 }
 
-// Live reports whether the output is a terminal on which frames can be drawn.
+// Live reports whether the output is a terminal on which a live status display can be drawn.
 func (s *Screen) Live() bool { return s.file != nil }
 
 // Size returns the terminal's size in characters.
@@ -48,7 +48,7 @@ func (s *Screen) Size() (width, height int) {
 	return 80, 24
 }
 
-// Say prints a line above the frame. Unlike the frame, the line is never erased.
+// Say prints a permanent line above the live status display.
 func (s *Screen) Say(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -56,7 +56,8 @@ func (s *Screen) Say(format string, args ...any) {
 	fmt.Fprintf(s.out, format+"\n", args...)
 }
 
-// Draw replaces the frame. It does nothing without a terminal.
+// Draw replaces the live status display with the lines in frame. It does nothing without a
+// terminal.
 func (s *Screen) Draw(frame []string) {
 	if s.file == nil {
 		return

@@ -99,7 +99,8 @@ func (r *nodes) planEach(t int) {
 		for i, tick := range newest {
 			view.Sources[i], ages[i] = r.rows[tick][i], t-tick
 		}
-		// A node's own share is never stale: use the share that applies in the next tick.
+		// A node knows its own share without gossip delay, so use the share that applies in the
+		// next tick.
 		view.Sources[self].Limit = r.ticks[t+1].share[self]
 		slices.Sort(ages)
 		view.Self, view.Stale = self, float64(ages[int(math.Ceil(0.95*float64(len(ages))))-1])

@@ -21,7 +21,8 @@ func paperSection(p *Paper) report.Section {
 	row := func(name, format string, of func(State) float64) {
 		s.Table.Add(name, fmt.Sprintf(format, of(p.Centralized)), fmt.Sprintf(format, of(p.Distributed)))
 	}
-	// course adds a figure to the table and to a plot, with the optimum as a dashed line.
+	// course adds one measured quantity to the table, and plots it over the iterations, with its
+	// optimal value as a dashed line.
 	course := func(to *report.Plot, name, label string, of func(State) float64) {
 		row(name, "%.6f", of)
 		ink, best := report.Colour(len(to.Series)/2), of(p.Centralized)
