@@ -78,7 +78,7 @@ func (a *Allocator) shareBy(c *class, out, v []Rate, total, sum Rate) {
 func (a *Allocator) placeInsurance() {
 	c := &a.classes[1]
 	if c.quota >= c.unmet {
-		return // the insurance gets its entire demand
+		return // the request for extra headroom is granted in full
 	}
 	ask := a.s.vals[:a.n]
 	copy(ask, a.insurance)

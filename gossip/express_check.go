@@ -191,7 +191,7 @@ type pathSearch struct {
 	likely   string   // a relay that has worked lately, in one direction at least
 	relayDue time.Duration
 	directAt time.Duration // time of the last direct reply
-	directs  int           // direct replies in a row
+	directs  int           // consecutive replies on the direct path
 }
 
 func (s *pathSearch) end() { s.relay, s.done = "", true }

@@ -206,7 +206,7 @@ func joinHint(text string) string {
 func (k *joiner) requestReconnect(name string) {
 	select {
 	case k.reconnects <- name:
-	default: // the peer's next row repeats the request
+	default: // the queue is full; the peer's next packet triggers another request
 	}
 }
 

@@ -147,7 +147,7 @@ func (l *Ledger) Foresee(b int, r *Row) (before, after Leased) {
 // loans come back. Publish immediately afterwards.
 func (l *Ledger) Freeze(on bool) {
 	l.books.Freeze(on, l.peers.Own().Seq+1)
-	l.tenure.Recount() // a frozen node takes over no base of absent nodes
+	l.tenure.Recount() // with the kill switch on, the node takes over no capacity
 }
 
 // Frozen reports whether the kill switch is on.

@@ -9,8 +9,8 @@ type Vote uint8
 // The votes.
 const (
 	NoVote Vote = iota
-	Alive       // the member may use the soft part of its base
-	Gone        // other nodes may use the soft part of the member's base
+	Alive       // the member may use the part of its capacity that is subject to takeover
+	Gone        // other nodes may take over that part of the member's capacity
 	Left        // the member stopped as planned: other nodes may use its entire base
 )
 
@@ -64,7 +64,7 @@ func (l *Ledger) DeferPortions(until int64) { l.tenure.DeferPortions(until) }
 // alive. The value is zero without takeover.
 type Tenure struct {
 	On   bool // takeover is in force at this node
-	Held bool // the node may use the soft part of its base
+	Held bool // a majority votes the node alive, so it may use all of its own capacity
 	// Until is when tenure ends unless votes are renewed, or math.MaxInt64 if the node needs no
 	// votes.
 	Until int64

@@ -20,7 +20,7 @@ func (r *reader) base(seq uint64, needed bool) uint64 {
 // copyFrame holds the additional fields of a gossip row that was encoded for a single recipient
 // (KindCopy).
 type copyFrame struct {
-	of        int // ref of the peer for which the copy was made
+	of        int // the recipient's index in the packet's list of nodes
 	inc, code uint64
 }
 

@@ -29,7 +29,7 @@ type Encoder struct {
 	heard    []byte
 	wait     []byte
 	pressure []byte
-	waiting  []bool // by ref
+	waiting  []bool // by the node's index in the packet
 	sections []byte // all sections, or the changes since base
 	base     uint64 // the row's seq minus the base's seq; 0 if the row has all sections
 	pairs    []pair

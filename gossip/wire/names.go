@@ -12,7 +12,7 @@ import (
 // sorted by name.
 type refTable struct {
 	epoch *ledger.Epoch
-	ids   []ledger.NodeID // by ref
+	ids   []ledger.NodeID // by the node's index in packets
 	refs  []int32         // by NodeID; -1 for a node that is not listed
 }
 

@@ -38,7 +38,7 @@ type assembly struct {
 // largest value, and grows only with the bytes that have arrived.
 type assemblies struct {
 	open  []*assembly
-	clock uint64 // parts seen
+	clock uint64 // logical clock: the number of parts received so far
 }
 
 // add stores a part that has passed partFits, and returns the reassembled value once all its parts

@@ -19,7 +19,7 @@ type Vectors struct {
 
 type vector struct {
 	digest uint64
-	incs   []byte // 8 bytes for each ref, big endian
+	incs   []byte // one incarnation number per node, 8 bytes each, big endian
 }
 
 // Bounds of a Vectors. A stable cluster uses a single vector. While the nodes' views are changing,

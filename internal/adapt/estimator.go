@@ -93,7 +93,7 @@ func (e *Estimator) Due(s *Sums, ago time.Duration) bool {
 		return false
 	}
 	enough := int64(stepResponses)
-	if e.growth >= 4*percent { // several steps in a row showed no overload, so fewer responses suffice
+	if e.growth >= 4*percent { // several consecutive steps showed no overload, so fewer responses suffice
 		enough /= 4
 	}
 	return mulDiv(max(s.responses(), s.counts[begun]), int64(length), int64(s.length)) >= enough

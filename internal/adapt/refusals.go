@@ -49,7 +49,7 @@ type episode struct {
 // that were always served (spared).
 type attribute struct {
 	refusedAt map[uint32]int64
-	servedOf  map[uint32]int64 // each spared value's part of spared.served
+	servedOf  map[uint32]int64 // spared.served, broken down by attribute value
 	// refused counts the responses for values that had already been rejected when the response
 	// arrived, and spared counts those for all other values.
 	refused, spared struct{ served, throttled int64 }

@@ -88,7 +88,7 @@ func (a *agreementTracker) compare(now int64, r *ledger.Row, sum uint32) (decide
 		a.historyOf(r.Node).agreed = now
 		return true
 	}
-	live := a.shares.Budgets()[0].View.Live // as of the last control pass
+	live := a.shares.Budgets()[0].View.Live // as of the last iteration of the control loop
 	for i, m := range a.node.Epoch.Roster {
 		if m.ID == r.Node || !live[i] || int(m.ID) >= len(r.Heard) {
 			continue

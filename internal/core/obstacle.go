@@ -102,7 +102,7 @@ func (c *Core) keptBase() bool {
 
 func (c *Core) canBorrow() bool {
 	return !c.Frozen() && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool {
-		return slices.ContainsFunc(b.View.Ceilings, func(r allocator.Rate) bool { return r > 0 }) // empty until the budget's first turn
+		return slices.ContainsFunc(b.View.Ceilings, func(r allocator.Rate) bool { return r > 0 }) // empty until the budget's first allocation
 	})
 }
 

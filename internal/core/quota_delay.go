@@ -18,7 +18,7 @@ type delayedRow struct {
 // is delegated to a proxy. It keeps the newest such row of each peer, which advance retries.
 func (g *quotaGuard) shouldDelay(now int64, row *ledger.Row, packet []byte, set *share.Set) bool {
 	if before := g.node.Ledger.PeerRow(row.Node); before == nil || !isNewerRow(row, before) {
-		return false // a first or outdated row recalls nothing
+		return false // a peer's first gossip row, or an outdated one, cannot reduce a loan
 	}
 	if x, ok := g.delayed[row.Node]; ok && !isNewerRow(row, x.row) {
 		return true
@@ -89,7 +89,7 @@ func (g *quotaGuard) recallsDelegated(now int64, b *share.Budget, row *ledger.Ro
 		return false
 	}
 	if after.Amount < before.Amount || after.End < before.End {
-		b.Limiter.Pin(now) // until the next turn the limiter still counts on the recalled loan, so stop quotas from growing
+		b.Limiter.Pin(now) // the limiter's schedule still includes the recalled loan, so stop quotas from growing
 	}
 	profile := b.Limiter.CarvedProfile(now)
 	if len(profile) == 0 {

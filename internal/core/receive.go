@@ -82,7 +82,7 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 			c.node.Urgent = true // the peer discarded the rows that arrived before it had the epoch
 		}
 		if back {
-			c.node.Urgent = true // the peer has just returned, and needs a row that acknowledges its own
+			c.node.Urgent = true // the peer has just returned, and is waiting for an acknowledgement
 		}
 		if delta := c.rows.Unblocked(row); delta != nil {
 			c.Receive(now, c.node.Dir.Name(row.Node), delta)

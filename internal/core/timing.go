@@ -30,8 +30,8 @@ type timing struct {
 	rows   *rows.Exchange
 	gapMin time.Duration
 
-	stage    epochStage      // as of the last control pass
-	standing ledger.Standing // as of the last control pass
+	stage    epochStage      // as of the last iteration of the control loop
+	standing ledger.Standing // as of the last iteration of the control loop
 
 	sampleDue, tickDue int64
 	busyAt             int64 // when the node last had any demand

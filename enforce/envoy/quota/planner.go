@@ -37,7 +37,7 @@ type planner struct {
 	counters     counters
 	limit        func(budget string) allocator.Rate // as in Deps
 	onCut        func(Cut)
-	out          []action // actions collected during turn
+	out          []action // actions collected during one planning round
 }
 
 // stream is the planner's state for one connected Envoy or one polling proxy.
@@ -329,7 +329,7 @@ func (p *planner) planPool(now int64, x *pool) {
 	}
 	x.plan(now, total, p.t, p.stopped)
 	if !x.limiter.Carve(now, x.class, x.delegator, x.profile(now, horizon)) {
-		p.counters.postponed++ // the share changed during planning; the next turn will see the new value
+		p.counters.postponed++ // the share changed during planning; the next round sees the new value
 		return
 	}
 	for _, s := range x.subs {

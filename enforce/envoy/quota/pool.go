@@ -206,7 +206,7 @@ func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 			s.shrink(max(0, capacity), s.overlap(now, t))
 		}
 		if s.next.send {
-			lacks[i] = 0 // an assignment that was just reduced does not grow in the same turn
+			lacks[i] = 0 // an assignment does not shrink and grow in the same planning round
 		}
 	}
 	grow(now, live, lacks, free, total/allocator.Rate(2*(len(live)+1)))

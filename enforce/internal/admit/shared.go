@@ -44,7 +44,7 @@ const (
 type deficit struct {
 	advice            atomic.Pointer[sharedbucket.Advice]
 	short, shortUntil atomic.Int64
-	claim, claimUntil atomic.Int64 // the claiming call's cost in micro-units, and the claim's expiry
+	claim, claimUntil atomic.Int64 // a waiting large call's cost in micro-units, and when its reservation expires
 	claims            atomic.Int64
 }
 

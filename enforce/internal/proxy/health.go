@@ -58,7 +58,7 @@ type health struct {
 	trying        bool  // a trial request is in flight
 	trials        int   // ejections since the last successful response; the exponent of the backoff
 
-	streak      int      // failures in a row
+	streak      int      // consecutive failures
 	callers     []uint64 // the distinct callers affected by those failures, up to callersMin
 	newCallerAt int64    // the earliest time for a trial request from a caller that has seen none of the failures
 	provenUntil int64    // until this time, failures seen by fewer than callersMin callers do not eject the address

@@ -43,7 +43,7 @@ func (x *Exchange) byWeight(skip *backend) *backend {
 			return b
 		}
 	}
-	return p.healthiest(skip) // concurrent requests took the turns of all healthy backends
+	return p.healthiest(skip) // concurrent requests advanced the rotation past all healthy backends
 }
 
 // claimTrial reports whether this request should be sent to one of b's ejected addresses, to test

@@ -40,7 +40,7 @@ type Fair struct {
 	// The remaining fields are shared with a successor limiter.
 	front    *front
 	registry *registry
-	tags     *keyed.Tags // one tag per tenant
+	tags     *keyed.Tags // each tenant's counter of received service
 	flows    *keyed.Tags // the fair-order counters (tags and fronts) of the keys and addresses within tenants
 	senders  *keyed.Tags // the retry times and retry budgets of refused senders
 }

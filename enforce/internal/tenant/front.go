@@ -41,8 +41,8 @@ type front struct {
 	at       atomic.Uint64 // the tag of the tenants that were served most
 	atRound  atomic.Uint64 // the value of at when the round began
 	began    atomic.Int64  // the time at which the round began
-	speed    atomic.Int64  // how far the front moved in a recent round
-	stride   atomic.Int64  // the largest recent tag advance of one request at the front
+	speed    atomic.Int64  // how far virtual time advanced in a recent round
+	stride   atomic.Int64  // the largest recent advance by one request of a most-served tenant
 	perUnit  atomic.Int64  // the tag advance per unit of cost for the tenant that last moved the front
 	rounds   atomic.Uint32
 	peak     atomic.Int64 // the recent peak of the units per round needed by all tenants other than the most-served one
@@ -51,11 +51,11 @@ type front struct {
 	tokens   atomic.Int64 // the micro-units in the class's bucket when the round began
 
 	_          [64]byte
-	starved    atomic.Int64 // units refused in this round to tenants far behind the front
+	starved    atomic.Int64 // units refused in this round to tenants far below their fair share
 	refusedAt  atomic.Int64 // start time of the last round with a refusal
 	deprivedAt atomic.Int64 // like refusedAt, for a tenant so far behind that it is losing its fair share
 	served     atomic.Int64 // total units served to all tenants; Fair.run compares a tenant's admissions with it
-	inside     atomic.Int64 // units admitted in this round to low-traffic flows of tenants at the front
+	inside     atomic.Int64 // units admitted in this round to low-traffic flows of the most-served tenants
 	hold       hold
 
 	contending   atomic.Int64 // the total weight of the tenants refused in this round

@@ -17,7 +17,7 @@ type position struct {
 	sender  uint64        // see senderOf
 	nest    nest
 	weight  Weight
-	front   uint64 // the class's front when the position was computed
+	front   uint64 // the class's virtual time when the position was computed
 	step    int64  // the tag advance for the request's cost
 	window  int64  // the maximum lag
 	bonus   int64  // the amount that the request's flow adds to the lag

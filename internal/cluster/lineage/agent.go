@@ -40,7 +40,7 @@ type Mode uint8
 const (
 	Refuse  Mode = iota // wait for the missing nodes, or for an operator
 	Regroup             // assume that the missing nodes are dead
-	Witness             // check with the witness whether the missing nodes are dead
+	Witness             // ask the Kubernetes API whether the missing nodes are dead
 )
 
 // Config configures an agent.

@@ -16,7 +16,7 @@ const minFounderWait = 6 * time.Second
 // founder records whether the process has seen an existing cluster since it started.
 type founder struct {
 	since int64
-	met   bool // the process has seen some lineage
+	met   bool // the process has seen a running cluster
 }
 
 func (f *founder) observe(env *Environment) {

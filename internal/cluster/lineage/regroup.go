@@ -264,7 +264,7 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 	f := &founding{pledges: a.group.attempt.pledges, fromFile: former == nil}
 	doc := a.successor(former)
 	if a.absent(doc, peers) != nil {
-		a.retained.document = doc // so that the next turn reports the absent nodes
+		a.retained.document = doc // so that the next call of Turn reports the absent nodes
 		return nil
 	}
 	if f.start, err = a.firstEpoch(doc, former); err != nil {

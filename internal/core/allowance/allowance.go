@@ -78,7 +78,7 @@ import (
 // Config configures a Tracker.
 type Config struct {
 	Self string
-	Root uint64 // identifies the cluster's lineage
+	Root uint64 // identifies this bootstrap of the cluster (its lineage)
 	// Incarnation returns the node's current incarnation.
 	Incarnation func() uint64
 	// Send delivers a sync message to a peer's [Tracker.ReadSync], best effort.
@@ -292,7 +292,7 @@ func (b *Tracker) openTable(budget *Budget, a epoch.Allowance, at time.Time) *ta
 // "amount-rises-last").
 func (b *Tracker) followAmount(t *table, active bool) {
 	if t.adoptedAmount < t.Amount {
-		t.lower(0) // the claim was confirmed against the higher amount
+		t.lower(0) // give back unspent units: they were granted under the higher allowance
 		t.Amount, t.withdraw, b.unsaved = t.adoptedAmount, true, true
 	}
 	//mutant:amount-rises-last set true at 2

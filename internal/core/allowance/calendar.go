@@ -101,7 +101,7 @@ func (b *Tracker) migrate(from, to *table) {
 	b.mergeClaims(to, claims)
 	to.Complete = to.Complete && from.Complete
 	for _, p := range b.peers.byNode {
-		p.due = true // claims of another lineage travel only in sync messages, not in rows
+		p.due = true // gossip rows cannot carry these imported counts, so send a sync message
 	}
 }
 

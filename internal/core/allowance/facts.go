@@ -126,7 +126,7 @@ func (b *Tracker) MergeFacts(wall time.Time, chunk []byte) (unused []Status, err
 			unused = append(unused, Status{Budget: from.Budget, Per: from.Per, Ends: from.end()})
 		}
 		for _, p := range b.peers.byNode {
-			p.due = true // claims of another lineage travel only in sync messages, not in rows
+			p.due = true // gossip rows cannot carry these imported counts, so send a sync message
 		}
 	}
 	b.save() // Step does not save while there are no budgets; a failure shows in [Tracker.Disk]

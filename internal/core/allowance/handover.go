@@ -7,7 +7,7 @@ package allowance
 // handover tracks the transfer of one table to this node when it joins, and from this node when it
 // leaves.
 type handover struct {
-	initialized bool // the node's first claim is confirmed, or there was nothing to claim
+	initialized bool // the node has obtained its first units, or none were available
 	shared      bool // since this node requested its removal, all members have at some point had the same table
 	left        bool // a majority of the other members has received the leaving node's current claim
 	leftAs      Claim

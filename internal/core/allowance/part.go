@@ -20,7 +20,7 @@ import (
 const (
 	flagComplete = 1 << iota
 	flagRequest  // requests the receiver's digest of this table
-	flagShort    // requests that the receiver lower its claim to its need
+	flagShort    // asks the receiver to give back the reserved units that it does not need
 
 	summaryKey = 0
 	partBytes  = 220 // no further table or claim is added beyond this size

@@ -21,7 +21,7 @@ type Status struct {
 	Here int64
 
 	Spent   bool // this node cannot get any more units
-	Waiting bool // too few peers have confirmed this node's claim
+	Waiting bool // too few peers have confirmed this node's request for units
 	Unsaved bool // this node cannot save its state
 }
 

@@ -52,7 +52,7 @@ type Disk uint8
 const (
 	Working  Disk = iota // saving works, or the node has no disk
 	Bypassed             // saving fails, and the node goes on like one without a disk
-	Blocking             // saving fails, and the node spends only up to its saved marks
+	Blocking             // saving fails, and the node spends only up to the bounds already on disk
 )
 
 // retryEvery is the interval between attempts to save while the disk is failing and the node

@@ -18,7 +18,7 @@ type table struct {
 	totals        totals
 
 	purse     enforce.Purse
-	issued    int64 // units spent, plus the units in the purse
+	issued    int64 // units spent, plus those that requests may spend now (the purse)
 	inherited int64 // units counted as spent by earlier incarnations
 
 	votes   map[uint64]vote // the latest report on this table from each node
@@ -35,7 +35,7 @@ type table struct {
 	handover
 	correcting   bool // a correction made at this node has not reached a majority
 	due, differs bool // a peer needs this table's digest (due), or the table's claims (differs)
-	nextClaim    int  // where the rotation of claims in rows continues
+	nextClaim    int  // index of the next claim to gossip; claims are sent in rotation
 }
 
 // vote is a peer's latest report on a table.

@@ -37,7 +37,7 @@ type NodeProgress struct {
 	Self     bool
 	Adopted  bool          // the node has adopted the epoch
 	Acked    bool          // the node has acknowledged the epoch
-	InForce  bool          // the node uses the epoch's bases
+	InForce  bool          // the node uses the capacity that the epoch assigns to it
 	Heard    time.Duration // age of the node's newest row; -1 if there is none
 	Deferred bool          // the node will acknowledge once all others have adopted the epoch
 	Forced   bool          // the node is declared dead, so the change does not wait for it

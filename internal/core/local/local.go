@@ -46,7 +46,7 @@ type Node struct {
 	// Wall clocks can be wrong, so no safety guarantee may depend on it.
 	WallMillis uint64
 
-	Urgent bool // the next row should not wait for the tick
+	Urgent bool // send the next gossip row now, without waiting for the tick
 
 	parts   []part
 	scratch []byte // buffer for WriteParts

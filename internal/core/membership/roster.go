@@ -51,7 +51,7 @@ func (m *Manager) changeRoster(now int64) {
 		return
 	}
 	if now-m.taskFrom < int64(m.node.Live) {
-		m.node.Urgent = true // the member whose turn it is needs a recent row from every other member
+		m.node.Urgent = true // the member that makes the change needs recent gossip from all others
 	}
 	turn := m.taskFrom + int64(m.node.Tick)*int64(turnTicks*m.rank(now))
 	if !m.mayDeclare() || now < turn+gatherTicks*int64(m.node.Tick) {

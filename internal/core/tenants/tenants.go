@@ -31,7 +31,7 @@ type Tracker struct {
 	shares       *share.Set
 	record       Recorder // may be nil
 	classes      []*class // in the epoch's order
-	next         int      // the class whose turn in the rows is next
+	next         int      // the next class to gossip, in round-robin order
 	part         []byte
 	updatedEarly bool // a tenant's move has already triggered an update since the last tick
 }

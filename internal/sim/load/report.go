@@ -45,7 +45,8 @@ type Cell struct {
 	AdmittedTime time.Duration `json:"admitted_time_ns,omitempty"`
 }
 
-// Failed is the number of arrivals that were neither admitted nor refused.
+// Failed returns the number of arrivals that ended in an error or did not fit in the queue. It
+// excludes those counted in Away.
 func (c *Cell) Failed() uint64 {
 	n := c.Overflow
 	for _, e := range c.Errors {

@@ -16,8 +16,8 @@ type Vote uint8
 // The votes.
 const (
 	NoVote Vote = iota
-	Alive       // the member may use the soft part of its base
-	Gone        // other nodes may use the soft part of the member's base
+	Alive       // the member may use the part of its capacity that is subject to takeover
+	Gone        // other nodes may take over that part of the member's capacity
 	Left        // the member stopped as planned: other nodes may use its entire base
 )
 
