@@ -29,15 +29,15 @@ type Encoder struct {
 	heard    []byte
 	wait     []byte
 	pressure []byte
-	waiting  []bool // by ref
+	waiting  []bool // by the node's index in the packet
 	sections []byte // all sections, or the changes since base
 	base     uint64 // the row's seq minus the base's seq; 0 if the row has all sections
 	pairs    []pair
 	copied   copied
 }
 
-// vectorState identifies the incarnation vector that this node's rows refer to, and counts the rows
-// that have used it.
+// vectorState identifies the incarnation vector (the list of all nodes' incarnation numbers) that
+// this node's rows refer to, and counts the rows that have used it.
 type vectorState struct {
 	digest uint64
 	rows   uint64

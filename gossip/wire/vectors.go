@@ -6,9 +6,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Vectors stores incarnation vectors by their hash, both this node's and its peers'. It is
-// bounded in number and in bytes, and drops the least recently used. A dropped vector must
-// be requested from a peer again.
+// Vectors stores incarnation vectors (lists of all nodes' incarnation numbers) by their hash, both
+// this node's and its peers'. It is bounded in number and in bytes, and drops the least recently
+// used. A dropped vector must be requested from a peer again.
 //
 // It starts empty and is shared by one Encoder and one Decoder.
 type Vectors struct {
@@ -19,7 +19,7 @@ type Vectors struct {
 
 type vector struct {
 	digest uint64
-	incs   []byte // 8 bytes for each ref, big endian
+	incs   []byte // one incarnation number per node, 8 bytes each, big endian
 }
 
 // Bounds of a Vectors. A stable cluster uses a single vector. While the nodes' views are changing,

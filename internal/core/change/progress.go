@@ -12,7 +12,8 @@ import (
 // Progress describes how far the newest configuration change has come. The field Nodes describes
 // the epoch on trial if there is one, and otherwise the adopted epoch.
 type Progress struct {
-	// Epoch is the adopted epoch. Active is the newest epoch whose bases are in force at this node.
+	// Epoch is the newest config epoch that this node has adopted. Active is the newest one that is
+	// fully in force here, including any increases in capacity.
 	Epoch, Active ledger.EpochID
 	// Canary and Trial are the canary node and the epoch of a trial in progress; empty and zero for
 	// none.
@@ -36,7 +37,7 @@ type NodeProgress struct {
 	Self     bool
 	Adopted  bool          // the node has adopted the epoch
 	Acked    bool          // the node has acknowledged the epoch
-	InForce  bool          // the node uses the epoch's bases
+	InForce  bool          // the node uses the capacity that the epoch assigns to it
 	Heard    time.Duration // age of the node's newest row; -1 if there is none
 	Deferred bool          // the node will acknowledge once all others have adopted the epoch
 	Forced   bool          // the node is declared dead, so the change does not wait for it

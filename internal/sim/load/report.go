@@ -45,7 +45,8 @@ type Cell struct {
 	AdmittedTime time.Duration `json:"admitted_time_ns,omitempty"`
 }
 
-// Failed is the number of arrivals that were neither admitted nor refused.
+// Failed returns the number of arrivals that ended in an error or did not fit in the queue. It
+// excludes those counted in Away.
 func (c *Cell) Failed() uint64 {
 	n := c.Overflow
 	for _, e := range c.Errors {
@@ -130,7 +131,7 @@ func (s *StreamReport) series() []*[]uint32 {
 	return []*[]uint32{&s.Offered, &s.Admitted, &s.Refused, &s.Away, &s.Failed}
 }
 
-// count adds an arrival to a counter of its cell and to a series.
+// count increments counter, and the bin of series in which the arrival was due.
 func (t *tally) count(a arrival, counter *uint64, series []uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
