@@ -29,23 +29,6 @@ admin: {listen: "127.0.0.1:0"}
 nodes: [{name: a}]
 `
 
-func TestAReloadSaysWhetherTheNodeShedsByMemory(t *testing.T) {
-	t.Parallel()
-	origin := httptest.NewServer(http.NotFoundHandler())
-	defer origin.Close()
-	file := func(shed string) string {
-		return loneNode + fmt.Sprintf(`node: {name: a}
-budgets: [{name: origin, limit: 10/s}]
-listeners: [{name: proxy, listen: "127.0.0.1:0", on_unknown: allow, backends: [{url: %q}], shed: {%s}}]`, origin.URL, shed)
-	}
-	l := beginText(t, setup{name: "a"}, file("memory: 1GiB"))
-	atStart := l.node.ShedsByMemory()
-	mustLog(t, l.reload(file("in_flight: 100")), "listeners are as in the file")
-	if now := l.node.ShedsByMemory(); !atStart || now {
-		t.Errorf("with shed.memory: %v; after a reload without: %v", atStart, now)
-	}
-}
-
 func TestAReloadChangesHowLongTheNextStopDrains(t *testing.T) {
 	t.Parallel()
 	arrived, hold := make(chan struct{}), make(chan struct{})

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"slices"
-
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/config"
@@ -69,12 +67,8 @@ func (n *Node) setFrontends(cfg *config.Config) error {
 		return err
 	}
 	n.core.Steering().Configure(n.clock.Now(), n.frontends.Steered())
-	n.shedsByMemory.Store(slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Shed != nil && l.Shed.Memory > 0 }))
 	return nil
 }
-
-// ShedsByMemory reports whether any current listener sets shed.memory.
-func (n *Node) ShedsByMemory() bool { return n.shedsByMemory.Load() }
 
 // swapFile implements [changes.ReloadDeps].Swap. It switches the frontends to the new limiters only
 // at the end, so that the old file's request rules are never combined with the new file's budgets.

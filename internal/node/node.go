@@ -170,7 +170,6 @@ type Node struct {
 	epochs         epochWatch
 	statusWanted   atomic.Bool // a caller received a cached status that is getting old, so the main loop should refresh the cache
 	leaving        atomic.Bool
-	shedsByMemory  atomic.Bool // see ShedsByMemory
 }
 
 // Run runs one node until ctx ends and shutdown is complete. It returns an error if the node could

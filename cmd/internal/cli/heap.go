@@ -25,13 +25,12 @@ const (
 	idleGOGC         = 85
 	minIdleGOGC      = 15  // minimum GOGC while the node is idle
 	defaultGOGC      = 100 // GOGC under load with a large live heap
-	maxBusyGOGC      = 800 // maximum GOGC, except during a load surge at a node that owns key counters
+	maxBusyGOGC      = 800 // maximum GOGC under load
 	garbageAllowance = 32 << 20
 
 	busyCycles       = 3    // minimum garbage collections per second of a busy node
 	busyUnits        = 1000 // minimum request cost per second of a busy node; a starting node collects often, but has no load
 	ownerBusyUnits   = 100  // replaces busyUnits at a node that owns key counters, where one collection per second counts as busy
-	ownerSurgeUnits  = 2000 // request cost per second from which a node that owns key counters allows twice as much garbage
 	idleAfterSeconds = 10   // seconds without load or collections after which a node is idle
 	peakSeconds      = 5    // a rise in live bytes is treated as a transient peak for this many seconds
 )
@@ -44,12 +43,7 @@ type gcTuner struct {
 	// for the node that owns their key, so an owner's garbage collections add latency everywhere.
 	// An owner therefore counts as busy at a lower load, and then collects as rarely as
 	// garbageAllowance permits.
-	ownsKeys     bool
-	surgeSeconds int // remaining seconds for which the garbage allowance stays doubled
-	// shedsByMemory is set if a listener sheds load by memory use. Uncollected garbage counts as
-	// used memory and could trigger the shedding, so a load surge must not raise the amount of
-	// garbage that is allowed.
-	shedsByMemory bool
+	ownsKeys bool
 
 	recentLive []uint64 // live heap bytes in each of the last peakSeconds seconds
 }
@@ -70,9 +64,6 @@ func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 	if h.idleSeconds >= idleAfterSeconds {
 		h.percent = idleGOGC
 	}
-	if h.surgeSeconds = max(h.surgeSeconds-1, 0); h.ownsKeys && !h.shedsByMemory && requested >= ownerSurgeUnits {
-		h.surgeSeconds = idleAfterSeconds
-	}
 	h.recentLive = append(h.recentLive[max(len(h.recentLive)-peakSeconds+1, 0):], live)
 	if (!often || !loaded) && h.percent == idleGOGC {
 		return gogcIgnoringPeak(live, slices.Min(h.recentLive))
@@ -84,19 +75,9 @@ func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 	if h.ownsKeys {
 		const step = 50
 		// Go's minimum heap target is 4 MB times GOGC/100, so treat a smaller live heap as 4 MB.
-		h.percent = max(h.percent, int(h.maxGarbage()*100/max(live, 4<<20)/step*step))
+		h.percent = max(h.percent, int(garbageAllowance*100/max(live, 4<<20)/step*step))
 	}
 	return h.percent
-}
-
-// maxGarbage returns how many bytes of garbage may accumulate between collections. The amount
-// doubles during a load surge at a node that owns key counters. Such a node would otherwise collect
-// so often that one request in a hundred is delayed.
-func (h *gcTuner) maxGarbage() uint64 {
-	if h.surgeSeconds > 0 {
-		return 2 * garbageAllowance
-	}
-	return garbageAllowance
 }
 
 // gogcIgnoringPeak returns a GOGC that keeps the heap target at its usual size during a brief peak
@@ -110,12 +91,12 @@ func gogcIgnoringPeak(live, usual uint64) int {
 }
 
 // gogcIgnoringTables lowers the GOGC value percent so that large pointer-free tables, such as the
-// counters of millions of keys, add only about allowance bytes to the heap target. With GOGC=100,
+// counters of millions of keys, add only about garbageAllowance to the heap target. With GOGC=100,
 // the heap target would include as much garbage as the tables' size. That would gain nothing: the
 // collector does not scan such tables, so they do not make collections more expensive.
-func gogcIgnoringTables(percent int, live, scanned, allowance uint64) int {
+func gogcIgnoringTables(percent int, live, scanned uint64) int {
 	const minPercent = 5
-	allowance = max(allowance, scanned*uint64(percent)/100)
+	allowance := max(garbageAllowance, scanned*uint64(percent)/100)
 	for percent > minPercent && live*uint64(percent)/100 > allowance+garbageAllowance/2 {
 		percent = percent * 2 / 3
 	}
@@ -140,9 +121,9 @@ func tuneGC(ctx context.Context, goGC string, n *node.Node) {
 		}
 		metrics.Read(now)
 		live := now[1].Value.Uint64()
-		h.ownsKeys, h.shedsByMemory = n.CountsKeys(), n.ShedsByMemory()
+		h.ownsKeys = n.CountsKeys()
 		percent := h.next(n.RequestedCost()-before, now[0].Value.Uint64()-last, live)
-		if percent = gogcIgnoringTables(percent, live, now[2].Value.Uint64(), h.maxGarbage()); percent != set {
+		if percent = gogcIgnoringTables(percent, live, now[2].Value.Uint64()); percent != set {
 			set = percent
 			debug.SetGCPercent(set)
 		}

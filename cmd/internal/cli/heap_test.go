@@ -46,27 +46,6 @@ func TestABusyKeyOwnerUsesExactlyItsGarbageAllowance(t *testing.T) {
 	}
 }
 
-func TestASurgeDoublesAKeyOwnersGarbageAllowanceForAWhile(t *testing.T) {
-	const live = 4 << 20
-	h := gcTuner{percent: idleGOGC, ownsKeys: true}
-	second := func(requested int64, cycles, want uint64) {
-		t.Helper()
-		if garbage := live * uint64(gogcIgnoringTables(h.next(requested, cycles, live), live, live/2, h.maxGarbage())) / 100; garbage != want {
-			t.Fatalf("%d units requested: garbage allowance is %d, want %d", requested, garbage, want)
-		}
-	}
-	second(ownerSurgeUnits-1, 1, garbageAllowance)
-	second(ownerSurgeUnits, 1, 2*garbageAllowance)
-	for range idleAfterSeconds - 1 {
-		second(ownerBusyUnits, 0, 2*garbageAllowance)
-	}
-	second(ownerBusyUnits, 1, garbageAllowance)
-	h.shedsByMemory = true
-	second(ownerSurgeUnits, 1, garbageAllowance)
-	h.ownsKeys, h.shedsByMemory = false, false
-	second(ownerSurgeUnits, 1, garbageAllowance)
-}
-
 func TestAnIdleHeapDoesNotGrowForABriefPeak(t *testing.T) {
 	h := gcTuner{percent: idleGOGC}
 	for i, second := range []struct {
@@ -86,7 +65,7 @@ func TestATableWithoutPointersDoesNotDoubleTheHeap(t *testing.T) {
 		live, scanned uint64
 		want          int
 	}{{maxBusyGOGC, 4 * mb, mb, maxBusyGOGC}, {defaultGOGC, 200 * mb, 200 * mb, defaultGOGC}, {defaultGOGC, 200 * mb, 10 * mb, 19}} {
-		if got := gogcIgnoringTables(tc.percent, tc.live, tc.scanned, garbageAllowance); got != tc.want {
+		if got := gogcIgnoringTables(tc.percent, tc.live, tc.scanned); got != tc.want {
 			t.Errorf("%+v: %d percent", tc, got)
 		}
 	}
