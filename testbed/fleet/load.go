@@ -125,27 +125,36 @@ type Load struct {
 
 // Offer starts a load.
 func (f *Fleet) Offer(traffic Traffic) *Load {
-	ctx, cancel := context.WithCancel(f.t.Context())
+	l := &Load{fleet: f, byTenant: map[string]int{}}
+	l.end = Pace(f.t, float64(traffic.Rate), clients, func(turn int) { l.take(turn, traffic) })
+	return l
+}
+
+// Pace calls send rate times per second, with consecutive numbers from 0, until stop is called or
+// the test ends. At most workers calls run at once. Calls that are delayed are made as soon as
+// possible, so the mean rate holds on a busy machine. stop waits for the running calls.
+func Pace(t testing.TB, rate float64, workers int, send func(turn int)) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	l := &Load{fleet: f, byTenant: map[string]int{}, end: func() { cancel(); running.Wait() }}
-	f.t.Cleanup(l.end)
+	stop = func() { cancel(); running.Wait() }
+	t.Cleanup(stop)
 	turns := make(chan int)
 	running.Go(func() {
 		defer close(turns)
 		for turn, due := 0, time.Now(); ctx.Err() == nil; turn++ {
-			due = due.Add(time.Second / time.Duration(traffic.Rate))
+			due = due.Add(time.Duration(float64(time.Second) / rate))
 			time.Sleep(time.Until(due))
 			turns <- turn
 		}
 	})
-	for range clients {
+	for range workers {
 		running.Go(func() {
 			for turn := range turns {
-				l.take(turn, traffic)
+				send(turn)
 			}
 		})
 	}
-	return l
+	return stop
 }
 
 func (l *Load) take(turn int, traffic Traffic) {

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/subak-io/subak/internal/sim/bound"
+	"github.com/subak-io/subak/testbed/fleet"
 )
 
 // traffic offers each node, ready or not, more than the entire limit.
@@ -17,31 +20,22 @@ type traffic struct {
 	stop  func()
 
 	mu       sync.Mutex
-	admitted []request // in the order of their responses
+	admitted []bound.Exchange // in the order of their responses
 	refused  int
 }
 
-type request struct{ sent, answered time.Time }
-
 func flood(limit float64, releases ...release) *traffic {
 	var clients sync.WaitGroup
-	done := make(chan struct{})
-	f := &traffic{release: releases[0], limit: limit, stop: sync.OnceFunc(func() { close(done); clients.Wait() })}
-	f.Cleanup(f.stop)
-	for _, r := range releases {
-		clients.Go(func() {
-			for tick := time.Tick(time.Duration(0.8e9 / limit)); ; {
-				for _, p := range r.nodes() {
-					clients.Go(func() { f.send(p) })
-				}
-				select {
-				case <-done:
-					return
-				case <-tick:
-				}
+	f := &traffic{release: releases[0], limit: limit}
+	end := fleet.Pace(f.T, limit/0.8, 1, func(int) {
+		for _, r := range releases {
+			for _, p := range r.nodes() {
+				clients.Go(func() { f.send(p) })
 			}
-		})
-	}
+		}
+	})
+	f.stop = func() { end(); clients.Wait() }
+	f.Cleanup(f.stop)
 	return f
 }
 
@@ -52,7 +46,7 @@ func (f *traffic) send(p *pod) {
 	defer f.mu.Unlock()
 	switch code {
 	case http.StatusOK:
-		f.admitted = append(f.admitted, request{sent, time.Now()})
+		f.admitted = append(f.admitted, bound.Exchange{Sent: sent, Received: time.Now()})
 	case http.StatusTooManyRequests:
 		f.refused++
 	}
@@ -63,7 +57,7 @@ func (f *traffic) use(from time.Time, span time.Duration) float64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	before := func(t time.Time) int {
-		i, _ := slices.BinarySearchFunc(f.admitted, t, func(r request, t time.Time) int { return r.answered.Compare(t) })
+		i, _ := slices.BinarySearchFunc(f.admitted, t, func(r bound.Exchange, t time.Time) int { return r.Received.Compare(t) })
 		return i
 	}
 	return float64(before(from.Add(span))-before(from)) / f.limit / span.Seconds()
@@ -99,20 +93,9 @@ func (f *traffic) verify() {
 		return float64(len(f.admitted)) > 3*f.limit && f.refused > 0
 	})
 	f.stop()
-	// A window counts only requests that were both sent and completed inside it, so a slow machine
-	// cannot inflate the count.
-	for _, first := range f.admitted {
-		count := 0.0
-		for _, last := range f.admitted {
-			if last.sent.Before(first.sent) {
-				continue
-			}
-			const burst, nodes = 1, 5 // each node's bucket holds at least one request
-			window := last.answered.Sub(first.sent)
-			if count++; count > f.limit*(window.Seconds()+burst)+nodes {
-				f.Fatalf("%v requests were admitted in %v under a limit of %v/s", count, window, f.limit)
-			}
-		}
+	const burst, nodes = 1, 5 // each node's bucket holds at least one request
+	if excess, window := bound.Excess(f.admitted, f.limit); excess > f.limit*burst+nodes {
+		f.Fatalf("%.1f requests above the limit of %v/s were admitted in %v", excess, f.limit, window)
 	}
 	f.Logf("the limit held: %d admitted, %d refused", len(f.admitted), f.refused)
 }

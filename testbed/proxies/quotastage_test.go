@@ -1,14 +1,12 @@
 package proxies
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -271,22 +269,20 @@ type admissions struct{ fleet.Admissions }
 
 // load offers up to a rate of requests until stop is called.
 func (a *admissions) load(t *testing.T, url string, rate int) (stop func()) {
-	const every = 20 * time.Millisecond
-	clients := min(rate/50, 20)
-	ctx, cancel := context.WithCancel(t.Context())
-	var all sync.WaitGroup
+	const perSecond = 50 // the clients send their batches at the same moments, so that the proxy's workers compete
+	clients := min(rate/perSecond, 20)
+	var stops []func()
 	for range clients {
-		all.Go(func() {
-			c := &http.Client{Transport: &http.Transport{}}
-			defer c.CloseIdleConnections()
-			for tick := time.Tick(every); ctx.Err() == nil; <-tick {
-				for range rate / 50 / clients {
-					a.Get(c, url, nil)
-				}
+		c := &http.Client{Transport: &http.Transport{}}
+		stops = append(stops, fleet.Pace(t, perSecond, 1, func(int) {
+			for range rate / perSecond / clients {
+				a.Get(c, url, nil)
 			}
-		})
+		}), c.CloseIdleConnections)
 	}
-	stop = func() { cancel(); all.Wait() }
-	t.Cleanup(stop)
-	return stop
+	return func() {
+		for _, stop := range stops {
+			stop()
+		}
+	}
 }

@@ -3,7 +3,6 @@
 package upgrade
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -21,31 +20,26 @@ import (
 type load struct {
 	flooded atomic.Uint32 // bit i is set while node i is flooded
 	stalled atomic.Int64  // total ns by which this process's timers fired late
-	stop    func()
+	stops   [nodes]func()
 
 	fleet.Admissions
 }
 
 func startLoad(r *trio) *load {
 	const clients = 30 // for each node
-	ctx, cancel := context.WithCancel(r.t.Context())
-	var wg sync.WaitGroup
-	l := &load{stop: func() { cancel(); wg.Wait() }}
-	r.t.Cleanup(l.stop)
+	l := &load{}
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}, Timeout: patience}
-	for i := range nodes * clients {
-		wg.Go(func() {
-			const period = time.Second * clients / (2 * limit)
-			time.Sleep(period * time.Duration(i) / (nodes * clients)) // spread the clients evenly
-			for pace := time.Tick(period); ctx.Err() == nil; <-pace {
-				if node := i % nodes; l.flooded.Load()>>node&1 == 1 {
-					l.send(client, r.Node(node).Proxy)
-				}
+	for node := range nodes {
+		l.stops[node] = fleet.Pace(r.t, 2*limit, clients, func(int) {
+			if l.flooded.Load()>>node&1 == 1 {
+				l.send(client, r.Node(node).Proxy)
 			}
 		})
 	}
+	var wg sync.WaitGroup
+	r.t.Cleanup(wg.Wait)
 	wg.Go(func() {
-		for ctx.Err() == nil {
+		for r.t.Context().Err() == nil {
 			before := time.Now()
 			time.Sleep(10 * time.Millisecond)
 			l.stalled.Add(int64(max(0, time.Since(before)-12*time.Millisecond)))
@@ -68,6 +62,8 @@ func (l *load) send(client *http.Client, address string) {
 // classes, whose configured bucket size may be below one request.
 func (l *load) finish(t *testing.T) {
 	t.Helper()
-	l.stop()
+	for _, stop := range l.stops {
+		stop()
+	}
 	l.CheckBound(t, limit, limit*burst.Seconds()+2*nodes)
 }
