@@ -12,8 +12,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/subak-io/subak/gossip/internal/udp"
 )
 
 const (
@@ -30,7 +28,7 @@ const (
 type sockets struct {
 	tcp    *net.TCPListener
 	udp    *net.UDPConn
-	direct udp.Conn // the same socket as the field udp, accessed through faster system calls
+	direct datagramConn // the same socket as the field udp, accessed through faster system calls
 	logger *log.Logger
 	// received, once set, counts the bytes of received datagrams.
 	received atomic.Pointer[prometheus.Counter]
@@ -62,7 +60,7 @@ func openSockets(bind netip.AddrPort, logger *log.Logger) (*sockets, error) {
 	for size := recvBuffer; size > 0 && datagrams.SetReadBuffer(size) != nil; size /= 2 {
 	}
 	s := &sockets{
-		tcp: tcp, udp: datagrams, direct: udp.Direct(datagrams), logger: logger,
+		tcp: tcp, udp: datagrams, direct: directUDP(datagrams), logger: logger,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), down: make(chan struct{}),
 	}
 	s.wg.Go(s.accept)
@@ -183,4 +181,11 @@ func (s *sockets) Shutdown() error {
 	})
 	s.wg.Wait()
 	return nil
+}
+
+// datagramConn is the part of a UDP socket that carries datagrams. Any goroutine may write, and one at a
+// time may read. The socket's deadlines and Close still apply.
+type datagramConn interface {
+	ReadFromUDPAddrPort(b []byte) (n int, from netip.AddrPort, err error)
+	WriteToUDPAddrPort(b []byte, to netip.AddrPort) (n int, err error)
 }

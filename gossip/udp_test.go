@@ -1,4 +1,4 @@
-package udp_test
+package gossip
 
 import (
 	"errors"
@@ -7,11 +7,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/subak-io/subak/gossip/internal/udp"
 )
 
-func listen(t *testing.T, ip string) *net.UDPConn {
+func listenUDPAt(t *testing.T, ip string) *net.UDPConn {
 	t.Helper()
 	socket, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.ParseIP(ip)})
 	if err != nil {
@@ -22,16 +20,16 @@ func listen(t *testing.T, ip string) *net.UDPConn {
 	return socket
 }
 
-func at(ip string, socket *net.UDPConn) netip.AddrPort {
+func udpAddress(ip string, socket *net.UDPConn) netip.AddrPort {
 	return netip.AddrPortFrom(netip.MustParseAddr(ip), socket.LocalAddr().(*net.UDPAddr).AddrPort().Port())
 }
 
 func TestDatagramsAndAddressesAreThoseOfPackageNet(t *testing.T) {
 	for _, c := range []struct{ bound, peer string }{{"127.0.0.1", "127.0.0.1"}, {"::1", "::1"}, {"::", "127.0.0.1"}, {"::", "::1"}} {
 		t.Run(c.bound+" and "+c.peer, func(t *testing.T) {
-			socket, peer, b := listen(t, c.bound), listen(t, c.peer), make([]byte, 16)
-			direct := udp.Direct(socket)
-			exchange := func(from, to udp.Conn, address netip.AddrPort) netip.AddrPort {
+			socket, peer, b := listenUDPAt(t, c.bound), listenUDPAt(t, c.peer), make([]byte, 16)
+			direct := directUDP(socket)
+			exchange := func(from, to datagramConn, address netip.AddrPort) netip.AddrPort {
 				if _, err := from.WriteToUDPAddrPort([]byte("hello"), address); err != nil {
 					t.Fatal(err)
 				}
@@ -41,19 +39,19 @@ func TestDatagramsAndAddressesAreThoseOfPackageNet(t *testing.T) {
 				}
 				return sender
 			}
-			want := exchange(peer, socket, at(c.peer, socket))
-			if got := exchange(peer, direct, at(c.peer, socket)); got != want {
+			want := exchange(peer, socket, udpAddress(c.peer, socket))
+			if got := exchange(peer, direct, udpAddress(c.peer, socket)); got != want {
 				t.Errorf("a datagram from %v, want %v", got, want)
 			}
 			exchange(direct, peer, want)
-			exchange(direct, peer, at(c.peer, peer))
+			exchange(direct, peer, udpAddress(c.peer, peer))
 		})
 	}
 }
 
 func TestADatagramAllocatesNothingAndFailuresAreErrors(t *testing.T) {
-	socket, b := listen(t, "127.0.0.1"), make([]byte, 1<<16)
-	direct, self := udp.Direct(socket), at("127.0.0.1", socket)
+	socket, b := listenUDPAt(t, "127.0.0.1"), make([]byte, 1<<16)
+	direct, self := directUDP(socket), udpAddress("127.0.0.1", socket)
 	if n := testing.AllocsPerRun(100, func() {
 		_, _ = direct.WriteToUDPAddrPort(b[:100], self)
 		_, _, _ = direct.ReadFromUDPAddrPort(b)
@@ -63,7 +61,7 @@ func TestADatagramAllocatesNothingAndFailuresAreErrors(t *testing.T) {
 	if _, err := direct.WriteToUDPAddrPort(b, self); !errors.Is(err, syscall.EMSGSIZE) {
 		t.Errorf("a datagram that is too long: %v", err)
 	}
-	if _, err := direct.WriteToUDPAddrPort(b[:1], at("::1", socket)); err == nil {
+	if _, err := direct.WriteToUDPAddrPort(b[:1], udpAddress("::1", socket)); err == nil {
 		t.Error("an IPv4 socket sent to an IPv6 address")
 	}
 	go func() { _ = socket.Close() }()

@@ -1,6 +1,6 @@
 //go:build amd64 || arm64
 
-package udp
+package gossip
 
 import (
 	"encoding/binary"
@@ -13,14 +13,18 @@ import (
 	"unsafe"
 )
 
-// Direct returns a Conn that uses raw system calls on an unconnected socket, or the socket itself
-// if that is not possible.
-func Direct(socket *net.UDPConn) Conn {
+// directUDP returns a connection that uses raw system calls on an unconnected socket, or the socket
+// itself if that is not possible.
+//
+// Package net notifies the runtime of every system call, in case it blocks. That wakes the monitor
+// thread (sysmon), which then polls for a while and may hand the caller's processor to another
+// thread. For one datagram that costs more than the call, and a non-blocking socket never needs it.
+func directUDP(socket *net.UDPConn) datagramConn {
 	raw, err := socket.SyscallConn()
 	if err != nil {
 		return socket
 	}
-	c := &conn{socket: socket, raw: raw}
+	c := &directConn{socket: socket, raw: raw}
 	if raw.Control(func(fd uintptr) {
 		c.family, err = syscall.GetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_DOMAIN)
 	}) != nil || err != nil {
@@ -30,40 +34,40 @@ func Direct(socket *net.UDPConn) Conn {
 	return c
 }
 
-type conn struct {
+type directConn struct {
 	socket *net.UDPConn
 	raw    syscall.RawConn
 	family int
-	in     call
+	in     udpCall
 
 	mu  sync.Mutex // guards out
-	out call
+	out udpCall
 }
 
-// call is the arguments and results of a system call. It is reused, so that nothing is allocated.
-type call struct {
+// udpCall is the arguments and results of a system call. It is reused, so that nothing is allocated.
+type udpCall struct {
 	try     func(fd uintptr) (done bool)
 	bytes   []byte
-	address address
+	address sockaddr
 	size    uint32 // of the address
 	n       uintptr
 	errno   syscall.Errno
 }
 
-func (c *call) receive(fd uintptr) bool {
+func (c *udpCall) receive(fd uintptr) bool {
 	c.size = uint32(len(c.address))
 	c.n, _, c.errno = syscall.RawSyscall6(syscall.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(unsafe.SliceData(c.bytes))), uintptr(len(c.bytes)), 0,
 		uintptr(unsafe.Pointer(&c.address)), uintptr(unsafe.Pointer(&c.size)))
 	return c.errno != syscall.EAGAIN
 }
 
-func (c *call) send(fd uintptr) bool {
+func (c *udpCall) send(fd uintptr) bool {
 	c.n, _, c.errno = syscall.RawSyscall6(syscall.SYS_SENDTO, fd, uintptr(unsafe.Pointer(unsafe.SliceData(c.bytes))), uintptr(len(c.bytes)), 0,
 		uintptr(unsafe.Pointer(&c.address)), uintptr(c.size))
 	return c.errno != syscall.EAGAIN
 }
 
-func (c *conn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
+func (c *directConn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
 	c.in.bytes = b
 	if err := c.raw.Read(c.in.try); err != nil {
 		return 0, netip.AddrPort{}, err
@@ -74,7 +78,7 @@ func (c *conn) ReadFromUDPAddrPort(b []byte) (int, netip.AddrPort, error) {
 	return int(c.in.n), c.in.address.get(c.family), nil
 }
 
-func (c *conn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
+func (c *directConn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 	ip := to.Addr()
 	if !ip.IsValid() || ip.Zone() != "" || c.family == syscall.AF_INET && !ip.Is4() { // leave IPv6 zones and invalid addresses to package net
 		return c.socket.WriteToUDPAddrPort(b, to)
@@ -91,13 +95,13 @@ func (c *conn) WriteToUDPAddrPort(b []byte, to netip.AddrPort) (int, error) {
 	return int(c.out.n), nil
 }
 
-// address is a sockaddr_in or a sockaddr_in6.
-type address [syscall.SizeofSockaddrInet6]byte
+// sockaddr is a sockaddr_in or a sockaddr_in6.
+type sockaddr [syscall.SizeofSockaddrInet6]byte
 
 // Offsets of the fields in a sockaddr, after the family.
 const portAt, ip4At, ip6At, zoneAt = 2, 4, 8, 24
 
-func (a *address) set(family int, to netip.AddrPort) (size uint32) {
+func (a *sockaddr) set(family int, to netip.AddrPort) (size uint32) {
 	binary.NativeEndian.PutUint16(a[:], uint16(family))
 	binary.BigEndian.PutUint16(a[portAt:], to.Port())
 	if family == syscall.AF_INET {
@@ -110,7 +114,7 @@ func (a *address) set(family int, to netip.AddrPort) (size uint32) {
 
 // get decodes the address. It returns an IPv6 zone as a number, which package net accepts as well
 // as a name.
-func (a *address) get(family int) netip.AddrPort {
+func (a *sockaddr) get(family int) netip.AddrPort {
 	port := binary.BigEndian.Uint16(a[portAt:])
 	if family == syscall.AF_INET {
 		return netip.AddrPortFrom(netip.AddrFrom4([4]byte(a[ip4At:])), port)
