@@ -17,7 +17,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/subak-io/subak/internal/admin/scaffold"
-	"github.com/subak-io/subak/internal/admin/schemas"
 	"github.com/subak-io/subak/internal/base/atomicfile"
 	"github.com/subak-io/subak/internal/config"
 )
@@ -186,7 +185,7 @@ func (n *initRun) mayWrite(name string) error {
 
 func (n *initRun) write(start *scaffold.Setup) (*initResult, error) {
 	done := &initResult{Kept: []string{}, Warnings: []string{}, Steps: start.Steps}
-	files := append(slices.Clone(start.Files), scaffold.File{Name: scaffold.SchemaFile, Text: schemas.Config()})
+	files := append(slices.Clone(start.Files), scaffold.File{Name: scaffold.SchemaFile, Text: configSchema})
 	for _, f := range files {
 		if err := n.mayWrite(f.Name); err != nil {
 			return nil, err

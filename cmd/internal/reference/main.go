@@ -1,5 +1,5 @@
 // Command reference writes the generated pages of docs/reference: configuration fields, commands
-// and metrics. It also writes the JSON Schema and the OpenAPI description in internal/admin/schemas.
+// and metrics. It also writes the JSON Schema and the OpenAPI description in cmd/internal/cli/schemas.
 // Run it from the top of the repository, as make reference does.
 //
 // It has no descriptions of its own. They are the doc comments in internal/config, the commands'
@@ -32,11 +32,11 @@ func generate(root string) (map[string]string, error) {
 	pages := map[string]string{}
 	var errs []error
 	for name, p := range map[string]*page{
-		"docs/reference/configuration.md":          configuration(filepath.Join(root, "internal/config")),
-		"docs/reference/commands.md":               commands(),
-		"docs/reference/metrics.md":                metrics(),
-		"internal/admin/schemas/subak.schema.json": configurationSchema(filepath.Join(root, "internal/config")),
-		"internal/admin/schemas/openapi.json":      openAPI(filepath.Join(root, "internal/model/api")),
+		"docs/reference/configuration.md":            configuration(filepath.Join(root, "internal/config")),
+		"docs/reference/commands.md":                 commands(),
+		"docs/reference/metrics.md":                  metrics(),
+		"cmd/internal/cli/schemas/subak.schema.json": configurationSchema(filepath.Join(root, "internal/config")),
+		"cmd/internal/cli/schemas/openapi.json":      openAPI(filepath.Join(root, "internal/model/api")),
 	} {
 		pages[filepath.Join(root, name)] = p.text.String()
 		errs = append(errs, p.errs...)
