@@ -18,7 +18,6 @@ import (
 	"github.com/subak-io/subak/internal/sim/origin"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/sample"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"
 )
@@ -148,7 +147,7 @@ func (r *session) newCluster() error {
 			counters = append(counters, c.Counter)
 		}
 	}
-	r.sampler = sample.NewSampler(r.cluster.Nodes, r.pace(), counters)
+	r.sampler = NewSampler(r.cluster.Nodes, r.pace(), counters)
 	return nil
 }
 
@@ -234,10 +233,10 @@ func (r *session) away(i int, away bool) {
 // Above manyNodes, nodes are sampled less often, so that sampling does not load the machine.
 const manyNodes = 8
 
-func (r *session) pace() sample.Pace {
-	p := sample.Pace{Status: 100 * time.Millisecond, Usage: time.Second, Metrics: 2 * time.Second}
+func (r *session) pace() Pace {
+	p := Pace{Status: 100 * time.Millisecond, Usage: time.Second, Metrics: 2 * time.Second}
 	if r.nodes > manyNodes {
-		p = sample.Pace{Status: 250 * time.Millisecond, Usage: 2 * time.Second, Metrics: 5 * time.Second}
+		p = Pace{Status: 250 * time.Millisecond, Usage: 2 * time.Second, Metrics: 5 * time.Second}
 	}
 	if w := r.spec.Watch; w > 0 {
 		p.Status, p.Metrics = w, max(min(w, 10*time.Second), p.Metrics)

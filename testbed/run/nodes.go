@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/rig"
-	"github.com/subak-io/subak/testbed/cpulimit"
 	"github.com/subak-io/subak/testbed/evidence"
 	"github.com/subak-io/subak/testbed/scenario"
 )
@@ -131,7 +130,7 @@ func pause(_ int, p *rig.Process) (undo func() error, err error) { return p.Resu
 
 func (d *activeFault) slow(i int, p *rig.Process) (undo func() error, err error) {
 	percent := int(ppm(d.CPU) / 10_000)
-	how, lift, err := cpulimit.Limit(p, percent)
+	how, lift, err := limitCPU(p, percent)
 	d.record.event(d.Name, i, "slow", "%d %% of a core, %v", percent, how)
 	return lift, err
 }

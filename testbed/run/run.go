@@ -39,7 +39,6 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/internal/sim/topology"
 	"github.com/subak-io/subak/testbed/evidence"
-	"github.com/subak-io/subak/testbed/sample"
 	"github.com/subak-io/subak/testbed/scenario"
 	"github.com/subak-io/subak/testbed/wan"
 )
@@ -108,7 +107,7 @@ type session struct {
 	origin   *origin.Origin
 	backends []*origin.Queue
 	cluster  *rig.Cluster
-	sampler  *sample.Sampler
+	sampler  *Sampler
 	gen      *load.Generator
 	record   *recorder
 	strain   *wakeLatency

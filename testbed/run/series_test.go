@@ -1,4 +1,4 @@
-package sample
+package run
 
 import (
 	"fmt"
@@ -17,7 +17,7 @@ func TestASeriesHasTheLastValueOfEachBinAndKnowsWhenANodeWasDown(t *testing.T) {
 	ran := func(t time.Time) bool {
 		return t.Before(at(150)) || t.After(at(250)) && t.Before(at(450)) || t.After(at(650))
 	}
-	n := &node{
+	n := &sampledNode{
 		points: []Point{
 			{At: at(-50), Got: at(-40), Share: 1, Digest: "a", Ready: true, Live: 3, Epoch: 1, Demand: []float64{5, 6}},
 			{At: at(120), Got: at(450), Share: 2, Digest: "b", Ready: true, Live: 3, Epoch: 1, Demand: []float64{7, 8}},
@@ -57,7 +57,7 @@ func TestAStatusKeepsItsTimestampUnlessImplausible(t *testing.T) {
 			Budgets: []api.Budget{{Name: "idle-001", Share: 99}, {Name: rig.BudgetName, Share: 10, Target: 11, Classes: []api.Class{{Demand: 5}, {Demand: 6}}}},
 		}
 	}
-	n := &node{}
+	n := &sampledNode{}
 	n.take(answer(now.Add(-200*time.Millisecond)), now)
 	n.take(answer(now.Add(-200*time.Millisecond)), now.Add(time.Second)) // the same snapshot again
 	n.take(answer(now.Add(time.Hour)), now.Add(2*time.Second))           // the wall clock was set
@@ -74,7 +74,7 @@ func TestAStatusKeepsItsTimestampUnlessImplausible(t *testing.T) {
 	if p := n.points[0]; p.Share != 10 || p.Target != 11 || p.Live != 2 || p.Digest != "d" || p.Epoch != 4 || p.Demand[1] != 6 || !p.Ready {
 		t.Errorf("point %+v", p)
 	}
-	first := &node{}
+	first := &sampledNode{}
 	first.take(answer(now.Add(-time.Hour)), now)
 	if at := first.points[0].At; !at.Equal(now) {
 		t.Errorf("a first answer of an hour ago is of %v, want of its arrival", at.Sub(now))

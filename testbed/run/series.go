@@ -1,4 +1,4 @@
-package sample
+package run
 
 import (
 	"time"
@@ -22,7 +22,7 @@ func (s *Sampler) Series(start time.Time, bin time.Duration, bins, classes int) 
 	return all
 }
 
-func (n *node) fill(s *evidence.Series, start time.Time, bin, stale time.Duration, ran func(time.Time) bool) {
+func (n *sampledNode) fill(s *evidence.Series, start time.Time, bin, stale time.Duration, ran func(time.Time) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var p, u, m int // samples of each kind consumed so far

@@ -1,6 +1,6 @@
 //go:build linux
 
-package cpulimit
+package run
 
 import (
 	"bufio"
@@ -44,14 +44,14 @@ func newQuota(pid, percent int) (*quota, error) {
 	q := &quota{dir: dir, original: at.original, pid: pid}
 	for _, w := range at.writes(percent, pid) {
 		// write does not create the file, so a missing cgroup controller causes an error.
-		if err := write(filepath.Join(dir, w.file), w.text); err != nil {
+		if err := writeControl(filepath.Join(dir, w.file), w.text); err != nil {
 			return nil, errors.Join(err, os.Remove(dir))
 		}
 	}
 	return q, nil
 }
 
-func write(name, text string) error {
+func writeControl(name, text string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func write(name, text string) error {
 
 func (q *quota) lift() error {
 	// The move fails harmlessly if the process has exited.
-	moved := write(filepath.Join(q.original, "cgroup.procs"), strconv.Itoa(q.pid))
+	moved := writeControl(filepath.Join(q.original, "cgroup.procs"), strconv.Itoa(q.pid))
 	if err := os.Remove(q.dir); err != nil {
 		return fmt.Errorf("end the quota: %w", errors.Join(moved, err))
 	}

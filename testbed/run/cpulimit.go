@@ -1,9 +1,6 @@
 //go:build linux
 
-// Package cpulimit limits a process to a fraction of one core. It uses a cgroup CPU quota or, where
-// cgroups are not writable, alternates SIGSTOP and SIGCONT. Both methods work in periods of 100 ms.
-// A process must not be paused while it is limited.
-package cpulimit
+package run
 
 import (
 	"context"
@@ -18,9 +15,12 @@ import (
 // limitPeriod is the kernel's default period for CPU quotas.
 const limitPeriod = 100 * time.Millisecond
 
-// Limit throttles p to between 1 and 99 percent of one core. It returns the method used: "quota"
+// limitCPU throttles p to between 1 and 99 percent of one core. It returns the method used: "quota"
 // for a cgroup, or "turns" for signals. The caller must call lift, even if the process has exited.
-func Limit(p *rig.Process, percent int) (how string, lift func() error, err error) {
+//
+// It uses a cgroup CPU quota or, where cgroups are not writable, alternates SIGSTOP and SIGCONT.
+// A process must not be paused while it is limited.
+func limitCPU(p *rig.Process, percent int) (how string, lift func() error, err error) {
 	if percent < 1 || percent > 99 {
 		return "", nil, fmt.Errorf("limit %s to %d %% of a core: want 1 to 99", p.Name(), percent)
 	}

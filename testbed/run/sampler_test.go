@@ -1,4 +1,6 @@
-package sample
+//go:build linux
+
+package run
 
 import (
 	"context"
@@ -14,8 +16,6 @@ import (
 
 	"github.com/subak-io/subak/internal/sim/rig"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.Cleanup(rig.BuildSubak())) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -35,6 +35,8 @@ func until(t *testing.T, what string, holds func() bool) {
 
 // watched samples two nodes that run and one that does not, until stop is called.
 func watched(t *testing.T) (c *rig.Cluster, s *Sampler, stop func()) {
+	others := goleak.IgnoreCurrent()
+	t.Cleanup(func() { goleak.VerifyNone(t, others) })
 	r, err := rig.New("sbk")
 	must(t, err)
 	t.Cleanup(func() { r.Close(0) })

@@ -1,7 +1,4 @@
-// Package sample polls the nodes of a cluster while a testbed scenario runs, and converts the
-// responses into the time series of package evidence. Each node is polled independently, so one
-// that hangs delays no other. All methods are safe for concurrent use.
-package sample
+package run
 
 import (
 	"context"
@@ -29,14 +26,15 @@ type Pace struct {
 	Metrics time.Duration
 }
 
-// Sampler polls nodes and stores their samples.
+// Sampler polls nodes and stores their samples. Each node is polled independently, so one that
+// hangs delays no other. All methods are safe for concurrent use.
 type Sampler struct {
 	pace  Pace
-	nodes []*node
+	nodes []*sampledNode
 }
 
-// node holds the samples of one node, across restarts.
-type node struct {
+// sampledNode holds the samples of one node, across restarts.
+type sampledNode struct {
 	*rig.Node
 
 	mu       sync.Mutex // guards the fields below
@@ -52,7 +50,7 @@ type node struct {
 func NewSampler(nodes []*rig.Node, pace Pace, counters []string) *Sampler {
 	s := &Sampler{pace: pace}
 	for _, rigged := range nodes {
-		n := &node{Node: rigged, counters: map[string]counter{}}
+		n := &sampledNode{Node: rigged, counters: map[string]counter{}}
 		for _, name := range counters {
 			n.counters[name] = counter{}
 		}
@@ -108,9 +106,9 @@ func (s *Sampler) Watch(ctx context.Context) {
 }
 
 // reachable reports whether the node is running and not paused.
-func (n *node) reachable() bool { return n.Alive() && n.Process().RanAt(time.Now()) }
+func (n *sampledNode) reachable() bool { return n.Alive() && n.Process().RanAt(time.Now()) }
 
-func (n *node) pollStatus(ctx context.Context) {
+func (n *sampledNode) pollStatus(ctx context.Context) {
 	if !n.reachable() {
 		return
 	}
@@ -120,7 +118,7 @@ func (n *node) pollStatus(ctx context.Context) {
 }
 
 // take records a status response.
-func (n *node) take(s *api.Status, got time.Time) {
+func (n *sampledNode) take(s *api.Status, got time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var last Point
@@ -162,7 +160,7 @@ func (n *node) take(s *api.Status, got time.Time) {
 	n.points = append(n.points, p)
 }
 
-func (n *node) readUsage() {
+func (n *sampledNode) readUsage() {
 	if !n.Alive() {
 		return
 	}
@@ -203,7 +201,7 @@ func (k counter) with(value float64, of *rig.Process) counter {
 	return counter{k.earlier, value, of}
 }
 
-func (n *node) scrape() {
+func (n *sampledNode) scrape() {
 	if !n.reachable() {
 		return
 	}
