@@ -271,7 +271,7 @@ recovery-test: released ## accidents on real processes: nothing is lost, and ser
 
 .PHONY: joint-test
 joint-test: ## check that three real nodes act as one shared bucket at a model provider; four minutes
-	@scripts/check.sh joint-test $(GO) test -tags joint -count=1 -v ./testbed/sharedbucket
+	@scripts/check.sh joint-test $(GO) test -tags joint -count=1 -v ./testbed/upstream
 
 .PHONY: wait-test
 wait-test: ## batches of 1,000 wait at three nodes beside a small team: three minutes, on a quiet machine
@@ -279,7 +279,7 @@ wait-test: ## batches of 1,000 wait at three nodes beside a small team: three mi
 
 .PHONY: adapt-test
 adapt-test: ## three real nodes follow origins that throttle, slow down and lie: eight minutes on idle cores; RUN=regexp for some
-	@scripts/check.sh adapt-test $(GO) test -tags adapting -count=1 -timeout 20m -v ./testbed/adapting -scenes '$(RUN)'
+	@scripts/check.sh adapt-test $(GO) test -tags adapting -count=1 -timeout 20m -v ./testbed/upstream -scenes '$(RUN)'
 
 .PHONY: sdk-test sdk-figures
 sdk-test: ## the Node SDKs of OpenAI and Anthropic against the three nodes of subak init --job gateway; RUN=regexp for some

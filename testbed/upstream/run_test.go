@@ -1,6 +1,6 @@
 //go:build adapting
 
-package adapting
+package upstream
 
 import (
 	"context"
@@ -20,8 +20,6 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-func TestMain(m *testing.M) { rig.BuildSubak()(m.Run()) }
-
 // The timeline of every scenario, measured from the first request.
 const (
 	degradedAt = 15 * time.Second
@@ -31,7 +29,6 @@ const (
 )
 
 const (
-	nodes = 3
 	// maxOpenRequests is the number of requests in flight at which the run aborts, so that the
 	// process does not run out of file descriptors.
 	maxOpenRequests = 5000
@@ -129,13 +126,6 @@ func start(t *testing.T, scenarios []*scenario) *rig.Cluster {
 		must(t, c.Start(i))
 	}
 	return c
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // sampleLimits records the fraction of each limit that the first node enforces.

@@ -1,6 +1,6 @@
 //go:build adapting
 
-package adapting
+package upstream
 
 import (
 	"fmt"

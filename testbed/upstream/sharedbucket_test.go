@@ -1,6 +1,6 @@
 //go:build joint
 
-package sharedbucket
+package upstream
 
 import (
 	"context"
@@ -18,10 +18,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
-func TestMain(m *testing.M) { rig.BuildSubak()(m.Run()) }
-
 const (
-	nodes                = 3
 	perMinute, tokensMin = 500, 200_000
 	output               = 50
 )
@@ -109,7 +106,7 @@ func (a *account) allPass(n int, gap time.Duration, tokens int, node func(i int)
 
 func inTurn(i int) int { return i % nodes }
 
-var scenarios = map[string]func(*account){
+var bucketScenarios = map[string]func(*account){
 	"one-node": func(a *account) { a.allPass(50, 0, 3000, func(int) int { return 0 }) },
 	"spread":   func(a *account) { a.allPass(50, 0, 3000, inTurn) },
 	"too-large": func(a *account) {
@@ -166,7 +163,7 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 	must(t, err)
 	defer r.Close(time.Second)
 	budgets, listeners, accounts := "budgets:\n", [nodes]string{}, map[string]*account{}
-	for name := range scenarios {
+	for name := range bucketScenarios {
 		a := &account{}
 		server := httptest.NewServer(a)
 		defer server.Close()
@@ -196,7 +193,7 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
 				a.t = t
-				if scenarios[name](a); a.refused > 0 {
+				if bucketScenarios[name](a); a.refused > 0 {
 					t.Errorf("the provider refused %d calls", a.refused)
 				}
 			})
@@ -204,11 +201,4 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 	}
 	wg.Wait()
 	must(t, c.Crashed())
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
