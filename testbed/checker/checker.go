@@ -47,7 +47,7 @@ func Check(s *scenario.Scenario, r *evidence.Run) []report.Claim {
 		if rule := rules[c.Kind]; rule != nil {
 			all = append(all, rule(&j, &c)...)
 		} else {
-			all = append(all, report.Claim{Claim: string(c.Kind), Measured: "this kind of claim is not known", Bound: "a kind that is"})
+			all = append(all, report.Claim{Claim: string(c.Kind), Measured: "unknown kind of expectation", Bound: "a known kind"})
 		}
 	}
 	return all
@@ -72,7 +72,7 @@ func (j *checker) unusable() []report.Claim {
 	default:
 		return nil
 	}
-	return []report.Claim{{Claim: "the run left its evidence", Measured: what, Bound: "all of it"}}
+	return []report.Claim{{Claim: "the run's record is complete", Measured: what, Bound: "all of it"}}
 }
 
 // rule checks one expectation and returns its verdicts.

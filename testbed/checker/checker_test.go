@@ -22,19 +22,19 @@ func TestTheBoundIsCheckedAtTheOrigin(t *testing.T) {
 		}
 	}
 	trials(t, []trial{
-		{"kept", kept, nil, "never got more", true, "3,300 in the fullest 1s"},
+		{"kept", kept, nil, "never received more", true, "3,300 in the busiest 1s"},
 		{"one too many in a window", kept, func(r *evidence.Run) {
 			r.Origin.Bound.Results[0].Peak, r.Origin.Bound.Results[0].Margin = 4811, -1
-		}, "never got more", false, "4,811 in the fullest 1s"},
-		{"a window of another length", kept, func(r *evidence.Run) { r.Origin.Bound.LevelOK = false }, "never got more", false, "another length"},
-		{"nothing arrived", kept, func(r *evidence.Run) { r.Origin.Bound.Total = 0 }, "never got more", false, untestedWords},
+		}, "never received more", false, "4,811 in the busiest 1s"},
+		{"a window of another length", kept, func(r *evidence.Run) { r.Origin.Bound.LevelOK = false }, "never received more", false, "another length"},
+		{"nothing arrived", kept, func(r *evidence.Run) { r.Origin.Bound.Total = 0 }, "never received more", false, untestedWords},
 		{"less than the limit was offered", kept, func(r *evidence.Run) {
 			for i := range r.Series {
 				fill(r.Series[i].Offered[1], 0, 20, uint32(r.Weights[i]))
 			}
-		}, "never got more", false, "at most 3,200 in a second were offered"},
-		{"too many too late", kept, func(r *evidence.Run) { r.Origin.Slower = 641 }, "never got more", false, "cannot be told"},
-		{"a few too late", kept, func(r *evidence.Run) { r.Origin.Slower = 640 }, "never got more", true, ""},
+		}, "never received more", false, "at most 3,200 in a second were offered"},
+		{"too many too late", kept, func(r *evidence.Run) { r.Origin.Slower = 641 }, "never received more", false, "inconclusive"},
+		{"a few too late", kept, func(r *evidence.Run) { r.Origin.Slower = 640 }, "never received more", true, ""},
 		{"broken by a tenth", broken, worst(33_000), "naive lets more", true, "10.0 % above: 33,000 in 10s where 30,000"},
 		{"broken by less", broken, worst(32_999), "naive lets more", false, "above"},
 		{"never above", broken, worst(29_000), "naive lets more", false, "never above"},
@@ -60,32 +60,32 @@ func TestServiceIsCountedWhereNodesAreUp(t *testing.T) {
 			fill(r.Series[ams].Up, 6, 7, 0)
 		}, "uncleared at ams served", true, "91.7 % of 4,200"},
 		{"nothing offered", served, func(r *evidence.Run) { fill(r.Series[ams].Offered[1], 0, 20, 0) }, "uncleared at ams served", false, untestedWords},
-		{"nothing idle", idle, nil, "left unused", true, "0.0 %"},
-		{"something idle", idle, func(r *evidence.Run) { fill(r.Series[iad].Admitted[1], 6, 14, 88) }, "left unused", false, "2.2 %"},
+		{"nothing idle", idle, nil, "unused capacity", true, "0.0 %"},
+		{"something idle", idle, func(r *evidence.Run) { fill(r.Series[iad].Admitted[1], 6, 14, 88) }, "unused capacity", false, "2.2 %"},
 		{"requests that wait use the limit when they go on", idle, func(r *evidence.Run) {
 			r.Origin.Arrivals = withoutWaiting(r)
 			fill(r.Series[iad].Admitted[1], 6.5, 7, 190)
 			fill(r.Series[iad].Admitted[1], 7, 7.5, 0)
-		}, "left unused", true, "0.0 %"},
+		}, "unused capacity", true, "0.0 %"},
 		{"but for the insurance of a tenth of confirmed", idle, func(r *evidence.Run) {
 			for i := range r.Series {
 				fill(r.Series[i].Offered[0], 0, 20, uint32(r.Weights[i]/2))
 				fill(r.Series[i].Admitted[1], 6, 14, uint32(r.Weights[i]*94/100))
 			}
-		}, "left unused", true, "1.7 %"},
+		}, "unused capacity", true, "1.7 %"},
 		{"which comes after all demand of confirmed", idle, func(r *evidence.Run) {
 			for i := range r.Series {
 				fill(r.Series[i].Offered[0], 0, 20, uint32(r.Weights[i]))
 				fill(r.Series[i].Admitted[1], 6, 14, uint32(r.Weights[i]*94/100))
 			}
-		}, "left unused", false, "6.6 %"},
+		}, "unused capacity", false, "6.6 %"},
 		{"a limit that is cut", idle, func(r *evidence.Run) {
 			r.Limits = []evidence.Limit{{At: s(10.25), In: s(10.5), Limit: 1600}}
 			for i := range r.Series {
 				fill(r.Series[i].Admitted[1], 10.3, 14, uint32(r.Weights[i]/2))
 			}
-		}, "left unused", true, "0.4 %"},
-		{"nothing to idle", idle, func(r *evidence.Run) { fill(r.Series[iad].Offered[1], 0, 20, 10) }, "left unused", false, untestedWords},
+		}, "unused capacity", true, "0.4 %"},
+		{"nothing to idle", idle, func(r *evidence.Run) { fill(r.Series[iad].Offered[1], 0, 20, 10) }, "unused capacity", false, untestedWords},
 		{"few errors", errs, func(r *evidence.Run) { r.Series[gru].Errors[1][80] = 5 }, "fail", true, "5 of"},
 		{"too many errors", errs, func(r *evidence.Run) { r.Series[gru].Errors[1][80] = 6 }, "fail", false, "6 of 70,000, most at gru"},
 		{"errors of a node that is down", errs, func(r *evidence.Run) {
@@ -121,16 +121,16 @@ func TestSilenceAfterAStartHasItsOwnBound(t *testing.T) {
 		}
 	}
 	trials(t, []trial{
-		{"a restart at once", c, atOnce(3), "refused everything", true, "3s after the start of fra"},
-		{"longer after a restart at once", c, atOnce(6), "refused everything", false, "6s after the start of fra"},
-		{"a second", c, quiet(sin, 7, 8), "refused everything", true, "1s at sin"},
-		{"more", c, quiet(sin, 7, 8.1), "refused everything", false, "1.1s at sin"},
+		{"a restart at once", c, atOnce(3), "admitted nothing", true, "3s after the start of fra"},
+		{"longer after a restart at once", c, atOnce(6), "admitted nothing", false, "6s after the start of fra"},
+		{"a second", c, quiet(sin, 7, 8), "admitted nothing", true, "1s at sin"},
+		{"more", c, quiet(sin, 7, 8.1), "admitted nothing", false, "1.1s at sin"},
 		{"nobody asked", c, func(r *evidence.Run) {
 			quiet(sin, 7, 9)(r)
 			fill(r.Series[sin].Offered[1], 7, 9, 0)
-		}, "refused everything", true, "0s at"},
-		{"a lease after a start", c, restarted(5.9), "refused everything", true, "5.9s after the start of fra"},
-		{"longer after a start", c, restarted(6), "refused everything", false, "6s after the start of fra"},
+		}, "admitted nothing", true, "0s at"},
+		{"a lease after a start", c, restarted(5.9), "admitted nothing", true, "5.9s after the start of fra"},
+		{"longer after a start", c, restarted(6), "admitted nothing", false, "6s after the start of fra"},
 	})
 }
 
@@ -174,20 +174,20 @@ func TestASideOfACutUsesItsOwnBasesAndNoMore(t *testing.T) {
 		}), "each side", false, untestedWords},
 		{"over too soon", used, with(func(r *evidence.Run) { r.Bands[0].To = s(10) }), "each side", false, untestedWords},
 
-		{"own base", own, partitioned, "keeps to its own base", true, "100.0 %"},
-		{"more than its own base", own, with(func(r *evidence.Run) { fill(r.Series[fra].Share, 9, 9.3, 802) }), "keeps to its own base", false, "100.2 %"},
-		{"nothing borrowed", own, with(func(r *evidence.Run) { shift(r, fra, iad, 400, 0, 9) }), "keeps to its own base", false, untestedWords},
+		{"own base", own, partitioned, "within its own base", true, "100.0 %"},
+		{"more than its own base", own, with(func(r *evidence.Run) { fill(r.Series[fra].Share, 9, 9.3, 802) }), "within its own base", false, "100.2 %"},
+		{"nothing borrowed", own, with(func(r *evidence.Run) { shift(r, fra, iad, 400, 0, 9) }), "within its own base", false, untestedWords},
 
-		{"unseen", unseen, partitioned, "stop counting", true, "3s"},
-		{"seen for too long", unseen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 9, 10.2, 5) }), "stop counting", false, "4.2s"},
-		{"seen again", unseen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 13.9, 14, 4) }), "stop counting", false, "never"},
+		{"unseen", unseen, partitioned, "detect the partition", true, "3s"},
+		{"seen for too long", unseen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 9, 10.2, 5) }), "detect the partition", false, "4.2s"},
+		{"seen again", unseen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 13.9, 14, 4) }), "detect the partition", false, "never"},
 		{"never seen", unseen, with(func(r *evidence.Run) {
 			fill(r.Series[sin].Live, 0, 6, 3)
 			fill(r.Series[iad].Live, 0, 6, 3)
 			fill(r.Series[gru].Live, 0, 6, 3)
 			fill(r.Series[ams].Live, 0, 6, 2)
 			fill(r.Series[fra].Live, 0, 6, 2)
-		}), "stop counting", false, untestedWords},
+		}), "detect the partition", false, untestedWords},
 	})
 }
 
@@ -204,12 +204,12 @@ func TestHealingNeedsFullConnectivityAndUtilization(t *testing.T) {
 		{"seen again too late", re, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 14, 15.1, 3) }), "every node sees", false, "1.1s"},
 		{"used again too late", re, with(func(r *evidence.Run) { fill(r.Series[sin].Share, 14, 15.1, 400) }), "every node sees", false, "1.1s"},
 		{"never", re, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 14, 20, 3) }), "every node sees", false, "not within 6s"},
-		{"for a moment only", live, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 14.7, 15.2, 3) }), "sees all others", false, "1.2s"},
+		{"for a moment only", live, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 14.7, 15.2, 3) }), "sees all its peers", false, "1.2s"},
 		{"saw each other all the time", live, with(func(r *evidence.Run) {
 			for i := range r.Series {
 				fill(r.Series[i].Live, 6, 15, 5)
 			}
-		}), "sees all others", false, untestedWords},
+		}), "sees all its peers", false, untestedWords},
 		{"agreed", digest, with(func(r *evidence.Run) { fill(r.Series[ams].Digest, 6, 14.8, "other") }), "views agree", true, "800ms"},
 		{"agreed too late", digest, with(func(r *evidence.Run) { fill(r.Series[ams].Digest, 6, 15.1, "other") }), "views agree", false, "1.1s"},
 	})
@@ -258,10 +258,10 @@ func TestShareStabilityChecks(t *testing.T) {
 		{"two changes", changes, func(r *evidence.Run) { r.Series[fra].Share[100] = 809 }, "changes of a share", true, "2 at fra"},
 		{"small ones do not count", changes, func(r *evidence.Run) { fill(r.Series[fra].Share, 8, 9, 807); r.Series[fra].Share[100] = 809 }, "changes of a share", true, "2 at fra"},
 		{"three changes", changes, func(r *evidence.Run) { r.Series[fra].Share[100] = 809; fill(r.Series[fra].Share, 11, 20, 809) }, "changes of a share", false, "3 at fra"},
-		{"as before", latency, p99(8), "99th percentile", true, "6ms against 4ms"},
-		{"slower", latency, p99(9), "99th percentile", false, "6.5ms against 4ms"},
-		{"at most", claims("kind: latency, phase: during, within: 4ms"), nil, "99th percentile", true, "4ms"},
-		{"above", claims("kind: latency, phase: during, within: 3ms"), nil, "99th percentile", false, "4ms"},
+		{"as before", latency, p99(8), "p99 latency", true, "6ms against 4ms"},
+		{"slower", latency, p99(9), "p99 latency", false, "6.5ms against 4ms"},
+		{"at most", claims("kind: latency, phase: during, within: 4ms"), nil, "p99 latency", true, "4ms"},
+		{"above", claims("kind: latency, phase: during, within: 3ms"), nil, "p99 latency", false, "4ms"},
 	})
 }
 
@@ -281,12 +281,12 @@ func TestResourceUsageChecks(t *testing.T) {
 				r.Series[i].RSS = nil
 			}
 		}, "resident", false, untestedWords},
-		{"cpu", cpu, nil, "of a core", true, "1.00 %"},
-		{"too much cpu", cpu, func(r *evidence.Run) { r.Series[gru].CPU[139] += 1_000_000 }, "of a core", false, "1.01 % at gru"},
+		{"cpu", cpu, nil, "CPU use", true, "1.00 %"},
+		{"too much cpu", cpu, func(r *evidence.Run) { r.Series[gru].CPU[139] += 1_000_000 }, "CPU use", false, "1.01 % at gru"},
 		{"cpu of a slow core", cpu, func(r *evidence.Run) {
 			r.Series[gru].CPU[139] += 1_000_000
 			r.Machine.Cost = 2 * referenceCost
-		}, "of a core", true, "1.01 % at gru, which is 0.51 % of the reference core"},
+		}, "CPU use", true, "1.01 % at gru, which is 0.51 % of the reference core"},
 		{"gossip", gossip, nil, "gossip sent", true, "1,000 bytes/s, mean 1,000"},
 		{"too much gossip", gossip, func(r *evidence.Run) { r.Series[gru].GossipSent[139] += 100 }, "gossip sent", false, "most at gru"},
 		{"reported only", reported, func(r *evidence.Run) { r.Series[gru].GossipSent[139] += 1e9 }, "gossip sent", true, ""},

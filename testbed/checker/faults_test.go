@@ -119,8 +119,8 @@ func TestAJoiningNodeIsCheckedOnceItIsReady(t *testing.T) {
 		}
 	}
 	trials(t, []trial{
-		{"refuses until ready", joins, joined(13, 13), "refused everything", true, "0s at"},
-		{"and long after", joins, joined(7, 13.1), "refused everything", false, "6.1s after the start of sin"},
+		{"refuses until ready", joins, joined(13, 13), "admitted nothing", true, "0s at"},
+		{"and long after", joins, joined(7, 13.1), "admitted nothing", false, "6.1s after the start of sin"},
 	})
 	j := checker{s: testScenario(t, joins), r: healthy()}
 	if j.base(sin, 0) != 0 || j.base(ams, 0) != 3200*55./275 {

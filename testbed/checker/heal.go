@@ -57,10 +57,10 @@ func (j *checker) condition(c *scenario.Expectation) (expectation string, holds 
 	case scenario.Digest:
 		return "after " + c.Fault + " all views agree", j.agreed
 	case scenario.Live:
-		return "after " + c.Fault + " every node sees all others", j.allLive
+		return "after " + c.Fault + " every node sees all its peers", j.allLive
 	}
 	least := cmp.Or(fraction(c.Least), minConverged)
-	expectation = fmt.Sprintf("after %s every node sees all others and %s of the usable capacity is in use", c.Fault, percent(least))
+	expectation = fmt.Sprintf("after %s every node sees all its peers and %s of the usable capacity is in use", c.Fault, percent(least))
 	return expectation, func(k int) bool { return j.allLive(k) && j.useful(k) >= least }
 }
 

@@ -12,7 +12,7 @@ import (
 // takes the numbers of decisions and waits from the nodes' metrics, and cross-checks the number of
 // decisions against the responses that clients received.
 func keysAtHand(j *checker, c *scenario.Expectation) report.Claim {
-	stmt := statement{"decisions on keys that wait for no other node", "at least " + part(c.Least)}
+	stmt := statement{"key decisions made locally", "at least " + part(c.Least)}
 	var all int64
 	for _, k := range j.r.Keys {
 		all += k.Admitted + k.Refused
@@ -22,7 +22,7 @@ func keysAtHand(j *checker, c *scenario.Expectation) report.Claim {
 		waits, decided = waits+s.Counters[evidence.KeyWaits], decided+s.Counters[evidence.KeyDecisions]
 	}
 	if all == 0 || decided < 0.9*float64(all) { // the last sample may be a few seconds old
-		return stmt.untested("the nodes counted %s decisions for %s answers", count(int64(decided)), count(all))
+		return stmt.untested("the nodes counted %s decisions for %s responses", count(int64(decided)), count(all))
 	}
 	atHand := 1 - waits/decided
 	return stmt.verdict(atHand >= fraction(c.Least), "%s of %s", percent(atHand), count(int64(decided)))
@@ -35,7 +35,7 @@ func keysKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	k := j.s.Keys
 	limit := k.Limit * int64((j.r.Length+k.Window-1)/k.Window)
 	debt := int64(len(j.r.Nodes))
-	kept := statement{"no key gets more than its limit in the long run", fmt.Sprintf("at most %d and a last debt of %d", limit, debt)}
+	kept := statement{"no key gets more than its limit in the long run", fmt.Sprintf("at most %d and a final overdraft of %d", limit, debt)}
 	fair := statement{"a key within its limit is never refused", "0 refusals"}
 	var most, offered, wronged int64
 	for _, key := range j.r.Keys {

@@ -41,7 +41,7 @@ const referenceCost = 60 * time.Microsecond
 
 // cpu checks the CPU usage of the busiest node.
 func cpu(j *checker, c *scenario.Expectation) report.Claim {
-	stmt := statement{"part of a core used by a node" + during(c.Phase), "at most " + part(c.Most)}
+	stmt := statement{"CPU use of a node" + during(c.Phase), "at most " + part(c.Most)}
 	worst, most := highest(j.nodes(nil), func(i int) float64 { return j.coreUse(i, j.phase(c.Phase)) })
 	if most == 0 {
 		return stmt.untested("none was measured")

@@ -76,7 +76,7 @@ func inForce(j *checker, c *scenario.Expectation) report.Claim {
 		}
 		all = append(all, g)
 	}
-	return j.slowest("what "+c.Fault+" applied is in force at every node", all, c.Within, "nothing was applied")
+	return j.slowest("the configuration of "+c.Fault+" is active at every node", all, c.Within, "nothing was applied")
 }
 
 // leaveSeen checks how soon peers stop counting a node as live after it receives SIGTERM.
@@ -85,7 +85,7 @@ func leaveSeen(j *checker, c *scenario.Expectation) report.Claim {
 	for _, e := range j.events(c.Fault, "stop") {
 		g := gap{node: e.Node, never: true}
 		if j.uncounted(e.Node, j.bin(e.At)-1) {
-			return statement{"others see that a node leaves", "within " + duration(c.Within)}.untested("%s was not counted before", j.r.Nodes[e.Node])
+			return statement{"peers see that a node leaves", "within " + duration(c.Within)}.untested("%s was not counted before", j.r.Nodes[e.Node])
 		}
 		for k := j.bin(e.At) + 1; k < j.bins(); k++ {
 			if j.uncounted(e.Node, k) {
@@ -95,7 +95,7 @@ func leaveSeen(j *checker, c *scenario.Expectation) report.Claim {
 		}
 		all = append(all, g)
 	}
-	return j.slowest("others see that a node stopped by "+c.Fault+" leaves", all, c.Within, "nothing was stopped")
+	return j.slowest("peers see that a node stopped by "+c.Fault+" leaves", all, c.Within, "nothing was stopped")
 }
 
 // uncounted reports whether no other node counts node n as live in bin k. Node n may still be
@@ -119,7 +119,7 @@ const reuseSlack = 0.01
 // reuse checks when the surviving nodes use the capacity that a killed node had borrowed: not
 // before its leases have expired everywhere, but soon after.
 func reuse(j *checker, c *scenario.Expectation) []report.Claim {
-	const not, after = "what a killed node borrowed is not used before its lease is over", "and is used soon after"
+	const not, after = "a killed node's borrowed capacity is not reused before its lease expires", "that capacity is reused soon after the lease expires"
 	b, ok := j.band(c.Fault)
 	// The lease runs from the last gossip message that the lender received from the killed node,
 	// which was sent up to one gossip tick before the kill.
@@ -215,17 +215,17 @@ func refused(j *checker, c *scenario.Expectation) []report.Claim {
 		}
 	}
 	return []report.Claim{v, {
-		Claim: "one configuration is in force at the end", Bound: "1",
+		Claim: "one configuration is active at the end", Bound: "1",
 		Measured: fmt.Sprint(len(epochs)), Kept: len(epochs) == 1,
 	}}
 }
 
 // doctored checks that subak doctor reported no problem.
 func doctored(j *checker, c *scenario.Expectation) report.Claim {
-	stmt := statement{"subak doctor finds no problem", "ok at every node asked"}
+	stmt := statement{"subak doctor finds no problem", "ok at every queried node"}
 	said := j.events(c.Fault, "doctor")
 	if len(said) == 0 {
-		return stmt.untested("nobody was asked")
+		return stmt.untested("no node was queried")
 	}
 	complaints, sick := "", 0
 	for _, e := range said {

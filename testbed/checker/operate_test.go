@@ -23,7 +23,7 @@ func TestWhatADeadNodeBorrowedIsReusedAfterItsLease(t *testing.T) {
 	with := func(more func(*evidence.Run)) func(*evidence.Run) {
 		return func(r *evidence.Run) { killed(r); more(r) }
 	}
-	const early, late = "not used before", "used soon after"
+	const early, late = "not reused before", "used soon after"
 	trials(t, []trial{
 		{"not before", reuse, killed, early, true, "others at most 1,650/s"},
 		{"and soon after", reuse, killed, late, true, "after 3.2s"},
@@ -60,14 +60,14 @@ func TestALeaveIsSeenAndTheProcessEnds(t *testing.T) {
 		return func(r *evidence.Run) { stopped(r); more(r) }
 	}
 	trials(t, []trial{
-		{"seen", seen, stopped, "others see", true, "400ms"},
-		{"seen late by one", seen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 6.4, 6.6, 5) }), "others see", false, "600ms"},
-		{"never seen", seen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 6, 20, 5) }), "others see", false, "never"},
+		{"seen", seen, stopped, "peers see", true, "400ms"},
+		{"seen late by one", seen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 6.4, 6.6, 5) }), "peers see", false, "600ms"},
+		{"never seen", seen, with(func(r *evidence.Run) { fill(r.Series[sin].Live, 6, 20, 5) }), "peers see", false, "never"},
 		{"not counted before", seen, with(func(r *evidence.Run) {
 			for _, i := range []int{ams, iad, gru, sin} {
 				fill(r.Series[i].Live, 0, 20, 4)
 			}
-		}), "others see", false, untestedWords},
+		}), "peers see", false, untestedWords},
 		{"ended", exit, stopped, "has ended", true, "10.9s"},
 		{"ended late", exit, with(func(r *evidence.Run) { r.Events[1].At = s(17.1) }), "has ended", false, "11.1s"},
 		{"never ended", exit, with(func(r *evidence.Run) { r.Events = r.Events[:1] }), "has ended", false, "never at fra"},
@@ -86,11 +86,11 @@ func TestOperatorActionChecks(t *testing.T) {
 	}
 	no, no2 := event(6, ams, "refused", "poison garbage"), event(6, ams, "refused", "poison broken-file")
 	trials(t, []trial{
-		{"in force", apply, events(event(6, ams, "apply", "apply"), event(7, ams, "in-force", "apply")), "in force at every node", true, "1s"},
-		{"too late", apply, events(event(6, ams, "apply", "apply"), event(7.1, ams, "in-force", "apply")), "in force at every node", false, "1.1s"},
-		{"never", apply, events(event(6, ams, "apply", "apply")), "in force at every node", false, "never at ams"},
-		{"another change", apply, events(event(6, ams, "apply", "apply"), event(6.5, ams, "in-force", "applyx")), "in force at every node", false, "never"},
-		{"not applied", apply, events(), "in force at every node", false, untestedWords},
+		{"in force", apply, events(event(6, ams, "apply", "apply"), event(7, ams, "in-force", "apply")), "active at every node", true, "1s"},
+		{"too late", apply, events(event(6, ams, "apply", "apply"), event(7.1, ams, "in-force", "apply")), "active at every node", false, "1.1s"},
+		{"never", apply, events(event(6, ams, "apply", "apply")), "active at every node", false, "never at ams"},
+		{"another change", apply, events(event(6, ams, "apply", "apply"), event(6.5, ams, "in-force", "applyx")), "active at every node", false, "never"},
+		{"not applied", apply, events(), "active at every node", false, untestedWords},
 		{"refused", poison, events(no, no2), "sent was refused", true, "2 of 2"},
 		{"accepted", poison, events(no, event(6, ams, "accepted", "poison broken-file")), "sent was refused", false, "1 of 2, not broken-file"},
 		{"not sent", poison, events(no), "sent was refused", false, untestedWords},

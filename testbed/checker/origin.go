@@ -36,7 +36,7 @@ func (j *checker) fullest() float64 {
 func boundKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	o := &j.r.Origin
 	worst := o.Bound.Worst()
-	stmt := statement{"the origin never got more than the bound", fmt.Sprintf("at most %s in %v", count(worst.Bound), worst.Window)}
+	stmt := statement{"the origin never received more than the bound", fmt.Sprintf("at most %s in %v", count(worst.Bound), worst.Window)}
 	switch fullest := j.fullest(); {
 	case o.Bound.Total == 0:
 		stmt.bound = "the bound"
@@ -44,9 +44,9 @@ func boundKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	case fullest <= float64(j.r.Limit):
 		return one(stmt.untested("at most %s in a second were offered, the limit is %s", count(int64(fullest)), rate(float64(j.r.Limit))))
 	case o.Slower*slowArrivalsOneIn > uint64(o.Bound.Total):
-		return one(stmt.verdict(false, "cannot be told: %s of %s arrivals were under way for more than %s", count(int64(o.Slower)), count(o.Bound.Total+int64(o.Slower)), duration(o.Spread)))
+		return one(stmt.verdict(false, "inconclusive: %s of %s arrivals were in transit for more than %s", count(int64(o.Slower)), count(o.Bound.Total+int64(o.Slower)), duration(o.Spread)))
 	}
-	v := stmt.verdict(o.Bound.OK(), "%s in the fullest %v", count(worst.Peak), worst.Window)
+	v := stmt.verdict(o.Bound.OK(), "%s in the busiest %v", count(worst.Peak), worst.Window)
 	if worst.OK() && !o.Bound.LevelOK {
 		v.Measured = fmt.Sprintf("a window of another length has %s more than its part of the limit", count(o.Bound.Level))
 		v.Bound = "at most " + count(o.Bound.LevelMax)
@@ -64,7 +64,7 @@ func boundBroken(j *checker, c *scenario.Expectation) []report.Claim {
 	above := float64(worst.Peak-worst.Bound) / max(1, float64(worst.Bound))
 	v := stmt.verdict(worst.Bound > 0 && beyond(worst, int64(c.Least)), "%s above: %s in %v where %s are allowed", percent(above), count(worst.Peak), worst.Window, count(worst.Bound))
 	if worst.OK() {
-		v.Measured = fmt.Sprintf("never above: %s in the fullest %v", count(worst.Peak), worst.Window)
+		v.Measured = fmt.Sprintf("never above: %s in the busiest %v", count(worst.Peak), worst.Window)
 	}
 	return one(v)
 }

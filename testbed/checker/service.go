@@ -55,7 +55,7 @@ func (j *checker) service(nodes []string, class string, w span) (offered, admitt
 // admission at the request's send time, which is too early if the request waited for a new node's
 // first share.
 func idle(j *checker, c *scenario.Expectation) report.Claim {
-	stmt := statement{"part of the limit left unused" + during(c.Phase) + " while more was asked for", "at most " + part(c.Most)}
+	stmt := statement{"unused capacity" + during(c.Phase) + " under overload", "at most " + part(c.Most)}
 	insured := fraction(j.s.Budget.Insurance)
 	if insured > 0 {
 		stmt.bound += ", and the insurance"
@@ -148,7 +148,7 @@ const maxSilence = time.Second
 // silence checks the longest time for which any running node admitted no request.
 func silence(j *checker, c *scenario.Expectation) report.Claim {
 	most := cmp.Or(c.Within, maxSilence)
-	stmt := statement{expectation: "longest time in which a running node refused everything"}
+	stmt := statement{expectation: "longest period in which a running node admitted nothing"}
 	stmt.bound = fmt.Sprintf("at most %s; %s after a start", duration(most), duration(j.restartTime()))
 	asked := false
 	longest, afterStart := map[int]time.Duration{}, map[int]time.Duration{}
@@ -171,7 +171,7 @@ func silence(j *checker, c *scenario.Expectation) report.Claim {
 // failures checks the number of requests that got no response or a status of 500 or above. A bin
 // counts only if the node was also up in the bins before and after it.
 func failures(j *checker, c *scenario.Expectation) report.Claim {
-	stmt := statement{"requests to nodes that are up fail" + during(c.Phase), "none"}
+	stmt := statement{"failed requests to running nodes" + during(c.Phase), "none"}
 	if c.Count > 0 {
 		stmt.bound = "at most " + count(c.Count)
 	}

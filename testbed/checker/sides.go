@@ -43,12 +43,12 @@ type side struct {
 // more than two sides, it reports only the worst.
 func used(j *checker, c *scenario.Expectation) []report.Claim {
 	least := cmp.Or(fraction(c.Least), minUsed)
-	stmt := statement{expectation: "each side of " + c.Fault + " uses what it can reach"}
-	stmt.bound = fmt.Sprintf("at least %s of what is asked or its bases allow; its bases enforced to %s", percent(least), percent(minBase))
+	stmt := statement{expectation: "each side of " + c.Fault + " uses its available capacity"}
+	stmt.bound = fmt.Sprintf("at least %s of the lesser of demand and bases; bases enforced to %s", percent(least), percent(minBase))
 	b, sides, ok := j.cut(c)
 	w := j.spanOf(j.independentAt(b.From), b.To)
 	if !ok || w.len() < int(time.Second/j.r.Bin) {
-		return one(stmt.untested("it was over before the loans across it were"))
+		return one(stmt.untested("the partition ended before the loans across it expired"))
 	}
 	var all []side
 	full := false
@@ -58,7 +58,7 @@ func used(j *checker, c *scenario.Expectation) []report.Claim {
 		all = append(all, s)
 	}
 	if !full {
-		return one(stmt.untested("no side was asked for more than its own bases"))
+		return one(stmt.untested("no side's demand exceeded its bases"))
 	}
 	if len(all) > 2 {
 		slices.SortStableFunc(all, func(a, b side) int { return int(1e6*a.reached) - int(1e6*b.reached) })
@@ -67,7 +67,7 @@ func used(j *checker, c *scenario.Expectation) []report.Claim {
 	var out []report.Claim
 	for _, s := range all {
 		out = append(out, report.Claim{
-			Claim: fmt.Sprintf("cut off, %s use what they can reach", j.list(s.nodes)), Bound: stmt.bound,
+			Claim: fmt.Sprintf("cut off, %s can use the capacity on that side", j.list(s.nodes)), Bound: stmt.bound,
 			Measured: fmt.Sprintf("%s of %s; bases enforced to %s", percent(s.reached), rate(s.could), percent(s.share/s.base)),
 			Kept:     s.reached >= least && s.share >= minBase*s.base,
 		})
@@ -107,12 +107,12 @@ func (j *checker) side(nodes []int, w span) side {
 func ownBase(j *checker, c *scenario.Expectation) report.Claim {
 	const rounding = 1.001
 	nodes := j.nodes(c.Nodes)
-	stmt := statement{expectation: "cut off, " + j.list(nodes) + " keeps to its own base"}
+	stmt := statement{expectation: "cut off, " + j.list(nodes) + " stays within its own base"}
 	stmt.bound = fmt.Sprintf("at most %s of it, %s after the cut", percent(1), duration(j.lease()+j.r.Bin))
 	b, _, ok := j.cut(c)
 	w := j.spanOf(b.From+j.lease()+j.r.Bin, b.To)
 	if !ok || w.len() == 0 {
-		return stmt.untested("it was over before the loans across it were")
+		return stmt.untested("the partition ended before the loans across it expired")
 	}
 	before := j.bin(b.From) - 1
 	if j.flow(nodes, before) <= 0 {
@@ -134,7 +134,7 @@ func unseen(j *checker, c *scenario.Expectation) report.Claim {
 	// A peer counts as live for one term (lease duration) after its last message. The default bound
 	// adds time for propagation and sampling.
 	within := cmp.Or(c.Within, j.r.Term+j.propagationTime()+3*j.r.Bin)
-	stmt := statement{"nodes that " + c.Fault + " separates stop counting on each other", "within " + duration(within)}
+	stmt := statement{"nodes that " + c.Fault + " separates detect the partition", "within " + duration(within)}
 	b, sides, ok := j.cut(c)
 	if !ok {
 		return stmt.untested("%s was not injected", c.Fault)
@@ -150,7 +150,7 @@ func unseen(j *checker, c *scenario.Expectation) report.Claim {
 		return true
 	}
 	if apart(j.bin(b.From) - 1) {
-		return stmt.untested("they did not count on each other before")
+		return stmt.untested("they did not see each other before")
 	}
 	w := j.spanOf(b.From, b.To)
 	last := w.to

@@ -114,20 +114,20 @@ func changes(j *checker, c *scenario.Expectation) report.Claim {
 // latency checks the p99 response time in a phase. No overall distribution is recorded, so it
 // averages the p99 of the load streams, weighted by their request counts.
 func latency(j *checker, c *scenario.Expectation) report.Claim {
-	stmt := statement{"99th percentile of answers" + during(c.Phase), "at most " + duration(c.Within)}
+	stmt := statement{"p99 latency" + during(c.Phase), "at most " + duration(c.Within)}
 	got, n := j.p99(c.Phase)
 	if n == 0 {
-		return stmt.untested("nothing was answered")
+		return stmt.untested("there were no responses")
 	}
 	if c.Versus == "" {
 		return stmt.verdict(got <= c.Within, "%s", duration(got))
 	}
 	was, n := j.p99(c.Versus)
 	if n == 0 {
-		return stmt.untested("nothing was answered during %s", c.Versus)
+		return stmt.untested("there were no responses during %s", c.Versus)
 	}
 	return report.Claim{
-		Claim: stmt.expectation + " is what it was" + during(c.Versus), Bound: fmt.Sprintf("at most %s more", duration(c.Within)),
+		Claim: stmt.expectation + " compared with that" + during(c.Versus), Bound: fmt.Sprintf("at most %s more", duration(c.Within)),
 		Measured: fmt.Sprintf("%s against %s", duration(got), duration(was)), Kept: got <= was+c.Within,
 	}
 }

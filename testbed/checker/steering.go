@@ -14,7 +14,7 @@ func faster(j *checker, c *scenario.Expectation) report.Claim {
 	stmt := statement{fmt.Sprintf("the mean latency%s is below that of %s", during(c.Phase), c.Than), "at most " + part(c.Most)}
 	own, other := j.r.MeanLatencies()[c.Phase], j.r.Earlier[evidence.Variant(c.Than)][c.Phase]
 	if own == 0 || other == 0 {
-		return stmt.untested("it needs answers in this run and in a run of %s before it", c.Than)
+		return stmt.untested("it needs responses in this run and in a run of %s before it", c.Than)
 	}
 	ratio := float64(own) / float64(other)
 	return stmt.verdict(ratio <= fraction(c.Most), "%s: %s against %s", percent(ratio), duration(own), duration(other))

@@ -92,13 +92,13 @@ func outcome(name string, kept ...bool) evidence.Outcome {
 
 func TestTheLastLineCountsTheExpectationsMet(t *testing.T) {
 	line, kept := verdict([]evidence.Outcome{outcome("a", true, true), outcome("b", true)}, 90*time.Second)
-	if !kept || line != "testbed kept: 3 of 3 claims kept in 2 runs, 1.5 minutes" {
+	if !kept || line != "testbed passed: 3 of 3 expectations met in 2 runs, 1.5 minutes" {
 		t.Errorf("%q, %v", line, kept)
 	}
 	busy := outcome("b", false)
 	busy.Run.Busy = []string{"x"}
 	line, kept = verdict([]evidence.Outcome{outcome("a", true, true), busy}, time.Minute)
-	if kept || !strings.Contains(line, "BROKEN: 2 of 3") || !strings.Contains(line, "too busy in 1") {
+	if kept || !strings.Contains(line, "FAILED: 2 of 3") || !strings.Contains(line, "too busy in 1") {
 		t.Errorf("%q, %v", line, kept)
 	}
 }

@@ -23,11 +23,11 @@ import (
 
 // verdict returns the summary line and whether every expectation was met.
 func verdict(all []evidence.Outcome, took time.Duration) (line string, kept bool) {
-	t, word := render.Count(all), "kept"
+	t, word := render.Count(all), "passed"
 	if kept = t.Kept == t.Expectations; !kept {
-		word = "BROKEN"
+		word = "FAILED"
 	}
-	line = fmt.Sprintf("testbed %s: %d of %d claims kept in %d runs, %.1f minutes", word, t.Kept, t.Expectations, len(all), took.Minutes())
+	line = fmt.Sprintf("testbed %s: %d of %d expectations met in %d runs, %.1f minutes", word, t.Kept, t.Expectations, len(all), took.Minutes())
 	if t.Reduced > 0 {
 		line += fmt.Sprintf("; %d at a reduced size", t.Reduced)
 	}

@@ -26,7 +26,7 @@ func (o *options) fit(ctx context.Context, s *screen, sc *scenario.Scenario) (ev
 	if m.Size = o.size; m.Size == 0 {
 		var fits bool
 		if m.Size, fits = largestSize(sc, m); !fits {
-			s.say("this machine is too slow even for the smallest size: claims about time may break")
+			s.say("this machine is too slow even for the smallest size: expectations about timing may fail")
 		}
 	}
 	s.say("the machine carries %d bare requests/s at %s of CPU each: size %d %%", m.Rate, m.Cost.Round(100*time.Nanosecond), m.Size)

@@ -36,7 +36,7 @@ type failure struct {
 
 func (f *failure) Error() string {
 	if f.err == nil {
-		return "claims are broken"
+		return "expectations failed"
 	}
 	return f.err.Error()
 }

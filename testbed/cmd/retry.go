@@ -26,7 +26,7 @@ func retryUntilConclusive(say func(format string, args ...any), runOnce func() e
 				discarded = append(discarded, fmt.Sprintf("%s (%s)", v.Claim, v.Measured))
 			}
 		}
-		say("a claim broke while the machine was too busy: try %d of %d", try+1, maxTries)
+		say("an expectation failed while the machine was too busy: try %d of %d", try+1, maxTries)
 	}
 }
 

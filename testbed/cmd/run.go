@@ -65,7 +65,7 @@ everything and leaves nothing behind.`,
 	f.StringVar(&o.out, "out", filepath.Join("bin", "testbed-out"), "directory for outcomes, logs and the report")
 	f.Uint64Var(&o.seed, "seed", 0, "seed of load and network; 0 means 1")
 	f.IntVar(&o.size, "size", 0, "run at this percentage of the rates and nodes; by default the largest size that the machine can run")
-	f.BoolVar(&o.keepLogs, "keep-logs", false, "keep the logs also where every claim is kept")
+	f.BoolVar(&o.keepLogs, "keep-logs", false, "keep the logs even if every expectation is met")
 	return cmd
 }
 
@@ -160,7 +160,7 @@ func (o *options) runAll(ctx context.Context, out io.Writer, picked []scenario.S
 			})
 			earlier[v] = outcome.Run.MeanLatencies()
 			if ctx.Err() != nil {
-				return all, errors.New("broken off")
+				return all, errors.New("interrupted")
 			}
 			if err := errors.Join(o.simulate(&picked[i], &outcome), store(o.out, &outcome)); err != nil {
 				return all, err

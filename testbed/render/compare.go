@@ -14,11 +14,11 @@ import (
 // variantSection compares the variants of a scenario by the load on the origin and the fraction of
 // requests served.
 func variantSection(g []evidence.Outcome) report.Section {
-	t := report.Table{{"nodes run as", "bound", "worst 1 s: arrived of allowed", "worst 10 s", "highest mean of 10 s, of the limit", "time above what 10 s allow"}}
+	t := report.Table{{"variant", "bound", "worst 1 s: arrivals and bound", "worst 10 s", "peak 10 s mean, relative to the limit", "time above the 10 s bound"}}
 	for _, class := range g[0].Run.Classes {
 		t[0] = append(t[0], class+" served")
 	}
-	t[0] = append(t[0], "admitted in all")
+	t[0] = append(t[0], "total admitted")
 	for i := range g {
 		r := &g[i].Run
 		long, peak := above(r)
@@ -32,7 +32,7 @@ func variantSection(g []evidence.Outcome) report.Section {
 		}
 		t.Add(append(row, count(r.Load.Total().Admitted))...)
 	}
-	return report.Section{Title: "What the protocol buys", Table: t, Minor: true}
+	return report.Section{Title: "Comparison with the baselines", Table: t, Minor: true}
 }
 
 // fullest describes the time window of the given length that had the most arrivals, relative to its
@@ -63,8 +63,8 @@ func contentionSections(outcomes []evidence.Outcome) (all []report.Section) {
 		}
 		all = append(all, report.Section{
 			Title: "Contention, " + g[0].Run.Topology + ": real processes beside the simulator", Table: t,
-			Note: "In percent, real and then simulated: of the demand that was served, and of the budget that lay idle while all of it " +
-				"was asked for. Above budget is the origin's excess over the bound, and the simulated nodes' over the limit.",
+			Note: "In percent, real and then simulated: of the demand that was served, and of the budget that was unused although all of it " +
+				"was in demand. Above budget is the origin's excess over the bound, and the simulated nodes' over the limit.",
 		})
 	}
 	return all

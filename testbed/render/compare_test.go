@@ -52,7 +52,7 @@ func TestABusyMachineIsReported(t *testing.T) {
 	all[3].Run.Busy = []string{"the switch was 40 ms late"}
 	table, summary := forms(t, all, someAbout)
 	for _, text := range []string{page(t, all, someAbout), table, summary} {
-		if !strings.Contains(text, "The machine was too slow for what was measured in flood.") {
+		if !strings.Contains(text, "The machine was too slow for reliable timing in flood.") {
 			t.Errorf("not told in %.200s", text)
 		}
 	}

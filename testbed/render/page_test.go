@@ -142,7 +142,7 @@ func TestARunOfManyPlacesStaysSmall(t *testing.T) {
 
 func TestTheVerdictCountsEveryExpectation(t *testing.T) {
 	page := page(t, campaign(5, 60*time.Second), someAbout)
-	for _, want := range []string{"7 of 8 claims kept, 1 BROKEN", "Broken in flood.", "v0.4.0-12-gabcdef0", "30 November 2026, 20:00 UTC", "make testbed"} {
+	for _, want := range []string{"7 of 8 expectations met, 1 FAILED", "Failed in flood.", "v0.4.0-12-gabcdef0", "30 November 2026, 20:00 UTC", "make testbed"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page does not say %q", want)
 		}
@@ -154,9 +154,9 @@ func TestTheVerdictCountsEveryExpectation(t *testing.T) {
 		verdicts []report.Claim
 		want     string
 	}{
-		{nil, "Nothing was claimed"},
-		{[]report.Claim{{Kept: true}, {Kept: true}}, "All 2 claims kept"},
-		{[]report.Claim{{Kept: true}, {}}, "1 of 2 claims kept, 1 BROKEN"},
+		{nil, "No expectations"},
+		{[]report.Claim{{Kept: true}, {Kept: true}}, "All 2 expectations met"},
+		{[]report.Claim{{Kept: true}, {}}, "1 of 2 expectations met, 1 FAILED"},
 	} {
 		if got := Count([]evidence.Outcome{{Verdicts: c.verdicts}}).String(); got != c.want {
 			t.Errorf("%v: %q", c.verdicts, got)

@@ -60,7 +60,7 @@ func originPlots(g []evidence.Outcome) []report.Plot {
 }
 
 func sharePlots(g []evidence.Outcome) []report.Plot {
-	return timePlots(g, "sum of the shares of the nodes that answer, per second", func(r *evidence.Run) []report.Series {
+	return timePlots(g, "sum of the shares of the responding nodes, per second", func(r *evidence.Run) []report.Series {
 		return []report.Series{
 			{Name: "sum of shares", Ink: report.Colour(0), Points: shares(r).envelope(wideColumns)},
 			{Name: "limit", Style: report.Dotted, Points: limits(r)},
@@ -121,7 +121,7 @@ func nodePlots(r *evidence.Run) (all []report.Plot) {
 // that has steps, and marks the expected times. It returns one plot, or none if no run has steps.
 func reactionPlots(outcomes []evidence.Outcome) []report.Plot {
 	p := report.Plot{
-		Title: "demand steps that had 99 % of their target by then", Width: wideWidth,
+		Title: "demand steps that reached 99 % of their target", Width: wideWidth,
 		X: report.Axis{Format: report.Unit(" s")}, Y: report.Axis{Max: 100, Format: report.Unit(" %")},
 	}
 	for _, o := range outcomes {

@@ -65,7 +65,7 @@ func pictures(outcomes []evidence.Outcome) map[string]report.Plot {
 // Document returns the entire report.
 func Document(outcomes []evidence.Outcome, about About) report.Document {
 	d := report.Document{Title: "The testbed: " + Count(outcomes).String()}
-	overview := report.Table{{"scenario", "", "claims"}}
+	overview := report.Table{{"scenario", "", "expectations"}}
 	for _, g := range groups(outcomes) {
 		overview.Add(g[0].Run.Scenario, g[0].Run.Title, Count(g).String())
 	}
@@ -145,9 +145,9 @@ func preface(outcomes []evidence.Outcome, about About) string {
 	return note(
 		fmt.Sprintf("Real processes of version %s, on %s, with %s. Written by %s; not edited by hand.",
 			first.Version, first.Started.UTC().Format("2 January 2006, 15:04 MST"), about.Machine, about.Command),
-		sentence("Broken in", broken), sentence("Run at a reduced size:", reduced),
-		sentence("The machine was too slow for what was measured in", busy),
-		sentence("Repeated, since a claim broke while the machine was too slow:", again))
+		sentence("Failed in", broken), sentence("Run at a reduced size:", reduced),
+		sentence("The machine was too slow for reliable timing in", busy),
+		sentence("Repeated because an expectation failed while the machine was too slow:", again))
 }
 
 // Tally counts all expectations and those that were met, and the runs that were scaled down, had
@@ -176,11 +176,11 @@ func Count(outcomes []evidence.Outcome) (t Tally) {
 func (t Tally) String() string {
 	switch {
 	case t.Expectations == 0:
-		return "Nothing was claimed"
+		return "No expectations"
 	case t.Kept == t.Expectations:
-		return fmt.Sprintf("All %d claims kept", t.Expectations)
+		return fmt.Sprintf("All %d expectations met", t.Expectations)
 	}
-	return fmt.Sprintf("%d of %d claims kept, %d BROKEN", t.Kept, t.Expectations, t.Expectations-t.Kept)
+	return fmt.Sprintf("%d of %d expectations met, %d FAILED", t.Kept, t.Expectations, t.Expectations-t.Kept)
 }
 
 // groups groups the outcomes by scenario, with the product's variant first in each group.

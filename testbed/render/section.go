@@ -29,16 +29,16 @@ func scenarioSections(g []evidence.Outcome) []report.Section {
 			v.Claim = variant + v.Claim
 			head.Claims = append(head.Claims, v)
 		}
-		paragraphs = append(paragraphs, sentence(variant+"the machine was too slow for what was measured:", g[i].Run.Busy),
-			sentence(variant+"broken in an earlier try, on a machine that was too slow:", g[i].Run.Discarded))
+		paragraphs = append(paragraphs, sentence(variant+"the machine was too slow for reliable timing:", g[i].Run.Busy),
+			sentence(variant+"failed in an earlier attempt, on a machine that was too slow:", g[i].Run.Discarded))
 		for k, s := range runSections(&g[i].Run) {
 			s.Title, s.Minor, s.PageOnly, s.Folded = variant+s.Title, true, true, i+k > 0
 			details = append(details, s)
 		}
 	}
 	all := []report.Section{head, {
-		Note: note(append(paragraphs, "The bound is checked exactly, on every arrival, and not on what is drawn. "+
-			"Nodes are asked one by one, so the sum of their shares may be off by what is moving.")...),
+		Note: note(append(paragraphs, "The bound is checked exactly, on every arrival, not on the plotted values. "+
+			"Nodes are polled at different times, so the sum of their shares may be off by the capacity in transfer.")...),
 		Plots: slices.Concat(originPlots(g), sharePlots(g), reactionPlots(g)), PageOnly: true,
 	}}
 	if len(g) > 1 {
@@ -57,9 +57,9 @@ func runSections(r *evidence.Run) []report.Section {
 		count(r.Origin.Slower), report.Seconds(r.Origin.Spread))
 	return []report.Section{
 		{Title: "Every node", Plots: nodePlots(r), Note: "Areas: admitted by class, mean of 1 s. Dotted: offered, along the upper edge " +
-			"where it is more than the axis shows. Strong line: the share. Grey: the node did not answer."},
-		{Title: "What a node costs", Table: footprint(r)},
-		{Title: "The fullest windows", Table: windows(r), Note: slower},
+			"where it is more than the axis shows. Strong line: the share. Grey: the node did not respond."},
+		{Title: "Resource use per node", Table: footprint(r)},
+		{Title: "The busiest windows", Table: windows(r), Note: slower},
 		{Title: "Requests by phase", Table: phases(r), Note: note(sentence("Network:", network))},
 		{Title: "Events and faults", Table: events(r), Left: []int{1, 2, 3}},
 	}
@@ -72,7 +72,7 @@ func percent[T int64 | uint64](part, whole T) string {
 }
 
 func footprint(r *evidence.Run) report.Table {
-	t := report.Table{{"node", "gossip sent/s", "received/s", "most memory", "CPU, of one core", "most in 1 s"}}
+	t := report.Table{{"node", "gossip sent/s", "received/s", "peak memory", "CPU, of one core", "peak in 1 s"}}
 	for i := range min(len(r.Series), len(r.Nodes)) {
 		s := &r.Series[i]
 		sent, _ := rate(s.GossipSent, s.Up, r)
@@ -86,7 +86,7 @@ func footprint(r *evidence.Run) report.Table {
 
 func windows(r *evidence.Run) report.Table {
 	b := r.Origin.Bound
-	t := report.Table{{"window", "most that arrived", "allowed", "to spare"}}
+	t := report.Table{{"window", "peak arrivals", "allowed", "margin"}}
 	for _, w := range b.Results {
 		t.Add("any "+report.Seconds(w.Window), count(w.Peak), count(w.Bound), count(w.Margin))
 	}
