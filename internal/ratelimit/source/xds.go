@@ -23,7 +23,9 @@ import (
 // state.
 //
 // The few messages are encoded and decoded by hand (xds_wire.go). The generated protobuf code would
-// increase the memory use of every node, including nodes that never use xDS.
+// increase the memory use of every node, including nodes that never use xDS. It would also allocate
+// all descriptors of a snapshot before their number could be checked, and a 64 MiB snapshot can
+// hold 33 million empty ones.
 
 const (
 	method = "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources"

@@ -18,7 +18,7 @@ import (
 )
 
 // The field numbers in this file are those of envoy/service/discovery/v3/discovery.proto and
-// ratelimit/config/ratelimit/v3/rls_conf.proto.
+// ratelimit/config/ratelimit/v3/rls_conf.proto. xds.go says why the generated types are not used.
 const typeURL = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig"
 
 // codec writes a request and reads a response.
