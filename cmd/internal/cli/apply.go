@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/api"
@@ -268,10 +269,8 @@ func (c *changeRunner) follow(ctx context.Context, client *api.Client, now *api.
 		if time.Since(began) > limit {
 			return c.unfinished(now)
 		}
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, followEvery) {
 			return c.unfinished(now)
-		case <-time.After(followEvery):
 		}
 		next, err := client.Progress(ctx, now.Epoch)
 		switch refused, ok := errors.AsType[*api.Refused](err); {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -71,10 +72,7 @@ func awaitHealth(ctx context.Context, c *api.Client, live bool, timeout time.Dur
 		if ok, _, _ := check(ctx); ok {
 			return
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(healthPoll):
-		}
+		clock.Sleep(ctx, healthPoll)
 	}
 }
 

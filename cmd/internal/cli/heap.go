@@ -114,10 +114,8 @@ func tuneGC(ctx context.Context, goGC string, n *node.Node) {
 	metrics.Read(now)
 	for set := idleGOGC; ; {
 		last, before := now[0].Value.Uint64(), n.RequestedCost()
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, clock.UntilBeat(time.Second)) {
 			return
-		case <-time.After(clock.UntilBeat(time.Second)):
 		}
 		metrics.Read(now)
 		live := now[1].Value.Uint64()

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/model/state"
@@ -38,10 +39,8 @@ func (s systemd) started(ctx context.Context, ready func() (bool, string), term 
 	}
 	deadline := time.Now().Add(term + 2*time.Second)
 	for ok, _ := ready(); !ok && time.Now().Before(deadline); ok, _ = ready() {
-		select {
-		case <-ctx.Done():
+		if !clock.Sleep(ctx, 50*time.Millisecond) {
 			return
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 	s.notify("READY=1")

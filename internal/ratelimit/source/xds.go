@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/ratelimit/tree"
 )
 
@@ -59,7 +60,7 @@ func FollowXDS(ctx context.Context, cfg XDS, apply func(*tree.Tree, error)) {
 			wait = cfg.RetryMin
 		}
 		f.logOutage(err)
-		pause(ctx, wait-rand.N(wait/2+1))
+		clock.Sleep(ctx, wait-rand.N(wait/2+1))
 	}
 }
 
@@ -107,7 +108,7 @@ func (f *follower) stream(ctx context.Context) (received bool, err error) {
 		case !changed:
 			// Servers respond to a NACK by resending the same snapshot immediately, so pause to
 			// avoid a busy loop.
-			pause(ctx, min(f.RetryMin, time.Second))
+			clock.Sleep(ctx, min(f.RetryMin, time.Second))
 		}
 	}
 }
@@ -159,13 +160,4 @@ func (f *follower) logOutage(err error) {
 		return
 	}
 	f.Log.Warn("no connection to the xDS server; the limits stay as they are", "err", err)
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }

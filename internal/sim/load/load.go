@@ -29,6 +29,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/clock"
 )
 
 // Phase is one part of a run.
@@ -198,12 +200,8 @@ func (g *Generator) Report() Report {
 func (s *stream) dispatch(ctx context.Context) {
 	defer close(s.queue)
 	for a, ok := s.plan.next(); ok && ctx.Err() == nil; a, ok = s.plan.next() {
-		if wait := time.Until(s.start.Add(a.at)); wait > 0 {
-			select {
-			case <-time.After(wait):
-			case <-ctx.Done():
-				return
-			}
+		if wait := time.Until(s.start.Add(a.at)); wait > 0 && !clock.Sleep(ctx, wait) {
+			return
 		}
 		s.sum.offered(a)
 		if s.away.Load() {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/clock"
 )
 
 // HealthPath is the health check path of a [Queue]. Requests to it bypass the queue and are not
@@ -54,10 +56,7 @@ func (q *Queue) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	if dead {
 		panic(http.ErrAbortHandler)
 	}
-	select {
-	case <-time.After(time.Until(done)):
-	case <-r.Context().Done():
-	}
+	clock.Sleep(r.Context(), time.Until(done))
 }
 
 func (q *Queue) enter(r *http.Request) (done time.Time, dead bool) {

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/clock"
 )
 
 const (
@@ -148,7 +150,7 @@ func (v *Verdict) refusal() (status int, kind, message string) {
 // still charged.
 func (a *Account) respond(ctx context.Context, w http.ResponseWriter, d dialect, c Call, stream bool) {
 	if !stream {
-		pause(ctx, time.Duration(c.Output)*a.PerToken)
+		clock.Sleep(ctx, time.Duration(c.Output)*a.PerToken)
 		a.Finish(time.Now(), c)
 		send(w, http.StatusOK, d.completeBody(c))
 		return
@@ -159,21 +161,12 @@ func (a *Account) respond(ctx context.Context, w http.ResponseWriter, d dialect,
 	for c.Output = 0; c.Output < all && ctx.Err() == nil; {
 		n := min(all-c.Output, (all+streamChunks-1)/streamChunks)
 		_ = http.NewResponseController(w).Flush() // a disconnected client is detected through ctx
-		pause(ctx, time.Duration(n)*a.PerToken)
+		clock.Sleep(ctx, time.Duration(n)*a.PerToken)
 		fmt.Fprint(w, d.piece(strings.Repeat(Word, int(n))))
 		c.Output += n
 	}
 	a.Finish(time.Now(), c)
 	fmt.Fprint(w, d.closing(c))
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
 }
 
 func send(w http.ResponseWriter, status int, body object) {

@@ -34,6 +34,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/clock"
 )
 
 // Rig is a temporary directory and the processes that use it.
@@ -205,10 +207,7 @@ func CleanEnv() []string {
 
 // Sleep waits for d. If ctx ends first, it returns the cause.
 func Sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
+	clock.Sleep(ctx, d)
 	return context.Cause(ctx)
 }
 
