@@ -55,7 +55,7 @@ func (f *follower) factor(now float64) float64 {
 	}
 	limit := w.Limit * adapt.One
 	f.state = f.follower.Tick(timestamp, adapt.Settings{
-		Limit: int64(limit * float64(reached) / float64(len(w.nodes))), Written: int64(limit), Min: w.Min, Latency: w.Latency,
+		Limit: int64(limit * float64(reached) / float64(len(w.nodes))), Written: int64(limit), Latency: w.Latency,
 	})
 	f.send(now)
 	return float64(f.state.Factor) / adapt.One

@@ -36,7 +36,6 @@ type Scenario struct {
 	// Heavy is the fraction of all requests that go to the first tenant. The remaining requests are
 	// spread evenly over all tenants.
 	Heavy   float64
-	Min     int64
 	Latency time.Duration
 
 	// Every StallEvery seconds, the entire simulated system pauses for Stall seconds.
@@ -195,7 +194,7 @@ func (w *world) tick(i int) {
 	w.fill(n)
 	n.factor = n.rule.factor(w.now)
 	w.result.Highest = max(w.result.Highest, n.factor)
-	if n.factor*adapt.One >= float64(max(w.Min, adapt.DefaultMin))-1 {
+	if n.factor*adapt.One >= float64(adapt.DefaultMin)-1 {
 		n.under = w.now
 	}
 	w.result.LongestUnder = max(w.result.LongestUnder, w.now-n.under)

@@ -364,7 +364,7 @@ func TestFilesThatAreOlderForeignOrBrokenAreRefused(t *testing.T) {
 		t.Error("a refused change changed something")
 	}
 	dry := h.apply(core.Change{Document: first, Revert: true, DryRun: true})
-	if h.Core.Epoch().ID != p.Epoch || len(dry.Differences) == 0 || len(dry.Bases) != 5 || len(dry.MustAck) != 5 {
+	if h.Core.Epoch().ID != p.Epoch || len(dry.Differences) == 0 || len(dry.MustAck) != 5 {
 		t.Errorf("dry run: %+v", dry)
 	}
 	real := h.apply(core.Change{Document: first, Revert: true})

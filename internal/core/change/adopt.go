@@ -113,7 +113,7 @@ func (c *Tracker) refuse(now int64, id ledger.EpochID, err error) {
 		reason = "epoch-newer"
 	}
 	c.node.CountDrop(reason)
-	c.lineage.refused = refusal{id, err, now + refuseFor}
+	c.lineage.refused = refusal{id, now + refuseFor}
 }
 
 // consider stores an epoch, and adopts it if its id is greater than the current epoch's. The new

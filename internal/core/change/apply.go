@@ -17,7 +17,7 @@ import (
 // in one epoch.
 func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	top := c.lineage.top
-	p := Plan{Parent: top.Epoch.ID, Canary: ch.Canary}
+	p := Plan{Parent: top.Epoch.ID}
 	if ch.Expect != nil && *ch.Expect != p.Parent {
 		return p, fmt.Errorf("%w: expected %v, the newest epoch is %v", ErrConflict, *ch.Expect, p.Parent)
 	}
@@ -182,7 +182,6 @@ func (c *Tracker) complete(p *Plan, r *epoch.Record) {
 	if c.node.Ledger.Active() != p.Parent {
 		p.Replaces = p.Parent
 	}
-	p.Bases = epoch.Bases(c.lineage.cur, r)
 	names := append(r.ParentRoster(), r.Doc.NodeNames()...)
 	if p.Replaces != (ledger.EpochID{}) {
 		for _, id := range c.node.Ledger.Concerned() {

@@ -55,12 +55,9 @@ type Plan struct {
 	Parent, Epoch ledger.EpochID
 	// Replaces is the pending change that this one replaces; zero for none.
 	Replaces ledger.EpochID
-	// Canary is the node that tries the change first, if any.
-	Canary string
 	// Differences describes, in words, how the change differs from the configuration that was in
-	// force or pending. Bases lists the base shares that change.
+	// force or pending.
 	Differences []epoch.Difference
-	Bases       []epoch.BaseChange
 	// MustAck lists, in sorted order, the nodes that must acknowledge the change before any node's
 	// base share is raised.
 	MustAck []string

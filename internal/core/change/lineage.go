@@ -21,7 +21,6 @@ type Lineage struct {
 // refusal is the last epoch that this node could not use.
 type refusal struct {
 	id    ledger.EpochID
-	why   error
 	until int64 // the epoch is not requested again before this time, on the lease clock
 }
 

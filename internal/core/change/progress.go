@@ -24,16 +24,12 @@ type Progress struct {
 	// progress.
 	Everywhere bool
 	Nodes      []NodeProgress // sorted by name
-	// Refused says why the newest epoch from a peer cannot be used here;
-	// empty for none.
-	Refused string
 }
 
 // NodeProgress is one node's progress in a configuration change. A node that the change removes is
 // still listed until the change is in force at the reporting node.
 type NodeProgress struct {
 	Node     string
-	Member   bool // the node is in the epoch's roster
 	Self     bool
 	Adopted  bool          // the node has adopted the epoch
 	Acked    bool          // the node has acknowledged the epoch
@@ -52,9 +48,6 @@ func (c *Tracker) Progress(now int64) Progress {
 	if trial := c.onTrial(); trial != nil {
 		r = trial
 		p.Trial, p.Canary = r.Epoch.ID, r.Canary
-	}
-	if c.lineage.refused.why != nil && c.node.Epoch.ID.Less(c.lineage.refused.id) {
-		p.Refused = c.lineage.refused.why.Error()
 	}
 	p.Everywhere = p.Trial == ledger.EpochID{}
 	for _, id := range c.participants(r) {
@@ -83,7 +76,7 @@ func (c *Tracker) participants(r *epoch.Record) []ledger.NodeID {
 }
 
 func (c *Tracker) nodeProgress(now int64, r *epoch.Record, id ledger.NodeID) NodeProgress {
-	n := NodeProgress{Node: c.node.Dir.Name(id), Member: r.Epoch.Position(id) >= 0, Self: id == c.node.ID}
+	n := NodeProgress{Node: c.node.Dir.Name(id), Self: id == c.node.ID}
 	_, n.Forced = r.Epoch.Forced[id]
 	if n.Self {
 		n.Adopted = r == c.lineage.cur

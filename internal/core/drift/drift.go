@@ -93,8 +93,6 @@ type Bounds struct {
 	// on average. NoLow and NoHigh mean that nothing is known yet.
 	LowPPM, HighPPM int64
 	Verdict         Verdict
-	// Since is our clock reading at the first proof of the current alarm.
-	Since int64
 }
 
 // The values of LowPPM and HighPPM while no bound is known.
@@ -123,7 +121,6 @@ type peer struct {
 	used   int // slots in use, oldest first
 
 	verdict Verdict
-	since   int64 // time of the first proof for the current alarm
 	proven  int64 // time of the latest proof
 }
 
@@ -178,9 +175,6 @@ func (d *Detector) check(p *peer, now int64, after, before point) {
 		}
 		if v == Within {
 			continue
-		}
-		if p.verdictAt(now) == Within {
-			p.since = now
 		}
 		p.verdict, p.proven = v, now
 	}
@@ -249,9 +243,7 @@ func (d *Detector) Bounds(now int64, id int) Bounds {
 		return b
 	}
 	p := &d.peers[id]
-	if b.Verdict = p.verdictAt(now); b.Verdict != Within {
-		b.Since = p.since
-	}
+	b.Verdict = p.verdictAt(now)
 	for i := range p.used {
 		for j := i; j <= p.used; j++ {
 			from, to := &p.slots[i], &p.final

@@ -197,7 +197,7 @@ func TestAClockThatMissedAPauseIsProvenByTheFirstRowAfterIt(t *testing.T) {
 	}
 	// Five seconds pass on our clock, and none on the peer's.
 	changed := d.Observe(Observation{Peer: 0, Inc: 1, Clock: 1 + 20_000, Sent: 25e9 - 2e8, Merged: 25e9})
-	if !changed || d.Verdict(25e9, 0) != Slow || d.Bounds(25e9, 0).Since != 25e9 {
+	if !changed || d.Verdict(25e9, 0) != Slow {
 		t.Errorf("changed %v, bounds %+v", changed, d.Bounds(25e9, 0))
 	}
 }
@@ -220,7 +220,7 @@ func TestAnAlarmEndsAMinuteAfterTheLastProofOrWithANewIncarnation(t *testing.T) 
 	if !d.Observe(row(2, 9, 3e9)) || d.Verdict(3e9, 2) != Within {
 		t.Errorf("a new incarnation inherits the alarm: %+v", d.Bounds(3e9, 2))
 	}
-	if b := d.Bounds(3e9, 2); b.Since != 0 || b.Verdict != Within {
+	if b := d.Bounds(3e9, 2); b.Verdict != Within {
 		t.Errorf("got %+v", b)
 	}
 }

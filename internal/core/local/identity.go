@@ -32,10 +32,9 @@ const duplicateWindow = int64(10 * time.Minute)
 
 // Duplicate records the sightings of another process with this node's name.
 type Duplicate struct {
-	Seen    int    // total number of sightings
-	Last    int64  // time of the latest sighting, on the lease clock; 0 for never
-	Above   uint64 // the highest incarnation of this name at that time
-	Yielded bool   // this process has given way, and admits nothing until it is restarted
+	Seen    int   // total number of sightings
+	Last    int64 // time of the latest sighting, on the lease clock; 0 for never
+	Yielded bool  // this process has given way, and admits nothing until it is restarted
 }
 
 // Recent reports whether the duplicate was seen within duplicateWindow.
@@ -69,7 +68,7 @@ func (i *Identity) Overtaken(now int64) {
 	} else {
 		i.node.CountDrop("own-name-higher")
 		i.duplicate.Yielded = i.duplicate.Recent(now) && i.node.Ledger.HighestOwn()-i.node.Ledger.Incarnation() >= incarnationJump
-		i.duplicate.Seen, i.duplicate.Last, i.duplicate.Above = i.duplicate.Seen+1, now, i.node.Ledger.HighestOwn()
+		i.duplicate.Seen, i.duplicate.Last = i.duplicate.Seen+1, now
 	}
 	if !i.duplicate.Yielded {
 		inc, err := i.newIncarnation(min(i.node.Ledger.HighestOwn()+incarnationJump, max(i.node.Ledger.HighestOwn(), ledger.MaxIncarnation-incarnationJump)))

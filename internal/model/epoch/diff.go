@@ -54,14 +54,6 @@ func (d Difference) DescribeAgainstFile() string {
 	return fmt.Sprintf("%s %s in the cluster, %s in the file", whole, cmp.Or(d.Before, "not set"), cmp.Or(d.After, "not set"))
 }
 
-// BaseChange is one node's base of one budget before and after; 0 for none.
-type BaseChange struct {
-	Budget        string
-	Node          string
-	Unit          string
-	Before, After allocator.Rate
-}
-
 // Diff returns the differences from old to fresh, which must be in canonical order. It lists nodes,
 // then budgets, then key limits, each by name. It compares Sizes only if both documents have them.
 func Diff(old, fresh *Document) []Difference {
@@ -100,33 +92,6 @@ func Diff(old, fresh *Document) []Difference {
 		}
 	})
 	return append(out, diffKeyLimits(old.KeyLimits, fresh.KeyLimits)...)
-}
-
-// Bases returns the bases that differ between two epochs, by budget and node.
-func Bases(old, fresh *Record) []BaseChange {
-	var out []BaseChange
-	base := func(r *Record, budget string) map[string]allocator.Rate {
-		m := map[string]allocator.Rate{}
-		for _, b := range r.Epoch.Budgets {
-			if b.Name == budget {
-				for i, v := range b.Base {
-					m[r.Doc.Nodes[i].Name] = v
-				}
-			}
-		}
-		return m
-	}
-	union(old.Doc.Budgets, fresh.Doc.Budgets, func(b Budget) string { return b.Name }, func(x, y *Budget) {
-		b := cmp.Or(x, y)
-		before, after := base(old, b.Name), base(fresh, b.Name)
-		union(old.Doc.Nodes, fresh.Doc.Nodes, func(n Node) string { return n.Name }, func(p, q *Node) {
-			n := cmp.Or(p, q)
-			if before[n.Name] != after[n.Name] {
-				out = append(out, BaseChange{b.Name, n.Name, b.Unit, before[n.Name], after[n.Name]})
-			}
-		})
-	})
-	return out
 }
 
 // union merges two lists sorted by key. It calls visit with both elements if their keys match, and

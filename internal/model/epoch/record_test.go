@@ -360,24 +360,14 @@ func TestDifferencesAreToldInWords(t *testing.T) {
 	}
 }
 
-func TestBasesThatDifferAreListedWithBothSides(t *testing.T) {
+func TestARemovedNodesBaseGoesToTheOthers(t *testing.T) {
 	dir := ledger.NewDirectory()
 	r := rootRecord(t, three(), dir)
 	c := child(t, r, Edit{Document: r.Doc.Without(func(n string) bool { return n == "sin" })}, dir)
-	got := Bases(r, c)
-	if len(got) != 6 {
-		t.Fatalf("%+v", got)
-	}
-	sum := allocator.Rate(0)
-	for _, x := range got {
-		if x.Budget == "origin" {
-			sum += x.After - x.Before
+	for b, before := range r.Epoch.Budgets {
+		after := c.Epoch.Budgets[b].Base
+		if len(after) != 2 || after[0] <= before.Base[0] || after[1] <= before.Base[1] || after[0]+after[1] != before.Base[0]+before.Base[1]+before.Base[2] {
+			t.Errorf("%s: bases %v became %v", before.Name, before.Base, after)
 		}
-		if x.Node == "sin" && x.After != 0 || x.Node != "sin" && x.After <= x.Before {
-			t.Errorf("%+v", x)
-		}
-	}
-	if sum != 0 {
-		t.Errorf("the bases of one budget moved by %d in all", sum)
 	}
 }

@@ -75,7 +75,6 @@ type Dir struct {
 	lock          *os.File
 	used          bool // the lock file is not empty, which records that state was saved here before
 	anyOwner      bool
-	found         bool
 	fault         Fault
 }
 
@@ -147,7 +146,6 @@ func (d *Dir) Load(v any) (bool, error) {
 	if err := json.Unmarshal(payload, v); err != nil {
 		return false, d.recordLoss(fmt.Errorf("state: %s: %w: %w", d.file(good), ErrTorn, err))
 	}
-	d.found = true
 	d.markUsed()
 	return true, d.overwrite(other, raw)
 }
@@ -170,9 +168,6 @@ func (d *Dir) LoadAside(name string, v any) bool {
 	_, payload, _ := bytes.Cut(raw, []byte("\n"))
 	return err == nil && json.Unmarshal(payload, v) == nil
 }
-
-// Found reports whether Load found a state.
-func (d *Dir) Found() bool { return d.found }
 
 // Fault returns the damage that Load found, if any.
 func (d *Dir) Fault() Fault { return d.fault }

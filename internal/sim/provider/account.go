@@ -16,7 +16,6 @@
 package provider
 
 import (
-	"cmp"
 	"math"
 	"sync"
 	"time"
@@ -27,9 +26,6 @@ type Limits struct {
 	Requests, Tokens int64
 	// OutputTokens gives the output of Anthropic's calls its own bucket.
 	OutputTokens int64
-	// Depth sets the size of each token bucket: it holds the tokens that refill in this time. 0
-	// means one minute.
-	Depth time.Duration
 }
 
 // State selects whether an account serves calls or fails them.
@@ -80,10 +76,9 @@ func New(l Limits) *Account {
 func (a *Account) SetLimits(l Limits) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	depth := cmp.Or(l.Depth, time.Minute)
-	a.requests.resize(l.Requests, depth)
-	a.tokens.resize(l.Tokens, depth)
-	a.output.resize(l.OutputTokens, depth)
+	a.requests.limit = l.Requests
+	a.tokens.limit = l.Tokens
+	a.output.limit = l.OutputTokens
 }
 
 // SetState makes the account fail all calls, or serve them again.
@@ -186,15 +181,13 @@ func (a *Account) refillLocked(now time.Time) {
 // bucket is a token bucket. It stores the tokens used rather than those remaining, so that its zero
 // value is full.
 type bucket struct {
-	limit      int64 // per minute; 0 for unlimited
-	size, used float64
+	limit int64 // per minute; 0 for unlimited
+	used  float64
 }
 
-func (b *bucket) resize(limit int64, depth time.Duration) {
-	b.limit, b.size = limit, float64(limit)*depth.Minutes()
+func (b *bucket) has(n int64) bool {
+	return b.limit == 0 || n == 0 || b.used+float64(n) <= float64(b.limit)
 }
-
-func (b *bucket) has(n int64) bool { return b.limit == 0 || n == 0 || b.used+float64(n) <= b.size }
 
 func (b *bucket) take(n int64) {
 	if b.limit > 0 {
@@ -203,10 +196,10 @@ func (b *bucket) take(n int64) {
 }
 
 func (b *bucket) wait(n int64) time.Duration {
-	if float64(n) > b.size {
+	if n > b.limit {
 		return 0
 	}
-	return b.refillTime(b.used + float64(n) - b.size)
+	return b.refillTime(b.used + float64(n) - float64(b.limit))
 }
 
 func (b *bucket) refillTime(units float64) time.Duration {
@@ -217,5 +210,5 @@ func (b *bucket) level() Level {
 	if b.limit == 0 {
 		return Level{}
 	}
-	return Level{b.limit, int64(max(0, b.size-b.used)), b.refillTime(b.used)}
+	return Level{b.limit, int64(max(0, float64(b.limit)-b.used)), b.refillTime(b.used)}
 }
