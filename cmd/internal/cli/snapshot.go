@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,8 @@ const (
 	// start or stop while it runs.
 	restoreAttempts = 3
 	standardStream  = "-"
+	// pipedSnapshotMax is the size in bytes of the largest snapshot that a restore reads from a pipe.
+	pipedSnapshotMax = 1 << 30
 )
 
 func snapshotCommand(p *program) *cobra.Command {
@@ -80,6 +83,7 @@ func saveCommand(p *program) *cobra.Command {
 		Use: "save FILE", Short: "Write a snapshot of the running cluster",
 		Long: `Write a snapshot of the entire cluster, which keeps serving. FILE gets mode 0600, and
 is replaced only after the new snapshot is verified. "-" writes to standard output.
+An existing FILE that is not a snapshot is never overwritten.
 
 If an unreachable node holds the only copy of some data, the snapshot is incomplete and
 the exit code is 1. An existing FILE is then kept, and FILE.incomplete is written.`,
@@ -126,17 +130,17 @@ func saveToOutput(name string, out io.Writer, fetch func(io.Writer) (snapshot.In
 	return savedSnapshot{Snapshot: info.Describe(), File: name}, err
 }
 
-// saveToFile writes a snapshot to path. It does not overwrite an existing file in three cases: if
+// saveToFile writes a snapshot to path. It keeps an existing snapshot in three cases: if
 // the new snapshot is incomplete, if the existing file is from another cluster, or if the cluster
 // has lost its state since the existing file was saved.
 func saveToFile(path string, _ io.Writer, fetch func(io.Writer) (snapshot.Info, error)) (saved savedSnapshot, err error) {
 	if target, err := filepath.EvalSymlinks(path); err == nil && isSymlink(path) {
 		path = target
 	}
-	existing, err := os.Stat(path)
-	if err == nil && !existing.Mode().IsRegular() {
-		return saved, &failure{exitUsage, fmt.Errorf("%s is not a regular file", path), `name a file, or "-" for standard output`}
+	if err := checkReplaceable(path); err != nil {
+		return saved, err
 	}
+	_, err = os.Stat(path)
 	exists := err == nil
 	err = atomicfile.StreamTo(path, func(out io.Writer) (string, error) {
 		info, err := fetch(out)
@@ -146,7 +150,8 @@ func saveToFile(path string, _ io.Writer, fetch func(io.Writer) (snapshot.Info, 
 		saved = savedSnapshot{Snapshot: info.Describe(), File: path}
 		if exists && !saved.Complete {
 			saved.File, saved.Kept, saved.why = path+".incomplete", path, "because the new snapshot is incomplete"
-		} else if before, ok := headerOf(path); ok && (before.Cluster != info.Cluster || before.Since.Before(info.Since)) {
+			err = checkReplaceable(saved.File)
+		} else if before, unreadable := headerOf(path); unreadable == nil && (before.Cluster != info.Cluster || before.Since.Before(info.Since)) {
 			// A scheduled backup that runs just after a data loss must not overwrite the snapshot
 			// needed for recovery.
 			saved.Kept = path + "." + before.Taken.UTC().Format("20060102T150405Z")
@@ -166,17 +171,36 @@ func isSymlink(path string) bool {
 	return err == nil && info.Mode()&fs.ModeSymlink != 0
 }
 
-func headerOf(path string) (snapshot.Header, bool) {
+func headerOf(path string) (snapshot.Header, error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return snapshot.Header{}, false
+		return snapshot.Header{}, err
 	}
 	defer file.Close()
 	r, err := snapshot.NewReader(file)
 	if err != nil {
-		return snapshot.Header{}, false
+		return snapshot.Header{}, err
 	}
-	return r.Info().Header, true
+	return r.Info().Header, nil
+}
+
+// checkReplaceable returns an error if a file exists at path, and may be anything but a snapshot in
+// a known format. An empty file is replaceable, because mktemp creates one. So is a damaged
+// snapshot, which would otherwise stop all scheduled backups.
+func checkReplaceable(path string) error {
+	if existing, err := os.Stat(path); err != nil {
+		return nil // the write reports any cause other than a missing file
+	} else if !existing.Mode().IsRegular() {
+		return &failure{exitUsage, fmt.Errorf("%s is not a regular file", path), `name a file, or "-" for standard output`}
+	}
+	_, err := headerOf(path)
+	switch {
+	case err == nil, errors.Is(err, snapshot.ErrEmpty), errors.Is(err, snapshot.ErrTruncated), errors.Is(err, snapshot.ErrDamaged):
+		return nil
+	case errors.Is(err, snapshot.ErrNotSnapshot):
+		err = snapshot.ErrNotSnapshot // the details are advice on reading the file
+	}
+	return &failure{exitUsage, fmt.Errorf("refusing to overwrite %s: %w", path, err), "name another file, or remove this one first"}
 }
 
 func inspectCommand(p *program) *cobra.Command {
@@ -187,7 +211,7 @@ func inspectCommand(p *program) *cobra.Command {
 		Example: "  subak snapshot inspect backup.snap",
 		Args:    oneFile,
 		RunE: func(_ *cobra.Command, args []string) error {
-			name, in, size := "standard input", p.piped, int64(0)
+			name, in, size := inputName(args[0]), p.piped, int64(0)
 			if args[0] != standardStream {
 				file, err := os.Open(args[0])
 				if err != nil {
@@ -197,7 +221,7 @@ func inspectCommand(p *program) *cobra.Command {
 				if stat, err := file.Stat(); err == nil {
 					size = stat.Size()
 				}
-				name, in = args[0], file
+				in = file
 			}
 			info, err := inspectSnapshot(p, name, in, size)
 			if err != nil {
@@ -228,6 +252,7 @@ func restoreCommand(p *program) *cobra.Command {
 		Long: `Merge a snapshot into the running cluster. The cluster must have the same cluster.name,
 and must define the key limits and budgets that the snapshot has counts for. The entire
 file is verified first. Newer data is not rolled back, and a second restore changes nothing.
+"-" reads standard input. A snapshot from a pipe is held in memory, up to 1 GiB.
 
 The command returns when all nodes have received the data, and have saved it if they have
 a data directory. If some nodes have not, it lists them and exits with 1.`,
@@ -243,7 +268,7 @@ a data directory. If some nodes have not, it lists them and exits with 1.`,
 			if err != nil {
 				return snapshotFailure(err)
 			}
-			return failUnless(p.show(restored, restoredPage(args[0], &restored)), restored.Complete)
+			return failUnless(p.show(restored, restoredPage(inputName(args[0]), &restored)), restored.Complete)
 		}),
 	}
 	cmd.Flags().StringVar(&oldOverrides, "old-overrides", "", "`CHOICE` for the overrides in a snapshot at least 30 days old, which may since have been removed: restore or skip")
@@ -251,20 +276,17 @@ a data directory. If some nodes have not, it lists them and exits with 1.`,
 }
 
 func restoreFile(ctx context.Context, p *program, c *api.Client, path, oldOverrides string) (restored api.Restored, err error) {
-	stat, err := os.Stat(path)
-	if path == standardStream || err == nil && !stat.Mode().IsRegular() {
-		return restored, &failure{exitUsage, errors.New("a restore reads its file several times, so it needs a regular file"), "write the snapshot to a file first"}
-	} else if err != nil {
-		return restored, err
+	in := p.piped
+	if path != standardStream {
+		file, err := os.Open(path)
+		if err != nil {
+			return restored, err
+		}
+		defer file.Close()
+		in = file
 	}
-	file, err := os.Open(path)
-	if err != nil {
-		return restored, err
-	}
-	defer file.Close()
-	size := stat.Size()
-	whole := func() io.Reader { return io.NewSectionReader(file, 0, size) }
-	_, err = inspectSnapshot(p, path, whole(), size)
+	content, size, err := verifiedContent(p, inputName(path), in, pipedSnapshotMax)
+	whole := func() io.Reader { return io.NewSectionReader(content, 0, size) }
 	for attempt := 0; err == nil && attempt < restoreAttempts && (attempt == 0 || restored.Repeat); attempt++ {
 		err = readWithProgress(p, "verifying at the node", whole(), size, func(in io.Reader) error {
 			_, err := c.VerifySnapshot(ctx, in, size)
@@ -278,6 +300,34 @@ func restoreFile(ctx context.Context, p *program, c *api.Client, path, oldOverri
 		}
 	}
 	return restored, err
+}
+
+func inputName(path string) string {
+	if path == standardStream {
+		return "standard input"
+	}
+	return path
+}
+
+// verifiedContent verifies a snapshot, and returns it in a form that can be read several times, as a
+// restore must. It keeps a piped snapshot of up to pipedMax bytes in memory. A temporary file would
+// put a decrypted snapshot on disk, and a container may have no writable directory.
+func verifiedContent(p *program, name string, in io.Reader, pipedMax int64) (content io.ReaderAt, size int64, err error) {
+	if isTerminal(in) {
+		return nil, 0, &failure{exitUsage, fmt.Errorf("%s is a terminal", name), "name a file, or pipe the snapshot into this command"}
+	}
+	if file, ok := in.(*os.File); ok {
+		if stat, err := file.Stat(); err == nil && stat.Mode().IsRegular() {
+			_, err = inspectSnapshot(p, name, io.NewSectionReader(file, 0, stat.Size()), stat.Size())
+			return file, stat.Size(), err
+		}
+	}
+	var piped bytes.Buffer
+	_, err = inspectSnapshot(p, name, io.TeeReader(io.LimitReader(in, pipedMax+1), &piped), 0)
+	if size = int64(piped.Len()); size > pipedMax {
+		err = &failure{exitUsage, fmt.Errorf("a snapshot from a pipe may have at most %s", humanize.IBytes(uint64(pipedMax))), "write it to a file, and restore that file"}
+	}
+	return bytes.NewReader(piped.Bytes()), size, err
 }
 
 // snapshotFailure replaces the generic advice for API errors with advice for the snapshot commands.
