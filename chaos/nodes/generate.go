@@ -59,8 +59,7 @@ func Generate(seed uint64) *Plan {
 	return p
 }
 
-// votersEvery selects the seeds that use the fault sequence of votersInTurn: its multiples, if the
-// plan has three nodes.
+// A plan for three nodes uses votersInTurn if its seed is a multiple of votersEvery.
 const votersEvery = 40
 
 // votersInTurn pauses or partitions nodes one after another, so that each misses some updates to

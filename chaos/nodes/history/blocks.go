@@ -30,8 +30,8 @@ func (c *checker) checkBlocks() {
 }
 
 // explains reports whether the node that decided r may legitimately have treated the key as blocked
-// (or as unblocked, if blocked is false). It assumes that the node has every override whose [fate]
-// is no worse than known.
+// (or as unblocked, if blocked is false). If known is kept, the node must have the overrides of which
+// it can reach a copy. If known is lostLoudly, it must also have those whose loss was not reported.
 func (c *checker) explains(r Request, blocked bool, known fate) bool {
 	for _, o := range slices.Backward(c.Overrides) {
 		switch {
@@ -56,6 +56,8 @@ func (c *checker) overtaken(o Override, until time.Time) bool {
 	})
 }
 
+// overrideFate returns kept if the node that decided r must have had the override o, and lostLoudly
+// if only an alarm, which no node raised, would excuse its absence.
 func (c *checker) overrideFate(o Override, r Request) fate {
 	k := durability{copies: c.Nodes, spread: 2 * time.Second}
 	if e := c.faults.during(r.Span); e != nil {

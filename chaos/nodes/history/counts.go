@@ -125,9 +125,9 @@ func (k *counter) checkReading(r Reading) {
 	}
 }
 
-// atLeast returns how many of the earlier requests the node's count must include during the span
-// answer. The second result adds the requests whose counts may have been lost only with a loss
-// alarm, if no node raised that alarm.
+// atLeast returns two lower bounds on the count from which a node computed a response. answer is the
+// interval of that response. certain counts the requests of which the node can reach a record.
+// unlessReported also counts those whose loss requires an alarm that no node has raised.
 func (k *counter) atLeast(answer Span, node int, requests []Request) (certain, unlessReported int) {
 	month := monthOf(answer.Sent)
 	for _, q := range requests {
@@ -160,9 +160,9 @@ func (k *counter) precedes(request, answer Span) bool {
 	return request.Done.Before(answer.Sent)
 }
 
-// reach returns kept if the node must be able to read the count of request q during the span
-// answer, given that a copy still exists somewhere. Otherwise it returns whether the count may be
-// missing with or without an alarm.
+// reach decides whether a node's response must reflect the earlier request q, assuming that a copy
+// of q's count still exists somewhere. It returns kept if so. If faults may hide that copy from the
+// node, it returns lostLoudly or lostSilently, depending on whether an alarm is required.
 func (k *counter) reach(q Request, answer Span, node int) fate {
 	made := q.Span
 	if k.limit == Allowance && k.oldDiskSince(made.Sent, answer.Done) {
@@ -236,7 +236,7 @@ func (k *counter) weight(q Request) (n int) {
 	case k.limit == Allowance:
 	case k.limit == Strict && slow && k.disrupted(q.Span): // every node may have counted the request while it was the key's owner
 		n += k.Nodes - 1
-	// A membership change may have interrupted the vote on the request.
+	// With "nodes: auto", even a graceful stop changes the membership, which can interrupt a vote.
 	case k.limit == Strict && slow && k.Auto && k.faults.during(q.Span) != nil:
 		n++
 	case k.limit == Dollars && n == 0: // a refused call was charged at most its small cost estimate

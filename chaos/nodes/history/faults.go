@@ -195,8 +195,9 @@ const (
 	lostSilently
 )
 
-// fate returns whether a fact that was written during the span made must still have a copy at the
-// time now. It takes restored snapshots into account.
+// fate returns whether a fact must still have a copy at the given time. Here and below, made is the
+// interval in which the fact was written. A restored snapshot that contains the fact counts as
+// writing it again.
 func (f *faults) fate(k durability, made Span, now time.Time) fate {
 	result := f.fateSince(k, made, now)
 	if k.volatile { // snapshots do not contain volatile state either
@@ -227,6 +228,10 @@ func (e *episode) replicated(k durability, made Span) bool {
 	return made.Done.Add(k.spread).Before(e.begin)
 }
 
+// fateIn returns the fate of a fact after one episode has done the damage d. It first collects the
+// nodes that may have lost their copy, in erased. If they are fewer than the fact's copies, the fact
+// must survive. Otherwise an alarm is required if the fact had all its copies, all of them were
+// destroyed, and a node, a disk or the witness is left that can detect the loss.
 func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	replicated := e.replicated(k, made)
 	if k.volatile && d.crashed|d.stranded != 0 && d.ended.Len() >= f.copies(k, d, replicated) {
@@ -256,8 +261,8 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	if !saved { // the crash itself lost the unsaved fact, so later corruption or a restored backup need not cause an alarm
 		destroyed &^= (d.damaged | d.old) & d.crashed
 	}
-	survivor := d.ended != f.All() || f.witnessKnows(d) || destroyed&^d.damaged == 0
-	if replicated && destroyed.Len() >= min(k.copies, f.Nodes) && survivor && !d.refounded {
+	detectable := d.ended != f.All() || f.witnessKnows(d) || destroyed&^d.damaged == 0
+	if replicated && destroyed.Len() >= min(k.copies, f.Nodes) && detectable && !d.refounded {
 		return lostLoudly
 	}
 	return lostSilently
@@ -311,6 +316,7 @@ func (c *checker) checkService() {
 	}
 }
 
-// erasedBefore reports whether the episode's last loss of state happened before the span made
-// began. It adds a margin, because an event is recorded just before the fault is injected.
+// erasedBefore reports whether a fact was written after the episode's last loss of state, which
+// therefore cannot affect it. It adds a margin, because an event is recorded just before the fault
+// is injected.
 func (d *damage) erasedBefore(made Span) bool { return d.lastErasure.Add(copyLag).Before(made.Sent) }
