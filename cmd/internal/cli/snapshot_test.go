@@ -44,7 +44,7 @@ func savedBy(t *testing.T, node *process) string {
 func TestSnapshotRestoreReadsAPipe(t *testing.T) {
 	t.Parallel()
 	old, node := launch(t, backedUpNode), launch(t, backedUpNode)
-	if out := old.pipe("", "key", "block", "per-key", "abuser"); !strings.HasPrefix(out, "exit 0") {
+	if out := old.pipe("abuser", "key", "block", "per-key", "-"); !strings.HasPrefix(out, "exit 0") {
 		t.Fatal(out)
 	}
 	saved := savedBy(t, old)
@@ -58,7 +58,7 @@ func TestSnapshotRestoreReadsAPipe(t *testing.T) {
 		if out := node.pipe(step.input, "snapshot", "restore", "-"); !strings.Contains(out, step.want) {
 			t.Errorf("want %q in: %s", step.want, out)
 		}
-		if out := node.pipe("", "key", "show", "per-key", "abuser"); strings.Contains(out, "blocked") != step.blocked {
+		if out := node.pipe("abuser", "key", "show", "per-key", "-"); strings.Contains(out, "blocked") != step.blocked {
 			t.Errorf("after %q: %s", step.want, out)
 		}
 	}
