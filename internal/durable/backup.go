@@ -21,6 +21,14 @@ type Digester interface {
 	Digest(chunk []byte) uint64
 }
 
+// Pruner is an optional interface for a [Kind] whose old exports are stored together with newer
+// ones. It keeps such a collection from growing with every export.
+type Pruner interface {
+	// Prune returns each old chunk without the items that would change nothing after a merge of the
+	// newer chunks, or nil if no item is left. It returns an unreadable chunk unchanged.
+	Prune(old, newer [][]byte) [][]byte
+}
+
 // Sharded is an optional interface for a [Kind] whose data moves between nodes when the membership
 // changes. A snapshot uses it to detect such moves during a save or restore.
 type Sharded interface {

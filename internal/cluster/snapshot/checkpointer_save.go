@@ -68,7 +68,7 @@ func (k *Checkpointer) saveAll(ctx context.Context) error {
 }
 
 // gatherAll collects the state of all nodes into the new checkpoint s. If the responding nodes
-// might lack some of the data in the old checkpoint r, it also copies the old chunks into s, and
+// might lack some of the data in the old checkpoint r, it also copies that data into s, and
 // returns true.
 func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnessState, s *checkpoint, doubtful bool) (bool, error) {
 	save := &saver{participants: p, trailer: Trailer{Until: map[string]time.Time{}}}
@@ -98,9 +98,13 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 	// exits.
 	doubtful = doubtful || len(save.trailer.Lacks) > 0 || len(without(live, s.Stopped...)) < len(live)
 	s.until = save.trailer.Until
-	for i, c := range old.chunks() {
+	kept := old.chunks()
+	if doubtful {
+		k.prune(kept, s.spare)
+	}
+	for i, c := range kept {
 		x, unknown := k.kind(c.Kind) // a kind may be unknown after a rollback
-		if unknown == nil && (x.Copies == 0 || !doubtful) {
+		if unknown == nil && (x.Copies == 0 || !doubtful || c.Data == nil) {
 			continue
 		}
 		if s.until[c.Kind] = latestUntil(time.Time{}, s.until, old.until)[c.Kind]; i < len(old.needed) {
@@ -115,6 +119,33 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 		}
 	}
 	return doubtful, nil
+}
+
+// prune removes from the old chunks what the fresh ones also contain, and sets Data to nil where
+// nothing is left. Otherwise each save during a partition would add another copy of all counts, until
+// the Secret is full and the only copy of the unreachable nodes' counts is dropped.
+func (k *Checkpointer) prune(old, fresh []Chunk) {
+	for _, x := range k.checkpointKinds() {
+		pruner, ok := x.Facts.(durable.Pruner)
+		if !ok {
+			continue
+		}
+		pruned := pruner.Prune(dataOf(old, x.Name), dataOf(fresh, x.Name))
+		for i := range old {
+			if old[i].Kind == x.Name {
+				old[i], pruned = Chunk{x.Name, x.items(pruned[0]), pruned[0]}, pruned[1:]
+			}
+		}
+	}
+}
+
+func dataOf(chunks []Chunk, kind string) (data [][]byte) {
+	for _, c := range chunks {
+		if c.Kind == kind {
+			data = append(data, c.Data)
+		}
+	}
+	return data
 }
 
 // digest returns a hash that is equal for checkpoints with the same data and the same lists of

@@ -338,3 +338,18 @@ func TestAChunkThatFitsOnlyCompressedDoesNotFailTheSave(t *testing.T) {
 		t.Errorf("%d chunks are kept, with the lacks %v: %v", len(s.needed), s.lacks, err)
 	}
 }
+
+func TestTheCheckpointDoesNotGrowWhileNodesAreUnreachable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPods(t)
+		p.fill(12)
+		p.kill("b")
+		p.kill("c")
+		time.Sleep(20 * storeEvery)
+		_, data := p.secret.state()
+		s, err := decodeCheckpoint(data, "shop")
+		if got := len(dataOf(s.chunks(), durable.KeyCounts)); err != nil || got != 12 {
+			t.Errorf("the checkpoint has %d chunks for 12 counts: %v", got, err)
+		}
+	})
+}

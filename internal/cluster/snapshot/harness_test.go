@@ -306,3 +306,13 @@ func (k *numbers) Merge(_ context.Context, chunk []byte) error {
 	})
 	return err
 }
+
+func (k *numbers) Prune(old, newer [][]byte) [][]byte {
+	pruned := slices.Clone(old)
+	for i, chunk := range old {
+		if slices.ContainsFunc(newer, func(other []byte) bool { return bytes.Equal(chunk, other) }) {
+			pruned[i] = nil
+		}
+	}
+	return pruned
+}

@@ -162,6 +162,44 @@ func (countsKind) Digest(chunk []byte) (sum uint64) {
 	return sum
 }
 
+// Prune implements [durable.Pruner].
+func (countsKind) Prune(old, newer [][]byte) [][]byte {
+	const lifetimeSlack = time.Second // copies of a shard differ by the time that they spent in transit
+	type shardID struct {
+		id     uint64
+		tag    uint32
+		strict bool
+	}
+	now := time.Now()
+	decode := func(chunk []byte) (all []replication.Saved, err error) {
+		err = readCounts(bytes.NewReader(chunk), func() time.Time { return now }, func(saved []replication.Saved) { all = append(all, saved...) })
+		return all, err
+	}
+	newest := map[shardID]replication.Saved{}
+	for _, chunk := range newer {
+		shards, _ := decode(chunk) // the chunk comes from Export, so it is valid
+		for _, s := range shards {
+			id := shardID{s.ID, s.Tag, s.Strict}
+			if known := newest[id]; s.Used > known.Used || s.Used == known.Used && s.TTL > known.TTL {
+				newest[id] = s
+			}
+		}
+	}
+	covered := func(s replication.Saved) bool {
+		known, ok := newest[shardID{s.ID, s.Tag, s.Strict}]
+		return ok && known.Used >= s.Used && known.TTL+lifetimeSlack >= s.TTL // a token bucket's usage is its lifetime
+	}
+	pruned := make([][]byte, len(old))
+	for i, chunk := range old {
+		if shards, err := decode(chunk); err != nil {
+			pruned[i] = chunk
+		} else if shards = slices.DeleteFunc(shards, covered); len(shards) > 0 {
+			pruned[i] = appendBlock(appendBlock([]byte(firstLine), now, shards), now, nil)
+		}
+	}
+	return pruned
+}
+
 // Placement implements [durable.Sharded].
 func (c countsKind) Placement() (p durable.Placement) {
 	if r := c.keys.running.Load(); r != nil {
