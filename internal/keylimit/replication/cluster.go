@@ -40,6 +40,7 @@ type peer struct {
 	member bool
 
 	hello    wire.Hello // the latest hello from the peer, if hasHello
+	helloAt  int64      // when that hello was sent, by the peer's clock
 	hasHello bool
 	live     bool
 	silent   bool
@@ -182,8 +183,13 @@ func (c *cluster) sendHello(p *peer, h wire.Hello) {
 }
 
 // handleHello records a peer's hello, and reports whether its content or the peer's liveness
-// changed.
-func (c *cluster) handleHello(p *peer, h wire.Hello) bool {
+// changed. It ignores a hello only if a later hello has arrived. If any later packet had that effect,
+// a busy node could miss a change of owners until the next heartbeat, and compete with the new owner.
+func (c *cluster) handleHello(p *peer, h wire.Hello, sentAt int64) bool {
+	if p.hasHello && sentAt < p.helloAt {
+		return false
+	}
+	p.helloAt = sentAt
 	changed, known := !p.hasHello || h != p.hello, p.hasHello
 	c.stale = c.stale || h.State != p.hello.State
 	if !known || h.Roster != p.hello.Roster {

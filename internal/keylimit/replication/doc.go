@@ -59,7 +59,7 @@
 // are:
 //
 //   - The units of a shard are numbered, and no number is granted twice. A round claims a range of
-//     numbers, and fails if a voter has already recorded any of them.
+//     numbers, and gets no support from a voter that has already recorded any of them.
 //   - A round commits only if the sum of all shards that the proposer and the voters have fits the
 //     limit.
 //   - A quorum is a majority of caught-up voters, or else all voters. Any two quorums share a

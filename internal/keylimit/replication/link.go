@@ -166,7 +166,6 @@ type LinkArrival struct {
 	Unverified bool // the sender's incarnation is not verified: respond with Link.Reply, and ignore the packet's items
 	Restarted  bool // the first packet of a new incarnation; items queued for the old one were dropped
 	New        bool // the packet is not a duplicate
-	Newest     bool // no later packet has been seen
 }
 
 // Reply returns the handshake response to an unverified packet. Its echo lets the sender verify
@@ -185,7 +184,7 @@ func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
 		l.peerIncarnation, l.ack, l.ackSet, l.stamp = h.From, 0, 0, 0
 	}
 	l.receivedAt = now
-	if a.Newest = h.Stamp >= l.stamp; a.Newest {
+	if h.Stamp >= l.stamp {
 		l.stamp, l.stampAt = h.Stamp, now
 	}
 	if h.Echo > l.echoed {

@@ -45,6 +45,8 @@ type strictKey struct {
 	taken  count.Taken
 	grants []granted
 	tally  tally
+	// disputed is set if a voter had recorded the round's units before the proposal reached it.
+	disputed bool
 }
 
 type granted struct {
@@ -159,7 +161,7 @@ func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.D
 		pr.stats.Uncounted++
 		return
 	}
-	d.number, d.roster, d.ends, d.tally = pr.number(), pr.roster, pr.now+roundTimeout, tally{}
+	d.number, d.roster, d.ends, d.tally, d.disputed = pr.number(), pr.roster, pr.now+roundTimeout, tally{}, false
 	p := wire.Proposal{Round: d.number, Roster: pr.roster}
 	p.Shard, _ = k.Copy(d.taken.Tag)
 	p.Code(pr.begin(wire.KindProposal))
@@ -172,24 +174,35 @@ func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.D
 }
 
 // handleVote merges the counter shards in a vote, and tallies the vote. If the voter's copy of the
-// proposed shard was already higher than this round's starting amount, another round has claimed
-// the same units, and this round fails.
+// proposed shard was already higher than this round's starting amount, another round may have
+// claimed the same units, so the vote does not count.
+//
+// If that copy has exactly the proposed amount, it may be this round's own claim, which reached the
+// voter first in a transfer of counts. The round then continues, since failing would waste its units
+// (rule "outvote-conflict"). That is safe even if there is a competing round: each voter supports
+// only the first claim that it sees, so at most one of the two gets a quorum.
 func (pr *proposer) handleVote(from *peer, v *wire.Vote) {
 	d := pr.keys[v.ID]
 	if d == nil || d.number != v.Round || d.number == 0 || !from.member {
 		return
 	}
-	contested := false
+	var recorded int64
 	for _, shard := range v.Shards[:v.Len] {
-		contested = contested || shard.Tag == d.taken.Tag && shard.Used > d.taken.From
+		if shard.Tag == d.taken.Tag {
+			recorded = shard.Used
+		}
 		if shard.TTL > 0 && !pr.counts.Merge(pr.now, shard, false) {
 			v.Weight = wire.NoWeight
 		}
 	}
 	//mutant:number-once set false
-	if contested {
-		pr.fail(d)
-		return
+	if recorded > d.taken.From {
+		//mutant:outvote-conflict set true
+		if recorded != d.taken.Used {
+			pr.fail(d)
+			return
+		}
+		v.Weight, d.disputed = wire.NoWeight, true
 	}
 	d.tally.add(pr.voter.effectiveWeight(from, v.Weight, &d.grants[0].Rule))
 	pr.evaluate(d)
@@ -214,9 +227,15 @@ func (pr *proposer) evaluate(d *strictKey) {
 		}
 		d.number, d.grants = 0, nil
 		pr.process(d)
-	case d.tally.all == len(pr.members):
+	case d.tally.all == len(pr.members) || pr.lostDispute(d):
 		pr.fail(d)
 	}
+}
+
+// lostDispute reports whether a disputed round is waiting only for unresponsive members. A new round
+// may succeed without them.
+func (pr *proposer) lostDispute(d *strictKey) bool {
+	return d.disputed && d.tally.all >= pr.voter.countPeers(pr.members, func(p *peer) bool { return p.live && !p.silent })
 }
 
 // fail aborts a voting round, and queues its token requests again. The round's units stay counted,
@@ -273,7 +292,7 @@ func (pr *proposer) tick() {
 		pr.quorumAt = pr.now
 	}
 	pr.open = slices.DeleteFunc(pr.open, func(d *strictKey) bool {
-		if d.number != 0 && pr.now >= d.ends {
+		if d.number != 0 && (pr.now >= d.ends || pr.lostDispute(d)) {
 			pr.fail(d)
 		}
 		pr.process(d)

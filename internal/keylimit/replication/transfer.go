@@ -37,10 +37,16 @@ func (vt *voter) requestsTransfer(p *peer) bool {
 }
 
 // sendTransfers continues the transfers of strict counts, as far as the links have capacity.
+//
+// A member that has just started sends only requested transfers (rule "outvote-conflict"). A transfer
+// includes the claims of rounds in progress, and can reach a voter before the proposal does. The
+// round then needs this node's vote instead, which does not count until this node has caught up.
 func (vt *voter) sendTransfers() {
+	//mutant:outvote-conflict/start set false
+	starting := vt.self.member && vt.now-vt.began < roundTimeout
 	for _, p := range vt.peers {
 		//mutant:voter-returns set false
-		unsolicited := p.member
+		unsolicited := p.member && !starting
 		if p == vt.self || !p.live || !unsolicited && !vt.requestsTransfer(p) {
 			continue
 		}

@@ -50,18 +50,18 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 		p.silent, cl.changedAt = false, now
 	}
 	if a.New {
-		c.read(p, a.Newest)
+		c.read(p, h.Stamp)
 	}
 }
 
 // read dispatches each item of the current packet to the role that handles it.
-func (c *Core) read(from *peer, newest bool) {
+func (c *Core) read(from *peer, sentAt int64) {
 	in, now := c.reader, c.cluster.now
 	for kind, ok := in.Next(); ok; kind, ok = in.Next() {
 		switch kind {
 		case wire.KindHello:
 			var h wire.Hello
-			if h.Code(in); in.OK() && newest && c.cluster.handleHello(from, h) {
+			if h.Code(in); in.OK() && c.cluster.handleHello(from, h, sentAt) {
 				c.advanceState()
 			}
 		case wire.KindTokenRequest:
@@ -129,7 +129,7 @@ func (c *Core) Turn(now int64) (next int64) {
 	}
 	for body := cl.self.link.Pop(); body != nil; body = cl.self.link.Pop() {
 		c.reader.Load(body)
-		c.read(cl.self, false)
+		c.read(cl.self, now)
 	}
 	more := c.replicator.send()
 	c.voter.sendTransfers()
