@@ -64,6 +64,14 @@ type run struct {
 // Run executes a plan, and returns the recorded history. It leaves the nodes running. An error
 // indicates a failure of the test environment, not of the product.
 func Run(p *Plan, c Cluster) (*history.History, error) {
+	r := startRun(p, c)
+	err := r.steps()
+	r.end()
+	return r.log.result(), err
+}
+
+// startRun bootstraps the plan's cluster.
+func startRun(p *Plan, c Cluster) *run {
 	log := &recorder{history: history.History{Setup: p.Setup}}
 	r := &run{
 		Plan: p, cluster: c, log: log, rand: rand.New(rand.NewPCG(p.Seed, 41)), operator: &operator{cluster: c, log: log, setup: p.Setup},
@@ -72,11 +80,14 @@ func Run(p *Plan, c Cluster) (*history.History, error) {
 	r.clients = newClients(p, r.operator)
 	r.keys = []string{r.newKey()}
 	r.start(p.All(), true)
-	err := r.steps()
+	return r
+}
+
+// end stops the clients and the readiness probes.
+func (r *run) end() {
 	r.clients.stop()
-	r.ended(p.All())
+	r.ended(r.All())
 	r.probing.Wait()
-	return log.result(), err
 }
 
 func (r *run) steps() error {

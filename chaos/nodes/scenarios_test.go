@@ -58,3 +58,40 @@ func TestANodeThatHasNotJoinedItsClusterCallsNoBillComplete(t *testing.T) {
 		}
 	})
 }
+
+// staysExhausted exhausts a strict key in a cluster of three with "nodes: auto". It then runs the
+// steps, and fails the test if any node admits the key in the next seconds.
+func staysExhausted(t *testing.T, steps ...Step) {
+	plan, root := &Plan{Setup: history.Setup{Nodes: 3, Auto: true, Mode: history.Refuse, Disks: true}}, memoryDir(t)
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newVirtual(t, plan, root, nodeLog())
+		defer cluster.close()
+		r, spent := startRun(plan, cluster), key{history.Strict, "k"}
+		defer r.end()
+		cluster.check(r.settle(1))
+		for range history.Strict.Amount() {
+			if q := r.clients.send(0, spent); q.Outcome != history.Admitted {
+				t.Fatal(q)
+			}
+		}
+		for _, s := range steps {
+			cluster.check(r.step(s))
+		}
+		for i := range 100 {
+			if time.Sleep(50 * time.Millisecond); r.clients.send(i%plan.Nodes, spent).Outcome == history.Admitted {
+				t.Fatalf("the exhausted key is admitted again\n%s", r.log.result().Explain(history.Violation{At: time.Now()}))
+			}
+		}
+	})
+}
+
+const nodeA, nodeB, nodeC history.Set = 1, 2, 4
+
+func TestTheLastMemberKeepsStrictCountsIfItCrashesAfterTheOthersHaveLeft(t *testing.T) {
+	staysExhausted(t, Step{Action: Stop, Nodes: nodeA | nodeB}, Step{Action: Kill, Nodes: nodeC}, Step{Action: Start, Nodes: nodeC})
+}
+
+func TestTheLastMemberDoesNotCountFromZeroAfterLosingItsDisk(t *testing.T) {
+	staysExhausted(t, Step{Action: RotateKey}, Step{Action: Stop, Nodes: nodeA | nodeB}, Step{Action: Kill, Nodes: nodeC},
+		Step{Action: LoseDisk, Nodes: nodeC}, Step{Action: Start, Nodes: nodeA | nodeB | nodeC})
+}

@@ -24,7 +24,9 @@ type keysSource struct {
 	tuning          replication.Tuning
 	lineage         uint64
 	regroups        int
+	merges          int
 	bootstrapped    bool
+	unconfirmed     bool
 }
 
 // limits returns a Setting with the key limits and the calendar that currently apply.
@@ -69,7 +71,7 @@ func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits
 // before the loop starts.
 func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
-		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}
+		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}
@@ -82,6 +84,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	s := from.limits(n.keys.InForce)
 	s.Sums, s.Members, s.Tuning = from.sums, n.keys.Members(), from.tuning
 	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
+	s.Merges, s.Unconfirmed = from.merges, from.unconfirmed
 	if from.provisional || from.active == from.adopted || newLineage {
 		s.Members = nil
 	}
@@ -91,7 +94,7 @@ func (n *Node) followKeys(t loop.Turn) {
 		}
 	}
 	if n.opts.Replica != nil {
-		s.Members, s.Lineage = replicas, replicaLineage
+		s.Members, s.Lineage, s.Unconfirmed = replicas, replicaLineage, false
 	}
 	n.keys.Apply(s)
 }

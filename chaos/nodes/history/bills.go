@@ -43,7 +43,7 @@ func (c *checker) checkBill(b Bill, served, known, surviving int) {
 	case b.Calls > served || b.USD > float64(served):
 		v.Rule = "the bill is not above the truth"
 		c.fail(v, "the bill of %s has %d calls and $%g, but the provider has served %d", Name(b.Node), b.Calls, b.USD, served)
-	case b.Complete && b.USD < float64(known):
+	case b.Complete && b.USD < float64(known) && !c.faults.mayBeNewCluster(b.Node, b.Span):
 		v.Rule = "a complete bill is whole"
 		c.fail(v, "the bill of %s says complete with %d calls and $%g, but clients have made %d", Name(b.Node), b.Calls, b.USD, known)
 	case c.faults.calm(b.Span) && b.USD < float64(surviving):

@@ -177,8 +177,8 @@ func (k *counter) reach(q Request, answer Span, node int) fate {
 	}
 	d := e.until(answer.Done)
 	replicated := e.replicated(k.kind, made)
-	if k.kind.quorum && k.Auto && (d.unready & d.emptied).Has(node) && d.left|d.emptied == k.All() && d.destroyed != 0 {
-		return lostSilently // the membership had shrunk to nodes that lost their state, and the other nodes have not rejoined yet
+	if k.kind.volatile && k.faults.allMembersMayHaveCrashed(e, d) {
+		return lostSilently
 	}
 	if k.kind.quorum {
 		// Without a majority, the node must refuse requests. Only in the modes regroup and witness

@@ -268,6 +268,28 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	return lostSilently
 }
 
+// removeAfter is the value of membership.remove_after in the plans with "nodes: auto".
+const removeAfter = 3 * time.Second
+
+// allMembersMayHaveCrashed reports whether a majority has crashed or stopped after it could have
+// removed all other nodes from the roster as unreachable. The restarted members do not wait for
+// removed nodes, so until those return, the effect is that of a crash of all nodes.
+func (f *faults) allMembersMayHaveCrashed(e *episode, d *damage) bool {
+	removable := d.lastErasure.Add(-removeAfter)
+	return f.Auto && 2*d.ended.Len() > f.Nodes && removable.After(e.begin) && d.ended|e.until(removable).separated == f.All()
+}
+
+// mayBeNewCluster reports whether a node may have regrouped without any state, and without reaching
+// a node that has some. Until the clusters merge, it cannot distinguish that from a first start.
+func (f *faults) mayBeNewCluster(node int, s Span) bool {
+	e := f.during(s)
+	if e == nil || f.Mode != Regroup || !f.Auto {
+		return false
+	}
+	d := e.until(s.Done)
+	return d.emptied.Has(node) && !d.orderly() && (d.separated.Has(node) || d.ended|d.separated == f.All())
+}
+
 // witnessLag is the documented time within which the witness records that a cluster has begun to
 // hold state.
 const witnessLag = 2 * time.Second

@@ -77,6 +77,29 @@ func (h *script) restart(disk EventKind, machines ...int) {
 	h.settle(machines...)
 }
 
+// regroupWithoutState records two calls, and a restart of a and b with empty disks while c is cut off.
+func (h *script) regroupWithoutState() {
+	h.Auto = true
+	h.admit(a, Dollars, 2)
+	h.event(Separated, c)
+	h.event(Killed, a, b)
+	h.event(DiskLost, a, b)
+	h.event(Started, a, b)
+}
+
+// crashAfterPartition exhausts the sliding window, and cuts c off. After the given time, a and b
+// crash and restart, and a admits one more request.
+func (h *script) crashAfterPartition(after time.Duration) {
+	h.Auto = true
+	h.admit(a, Sliding, 4)
+	h.now = h.now.Add(-saveLag)
+	h.event(Separated, c)
+	h.now = h.now.Add(after)
+	h.event(Killed, a, b)
+	h.event(Started, a, b)
+	h.admit(a, Sliding, 1)
+}
+
 func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 	const days = 96 * time.Hour
 	for _, test := range []struct {
@@ -147,6 +170,10 @@ func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 		{"a bill is short", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.event(Killed, a); h.bill(1, true) }, "a complete bill is whole"},
 		{"and says so", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.event(Killed, a); h.bill(1, false) }, ""},
 		{"but has a copy", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.restart(DiskLost, a); h.bill(1, false) }, "the bill survives"},
+		{"nodes without state regroup, and know of no earlier bill", Regroup, func(h *script) { h.regroupWithoutState(); h.bill(0, true) }, ""},
+		{"but they do after the merge", Regroup, func(h *script) { h.regroupWithoutState(); h.settle(a, b); h.bill(0, true) }, "a complete bill is whole"},
+		{"a short window is only at a removed node", Refuse, func(h *script) { h.crashAfterPartition(removeAfter) }, ""},
+		{"or at a node that is still a member", Refuse, func(h *script) { h.crashAfterPartition(0) }, "no excess (sliding)"},
 		{"a cluster is stuck after one crash", Refuse, func(h *script) { h.event(Killed, a); h.event(Started, a); h.event(Stuck) }, "service returns"},
 		{"a burst is above the budget", Refuse, func(h *script) {
 			h.Requests = slices.Repeat([]Request{{Span: h.span(), Limit: Rate, Outcome: Admitted}}, 10)

@@ -39,6 +39,10 @@ func (l *Manager) logEvents(now int64) {
 // the main loop.
 func (l *Manager) Regroups() int { return l.logged.Regroups }
 
+// Merges returns how often this process has left its lineage to join another. Call it only on the
+// main loop.
+func (l *Manager) Merges() int { return l.logged.Merges }
+
 // Alarms reports a second cluster with the same name, a recent recovery without a majority, and a
 // failing witness.
 func (l *Manager) Alarms(now int64) (list []api.Alarm) {

@@ -59,6 +59,11 @@ type Setting struct {
 	// its majority.
 	Lineage  uint64
 	Regroups int
+	// Merges is the number of times that this node has left its cluster to join another one.
+	Merges int
+	// Unconfirmed is set if the node has started without persisted state, and the members have not
+	// confirmed its restart yet.
+	Unconfirmed bool
 	// Bootstrapped is set if the operator started this node with the confirmation that the cluster
 	// is new.
 	Bootstrapped bool

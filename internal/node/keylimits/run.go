@@ -26,6 +26,7 @@ type run struct {
 	stop         context.CancelFunc
 	newSecret    chan struct{} // capacity 1; signals that the secrets must be saved
 	broadcastNow chan struct{} // capacity 1; signals that the secrets must be broadcast
+	memberLeft   chan struct{} // capacity 1; signals that the counts must be saved
 	began        int64
 
 	vote voteWatch
@@ -33,6 +34,7 @@ type run struct {
 	// Guarded by Keys.mu.
 	lineage    uint64
 	members    []string // the roster in that lineage
+	hadStrict  bool     // the node had strict counts when this lineage began
 	leftBehind []string // the members of the previous lineage that were missing when this lineage began
 
 	receivedFrom    map[string]bool // the nodes whose hash secrets have arrived; tracked until this node has chosen a secret
@@ -69,13 +71,15 @@ func (k *Keys) startLocked() {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	r := &run{counter: counter, stop: stop, newSecret: make(chan struct{}, 1), broadcastNow: make(chan struct{}, 1), began: k.deps.Now(), receivedFrom: map[string]bool{}}
-	r.lineage, r.members = k.setting.Lineage, k.setting.Members
+	r.lineage, r.members, r.memberLeft = k.setting.Lineage, k.setting.Members, make(chan struct{}, 1)
+	r.vote.merges = k.setting.Merges
 	k.neededAt, k.alarmState = r.began, alarmState{}
 	k.running.Store(r)
 	k.startSecretsLocked(r)
 	k.wg.Go(func() { counter.Run(ctx) })
 	k.wg.Go(func() { k.broadcastLoop(ctx, r) })
 	k.wg.Go(func() { k.maintenanceLoop(ctx, r) })
+	k.wg.Go(func() { k.saveAfterDepartures(ctx, r) })
 	if k.admin != nil {
 		k.wg.Go(func() { k.admin.Run(ctx) })
 	}

@@ -110,8 +110,13 @@ func (k *Keys) updateSecretsLocked(r *run) {
 // maySettleLocked reports whether the node may adopt a newly generated hash secret. That requires
 // that it knows of no secret already in use, and that either every member has sent its secrets or
 // proposalTimeout has passed.
+//
+// An unconfirmed node never adopts one (rule "confirm-before-secret"). All members may have lost
+// their state, and have received the roster from a former member. They would then count every key
+// from zero and ignore all blocks, although no operator has accepted that loss.
 func (k *Keys) maySettleLocked(r *run) bool {
-	if slices.ContainsFunc(k.secrets.list, func(h secretEntry) bool { return h.settled() }) {
+	//mutant:confirm-before-secret set false at 1
+	if k.setting.Unconfirmed || slices.ContainsFunc(k.secrets.list, func(h secretEntry) bool { return h.settled() }) {
 		return false
 	}
 	k.secrets.sort()

@@ -1,6 +1,7 @@
 package keylimits
 
 import (
+	"context"
 	"fmt"
 	"hash/fnv"
 	"slices"
@@ -45,6 +46,7 @@ type voteWatch struct {
 	gapID        string // the ID under which the current wait was reported as a possible data loss, or ""
 	firstStart   bool   // the cluster is new, so the absent nodes have no counts
 	regroups     int    // the value of Setting.Regroups that has already been handled
+	merges       int    // the same for Setting.Merges
 	longest      atomic.Int64
 }
 
@@ -79,7 +81,7 @@ func (k *Keys) longestStrictPeriod() (longest time.Duration) {
 // that locks k.mu.
 func (k *Keys) watchVote(r *run) {
 	k.mu.Lock()
-	s, leftBehind := k.setting, r.leftBehind
+	s, leftBehind, hadStrict := k.setting, r.leftBehind, r.hadStrict
 	k.mu.Unlock()
 	w := &r.vote
 	if s.Members == nil {
@@ -88,6 +90,12 @@ func (k *Keys) watchVote(r *run) {
 	if s.Regroups > w.regroups {
 		if w.regroups = s.Regroups; len(leftBehind) > 0 && hasStrict(s.Limits) {
 			k.reportLoss("had no majority, and began the cluster anew", leftBehind)
+		}
+	}
+	//mutant:merge-is-reported set false
+	if s.Merges > w.merges {
+		if w.merges = s.Merges; hadStrict && k.deps.Recovery.Partitions {
+			k.reportMerge()
 		}
 	}
 	var v replication.VoterStatus
@@ -162,6 +170,21 @@ func (k *Keys) reportLoss(what string, absent []string) {
 	if k.deps.Recovery.Partitions {
 		cause += ". If they still run behind a partition, each side grants the whole limit"
 	}
+	k.reportExcess(cause)
+}
+
+// reportMerge reports that two clusters may each have granted a strict limit, unless such a loss is
+// already open. Nodes that regroup without any state cannot report it themselves, because they
+// cannot distinguish their situation from the first start of a cluster.
+func (k *Keys) reportMerge() {
+	reported := func(g durable.Gap) bool { return strings.HasPrefix(g.ID, lossPrefix) && g.Open(time.Now()) }
+	if !slices.ContainsFunc(k.deps.Gaps.List(durable.KeyCounts), reported) {
+		k.reportExcess(fmt.Sprintf("strict key limits may have been exceeded: node %s has joined a cluster that ran separately from its own (membership.without_majority: %s). "+
+			"Each may have granted the whole limit; their counts are now added up", k.deps.Name, k.deps.Recovery.Mode))
+	}
+}
+
+func (k *Keys) reportExcess(cause string) {
 	expires := time.Now().Add(max(lossShownFor, replication.Expiry(k.longestStrictPeriod())))
 	k.deps.Gaps.Report(durable.Gap{ID: gapID(lossPrefix, k.deps.Name), Kind: durable.KeyCounts, Cause: cause, Expires: expires})
 }
@@ -205,13 +228,45 @@ func gapStem(prefix, node string) string {
 // followRosterLocked passes a new membership roster to the running counter. The roster may belong
 // to a different cluster lineage.
 func (r *run) followRosterLocked(core *replication.Core, now int64, s *Setting) {
+	departed := slices.DeleteFunc(slices.Clone(r.members), func(name string) bool { return slices.Contains(s.Members, name) })
+	//mutant:save-after-departure set false
+	if len(departed) > 0 && hasStrict(s.Limits) {
+		signal(r.memberLeft)
+	}
 	if s.Lineage == r.lineage {
 		core.SetMembers(now, s.Members)
 	} else {
 		core.NewLineage(now, s.Members)
-		r.leftBehind = slices.DeleteFunc(slices.Clone(r.members), func(name string) bool { return slices.Contains(s.Members, name) })
+		r.leftBehind, r.hadStrict = departed, core.Stats().StrictShards > 0
 	}
 	r.lineage, r.members = s.Lineage, s.Members
+}
+
+// saveAfterDepartures saves the counts whenever a member has left the roster, as soon as this node
+// has caught up under the new roster (rule "save-after-departure"). If the remaining members all
+// crash, they do not wait for the former member, so a count that is only on its disk would be
+// granted again.
+func (k *Keys) saveAfterDepartures(ctx context.Context, r *run) {
+	const pollEvery, pauseFactor = 50 * time.Millisecond, 10
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.memberLeft:
+		}
+		var caughtUp bool
+		r.counter.With(func(core *replication.Core, now int64) { caughtUp = core.VoterStatus(now).CaughtUp })
+		began := time.Now()
+		if caughtUp {
+			k.save(r)
+		} else {
+			signal(r.memberLeft)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(max(pollEvery, pauseFactor*time.Since(began))): // bounds the cost of a large table in a long deploy
+		}
+	}
 }
 
 // saveStopMarker saves the clean-stop marker, which lets the next process vote on strict counts

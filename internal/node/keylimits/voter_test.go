@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/subak-io/subak/internal/durable"
@@ -239,4 +240,65 @@ func TestOnlyAnIntactOriginalMarkerRestoresTheVoteAndOnlyOnce(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRuleSaveAfterDeparture_TheLastMemberHasAllCountsOnDisk(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.limits = hourly(true)
+		dir, atCrash := t.TempDir(), t.TempDir()
+		a, b, c := w.start(Deps{Name: "a"}), w.start(Deps{Name: "b"}), w.start(Deps{Name: "c", DataDir: dir})
+		w.awaitReady(a, b, c)
+		c.cut.Store(true) // c gets the counts only after the roster has changed
+		time.Sleep(2 * time.Second)
+		a.expect("at first", "spent", perHour)
+		w.members = []string{"c"}
+		for _, n := range w.all() {
+			n.Apply(w.setting())
+		}
+		c.cut.Store(false)
+		time.Sleep(time.Second)
+		a.stop()
+		b.stop()
+		synctest.Wait()
+		if err := os.CopyFS(atCrash, os.DirFS(dir)); err != nil {
+			t.Fatal(err)
+		}
+		c.Close()
+		c = w.start(Deps{Name: "c", DataDir: atCrash})
+		c.expect(objection+"after the crash", "spent", 0)
+		c.expect("after the crash", "new", perHour)
+	})
+}
+
+func TestRuleConfirmBeforeSecret_AMemberWithoutStateDoesNotCountFromZero(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.members, w.limits = []string{"c"}, hourly(true)
+		c, s := w.add(Deps{Name: "c"}), w.setting()
+		s.Unconfirmed = true
+		c.Apply(s)
+		time.Sleep(2 * durable.CatchUpMax)
+		c.expect(objection+"while it is unconfirmed", "k", 0)
+		c.Apply(w.setting())
+		w.awaitReady(c)
+		c.expect("once it is confirmed", "k", perHour)
+	})
+}
+
+func TestRuleMergeIsReported_StrictCountsOfSeparateClustersRaiseTheAlarm(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.members, w.limits = []string{"c"}, hourly(true)
+		c := w.start(Deps{Name: "c", Recovery: Recovery{Mode: "regroup", Partitions: true}})
+		merge := func(number int) {
+			s := w.setting()
+			s.Lineage, s.Merges = uint64(number), number
+			c.Apply(s)
+			time.Sleep(2 * time.Second)
+		}
+		merge(1)
+		c.expectGap("after a merge without counts")
+		c.expect("between the merges", "k", perHour)
+		merge(2)
+		merge(3)
+		c.expectGap(objection+"after merges with counts", "may have been exceeded")
+	})
 }
