@@ -8,6 +8,8 @@ import (
 )
 
 const backedUpNode = `cluster: {name: shop, single: true}
+nodes: [{name: ams}]
+gossip: {listen: "127.0.0.1:0"}
 key_limits: [{name: per-key, per: {header: X-Key}, limit: 3/month}]
 listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
 `
