@@ -29,7 +29,7 @@ func (c *checker) checkBills() {
 			if fate == kept {
 				surviving++
 			}
-			if fate == kept || !c.untraceable(r, b.Done) {
+			if (fate == kept || !c.untraceable(r, b.Done)) && !c.faults.mayBeInOtherCluster(r, b) {
 				known++
 			}
 		}

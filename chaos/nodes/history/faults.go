@@ -261,6 +261,9 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	if !saved { // the crash itself lost the unsaved fact, so later corruption or a restored backup need not cause an alarm
 		destroyed &^= (d.damaged | d.old) & d.crashed
 	}
+	if !saved && k.moves && d.crashed&^destroyed != 0 {
+		return lostSilently // a copy may have been at a node that kept its disk, but crashed before its next save
+	}
 	detectable := d.ended != f.All() || f.witnessKnows(d) || destroyed&^d.damaged == 0
 	if replicated && destroyed.Len() >= min(k.copies, f.Nodes) && detectable && !d.refounded {
 		return lostLoudly
@@ -288,6 +291,17 @@ func (f *faults) mayBeNewCluster(node int, s Span) bool {
 	}
 	d := e.until(s.Done)
 	return d.emptied.Has(node) && !d.orderly() && (d.separated.Has(node) || d.ended|d.separated == f.All())
+}
+
+// mayBeInOtherCluster reports whether the node that served r may have formed its own cluster after
+// it had left the roster, unknown to a node that was down or cut off and now computes the bill b.
+func (f *faults) mayBeInOtherCluster(r Request, b Bill) bool {
+	e := f.during(b.Span)
+	if e == nil || f.Mode != Regroup || !f.Auto || r.Node == b.Node || r.Sent.Before(e.begin) {
+		return false
+	}
+	d := e.until(r.Done)
+	return d.left.Has(r.Node) && !d.orderly() && (d.separated.Has(r.Node) || (d.ended | d.separated).Has(b.Node))
 }
 
 // witnessLag is the documented time within which the witness records that a cluster has begun to

@@ -100,6 +100,28 @@ func (h *script) crashAfterPartition(after time.Duration) {
 	h.admit(a, Sliding, 1)
 }
 
+// serveAloneAfterLeaving stops all nodes, c first. c then restarts and serves a call before the
+// others start.
+func (h *script) serveAloneAfterLeaving() {
+	h.Auto = true
+	h.event(Stopped, c)
+	h.event(Stopped, a, b)
+	h.event(Started, c)
+	h.admit(c, Dollars, 1)
+	h.event(Started, a, b)
+}
+
+// crashAllAndLoseTwoDisks records requests, the faults after the given time, and a count of 0.
+func (h *script) crashAllAndLoseTwoDisks(after time.Duration) {
+	h.admit(a, Plain, 5)
+	h.now = h.now.Add(after - saveLag)
+	h.event(Killed, a, b, c)
+	h.event(DiskLost, b, c)
+	h.event(Started, a, b, c)
+	h.settle(a, b, c)
+	h.read(Plain, 0)
+}
+
 func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 	const days = 96 * time.Hour
 	for _, test := range []struct {
@@ -172,6 +194,10 @@ func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 		{"but has a copy", Refuse, func(h *script) { h.admit(a, Dollars, 2); h.restart(DiskLost, a); h.bill(1, false) }, "the bill survives"},
 		{"nodes without state regroup, and know of no earlier bill", Regroup, func(h *script) { h.regroupWithoutState(); h.bill(0, true) }, ""},
 		{"but they do after the merge", Regroup, func(h *script) { h.regroupWithoutState(); h.settle(a, b); h.bill(0, true) }, "a complete bill is whole"},
+		{"a former member regroups while the members are down", Regroup, func(h *script) { h.serveAloneAfterLeaving(); h.bill(0, true) }, ""},
+		{"which no other mode allows", Refuse, func(h *script) { h.serveAloneAfterLeaving(); h.bill(0, true) }, "a complete bill is whole"},
+		{"an unsaved count may have been at the node that kept its disk", Witness, func(h *script) { h.crashAllAndLoseTwoDisks(0) }, ""},
+		{"but a saved one needs the alarm", Witness, func(h *script) { h.crashAllAndLoseTwoDisks(saveLag) }, "loss is reported (plain)"},
 		{"a short window is only at a removed node", Refuse, func(h *script) { h.crashAfterPartition(removeAfter) }, ""},
 		{"or at a node that is still a member", Refuse, func(h *script) { h.crashAfterPartition(0) }, "no excess (sliding)"},
 		{"a cluster is stuck after one crash", Refuse, func(h *script) { h.event(Killed, a); h.event(Started, a); h.event(Stuck) }, "service returns"},
