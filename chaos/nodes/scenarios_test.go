@@ -95,3 +95,38 @@ func TestTheLastMemberDoesNotCountFromZeroAfterLosingItsDisk(t *testing.T) {
 	staysExhausted(t, Step{Action: RotateKey}, Step{Action: Stop, Nodes: nodeA | nodeB}, Step{Action: Kill, Nodes: nodeC},
 		Step{Action: LoseDisk, Nodes: nodeC}, Step{Action: Start, Nodes: nodeA | nodeB | nodeC})
 }
+
+func TestABillIsIncompleteFromTheDiscoveryOfAnotherClusterUntilTheMerge(t *testing.T) {
+	plan, root := &Plan{Setup: history.Setup{Nodes: 3, Auto: true, Mode: history.Regroup}}, memoryDir(t)
+	synctest.Test(t, func(t *testing.T) {
+		cluster := newVirtual(t, plan, root, nodeLog())
+		defer cluster.close()
+		r := startRun(plan, cluster)
+		defer r.end()
+		cluster.check(r.settle(1))
+		r.stop(nodeC)
+		r.cut(Step{Action: Cut, Nodes: nodeC, To: nodeA | nodeB})
+		r.start(nodeC, false)
+		r.awaitReady(nodeC)
+		if q := r.clients.send(2, key{history.Dollars, "k"}); q.Outcome != history.Admitted {
+			t.Fatal(q)
+		}
+		r.cut(Step{Action: Heal, Nodes: nodeC, To: nodeA | nodeB})
+		discovered := false
+		for deadline := time.Now().Add(settleMax); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+			var bill api.Usage
+			_, err := r.operator.call(0, api.UsagePath, nil, &bill)
+			switch cluster.check(err); {
+			case !bill.Complete:
+				discovered = true
+			case len(bill.Lines) == 0 && discovered:
+				t.Fatal("the bill is complete again, but lacks the other cluster's call")
+			case len(bill.Lines) > 0 && !discovered:
+				t.Fatal("the bill was complete throughout the merge")
+			case len(bill.Lines) > 0:
+				return
+			}
+		}
+		t.Error("the bill has not become complete")
+	})
+}

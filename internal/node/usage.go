@@ -15,6 +15,7 @@ import (
 func (n *Node) partsCluster() parts.Cluster {
 	return parts.Cluster{
 		Leaving: n.leaving.Load,
+		Foreign: func() []string { return n.joining.Foreign() },
 		Peers:   func() []string { return slices.Sorted(slices.Values(n.keyAdmin.peers())) },
 		Ready: func() bool {
 			status := n.lastStatus.Load()

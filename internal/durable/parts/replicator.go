@@ -37,6 +37,9 @@ var (
 type Cluster struct {
 	// Peers returns the sorted names of the reachable peers.
 	Peers func() []string
+	// Foreign, if set, returns the running nodes that were bootstrapped separately under the same
+	// cluster name. Their counts are unavailable until the clusters merge.
+	Foreign func() []string
 	// Call sends a request to a peer's [Replicator.Respond]. It times out after a few seconds.
 	Call    func(ctx context.Context, peer string, q *Request) (*Response, error)
 	Leaving func() bool

@@ -62,6 +62,10 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	b := r.store
 	b.Seal(time.Now())
 	s := survey{Query: q, running: r.cluster.Peers(), open: map[string]uint64{}}
+	var foreign []string
+	if r.cluster.Foreign != nil {
+		foreign = r.cluster.Foreign()
+	}
 	first, _ := time.Parse(monthLayout, q.Month)
 	before := first.AddDate(0, -1, 0).Format(monthLayout)
 	var mu sync.Mutex
@@ -93,6 +97,9 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	report := s.check(read)
 	if q.Roster == nil {
 		report.Gaps = append(report.Gaps, "this node has not joined its cluster yet; ask again once it is ready")
+	}
+	if len(foreign) > 0 {
+		report.Gaps = append(report.Gaps, fmt.Sprintf("%s runs in a separate cluster of the same name: its %s are missing until the two have merged", q.Escape(foreign[0]), q.Items))
 	}
 	if full {
 		report.Gaps = append(report.Gaps, "nodes have started so often in this month that some of their counts exceeded the storage limit")

@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -67,6 +68,7 @@ type Manager struct {
 	founder bool          // the operator has asked this node to found a cluster
 	due     int64         // time at which the agent runs next
 	logged  lineage.Events
+	foreign atomic.Pointer[[]string] // see Foreign
 }
 
 // New returns the manager for a node that has no core yet. Call Start, OpenAgent and Connect, in

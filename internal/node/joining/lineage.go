@@ -3,6 +3,7 @@ package joining
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/gossip"
@@ -60,9 +61,30 @@ func (l *Manager) runAgent(now int64) (next int64) {
 			env.Services = append(env.Services, addrs)
 		}
 	}
+	l.noteForeign(env.Peers)
 	l.agent.Turn(now, env)
 	l.logEvents(now)
 	return l.due + slack
+}
+
+// Foreign returns the peers that belong to another lineage, or have left one and not joined this
+// node's lineage yet. It is safe for concurrent use.
+func (l *Manager) Foreign() []string {
+	if names := l.foreign.Load(); names != nil {
+		return *names
+	}
+	return nil
+}
+
+func (l *Manager) noteForeign(peers []lineage.Peer) {
+	var names []string
+	own, before := l.gossip.Fingerprint(), l.Foreign()
+	for _, p := range peers {
+		if own != 0 && p.Lineage != own && (p.Lineage != 0 || slices.Contains(before, p.Name)) {
+			names = append(names, p.Name)
+		}
+	}
+	l.foreign.Store(&names)
 }
 
 // process adapts a Manager to the [lineage.Process] interface.
