@@ -3,6 +3,7 @@ package nodes
 import (
 	"log/slog"
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,11 +119,11 @@ func TestABillIsIncompleteFromTheDiscoveryOfAnotherClusterUntilTheMerge(t *testi
 			_, err := r.operator.call(0, api.UsagePath, nil, &bill)
 			switch cluster.check(err); {
 			case !bill.Complete:
-				discovered = true
+				discovered = discovered || strings.Contains(strings.Join(bill.Gaps, " "), "c runs in a separate cluster")
 			case len(bill.Lines) == 0 && discovered:
 				t.Fatal("the bill is complete again, but lacks the other cluster's call")
 			case len(bill.Lines) > 0 && !discovered:
-				t.Fatal("the bill was complete throughout the merge")
+				t.Fatal("no bill named the other cluster before the merge")
 			case len(bill.Lines) > 0:
 				return
 			}
