@@ -215,6 +215,7 @@ func Mutants() []Mutant {
 		{"save-after-departure", "the remaining members save only periodically", Adversary{Tests: "internal/node/keylimits"}},
 		{"confirm-before-secret", "members that have all lost their state count from zero", Adversary{Tests: "internal/node/keylimits"}},
 		{"merge-is-reported", "clusters with strict counts merge without an alarm", Adversary{Tests: "internal/node/keylimits"}},
+		{"await-group", "the founder of a lineage votes without the counts of its group", Adversary{Tests: "internal/node/keylimits"}},
 		{"keep-secrets", "a node keeps only the current secret", Adversary{Tests: "internal/node/keylimits"}},
 		{"counts-add-up", "a key has its entire limit under each secret", Adversary{Tests: "internal/node/keylimits"}},
 		{"later-across-secrets", "the override under the current secret wins", Adversary{Tests: "internal/node/keylimits"}},

@@ -84,7 +84,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	s := from.limits(n.keys.InForce)
 	s.Sums, s.Members, s.Tuning = from.sums, n.keys.Members(), from.tuning
 	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
-	s.Merges, s.Unconfirmed = from.merges, from.unconfirmed
+	s.Merges, s.Unconfirmed, s.Group = from.merges, from.unconfirmed, n.group
 	if from.provisional || from.active == from.adopted || newLineage {
 		s.Members = nil
 	}

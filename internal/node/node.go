@@ -160,6 +160,7 @@ type Node struct {
 	namesMax     int // see compactNames
 	// bootstrapped is true if the current core was created by bootstrapping a new cluster.
 	bootstrapped bool
+	group        []string // the peers that regrouped with this node to create the current core
 	// configGap is the ID of the gap (loss record) that was reported for a lost state file. It is
 	// non-empty only while the node waits to receive the lost configuration from its peers.
 	configGap string

@@ -135,7 +135,7 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 		n.configGap = ""
 	}
 	before := n.core
-	n.bootstrapped = s.Bootstrap
+	n.bootstrapped, n.group = s.Bootstrap, s.Group
 	n.core, n.namesMax = c, c.Names()+newNamesLimit()
 	c.Steering().Configure(n.clock.Now(), n.frontends.Steered())
 	n.putInForce()

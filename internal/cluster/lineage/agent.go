@@ -99,6 +99,8 @@ type Start struct {
 	// Inherited holds the spent daily and monthly totals from earlier bootstraps of the cluster,
 	// for [core.Usage].
 	Inherited [][]byte
+	// Group lists the peers that will join the lineage, if this process founds it by regrouping.
+	Group []string
 }
 
 // Peer is another process that the gossip layer has seen recently.

@@ -270,6 +270,7 @@ func (a *Agent) found(now int64, peers []*neighbour) error {
 	if f.start, err = a.firstEpoch(doc, former); err != nil {
 		return err
 	}
+	f.start.Group = slices.Sorted(maps.Keys(f.pledges))
 	for _, s := range all {
 		f.served = max(f.served, s.Served)
 	}

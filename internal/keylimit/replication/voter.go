@@ -70,6 +70,10 @@ type voter struct {
 	since           int64 // when the current roster was set
 	incompleteUntil int64 // the latest expiry of a count that was dropped because the table was full
 	marker          markerCheck
+	// group lists the non-members whose counts this node awaits, and groupDue is the time by which
+	// they must have connected. See AwaitGroup.
+	group    []string
+	groupDue int64
 }
 
 type rosterVersion struct {
@@ -114,7 +118,7 @@ func (vt *voter) recordDroppedCopy(left time.Duration) {
 // earlier counts, its vote counts only in a round in which all members vote. It does not count at
 // all if even all members together may lack a committed count.
 func (vt *voter) weight() wire.Weight {
-	if vt.now < vt.incompleteUntil {
+	if vt.now < vt.incompleteUntil || len(vt.group) > 0 {
 		return wire.NoWeight
 	}
 	if vt.caughtUp {
@@ -153,6 +157,7 @@ func (vt *voter) hasTransferred(p *peer) bool {
 // received enough of its peers' strict counts. A non-member never catches up, because it receives
 // no proposals and its counts would become outdated again.
 func (vt *voter) update() {
+	vt.updateGroup()
 	if len(vt.pastRosters) > 0 {
 		// Record each completed transfer of counts permanently. A peer restarts its transfer
 		// whenever its vote weight changes. If that restart lowered this node's weight, this node
@@ -172,6 +177,7 @@ func (vt *voter) update() {
 
 func (vt *voter) markCaughtUp() {
 	vt.caughtUp, vt.caughtUpIn, vt.pastRosters, vt.marker.pending = true, vt.current, nil, false
+	vt.group = nil
 }
 
 // caughtUpFromPastRosters reports whether this node has all counts that were committed under

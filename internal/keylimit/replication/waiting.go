@@ -100,9 +100,36 @@ func (c *Core) NewLineage(now int64, names []string) {
 	v.newRoster()
 	//mutant:new-lineage-votes drop
 	v.caughtUpIn, v.pastRosters, v.incompleteUntil = rosterVersion{}, nil, 0
+	v.group = nil
 	v.counts.Seal()
 	for _, p := range v.peers {
 		p.hello.TransferDone, p.transfer = false, transfer{}
 	}
 	c.advanceState()
+}
+
+// groupWait is how long the founder of a lineage waits for the nodes of its group to connect.
+const groupWait = int64(4 * time.Second)
+
+// AwaitGroup stops the founder of a lineage from voting until the nodes that regrouped with it have
+// sent their strict counts (rule "await-group"). With automatic membership, the founder starts as the
+// only member, and would otherwise serve at once, although it may have no counts at all. Call it
+// after New or NewLineage, before the next Turn or Receive.
+func (c *Core) AwaitGroup(now int64, names []string) {
+	v := c.voter
+	others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(v.members, name) })
+	//mutant:await-group set false
+	if len(others) > 0 {
+		v.group, v.groupDue, v.caughtUp, v.caughtUpIn = others, now+groupWait, false, rosterVersion{}
+	}
+}
+
+// updateGroup ends the wait for the nodes that have sent their counts, or have not connected in time.
+func (vt *voter) updateGroup() {
+	vt.group = slices.DeleteFunc(vt.group, func(name string) bool {
+		if p := vt.byName[name]; p != nil && p.live && p.hello.Roster == vt.roster {
+			return vt.hasTransferred(p)
+		}
+		return vt.now > vt.groupDue
+	})
 }

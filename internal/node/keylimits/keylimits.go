@@ -59,6 +59,8 @@ type Setting struct {
 	// its majority.
 	Lineage  uint64
 	Regroups int
+	// Group lists the nodes that regrouped with this one, if this node has founded the lineage.
+	Group []string
 	// Merges is the number of times that this node has left its cluster to join another one.
 	Merges int
 	// Unconfirmed is set if the node has started without persisted state, and the members have not

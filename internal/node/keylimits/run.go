@@ -66,6 +66,7 @@ func (k *Keys) startLocked() {
 		k.deps.Log.Warn("cannot use this node's saved vote on strict counts; it catches up from the other nodes instead", "file", k.disk.path(markerFile), "err", err)
 	}
 	k.disk.loadCounts(counter)
+	counter.With(k.setting.awaitGroup)
 	if k.leaving {
 		counter.With(leave)
 	}

@@ -237,9 +237,16 @@ func (r *run) followRosterLocked(core *replication.Core, now int64, s *Setting) 
 		core.SetMembers(now, s.Members)
 	} else {
 		core.NewLineage(now, s.Members)
+		s.awaitGroup(core, now)
 		r.leftBehind, r.hadStrict = departed, core.Stats().StrictShards > 0
 	}
 	r.lineage, r.members = s.Lineage, s.Members
+}
+
+func (s *Setting) awaitGroup(core *replication.Core, now int64) {
+	if hasStrict(s.Limits) {
+		core.AwaitGroup(now, s.Group)
+	}
 }
 
 // saveAfterDepartures saves the counts whenever a member has left the roster, as soon as this node

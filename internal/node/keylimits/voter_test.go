@@ -302,3 +302,29 @@ func TestRuleMergeIsReported_StrictCountsOfSeparateClustersRaiseTheAlarm(t *test
 		c.expectGap(objection+"after merges with counts", "may have been exceeded")
 	})
 }
+
+func TestRuleAwaitGroup_AFounderWithoutCountsGetsThoseOfItsGroupFirst(t *testing.T) {
+	for _, counterRuns := range []bool{false, true} {
+		inWorld(t, func(w *world) {
+			w.members, w.limits = []string{"b"}, hourly(true)
+			gossipKey := []byte("the same at both nodes")
+			a, b := w.add(Deps{Name: "a", GossipKey: gossipKey}), w.start(Deps{Name: "b", GossipKey: gossipKey})
+			b.expect("at first", "spent", perHour)
+			if b.cut.Store(true); counterRuns {
+				a.Apply(w.setting())
+				time.Sleep(3 * time.Second)
+			}
+			w.members, w.lineage = []string{"a"}, 1
+			s := w.setting()
+			s.Group = []string{"b", "crashed"}
+			a.Apply(s)
+			time.AfterFunc(time.Second, func() {
+				b.cut.Store(false)
+				b.Apply(w.setting())
+			})
+			a.expect(objection+"right after the regroup", "spent", 0)
+			time.Sleep(5 * time.Second)
+			a.expect("after the wait", "new", perHour)
+		})
+	}
+}
