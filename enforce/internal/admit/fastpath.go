@@ -38,7 +38,10 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 	g := l.buckets
 	c := g.StripeOf(core, class)
 	from, why := class, c.CachedRefusal(g, now, cost)
-	if why == cause.None && !c.Spend(g, now, cost) {
+	if why == cause.None {
+		if c.Admit(g, now, cost) {
+			return Verdict{OK: true, From: int8(class)}
+		}
 		from, why = g.TakeSlow(c, now, class, cost)
 	}
 	if why != cause.None {
@@ -70,8 +73,7 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 				l.recordRefusal(now, r.Class, why)
 				return Verdict{l.shadow, why, -1}
 			}
-		} else if !m.Known() && c.Spend(l.buckets, now, r.Cost) {
-			c.CountAdmitted(r.Cost, false, false)
+		} else if !m.Known() && c.Admit(l.buckets, now, r.Cost) {
 			return Verdict{OK: true, From: int8(r.Class)}
 		}
 	case r.Client != 0:

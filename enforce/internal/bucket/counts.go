@@ -52,7 +52,7 @@ func (g *Group) Exact(class int) Counts {
 	n := Counts{Offered: sum, Admitted: sum}
 	for i := class; i < len(g.stripes); i += 1 << g.shift {
 		c := &g.stripes[i]
-		adm, ref, admAgain, refAgain := c.admitted.Load(), c.refused.Load(), c.again.admitted.Load(), c.again.refused.Load()
+		adm, ref, admAgain, refAgain := c.firstAttempts(), c.refused.Load(), c.again.admitted.Load(), c.again.refused.Load()
 		n.Offered += adm + ref
 		n.Admitted += adm + admAgain
 		n.Refused += ref + refAgain
@@ -65,7 +65,7 @@ func (g *Group) Exact(class int) Counts {
 // FirstAdmitted returns the units that a class has admitted, excluding corrections by Adjust.
 func (g *Group) FirstAdmitted(class int) (sum int64) {
 	for i := class; i < len(g.stripes); i += 1 << g.shift {
-		sum += g.stripes[i].admitted.Load() + g.stripes[i].again.admitted.Load()
+		sum += g.stripes[i].firstAttempts() + g.stripes[i].again.admitted.Load()
 	}
 	return sum
 }

@@ -11,7 +11,7 @@ const (
 	leaseSpare = 8
 	// leaseMin and leaseMax bound the size of a lease, in units. A lease must cover at least
 	// leaseCosts decisions.
-	leaseMin, leaseMax, leaseCosts = 64, 1 << 30, 8
+	leaseMin, leaseMax, leaseCosts = 64, leftMask, 8
 
 	// A core counts as busy with a class while it admits busyRun requests within busyRun x busyEach
 	// nanoseconds. At that rate, avoiding contention is worth moving some of the bucket's tokens
@@ -56,7 +56,7 @@ func (c *Stripe) refill(g *Group, s *segment, now int64, class int, cost int64) 
 		left = ln.lease
 	}
 	if left > 0 {
-		c.clockless.Store(ln.clockless)
+		c.clockless.Store(uint32(ln.clockless))
 		c.begin(s, now, left)
 	}
 	if g.seg.Load() == s {

@@ -21,21 +21,16 @@ func (g *Group) Prepaid(class int, cost int64) bool {
 	}
 	core := ProcPin()
 	ProcUnpin()
-	c := g.StripeOf(core, class)
-	if !c.spendClockless(g, cost) {
-		return false
-	}
-	c.admitted.Add(cost)
-	return true
+	return g.StripeOf(core, class).spendClockless(g, cost)
 }
 
 // Coarse reports whether Prepaid can ever succeed.
 func (g *Group) Coarse() bool { return g.shape.coarse }
 
-// spendClockless is Spend without a timestamp.
+// spendClockless is Admit without a timestamp.
 func (c *Stripe) spendClockless(g *Group, cost int64) bool {
 	w := c.lease.Load()
-	return uint64(cost-1) < w&c.clockless.Load() && c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
+	return uint64(cost-1) < w&uint64(c.clockless.Load()) && c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
 }
 
 // shrinkForPrepaid reduces the bucket sizes by the tokens that CPU cores may still spend from

@@ -76,7 +76,7 @@ func TestNothingIsPrepaidIfALaterBucketIsTooSmall(t *testing.T) {
 		g.set(0, append(steps, tc.then...))
 		g.leaseNow(sec, 0)
 		c := g.StripeOf(0, 0)
-		if g.decideOn(c, sec, 0, 1); c.lease.Load()&leftMask == 0 || c.clockless.Load() != tc.want {
+		if g.decideOn(c, sec, 0, 1); c.lease.Load()&leftMask == 0 || uint64(c.clockless.Load()) != tc.want {
 			t.Errorf("%s: %d left, %d of it may be prepaid at once; want %d", name, c.lease.Load()&leftMask, c.clockless.Load(), tc.want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 // This file has the fast path. To avoid contention between CPU cores, each core has its own
 // counters, called a stripe. For a busy class with a large bucket, each core also gets a lease: a
 // batch of tokens charged to class and budget in advance. A decision is then one compare-and-swap
-// and one add on the core's own cache line.
+// on the core's own cache line, which both takes the tokens and counts them as admitted.
 //
 // Invariants:
 //
@@ -29,31 +29,33 @@ import (
 // Stripe holds one core's counters and token lease for one class. It fills two cache lines, because
 // the prefetcher loads lines in pairs.
 type Stripe struct {
-	lease     atomic.Uint64           // generation << leftBits | units left
+	lease     atomic.Uint64           // from the high bits down: generation, units admitted by Pay, units left
 	from      atomic.Int64            // the time at which the lease was charged
 	span      atomic.Uint64           // nanoseconds from the time in the field from to the end of the lease's segment
 	seg       atomic.Pointer[segment] // the segment under which the lease was charged
-	clockless atomic.Uint64           // clocklessMax if the lease may pay without reading the clock (prepaid.go), else 0
+	clockless atomic.Uint32           // clocklessMax if the lease may pay without reading the clock (prepaid.go), else 0
+	filling   atomic.Bool             // try-lock of refill and refuseEmpty
 	tally
 	emptyPeriod
 
-	filling  atomic.Bool  // try-lock of refill and refuseEmpty
-	mark     atomic.Int64 // the admitted count at the last check by leaseIfBusy
-	markedAt atomic.Int64 // the time of the last check by leaseIfBusy
+	earlier  atomic.Uint64 // units admitted by Pay under earlier leases << 1 | lowest bit of the current generation
+	mark     atomic.Int64  // the admitted count at the last check by leaseIfBusy
+	markedAt atomic.Int64  // the time of the last check by leaseIfBusy
 }
 
 // tally holds one CPU core's counters of decided units. It is on the same cache line as the core's
 // token lease, so counting causes no extra cache miss.
 type tally struct {
-	admitted atomic.Int64 // admitted on the first attempt
+	admitted atomic.Int64 // admitted on the first attempt, other than by Pay; see firstAttempts
 	refused  atomic.Int64 // refused on the first attempt
 	borrowed atomic.Int64
 	again    struct{ admitted, refused atomic.Int64 } // retries
 }
 
 const (
-	leftBits = 32
-	leftMask = 1<<leftBits - 1
+	leftBits        = 20 // the width of each of the two unit counts in Stripe.lease
+	generationShift = 2 * leftBits
+	leftMask        = 1<<leftBits - 1
 
 	// StripesMax is the maximum number of per-core sets of counters (stripes) in a class. On a
 	// machine with more cores, several cores share a stripe.
@@ -94,17 +96,24 @@ func (c *Stripe) CanPay(g *Group, now, cost int64) (w uint64, ok bool) {
 		c.seg.Load() == g.seg.Load()
 }
 
-// Spend combines CanPay and Pay. It repeats their code because that compiles to fewer instructions.
-func (c *Stripe) Spend(g *Group, now, cost int64) bool {
-	w := c.lease.Load()
-	return uint64(cost-1) < w&leftMask && uint64(now-c.from.Load()) < c.span.Load() &&
-		c.seg.Load() == g.seg.Load() && c.Pay(w, cost)
+// Pay takes cost from the stripe's leased tokens, and counts it as admitted. It fails if c.lease no
+// longer has the value w that CanPay returned.
+func (c *Stripe) Pay(w uint64, cost int64) bool {
+	// Adding cost x (2^leftBits - 1) moves cost from the units left to the units admitted.
+	return c.lease.CompareAndSwap(w, w+uint64(cost)*leftMask)
 }
 
-// Pay takes cost from the stripe's leased tokens. It fails if c.lease no longer has the value w
-// that CanPay returned.
-func (c *Stripe) Pay(w uint64, cost int64) bool {
-	return c.lease.CompareAndSwap(w, w-uint64(cost))
+// Admit combines CanPay and Pay. It repeats their code because that compiles to fewer instructions.
+func (c *Stripe) Admit(g *Group, now, cost int64) bool {
+	w := c.lease.Load()
+	return uint64(cost-1) < w&leftMask && uint64(now-c.from.Load()) < c.span.Load() &&
+		c.seg.Load() == g.seg.Load() && c.lease.CompareAndSwap(w, w+uint64(cost)*leftMask)
+}
+
+// Spend is like Admit, but counts nothing. It is for requests that another limit may still refuse.
+func (c *Stripe) Spend(g *Group, now, cost int64) bool {
+	w, ok := c.CanPay(g, now, cost)
+	return ok && c.lease.CompareAndSwap(w, w-uint64(cost))
 }
 
 // TryTake is a fast path of Take, for a class that has no per-core token leases, no allowance and
@@ -140,5 +149,26 @@ func (c *Stripe) begin(s *segment, now, units int64) {
 	c.from.Store(now)
 	c.span.Store(uint64(s.until - now))
 	c.seg.Store(s)
-	c.lease.Store((c.lease.Load()>>leftBits+1)<<leftBits | uint64(units))
+	ended := c.lease.Load()
+	generation := ended>>generationShift + 1
+	c.earlier.Store((c.earlier.Load()>>1+ended>>leftBits&leftMask)<<1 | generation&1)
+	c.lease.Store(generation<<generationShift | uint64(units))
+}
+
+// firstAttempts returns all units that this core has admitted on their first attempt.
+//
+// begin moves the admitted units of an ended lease to c.earlier in two stores. Between them, both
+// fields contain those units, and the generations in the two fields differ.
+func (c *Stripe) firstAttempts() int64 {
+	for {
+		earlier, w := c.earlier.Load(), c.lease.Load()
+		if c.earlier.Load() != earlier {
+			continue
+		}
+		paid := earlier >> 1
+		if earlier&1 == w>>generationShift&1 {
+			paid += w >> leftBits & leftMask
+		}
+		return c.admitted.Load() + int64(paid)
+	}
 }

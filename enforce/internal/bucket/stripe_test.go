@@ -500,6 +500,30 @@ func TestALeaseThatChangedAfterCanPayPaysNothing(t *testing.T) {
 	}
 }
 
+func TestUnitsPaidFromLeasesAreCountedOnceWhileLeasesChange(t *testing.T) {
+	g := newGroup(Config{Classes: 1, Cores: 2}, 0)
+	g.set(0, sharesOf(1000))
+	c := g.StripeOf(0, 0)
+	var want int64
+	for _, size := range []int64{3, leaseMax, 64, leaseMax} {
+		c.end()
+		ended := c.lease.Load()
+		c.begin(g.seg.Load(), sec, size)
+		begun := c.lease.Swap(ended) // what a reader sees between the two stores of begin
+		if got := g.Exact(0).Admitted; got != want {
+			t.Fatalf("while a lease of %d begins: %d admitted, want %d", size, got, want)
+		}
+		c.lease.Store(begun)
+		if !c.Spend(g, sec, 1) || !c.Admit(g, sec, size-1) || c.Admit(g, sec, 1) {
+			t.Fatalf("a lease of %d did not pay exactly that", size)
+		}
+		want += size - 1 // the caller of Spend does its own counting
+		if got := g.Exact(0).Admitted; got != want || g.FirstAdmitted(0) != want {
+			t.Fatalf("after a lease of %d: %d admitted, want %d", size, got, want)
+		}
+	}
+}
+
 // inStripes returns the units that are leased to stripes.
 func (g *Group) inStripes() (sum uint64) {
 	for i := range g.stripes {

@@ -62,7 +62,7 @@ func (g *Group) inheritCounts(class int, before *Group, old int) {
 	to := &g.stripes[class]
 	for i := old; i < len(before.stripes); i += 1 << before.shift {
 		was := &before.stripes[i]
-		to.admitted.Add(was.admitted.Load())
+		to.admitted.Add(was.firstAttempts())
 		to.refused.Add(was.refused.Load())
 		to.borrowed.Add(was.borrowed.Load())
 		to.again.admitted.Add(was.again.admitted.Load())

@@ -33,7 +33,6 @@ func (tb *Table) TryAt(now, cost int64, key uint64, p *keyed.Place) bool {
 		b.Return(key, uint64(cost*bucket.Unit))
 		return false
 	}
-	own.CountAdmitted(cost, false, false)
 	return true
 }
 
@@ -67,7 +66,10 @@ func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 			return false
 		}
 	}
-	if !own.Spend(g, now, cost) && !g.TryTake(own, now, tb.class, cost) {
+	if own.Admit(g, now, cost) {
+		return true
+	}
+	if !g.TryTake(own, now, tb.class, cost) {
 		b.Return(key, need)
 		return false
 	}
@@ -134,7 +136,9 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	if !tag.Value.CompareAndSwap(was, front+uint64(step-lag)) {
 		advance(&tag.Value, front, window, step)
 	}
-	own.CountAdmitted(r.Cost, false, false)
+	if !leased {
+		own.CountAdmitted(r.Cost, false, false)
+	}
 	e.requests.Add(1)
 	if r.Cost != 1 {
 		b.account(index | none&uint64(restOf(core))).extra.Add(r.Cost - 1)

@@ -59,6 +59,13 @@ const (
 	busy        = "\tn := c.mark.Load() + busyRun*cost"
 )
 
+// A payment from a core's leased tokens counts the units in the same word (payAndCount). The build
+// without counters only subtracts them (pay).
+const (
+	payAndCount = "w+uint64(cost)*leftMask"
+	pay         = "w-uint64(cost)"
+)
+
 // counts matches a statement that adds to a counter, as gofmt writes it.
 var counts = regexp.MustCompile(`(?m)^(\t+)([\w.]+\.(?:admitted|refused|borrowed))\.Add\((.*)\)( //.*)?$`)
 
@@ -66,5 +73,6 @@ var counts = regexp.MustCompile(`(?m)^(\t+)([\w.]+\.(?:admitted|refused|borrowed
 // also returns the number of replacements.
 func strip(text []byte) (bare []byte, n int) {
 	bare = counts.ReplaceAll(text, []byte("${1}_, _ = &$2, $3$4"))
+	bare = bytes.ReplaceAll(bare, []byte(payAndCount), []byte(pay))
 	return bytes.ReplaceAll(bare, []byte(counterRead), []byte(busy)), len(counts.FindAll(text, -1))
 }
