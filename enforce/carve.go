@@ -83,8 +83,8 @@ func (l *Limiter) TakeOver(now int64, class int, carver string, rate allocator.R
 	return l.schedule.TakeOver(now, class, carver, rate)
 }
 
-// Lasting returns the part of the node's share that does not depend on a loan from a peer: the
-// total of the schedule's last step, including delegated rates.
+// Lasting returns the rate that the node keeps after all capacity borrowed from peers has expired.
+// That is the total of the schedule's last step, including rates delegated to proxies.
 func (l *Limiter) Lasting() allocator.Rate { return l.schedule.Lasting() }
 
 // ShareWithCarved is [Limiter.Share] plus the rates that proxies enforce on behalf of the node. It

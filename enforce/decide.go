@@ -161,8 +161,8 @@ type Charge struct {
 	Peek bool
 }
 
-// newTickets returns n empty tickets. The function is inlined, so that up to eight tickets stay on
-// the caller's stack.
+// newTickets returns n empty tickets, each of which holds one charge's request and decision. The
+// function is inlined, so that up to eight tickets stay on the caller's stack.
 func newTickets(n int) []admit.Ticket {
 	switch {
 	case n <= 2:
@@ -173,7 +173,8 @@ func newTickets(n int) []admit.Ticket {
 	return make([]admit.Ticket, n)
 }
 
-// tickets converts charges into the tickets ts. verdicts is nil before the decision.
+// tickets copies each charge and its verdict into ts, the form that package admit works on, and
+// returns ts. verdicts is nil if the charges have not been decided yet.
 func tickets(ts []admit.Ticket, charges []Charge, verdicts []Verdict) []admit.Ticket {
 	for i := range charges {
 		c, t := &charges[i], &ts[i]

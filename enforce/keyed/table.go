@@ -37,7 +37,7 @@ type Terms struct {
 	Start uint64
 }
 
-// first returns the content of a new key's bucket.
+// first returns the number of tokens with which a new key's bucket starts.
 func (c Terms) first() uint64 { return max(min(c.Start, c.Cap), c.Need) }
 
 // Table is a bounded table of buckets. The zero value is unusable.

@@ -49,7 +49,8 @@ type handle interface {
 	queue() *waitQueue
 }
 
-// ticketOf fills in a ticket for work of cost n, with the current limiter.
+// ticketOf prepares ticket for an admission decision on work of cost n, and returns the handle's
+// current limiter and class.
 func ticketOf(ticket *admit.Ticket, t handle, n int64) *target {
 	b, r := t.at()
 	r.Cost = n

@@ -42,7 +42,8 @@ func (d *linter) adapting() {
 	}
 }
 
-// watches reports whether the listener sees the responses of a budget's origin.
+// watches reports whether the listener proxies requests that are charged to the budget, and so can
+// observe the backend's responses to them.
 func (l *Listener) watches(budget string) bool {
 	names := func(c Charge) bool { return c.Budget == budget }
 	return len(l.Backends) > 0 && (slices.Contains(l.charged(), budget) || slices.ContainsFunc(l.Charges, names) || slices.ContainsFunc(l.BackendCharges(), names) ||

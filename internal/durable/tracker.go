@@ -211,7 +211,8 @@ func (t *tracker) overdue(now time.Time, k *trackedKind) bool {
 	return false
 }
 
-// timedOut records a gap for a catch-up or handover that did not complete.
+// timedOut records a possible data loss because fetching state from the peers, or handing it over
+// to them, did not complete. It does nothing if all of that state has expired.
 func (t *tracker) timedOut(now time.Time, k *trackedKind, why string) {
 	if now.Before(k.until) {
 		id := fmt.Sprintf("%s-%08x", k.Name, uint32(k.generation)^uint32(t.started))
@@ -232,7 +233,8 @@ func (t *tracker) unlisted(now time.Time, k *trackedKind, live []string) (n int)
 	return n
 }
 
-// recoverGaps closes the gaps for which enough of the missing copies have reappeared.
+// recoverGaps closes each record of possible data loss for which enough of the missing nodes have
+// returned with their data.
 func (t *tracker) recoverGaps(now time.Time) {
 	for _, g := range slices.Clone(t.gaps) {
 		if g.Fatal == 0 || g.Closed() {

@@ -48,7 +48,8 @@ type retiree struct {
 
 func nothingToClose() error { return nil }
 
-// leave stops accepting connections, and returns the retiree that drains the open ones.
+// leave stops accepting connections. The caller uses the result to drain the open connections and
+// then close the frontend.
 func (d *frontend[K]) leave() retiree {
 	d.stopAccepting()
 	return retiree{d.name, d.kind.planner().drainBefore(d.lease.drain), func() error { d.kind.close(); return d.close() }}
@@ -63,8 +64,9 @@ type changeSet struct {
 	retirees []retiree
 }
 
-// do applies the steps, and returns the retirees to drain. start is nil before the node runs; at
-// that stage frontends are only opened, never replaced.
+// do applies the steps, and returns the removed frontends and replaced servers that the caller must
+// drain. start is nil before the node runs; at that stage frontends are only opened, never
+// replaced.
 func (e *changeSet) do(start starter) []retiree {
 	for _, step := range e.steps {
 		step(start)

@@ -61,7 +61,8 @@ func (t *serverLease) Accept() (net.Conn, error) {
 	return c, err
 }
 
-// Close ends the lease. When it returns, no Accept is in progress, and later calls of Accept fail.
+// Close ends this server's use of the socket, which stays open. When it returns, no Accept is in
+// progress, and later calls of Accept fail.
 func (t *serverLease) Close() error {
 	if t.closed.Swap(true) {
 		return nil

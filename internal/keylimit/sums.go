@@ -77,7 +77,8 @@ func (s *Sums) Describe(l policy.Limit) *Entry {
 	return NewLimits([]policy.Limit{l}, setting).Entries[0]
 }
 
-// Scope returns the scope that Describe gives to a limit with this name.
+// Scope returns the digest of a limit's name and the hash secret. It equals the [Entry.Scope] of
+// the entry that Describe returns for that limit.
 func (s *Sums) Scope(name string) uint32 { return s.secret.Scope(name) }
 
 // Inspect reads the total of each charge's sum without adding to it. It reports whether all owners

@@ -69,8 +69,8 @@ func (n *Node) Healthy() (bool, string) {
 	return true, "the decision loop runs"
 }
 
-// Freeze implements web.Backend. Freezing is a kill switch that returns the node to its own base
-// rate, without help from any peer.
+// Freeze implements web.Backend. Freezing is a kill switch that returns the node to its fixed share
+// of each budget, without help from any peer.
 func (n *Node) Freeze(on bool) error {
 	if !n.calls.Do(func(t loop.Turn) { t.Core.Freeze(t.Now, loop.WallMillis(), on); n.refreshStatus(t) }) {
 		return loop.ErrBusy

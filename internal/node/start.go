@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 )
 
-// gapMin is the minimum time between two gossip rows from one node.
+// gapMin is the minimum time between two state updates (rows) that one node gossips.
 const gapMin = 40 * time.Millisecond
 
 // openCore loads the persisted state and creates the first core.

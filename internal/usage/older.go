@@ -35,13 +35,14 @@ type Import struct {
 	Counts      *Totals
 }
 
-// ImportOfReceived returns the import for totals that were received from a node with an older
-// release.
+// ImportOfReceived returns a change that adds b to the cluster's replicated usage. Use it for
+// totals received from a node whose older release does not replicate usage.
 func ImportOfReceived(handover uint64, b *Totals) Import {
 	return Import{ID: handover, Version: 1, Counts: b}
 }
 
-// ImportOfSent returns the import for totals that were handed over to a node with an older release.
+// ImportOfSent returns a change that subtracts b from the cluster's replicated usage. Use it for
+// totals handed over to a node with an older release.
 func ImportOfSent(handover uint64, b *Totals) Import {
 	return Import{ID: handover, Version: 1, Counts: unbounded(b.Month).subtract(b)}
 }

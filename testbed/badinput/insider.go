@@ -58,7 +58,7 @@ func newInsider(ctx context.Context, c *rig.Cluster, from rig.Host, nodes []int)
 	}
 	cfg := gossip.Config{
 		Cluster: c.Name(), Name: memberName, Transport: transport, Fingerprint: fingerprint, Profile: gossip.WAN,
-		// Received packets get no deduplication key, so none is forwarded twice.
+		// Received packets get no deduplication key, so they are delivered but never forwarded.
 		Key: func([]byte) (string, [2]uint64, bool) { return "", [2]uint64{}, false },
 	}
 	for _, i := range nodes {

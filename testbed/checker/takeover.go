@@ -17,8 +17,9 @@ const (
 	servedWithin   = 0.02
 )
 
-// takenOver checks the capacity that each side enforces and serves during a fault, in a budget with
-// takeover.
+// takenOver checks that, during a fault, the majority takes over the configured fraction of the
+// unreachable nodes' capacity. It compares the rate that each connected group of nodes enforces and
+// serves with the expected rate.
 func takenOver(j *checker, c *scenario.Expectation) (out []report.Claim) {
 	f, _ := j.s.FaultNamed(c.Fault)
 	b, sides, ok := j.cut(c)
@@ -82,8 +83,8 @@ func (j *checker) enforced(nodes []int, k int) (sum float64) {
 	return sum
 }
 
-// baseBack checks that nodes that restart at the end of a fault first borrow capacity and then
-// regain their bases. The scenario must offer load to those nodes.
+// baseBack checks that nodes that restart at the end of a fault first borrow capacity from their
+// peers, and then regain their own guaranteed shares. The scenario must offer load to those nodes.
 func baseBack(j *checker, c *scenario.Expectation) report.Claim {
 	f, _ := j.s.FaultNamed(c.Fault)
 	nodes := j.nodes(f.Nodes)
@@ -108,8 +109,8 @@ func baseBack(j *checker, c *scenario.Expectation) report.Claim {
 	return stmt.verdict(borrowed < j.r.Term/2 && back <= c.Within, "borrowed after %s, back after %s", duration(borrowed), duration(back))
 }
 
-// oneShort checks for how long more than one node's capacity is missing: the sum of all shares is
-// below the limit by more than the largest node's base.
+// oneShort checks that the cluster never lacks more than one node's capacity for longer than
+// c.Within. One node's capacity is taken to be the guaranteed share of the largest node.
 func oneShort(j *checker, c *scenario.Expectation) report.Claim {
 	w, largest := j.phase(c.Phase), slices.Index(j.r.Weights, slices.Max(j.r.Weights))
 	run, longest := 0, 0

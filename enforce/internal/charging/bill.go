@@ -176,8 +176,9 @@ func (t *TenantSource) nameIn(f *match.Request) (name string, named bool) {
 	return "", false
 }
 
-// Rank returns the tenant and the class index of the first charge, and the number of classes in its
-// budget. A bill without charges has tenant 0 and class 0 of 1.
+// Rank returns who sent the request and its priority: the tenant and the class index of the first
+// charge, and the number of classes in that charge's budget. A request without charges has tenant 0
+// and class 0 of 1.
 func (bill *Bill) Rank() (tenant uint64, class, classes int) {
 	if bill.Free() {
 		return 0, 0, 1

@@ -98,7 +98,8 @@ func (bill *Bill) recordThrottled(from, to int, res *http.Response, now func() i
 		switch origin := t.Limiter.Origin(); {
 		case !origin.Adapts():
 			origin.Throttled(t.Admitted())
-		// Skip a 504: its cost is never refunded, so there is nothing to forfeit.
+		// A throttled call's variable cost is refunded, so charge the buckets separately, or they
+		// would never run empty. A 504 is not refunded and needs no such charge.
 		case bill.charges[i].Variable != nil && res.StatusCode != http.StatusGatewayTimeout:
 			t.Forfeit(now(), cmp.Or(origin.UsualCost(), t.Request.Cost))
 		}

@@ -17,8 +17,8 @@ type absence struct {
 	since time.Time
 }
 
-// missingBase returns how much of its base share the node at roster position i does not make
-// available.
+// missingBase returns how much of member i's guaranteed share of a budget that member is not
+// providing to the cluster, for example because it is down.
 func (v *view) missingBase(b *core.Budget, i int) allocator.Rate {
 	base := v.Core.Epoch().Budgets[b.Index].Base[i]
 	switch m := &v.ledger.Members[i]; {

@@ -34,8 +34,8 @@ type Incidents struct {
 
 type incident struct {
 	kind api.AlarmKind
-	// About is the subject, words the message; a later incident with the same kind and subject
-	// replaces this one.
+	// about is the incident's subject, and words is its message. A later incident with the same
+	// kind and subject replaces this one.
 	about, words string
 	until        int64
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// takeoverStatus returns a budget's takeover state, or nil if the budget does not use takeover.
+// takeoverStatus reports how much of a budget's capacity has been taken over from absent nodes, or
+// given up by this node. It returns nil if the budget does not use takeover.
 func (v *view) takeoverStatus(b *core.Budget) *api.Takeover {
 	led := v.Core.Ledger()
 	tenure := led.Tenure(v.Now)

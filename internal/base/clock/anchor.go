@@ -58,7 +58,8 @@ func (a *anchor) at(d uint64) int64 {
 	return a.boot + int64(hi<<32|lo>>32)
 }
 
-// renew takes a full reading of the OS clock, and installs a new anchor based on it.
+// renew reads the OS clock, and makes that reading the new anchor from which later times are
+// extrapolated with the CPU counter.
 func (b *Boot) renew() int64 {
 	for {
 		old := b.anchor.Load()
@@ -182,5 +183,5 @@ func (b *Boot) counted(ticks uint64) uint64 {
 	return ticks
 }
 
-// ticksInOrder reads the counter once all earlier loads are done.
+// ticksInOrder reads the CPU counter after all earlier memory loads have completed.
 func (b *Boot) ticksInOrder() uint64 { return b.counted(readTicksInOrder()) }

@@ -65,8 +65,8 @@ type Boot struct {
 	next   atomic.Int64 // time since base of the next measurement
 	jumps  atomic.Uint64
 	jumped atomic.Int64
-	// Wall clock minus time since base, as of the last offset measurement or earlier; a change
-	// suggests a suspend.
+	// lead is the difference between the wall clock and Go's monotonic clock when it was last
+	// recorded. A change in that difference suggests that the machine was suspended.
 	lead atomic.Int64
 	read func() (int64, bool)
 	wall func(time.Time) int64

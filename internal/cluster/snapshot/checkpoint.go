@@ -226,7 +226,8 @@ func (r *witnessState) continuedBy(since time.Time) bool {
 	return !since.After(r.stored.Since)
 }
 
-// mayHaveTotals reports whether a kind is the bill or the usage, and the configuration lets nodes count for it.
+// mayHaveTotals reports whether k is the monthly bill or the tenants' usage, and this node has such
+// totals or is configured to count them.
 func (k kind) mayHaveTotals() bool {
 	totals, ok := k.Facts.(interface{ InUse() bool })
 	return (k.Name == durable.Bill || k.Name == durable.Usage) && ok && totals.InUse()
@@ -244,8 +245,9 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 		case g.Expires.IsZero() && (final || !k.mayHaveTotals()):
 			continue
 		case g.Expires.IsZero():
-			// Nothing is known to be lost, so the gap has expired already and raises no alarm. It keeps the
-			// month from being called complete, as the crash of any node does.
+			// Nothing is known to be lost, so create the loss record as already expired, which
+			// raises no alarm. The record still marks the month's totals as possibly incomplete, as
+			// the crash of any node does.
 			g.From, g.Expires, g.Cause = s.Taken, since, "they may have counted something just before they crashed"
 		case r.damage != nil:
 			g.Cause = fmt.Sprintf("%s cannot be read: %v", secret, r.damage)
@@ -253,8 +255,8 @@ func (r *witnessState) gaps(now, since time.Time, kinds []kind, secret string) (
 			g.Cause = secret + " is empty"
 		case lacking || !final && s.Trimmed && k.Copies > 0:
 			g.Cause = "not all of them fit into " + secret
-		// A lost hash secret is no gap by itself; it matters only to the kinds of state that use
-		// it.
+		// Do not report a lost hash secret as a loss of its own. It matters only to the counts and
+		// overrides that use it, which are reported separately.
 		case final || k.Name == durable.Secrets:
 			continue
 		default:

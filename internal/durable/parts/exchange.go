@@ -120,7 +120,7 @@ func (b *Store) Respond(now time.Time, q *Request) *Response {
 type Exchange struct {
 	// Last is the latest response.
 	Last *Response
-	// Failed is true if some part could not be transferred.
+	// Failed is true if some counts could not be transferred.
 	Failed bool
 
 	store       *Store

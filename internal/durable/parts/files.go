@@ -83,7 +83,8 @@ func (s *storage) load(month string) error {
 	return err
 }
 
-// noteMissing marks the file of a part as damaged, unless a valid version of that part is stored.
+// noteMissing records that the file with one process's counts for a month is missing or damaged,
+// unless a valid version of those counts is stored.
 func (s *storage) noteMissing(month string, id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

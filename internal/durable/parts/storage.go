@@ -75,7 +75,7 @@ func (s *storage) put(p *encodedPart, always bool) bool {
 	return true
 }
 
-// heads lists the parts of a month in the order of their ids.
+// heads returns the metadata of a month's stored counts, one entry per process, sorted by ID.
 func (s *storage) heads(month string) (all []Head) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,8 +128,8 @@ func (b *Store) Changes() uint64 {
 	return b.storage.changes
 }
 
-// lacks returns the damaged parts of a month, and whether any part was refused because the month is
-// full.
+// lacks reports what is missing from a month's counts: the IDs of the damaged files, and whether
+// any counts were refused because the month had reached its storage limit.
 func (s *storage) lacks(month string) (damaged []uint64, full bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -20,7 +20,8 @@ import (
 // merged and saved like any other shard, and v0.3.0 keeps it without counting it. Each node deletes
 // its markers once it can reach at least half of the members again.
 const (
-	// markerFlip converts between the tag of a shard and the tag of its marker, by XOR.
+	// markerFlip converts, by XOR, between the tag of a counter shard and the tag of its marker,
+	// which records the shard's amount from before a minority partition first incremented it.
 	markerFlip      = 1<<31 | refundBit
 	bucketMarkerTag = bucketTag | refundBit
 )
@@ -29,9 +30,9 @@ const (
 // minority partition may not use them. It is short because the partition may heal at any time.
 const MinorityRetry = time.Second
 
-// Restrict scales Remaining down for a node in a minority partition, until the next Open. The node
-// reaches the fraction some/all of the members. Restrict has no effect on a Sum, whose limit the
-// caller applies.
+// Restrict limits a node in a minority partition to its fraction of the key's remaining units,
+// until the next Open. all is the number of members, and some is how many of them are in this
+// partition. Restrict has no effect on a Sum, whose limit the caller applies.
 func (k *Key) Restrict(some, all int) {
 	if !k.rule.Sum {
 		k.some, k.all = some, all
@@ -147,7 +148,9 @@ func hasMarker(shards []table.Shard, tag uint32) bool {
 	return tag == bucketMarkerTag || len(shards) > 1 && withTag(shards, tag^markerFlip) != nil
 }
 
-// IsMarker reports whether a copy is the minority marker of a token bucket, or of a shard in the table.
+// IsMarker reports whether shard is a marker, with which a minority partition tracks its own
+// spending, rather than a real count. The marker of a counter shard is recognized only if that
+// shard is in the table.
 func (c *Counts) IsMarker(shard Copy) bool {
 	return shard.Tag == bucketMarkerTag || IsRefund(&table.Shard{Tag: shard.Tag}) && withTag(c.Find(shard.ID), shard.Tag^markerFlip) != nil
 }
@@ -157,7 +160,8 @@ func (c *Counts) noteMarker(id uint64) {
 	c.marked[slot/64] |= 1 << (slot % 64)
 }
 
-// DeleteMarkers deletes the minority markers of at most the given number of slots.
+// DeleteMarkers deletes the markers with which this node tracked spending while it was in a
+// minority partition. One call processes at most the given number of table slots.
 func (c *Counts) DeleteMarkers(slots int) {
 	for i := range c.marked {
 		for ; c.marked[i] != 0 && slots > 0; slots-- {

@@ -159,8 +159,9 @@ func (c *cluster) enqueue(peers ...*peer) {
 }
 
 func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
-	// Before the handshake, send the peer's last known incarnation, against which it checks its
-	// saved votes (marker.go).
+	// Until the handshake has identified the peer's current process, name the last one that this
+	// node knew. The peer uses that to check whether the counts that it saved at shutdown are
+	// outdated (marker.go).
 	h.To = cmp.Or(h.To, p.markerIncarnation)
 	h.Code(c.head)
 	c.packet = append(append(c.packet[:0], c.head.Take()...), body...)

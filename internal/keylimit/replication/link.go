@@ -114,7 +114,8 @@ func (l *Link) Backlog() int { return len(l.queue) + len(l.flight) }
 // HasBulkCapacity reports whether bulk data can be added without delaying other items.
 func (l *Link) HasBulkCapacity() bool { return l.nextSeq-l.floor()+uint64(len(l.queue)) < bulkWindow }
 
-// Mark returns a value for Delivered that stands for all items added so far.
+// Mark returns the current position in the send queue. Pass it to Delivered later to check whether
+// all items added so far have been acknowledged.
 func (l *Link) Mark() uint64 { return l.nextSeq + uint64(len(l.queue)) }
 
 // Delivered reports whether all items before a mark were acknowledged, or abandoned.

@@ -79,8 +79,8 @@ func (rq *requester) probe(r *Request, owner *peer) (v Verdict, decided bool) {
 	return rk.probeVerdict(now, r.Cost), true
 }
 
-// countProbe counts a probe, and reports whether it is among the first maxProbesPerSecond of the
-// current second.
+// countProbe counts a probe (a check that takes no tokens) of this key, and reports whether it is
+// among the first maxProbesPerSecond of the current second.
 func (rk *remoteKey) countProbe(now int64) (early bool) {
 	if second := uint16(now / int64(time.Second)); second != rk.probeSecond {
 		rk.probes, rk.probeSecond = 0, second

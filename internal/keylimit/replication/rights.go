@@ -52,8 +52,8 @@ func (r *rights) take(shard count.Copy) {
 	r.counts.TakeRight(r.now, shard)
 }
 
-// done reports whether all write rights have been queued for their next owners, under the current
-// assignment of slots.
+// done reports whether this node has finished queueing its rights to increment counter shards for
+// the nodes that will own those shards next.
 func (r *rights) done() bool { return r.at.slot == len(r.slots) }
 
 // send queues write rights for their next owners, and reports whether it has more work that is

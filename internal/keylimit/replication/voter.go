@@ -92,8 +92,9 @@ func (vt *voter) newRoster() {
 	vt.current, vt.caughtUp, vt.since = rosterVersion{vt.roster, vt.members}, false, vt.now
 	vt.marker.pending = false
 	for _, p := range vt.peers {
-		// A later roster can equal an earlier one, so a completed transfer must not count for the
-		// new roster. A peer that is not a member also misses all further proposals.
+		// Forget completed transfers of counts: the membership may return to an earlier list, and
+		// an old transfer would then look current. A peer that is not a member misses all further
+		// proposals, so the progress of sending to it is reset too.
 		if p.transferReceived, p.transfer.roster = false, 0; !p.member {
 			p.transfer = transfer{}
 		}
@@ -131,7 +132,8 @@ func (vt *voter) weight() wire.Weight {
 	return wire.CatchingUp
 }
 
-// wasCaughtUp reports whether this incarnation has been caught up under any roster.
+// wasCaughtUp reports whether this process has ever had all committed strict counts, under the
+// current membership or an earlier one.
 func (vt *voter) wasCaughtUp() bool { return vt.caughtUpIn.hash != 0 }
 
 func (vt *voter) countPeers(names []string, is func(*peer) bool) (n int) {
@@ -192,15 +194,15 @@ func (vt *voter) caughtUpFromPastRosters() bool {
 	return len(vt.pastRosters) > 0
 }
 
-// caughtUpFromVoters reports whether enough caught-up voters have sent their counts to intersect
-// every majority.
+// caughtUpFromVoters reports whether this node has received all committed counts from up-to-date
+// voters. That is certain once every possible majority includes one of the senders.
 func (vt *voter) caughtUpFromVoters() bool {
 	caughtUp := func(p *peer) bool { return vt.hasTransferred(p) && p.hello.TransferWeight == wire.CaughtUp }
 	return vt.countPeers(vt.members, caughtUp) >= blockingSetSize(len(vt.members))
 }
 
 // caughtUpFromEveryone reports whether all members and all live non-members have sent their counts,
-// as at the first start of a cluster. No other node could then have more.
+// as at the first start of a cluster. None of them can then have a count that this node lacks.
 func (vt *voter) caughtUpFromEveryone() bool {
 	lacks := func(p *peer) bool {
 		return p != vt.self && (p.member || p.live) && !(vt.hasTransferred(p) && (!p.member || p.hello.TransferWeight != wire.NoWeight))
@@ -253,9 +255,9 @@ func (vt *voter) effectiveWeight(p *peer, w wire.Weight, r *count.Rule) wire.Wei
 	return min(w, vt.announcedWeight(p))
 }
 
-// vote handles a proposal: it records the proposed shard, and responds with this node's earlier
-// shards of the key. It records the shard even if the round may fail, so that any competing round
-// sees the claimed numbers.
+// vote handles a proposal to raise one of a key's counter shards: it records the new amount, and
+// responds with the key's shards as they were before. It records the amount even if the voting
+// round may fail, so that a competing round cannot grant the same units.
 func (vt *voter) vote(from *peer, p *wire.Proposal, v *wire.Vote) {
 	v.Round, v.ID, v.Weight, v.Len = p.Round, p.Shard.ID, vt.weight(), 0
 	if vt.now-vt.since > int64(expiryMargin) {

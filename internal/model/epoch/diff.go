@@ -54,7 +54,8 @@ func (d Difference) DescribeAgainstFile() string {
 	return fmt.Sprintf("%s %s in the cluster, %s in the file", whole, cmp.Or(d.Before, "not set"), cmp.Or(d.After, "not set"))
 }
 
-// BaseChange is one node's base of one budget before and after; 0 for none.
+// BaseChange is one node's base (its guaranteed share of a budget) before and after a configuration
+// change. 0 means no share.
 type BaseChange struct {
 	Budget        string
 	Node          string
@@ -102,7 +103,8 @@ func Diff(old, fresh *Document) []Difference {
 	return append(out, diffKeyLimits(old.KeyLimits, fresh.KeyLimits)...)
 }
 
-// Bases returns the bases that differ between two epochs, by budget and node.
+// Bases lists the nodes' guaranteed shares that differ between two configurations, by budget and
+// node.
 func Bases(old, fresh *Record) []BaseChange {
 	var out []BaseChange
 	base := func(r *Record, budget string) map[string]allocator.Rate {

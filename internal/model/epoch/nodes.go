@@ -2,8 +2,8 @@ package epoch
 
 import "github.com/subak-io/subak/allocator"
 
-// WithNodes returns d with another list of nodes, in any order: budgets stay as
-// they are, and each node that is new has no floors and no caps.
+// WithNodes returns a copy of d that has the given nodes, which may be in any order. Existing nodes
+// keep their minimum and maximum rates in each budget, and new nodes have none.
 func (d *Document) WithNodes(nodes []Node) *Document {
 	at := map[string]int{}
 	for i, n := range d.Nodes {

@@ -35,7 +35,8 @@ type Size struct {
 	Adapt Adapt `json:"adapt,omitzero"`
 }
 
-// Raised returns s with its costs raised to at least those of least.
+// Raised returns s with its typical and largest request costs raised to those of least, where they
+// are lower. The result uses a shared bucket if either does.
 func (s Size) Raised(least Size) Size {
 	s.Typical, s.Largest = max(s.Typical, least.Typical), max(s.Largest, least.Largest)
 	s.SharedBucket = s.SharedBucket || least.SharedBucket
@@ -45,7 +46,8 @@ func (s Size) Raised(least Size) Size {
 // Sizes is keyed by budget name, or by a key from [EachOf]. It is never modified in place.
 type Sizes map[string]Size
 
-// EachOf returns the key in Sizes that holds the period of a class's tenants.each.
+// EachOf returns the key under which Sizes stores the period of a class's per-tenant limit (the
+// setting tenants.each).
 func EachOf(budget, class string) string { return budget + "/" + class + "/each" }
 
 // Raised returns s with each budget's costs raised to at least those in least. The result is never
@@ -143,7 +145,8 @@ func (f File) sizesOf(d *Document) Sizes {
 	return d.Sizes
 }
 
-// PeriodOfEach returns the period in which a class's tenants.each was written; 0 for a second.
+// PeriodOfEach returns the period of a class's per-tenant limit (the setting tenants.each), such as
+// a minute for 30/min. It returns 0 for a per-second limit.
 func (f File) PeriodOfEach(d *Document, b *Budget, class string) time.Duration {
 	return f.sizesOf(d)[EachOf(b.Name, class)].Period
 }

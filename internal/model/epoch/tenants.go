@@ -37,7 +37,7 @@ type NamedTenant struct {
 	Weight enforce.Weight `json:"weight"` // in thousandths
 }
 
-// Bounded reports whether each tenant has a bound. t may be nil.
+// Bounded reports whether the class has a per-tenant rate limit. t may be nil.
 func (t *Tenants) Bounded() bool { return t != nil && (t.SharePPM != 0 || t.Rate != 0) }
 
 // FairConfigs returns [enforce.LimiterConfig].Fair of the budget: nil if no class is fair.
@@ -118,8 +118,8 @@ func (n NamedTenant) words() string {
 	return "weight " + strconv.FormatFloat(float64(n.Weight)/float64(enforce.UnitWeight), 'f', -1, 64)
 }
 
-// compareNamed calls note with the settings of each tenant that a class names before or after
-// a change.
+// compareNamed calls note with the old and new settings of each tenant that the class lists by name
+// in either version of the budget.
 func compareNamed(class string, before, after *Budget, note func(what, was, is string)) {
 	var names []string
 	words := [2]map[string]string{{}, {}}

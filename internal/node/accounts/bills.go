@@ -74,7 +74,8 @@ func (b *Bills) Load() (durable.Loaded, error) {
 	return found, nil
 }
 
-// Follow updates the bills after the core or its epoch has changed.
+// Follow picks up the current transport and member list. Call it after the node's core has been
+// replaced or the cluster's configuration has changed.
 func (b *Bills) Follow(t loop.Turn) {
 	b.transport.listen(t.Core.Chunked())
 	var names []string

@@ -84,8 +84,8 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 // nodesOf returns the state of each node in the newest change, and the names of the nodes that the
 // change is waiting for. waits is empty once the change is in force at every reachable node.
 func (d *Manager) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []string) {
-	// Dead: declared dead, but their loans have yet to expire; late: acknowledged the change, but
-	// wait for other nodes.
+	// The nodes in dead were declared dead, but their capacity leases have yet to expire. Those in
+	// late have acknowledged the change, but wait for other nodes.
 	var dead, late []string
 	for _, x := range p.Nodes {
 		age := -1.0

@@ -26,7 +26,8 @@ const indexPage = `/metrics: metrics for Prometheus
 /stats: counters of each limit
 `
 
-// ports holds the debug port and the Prometheus port. Both are read-only.
+// ports holds the HTTP ports for debugging and for Prometheus. Neither accepts requests that change
+// state.
 type ports struct {
 	debug, scrape port
 	path          string        // URL path of the metrics on the Prometheus port

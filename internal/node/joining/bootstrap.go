@@ -64,7 +64,8 @@ func (l *Manager) BootstrapIfRequested() {
 	}
 }
 
-// bootstrapNow starts an incarnation as --bootstrap would, unless the cluster might already exist.
+// bootstrapNow starts a new cluster from the running node, as --bootstrap would at startup. It does
+// nothing if the cluster might already exist.
 func (l *Manager) bootstrapNow() error {
 	doc := l.deps.File()
 	if l.joiner == nil {

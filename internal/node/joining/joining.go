@@ -124,7 +124,8 @@ func (l *Manager) beginProvisional() error {
 	return l.deps.Begin(s, true)
 }
 
-// adopt starts an incarnation in a lineage, which ends the provisional stage.
+// adopt makes the node part of the cluster that s describes, by starting a core with that cluster's
+// configuration. The node then stops looking for a cluster to join.
 func (l *Manager) adopt(s lineage.Start) error {
 	j := l.joiner
 	l.joiner = nil

@@ -97,7 +97,8 @@ func (l process) ReadWitness(pods bool) { l.witness.read(l.agent, pods) }
 
 func (l process) SwapWitness(version string, record []byte) { l.witness.swap(l.agent, version, record) }
 
-// acceptable returns the members from which a provisional node may request the epoch.
+// acceptable returns the gossip members that a joining node may ask for the cluster's
+// configuration. It leaves out the members of clusters that this node must not join.
 func (l *Manager) acceptable(now int64) (members []gossip.Member) {
 	accepts := map[uint64]bool{0: true}
 	for _, m := range l.gossip.Members() {

@@ -35,8 +35,8 @@ func (l *Manager) logEvents(now int64) {
 	l.logged = e
 }
 
-// Regroups returns how often this process has founded a lineage without a majority. Call it only on
-// the main loop.
+// Regroups returns how often this process has founded a new cluster because no majority of the old
+// one was reachable. Call it only on the main loop.
 func (l *Manager) Regroups() int { return l.logged.Regroups }
 
 // Alarms reports a second cluster with the same name, a recent recovery without a majority, and a

@@ -99,7 +99,8 @@ func (mgr *Manager) initTopQuery() {
 	})
 }
 
-// parts returns this node's response. It has at least one part, even if nothing was refused.
+// parts returns this node's most refused keys, split into packet-sized parts. There is at least one
+// part, even if nothing was refused.
 func (mgr *Manager) parts(limits *catalog) (parts []part) {
 	parts = append(parts, coversRateLimit())
 	for _, name := range mgr.Limits() {
@@ -266,7 +267,8 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 	return rules
 }
 
-// sumUp aggregates the parts from all nodes for one limit.
+// sumUp adds up the refusals that all nodes have reported for one limit, and lists its most refused
+// keys, at most top of them.
 func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
 	l := api.LimitRefused{Name: e.Name, Per: e.DescribeKey(), Limit: e.Default.Format(e.Unit), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
 	sums, nodes, scope := map[uint64]RefusedKey{}, map[uint64]int{}, e.Scope()

@@ -32,7 +32,8 @@ func (v *voidOverrides) found(limit, why string) {
 		return
 	}
 	v.seen[id] = true
-	// Reporting the gap again would reopen it after an operator has accepted it.
+	// Report each loss only once. A second report would raise the alarm again after an operator has
+	// accepted the loss.
 	if !slices.ContainsFunc(v.gaps.List(durable.Overrides), func(g durable.Gap) bool { return g.ID == id }) {
 		v.gaps.Report(durable.Gap{ID: id, Kind: durable.Overrides, Cause: cause, Expires: durable.Forever})
 	}

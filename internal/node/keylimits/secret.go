@@ -131,7 +131,8 @@ func (k *Keys) reportLost(h secretEntry) {
 	})
 }
 
-// formerLocked returns the former secrets for requests, or nil.
+// formerLocked returns the earlier hash secrets under which requests must also look up their keys,
+// or nil if there are none.
 func (k *Keys) formerLocked() *keylimit.Former {
 	var list []keylimit.FormerSecret
 	for _, h := range k.secrets.list[min(1, len(k.secrets.list)):] {

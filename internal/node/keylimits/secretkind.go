@@ -33,7 +33,8 @@ type secretsChunk struct {
 	Secrets []exportedSecret `json:"secrets"`
 }
 
-// exportedSecret is a secretUse without Born, which is meaningless in another cluster.
+// exportedSecret is a hash secret as a snapshot stores it. It omits the secret's rank (Born), which
+// is meaningless in another cluster.
 type exportedSecret struct {
 	Value       []byte `json:"value"`
 	CountsUntil int64  `json:"counts_until,omitempty"`

@@ -36,8 +36,8 @@ const (
 	// peerStateTTL is how long a secret is kept after a peer reported overrides under it. This
 	// leaves time to fetch the overrides.
 	peerStateTTL = int64(time.Minute / time.Millisecond)
-	// A member counts as using a secret once it has announced that secret as current for
-	// usingAfter, and until it has sent nothing for usingFor.
+	// A member counts as using a hash secret once it has announced that secret as its current one
+	// for usingAfter milliseconds. It stops counting after usingFor milliseconds without a message.
 	usingAfter, usingFor = 1500, 5000
 	// promoteEvery is the minimum interval at which a node makes another secret the current one, by
 	// lowering that secret's Born. It keeps nodes that disagree about which secret the majority
