@@ -33,6 +33,15 @@ type Limit struct {
 	Strict  bool  `json:"strict,omitempty"`
 	Shadow  bool  `json:"shadow,omitempty"` // count and report, but refuse nothing
 
+	// Concurrent is how many requests of one key may be in progress in the cluster; 0 means any
+	// number. If it is set, Default may have no amounts.
+	Concurrent int64 `json:"concurrent,omitempty"`
+	// CountStatus lists, in ascending order, the response statuses that count. A request holds its
+	// cost until the status is known, and any other status frees it. If empty, all requests count.
+	CountStatus []int `json:"count_status,omitempty"`
+	// Ban is how long a key stays refused once it has exceeded an amount.
+	Ban time.Duration `json:"ban,omitempty"`
+
 	// CostOf names a budget. A request then costs the same as in that budget, in the budget's unit,
 	// including any later correction. If CostOf is empty, each request costs 1.
 	CostOf string `json:"cost_of,omitempty"`
