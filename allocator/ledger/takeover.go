@@ -9,8 +9,8 @@ type Vote uint8
 // The votes.
 const (
 	NoVote Vote = iota
-	Alive       // the member may use the soft part of its base
-	Gone        // other nodes may use the soft part of the member's base
+	Alive       // the member may use the part of its capacity that is subject to takeover
+	Gone        // other nodes may take over that part of the member's capacity
 	Left        // the member stopped as planned: other nodes may use its entire base
 )
 
@@ -64,7 +64,7 @@ func (l *Ledger) DeferPortions(until int64) { l.tenure.DeferPortions(until) }
 // alive. The value is zero without takeover.
 type Tenure struct {
 	On   bool // takeover is in force at this node
-	Held bool // the node may use the soft part of its base
+	Held bool // a majority votes the node alive, so it may use all of its own capacity
 	// Until is when tenure ends unless votes are renewed, or math.MaxInt64 if the node needs no
 	// votes.
 	Until int64
@@ -72,8 +72,9 @@ type Tenure struct {
 	// During a membership change, the node needs a majority of several rosters; the numbers then
 	// refer to the roster in which Votes - Needed is smallest.
 	Votes, Needed int
-	// Returning is set after a handover or a start without persisted state. The node then has no
-	// base at all until a majority votes it alive.
+	// Returning is set after a planned stop or a start without persisted state, when other nodes
+	// may be using all of this node's capacity. The node then uses none of its own until a majority
+	// votes it alive.
 	Returning           bool
 	Leaving, HandedOver bool
 }

@@ -9,8 +9,8 @@ import (
 // Incarnation vectors and epochs are sent in parts of PartSize bytes; the last is shorter. Each
 // part identifies the entire value, and carries its total length and the part's offset.
 
-// assemblyKey identifies the value to which a part belongs. Two parts belong together only if all
-// fields agree.
+// assemblyKey identifies a large value that arrives split over several packets (parts). Two parts
+// belong to the same value only if all fields agree.
 type assemblyKey struct {
 	kind   Kind
 	digest uint64 // of a vector
@@ -38,7 +38,7 @@ type assembly struct {
 // largest value, and grows only with the bytes that have arrived.
 type assemblies struct {
 	open  []*assembly
-	clock uint64 // parts seen
+	clock uint64 // logical clock: the number of parts received so far
 }
 
 // add stores a part that has passed partFits, and returns the reassembled value once all its parts

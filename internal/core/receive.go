@@ -82,7 +82,7 @@ func (c *Core) merge(now int64, row *ledger.Row, packet []byte) {
 			c.node.Urgent = true // the peer discarded the rows that arrived before it had the epoch
 		}
 		if back {
-			c.node.Urgent = true // the peer has just returned, and needs a row that acknowledges its own
+			c.node.Urgent = true // the peer has just returned, and is waiting for an acknowledgement
 		}
 		if delta := c.rows.Unblocked(row); delta != nil {
 			c.Receive(now, c.node.Dir.Name(row.Node), delta)
@@ -108,7 +108,7 @@ type clockMonitor struct {
 	drift *drift.Detector
 }
 
-// observe feeds a merged row to the drift detector.
+// observe passes the timestamps in a peer's gossip row to the detector of clock drift.
 func (c clockMonitor) observe(now int64, row *ledger.Row) {
 	if sent, ok := c.node.Ledger.EchoOf(row); ok && c.drift.Observe(drift.Observation{
 		Peer: int(row.Node), Inc: row.Inc, Clock: row.Clock, Sent: sent, Merged: now,

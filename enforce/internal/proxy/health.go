@@ -58,7 +58,7 @@ type health struct {
 	trying        bool  // a trial request is in flight
 	trials        int   // ejections since the last successful response; the exponent of the backoff
 
-	streak      int      // failures in a row
+	streak      int      // consecutive failures
 	callers     []uint64 // the distinct callers affected by those failures, up to callersMin
 	newCallerAt int64    // the earliest time for a trial request from a caller that has seen none of the failures
 	provenUntil int64    // until this time, failures seen by fewer than callersMin callers do not eject the address
@@ -114,7 +114,8 @@ func (h *health) claimTrial(now int64, caller uint64) bool {
 	return false
 }
 
-// trialDue reports whether the address's backoff has expired, without claiming the trial.
+// trialDue reports whether the address's backoff has expired, so that a request may test whether it
+// has recovered. Unlike claimTrial, it does not use up that opportunity.
 func (h *health) trialDue(now int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
