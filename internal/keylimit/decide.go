@@ -2,7 +2,6 @@ package keylimit
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
@@ -20,6 +19,7 @@ type Charge struct {
 	Key    uint64        // the key's hash, which is the same for all amounts of the limit
 
 	former  *formerCounts // nil unless the key may have counts from before the secret of the key hash changed
+	direct  *directState  // nil unless the key's owner must decide the charge
 	paid    bool
 	pending bool
 }
@@ -40,6 +40,9 @@ func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 	for i := range charges {
 		if charges[i].former != nil {
 			return c.decideWithFormer(ctx, charges, true)
+		}
+		if charges[i].direct != nil {
+			return c.decideDirect(ctx, charges)
 		}
 		c.core.Prefetch(charges[i].ID)
 	}
@@ -96,13 +99,18 @@ func (c *Counter) Probe(ctx context.Context, charges []Charge) bool {
 	if hasFormerCounts(charges) {
 		return c.decideWithFormer(ctx, charges, false)
 	}
+	if hasDirect(charges) {
+		withOrdinary(ctx, charges, c.Probe)
+		c.checkDirect(ctx, charges, probeWait)
+		return !anyRefuses(charges)
+	}
 	for i := range charges {
 		charges[i].Verdict = replication.Unknown()
 	}
 	c.mu.Lock()
 	c.probeLocked(ctx, c.nowLocked(), charges)
 	c.unlock()
-	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Refuses() })
+	return !anyRefuses(charges)
 }
 
 // probeLocked checks the charges that have no verdict yet, without taking tokens.
@@ -152,13 +160,17 @@ func (w *wait) slot(i int) *waitSlot {
 		s := &waitSlot{}
 		s.Done = func(v replication.Verdict) {
 			s.verdict = v
-			if w.open--; w.open == 0 {
-				w.done <- struct{}{}
-			}
+			w.completeOne()
 		}
 		w.slots = append(w.slots, s)
 	}
 	return w.slots[i]
+}
+
+func (w *wait) completeOne() {
+	if w.open--; w.open == 0 {
+		w.done <- struct{}{}
+	}
 }
 
 // awaitLocked requests tokens for the pending charges, or only probes them. It releases the lock
@@ -220,8 +232,11 @@ func (w *wait) sleep(ctx context.Context, maxWait time.Duration) bool {
 }
 
 // Refund returns the tokens that the charges consumed, for example because a budget then refused
-// the request.
+// the request. It also frees their holds. It does not wait for other nodes.
 func (c *Counter) Refund(charges []Charge) {
+	if hasDirect(charges) {
+		c.refundDirect(context.Background(), charges, 0)
+	}
 	c.mu.Lock()
 	c.refundLocked(charges)
 	c.unlock()
@@ -243,7 +258,7 @@ func (c *Counter) refundLocked(charges []Charge) {
 // Correct replaces the estimated cost of a paid charge by the actual cost. If that exceeds the
 // key's remaining units, the excess becomes a debt, which reduces the key's later windows.
 func (c *Counter) Correct(ch *Charge, cost int64) {
-	if ch.paid {
+	if ch.paid && !ch.IsSlot() {
 		if ch.Amount.Calendar != "" { // the calendar window may have advanced during a long request
 			ch.Entry.byCalendar(&ch.Rule, ch.Amount.Calendar)
 		}
@@ -257,6 +272,9 @@ func (c *Counter) Correct(ch *Charge, cost int64) {
 // If they exceed the key's remaining units, the excess becomes a debt, which reduces the key's
 // later windows.
 func (c *Counter) ChargeCompleted(ch *Charge, units int64) {
+	if ch.IsSlot() {
+		return
+	}
 	by := ch.Request
 	by.Rule, by.Cost = ch.debtRule(), min(units, count.MaxLimit)
 	c.mu.Lock()

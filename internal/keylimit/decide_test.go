@@ -81,6 +81,7 @@ func TestPrecomputedChargeEqualsComputedCharge(t *testing.T) {
 	}
 	for _, l := range []policy.Limit{{}, {Burst: 3}, {Sliding: true}, {Strict: true}, {Unit: "tokens"}} {
 		for _, l.Default.Amounts = range amounts {
+			l.Per = []policy.Source{{From: policy.Client}}
 			l.Plans = map[string]policy.Allowed{"gold": {Amounts: []policy.Amount{{Units: 9, Period: time.Minute}}}}
 			now, resets := time.Unix(1e9, 0), resetOf(2)
 			e := keylimit.NewLimits([]policy.Limit{l}, keylimit.Environment{Overrides: resets, Wall: func() time.Time { return now }}).Entries[0]

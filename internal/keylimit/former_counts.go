@@ -87,7 +87,7 @@ func (c *Counter) decideWithFormer(ctx context.Context, charges []Charge, take b
 			c.Probe(ctx, lowered)
 		}
 	})
-	return !slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Refuses() })
+	return !anyRefuses(charges)
 }
 
 // inspectWithFormer implements Inspect for charges that have counts under former secrets.
@@ -250,7 +250,7 @@ func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact 
 	var readers []*Charge
 	now := c.now()
 	for i := range charges {
-		if ch := &charges[i]; ch.former != nil && (exact || ch.Rule.Strict || ch.Rule.Sum || !ch.former.of.usage.get(now, ch)) {
+		if ch := &charges[i]; ch.former != nil && (exact || ch.direct != nil || ch.Rule.Strict || ch.Rule.Sum || !ch.former.of.usage.get(now, ch)) {
 			reads, readers = ch.appendReads(reads), append(readers, ch)
 		}
 	}

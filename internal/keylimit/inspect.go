@@ -23,6 +23,9 @@ func (c *Counter) Inspect(ctx context.Context, charges []Charge) (all bool) {
 	if hasFormerCounts(charges) {
 		return c.inspectWithFormer(ctx, charges)
 	}
+	if hasDirect(charges) {
+		return c.inspectDirect(ctx, charges)
+	}
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	waiters, done := make([]replication.Waiter, len(charges)), make(chan struct{}, len(charges))

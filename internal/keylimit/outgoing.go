@@ -29,7 +29,7 @@ func (e *Entry) Stricter(key Key, plan string) *Entry {
 
 // MergeCharges removes each charge in charges[from:] that refers to the same count as a charge in
 // charges[:from], so that a request pays each count once. The remaining charge gets the lower limit
-// and the lower burst of the two.
+// and the lower burst of the two, and the longer ban.
 func MergeCharges(charges []Charge, from int) []Charge {
 	kept := charges[:from]
 	for _, c := range charges[from:] {
@@ -39,6 +39,8 @@ func MergeCharges(charges []Charge, from int) []Charge {
 			continue
 		}
 		both := &charges[i]
+		both.direct = mergeDirect(both.direct, c.direct)
+		c.direct = both.direct
 		burst := min(both.Rule.Burst, c.Rule.Burst)
 		if c.Rule.Limit < both.Rule.Limit {
 			*both = c

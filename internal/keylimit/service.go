@@ -68,6 +68,8 @@ func (o Override) Fits(unit string) bool {
 type Limits struct {
 	*Counter
 	Entries []*Entry
+
+	env Environment
 }
 
 // Environment holds the runtime dependencies of a set of limits.
@@ -89,6 +91,9 @@ type Entry struct {
 	// Outgoing is the previous version of the limit while a change is pending, or nil. Requests
 	// must pass both versions.
 	Outgoing *Entry
+	// Sum makes the amounts keep counting beyond their limits, and refuse nothing; see
+	// [Charge.Total]. It requires a direct limit with fixed windows.
+	Sum bool
 
 	env           Environment
 	hasher                 // for the current secret
@@ -111,7 +116,7 @@ type window struct {
 // changes as long as the secret, the limit's name and unit, and the amount's period and kind are
 // unchanged.
 func NewLimits(limits []policy.Limit, s Environment) *Limits {
-	l := &Limits{Counter: s.Counter}
+	l := &Limits{Counter: s.Counter, env: s}
 	for _, limit := range limits {
 		e := &Entry{Limit: limit, Counts: s.Registry.Of(limit.Name), env: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
 		e.unknownPlans = s.Registry.UnknownPlans(limit.Name)
@@ -122,7 +127,7 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 		for name, allowed := range limit.Plans {
 			e.plans[name] = &allowed
 		}
-		if amounts := e.Default.Amounts; len(amounts) == 1 && amounts[0].Calendar == "" {
+		if amounts := e.Default.Amounts; len(amounts) == 1 && amounts[0].Calendar == "" && !e.Direct() {
 			e.defaultCharge = &Charge{}
 			e.prepare(e.defaultCharge, &e.Default, &amounts[0], 0)
 		}
@@ -177,8 +182,8 @@ func (e *Entry) Configured(key Key, plan string) (allowed *policy.Allowed) {
 	return allowed
 }
 
-// AppendCharges appends one charge for each amount that applies to the key. For a blocked key it
-// appends nothing, and reports blocked.
+// AppendCharges appends one charge for each amount that applies to the key, and then one for a slot
+// if the limit has Concurrent. For a blocked key it appends nothing, and reports blocked.
 func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (charges []Charge, blocked bool) {
 	allowed, reset := e.AllowedFor(key, plan)
 	if n := len(to); allowed == &e.Default && reset == 0 && e.defaultCharge != nil && n < cap(to) && key.all == nil {
@@ -187,6 +192,9 @@ func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (ch
 		*ch = *e.defaultCharge
 		ch.fillIn(key.ID, cost)
 		return to, allowed.Blocked
+	}
+	if e.Direct() {
+		return e.appendDirect(to, key, allowed, reset, cost), allowed.Blocked
 	}
 	return e.appendCharges(to, key, allowed, reset, cost), allowed.Blocked
 }
@@ -235,6 +243,12 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 	}
 	if kind = kind*8 + uint64(r.Kind); r.Strict {
 		*r, kind = r.Counted(), kind+4
+	}
+	if len(e.CountStatus) > 0 {
+		kind += statusKind
+	}
+	if e.Sum {
+		r.Sum, kind = true, kind+sumKind
 	}
 	return kind
 }

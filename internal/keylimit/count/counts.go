@@ -49,6 +49,10 @@ func CopyOf(now int64, l *table.Shard) Copy {
 // Counts is a table of counter shards that tracks which shards must be replicated.
 type Counts struct {
 	*table.Table
+	// Replicate is called with every change to a hold, and with every reset. These are sent at once,
+	// and Changes does not report them. It must not modify the Counts.
+	Replicate func(Copy)
+
 	random func() uint64
 	dirty  []uint64                 // IDs that have a dirty shard
 	marked [table.Slots / 64]uint64 // bitmap of the slots that may have minority markers; see minority.go
@@ -57,11 +61,13 @@ type Counts struct {
 	// series is a random value that this node puts into the seriesBits of the tags of new strict
 	// shards. The node increments only shards with that value. It is 0 before the first Seal.
 	series uint32
+	// hasRecords is set once the table has had a record (see holds.go). Until then none is looked up.
+	hasRecords bool
 }
 
 // New returns empty counts; see [table.New].
 func New(capacity int, evicts bool, random func() uint64) *Counts {
-	return &Counts{Table: table.New(capacity, evicts), random: random}
+	return &Counts{Table: table.New(capacity, evicts), Replicate: func(Copy) {}, random: random}
 }
 
 // Merge merges a copy from another node or from disk, and reports whether the table had space for
@@ -72,9 +78,15 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 		c.removeFolded(from.ID, from.Tag)
 		return true
 	}
+	if isRecord(from.ID) {
+		return c.mergeRecord(now, from) != nil
+	}
 	shards := c.Find(from.ID)
 	l := withTag(shards, from.Tag)
 	if l == nil {
+		if c.wasReset(from) {
+			return true
+		}
 		if shards, l = c.open(now, from.ID, from.Tag, shards); l == nil {
 			return false
 		}

@@ -94,6 +94,12 @@ func (k *Key) net(l *table.Shard) int64 {
 	return l.Used()
 }
 
+// Started reports whether the key has a window in progress, or a bucket that is not full.
+func (k *Key) Started() bool { return k.first != 0 }
+
+// Unrestricted returns what Remaining would be without Restrict.
+func (k *Key) Unrestricted() int64 { return k.unrestricted }
+
 // Reset returns the time until a fixed window ends. For the other kinds, it returns the time until
 // the key's entire limit is available again.
 func (k *Key) Reset() time.Duration {

@@ -119,7 +119,7 @@ func (c *Counts) TakeRight(now int64, shard Copy) {
 	}
 	// If the local copy is higher, a third node has incremented the shard and may still do so. Do
 	// not take the right in that case.
-	if l := withTag(c.Find(shard.ID), shard.Tag); l.Used() == shard.Used {
+	if l := withTag(c.Find(shard.ID), shard.Tag); l != nil && l.Used() == shard.Used {
 		l.Set(table.Writable)
 	}
 }

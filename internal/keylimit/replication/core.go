@@ -33,7 +33,7 @@ type Tuning struct {
 
 // Request is a client request's charge against one count of one key.
 type Request struct {
-	ID   uint64 // a nonzero hash of key and limit; its top bits select the slot, and thus the owner
+	ID   uint64 // an odd hash of key and limit; its top bits select the slot, and thus the owner
 	Rule count.Rule
 	Cost int64 // 0 only checks whether any units remain
 }
@@ -58,7 +58,7 @@ type Waiter struct {
 }
 
 // Core is the protocol state machine of one node. It combines the node's roles: owner, requester,
-// replicator, proposer and voter.
+// commander, replicator, proposer and voter.
 type Core struct {
 	cluster    *cluster
 	counts     *count.Counts
@@ -67,6 +67,7 @@ type Core struct {
 	proposer   *proposer
 	owner      *owner
 	requester  *requester
+	commander  *commander
 
 	// Buffers for the item that is being decoded. As local variables, they would be heap-allocated
 	// or too large for the stack.
@@ -88,8 +89,11 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.replicator = &replicator{cluster: c.cluster, counts: c.counts, rights: rights{cluster: c.cluster, counts: c.counts}}
 	c.voter = &voter{cluster: c.cluster, counts: strict}
 	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, keys: map[uint64]*strictKey{}, quorumAt: now}
-	c.owner = newOwner(c.cluster, c.replicator, c.proposer)
 	c.requester = &requester{cluster: c.cluster, counts: c.counts, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
+	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
+	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}}
+	//mutant:copy-holds drop
+	c.counts.Replicate = c.replicator.copy
 	c.SetMembers(now, members)
 	return c
 }
@@ -201,7 +205,7 @@ func (c *Core) Left() bool {
 	cl := c.cluster
 	return c.leaving && cl.state() == wire.Guest && cl.now-cl.stateAt > silenceTimeout && // lets packets that are in flight to this node arrive
 		!c.counts.Changed() && c.replicator.rights.done() && c.requester.drained() && !c.owner.relaying() && cl.delivered() &&
-		!c.voter.transferPending()
+		len(c.commander.calls) == 0 && !c.voter.transferPending()
 }
 
 // Ready reports whether the node has received the counts of the keys that it owns, and the counts

@@ -1,16 +1,12 @@
 package replication
 
-import (
-	"slices"
-
-	"github.com/subak-io/subak/internal/keylimit/wire"
-)
+import "slices"
 
 // maxDeferred bounds the number of deferred token requests. Further requests are processed
 // immediately.
 const maxDeferred = 1 << 12
 
-// deferredRequest is a token request from a peer that this node considers dead, typically one that
+// deferredRequest is a token request or command from a peer that this node considers dead, typically one that
 // has just resumed from a pause. Processing the request at once would charge the key, but no
 // response is sent to a dead peer, so the retry would charge the key again. The request is
 // therefore held until the peer's next heartbeat marks it live.
@@ -19,12 +15,13 @@ type deferredRequest struct {
 	restarts int
 }
 
-// deferRequest stores a token request if its sender is not live, and reports whether it did.
-func (c *Core) deferRequest(from *peer, a *wire.TokenRequest) bool {
+// deferRequest stores a request if its sender is not live, and reports whether it did.
+func (c *Core) deferRequest(request pendingRequest) bool {
+	from := request.from
 	if from.live || len(c.deferred) >= maxDeferred {
 		return false
 	}
-	c.deferred = append(c.deferred, deferredRequest{pendingRequest{from: from, arrived: c.cluster.now, TokenRequest: *a}, from.restarts})
+	c.deferred = append(c.deferred, deferredRequest{request, from.restarts})
 	return true
 }
 
@@ -35,6 +32,11 @@ func (c *Core) processDeferred() {
 	c.deferred = slices.DeleteFunc(c.deferred, func(e deferredRequest) bool {
 		switch {
 		case e.restarts != e.from.restarts: // drop it: the restarted sender would mistake the response for one to its own request
+		case e.command != nil && e.from.live:
+			e.session = e.from.session
+			c.commander.handleCommand(e.pendingRequest)
+		case e.command != nil:
+			return cl.now-e.arrived > maxWait
 		case e.from.live || cl.now-e.arrived > cl.heartbeat()*deadHeartbeats:
 			c.owner.handleRequest(e.from, &e.TokenRequest)
 		default:

@@ -83,6 +83,13 @@
 //
 // Had c proposed a new shard T = 1 instead, the sum 20 + 1 would have failed the round.
 //
+// # Commands
+//
+// Holds, bans, resets and refunds by callers do not use token requests. A node sends the key's owner a
+// command (commander.go), which the owner applies to all of the key's counts at once (execute.go).
+// Nothing is leased or cached. The resulting state is shards, which are replicated as above, but holds
+// and bans without delay; see count/holds.go.
+//
 // # Other files
 //
 //   - core.go, turn.go: the API, packet dispatch, timers and the node's lifecycle

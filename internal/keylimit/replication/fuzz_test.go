@@ -29,10 +29,13 @@ func newPair() *pair {
 	for step := range uint64(40) {
 		p.now += busyTick
 		for i, c := range p.cores {
-			r := Request{ID: mix(step%4 + 1), Cost: 1, Rule: count.Rule{Strict: step%4 == 0, Limit: 12, Period: time.Hour}}
+			r := Request{ID: mix(step%4+1) | 1, Cost: 1, Rule: count.Rule{Strict: step%4 == 0, Limit: 12, Period: time.Hour}}
 			if _, decided := c.Take(p.now, &r); !decided {
 				c.Wait(p.now, &r, &Waiter{Done: func(Verdict) {}})
 			}
+			part := wire.Part{ID: r.ID, Rule: r.Rule, Concurrent: step%3 == 0, Cost: 1, TTL: time.Minute}
+			command := wire.Command{Op: wire.Op(step) % (wire.Block + 1), Key: r.ID ^ 4, Span: time.Millisecond, Parts: []wire.Part{part}}
+			c.Submit(p.now, &Call{Command: command, Done: func(*wire.Result) {}})
 			for _, packet := range inbox[i] {
 				c.Receive(p.now, names[1-i], packet)
 				var h wire.Header

@@ -201,6 +201,10 @@ func (o *owner) resume(l *lease) {
 	requests := l.waiting
 	l.waiting = nil
 	for i := range requests {
+		if requests[i].command != nil {
+			o.resumed = append(o.resumed, requests[i])
+			continue
+		}
 		var k count.Key
 		requests[i].Spare = 0
 		o.open(&k, l.id, &requests[i].Rule)

@@ -18,10 +18,12 @@ type owner struct {
 	counts     *count.Counts
 	replicator *replicator
 	proposer   *proposer
+	requester  *requester
 
 	leases     map[uint64]*lease
 	leaseQueue ring[*lease]
 	recalling  []*lease
+	resumed    []pendingRequest // commands whose recall has completed
 
 	// The requests that this node forwarded, by the number that it gave them; two generations,
 	// newer first.
@@ -29,12 +31,13 @@ type owner struct {
 	relaysAt int64
 }
 
-// pendingRequest is a token request that has not been responded to yet.
+// pendingRequest is a token request or a command that has not been responded to yet.
 type pendingRequest struct {
 	from    *peer
 	session uint64
 	arrived int64
 	wire.TokenRequest
+	command *wire.Command // if set, the token request only names the count whose tokens are being recalled
 }
 
 type relayed struct {
@@ -42,8 +45,8 @@ type relayed struct {
 	session, number uint64
 }
 
-func newOwner(c *cluster, replicator *replicator, r *proposer) *owner {
-	return &owner{cluster: c, counts: replicator.counts, replicator: replicator, proposer: r, leases: map[uint64]*lease{}}
+func newOwner(c *cluster, replicator *replicator, r *proposer, rq *requester) *owner {
+	return &owner{cluster: c, counts: replicator.counts, replicator: replicator, proposer: r, requester: rq, leases: map[uint64]*lease{}}
 }
 
 func (o *owner) open(k *count.Key, id uint64, r *count.Rule) { o.openKey(k, o.counts, id, r) }
@@ -70,6 +73,9 @@ func (o *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 			return v, false
 		}
 		v.Retry = max(k.WaitFor(need), time.Millisecond)
+		if r.Cost > 0 && o.fitsWithoutHolds(r.ID, k.Remaining, need) {
+			v.Cause, v.Retry = wire.Held, HeldRetry
+		}
 	} else if v.OK = true; r.Cost > 0 {
 		v.Tag = o.charge(&k, r.Cost, substitute, 0).Tag
 	}
@@ -94,7 +100,7 @@ func (o *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 		o.forward(from, to, a)
 		return
 	}
-	request := pendingRequest{from, from.session, o.now, *a}
+	request := pendingRequest{from, from.session, o.now, *a, nil}
 	if a.Rule.Strict {
 		o.proposer.handleRequest(request)
 		return
@@ -137,6 +143,8 @@ func (o *owner) grant(k *count.Key, a *pendingRequest) {
 	}
 	response := responseFor(a, k, n+spare, got)
 	response.Leased = o.leasedOut(a.ID, &a.Rule, a.from)
+	//mutant:held-not-spent/cache drop
+	o.noteHolds(a, k, &response)
 	o.respond(a, &response)
 }
 

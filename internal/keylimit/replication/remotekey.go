@@ -153,8 +153,11 @@ func (rk *remoteKey) admitOnDebt(now int64) Verdict {
 
 func (rk *remoteKey) refuse(now int64, cause wire.Cause) Verdict {
 	v := Verdict{Cause: cause, Remaining: rk.left(now), Reset: time.Duration(max(0, rk.resetAt-now)), Retry: time.Second}
-	if cause == wire.Spent {
+	switch cause {
+	case wire.Spent:
 		v.Retry = max(time.Duration(rk.retryAt-now), time.Millisecond)
+	case wire.Held:
+		v.Retry = HeldRetry
 	}
 	return v
 }

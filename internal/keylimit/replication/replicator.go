@@ -188,7 +188,8 @@ func (r *replicator) sweep(slot int) {
 	if r.counts.LenOf(slot) == 0 {
 		return
 	}
-	if o := &r.slots[slot]; o[0] != nil && !o.has(r.self) && r.now-r.changedAt > dropAfter && r.done() {
+	// While the owner runs a release without commands, this node may be executing them in its place.
+	if o := &r.slots[slot]; o[0] != nil && r.takesCommands(o[0]) && !o.has(r.self) && r.now-r.changedAt > dropAfter && r.done() {
 		r.counts.Drop(slot)
 	} else {
 		r.counts.Sweep(r.now, slot)

@@ -408,7 +408,8 @@ func (rq *requester) watch(rk *remoteKey) {
 	for len(rk.waiters) > 0 && rq.now-rk.waiters[0].since > maxWait {
 		rq.timeout(rk.id, rk.waiters[0])
 	}
-	if request := &rk.request; request.to != nil && rq.shouldRetry(rk) {
+	to, _ := rq.route(rk.id)
+	if request := &rk.request; request.to != nil && rq.shouldRetry(request, rk.id, to) {
 		rk.debt, rk.resentNumber, rk.resentDebt = rk.debt+request.debt, request.number, request.debt
 		request.to, request.debt = nil, 0
 	}
@@ -417,16 +418,15 @@ func (rq *requester) watch(rk *remoteKey) {
 	}
 }
 
-// shouldRetry reports whether the key's in-flight token request should be abandoned and resent now.
-func (rq *requester) shouldRetry(rk *remoteKey) bool {
-	request := &rk.request
-	to, _ := rq.route(rk.id)
+// shouldRetry reports whether an in-flight request for a count should now be abandoned, and resent to
+// the given node.
+func (rq *requester) shouldRetry(request *inflightRequest, id uint64, to *peer) bool {
 	// Do not retry before this time. Until then the response is not overdue, and a packet from the
 	// peer does not prove that the path works, since it may have been sent before a network
 	// failure.
 	due := request.sent + busyTick
 	if request.session == request.to.session && rq.now-request.sent < requestTimeout && (!request.to.silent || to == request.to) {
-		if owners := rq.placementOf(rk.id); request.to == owners[0] && request.to.link.Overdue(rq.now, silenceTimeout/2) {
+		if owners := rq.placementOf(id); request.to == owners[0] && request.to.link.Overdue(rq.now, silenceTimeout/2) {
 			rq.confirmPath(owners[1], due) // check the path to the replica early, so that a failover need not wait for it
 		}
 		return false

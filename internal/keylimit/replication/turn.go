@@ -66,7 +66,7 @@ func (c *Core) read(from *peer, newest bool) {
 			}
 		case wire.KindTokenRequest:
 			c.request = wire.TokenRequest{}
-			if c.request.Code(in); in.OK() && !c.deferRequest(from, &c.request) {
+			if c.request.Code(in); in.OK() && (from.live || !c.deferRequest(pendingRequest{from: from, arrived: now, TokenRequest: c.request})) {
 				c.owner.handleRequest(from, &c.request)
 			}
 		case wire.KindTokenResponse:
@@ -91,6 +91,13 @@ func (c *Core) read(from *peer, newest bool) {
 			}
 		case wire.KindCopy, wire.KindStrictCopy, wire.KindRight:
 			c.readCopy(now, kind)
+		case wire.KindCommand:
+			c.readCommand(from)
+		case wire.KindResult:
+			var r wire.Result
+			if r.Code(in); in.OK() {
+				c.commander.handleResult(&r)
+			}
 		case wire.KindProposal:
 			var p wire.Proposal
 			if p.Code(in); in.OK() {
@@ -104,6 +111,13 @@ func (c *Core) read(from *peer, newest bool) {
 	}
 	if !in.OK() {
 		c.cluster.stats.Dropped++
+	}
+}
+
+func (c *Core) readCommand(from *peer) {
+	request := pendingRequest{from: from, session: from.session, arrived: c.cluster.now, command: &wire.Command{}}
+	if request.command.Code(c.reader); c.reader.OK() && !c.deferRequest(request) {
+		c.commander.handleCommand(request)
 	}
 }
 
@@ -127,14 +141,15 @@ func (c *Core) Turn(now int64) (next int64) {
 		c.tickedAt = now
 		c.tick(gap)
 	}
+	c.owner.resumeCommands()
 	for body := cl.self.link.Pop(); body != nil; body = cl.self.link.Pop() {
 		c.reader.Load(body)
 		c.read(cl.self, false)
 	}
-	more := c.replicator.send()
+	more := c.replicator.send() || len(c.owner.resumed) > 0
 	c.voter.sendTransfers()
 	cl.pending = false
-	busy := len(c.requester.active) > 0
+	busy := len(c.requester.active)+len(c.commander.calls) > 0
 	for _, p := range cl.peers {
 		if p == cl.self {
 			continue
@@ -162,6 +177,7 @@ func (c *Core) tick(gap int64) {
 	c.advanceState()
 	c.processDeferred()
 	c.requester.tick(gap)
+	c.commander.tick()
 	c.owner.tick()
 	c.proposer.tick()
 	for range c.cluster.sweepsDue() {

@@ -96,6 +96,14 @@ func (c *Coder) bounded(v *int64, limit int64) {
 	}
 }
 
+// Int encodes or decodes a number from 0 to limit.
+func (c *Coder) Int(v *int, limit int) {
+	n := int64(*v)
+	if c.bounded(&n, int64(limit)); c.enc == nil {
+		*v = int(n)
+	}
+}
+
 func choice[T ~uint8](c *Coder, v *T, count T) {
 	n := int64(*v)
 	c.bounded(&n, int64(count)-1)

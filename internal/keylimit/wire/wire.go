@@ -3,7 +3,7 @@
 // A packet is a stream of msgpack integers: a header, followed by items, each of which is a kind
 // and its fields. Each item has one Code method, which lists its fields for both encoding and
 // decoding. Times are sent as durations, since the nodes' clocks are unrelated. Decoding is safe
-// for untrusted bytes: it bounds every field, and allocates nothing.
+// for untrusted bytes: it bounds every field, and allocates only the short lists in command.go.
 package wire
 
 import (
@@ -58,7 +58,9 @@ const (
 	KindProposal
 	KindVote
 	KindLeaseReport
-	KindRight // a counter shard and the right to increment it; only for a peer that has announced TakesRights
+	KindRight   // a counter shard and the right to increment it; only for a peer that has announced TakesRights
+	KindCommand // only for a peer that has announced TakesCommands
+	KindResult
 	kinds
 )
 
@@ -153,8 +155,10 @@ type Cause uint8
 const (
 	Spent       Cause = iota // the key has used its limit
 	TooLarge                 // the request costs more than the whole limit
-	Unreachable              // a strict limit could not be confirmed by a majority
-	Full                     // the table of strict counts has no space for a new key
+	Unreachable              // a strict limit could not be confirmed by a majority, or a hold by the owner
+	Full                     // the table has no space for a new strict count, or for a hold
+	Held                     // the request would fit if the open holds were freed
+	Banned                   // the key is banned, or blocked for a time
 	causes
 )
 
@@ -226,9 +230,10 @@ type Features int64
 
 // The features.
 const (
-	TakesRights Features = 1 << iota
+	TakesRights   Features = 1 << iota
+	TakesCommands          // and knows the causes Held and Banned
 
-	AllFeatures = TakesRights
+	AllFeatures = TakesRights | TakesCommands
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.

@@ -55,7 +55,7 @@ func (l *lockedBuffer) String() string              { l.Lock(); defer l.Unlock()
 const perHour = 12
 
 func hourly(strict bool) []policy.Limit {
-	return []policy.Limit{{Name: "api", Strict: strict, Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}}
+	return []policy.Limit{{Name: "api", Per: []policy.Source{{From: policy.Client}}, Strict: strict, Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}}
 }
 
 func inWorld(t *testing.T, scenario func(*world)) {

@@ -56,7 +56,7 @@ func newCluster(shards int, delay time.Duration) *cluster {
 		c.now += readingTakes
 		return c.now
 	}
-	limit := policy.Limit{Name: "api", Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}
+	limit := policy.Limit{Name: "api", Per: []policy.Source{{From: policy.Client}}, Default: policy.Allowed{Amounts: []policy.Amount{{Units: perHour, Period: time.Hour}}}}
 	for i, name := range names {
 		counter := keylimit.NewCounter(keylimit.Config{
 			Name: name, Members: names, Now: now, Tuning: replication.Tuning{MaxShards: shards, Wait: 10 * time.Millisecond},

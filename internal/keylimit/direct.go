@@ -1,0 +1,289 @@
+package keylimit
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// An ordinary charge may be decided from leased tokens or a cached refusal. That does not work for a
+// key whose state can change at any moment, through a settled hold, a reset or a ban. The charges of
+// such a key are direct: they are sent to its owner as one command, and decided together.
+
+// directState is the additional state of a direct charge.
+type directState struct {
+	banID  uint64        // 0 if the key cannot be banned
+	ban    time.Duration // how long the key is banned if this charge finds it spent
+	slot   bool
+	ttl    time.Duration // of the hold; 0 for a charge that is not held
+	ticket count.Ticket
+}
+
+// These values take the place of Entry.rule's result in the IDs of a key's slots and ban, or are
+// added to it for a sum and for a count of certain statuses. No period is long enough to produce them.
+const slotKind, banKind, sumKind, statusKind = 1 << 62, 1 << 61, 1 << 60, 1 << 59
+
+// Direct reports whether the key's owner decides every request under this limit. Only then can a key
+// be banned, or blocked by [Counter.Block].
+func (e *Entry) Direct() bool {
+	return !e.Strict && (e.Concurrent > 0 || e.Ban > 0 || len(e.CountStatus) > 0 || len(e.Per) == 0)
+}
+
+// appendDirect is appendCharges for a direct limit. It adds the charge for a slot.
+func (e *Entry) appendDirect(to []Charge, key Key, allowed *policy.Allowed, reset uint64, cost int64) []Charge {
+	from, state := len(to), directState{banID: countID(key.ID, scramble(banKind+reset)), ban: e.Ban}
+	to = e.appendCharges(to, key, allowed, reset, cost)
+	for i := from; i < len(to); i++ {
+		to[i].direct = new(state)
+	}
+	if e.Concurrent > 0 && !allowed.Blocked {
+		state.slot, state.ttl = true, DefaultHoldTTL
+		ch := Charge{Entry: e, Amount: policy.Amount{Units: e.Concurrent}, direct: new(state)}
+		ch.ID, ch.Rule = scramble(slotKind), count.Rule{Limit: e.Concurrent, Period: time.Second} // the period is not used
+		ch.fillIn(key.ID, min(cost, 1))
+		to = append(to, ch)
+	}
+	return to
+}
+
+// IsSlot reports whether the charge is for one of the requests that a key may have in progress. Its
+// Amount has no period. Any positive cost takes one slot.
+func (ch *Charge) IsSlot() bool { return ch.direct != nil && ch.direct.slot }
+
+// SkipBan keeps a refusal of the charge from starting a ban. An existing ban still applies.
+func (ch *Charge) SkipBan() {
+	if ch.direct != nil {
+		ch.direct.ban = 0
+	}
+}
+
+// mergeDirect returns the state for a charge that replaces two charges on the same count.
+func mergeDirect(a, b *directState) *directState {
+	if a == nil {
+		return b
+	}
+	if b != nil {
+		a.banID, a.ban, a.ttl = max(a.banID, b.banID), max(a.ban, b.ban), max(a.ttl, b.ttl)
+	}
+	return a
+}
+
+func isDirect(ch *Charge) bool { return ch.direct != nil }
+
+func hasDirect(charges []Charge) bool {
+	for i := range charges {
+		if charges[i].direct != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// command is a call to a key's owner. If it was built from charges, it has one for each part.
+type command struct {
+	replication.Call
+	charges []*Charge
+	result  *wire.Result // nil if the owner did not respond
+}
+
+// accepts reports whether a part can join the command. The owner checks each part by itself, so a
+// count must not appear twice.
+func (m *command) accepts(key, id uint64) bool {
+	return m.Key == key && len(m.Parts) < wire.MaxParts && !slices.ContainsFunc(m.Parts, func(p wire.Part) bool { return p.ID == id })
+}
+
+func newCommand(op wire.Op, key uint64) *command {
+	return &command{Call: replication.Call{Command: wire.Command{Op: op, Key: key}}}
+}
+
+// commandsFor returns one command for each key among the selected charges.
+func commandsFor(op wire.Op, charges []Charge, selected func(*Charge) bool) (commands []*command) {
+	var m *command
+	for i := range charges {
+		ch := &charges[i]
+		if !selected(ch) {
+			continue
+		}
+		key := wire.NoBan(ch.ID)
+		if ch.direct != nil && ch.direct.banID != 0 {
+			key = ch.direct.banID
+		}
+		if m == nil || !m.accepts(key, ch.ID) || m.charges[0].Key != ch.Key || m.charges[0].Entry.Shadow != ch.Entry.Shadow {
+			m = newCommand(op, key)
+			commands = append(commands, m)
+		}
+		m.Parts, m.charges = append(m.Parts, ch.part()), append(m.charges, ch)
+	}
+	return commands
+}
+
+func (ch *Charge) part() wire.Part {
+	p := wire.Part{ID: ch.ID, Rule: ch.debtRule(), Cost: ch.Cost, Tag: ch.Tag}
+	if d := ch.direct; d != nil {
+		if p.Concurrent, p.TTL, p.Ticket = d.slot, d.ttl, d.ticket; d.slot {
+			p.Cost = min(p.Cost, 1)
+			p.TTL *= time.Duration(p.Cost)
+		}
+	}
+	return p
+}
+
+// run submits commands, and waits for their results until ctx is done or maxWait has passed. It
+// reports whether all have one. A settlement is still delivered after that.
+func (c *Counter) run(ctx context.Context, commands []*command, maxWait time.Duration) bool {
+	if len(commands) == 0 {
+		return true
+	}
+	w := c.waits.Get().(*wait)
+	defer c.waits.Put(w)
+	c.mu.Lock()
+	defer c.unlock()
+	w.open = len(commands)
+	waiting := true // guarded by the lock
+	for _, m := range commands {
+		m.Done = func(result *wire.Result) {
+			if waiting {
+				m.result = result
+				w.completeOne()
+			}
+		}
+		for i := 0; m.Op != wire.Check && i < len(m.Parts); i++ {
+			c.longestLifetime = max(c.longestLifetime, m.Parts[i].Rule.Lifetime(), m.Parts[i].TTL, m.Span)
+		}
+		c.core.Submit(c.nowLocked(), &m.Call)
+	}
+	if w.open > 0 && maxWait > 0 {
+		c.unlock()
+		w.sleep(ctx, maxWait)
+		c.mu.Lock()
+	}
+	for _, m := range commands {
+		if m.Op != wire.Settle {
+			c.core.GiveUp(c.nowLocked(), &m.Call)
+		}
+	}
+	if waiting, w.open = false, 0; len(w.done) > 0 {
+		<-w.done
+	}
+	return !slices.ContainsFunc(commands, func(m *command) bool { return m.result == nil })
+}
+
+// verdict returns the verdict on one part.
+func (m *command) verdict(i int) replication.Verdict {
+	switch {
+	case m.result != nil:
+		p := &m.result.Parts[i]
+		return replication.Verdict{OK: p.OK, Cause: p.Cause, Tag: p.Tag, Remaining: p.Remaining, Reset: p.Reset, Retry: p.Retry}
+	case m.Op == wire.Take:
+		return replication.Verdict{Cause: wire.Unreachable, Retry: time.Second}
+	}
+	return replication.Unknown()
+}
+
+// apply copies the result of Take or Check to the command's charges.
+func (m *command) apply() {
+	taken := m.Op == wire.Take && m.result != nil && m.result.OK
+	for i, ch := range m.charges {
+		if ch.direct.ticket = (count.Ticket{}); taken {
+			ch.direct.ticket = m.result.Parts[i].Ticket
+		}
+		switch v := m.verdict(i); {
+		case !ch.Rule.Strict:
+			ch.Verdict, ch.paid, ch.pending = v, taken, false
+		case m.Op == wire.Take && !v.OK, !ch.OK && ch.Cause == wire.Spent && v.Cause == wire.Held:
+			ch.OK, ch.Cause, ch.Retry = false, v.Cause, v.Retry
+		}
+	}
+}
+
+// withOrdinary calls f with the charges that are decided by token requests, and returns its result.
+// Those include held charges of strict limits, whose command only opens the hold.
+func withOrdinary(ctx context.Context, charges []Charge, f func(context.Context, []Charge) bool) bool {
+	var ordinary []Charge
+	var originals []*Charge
+	for i, ch := range charges {
+		if ch.direct == nil || ch.Rule.Strict {
+			ch.direct = nil
+			ordinary, originals = append(ordinary, ch), append(originals, &charges[i])
+		}
+	}
+	ok := len(ordinary) == 0 || f(ctx, ordinary)
+	for i, ch := range originals {
+		ordinary[i].direct = ch.direct
+		*ch = ordinary[i]
+	}
+	return ok
+}
+
+// decideDirect implements Decide if some charges are direct. The ordinary charges go first, since
+// they are usually decided without a round trip.
+func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
+	if hasFormerCounts(charges) {
+		return c.decideWithFormer(ctx, charges, true)
+	}
+	op, maxWait := wire.Take, maxSleep
+	if !withOrdinary(ctx, charges, c.Decide) {
+		op, maxWait = wire.Check, probeWait
+	}
+	commands := commandsFor(op, charges, func(ch *Charge) bool {
+		return ch.direct != nil && (!ch.Rule.Strict || ch.paid || op == wire.Check)
+	})
+	for _, m := range commands {
+		for _, ch := range m.charges {
+			m.Span = max(m.Span, ch.direct.ban)
+		}
+	}
+	c.run(ctx, commands, maxWait)
+	for _, m := range commands {
+		m.apply()
+	}
+	if !anyRefuses(charges) {
+		return true
+	}
+	c.refundDirect(ctx, charges, probeWait)
+	c.Refund(charges)
+	return false
+}
+
+func anyRefuses(charges []Charge) bool {
+	return slices.ContainsFunc(charges, func(ch Charge) bool { return ch.Refuses() })
+}
+
+// checkDirect sets the verdicts of the direct charges without taking anything, and reports whether
+// all owners responded.
+func (c *Counter) checkDirect(ctx context.Context, charges []Charge, maxWait time.Duration) bool {
+	commands := commandsFor(wire.Check, charges, isDirect)
+	all := c.run(ctx, commands, maxWait)
+	for _, m := range commands {
+		m.apply()
+	}
+	return all
+}
+
+// inspectDirect implements Inspect if some charges are direct.
+func (c *Counter) inspectDirect(ctx context.Context, charges []Charge) bool {
+	for i := range charges {
+		charges[i].Cost = 0
+	}
+	all := withOrdinary(ctx, charges, c.Inspect)
+	return c.checkDirect(ctx, charges, inspectTimeout) && all
+}
+
+// refundDirect returns what commands have taken for the charges.
+func (c *Counter) refundDirect(ctx context.Context, charges []Charge, maxWait time.Duration) {
+	commands := commandsFor(wire.Settle, charges, func(ch *Charge) bool {
+		return ch.direct != nil && ch.paid && (!ch.Rule.Strict || ch.held())
+	})
+	for _, m := range commands {
+		for _, ch := range m.charges {
+			ch.Remaining = min(ch.Remaining+ch.Cost, ch.Rule.Capacity())
+			ch.Cost, ch.paid, ch.direct.ticket = 0, false, count.Ticket{}
+		}
+	}
+	c.run(ctx, commands, maxWait)
+}

@@ -1,0 +1,229 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit/table"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// maxCalls bounds the commands that wait for a result. Further commands fail immediately. It also
+// bounds the abandoned attempts whose late results are undone.
+const maxCalls = 1 << 15
+
+// Call is a command, and the callback for its result.
+type Call struct {
+	wire.Command
+	// Done is called exactly once, with nil if the key's owner did not respond in time. It must not
+	// call the Core.
+	Done func(*wire.Result)
+
+	since    int64
+	attempt  *attempt // the one whose result is expected, or nil
+	relayed  bool     // the command came from another node, which does the retrying
+	finished bool
+}
+
+// attempt is one transmission of a command to one node.
+type attempt struct {
+	call *Call
+	inflightRequest
+}
+
+// commander is this node's role for commands: it sends each to its key's owner, and retries at the
+// replica if the owner fails. Unlike the requester, it keeps nothing about a key between commands, so
+// every command sees the effect of all that have completed.
+type commander struct {
+	*cluster
+	requester *requester
+	owner     *owner
+
+	calls     []*Call
+	attempts  map[uint64]*attempt // by number
+	abandoned ring[*attempt]      // attempts to take, which may still have a late result
+}
+
+// Submit has the key's owner execute a command. If this node is the owner, call.Done usually runs
+// before Submit returns.
+func (c *Core) Submit(now int64, call *Call) {
+	c.cluster.now = now
+	for i := range call.Parts {
+		if rk := c.requester.keys[call.Parts[i].ID]; rk != nil { // the command may outdate a cached refusal
+			rk.final, rk.refunded = false, rk.request.to != nil
+		}
+	}
+	if call.Op == wire.Take && c.cluster.owned(call.Key) != 0 {
+		c.cluster.stats.AtOwner++
+	} else if call.Op == wire.Take {
+		c.cluster.stats.Waited++
+	}
+	c.commander.submit(call)
+}
+
+// GiveUp ends a call whose deadline has passed. It does nothing if the call has finished.
+func (c *Core) GiveUp(now int64, call *Call) {
+	c.cluster.now = now
+	c.commander.giveUp(call)
+}
+
+func (cm *commander) submit(call *Call) {
+	call.since = cm.now
+	switch {
+	case len(cm.members) == 0 || cm.needsOldOwner(&call.Command):
+		call.finish(nil)
+	case len(cm.calls) >= maxCalls:
+		cm.giveUp(call)
+	default:
+		if cm.send(call, call.relayed); !call.finished {
+			cm.calls = append(cm.calls, call)
+		}
+	}
+}
+
+func (call *Call) finish(result *wire.Result) {
+	call.finished, call.attempt = true, nil
+	call.Done(result)
+}
+
+func (c *cluster) takesCommands(p *peer) bool {
+	return p == c.self || p.features&wire.TakesCommands != 0
+}
+
+// needsOldOwner reports whether a command would lower a count that a node without commands serves to
+// token requests. Executing it elsewhere would not have that effect.
+func (cm *commander) needsOldOwner(m *wire.Command) bool {
+	to, _ := cm.route(m.Key)
+	return (m.Op == wire.Reset || m.Op == wire.Refund) && m.Key == wire.NoBan(m.Key) && to != nil && !cm.takesCommands(to)
+}
+
+// executor is like route, but skips nodes of releases without commands. The other nodes then agree
+// on the highest-ranked one among themselves.
+func (cm *commander) executor(id uint64) (to *peer, substitute bool) {
+	if to, substitute = cm.route(id); to == nil || cm.takesCommands(to) {
+		return to, substitute
+	}
+	to, _ = topTwo(table.SlotOf(id), slices.DeleteFunc(slices.Clone(cm.peers), func(p *peer) bool {
+		return !cm.takesCommands(p) || !p.live || p.silent || p.hello.State != wire.Serving && p.hello.State != wire.Leaving
+	}))
+	if to == nil {
+		to = cm.self
+	}
+	return to, true
+}
+
+// send starts an attempt, unless the key has no owner yet or the link to it is congested.
+func (cm *commander) send(call *Call, forwarded bool) {
+	to, substitute := cm.executor(call.Key)
+	if to == nil || to.congested() {
+		return
+	}
+	call.Number, call.Forwarded = cm.number(), forwarded || substitute
+	if to == cm.self && cm.owner.needsRecall(&call.Command) == nil {
+		call.finish(cm.owner.execute(&call.Command))
+		return
+	}
+	call.attempt = &attempt{call, inflightRequest{to: to, session: to.session, number: call.Number, sent: cm.now}}
+	cm.attempts[call.Number] = call.attempt
+	call.Code(cm.begin(wire.KindCommand))
+	cm.enqueue(to)
+}
+
+// handleCommand executes a peer's command, or forwards it if the peer's view is outdated.
+func (cm *commander) handleCommand(request pendingRequest) {
+	command := request.command
+	if to, _ := cm.executor(command.Key); to == cm.self || command.Forwarded {
+		cm.owner.handleCommand(request)
+		return
+	}
+	cm.submit(&Call{Command: *command, relayed: true, Done: func(result *wire.Result) {
+		if result != nil {
+			cm.sendResult(&request, result)
+		}
+	}})
+}
+
+func (c *cluster) sendResult(to *pendingRequest, result *wire.Result) {
+	if to.from.session == to.session {
+		result.Number = to.command.Number
+		result.Code(c.begin(wire.KindResult))
+		c.enqueue(to.from)
+	}
+}
+
+func (cm *commander) handleResult(result *wire.Result) {
+	a := cm.attempts[result.Number]
+	if a == nil || len(result.Parts) != len(a.call.Parts) && a.call.Op != wire.Settle && a.call.Op != wire.Renew {
+		return
+	}
+	delete(cm.attempts, result.Number)
+	if a.call.attempt == a {
+		a.call.finish(result)
+	} else if result.OK {
+		//mutant:late-grant drop
+		cm.undo(a.call, result)
+	}
+}
+
+// undo releases what an abandoned attempt was granted (rule "late-grant").
+func (cm *commander) undo(take *Call, granted *wire.Result) {
+	parts := slices.Clone(take.Parts)
+	for i := range parts {
+		p := &parts[i]
+		if p.Tag, p.Ticket, p.Actual = granted.Parts[i].Tag, granted.Parts[i].Ticket, 0; p.Rule.Strict {
+			p.Actual = p.Cost // the command did not charge it
+		}
+	}
+	cm.submit(&Call{Command: wire.Command{Op: wire.Settle, Key: take.Key, Parts: parts}, Done: func(*wire.Result) {}})
+}
+
+func (cm *commander) abandon(call *Call) {
+	switch a := call.attempt; {
+	case a == nil:
+	case call.Op == wire.Take:
+		cm.abandoned.push(a)
+		call.Span = 0 // a retry must not ban the key for the units that this attempt may have taken
+	default:
+		delete(cm.attempts, a.number)
+	}
+	call.attempt = nil
+}
+
+// giveUp ends a call without the owner's result. A request that needs no hold is then counted in this
+// node's own table, because wrongly refusing a key is the worse error. A hold is never opened in that
+// way, since every impatient caller could then exceed a concurrency limit.
+func (cm *commander) giveUp(call *Call) {
+	if call.finished {
+		return
+	}
+	cm.abandon(call)
+	var result *wire.Result
+	if call.Op == wire.Take && !call.relayed {
+		cm.stats.TimedOut++
+		if !slices.ContainsFunc(call.Parts, func(p wire.Part) bool { return p.TTL > 0 }) {
+			call.Forwarded, call.Span = true, 0 // the local count is too uncertain to ban a key
+			result = cm.owner.execute(&call.Command)
+		}
+	}
+	call.finish(result)
+}
+
+func (cm *commander) tick() {
+	cm.calls = slices.DeleteFunc(cm.calls, func(call *Call) bool {
+		switch {
+		case call.finished:
+		case cm.now-call.since > maxWait:
+			cm.giveUp(call)
+		case call.attempt == nil:
+			cm.send(call, call.relayed)
+		case !call.relayed:
+			if to, _ := cm.executor(call.Key); cm.requester.shouldRetry(&call.attempt.inflightRequest, call.Key, to) {
+				cm.abandon(call)
+				cm.send(call, true)
+			}
+		}
+		return call.finished
+	})
+	for late := &cm.abandoned; late.len() > maxCalls || late.len() > 0 && cm.now-late.items[late.head].sent > maxOwnerPause; {
+		delete(cm.attempts, late.pop().number)
+	}
+}

@@ -1,0 +1,286 @@
+package replication
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/table"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// This file is the owner's side of commands. The counts of a strict limit change only by voting, so
+// for a strict part a command handles just the hold, and the caller requests the tokens as usual.
+
+const (
+	// HeldRetry is the retry delay of a request that only open holds refuse. They may be settled at
+	// any time.
+	HeldRetry = 250 * time.Millisecond
+	// ReceiptTTL is how long the ID of a refund is remembered.
+	ReceiptTTL = 5 * time.Minute
+	// receiptLevel is the highest level that a full table may evict.
+	receiptLevel = table.MaxLevel / 2
+)
+
+// handleCommand executes a command and responds, after a recall if one is needed.
+func (o *owner) handleCommand(request pendingRequest) {
+	if !request.from.live || request.from.session != request.session {
+		return // the result could not be sent, so nobody would settle the holds
+	}
+	if p := o.needsRecall(request.command); p != nil {
+		request.ID, request.Rule = p.ID, p.Rule
+		o.recall(request)
+		return
+	}
+	o.sendResult(&request, o.execute(request.command))
+}
+
+// resumeCommands handles the commands whose recall has completed. Each may need another recall, for
+// another of its counts, so this is not done while the recalls are being scanned.
+func (o *owner) resumeCommands() {
+	requests := o.resumed
+	o.resumed = nil
+	for _, request := range requests {
+		o.handleCommand(request)
+	}
+}
+
+// needsRecall returns a part that does not fit while other nodes may hold leased tokens, or nil.
+func (o *owner) needsRecall(m *wire.Command) *wire.Part {
+	for i := range m.Parts {
+		if p := &m.Parts[i]; m.Op == wire.Take && counted(p) && o.leasedOut(p.ID, &p.Rule, nil) {
+			var k count.Key
+			if o.open(&k, p.ID, &p.Rule); k.Remaining < p.Cost {
+				return p
+			}
+		}
+	}
+	return nil
+}
+
+// counted reports whether commands charge a part's cost to its count.
+func counted(p *wire.Part) bool { return !p.Concurrent && !p.Rule.Strict }
+
+func (o *owner) execute(m *wire.Command) *wire.Result {
+	result := &wire.Result{OK: true}
+	switch m.Op {
+	case wire.Take, wire.Check:
+		return o.decide(m)
+	case wire.Settle:
+		for i := range m.Parts {
+			result.OK = o.settle(&m.Parts[i], m.Forwarded) && result.OK
+		}
+		return result
+	case wire.Renew:
+		for _, p := range m.Parts {
+			result.OK = o.counts.RenewHold(o.now, p.ID, p.Ticket, m.Span) && result.OK
+		}
+		return result
+	case wire.Reset:
+		o.reset(m)
+	case wire.Refund:
+		result.OK = o.refundOnce(m)
+	case wire.Block:
+		result.OK = o.ban(m.Key, m.Span)
+	}
+	for _, p := range m.Parts {
+		p.Cost, p.TTL = 0, 0
+		state, _ := o.check(&p)
+		result.Parts = append(result.Parts, state)
+	}
+	o.applyBan(m.Key, result.Parts)
+	return result
+}
+
+// decide executes Take or Check. It checks all parts before it charges any, so a request that one
+// part refuses never makes another part refuse, or ban, a concurrent request.
+func (o *owner) decide(m *wire.Command) *wire.Result {
+	result, spent := &wire.Result{OK: true, Parts: make([]wire.PartResult, len(m.Parts))}, false
+	for i, p := range m.Parts {
+		state, exhausted := o.check(&p)
+		if p.Rule.Strict && m.Op == wire.Take { // its cost is in the count already
+			state = wire.PartResult{OK: true}
+		}
+		if state.OK && p.TTL > 0 && o.counts.Held(o.now, p.ID).Holds >= count.MaxHolds {
+			state.OK, state.Cause, state.Retry = false, wire.Held, HeldRetry
+		}
+		result.Parts[i], result.OK, spent = state, result.OK && state.OK, spent || exhausted && p.Cost > 0
+	}
+	//mutant:ban-once set true at 3
+	if spent && m.Span > 0 && o.counts.Held(o.now, m.Key).Holds == 0 {
+		o.ban(m.Key, m.Span)
+	}
+	if result.OK = !o.applyBan(m.Key, result.Parts) && result.OK; result.OK && m.Op == wire.Take {
+		if result.OK = o.openHolds(m, result.Parts); result.OK {
+			o.chargeParts(m, result.Parts)
+		}
+	}
+	return result
+}
+
+// check returns whether a part fits. exhausted is set if it would not fit even if all holds were
+// freed and this node were in no minority partition.
+func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
+	if p.Concurrent {
+		rule := p.Rule
+		if o.minority() {
+			rule = rule.Fraction(max(1, o.counted), o.expected)
+		}
+		if free := rule.Limit - o.counts.Held(o.now, p.ID).Holds; free > 0 {
+			return wire.PartResult{OK: true, Remaining: free}, false
+		}
+		return wire.PartResult{Cause: wire.Held, Retry: HeldRetry}, false
+	}
+	var k count.Key
+	if p.Rule.Strict {
+		k.Open(o.proposer.counts, o.now, p.ID, &p.Rule)
+	} else {
+		o.open(&k, p.ID, &p.Rule)
+	}
+	if state.Remaining = max(0, k.Remaining); !p.Rule.Sum || k.Started() {
+		state.Reset = k.Reset()
+	}
+	switch need := max(p.Cost, 1); {
+	case need > p.Rule.Capacity():
+		state.Cause = wire.TooLarge
+	case need <= k.Remaining:
+		state.OK = true
+	case o.fitsWithoutHolds(p.ID, k.Remaining, need):
+		state.Cause, state.Retry = wire.Held, HeldRetry
+	default:
+		state.Retry = max(k.WaitFor(need), time.Millisecond)
+		exhausted = !o.fitsWithoutHolds(p.ID, k.Unrestricted(), need)
+	}
+	return state, exhausted
+}
+
+// fitsWithoutHolds reports whether a count would have the needed units if all its holds were freed.
+func (o *owner) fitsWithoutHolds(id uint64, remaining, need int64) bool {
+	//mutant:held-not-spent set 0
+	remaining += o.counts.Held(o.now, id).Amount
+	return need <= remaining
+}
+
+// noteHolds keeps a requester from caching a refusal that ends when a hold is settled.
+func (o *owner) noteHolds(a *pendingRequest, k *count.Key, response *wire.TokenResponse) {
+	if !o.fitsWithoutHolds(a.ID, k.Remaining, max(k.Remaining+1, a.Minimum, 1)) {
+		return
+	}
+	// Older releases cannot decode the cause, and a forwarded request may come from one.
+	understood := !a.Forwarded && o.takesCommands(a.from)
+	if response.Retry = 0; understood && response.Tokens == 0 && a.Need > 0 {
+		response.Cause = wire.Held
+	}
+}
+
+// openHolds opens all holds of a command, or none if the table is full. The request is then refused,
+// because a hold that is not recorded could not be settled.
+func (o *owner) openHolds(m *wire.Command, states []wire.PartResult) bool {
+	for i, p := range m.Parts {
+		if p.TTL == 0 {
+			continue
+		}
+		state, capacity := &states[i], p.Rule.Capacity()
+		level := min((capacity-state.Remaining+p.Cost)*(table.MaxLevel+1)/capacity, table.MaxLevel)
+		if state.Ticket, state.OK = o.counts.OpenHold(o.now, p.ID, count.Hold{Amount: p.Cost, TTL: p.TTL, Level: level}); !state.OK {
+			o.stats.Uncounted++
+			state.Cause, state.Retry = wire.Full, time.Second
+			for k := range i {
+				o.counts.CloseHold(o.now, m.Parts[k].ID, states[k].Ticket)
+			}
+			return false
+		}
+	}
+	return true
+}
+
+func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
+	for i := range m.Parts {
+		switch p, state := &m.Parts[i], &states[i]; {
+		case p.Concurrent:
+			state.Remaining -= min(p.Cost, 1)
+		case counted(p) && p.Cost > 0:
+			var k count.Key
+			o.open(&k, p.ID, &p.Rule)
+			state.Tag = o.charge(&k, p.Cost, m.Forwarded, 0).Tag
+			if state.Remaining, state.Reset = max(0, k.Remaining), k.Reset(); p.TTL > 0 {
+				o.replicator.copyNow(p.ID) // or the next owner could refund units that it never counted
+			}
+		}
+	}
+}
+
+// settle closes a part's hold, and reports whether it was open. Only then does it correct the cost
+// (rule "settle-once").
+func (o *owner) settle(p *wire.Part, substitute bool) bool {
+	open, own := true, false
+	if p.Ticket != (count.Ticket{}) {
+		if open, own = o.counts.CloseHold(o.now, p.ID, p.Ticket); !open && o.inherits(p.ID) {
+			o.counts.CloseAhead(o.now, p.ID, p.Ticket, time.Duration(maxOwnerPause))
+		}
+	}
+	by := Request{p.ID, p.Rule, p.Actual - p.Cost}
+	switch {
+	//mutant:settle-once set false at 1
+	case !open || p.Concurrent || by.Cost == 0:
+	case !p.Rule.Strict:
+		o.correct(&by, p.Tag, substitute)
+		o.replicator.copyNow(p.ID)
+	case by.Cost > 0:
+		o.requester.correct(&by, p.Tag)
+	//mutant:settle-once/strict set true
+	case own: // two owners could both find the hold open, and strict tokens must never be refunded twice
+		o.proposer.refund(p.ID, &p.Rule, p.Tag, -by.Cost)
+	}
+	return open
+}
+
+// reset leaves the key's holds open, because their requests are still running.
+func (o *owner) reset(m *wire.Command) {
+	o.counts.CloseHolds(o.now, m.Key)
+	for _, p := range m.Parts {
+		if !counted(&p) {
+			continue
+		}
+		if o.counts.Reset(o.now, p.ID); m.Span > 0 {
+			var k count.Key
+			p.Rule.Period, p.Rule.WindowLeft = min(m.Span, count.MaxPeriod), 0
+			o.open(&k, p.ID, &p.Rule)
+			o.charge(&k, p.Cost, m.Forwarded, 0)
+			o.replicator.copyNow(p.ID)
+		}
+	}
+}
+
+// refundOnce reports false if the table has no space for the receipt.
+func (o *owner) refundOnce(m *wire.Command) bool {
+	receipt := table.First(table.SlotOf(m.Key)) | m.Receipt/table.Slots
+	//mutant:refund-once set false
+	if o.counts.Held(o.now, receipt).Holds > 0 {
+		return true
+	}
+	_, ok := o.counts.OpenHold(o.now, receipt, count.Hold{TTL: ReceiptTTL, Level: receiptLevel})
+	for _, p := range m.Parts {
+		if ok && counted(&p) {
+			o.correct(&Request{p.ID, p.Rule, -p.Cost}, count.AnyShard, m.Forwarded)
+			o.replicator.copyNow(p.ID)
+		}
+	}
+	return ok
+}
+
+// ban replaces a key's ban, and reports whether the table had space.
+func (o *owner) ban(key uint64, length time.Duration) bool {
+	o.counts.CloseHolds(o.now, key)
+	_, ok := o.counts.OpenHold(o.now, key, count.Hold{TTL: max(length, 1), Level: table.MaxLevel, Persistent: length >= count.PersistentPeriod})
+	return ok
+}
+
+// applyBan refuses all parts if the key is banned, and reports whether it is.
+func (o *owner) applyBan(key uint64, states []wire.PartResult) bool {
+	left := o.counts.Held(o.now, key).Last
+	for i := 0; left > 0 && i < len(states); i++ {
+		s := &states[i]
+		s.OK, s.Cause, s.Retry = false, wire.Banned, max(s.Retry, left)
+	}
+	return left > 0
+}
