@@ -113,6 +113,9 @@ func (k frontendChecker) auth(path string, l *Listener) {
 	}
 	onlyFrontend := len(k.c.Listeners)+len(k.c.Envoy) == 1
 	for i, limit := range k.c.KeyLimits {
+		if slices.ContainsFunc(limit.Match, func(m KeyMatch) bool { return slices.ContainsFunc(m.WithoutHeader, teams.IsKeyHeader) }) {
+			k.Warn(fmt.Sprintf("key_limits[%d].match", i), fmt.Sprintf("%s; so without_header matches every request at listener %s", gone, l.Name))
+		}
 		if !slices.ContainsFunc(limit.Per.parts(), func(s policy.Source) bool { return s.From == policy.Header && teams.IsKeyHeader(s.Name) }) {
 			continue
 		}

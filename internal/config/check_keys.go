@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -58,15 +59,23 @@ func (k keyChecker) limit(path string, l *KeyLimit) {
 	before := len(k.Faults())
 	k.per(path+".per", l.Per)
 	p := l.policy()
-	if len(k.Faults()) == before && len(p.Per) > 0 {
+	if len(k.Faults()) == before && (len(p.Per) > 0 || len(l.Per) == 0) {
 		k.keys(path+".keys", l, &p)
 	}
-	k.match(path+".match", l.Match)
-	k.amounts(path+".limit", l.Limit, p.Unit)
+	k.matches(path+".match", l.Match)
+	if len(l.Limit) > 0 || !k.Given(path+".concurrent") {
+		k.amounts(path+".limit", l.Limit, p.Unit)
+	}
+	if len(l.Per) == 0 {
+		k.withoutPer(path, l)
+	} else if l.Plans != nil {
+		k.source(path+".plans", l.Plans.source(), "write header: X-Plan, or a descriptor")
+	}
 	k.plans(path+".plans", l.Plans, p.Unit)
 	if len(k.Faults()) == before && !slices.ContainsFunc(l.Limit, KeyAmount.invalid) {
 		k.kind(path, &p)
 		k.cost(path, &p)
+		k.holds(path, &p)
 	}
 	if l.CostOf != "" && p.CostOf == policy.Priced {
 		k.Fault(path+".cost_of", "names a budget, but dollars come from prices", "remove it")
@@ -76,10 +85,7 @@ func (k keyChecker) limit(path string, l *KeyLimit) {
 func (k keyChecker) per(path string, sources KeySources) {
 	parts := sources.parts()
 	for i, s := range sources {
-		at := fmt.Sprintf("%s[%d]", path, i)
-		if !k.Given(at) {
-			at = path
-		}
+		at := entryPath(k.Report, path, i)
 		k.source(at, s, perFix)
 		if at += ".ipv6_prefix"; k.Given(at) && !s.Client && s.IPv6Prefix != clientaddr.DefaultBits {
 			k.Fault(at, "applies only to the client's address", "add client: true beside it, or remove it")
@@ -92,11 +98,34 @@ func (k keyChecker) per(path string, sources KeySources) {
 			k.Fault(path, fmt.Sprintf("names %v twice", part), "keep one of the two")
 		}
 	}
-	if len(sources) == 0 {
-		k.Fault(path, "is missing", perFix+"; one limit for all requests together is a budget")
-	} else if len(parts) > policy.MaxParts {
+	if len(parts) > policy.MaxParts {
 		k.Fault(path, fmt.Sprintf("has more than %d sources", policy.MaxParts), "write fewer")
 	}
+}
+
+// entryPath returns the path of an entry in a list that may be written as its only entry.
+func entryPath(r *yamlfile.Report, path string, i int) string {
+	if at := fmt.Sprintf("%s[%d]", path, i); r.Given(at) {
+		return at
+	}
+	return path
+}
+
+// withoutPer checks that a limit without per has no field that reads a request. Its author would
+// expect it to limit requests, which it does not.
+func (k keyChecker) withoutPer(path string, l *KeyLimit) {
+	var field string
+	switch {
+	case len(l.Match) > 0:
+		field = "match"
+	case l.CostOf != "":
+		field = "cost_of"
+	case l.Plans != nil && l.Plans.source() != KeySource{}:
+		field = "the header or descriptor of plans"
+	default:
+		return
+	}
+	k.Fault(path+".per", "is missing, so "+field+" has no effect", perFix+"; for a limit that only programs name, remove "+field)
 }
 
 func (k keyChecker) source(path string, s KeySource, fix string) {
@@ -124,9 +153,31 @@ func (k keyChecker) noErrorsBelow(path string) bool {
 	return !slices.ContainsFunc(k.Faults(), func(f Fault) bool { return strings.HasPrefix(f.Field, path+".") })
 }
 
-func (k keyChecker) match(path string, m *KeyMatch) {
-	if m == nil {
+func (k keyChecker) matches(path string, all KeyMatches) {
+	if len(all) > policy.MaxMatches {
+		k.Fault(path, fmt.Sprintf("has more than %d matches", policy.MaxMatches), "write fewer; * in a path matches any text")
 		return
+	}
+	for i := range all {
+		at := entryPath(k.Report, path, i)
+		if k.match(at, &all[i]); len(all) > 1 && reflect.ValueOf(all[i].policy()).IsZero() && k.noErrorsBelow(at) {
+			k.Fault(at, "matches all requests, so the other matches have no effect", "give it a condition, or remove it")
+		}
+	}
+}
+
+func (k keyChecker) match(path string, m *KeyMatch) {
+	p := m.policy()
+	for _, name := range p.WithoutHeaders {
+		at := path + ".without_header"
+		switch _, required := p.Headers[name]; {
+		case !httpguts.ValidHeaderFieldName(name) || len(name) > maxTextBytes:
+			k.Fault(at, fmt.Sprintf("%q is not a header name", name), "write a name such as Authorization")
+		case name == "Host":
+			k.Fault(at, "names Host, which every request has", "remove it")
+		case required:
+			k.Fault(at, fmt.Sprintf("names %s, which header requires", name), "keep one of the two, or write a list of two matches")
+		}
 	}
 	if r := m.request(); usesRequestLine(r) || len(r.Header) > 0 {
 		frontendChecker(k).match(path, &r)
@@ -150,7 +201,6 @@ func (k keyChecker) plans(path string, p *KeyPlans, unit string) {
 	if p == nil {
 		return
 	}
-	k.source(path, p.source(), "write header: X-Plan, or a descriptor")
 	switch {
 	case p.Header != "" && p.Descriptor != "":
 		k.Fault(path, "names a header and a descriptor", "keep one of the two")
@@ -216,11 +266,36 @@ func (k keyChecker) kind(path string, p *policy.Limit) {
 	}
 }
 
+// holds checks concurrent, count_status and ban.
+func (k keyChecker) holds(path string, p *policy.Limit) {
+	if at := path + ".concurrent"; k.Given(at) {
+		between(k.Report, at, p.Concurrent, 1, policy.MaxConcurrent, "write how many requests of one key may run at once, such as 4, or remove it")
+	}
+	if at := path + ".ban"; p.Ban != 0 {
+		between(k.Report, at, p.Ban, time.Second, policy.MaxPeriod, "write how long a key stays refused, such as 15m, or remove it")
+	}
+	for _, status := range p.CountStatus {
+		between(k.Report, path+".count_status", status, policy.MinStatus, policy.MaxStatus, "write HTTP statuses, such as [401, 403]")
+	}
+	const amountFix = "add a limit such as 5/15min, or remove it"
+	switch counts := slices.ContainsFunc(p.All(), func(a policy.Allowed) bool { return len(a.Amounts) > 0 }); {
+	case p.Strict && (p.Concurrent > 0 || p.Ban > 0 || len(p.CountStatus) > 0):
+		k.Fault(path+".strict", "cannot be combined with concurrent, count_status or ban, which a majority does not record", "remove it, or write a second key limit for the strict amount")
+	case !counts && len(p.CountStatus) > 0:
+		k.Fault(path+".count_status", "needs an amount in which to count the responses", amountFix)
+	case !counts && p.Ban > 0:
+		k.Fault(path+".ban", "needs an amount for a key to exceed; concurrent starts no ban", amountFix)
+	case len(p.CountStatus) > 0 && p.CostOf+p.Unit != "" && !p.OnlyCallers() && !meansRequests(p.Unit, k.c.budgetUnits()):
+		k.Fault(path+".count_status", "counts requests, but this limit takes its costs from a budget or from prices", "remove it, or move it to a key limit in requests")
+	}
+}
+
 // cost checks that some budget measures the unit that the key limit counts. For a change that lists
 // no budgets, package epoch checks this against the cluster's current budgets.
 func (k keyChecker) cost(path string, p *policy.Limit) {
 	unit, names := cmp.Or(p.Unit, "requests"), budgetsIn(p.Unit, k.c.budgetUnits())
 	switch at := path + ".cost_of"; {
+	case p.OnlyCallers(): // each call states its cost
 	case p.Unit == pricing.Unit: // see checker.dollars
 	case k.c.keepsBudgets || slices.ContainsFunc(k.c.Budgets, func(b Budget) bool { return b.Limit.Unit == "" }):
 	case p.CostOf != "" && k.c.isBackendBudget(p.CostOf):

@@ -53,6 +53,7 @@ func TestTheExampleShowsEveryFieldAndNothingElse(t *testing.T) {
 	}
 	// Takeover has no value that means off, so the example shows it commented out.
 	shown := map[string]bool{"budgets[].takeover": strings.Contains(Example(), "# takeover: ")}
+	shown["key_limits[].concurrent"] = strings.Contains(Example(), "# concurrent: ") // likewise
 	for _, path := range r.Written() {
 		shown[regexp.MustCompile(`\[\d+\]`).ReplaceAllString(path, "[]")] = true
 	}

@@ -281,12 +281,20 @@ budgets:
 # Every matching entry applies, at every frontend. A file with key limits needs no budget.
 key_limits:
   - name: accounts
-    # The request parts that form the key. Each combination is limited separately. Required.
+    # The request parts that form the key. Each combination is limited separately.
+    # Default none: only programs that name the limit use it.
     per: [{header: X-Account, client: false, ipv6_prefix: 64, query: "", cookie: "", path: false, tenant: false, descriptor: ""}]
-    # The requests to limit, as in a listener's rule; descriptor is for Envoy. Default all.
-    match: {method: [], path: /api/*, host: "", header: {}, network: [], descriptor: {}}
-    # One amount, several that all apply, unlimited or blocked. Required.
+    # The requests to limit, as in a listener's rule; descriptor is for Envoy. A list of
+    # matches shares one count. Default all.
+    match: [{method: [], path: /api/*, host: "", header: {}, without_header: [], network: [], descriptor: {}}]
+    # One amount, several that all apply, unlimited or blocked. Required without concurrent.
     limit: [10/s, 50000/day]
+    # How many requests of one key may be in progress over all nodes. Default none.
+    # concurrent: 4
+    # The response statuses that count, such as [401, 403]. Default none: every request counts.
+    count_status: []
+    # How long a key stays refused once it has exceeded an amount. Default none.
+    ban: 0s
     # Alternative limits, selected by a header that your own proxy sets, or by a descriptor. Default none.
     plans: {header: X-Plan, descriptor: "", limits: {pro: [100/s, 5M/month], staff: unlimited}}
     # Limits for individual keys, at most 1000 in the file. Default none.
@@ -355,8 +363,9 @@ listeners:
       haproxy: {socket: /run/haproxy/admin.sock, backend: site}
     # Forward-auth for nginx, Traefik and Caddy. enabled: default false, but true
     # without backends. path: default /v1/check. refusal_status: 400 to 499,
-    # default 403 (nginx); 429 for Traefik and Caddy.
-    check: {enabled: false, path: /v1/check, refusal_status: 403}
+    # default 403 (nginx); 429 for Traefik and Caddy. admitted_headers: true adds
+    # the rate limit headers to admitted checks; default false.
+    check: {enabled: false, path: /v1/check, refusal_status: 403, admitted_headers: false}
     # Quotas let nginx and HAProxy decide locally; `subak snippet` prints their
     # configuration. Only without backends, and with trusted_peers or on loopback. Default false.
     quota: {enabled: false}

@@ -22,7 +22,7 @@ func (l *Listener) Gate() (gate.Config, error) {
 		Charges: gateCharges(l.Charges), Concurrency: l.Concurrency.bounds(), Shed: l.Shed.load(), RewriteHost: l.RewriteHost,
 		ProxyProtocolFrom: l.ProxyProtocolFrom, Wait: l.Wait,
 		Check: gate.Check{
-			Enabled: l.Check.Enabled, Path: l.Check.Path, RefusalStatus: l.Check.RefusalStatus,
+			Enabled: l.Check.Enabled, Path: l.Check.Path, RefusalStatus: l.Check.RefusalStatus, AdmittedFields: l.Check.AdmittedHeaders,
 		},
 	}
 	if l.TrustedHops == AutoHops {

@@ -33,7 +33,7 @@ func (c *Config) keyPolicyWithBudgets(budgets []epoch.Budget) (limits []policy.L
 		if meansRequests(l.Unit, budgets) { // validation could not resolve this if the change lists no budgets
 			l.Unit = ""
 		}
-		if names := budgetsIn(l.Unit, budgets); l.Unit != "" && l.CostOf == "" && len(names) == 1 {
+		if names := budgetsIn(l.Unit, budgets); l.Unit != "" && l.CostOf == "" && len(names) == 1 && !l.OnlyCallers() {
 			l.CostOf = names[0]
 		}
 		limits = append(limits, l)
@@ -53,9 +53,11 @@ func budgetsIn(unit string, budgets []epoch.Budget) (names []string) {
 
 func (l *KeyLimit) policy() policy.Limit {
 	p := policy.Limit{
-		Name: l.Name, Match: l.Match.policy(), Per: l.Per.parts(), Default: l.Limit.allowed(), Unit: l.unit(),
+		Name: l.Name, Per: l.Per.parts(), Default: l.Limit.allowed(), Unit: l.unit(),
 		Burst: l.Burst, Sliding: l.Window == Sliding, Strict: l.Strict, Shadow: l.Shadow, CostOf: l.CostOf,
+		Concurrent: l.Concurrent, CountStatus: slices.Compact(slices.Sorted(slices.Values(l.CountStatus))), Ban: l.Ban,
 	}
+	p.SetMatches(l.Match.policy())
 	for _, s := range l.Per {
 		// Encode the default prefix length as 0, so that writing it explicitly does not change the
 		// configuration's hash.
@@ -131,12 +133,16 @@ func (m *KeyMatch) request() Match {
 	return Match{Method: m.Method, Path: m.Path, Host: m.Host, Header: m.Header, Network: m.Network}
 }
 
+func (m KeyMatches) policy() (all []policy.Match) {
+	for i := range m {
+		all = append(all, m[i].policy())
+	}
+	return all
+}
+
 // policy converts the match. Empty lists and maps stay nil, so that the result equals one decoded
 // from an epoch.
 func (m *KeyMatch) policy() (p policy.Match) {
-	if m == nil {
-		return p
-	}
 	p.Methods, p.Host, p.Path = slices.Compact(slices.Sorted(slices.Values(m.Method))), m.Host, m.Path
 	if len(m.Header) > 0 {
 		p.Headers = map[string]string{}
@@ -144,6 +150,10 @@ func (m *KeyMatch) policy() (p policy.Match) {
 	for name, pattern := range m.Header {
 		p.Headers[http.CanonicalHeaderKey(name)] = pattern
 	}
+	for _, name := range m.WithoutHeader {
+		p.WithoutHeaders = append(p.WithoutHeaders, http.CanonicalHeaderKey(name))
+	}
+	slices.Sort(p.WithoutHeaders)
 	for _, network := range m.Network {
 		p.Networks = append(p.Networks, network.String())
 	}

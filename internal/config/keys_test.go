@@ -31,6 +31,9 @@ gossip: {listen: "127.0.0.1:7946", seeds: ["b:1"]}
     keys: {acme: 5000/hour, sk_live_0123456789abcdefghijklmn: blocked}
   - {name: login, match: {method: [POST], path: /login}, per: {client: true}, limit: 5/min, strict: true, keys: {"2001:DB8::1": 0/s}}
   - {name: pair, per: [{cookie: id}, {query: q, header: A}], limit: [3/day, 2 per 10s], burst: 4, shadow: true}
+  - {name: send, limit: 9 tokens/day, concurrent: 2, plans: {limits: {pro: 90 tokens/day}}}
+  - {name: signin, per: {client: true}, match: [{path: /a}, {without_header: [cookie]}], limit: 5/min, count_status: [403, 401], ban: 1h}
+  - {name: slots, concurrent: 1}
 `
 	secretPart = "0123456789"
 	perHeader  = "per: {header: K}, "
@@ -68,6 +71,13 @@ func TestKeyLimitsNeedNoBudgetAndAreSummedUpAsTheyWereRead(t *testing.T) {
 			window, `plan "pro" in header X-Plan: 100 requests a second and 5,000,000 requests in each calendar month`,
 			`plan "staff" in header X-Plan: unlimited`, `key "a…e": 5,000 requests an hour`, `key "sk_l…klmn": blocked`,
 		}},
+		{"send", "caller's key", "calls that name it", "9 tokens in each calendar day and 2 in progress at once", []string{
+			`plan "pro" in the call: 90 tokens in each calendar day`,
+		}},
+		{"signin", "client", "path /a; or without header Cookie", "5 requests a minute", []string{
+			window, "a request counts only if its status is 401 or 403, or unknown", "a key that exceeds an amount is banned for 1h0m0s",
+		}},
+		{"slots", "caller's key", "calls that name it", "1 in progress at once", nil},
 	}
 	if diff := cmp.Diff(want, c.Summary().KeyLimits); diff != "" {
 		t.Error(diff)
@@ -97,7 +107,19 @@ func TestAKeysAmountsAreReadBackFromHowTheyArePrinted(t *testing.T) {
 func TestAMistakeInAKeyLimitIsOneErrorWithItsLineAndCause(t *testing.T) {
 	const tokens = "budgets: [{name: a, limit: 5 tokens/s}, {name: b, limit: 5 tokens/s}, {name: r, limit: 5/s}]\n"
 	for _, c := range []struct{ fields, more, want string }{
-		{"limit: 5/s", "", "per: is missing"},
+		{"limit: 5/s, match: {path: /a}", "", "per: is missing, so match has no effect"},
+		{"limit: 5/s, plans: {header: P, limits: {pro: 9/s}}", "", "per: is missing"},
+		{"concurrent: 4, strict: true", "", "strict: cannot be combined"},
+		{"concurrent: 0", "", "concurrent: 0 is not between"},
+		{"concurrent: 4, ban: 1m", "", "concurrent starts no ban"},
+		{"concurrent: 4, count_status: [401]", "", "count_status: needs an amount"},
+		{"limit: 5/s, count_status: [41]", "", "write HTTP statuses"},
+		{"limit: 5/s, ban: 5ms", "", "such as 15m"},
+		{perHeader + "limit: 5/s, cost_of: r, count_status: [200]", tokens, "count_status: counts requests"},
+		{perHeader + "limit: 5/s, match: [{path: /a}, {path: b}]", "", "match[1].path"},
+		{perHeader + "limit: 5/s, match: [{path: /a}, {}]", "", "match[1]: matches all requests"},
+		{perHeader + "limit: 5/s, match: {without_header: [a b]}", "", "not a header name"},
+		{perHeader + "limit: 5/s, match: {without_header: [a], header: {A: b}}", "", "which header requires"},
 		{"per: client, limit: 5/s", "", "per: is a single value"},
 		{"per: {}, limit: 5/s", "", "per: names no part"},
 		{"per: {haeder: K}, limit: 5/s", "", "did you mean header?"},
@@ -166,6 +188,11 @@ func TestAKeyLimitThatDoesLessThanItSeemsIsWarnedOf(t *testing.T) {
 		{"per: {client: true}, limit: 5/s", fmt.Sprintf(check, ", trusted_hops: 1"), ""},
 		{perHeader + "limit: 1GB/hour", bytes + fmt.Sprintf(open, ", on_unknown: allow, egress: {budget: b}"), "egress is no charge"},
 		{perHeader + "limit: 1GB/hour", bytes + fmt.Sprintf(open, ", budget: b, charges: [{budget: b, measure: bytes, cost: 9, max: 99}]"), ""},
+		{"limit: 5/s", keyedDoor, "it has no per"},
+		{perHeader + "limit: 5/s, concurrent: 4, count_status: [401], ban: 1m", keyedDoor, ""},
+		{perHeader + "limit: 5/s, ban: 1m", fmt.Sprintf(check, ""), ""},
+		{perHeader + "concurrent: 4", fmt.Sprintf(check, ""), "is not enforced for the checks"},
+		{perHeader + "limit: 5/s, count_status: [401]", "envoy: [{name: e, listen: '127.0.0.1:81'}]\n", "every request counts there"},
 		{plans, fmt.Sprintf(open, ""), "can choose its plan"},
 		{plans, fmt.Sprintf(open, ", trusted_peers: [10.0.0.0/8]"), ""},
 		{perHeader + "limit: 5/s, match: {header: {A: b}}", fmt.Sprintf(open, ""), "leaving the header out"},
@@ -235,6 +262,9 @@ func TestAChangeKeepsWhatAPartLeavesOutAndRemovesWhatAWholeFileDoes(t *testing.T
 		limit("5/s, strict: true"):          "[key limit l: strict no -> yes key limit l: what is now counted in another way begins again at 0]",
 		limit("5/s, keys: {acme: blocked}"): "[key limit l: key a…e: none -> blocked]",
 		limit("6 tokens/s"):                 "[key limit l: limit 5/s -> 6 tokens/s key limit l: unit requests -> tokens key limit l: cost_of llm]",
+		limit("5/s, concurrent: 4"):         "[key limit l: concurrent none -> 4]",
+		limit("5/s, count_status: [401]"):   "[key limit l: count_status all -> 401]",
+		limit("5/s, ban: 15m"):              "[key limit l: ban none -> 15m0s]",
 		limit("6 cents/s"):                  "name it in cost_of",
 		"key_limits: []":                    "[key limit l: removed (was 5/s per header K)]",
 		keyedHead + budgets:                 "[key limit l: removed (was 5/s per header K)]",
@@ -251,6 +281,23 @@ func TestAChangeKeepsWhatAPartLeavesOutAndRemovesWhatAWholeFileDoes(t *testing.T
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", file, got, want)
+		}
+	}
+}
+
+func TestOnlyAnEpochThatEarlierVersionsWouldMisreadHasTheNewFormat(t *testing.T) {
+	for file, want := range map[string]byte{everyKind: 2, oneKeyLimit(perHeader + "limit: 5/s, match: [{path: /a}]"): 1} {
+		doc, dir := mustLoadKeyed(t, file).Document(), ledger.NewDirectory()
+		root, err := epoch.Root(doc, dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		back, err := epoch.Decode(root.ID, root.Body, dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(doc.KeyLimits, back.Doc.KeyLimits); diff != "" || root.Body[0] != want {
+			t.Errorf("format %d, want %d\n%s", root.Body[0], want, diff)
 		}
 	}
 }

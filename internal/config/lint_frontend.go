@@ -22,7 +22,7 @@ func (d *linter) listeners() {
 			d.unused(path+".backends[0]", l.Backends[0], "on the only backend", "weight")
 		}
 		if !l.Check.Enabled {
-			d.unused(path+".check", l.Check, "until check.enabled is true", "path", "refusal_status")
+			d.unused(path+".check", l.Check, "until check.enabled is true", "path", "refusal_status", "admitted_headers")
 		}
 		d.frontend(path, l.TLS, l.OnUnknown)
 		d.withoutBudgets(path, l)

@@ -29,11 +29,14 @@ func (d *linter) keyLimits() {
 			d.keyAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
 			d.droppedAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
 		}
-		if strings.Contains(p.Match.Path, "?") {
-			d.warnf(path+".match.path", "has a ?, but the query is no part of the path")
+		for j, m := range l.Match {
+			at := entryPath(d.Report, path+".match", j)
+			if strings.Contains(m.Path, "?") {
+				d.warnf(at+".path", "has a ?, but the query is no part of the path")
+			}
+			d.pattern(at+".path", m.Path)
+			d.pattern(at+".host", m.Host)
 		}
-		d.pattern(path+".match.path", p.Match.Path)
-		d.pattern(path+".match.host", p.Match.Host)
 		for _, s := range p.Per {
 			if s.From == policy.Header && slices.Contains([]string{"X-Forwarded-For", "Forwarded"}, s.Name) {
 				d.warnf(path+".per", "a client can put anything into %s, and so have a new key for each request; write {client: true}, and trusted_hops in the listener", s.Name)
@@ -106,6 +109,15 @@ func (d *linter) keyLimitsAtFrontends() {
 	for i, written := range d.c.KeyLimits {
 		path := fmt.Sprintf("key_limits[%d]", i)
 		p := limits[slices.IndexFunc(limits, func(l policy.Limit) bool { return l.Name == written.Name })]
+		if p.OnlyCallers() {
+			if d.c.standalone {
+				d.warnf(path, "limits nothing at this node: it has no per, and there is no limit_api through which programs could name it; add one of the two")
+			}
+			continue
+		}
+		for j := range d.c.Envoy {
+			d.unseenResponses(path, &p, "the calls to Envoy service "+d.c.Envoy[j].Name)
+		}
 		forEnvoy := p.OnlyEnvoy()
 		switch {
 		case len(d.c.Envoy) > 0 || !d.c.standalone:
@@ -137,12 +149,29 @@ func (d *linter) keyListener(path string, p *policy.Limit, l *Listener) {
 	if open && p.PlanBy.From == policy.Header {
 		d.warnf(path+".plans.header", "any client of listener %s can choose its plan by sending %s; let your own proxy set that header, and name the proxy in trusted_peers", l.Name, p.PlanBy.Name)
 	}
-	if open && len(p.Match.Headers) > 0 {
-		d.warnf(path+".match.header", "any client of listener %s escapes this limit by leaving the header out; let your own proxy set it, and name the proxy in trusted_peers", l.Name)
+	original := reads(p, policy.Client) || reads(p, policy.Path) || reads(p, policy.Query)
+	for i, m := range p.Matches() {
+		if open && len(m.Headers) > 0 {
+			d.warnf(entryPath(d.Report, path+".match", i)+".header", "any client of listener %s escapes this limit by leaving the header out; let your own proxy set it, and name the proxy in trusted_peers", l.Name)
+		}
+		original = original || len(m.Methods)+len(m.Networks) > 0 || m.Path+m.Host != ""
 	}
-	original := reads(p, policy.Client) || reads(p, policy.Path) || reads(p, policy.Query) ||
-		len(p.Match.Methods)+len(p.Match.Networks) > 0 || p.Match.Path+p.Match.Host != ""
+	if l.Check.Enabled || l.Quota.Enabled {
+		d.unseenResponses(path, p, "the checks and quotas of listener "+l.Name)
+	}
 	if original && l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 {
 		d.warnf(path, "sees the checks of listener %s themselves, not the method, URL and address that a proxy asks about; set trusted_hops", l.Name)
+	}
+}
+
+// unseenResponses warns about the settings that need a request's response, for a frontend that only
+// decides requests for another proxy.
+func (d *linter) unseenResponses(path string, p *policy.Limit, frontend string) {
+	const fix = "send these requests through a listener with backends, or let your program call limit_api"
+	if p.Concurrent > 0 {
+		d.warnf(path+".concurrent", "is not enforced for %s, which do not show when a request ends; %s", frontend, fix)
+	}
+	if len(p.CountStatus) > 0 {
+		d.warnf(path+".count_status", "has no effect on %s, which show no response, so every request counts there; %s", frontend, fix)
 	}
 }

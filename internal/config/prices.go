@@ -267,7 +267,7 @@ func (k *checker) dollars() {
 		k.unmeasured(fmt.Sprintf("listeners[%d]", i), &k.c.Listeners[i])
 	}
 	for i := range k.c.KeyLimits {
-		if k.c.KeyLimits[i].unit() != pricing.Unit {
+		if k.c.KeyLimits[i].unit() != pricing.Unit || len(k.c.KeyLimits[i].Per) == 0 { // without per, each call states its cost
 			continue
 		}
 		path, p := fmt.Sprintf("key_limits[%d]", i), k.c.KeyLimits[i].policy()

@@ -25,9 +25,9 @@ type KeyLimitSummary struct {
 
 func (c *Config) keySummaries() (all []KeyLimitSummary) {
 	for _, l := range c.KeyPolicy() {
-		s := KeyLimitSummary{Name: l.Name, Per: l.DescribeKey(), Match: l.Match.String(), Limit: allowedWords(l.Default, l.Unit), Details: countingWords(&l)}
+		s := KeyLimitSummary{Name: l.Name, Per: l.DescribeKey(), Match: l.DescribeMatch(), Limit: defaultWords(&l), Details: countingWords(&l)}
 		for _, name := range slices.Sorted(maps.Keys(l.Plans)) {
-			s.Details = append(s.Details, fmt.Sprintf("plan %q in %v: %s", name, l.PlanBy, allowedWords(l.Plans[name], l.Unit)))
+			s.Details = append(s.Details, fmt.Sprintf("plan %q in %v: %s", name, cmp.Or(l.PlanBy.String(), "the call"), allowedWords(l.Plans[name], l.Unit)))
 		}
 		keys := slices.Sorted(maps.Keys(l.Keys))
 		for _, key := range keys[:min(len(keys), maxListed)] {
@@ -39,6 +39,17 @@ func (c *Config) keySummaries() (all []KeyLimitSummary) {
 		all = append(all, s)
 	}
 	return all
+}
+
+func defaultWords(l *policy.Limit) string {
+	amounts, slots := allowedWords(l.Default, l.Unit), humanize.Comma(l.Concurrent)+" in progress at once"
+	switch {
+	case l.Concurrent == 0 || l.Default.Blocked:
+		return amounts
+	case len(l.Default.Amounts) == 0:
+		return slots
+	}
+	return amounts + " and " + slots
 }
 
 func allowedWords(allowed policy.Allowed, unit string) string {
@@ -80,8 +91,10 @@ func countingWords(l *policy.Limit) (lines []string) {
 	add(l.Burst > 0, fmt.Sprintf("the shortest period is a token bucket: %s at once, then evenly", burst))
 	add(periods > 0 && l.Sliding, "windows slide: no period at all holds more")
 	add(periods > 0 && !l.Sliding, "a window opens with the key's first request")
-	add(l.CostOf == policy.Priced, "a call costs its tokens at its model's price")
+	add(l.CostOf == policy.Priced && !l.OnlyCallers(), "a call costs its tokens at its model's price")
 	add(l.CostOf != "" && l.CostOf != policy.Priced, "a request costs what it pays to budget "+l.CostOf)
+	add(len(l.CountStatus) > 0, "a request counts only if its status is "+l.DescribeStatuses()+", or unknown")
+	add(l.Ban > 0, fmt.Sprintf("a key that exceeds an amount is banned for %v", l.Ban))
 	add(l.Strict, "strict: never exceeded, and refused without a majority of the nodes")
 	add(l.Shadow, "shadow: counted, but nothing is refused")
 	return lines

@@ -1,6 +1,9 @@
 package config
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
 // KeyLimit gives every key its own cluster-wide limit.
 type KeyLimit struct {
@@ -8,14 +11,23 @@ type KeyLimit struct {
 	// Required, unique.
 	Name string `yaml:"name"`
 	// Per selects the parts of a request that form the key. Each combination of their values is
-	// limited separately. Required.
-	Per KeySources `yaml:"per"`
-	// Match selects the requests to limit; all given conditions must hold. Default all.
-	Match *KeyMatch `yaml:"match,omitempty"`
+	// limited separately. Default none: only programs that name the limit and a key use it.
+	Per KeySources `yaml:"per,omitempty"`
+	// Match selects the requests to limit; all given conditions must hold. With a list of up to 16
+	// matches, a request must meet one of them, and they share one count. Default all.
+	Match KeyMatches `yaml:"match,omitempty"`
 	// Limit is what each key may use: an amount (100/min, $500/month), a list of amounts that all
 	// apply, unlimited or blocked. A window starts with the key's first request; day and month
-	// follow the calendar. Required.
-	Limit KeyAmounts `yaml:"limit"`
+	// follow the calendar. Required unless concurrent is set.
+	Limit KeyAmounts `yaml:"limit,omitempty"`
+	// Concurrent is how many requests of one key may be in progress over all nodes, up to 4096.
+	// Forward-auth checks, quotas and Envoy do not enforce it. Default none.
+	Concurrent int64 `yaml:"concurrent,omitempty"`
+	// CountStatus lists the response statuses that count, such as 401 and 403 for failed logins. A
+	// request counts until its status is known. Default none: every request counts.
+	CountStatus []int `yaml:"count_status,omitempty"`
+	// Ban keeps refusing a key for this long once it has exceeded an amount. Default none.
+	Ban time.Duration `yaml:"ban,omitempty"`
 	// Plans are named alternative limits, selected per request. A plan replaces all amounts in
 	// limit. Default none.
 	Plans *KeyPlans `yaml:"plans,omitempty"`
@@ -71,7 +83,16 @@ type KeySource struct {
 	Descriptor string `yaml:"descriptor,omitempty"`
 }
 
-// KeyMatch is the condition of a key limit.
+// KeyMatches is the value of a key limit's match field.
+type KeyMatches []KeyMatch
+
+// OneOrList implements [yamlfile.OneOrList].
+func (KeyMatches) OneOrList() {}
+
+// MarshalYAML leaves out the brackets of a single match.
+func (m KeyMatches) MarshalYAML() (any, error) { return oneOrList(m), nil }
+
+// KeyMatch is one condition of a key limit.
 type KeyMatch struct {
 	// Method lists HTTP methods. Overrides such as X-HTTP-Method-Override match too. Default any.
 	Method []string `yaml:"method,omitempty"`
@@ -82,6 +103,9 @@ type KeyMatch struct {
 	// Header maps header names to value patterns. A client that omits the header escapes the limit.
 	// Default none.
 	Header map[string]string `yaml:"header,omitempty"`
+	// WithoutHeader lists headers that must all be absent or empty, such as Authorization for
+	// anonymous requests. A client that sends any value escapes the limit. Default none.
+	WithoutHeader []string `yaml:"without_header,omitempty"`
 	// Network lists CIDRs, one of which must contain the client's address. Default any.
 	Network []netip.Prefix `yaml:"network,omitempty"`
 	// Descriptor maps Envoy descriptor keys to value patterns. Default none.
@@ -92,7 +116,7 @@ type KeyMatch struct {
 // unknown name gets the default limit.
 type KeyPlans struct {
 	// Header names the request header that selects the plan. Your own proxy must set it, or clients
-	// can choose their plan. Required unless descriptor is set.
+	// can choose their plan. Required unless descriptor is set, or the limit has no per.
 	Header string `yaml:"header,omitempty"`
 	// Descriptor names the Envoy descriptor key that selects the plan. Default none.
 	Descriptor string `yaml:"descriptor,omitempty"`

@@ -228,6 +228,9 @@ type Check struct {
 	// RefusalStatus is the HTTP status of a refusal, 400 to 499. Default 403, which nginx passes
 	// on. Use 429 with Traefik and Caddy.
 	RefusalStatus int `yaml:"refusal_status" default:"403"`
+	// AdmittedHeaders adds the rate limit headers to admitted checks too, for a proxy that copies
+	// them to its response. Default false.
+	AdmittedHeaders bool `yaml:"admitted_headers" default:"false"`
 }
 
 // Headers selects the rate-limit headers of responses.

@@ -123,15 +123,16 @@ func (p *plan) quotaFields() []string {
 // work.
 func keyEntries(limits []policy.Limit) (entries []string) {
 	for _, l := range limits {
-		m := l.Match
-		for name, needed := range map[string]bool{"method": len(m.Methods) > 0, "host": m.Host != "", clientKey: len(m.Networks) > 0} {
-			if needed {
-				entries = append(entries, name)
+		for _, m := range l.Matches() {
+			for name, needed := range map[string]bool{"method": len(m.Methods) > 0, "host": m.Host != "", clientKey: len(m.Networks) > 0} {
+				if needed {
+					entries = append(entries, name)
+				}
 			}
-		}
-		entries = slices.AppendSeq(entries, maps.Keys(m.Descriptor))
-		for name := range m.Headers {
-			entries = append(entries, strings.ToLower(name))
+			entries = slices.AppendSeq(entries, maps.Keys(m.Descriptor))
+			for _, name := range m.HeaderNames() {
+				entries = append(entries, strings.ToLower(name))
+			}
 		}
 		for _, s := range append(slices.Clone(l.Per), l.PlanBy) {
 			switch s.From {

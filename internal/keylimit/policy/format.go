@@ -72,13 +72,46 @@ func (s Source) String() string { return strings.TrimSpace(string(s.From) + " " 
 
 // DescribeKey lists the sources of the key's parts, in order.
 func (l *Limit) DescribeKey() string {
-	words := make([]string, len(l.Per))
-	for i, s := range l.Per {
+	words := make([]string, len(l.Sources()))
+	for i, s := range l.Sources() {
 		if words[i] = s.String(); s.From == Client && l.IPv6Prefix != 0 {
 			words[i] += fmt.Sprintf(" (IPv6 by /%d)", l.IPv6Prefix)
 		}
 	}
 	return strings.Join(words, " and ")
+}
+
+// DescribeDefault returns the default amounts and the concurrency limit, such as "100/min and 4
+// concurrent".
+func (l *Limit) DescribeDefault() string {
+	switch {
+	case l.Concurrent == 0 || l.Default.Blocked:
+		return l.Default.Format(l.Unit)
+	case len(l.Default.Amounts) == 0:
+		return fmt.Sprintf("%d concurrent", l.Concurrent)
+	}
+	return fmt.Sprintf("%s and %d concurrent", l.Default.Format(l.Unit), l.Concurrent)
+}
+
+// DescribeStatuses returns text such as "401 or 403", and "" if all statuses count.
+func (l *Limit) DescribeStatuses() string {
+	var words []string
+	for _, status := range l.CountStatus {
+		words = append(words, strconv.Itoa(status))
+	}
+	return strings.Join(words, " or ")
+}
+
+// DescribeMatch says which requests the limit applies to.
+func (l *Limit) DescribeMatch() string {
+	if l.OnlyCallers() {
+		return "calls that name it"
+	}
+	var words []string
+	for _, m := range l.Matches() {
+		words = append(words, m.String())
+	}
+	return strings.Join(words, "; or ")
 }
 
 // String lists the conditions, or is "all requests".
@@ -95,6 +128,7 @@ func (m Match) String() string {
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		add("header", name+": "+m.Headers[name])
 	}
+	add("without header", strings.Join(m.WithoutHeaders, " and "))
 	add("network", strings.Join(m.Networks, " or "))
 	for _, name := range slices.Sorted(maps.Keys(m.Descriptor)) {
 		add("descriptor", name+": "+m.Descriptor[name])

@@ -18,6 +18,21 @@ const ipv6PrefixKey = " ipv6_prefix="
 // storedLimit is Limit without its JSON methods.
 type storedLimit Limit
 
+// extendedLimit is the JSON form of a limit for which [Limit.Extended] is true. Its match is always
+// a list. Earlier versions expect an object there, so they fail to decode the limit even from a file
+// in which they would ignore unknown fields.
+type extendedLimit struct {
+	*storedLimit
+	Matches []Match `json:"match"`
+}
+
+// Extended reports whether the limit uses a setting that versions without holds do not know. Such a
+// version must reject the limit, because it would enforce a different one.
+func (l *Limit) Extended() bool {
+	return l.Concurrent != 0 || len(l.CountStatus) > 0 || l.Ban != 0 || l.OnlyCallers() ||
+		len(l.OrMatch) > 0 || len(l.Match.WithoutHeaders) > 0
+}
+
 // MarshalJSON encodes the limit as it is stored in a config epoch.
 func (l Limit) MarshalJSON() ([]byte, error) {
 	if l.IPv6Prefix != 0 {
@@ -25,13 +40,16 @@ func (l Limit) MarshalJSON() ([]byte, error) {
 		maps.Copy(keys, l.Keys)
 		l.Keys = keys
 	}
+	if l.Extended() {
+		return json.Marshal(extendedLimit{(*storedLimit)(&l), l.Matches()})
+	}
 	return json.Marshal(storedLimit(l))
 }
 
 // UnmarshalJSON is the inverse of MarshalJSON. It need not reject unknown fields: the epoch decoder
 // does that, by requiring the decoded value to encode to the same bytes.
 func (l *Limit) UnmarshalJSON(data []byte) error {
-	if err := json.Unmarshal(data, (*storedLimit)(l)); err != nil {
+	if err := l.unmarshalEitherForm(data); err != nil {
 		return err
 	}
 	for key := range l.Keys {
@@ -47,6 +65,16 @@ func (l *Limit) UnmarshalJSON(data []byte) error {
 	if len(l.Keys) == 0 {
 		l.Keys = nil
 	}
+	return nil
+}
+
+func (l *Limit) unmarshalEitherForm(data []byte) error {
+	extended := extendedLimit{storedLimit: &storedLimit{}}
+	if json.Unmarshal(data, &extended) != nil || len(extended.Matches) == 0 {
+		return json.Unmarshal(data, (*storedLimit)(l))
+	}
+	*l = Limit(*extended.storedLimit)
+	l.SetMatches(extended.Matches)
 	return nil
 }
 

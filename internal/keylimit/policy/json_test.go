@@ -29,3 +29,24 @@ func TestAnIPv6PrefixSurvivesAVersionThatDoesNotKnowIt(t *testing.T) {
 		}
 	}
 }
+
+func TestAVersionWithoutHoldsCannotDecodeALimitThatItWouldMisread(t *testing.T) {
+	per := []Source{{From: Client}}
+	for _, want := range []Limit{
+		{},
+		{Per: per, Concurrent: 4, IPv6Prefix: 56},
+		{Per: per, CountStatus: []int{401}},
+		{Per: per, Ban: 1},
+		{Per: per, Match: Match{WithoutHeaders: []string{"Cookie"}}},
+		{Per: per, Match: Match{Path: "/a"}, OrMatch: []Match{{Path: "/b"}}},
+	} {
+		text, _ := json.Marshal(want)
+		if json.Unmarshal(text, &storedLimit{}) == nil {
+			t.Errorf("an earlier version accepts %s", text)
+		}
+		var got Limit
+		if err := json.Unmarshal(text, &got); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s came back as %+v, %v", text, got, err)
+		}
+	}
+}

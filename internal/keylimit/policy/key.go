@@ -27,13 +27,14 @@ func (l *Limit) AppendClient(to []byte, a netip.Addr) []byte {
 // Canonical converts a key that an operator wrote to the form that frontends extract from requests.
 // The error never contains the key.
 func (l *Limit) Canonical(key string) (string, error) {
-	parts := strings.SplitN(key, Separator, len(l.Per))
-	if len(parts) < len(l.Per) {
-		return "", fmt.Errorf("a key of %s has %d parts with %q between them: %s", l.Name, len(l.Per), Separator, l.DescribeKey())
+	sources := l.Sources()
+	parts := strings.SplitN(key, Separator, len(sources))
+	if len(parts) < len(sources) {
+		return "", fmt.Errorf("a key of %s has %d parts with %q between them: %s", l.Name, len(sources), Separator, l.DescribeKey())
 	}
 	var text []byte
-	for i, s := range l.Per {
-		last := i == len(l.Per)-1
+	for i, s := range sources {
+		last := i == len(sources)-1
 		part := s.decode(strings.TrimSpace(parts[i]), last)
 		switch {
 		case s.From == Client:
@@ -87,7 +88,7 @@ func unescape(text string) string {
 // KeyIsSecret reports whether the limit's keys may be credentials. Only addresses and paths are
 // known not to be.
 func (l *Limit) KeyIsSecret() bool {
-	return slices.ContainsFunc(l.Per, func(s Source) bool { return s.From != Client && s.From != Path })
+	return slices.ContainsFunc(l.Sources(), func(s Source) bool { return s.From != Client && s.From != Path })
 }
 
 // Hidden replaces the characters that Redact omits.

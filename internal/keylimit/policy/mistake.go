@@ -13,8 +13,8 @@ import (
 
 // Parts splits a key that an operator wrote into its parts. It returns nil if there are too few.
 func (l *Limit) Parts(key string) []string {
-	parts := strings.SplitN(key, Separator, len(l.Per))
-	if len(parts) < len(l.Per) {
+	parts := strings.SplitN(key, Separator, len(l.Sources()))
+	if len(parts) < len(l.Sources()) {
 		return nil
 	}
 	for i := range parts {
@@ -29,9 +29,12 @@ func (l *Limit) LikelyMistake(key string) string {
 	if HasFingerprintPrefix(key) {
 		return "it begins like a fingerprint, but is taken for the key itself; fix: write the key, or give the fingerprint to subak key"
 	}
+	if l.OnlyCallers() { // a program may use any text as a key
+		return ""
+	}
 	for i, part := range l.Parts(key) {
-		s := l.Per[i]
-		if strings.Contains(part, Separator) && !strings.EqualFold(s.Name, "User-Agent") && (s.From != Path || len(l.Per) > 1) {
+		s := l.Sources()[i]
+		if strings.Contains(part, Separator) && !strings.EqualFold(s.Name, "User-Agent") && (s.From != Path || len(l.Sources()) > 1) {
 			return fmt.Sprintf("it has more commas than a key of %s, which is made of %s; fix: name one key, with one value for each part", l.Name, l.DescribeKey())
 		}
 		if what := s.mistake(part); what != "" {
@@ -86,7 +89,19 @@ func (l *Limit) excludes(s Source, part string) string {
 	one := *l
 	one.Per = []Source{s}
 	part, _ = one.Canonical(part) // cannot fail: the caller has already canonicalized the entire key
-	switch m := &l.Match; {
+	var conditions []string
+	for _, m := range l.Matches() {
+		what := m.excludes(s, part)
+		if what == "" {
+			return ""
+		}
+		conditions = append(conditions, what)
+	}
+	return strings.Join(conditions, " or ")
+}
+
+func (m Match) excludes(s Source, part string) string {
+	switch {
 	case s.From == Client && len(m.Networks) > 0:
 		client, err := netip.ParsePrefix(part)
 		if a, bad := netip.ParseAddr(part); bad == nil {

@@ -55,5 +55,6 @@ func AppendPart(to []byte, part string) []byte {
 
 // OnlyEnvoy reports whether the limit reads an Envoy descriptor, which other frontends do not have.
 func (l *Limit) OnlyEnvoy() bool {
-	return len(l.Match.Descriptor) > 0 || slices.ContainsFunc(l.Per, func(s Source) bool { return s.From == Descriptor })
+	return !slices.ContainsFunc(l.Matches(), func(m Match) bool { return len(m.Descriptor) == 0 }) ||
+		slices.ContainsFunc(l.Per, func(s Source) bool { return s.From == Descriptor })
 }

@@ -8,6 +8,8 @@
 package policy
 
 import (
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/calendar"
@@ -15,9 +17,13 @@ import (
 
 // Limit is one entry of key_limits.
 type Limit struct {
-	Name  string   `json:"name"`
-	Match Match    `json:"match,omitzero"`
-	Per   []Source `json:"per"` // the parts of the key
+	Name  string `json:"name"`
+	Match Match  `json:"match,omitzero"`
+	// OrMatch has further conditions. The limit applies to a request that meets Match or any of
+	// these. See json.go.
+	OrMatch []Match `json:"-"`
+	// Per lists the parts of the key. If it is empty, the limit applies only to callers that name it.
+	Per []Source `json:"per"`
 	// IPv6Prefix is how many bits of a client's IPv6 address count; 0 means 64. See json.go.
 	IPv6Prefix int `json:"-"`
 
@@ -50,6 +56,33 @@ type Limit struct {
 	Unit string `json:"unit,omitempty"`
 }
 
+// Matches returns the alternative conditions of the limit, of which there is at least one.
+func (l *Limit) Matches() []Match { return append([]Match{l.Match}, l.OrMatch...) }
+
+// SetMatches is the inverse of Matches. With an empty list, the limit applies to all requests.
+func (l *Limit) SetMatches(all []Match) {
+	if l.Match, l.OrMatch = (Match{}), nil; len(all) > 0 {
+		l.Match, l.OrMatch = all[0], append(l.OrMatch, all[1:]...)
+	}
+}
+
+// OnlyCallers reports whether the limit reads no key from requests, so that it applies only to
+// programs that name it.
+func (l *Limit) OnlyCallers() bool { return len(l.Per) == 0 }
+
+// Sources returns the parts of the key: Per, or the single part that a caller supplies.
+func (l *Limit) Sources() []Source {
+	if l.OnlyCallers() {
+		return []Source{{From: Caller}}
+	}
+	return l.Per
+}
+
+// CountsStatus reports whether a request with this response status stays charged.
+func (l *Limit) CountsStatus(status int) bool {
+	return len(l.CountStatus) == 0 || slices.Contains(l.CountStatus, status)
+}
+
 // Priced is the CostOf of a limit in dollars. No budget can have this name.
 const Priced = "$"
 
@@ -64,8 +97,15 @@ type Match struct {
 	Path     string            `json:"path,omitempty"`
 	Headers  map[string]string `json:"headers,omitempty"`
 	Networks []string          `json:"networks,omitempty"`
+	// WithoutHeaders lists headers that must all be absent or empty.
+	WithoutHeaders []string `json:"without_headers,omitempty"`
 	// Descriptor has entries that an Envoy descriptor must have.
 	Descriptor map[string]string `json:"descriptor,omitempty"`
+}
+
+// HeaderNames returns the headers that the match reads, in any order.
+func (m Match) HeaderNames() []string {
+	return slices.AppendSeq(slices.Clone(m.WithoutHeaders), maps.Keys(m.Headers))
 }
 
 // Source is a part of a request that a key or a plan is read from.
@@ -86,6 +126,7 @@ const (
 	Path       From = "path"
 	Tenant     From = "tenant"
 	Descriptor From = "descriptor"
+	Caller     From = "caller's key" // never in Per; see Limit.Sources
 )
 
 // Allowed is the set of amounts that a key may use. With no amounts, the key is unlimited, unless

@@ -41,21 +41,19 @@ func PlanForProxy(limits []Limit) (p ProxyPlan) {
 	var strict []ProxyCondition
 	for i := range limits {
 		l := &limits[i]
-		if l.OnlyEnvoy() {
+		if l.OnlyEnvoy() || l.OnlyCallers() {
 			continue
 		}
-		if w := (ProxyCondition{l.Match.Methods, longestWord(l.Match.Path), l.Strict && !l.Shadow}); w.Strict {
-			strict = append(strict, w)
-		} else {
-			p.When = append(p.When, w)
-		}
-		p.Path, p.Client = p.Path || l.Match.Path != "", p.Client || len(l.Match.Networks) > 0
-		if len(l.Match.Methods) > 0 {
-			overrides := methodoverride.Headers()
-			p.Headers, p.Query = append(p.Headers, overrides[:]...), true
-		}
-		for name := range l.Match.Headers {
-			p.reads(Source{From: Header, Name: name})
+		for _, m := range l.Matches() {
+			if len(m.Descriptor) > 0 {
+				continue
+			}
+			if w := (ProxyCondition{m.Methods, longestWord(m.Path), l.Strict && !l.Shadow}); w.Strict {
+				strict = append(strict, w)
+			} else {
+				p.When = append(p.When, w)
+			}
+			p.readsMatch(&m)
 		}
 		for _, s := range append(slices.Clone(l.Per), l.PlanBy) {
 			p.reads(s)
@@ -67,6 +65,17 @@ func PlanForProxy(limits []Limit) (p ProxyPlan) {
 		return slices.Equal(a.Methods, b.Methods) && a.Word == b.Word && a.Strict == b.Strict
 	})
 	return p
+}
+
+func (p *ProxyPlan) readsMatch(m *Match) {
+	p.Path, p.Client = p.Path || m.Path != "", p.Client || len(m.Networks) > 0
+	if len(m.Methods) > 0 {
+		overrides := methodoverride.Headers()
+		p.Headers, p.Query = append(p.Headers, overrides[:]...), true
+	}
+	for _, name := range m.HeaderNames() {
+		p.reads(Source{From: Header, Name: name})
+	}
 }
 
 func (p *ProxyPlan) reads(s Source) {

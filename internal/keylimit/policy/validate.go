@@ -18,12 +18,16 @@ import (
 const (
 	MaxLimits   = 100
 	MaxParts    = 8    // of a key
+	MaxMatches  = 16   // of a limit
 	MaxAmounts  = 8    // for one key
 	MaxPlans    = 100  // of a limit
 	MaxKeys     = 1000 // configured keys, summed over all limits
 	MaxKeyBytes = 200  // length of a configured key or a plan name
 
 	MinIPv6Prefix, MaxIPv6Prefix = 16, 128
+	MinStatus, MaxStatus         = 200, 599
+
+	MaxConcurrent = 4096
 
 	MaxUnits  = count.MaxLimit
 	MaxPeriod = count.MaxPeriod
@@ -56,18 +60,32 @@ func Validate(limits []Limit) error {
 
 func (l *Limit) validate() error {
 	switch {
-	case len(l.Per) == 0 || len(l.Per) > MaxParts || slices.ContainsFunc(l.Per, func(s Source) bool { return !s.valid() }):
-		return errors.New("the source of its keys is missing or unknown")
-	case len(l.Plans) > MaxPlans || len(l.Plans) > 0 && !l.PlanBy.valid():
+	case len(l.Per) > MaxParts || slices.ContainsFunc(l.Per, func(s Source) bool { return !s.valid() }):
+		return errors.New("the source of its keys is unknown")
+	case len(l.Plans) > MaxPlans || len(l.Plans) > 0 && !l.PlanBy.valid() && !l.OnlyCallers():
 		return errors.New("its plans are too many, or their source is unknown")
 	case l.IPv6Prefix != 0 && (l.IPv6Prefix < MinIPv6Prefix || l.IPv6Prefix > MaxIPv6Prefix):
 		return fmt.Errorf("an IPv6 prefix of %d bits is out of range", l.IPv6Prefix)
 	case l.Burst < 0 || l.Burst > MaxUnits:
 		return fmt.Errorf("a burst of %d is out of range", l.Burst)
+	case l.Concurrent < 0 || l.Concurrent > MaxConcurrent:
+		return fmt.Errorf("%d concurrent requests are out of range", l.Concurrent)
+	case l.Ban < 0 || l.Ban > MaxPeriod:
+		return fmt.Errorf("a ban of %v is out of range", l.Ban)
+	case slices.ContainsFunc(l.CountStatus, func(status int) bool { return status < MinStatus || status > MaxStatus }):
+		return errors.New("a counted status is out of range")
+	case len(l.CountStatus) > 0 && l.CostOf != "" && !l.OnlyCallers():
+		return errors.New("it has count_status and takes its costs from a budget")
+	case l.Strict && (l.Concurrent > 0 || l.Ban > 0 || len(l.CountStatus) > 0):
+		return errors.New("it is strict, and has concurrent, count_status or ban")
+	case len(l.Matches()) > MaxMatches:
+		return errors.New("it has too many matches")
 	}
-	for _, network := range l.Match.Networks {
-		if _, err := netip.ParsePrefix(network); err != nil {
-			return err
+	for _, m := range l.Matches() {
+		for _, network := range m.Networks {
+			if _, err := netip.ParsePrefix(network); err != nil {
+				return err
+			}
 		}
 	}
 	for _, allowed := range l.All() {

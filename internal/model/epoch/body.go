@@ -19,10 +19,24 @@ const (
 	BodyMax = 256 << 10
 	// plainMax is the maximum decompressed size of a body.
 	plainMax = 8 << 20
-	// format is the encoding version that this release writes, and the newest that it reads. It is
-	// both the body's first byte and a field of the record.
+	// format is the encoding version of most epochs. It is both the body's first byte and a field of
+	// the record.
 	format = 1
+	// extendedFormat is the newest version that this release reads. It is written only for an epoch
+	// with a key limit that earlier releases cannot enforce. They then report ErrNewer and keep their
+	// persisted state, which they would discard if the epoch merely failed to decode.
+	extendedFormat = 2
 )
+
+// format returns the oldest encoding version that can hold the document.
+func (d *Document) format() int {
+	for i := range d.KeyLimits {
+		if d.KeyLimits[i].Extended() {
+			return extendedFormat
+		}
+	}
+	return format
+}
 
 // ErrNewer says that a body was written by a later version of this program.
 var ErrNewer = errors.New("the epoch was made by a newer version of subak; upgrade this node")
@@ -67,7 +81,7 @@ func (c *content) pack() (body []byte, hash uint64, err error) {
 		return nil, 0, fmt.Errorf("epoch: %d bytes of budgets and nodes, at most %d are allowed", len(plain), plainMax)
 	}
 	var b bytes.Buffer
-	b.WriteByte(format)
+	b.WriteByte(byte(c.Document.format()))
 	if err = deflate(&b, plain); err == nil && extension != nil {
 		err = deflate(&b, extension)
 	}
@@ -94,9 +108,9 @@ func unpack(id ledger.EpochID, body []byte) (*content, error) {
 	switch {
 	case len(body) == 0 || len(body) > BodyMax:
 		return nil, fmt.Errorf("epoch: body of %d bytes, 1 to %d allowed", len(body), BodyMax)
-	case body[0] > format:
-		return nil, fmt.Errorf("format %d, this version reads %d: %w", body[0], format, ErrNewer)
-	case body[0] != format:
+	case body[0] > extendedFormat:
+		return nil, fmt.Errorf("format %d, this version reads %d: %w", body[0], extendedFormat, ErrNewer)
+	case body[0] < format:
 		return nil, errors.New("epoch: body of an unknown format")
 	}
 	rest := bytes.NewReader(body[1:])
@@ -113,8 +127,8 @@ func unpack(id ledger.EpochID, body []byte) (*content, error) {
 	if err := dec.Decode(c); err != nil {
 		return nil, newerOr(plain, fmt.Errorf("epoch: decode: %w", err))
 	}
-	if c.Format != format {
-		return nil, newerOr(plain, fmt.Errorf("epoch: format %d in a body of format %d", c.Format, format))
+	if c.Format != int(body[0]) || c.Format != c.Document.format() {
+		return nil, newerOr(plain, fmt.Errorf("epoch: format %d in a body of format %d", c.Format, body[0]))
 	}
 	again, err := json.Marshal(c)
 	if err != nil || !bytes.Equal(again, plain) {
@@ -131,8 +145,8 @@ func newerOr(plain []byte, err error) error {
 	var head struct {
 		Format int `json:"format"`
 	}
-	if json.Unmarshal(plain, &head) == nil && head.Format > format {
-		return fmt.Errorf("format %d, this version reads %d: %w", head.Format, format, ErrNewer)
+	if json.Unmarshal(plain, &head) == nil && head.Format > extendedFormat {
+		return fmt.Errorf("format %d, this version reads %d: %w", head.Format, extendedFormat, ErrNewer)
 	}
 	return err
 }

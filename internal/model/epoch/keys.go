@@ -27,7 +27,7 @@ func (d *Document) validateKeyLimits() error {
 	}
 	for _, l := range d.KeyLimits {
 		measures := func(b Budget) bool { return b.Name == l.CostOf && b.Noun() == l.Unit }
-		if priced := l.CostOf == policy.Priced && l.Unit == pricing.Unit; !priced && l.CostOf+l.Unit != "" && !slices.ContainsFunc(d.Budgets, measures) {
+		if priced := l.CostOf == policy.Priced && l.Unit == pricing.Unit; !priced && !l.OnlyCallers() && l.CostOf+l.Unit != "" && !slices.ContainsFunc(d.Budgets, measures) {
 			return fmt.Errorf("epoch: key limit %q takes its costs from a budget in %s, and finds none; fix: keep or add that budget, and name it in cost_of", l.Name, cmp.Or(l.Unit, "requests"))
 		}
 	}
@@ -35,7 +35,7 @@ func (d *Document) validateKeyLimits() error {
 }
 
 func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
-	words := func(l *policy.Limit) string { return l.Default.Format(l.Unit) + " per " + l.DescribeKey() }
+	words := func(l *policy.Limit) string { return l.DescribeDefault() + " per " + l.DescribeKey() }
 	union(old, fresh, func(l policy.Limit) string { return l.Name }, func(a, b *policy.Limit) {
 		c := comparison{subject: "key limit " + cmp.Or(a, b).Name, out: out}
 		switch {
@@ -43,7 +43,7 @@ func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 			c.note("removed", words(a), "")
 		case a == nil:
 			c.note("added", "", words(b))
-			c.keyLimit(&policy.Limit{Per: b.Per, Default: b.Default, Unit: b.Unit}, b)
+			c.keyLimit(&policy.Limit{Per: b.Per, Default: b.Default, Unit: b.Unit, Concurrent: b.Concurrent}, b)
 		default:
 			c.keyLimit(a, b)
 			if (a.Burst > 0) != (b.Burst > 0) || a.Sliding != b.Sliding || a.Strict != b.Strict {
@@ -57,8 +57,11 @@ func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 
 func (c *comparison) keyLimit(a, b *policy.Limit) {
 	c.note("per", a.DescribeKey(), b.DescribeKey())
-	c.note("match", a.Match.String(), b.Match.String())
+	c.note("match", a.DescribeMatch(), b.DescribeMatch())
 	c.note("limit", a.Default.Format(a.Unit), b.Default.Format(b.Unit))
+	c.note("concurrent", orNone(a.Concurrent), orNone(b.Concurrent))
+	c.note("count_status", cmp.Or(a.DescribeStatuses(), "all"), cmp.Or(b.DescribeStatuses(), "all"))
+	c.note("ban", orNone(a.Ban), orNone(b.Ban))
 	c.note("unit", cmp.Or(a.Unit, "requests"), cmp.Or(b.Unit, "requests"))
 	c.note("cost_of", a.CostOf, b.CostOf)
 	c.note("burst", burstWords(a), burstWords(b))
@@ -86,6 +89,13 @@ func (c *comparison) keyLimit(a, b *policy.Limit) {
 		wary = a
 	}
 	table(a.Keys, b.Keys, func(key string) string { return "key " + wary.Redact(key) + ":" })
+}
+
+func orNone[T ~int64](value T) string {
+	if value == 0 {
+		return "none"
+	}
+	return fmt.Sprint(value)
 }
 
 func burstWords(l *policy.Limit) string {

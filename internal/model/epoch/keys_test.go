@@ -28,7 +28,9 @@ func TestKeyLimitsThatCannotBeCountedAreRefused(t *testing.T) {
 	}
 	for name, spoil := range map[string]func(d *Document, l *policy.Limit){
 		"a name twice":   func(d *Document, l *policy.Limit) { d.KeyLimits = append(d.KeyLimits, *l) },
-		"no source":      func(_ *Document, l *policy.Limit) { l.Per = nil },
+		"no status":      func(_ *Document, l *policy.Limit) { l.CountStatus = []int{4010} },
+		"a negative ban": func(_ *Document, l *policy.Limit) { l.Ban = -1 },
+		"too concurrent": func(_ *Document, l *policy.Limit) { l.Concurrent = policy.MaxConcurrent + 1 },
 		"a later source": func(_ *Document, l *policy.Limit) { l.Per[0].From = "claim" },
 		"no units":       func(_ *Document, l *policy.Limit) { l.Default.Amounts[0].Units = 0 },
 		"no period":      func(_ *Document, l *policy.Limit) { l.Default.Amounts[0].Period = 0 },

@@ -135,7 +135,7 @@ func (c *content) force(dead map[string]uint64) {
 // assemble completes a locally created record with its document, hash and body.
 func assemble(c *content, d *Document, dir *ledger.Directory) (*Record, error) {
 	d.Canonical()
-	c.Format, c.Document = format, *d
+	c.Format, c.Document = d.format(), *d
 	body, hash, err := c.pack()
 	if err != nil {
 		return nil, err
