@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
@@ -109,9 +110,15 @@ func keySentence(b *enforce.Binding) string {
 	case cause.TooLargeForKey:
 		return "this request costs more than this client may use at once of its %l in key limit %k"
 	case cause.NoMajority:
-		return "key limit %k cannot be counted now: this node is starting, or got no answer from a majority of the nodes"
+		return "key limit %k cannot be counted now: this node is starting, or got no answer from a majority of the nodes or from the key's owner"
 	case cause.TableFull:
-		return "key limit %k is strict, and has no room for a new key"
+		return "key limit %k has no room for a new key or hold"
+	case cause.Concurrent:
+		return "this client has too many requests in progress for key limit %k%p"
+	case cause.Held:
+		return "requests in progress hold the rest of this client's %l in key limit %k"
+	case cause.Banned:
+		return "this client is temporarily banned in key limit %k"
 	case cause.BadKey:
 		return "the key of this request is ambiguous or malformed for key limit %k"
 	default:
@@ -156,6 +163,9 @@ func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration
 // appendLimit appends a limit in the syntax of the configuration file, such as 100/min or 200000
 // tokens/day.
 func appendLimit(dst []byte, b *enforce.Binding) []byte {
+	if b.Unit == binding.ConcurrentUnit {
+		return append(strconv.AppendInt(dst, b.Quota, 10), " concurrent"...)
+	}
 	if b.Unit == pricing.Unit {
 		dst = pricing.AppendDollars(dst, b.Quota)
 	} else if dst = strconv.AppendInt(dst, b.Quota, 10); b.Unit != "" && b.Unit != "requests" {

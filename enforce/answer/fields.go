@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
@@ -59,6 +60,8 @@ func (c *Class) AppendPolicy(dst []byte, b *enforce.Binding) []byte {
 	case "", "requests": // the draft's default
 	case pricing.Unit:
 		dst = append(dst, `;qu="USD-cents"`...)
+	case binding.ConcurrentUnit:
+		return append(dst, `;qu="`+binding.ConcurrentUnit+`"`...)
 	case "bytes":
 		dst = append(dst, `;qu="content-bytes"`...)
 	default:

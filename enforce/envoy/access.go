@@ -57,7 +57,7 @@ func (c *call) explain(e *accesslog.Entry) {
 			j, e.Decision, e.Cause = &c.results[i], d, why
 		}
 	}
-	if c.keyHold.Log(e) && e.Decision != accesslog.Refused {
+	if c.keyCheck.Log(e) && e.Decision != accesslog.Refused {
 		if e.Decision = accesslog.Refused; c.decided { // the call passed, so the refusing key limit is in shadow mode
 			e.Decision = accesslog.Shadowed
 		}

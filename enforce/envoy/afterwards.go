@@ -52,7 +52,7 @@ func (s *Service) chargeReported(c *call) {
 		}
 	}
 	admit.ChargeCompleted(c.now, c.reported, s.cfg.Shadow)
-	c.keyHold.ChargeCompleted()
+	c.keyCheck.ChargeCompleted()
 }
 
 // domainShown is the maximum length of a domain name in a warning. The name is chosen by the

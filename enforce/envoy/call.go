@@ -25,9 +25,9 @@ type call struct {
 	now     int64
 	out     out
 
-	keyHold *keycheck.Hold // nil without key limits
-	entries []keycheck.Entry
-	keyed   []keycheck.Descriptor
+	keyCheck *keycheck.Check // nil without key limits
+	entries  []keycheck.Entry
+	keyed    []keycheck.Descriptor
 
 	tree treeCall
 }
@@ -56,10 +56,10 @@ type result struct {
 
 // serve decides a decoded call, encodes the response, and writes the access log entry.
 func (s *Service) serve(ctx context.Context, c *call) {
-	c.keyHold = s.keys.Open()
+	c.keyCheck = s.keys.Open()
 	s.evaluate(ctx, c)
 	s.logAccess(ctx, c)
-	c.keyHold.Close()
+	c.keyCheck.Close()
 }
 
 // evaluate decides a decoded call and writes the response to c.out. It reports whether the call
@@ -92,9 +92,9 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	c.now = s.deps.Now()
 	ok := c.decided && s.decide(c) && allowed
 	if c.decided {
-		c.keyHold.Finish(ok)
+		c.keyCheck.Finish(ok)
 	} else if allowed && !s.cfg.Shadow {
-		key := c.keyHold.Result()
+		key := c.keyCheck.Result()
 		c.probeClasses(&key)
 	}
 	if afterwards && (allowed || s.cfg.Shadow) {
@@ -137,7 +137,7 @@ func (s *Service) classify(c *call, d *descriptor) result {
 			p = s.targets[f.at]
 		}
 	}
-	if !known && c.count > 0 && (len(s.cfg.Domains) > 0 || c.keyHold == nil) {
+	if !known && c.count > 0 && (len(s.cfg.Domains) > 0 || c.keyCheck == nil) {
 		s.unknown(c.domain)
 	}
 	if d.limit && s.deps.RateLimit == nil {

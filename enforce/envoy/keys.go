@@ -11,10 +11,10 @@ import (
 
 // payKeys charges the key limits of a classified call, and reports whether they admit it.
 func (s *Service) payKeys(ctx context.Context, c *call) bool {
-	if c.keyHold == nil {
+	if c.keyCheck == nil {
 		return true
 	}
-	c.keyHold.Shadow = s.cfg.Shadow
+	c.keyCheck.Shadow = s.cfg.Shadow
 	c.entries, c.keyed = c.entries[:0], c.keyed[:0]
 	for _, p := range c.pairs {
 		c.entries = append(c.entries, keycheck.Entry(p))
@@ -29,11 +29,11 @@ func (s *Service) payKeys(ctx context.Context, c *call) bool {
 			Number: i, Entries: c.entries[d.from:d.to], Hits: int64(min(hits, enforce.MaxCost+1)), Done: int64(done), Tenant: j.tenant,
 		})
 		if j.ticket >= 0 {
-			c.keyHold.AddCost(keycheck.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
+			c.keyCheck.AddCost(keycheck.Cost{Budget: j.class.budget, Units: c.tickets[j.ticket].Request.Cost * int64(min(hits, 1)), Done: j.done})
 		}
 	}
-	c.keyHold.AddDescriptors(c.keyed)
-	return c.keyHold.Pay(ctx)
+	c.keyCheck.AddDescriptors(c.keyed)
+	return c.keyCheck.Pay(ctx)
 }
 
 // probeClasses checks, without charging, the budget classes of a call that a key limit or the
@@ -60,8 +60,8 @@ func (c *call) probeClasses(refusal *keyapi.Result) (longer bool) {
 // applyKeyLimits makes each descriptor's result report a key limit instead of its class, if the key
 // limit is more restrictive.
 func (c *call) applyKeyLimits(ok bool) {
-	for i := 0; !c.keyHold.Empty() && i < len(c.results); i++ {
-		j, binding := &c.results[i], c.keyHold.ResultFor(i)
+	for i := 0; !c.keyCheck.Empty() && i < len(c.results); i++ {
+		j, binding := &c.results[i], c.keyCheck.ResultFor(i)
 		if ok {
 			binding.Limit.Cause = cause.None // the call passes, so any refusal was overridden by shadow mode
 		}

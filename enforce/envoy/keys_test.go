@@ -105,3 +105,16 @@ func TestEnvoyGetsAResponseBeforeItsDeadline(t *testing.T) {
 		t.Errorf("after %v: %v, %v", took, res, err)
 	}
 }
+
+func TestEnvoyTakesNoSlotAndCountsEveryCallWithoutTheHeader(t *testing.T) {
+	l := keylimittest.Limit(2)
+	l.Concurrent, l.CountStatus, l.Ban, l.Match.WithoutHeaders = 1, []int{401}, time.Hour, []string{"Cookie"}
+	s := newFixture(t, 100, 100).keyed(envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}, keylimittest.New(t, true, l))
+	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
+	wantCodes(t, ask(t, s, edge(key("a"), describe(entry("cookie", " ")))), "+ ++")
+	res := ask(t, s, edge(key("a")))
+	if wantCodes(t, res, "- -"); !strings.Contains(string(res.GetRawBody()), `"cause":"banned"`) {
+		t.Errorf("refusal %v", res)
+	}
+	wantCodes(t, ask(t, s, edge(key("a"), describe(entry("cookie", "id=1")))), "+ ++")
+}

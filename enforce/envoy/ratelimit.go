@@ -74,9 +74,9 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 		s.counters.malformed.Add(1)
 		return status.Error(codes.Unknown, err.Error()) // envoyproxy/ratelimit uses this status code too
 	}
-	c.keyHold = s.keys.Open()
-	defer c.keyHold.Close()
-	charges := c.keyHold != nil || len(s.cfg.Domains) > 0 || s.cfg.OnUnknown != gate.UnknownAllow
+	c.keyCheck = s.keys.Open()
+	defer c.keyCheck.Close()
+	charges := c.keyCheck != nil || len(s.cfg.Domains) > 0 || s.cfg.OnUnknown != gate.UnknownAllow
 	ok := !c.tree.Over
 	waitsLonger := charges && !ok && s.afterTreeRefusal(ctx, c)
 	if charges = charges && ok; charges {

@@ -25,11 +25,11 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 	for i := range c.descriptors {
 		c.results = append(c.results, s.classify(c, &c.descriptors[i]))
 	}
-	if c.keyHold != nil && !hasCosts { // only probe the key limits, without charging them or counting a refusal
-		c.keyHold.ProbeOnly, c.keyHold.WillRetry = true, true
+	if c.keyCheck != nil && !hasCosts { // only probe the key limits, without charging them or counting a refusal
+		c.keyCheck.ProbeOnly, c.keyCheck.WillRetry = true, true
 	}
 	if s.payKeys(ctx, c) {
-		c.keyHold.Finish(false)
+		c.keyCheck.Finish(false)
 	}
 	if c.now = s.deps.Now(); hasCosts {
 		s.chargeReported(c)
@@ -38,7 +38,7 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 		return false
 	}
 	longest := c.tree.longestRefusal()
-	if key := c.keyHold.Result(); longest.OutlastedBy(&key.Limit) {
+	if key := c.keyCheck.Result(); longest.OutlastedBy(&key.Limit) {
 		longest, waitsLonger = key, true
 	}
 	return c.probeClasses(&longest) || waitsLonger

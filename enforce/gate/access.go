@@ -88,7 +88,7 @@ func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 			e.Cause = why.String()
 		}
 	}
-	c.keyHold.Log(e)
+	c.keyCheck.Log(e)
 	e.Decision, e.Detail = accesslog.Refused, c.request.Problem
 	if problem != nil {
 		e.Detail = problem.Detail

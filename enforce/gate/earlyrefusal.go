@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
@@ -13,16 +14,11 @@ import (
 // two inputs: each request's costs (queue.Need), and the available capacity that the request at the
 // head of the queue reports (queue.Supply).
 
-// settleTime is how long the request at the head of the queue waits before it reports the remaining
-// quota of its key limits to the queue. An earlier reading may be too low: concurrent requests
-// charge those keys provisionally, and refund the charge if another limit refuses them.
-const settleTime = 50 * time.Millisecond
-
 func (c *call) needs() []queue.Need {
 	if c.wait.limit == 0 {
 		return nil
 	}
-	return c.bill.AppendNeeds(c.keyHold.AppendNeeds(nil))
+	return c.bill.AppendNeeds(c.keyCheck.AppendNeeds(nil))
 }
 
 // addSupplies stores in found how much capacity the request's limits have available, so that the
@@ -32,11 +28,11 @@ func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.AttemptRes
 	if c.wait.limit == 0 {
 		return
 	}
-	if waited < settleTime && !c.keyHold.Empty() {
-		found.RetryAfter = min(found.RetryAfter, settleTime-waited)
+	if waited < keycheck.SettleTime && !c.keyCheck.Empty() {
+		found.RetryAfter = min(found.RetryAfter, keycheck.SettleTime-waited)
 		return
 	}
-	found.Supplies = c.keyHold.AppendSupplies(ctx, nil)
+	found.Supplies = c.keyCheck.AppendSupplies(ctx, nil)
 	// Skip the budgets just after start-up, when the node may still receive a full bucket with its
 	// first share.
 	if !g.deps.Room.Cold() {
@@ -51,12 +47,12 @@ func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.AttemptRes
 func (c *call) refuseFor(g *Gate, short queue.Shortfall) bool {
 	c.setMayWait(false)
 	c.budgetWaitsLonger = false
-	if c.keyRefused = c.keyHold.RefuseFor(short); !c.keyRefused {
+	if c.keyRefused = c.keyCheck.RefuseFor(short); !c.keyRefused {
 		if !g.biller.RefuseFor(&c.bill, short) {
 			return false
 		}
-		c.keyHold.Close() // discard the key limits' results, which are stale after the wait
-		c.keyHold = nil
+		c.keyCheck.Close() // discard the key limits' results, which are stale after the wait
+		c.keyCheck = nil
 	}
 	c.verdict = http.StatusTooManyRequests
 	return true

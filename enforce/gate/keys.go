@@ -9,26 +9,30 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
-// payKeys charges the request's key limits, and returns the result as an HTTP status.
-func (g *Gate) payKeys(ctx context.Context, c *call) (status int) {
+// payKeys charges the request's key limits, and returns the result as an HTTP status. proxied is
+// nil for a forward-auth check.
+func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (status int) {
 	if c.exempt {
 		return http.StatusOK
 	}
-	if c.keyHold = g.keys.Open(); c.keyHold == nil {
+	if c.keyCheck = g.keys.Open(); c.keyCheck == nil {
 		return http.StatusOK
 	}
-	c.keyHold.WillRetry = c.wait.mayWait
-	c.costMeter.ReportTo(c.keyHold)
-	c.bill.ReportTo(c.keyHold)
-	c.keyHold.AddRequest(&c.request, g.keyTenant(c))
-	if !c.checkPrice(c.costMeter.CheckPrice(c.keyHold)) {
+	c.keyCheck.WillRetry = c.wait.mayWait
+	if proxied != nil {
+		c.keyCheck.HoldFor = keycheck.RenewedTTL
+	}
+	c.costMeter.ReportTo(c.keyCheck)
+	c.bill.ReportTo(c.keyCheck)
+	c.keyCheck.AddRequest(&c.request, g.keyTenant(c))
+	if !c.checkPrice(c.costMeter.CheckPrice(c.keyCheck)) {
 		return http.StatusForbidden
 	}
-	if c.keyHold.ProbeOnly = g.yields(c); c.keyHold.Pay(ctx) {
+	if c.keyCheck.ProbeOnly = g.yields(c); c.keyCheck.Pay(ctx) {
 		return http.StatusOK
 	}
 	c.keyRefused = true
-	binding := c.keyHold.Result()
+	binding := c.keyCheck.Result()
 	if binding.Limit.Cause == cause.BadKey {
 		g.counters.malformed.Add(1)
 		c.request.Problem = binding.Problem

@@ -41,7 +41,9 @@ func newKeyedAt(t *testing.T, n *keylimittest.Node, cfg gate.Config) *keyed {
 	deps.Access = k.log
 	deps.Keys, cfg.Name, cfg.Default = &n.Service, "edge", gate.Target{Budget: "origin", Class: "low"}
 	cfg.Check = gate.Check{Enabled: true, AdmittedFields: true}
-	cfg.Backends = to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Header().Set("X-Cost", r.Header.Get("X-Cost")) })))
+	if cfg.Backends == nil {
+		cfg.Backends = to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Header().Set("X-Cost", r.Header.Get("X-Cost")) })))
+	}
 	var err error
 	if k.Gate, err = gate.New(cfg, deps); err != nil {
 		t.Fatal(err)

@@ -46,7 +46,7 @@ func (g *Gate) refusal(c *call) (*answer.Class, answer.Refusal) {
 // binding returns the most restrictive of the key limits and budgets that apply to a request that
 // has been admitted or refused.
 func (c *call) binding(now int64) keyapi.Result {
-	binding := c.keyHold.Result()
+	binding := c.keyCheck.Result()
 	if c.billHasOutcome() {
 		binding.Or(c.bill.BindingLimit(now))
 	}
@@ -57,6 +57,8 @@ func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().
 
 // forward sends an admitted request to a backend and relays the response to the client.
 func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
+	holds := proxiedHolds{open: c.keyCheck.Start()}
+	defer holds.end()
 	x := c.backends.proxy.Prepare(w, r, &c.request, c.options(r))
 	defer x.End()
 	defer func() { // a closure, because failover may replace c.measurement and c.watch
@@ -69,6 +71,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	if problem == nil {
 		c.measurement.OnResponse(res)
+		holds.onResponse(r, res)
 		h := x.Head()
 		if g.hideAccount(h); !g.cfg.QuietAdmitted {
 			g.addQuota(h, res, c, g.deps.Now())
@@ -76,6 +79,8 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 		}
 		g.explain(h, c)
 		problem = x.Relay(c.bill.Pacer())
+	} else if !x.Connected() {
+		holds.onUnsent(problem)
 	}
 	if problem != nil {
 		g.writeProblem(w, r, problem)
@@ -102,7 +107,7 @@ func (g *Gate) explain(h http.Header, decided *call) {
 	switch bill := &decided.bill; {
 	case !g.cfg.Debug:
 	case decided.keyRefused:
-		binding := decided.keyHold.Result()
+		binding := decided.keyCheck.Result()
 		h[decisionField] = []string{fmt.Sprintf("key_limit=%q, cost=%d, cause=%s", binding.Name, binding.Cost, binding.Limit.Cause)}
 	case bill.Free():
 		h[decisionField] = []string{"reason=unknown"}

@@ -19,7 +19,7 @@ func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 	} else {
 		g.serve(w, r, c)
 	}
-	c.keyHold.Close()
+	c.keyCheck.Close()
 }
 
 func (g *Gate) isCheck(r *http.Request) bool {
@@ -99,8 +99,8 @@ type call struct {
 	// onlyOverridePays is set if all of the request's charges come from a method override such as
 	// X-HTTP-Method-Override, and no Allow rule exempts its actual method.
 	onlyOverridePays bool
-	keyHold          *keycheck.Hold // nil without key limits
-	keyRefused       bool           // a key limit refused the request, so its budgets were not charged
+	keyCheck         *keycheck.Check // nil without key limits
+	keyRefused       bool            // a key limit refused the request, so its budgets were not charged
 	// Set with keyRefused if a budget would also refuse the request, with a longer wait than the
 	// key limit.
 	budgetWaitsLonger bool
@@ -221,8 +221,8 @@ func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 // that gets no slot is not charged. Then it charges the key limits and the budgets. If one of them
 // refuses, the slot is released, and the caller may try again.
 func (g *Gate) admitOnce(r *http.Request, c *call) {
-	c.keyHold.Close()
-	c.keyHold, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
+	c.keyCheck.Close()
+	c.keyCheck, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
 	if g.proxy.HasSeats() && c.request.Problem == "" {
 		tenant, class, classes := c.bill.Rank()
 		if source := g.tenantSource(c); source != nil { // concurrency.per_tenant applies without a budget too
@@ -267,9 +267,9 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 		c.bill = charging.Bill{}
 		return http.StatusForbidden
 	}
-	status = g.payKeys(ctx, c) // before the budgets, so that a request refused by a key limit does not count as demand
+	status = g.payKeys(ctx, c, proxied) // before the budgets, so that a request refused by a key limit does not count as demand
 	g.watchForwarding(c)
-	if !c.matchedRule && !c.wait.retrying && (len(g.rules) > 0 || c.keyHold == nil) {
+	if !c.matchedRule && !c.wait.retrying && (len(g.rules) > 0 || c.keyCheck == nil) {
 		g.counters.unknown.Add(1)
 	}
 	if status != http.StatusOK {
@@ -278,14 +278,14 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	// If other requests are already queued for the same limits, refuse this one provisionally so
 	// that it queues behind them. If the request has key limits, payKeys has already stored that
 	// decision in ProbeOnly.
-	if c.keyHold != nil && c.keyHold.ProbeOnly || c.keyHold == nil && g.yields(c) {
+	if c.keyCheck != nil && c.keyCheck.ProbeOnly || c.keyCheck == nil && g.yields(c) {
 		g.biller.Check(&c.bill)
 		return http.StatusTooManyRequests
 	}
 	admitted := c.pay(g.biller, proxied)
-	if c.keyHold.Finish(admitted); !admitted {
+	if c.keyCheck.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}
-	c.measurement.AttachKeys(c.keyHold, c.costMeter)
+	c.measurement.AttachKeys(c.keyCheck, c.costMeter)
 	return http.StatusOK
 }

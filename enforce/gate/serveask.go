@@ -102,11 +102,11 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 
 // refusalTTL returns how long the proxy may reuse this refusal for requests with the same keys.
 func (c *call) refusalTTL() time.Duration {
-	switch binding := c.keyHold.Result(); {
+	switch binding := c.keyCheck.Result(); {
 	case !c.mayKeep || !binding.Lasts || c.budgetWaitsLonger:
 	case binding.Limit.Cause == cause.Blocked:
 		return maxRefusalTTL
-	case binding.Limit.Cause == cause.KeyLimit:
+	case binding.Limit.Cause == cause.KeyLimit, binding.Limit.Cause == cause.Banned:
 		return min(binding.Limit.Reset, maxRefusalTTL)
 	}
 	return 0

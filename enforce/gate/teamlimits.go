@@ -45,7 +45,7 @@ func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
 			tokens.Or(t)
 		}
 	}
-	if c.keyHold.Each(tighten); c.billHasOutcome() {
+	if c.keyCheck.Each(tighten); c.billHasOutcome() {
 		c.bill.EachLimit(g.deps.Now(), tighten)
 	}
 	_, anthropic := r.Header["Anthropic-Version"]
@@ -110,7 +110,7 @@ func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) 
 	}
 	figures := teamLimits{Team: c.request.Team, Limits: []teamLimit{}, Month: g.monthOf(c.request.Team)}
 	add := func(t keyapi.Result) { figures.Limits = append(figures.Limits, teamLimitOf(&t)) }
-	if c.keyHold = g.keys.Open(); !c.keyHold.Inspect(r.Context(), c.request.Team, add) {
+	if c.keyCheck = g.keys.Open(); !c.keyCheck.Inspect(r.Context(), c.request.Team, add) {
 		g.reject(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
 		return
 	}

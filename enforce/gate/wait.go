@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/proxy"
@@ -31,10 +30,6 @@ const (
 	// retries at least every maxPollInterval. Early in its wait it retries more often, down to
 	// minPollInterval.
 	minPollInterval, maxPollInterval = 5 * time.Millisecond, 100 * time.Millisecond
-	// maxKeyPollInterval bounds the time between retries for a key limit. The limit's reset time is
-	// known, but capacity may come earlier if an operator raises the limit or other requests refund
-	// their estimates.
-	maxKeyPollInterval = time.Second
 )
 
 var (
@@ -115,7 +110,7 @@ func (c *call) queueEntry() queue.Call {
 	if c.paysBackend() {
 		in.Pool += c.backends.poolID
 	}
-	in.Keys = c.keyHold.Identity()
+	in.Keys = c.keyCheck.Identity()
 	in.Tenant = cmp.Or(in.Tenant, in.Keys)
 	return in
 }
@@ -172,7 +167,7 @@ func (c *call) retryInQueue(g *Gate, r *http.Request, depth queue.Depth, began t
 	if c.remainingWait(g.deps.Room, o, waited) <= 0 {
 		return queue.AttemptResult{Done: true}
 	}
-	found := queue.AttemptResult{RetryAfter: min(o.Expected, maxKeyPollInterval)}
+	found := queue.AttemptResult{RetryAfter: o.Expected}
 	if !c.keyRefused {
 		found = queue.AttemptResult{Shared: !o.OwnLimit, Fair: o.Fair, RetryAfter: min(o.Expected, max(waited/4, minPollInterval), maxPollInterval)}
 		if o.FetchWait > waited {
@@ -190,16 +185,8 @@ func (c *call) outlook(waited time.Duration) charging.Forecast {
 	if !c.keyRefused {
 		return c.bill.Forecast()
 	}
-	limit := c.keyHold.Result().Limit
-	o := charging.Forecast{Never: limit.Cause.Final(), OwnLimit: true, Expected: maxKeyPollInterval}
-	if limit.Cause == cause.KeyLimit {
-		o.Earliest, o.Expected = limit.Reset, limit.Reset
-		// Early in the wait, some key limits may only appear exhausted because of provisional
-		// charges, so assume the shortest wait.
-		if waited < settleTime {
-			o.Earliest = min(o.Earliest, c.keyHold.ShortestWait())
-		}
-	}
+	o := charging.Forecast{OwnLimit: true}
+	o.Earliest, o.Expected, o.Never = c.keyCheck.Outlook(waited)
 	if c.budgetWaitsLonger {
 		budgets := c.bill.Forecast()
 		o.Never, o.Earliest = budgets.Never, max(o.Earliest, budgets.Earliest)

@@ -263,7 +263,7 @@ func TestAChangeKeepsWhatAPartLeavesOutAndRemovesWhatAWholeFileDoes(t *testing.T
 		limit("5/s, keys: {acme: blocked}"): "[key limit l: key a…e: none -> blocked]",
 		limit("6 tokens/s"):                 "[key limit l: limit 5/s -> 6 tokens/s key limit l: unit requests -> tokens key limit l: cost_of llm]",
 		limit("5/s, concurrent: 4"):         "[key limit l: concurrent none -> 4]",
-		limit("5/s, count_status: [401]"):   "[key limit l: count_status all -> 401]",
+		limit("5/s, count_status: [401]"):   "[key limit l: count_status all -> 401 key limit l: what is now counted in another way",
 		limit("5/s, ban: 15m"):              "[key limit l: ban none -> 15m0s]",
 		limit("6 cents/s"):                  "name it in cost_of",
 		"key_limits: []":                    "[key limit l: removed (was 5/s per header K)]",

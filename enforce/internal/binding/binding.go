@@ -40,6 +40,13 @@ const (
 	Tenant = "tenant"
 )
 
+// The name and the unit of a key's limit on requests in progress. The unit is registered by the
+// RateLimit draft. The Window of such a limit has no meaning.
+const (
+	Concurrent     = "concurrent"
+	ConcurrentUnit = "concurrent-requests"
+)
+
 // OfTenant returns the name of a tenant's allowance for a period.
 func OfTenant(period string) string {
 	if period == "day" {

@@ -36,6 +36,10 @@ const (
 
 	OverLimit // the call's estimated cost exceeds the limit for an entire period, in a budget with a shared bucket
 
+	Concurrent // the key has as many requests in progress as its limit allows
+	Held       // the rest of the key's limit is held by requests in progress, which may still free it
+	Banned     // the key has exceeded a limit with a ban, or a program has blocked it for a time
+
 	Count = iota // the number of causes
 )
 
@@ -46,7 +50,7 @@ func (c Cause) Reason() uint8 {
 		c = Budget
 	case FairShare, Repeat:
 		c = Class
-	case TenantLimit, TenantAllowance, Blocked, KeyLimit, NoMajority, TableFull, BadKey:
+	case TenantLimit, TenantAllowance, Blocked, KeyLimit, NoMajority, TableFull, BadKey, Concurrent, Held, Banned:
 		c = Each
 	case TooLargeForTenant, TooLargeForKey, OverLimit:
 		c = TooLarge
@@ -74,6 +78,7 @@ func (c Cause) String() string {
 		"allowance", "fair-share", "repeat", "tenant-limit", "tenant-allowance", "too-large-for-tenant", "blocked",
 		"key-limit", "too-large-for-key", "no-majority", "table-full", "bad-key",
 		"origin", "origin-paused", "over-limit",
+		"concurrent", "held", "banned",
 	}[c]
 }
 
@@ -104,5 +109,8 @@ func (c Cause) Words() string {
 		Origin:            "the origin accepted less than the limit, and this node had spent its share of the lowered rate",
 		Paused:            "the origin had requested a pause",
 		OverLimit:         "the call needed more than the limit of an entire period",
+		Concurrent:        "the key had too many requests in progress",
+		Held:              "requests in progress held the rest of the key's limit",
+		Banned:            "the key was banned",
 	}[c]
 }

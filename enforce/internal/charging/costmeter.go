@@ -42,10 +42,10 @@ func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (
 	return t, err
 }
 
-// ReportTo adds the call's estimated cost in money to hold, the request's reservation on its
+// ReportTo adds the call's estimated cost in money to keys, the check of the request's
 // per-key limits. A model with a price of 0 is not charged at all, so even a key that has exhausted
 // its limit may call that model.
-func (t *CostMeter) ReportTo(hold *keycheck.Hold) {
+func (t *CostMeter) ReportTo(keys *keycheck.Check) {
 	if t == nil || t.price == nil {
 		return
 	}
@@ -54,14 +54,14 @@ func (t *CostMeter) ReportTo(hold *keycheck.Hold) {
 		output = 0
 	}
 	if forPrompt, forOutput := t.price.Estimate(max(t.llmRequest.Prompt, 1), output); forPrompt > 0 || forOutput > 0 {
-		hold.AddCost(keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), OutputMargin: forOutput, Varies: true})
+		keys.AddCost(keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), OutputMargin: forOutput, Varies: true})
 	}
 }
 
 // CheckPrice returns an error for the client if a limit in dollars applies, but this node has no
 // prices. That can happen if the limit was configured in another node's file.
-func (t *CostMeter) CheckPrice(hold *keycheck.Hold) (err error) {
-	if t != nil && t.price == nil && hold.Enforces(policy.Priced) {
+func (t *CostMeter) CheckPrice(keys *keycheck.Check) (err error) {
+	if t != nil && t.price == nil && keys.Enforces(policy.Priced) {
 		_, err = t.list.Find(t.llmRequest.Model)
 	}
 	return err
@@ -69,7 +69,7 @@ func (t *CostMeter) CheckPrice(hold *keycheck.Hold) (err error) {
 
 // settle adds the usage of a call to the monthly bill, and replaces the estimate on its key limits
 // with the actual cost.
-func (t *CostMeter) settle(hold *keycheck.Hold, tenant string, u llm.Usage) {
+func (t *CostMeter) settle(keys *keycheck.Check, tenant string, u llm.Usage) {
 	if t == nil {
 		return
 	}
@@ -85,7 +85,7 @@ func (t *CostMeter) settle(hold *keycheck.Hold, tenant string, u llm.Usage) {
 	if c.Tokens != (pricing.Tokens{}) {
 		micro = t.store.Add(time.Now(), &c)
 	}
-	hold.Settle(policy.Priced, micro)
+	keys.Settle(policy.Priced, micro)
 }
 
 func tokensOf(u *llm.Usage) pricing.Tokens {

@@ -6,12 +6,12 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
-// ReportTo adds the charges of an unpaid bill to hold, the request's reservation on its per-key
+// ReportTo adds the charges of an unpaid bill to keys, the check of the request's per-key
 // limits.
-func (bill *Bill) ReportTo(hold *keycheck.Hold) {
+func (bill *Bill) ReportTo(keys *keycheck.Check) {
 	for i := range bill.charges {
 		c := &bill.charges[i]
-		hold.AddCost(keycheck.Cost{Budget: c.To.Budget, Units: c.Cost, Varies: c.Variable != nil})
+		keys.AddCost(keycheck.Cost{Budget: c.To.Budget, Units: c.Cost, Varies: c.Variable != nil})
 	}
 }
 
@@ -57,15 +57,15 @@ func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Result) (longer bool) {
 	return longer
 }
 
-// AttachKeys makes the key limits in hold pay the same costs as the measured charges: the estimates
+// AttachKeys makes the key limits in keys pay the same costs as the measured charges: the estimates
 // now, and the true costs at the end. costMeter receives the final token usage.
-func (m *Measurement) AttachKeys(hold *keycheck.Hold, costMeter *CostMeter) {
+func (m *Measurement) AttachKeys(keys *keycheck.Check, costMeter *CostMeter) {
 	if m == nil {
 		return
 	}
-	if m.costMeter = costMeter; !hold.Empty() {
-		m.hold = hold
-		eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, hold.Estimate)
+	if m.costMeter = costMeter; !keys.Empty() {
+		m.keys = keys
+		eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, keys.Estimate)
 	}
 }
 

@@ -36,7 +36,7 @@ type Measurement struct {
 	client         context.Context // canceled when the client disconnects
 	common         int             // how many of the leading tickets do not belong to a backend
 	backendTickets []admit.Ticket  // the tickets of the backend that currently serves the request
-	hold           *keycheck.Hold  // nil unless key limits are charged too
+	keys           *keycheck.Check // nil unless key limits are charged too
 	costMeter      *CostMeter      // nil unless the request calls a language model
 	now            func() int64
 	log            *slog.Logger

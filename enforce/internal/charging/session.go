@@ -17,7 +17,7 @@ var errSpent = &proxy.Cut{Counts: proxy.CutByCharge, Why: "the session has spent
 // monthly limit. The message that exhausts a limit is still delivered, since it is paid for. The
 // next message aborts the session, and the result is then false.
 func (m *Measurement) payTurnsLocked() bool {
-	if m.hold == nil || m.response.StatusCode != http.StatusSwitchingProtocols {
+	if m.keys == nil || m.response.StatusCode != http.StatusSwitchingProtocols {
 		return true
 	}
 	if m.overdrawn {
@@ -27,9 +27,9 @@ func (m *Measurement) payTurnsLocked() bool {
 	for _, one := range m.meters {
 		if used := one.call.Usage; used != m.turns && used != (llm.Usage{}) {
 			m.turns = used
-			eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, m.hold.Settle)
-			m.costMeter.chargeSoFar(m.hold, &used)
-			m.overdrawn = m.hold.Exhausted()
+			eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, m.keys.Settle)
+			m.costMeter.chargeSoFar(m.keys, &used)
+			m.overdrawn = m.keys.Exhausted()
 		}
 	}
 	return true
@@ -37,7 +37,7 @@ func (m *Measurement) payTurnsLocked() bool {
 
 // chargeSoFar charges the cost of the usage so far to the key limits. Unlike settle, it adds
 // nothing to the monthly bill.
-func (t *CostMeter) chargeSoFar(hold *keycheck.Hold, u *llm.Usage) {
+func (t *CostMeter) chargeSoFar(keys *keycheck.Check, u *llm.Usage) {
 	if t == nil || t.price == nil {
 		return
 	}
@@ -46,5 +46,5 @@ func (t *CostMeter) chargeSoFar(hold *keycheck.Hold, u *llm.Usage) {
 	for _, part := range t.price.Costs(&tokens, pricing.TierOf(u.Tier)) {
 		sum = sum.Plus(part)
 	}
-	hold.Settle(policy.Priced, sum.CeilMicro())
+	keys.Settle(policy.Priced, sum.CeilMicro())
 }

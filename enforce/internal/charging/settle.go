@@ -32,10 +32,10 @@ func (m *Measurement) settleLocked(e cost.Ending) {
 	if outage {
 		m.waiveFixed(now, m.tickets[:m.common])
 		m.waiveFixed(now, m.backendTickets)
-		m.hold.Waive()
+		m.keys.Waive()
 	}
-	eachBudget(m.charges, func(i int) int64 { return spent[i] }, m.hold.Settle)
-	m.costMeter.settle(m.hold, m.tickets[0].Request.Name, used)
+	eachBudget(m.charges, func(i int) int64 { return spent[i] }, m.keys.Settle)
+	m.costMeter.settle(m.keys, m.tickets[0].Request.Name, used)
 }
 
 func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.Outcome {

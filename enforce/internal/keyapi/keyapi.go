@@ -18,17 +18,32 @@ import (
 // enforce/limit/keylimit.
 type Keys interface {
 	// Open starts the checks of one request. It returns nil if there are no key limits.
-	Open() Hold
+	Open() Check
 }
 
-// Hold tracks the charges of one request to its key limits, so that they can be refunded.
-type Hold interface {
+// Check tracks the charges of one request to its key limits, so that they can be refunded.
+type Check interface {
 	// PayFor charges either all keys of the request or none.
 	PayFor(ctx context.Context, r Request) (result Result, ok bool)
 	// Finish completes a successful PayFor. If admitted is false because a budget refused the
 	// request, it refunds the keys.
 	Finish(admitted bool)
+	// Start returns the open holds of an admitted request, or nil if it has none. They outlive the
+	// check, and the caller must end them.
+	Start() OpenHolds
 	Close()
+}
+
+// OpenHolds are the slots (concurrent) and the amounts (count_status) that a request holds while it
+// runs. They are renewed until End. The methods are safe for concurrent use, and only the first call
+// of each has an effect. They wait for the keys' owners, so that the client's next request sees the
+// result at any node.
+type OpenHolds interface {
+	// SetStatus frees the amounts of the limits that do not count this HTTP status, and charges the
+	// others.
+	SetStatus(status int)
+	// End frees the slots. If no status was set, the amounts stay charged.
+	End()
 }
 
 // Request is an HTTP request that a Go program serves.
@@ -37,6 +52,9 @@ type Request struct {
 	TrustedHops    int
 	Budget, Tenant string // may be empty
 	Cost           int64
+	// Continued is set for a further message of an admitted stream. The stream already has its
+	// holds, so the message takes no slot, and limits with count_status ignore it.
+	Continued bool
 }
 
 // Result describes the most restrictive limit that applies to a request, and how to report that

@@ -1,33 +1,31 @@
 // Package keycheck extracts the keys from a request and charges them to the key limits, in the same
 // way for every frontend.
 //
-// A frontend opens a [Hold] from its [Checker], adds the request's keys, and calls Pay before it
+// A frontend opens a [Check] from its [Checker], adds the request's keys, and calls Pay before it
 // checks the budgets. A request that a key limit refuses therefore creates no demand on the
-// budgets. If a budget then refuses the request, Finish refunds the hold. Package internal/keylimit
+// budgets. If a budget then refuses the request, Finish refunds the check. Package internal/keylimit
 // does the counting.
 //
-// Keys are read in http.go, envoy.go and library.go, and value.go rejects ambiguous values;
-// docs/reference/keys-at-frontends.md explains the rules. hold.go pays and refunds, result.go
-// selects the limit to report to the client, and supply.go serves the wait queue.
+// Keys are read in http.go, envoy.go and calls.go, and value.go rejects ambiguous values;
+// docs/reference/keys-at-frontends.md explains the rules. check.go pays and refunds, result.go
+// selects the limit to report to the client, and supply.go serves the wait queue. holds.go renews
+// and settles what a request holds while it runs.
 //
-// A Checker is safe for concurrent use, and a Hold belongs to one request. While the node has
+// A Checker is safe for concurrent use, and a Check belongs to one request. While the node has
 // tokens for the key, nothing here allocates for a request whose key needs no decoding.
 package keycheck
 
 import (
 	"net/http"
-	"net/netip"
 	"slices"
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/answer"
-	"github.com/subak-io/subak/enforce/internal/match"
-	"github.com/subak-io/subak/internal/base/glob"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Checker opens holds against the node's current key limits.
+// Checker opens checks against the node's current key limits.
 type Checker struct {
 	service *keylimit.Service
 	style   answer.Style
@@ -39,21 +37,22 @@ func New(service *keylimit.Service, style answer.Style) *Checker {
 	return &Checker{service: service, style: style}
 }
 
-// Open returns an empty hold, or nil if there are no key limits. The caller must close it.
-func (ck *Checker) Open() *Hold {
+// Open returns an empty check, or nil if there are no key limits. The caller must close it.
+func (ck *Checker) Open() *Check {
 	if limits := ck.service.Limits(); limits != nil {
 		return ck.open(limits)
 	}
 	return nil
 }
 
-func (ck *Checker) open(limits *keylimit.Limits) *Hold {
+func (ck *Checker) open(limits *keylimit.Limits) *Check {
 	c := ck.last.Load()
 	if c == nil || c.Limits != limits {
 		c = compile(limits, ck.style)
+		c.service = ck.service
 		ck.last.Store(c)
 	}
-	t := holdPool.Get().(*Hold)
+	t := checkPool.Get().(*Check)
 	t.compiled = c
 	return t
 }
@@ -61,7 +60,8 @@ func (ck *Checker) open(limits *keylimit.Limits) *Hold {
 // compiled holds the limits of one configuration, with their match conditions compiled.
 type compiled struct {
 	*keylimit.Limits
-	limits []limit
+	limits  []limit
+	service *keylimit.Service
 }
 
 type limit struct {
@@ -70,13 +70,12 @@ type limit struct {
 	per       []source
 	planBy    source
 
-	rule               match.Rule // includes the header conditions
-	ruleWithoutHeaders match.Rule // for Envoy descriptors, whose headers are matched through entries
-	entries            []entryGlob
-	readsRule          bool // the cost or the key depends on which listener rule the request matches
-	onlyEnvoy          bool // the limit reads an Envoy descriptor
-	readsPath          bool // the limit reads the path or the host, which must then be well formed
+	conditions []condition // the limit applies if one of them holds; empty if only callers use the limit
+	readsRule  bool        // the cost or the key depends on which listener rule the request matches
+	onlyEnvoy  bool        // the limit reads an Envoy descriptor
+	readsPath  bool        // the limit reads the path or the host, which must then be well formed
 
+	direct      bool // see keylimit.Entry.Direct
 	readsClient bool // the key includes the client's address
 	outgoing    bool // this is the old version of the preceding limit, enforced while a configuration change is pending
 }
@@ -85,11 +84,6 @@ type limit struct {
 type source struct {
 	policy.Source
 	header string
-}
-
-type entryGlob struct {
-	policy.Source
-	want glob.Pattern
 }
 
 func sourceOf(s policy.Source) source { return source{s, http.CanonicalHeaderKey(s.Name)} }
@@ -109,30 +103,19 @@ func compile(limits *keylimit.Limits, style answer.Style) *compiled {
 
 func compileLimit(e *keylimit.Entry, style answer.Style) limit {
 	l := limit{Entry: e, responses: style.NewKeyLimit(e.Name), planBy: sourceOf(e.PlanBy)}
-	for _, s := range e.Per {
+	for _, s := range e.Sources() {
 		l.per = append(l.per, sourceOf(s))
 	}
-	l.compileMatch(&e.Match)
 	l.readsRule = e.CostOf != "" || slices.Contains(e.Per, policy.Source{From: policy.Tenant})
 	l.readsClient = slices.Contains(e.Per, policy.Source{From: policy.Client})
-	l.onlyEnvoy = e.OnlyEnvoy()
-	l.readsPath = e.Match.Path != "" || e.Match.Host != "" || slices.Contains(e.Per, policy.Source{From: policy.Path})
+	l.onlyEnvoy, l.direct = e.OnlyEnvoy(), e.Direct()
+	l.readsPath = slices.Contains(e.Per, policy.Source{From: policy.Path})
+	if e.OnlyCallers() {
+		return l
+	}
+	for _, m := range e.Matches() {
+		l.conditions = append(l.conditions, compileCondition(&m))
+		l.readsPath = l.readsPath || m.Path != "" || m.Host != ""
+	}
 	return l
-}
-
-func (l *limit) compileMatch(m *policy.Match) {
-	p := match.Pattern{Methods: m.Methods, Path: m.Path, Host: m.Host}
-	for _, text := range m.Networks {
-		network, _ := netip.ParsePrefix(text) // the limits have been validated
-		p.Network = append(p.Network, network)
-	}
-	l.ruleWithoutHeaders = match.Compile(p)
-	p.Headers = m.Headers
-	l.rule = match.Compile(p)
-	for name, want := range m.Headers {
-		l.entries = append(l.entries, entryGlob{policy.Source{From: policy.Header, Name: name}, glob.New(want)})
-	}
-	for name, want := range m.Descriptor {
-		l.entries = append(l.entries, entryGlob{policy.Source{From: policy.Descriptor, Name: name}, glob.New(want)})
-	}
 }

@@ -25,7 +25,7 @@ type Descriptor struct {
 // AddDescriptors adds the keys of an Envoy request. For each limit, every matching descriptor that
 // has all parts of the key contributes one key. If no descriptor has all parts, the matching
 // descriptor with the most parts is used, and the missing parts are empty.
-func (h *Hold) AddDescriptors(all []Descriptor) {
+func (h *Check) AddDescriptors(all []Descriptor) {
 	for i := range all {
 		d := &all[i]
 		d.request.Describe(d.first("method"), d.first("path"), d.first("host", "authority"), d.first("remote_address"))
@@ -41,7 +41,7 @@ func (h *Hold) AddDescriptors(all []Descriptor) {
 		maxParts := -1
 		for k := range all {
 			d := &all[k]
-			if !d.matches(l) {
+			if !l.matchesDescriptor(d, all) {
 				continue
 			}
 			n := d.parts(l)
@@ -58,12 +58,12 @@ func (h *Hold) AddDescriptors(all []Descriptor) {
 	}
 }
 
-func (h *Hold) addDescriptor(l *limit, d *Descriptor) {
+func (h *Check) addDescriptor(l *limit, d *Descriptor) {
 	it, from := h.itemOf(l, d.Hits), len(h.text)
 	if l.CostOf == "" {
 		it.cost.Done = d.Done
 	}
-	if it.descriptor = d.Number; l.readsPath {
+	if it.number = d.Number; l.readsPath {
 		it.problem = d.request.Problem
 	}
 	for k := range l.per {
@@ -85,18 +85,6 @@ func (d *Descriptor) first(names ...string) string {
 		}
 	}
 	return ""
-}
-
-// matches reports whether the limit applies to the descriptor. A malformed path also matches, so
-// that the limit refuses the request.
-func (d *Descriptor) matches(l *limit) bool {
-	for i := range l.entries {
-		g := &l.entries[i]
-		if !slices.ContainsFunc(d.Entries, func(e Entry) bool { return entryMatches(e.Key, g.Source) && g.want.Matches(e.Value) }) {
-			return false
-		}
-	}
-	return l.readsPath && d.request.Problem != "" || l.ruleWithoutHeaders.Covers(&d.request)
 }
 
 func entryMatches(key string, s policy.Source) bool {

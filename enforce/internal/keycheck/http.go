@@ -17,10 +17,10 @@ type Tenant struct {
 
 // AddRequest adds the keys of an HTTP request. The request must be well formed (f.Problem is
 // empty).
-func (h *Hold) AddRequest(f *match.Request, tenant Tenant) {
+func (h *Check) AddRequest(f *match.Request, tenant Tenant) {
 	for i := range h.limits {
 		l := &h.limits[i]
-		if l.onlyEnvoy || !l.rule.Covers(f) {
+		if !l.matchesRequest(f) {
 			continue
 		}
 		it, from := h.itemOf(l, 1), len(h.text)
@@ -37,8 +37,8 @@ func (h *Hold) AddRequest(f *match.Request, tenant Tenant) {
 	}
 }
 
-// ReadsClient reports whether any key of the hold includes the client's address.
-func (h *Hold) ReadsClient() bool {
+// ReadsClient reports whether any key of the check includes the client's address.
+func (h *Check) ReadsClient() bool {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		if h.items[i].readsClient {
 			return true
@@ -47,8 +47,8 @@ func (h *Hold) ReadsClient() bool {
 	return false
 }
 
-// appendPart normalizes the k-th part of a key, and appends it to the hold's text.
-func (h *Hold) appendPart(it *item, k int, f *match.Request, part string, ambiguity ambiguity) {
+// appendPart normalizes the k-th part of a key, and appends it to the check's text.
+func (h *Check) appendPart(it *item, k int, f *match.Request, part string, ambiguity ambiguity) {
 	s := &it.per[k]
 	it.recordAmbiguity(s, ambiguity)
 	if s.From == policy.Client {

@@ -5,23 +5,24 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // Each calls visit with the result for every amount, such as 10/s, of every key of the request.
 // Call it after Pay. Limits in shadow mode are skipped.
-func (h *Hold) Each(visit func(keyapi.Result)) {
+func (h *Check) Each(visit func(keyapi.Result)) {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		if it := &h.items[i]; !it.Shadow {
-			h.each(it, visit)
+			h.each(it, func(result keyapi.Result, _ *keylimit.Charge) { visit(result) })
 		}
 	}
 }
 
 // Inspect calls visit with the tenant's cluster-wide usage of every limit that is keyed by the
-// tenant alone, regardless of the limit's match conditions. The hold must be empty, and nothing is
+// tenant alone, regardless of the limit's match conditions. The check must be empty, and nothing is
 // charged. If any count is unavailable, Inspect visits nothing and returns false.
-func (h *Hold) Inspect(ctx context.Context, tenant string, visit func(keyapi.Result)) bool {
+func (h *Check) Inspect(ctx context.Context, tenant string, visit func(keyapi.Result)) bool {
 	if h == nil {
 		return true
 	}

@@ -1,6 +1,7 @@
 package keycheck
 
 import (
+	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/internal/accesslog"
@@ -10,11 +11,15 @@ import (
 // logAmount adds to an access log entry the amount that was reported to the client, such as
 // 100/min, and the setting that it came from. It logs the request's plan only if that is a
 // configured plan that supplied the amount, so the entry contains no client-controlled text.
-func (h *Hold) logAmount(e *accesslog.Entry, result *keyapi.Result) {
+func (h *Check) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 	for i := range h.items {
 		it := &h.items[i]
 		if it.Name != result.Name || it.key.ID != result.Key || it.refusal == cause.BadKey {
 			continue
+		}
+		if result.Limit.Unit == binding.ConcurrentUnit { // the same for all keys
+			e.KeyAmount.Units, e.KeySource = result.Limit.Quota, string(keylimit.FromDefault)
+			return
 		}
 		source := it.Source(it.key, it.plan)
 		if e.KeySource, e.KeyUnit, e.KeyBlocked = string(source), it.Unit, it.refusal == cause.Blocked; source == keylimit.FromPlan {

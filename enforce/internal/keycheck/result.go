@@ -14,30 +14,35 @@ import (
 
 // Result returns the limit to report to the client after Pay: the limit that refused the request,
 // or else the limit that the client will reach first. Limits in shadow mode are skipped.
-func (h *Hold) Result() keyapi.Result { return h.resultOf(func(it *item) bool { return !it.Shadow }) }
+func (h *Check) Result() keyapi.Result { return h.resultOf(func(it *item) bool { return !it.Shadow }) }
 
-// ResultFor is like Result, but considers only the keys from one Envoy descriptor.
-func (h *Hold) ResultFor(descriptor int) keyapi.Result {
-	return h.resultOf(func(it *item) bool { return !it.Shadow && it.descriptor == descriptor })
+// ResultFor is like Result, but considers only the keys from one call or Envoy descriptor.
+func (h *Check) ResultFor(number int) keyapi.Result {
+	return h.resultOf(func(it *item) bool { return !it.Shadow && it.number == number })
 }
 
-func (h *Hold) resultOf(counts func(*item) bool) (result keyapi.Result) {
+func (h *Check) resultOf(counts func(*item) bool) (result keyapi.Result) {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		if it := &h.items[i]; counts(it) {
-			h.each(it, result.Or)
+			h.each(it, func(amount keyapi.Result, c *keylimit.Charge) {
+				// Free slots are always few, and would hide the quota by which a client paces itself.
+				if it.Concurrent == 0 || amount.Refuses() || !c.IsSlot() || h.calls > 0 && result.Answers == nil {
+					result.Or(amount)
+				}
+			})
 		}
 	}
 	return result
 }
 
 // each visits the amounts of one key.
-func (h *Hold) each(it *item, visit func(keyapi.Result)) {
+func (h *Check) each(it *item, visit func(keyapi.Result, *keylimit.Charge)) {
 	if it.refusal != cause.None {
-		visit(it.toResult(binding.Limit{Unit: it.unit(), Window: time.Second, Cause: it.refusal}, 1))
+		visit(it.toResult(binding.Limit{Unit: it.unit(), Window: time.Second, Cause: it.refusal}, 1), nil)
 	}
 	for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {
 		if c := &h.charges[k]; c.Remaining >= 0 {
-			visit(it.toResult(it.describe(c), c.Cost))
+			visit(it.toResult(it.describe(c), c.Cost), c)
 		}
 	}
 }
@@ -52,6 +57,9 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 	b := binding.Limit{
 		Name: string(c.Amount.Calendar), Unit: l.unit(), Quota: c.Amount.Units, Window: l.Length(c.Amount),
 		Remaining: c.Remaining, Reset: c.Reset, Cause: causeOf(c),
+	}
+	if c.IsSlot() {
+		b.Name, b.Unit, b.Window = binding.Concurrent, binding.ConcurrentUnit, time.Second
 	}
 	switch {
 	case !c.OK:
@@ -70,7 +78,7 @@ func (l *limit) describe(c *keylimit.Charge) binding.Limit {
 // Log adds the most restrictive key limit to an access log entry, and reports whether that limit
 // refused the request, or would have in shadow mode. An actual refusal takes precedence over one in
 // shadow mode.
-func (h *Hold) Log(e *accesslog.Entry) (refuses bool) {
+func (h *Check) Log(e *accesslog.Entry) (refuses bool) {
 	if h.Empty() {
 		return false
 	}

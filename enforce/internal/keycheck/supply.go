@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -18,13 +19,15 @@ import (
 func chargeID(c *keylimit.Charge) uint64 { return c.ID + uint64(c.Rule.Limit) }
 
 // fixedCharges returns copies of the charges that have a fixed cost and are not in shadow mode.
-// Variable costs are excluded because they may turn out to be zero.
-func (h *Hold) fixedCharges() (charges []keylimit.Charge) {
+// Variable costs and holds are excluded because they may turn out to be zero.
+func (h *Check) fixedCharges() (charges []keylimit.Charge) {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		if it := &h.items[i]; !it.Shadow && !it.cost.Varies {
 			for _, c := range h.charges[it.chargeSpan.from:it.chargeSpan.to] {
 				c.Cost = it.cost.Units // a refund has set Cost to 0
-				charges = append(charges, c)
+				if !lastsUntilSettled(&c) {
+					charges = append(charges, c)
+				}
 			}
 		}
 	}
@@ -33,7 +36,7 @@ func (h *Hold) fixedCharges() (charges []keylimit.Charge) {
 
 // AppendNeeds appends the units that a refused request will certainly be charged when it is
 // admitted later.
-func (h *Hold) AppendNeeds(to []queue.Need) []queue.Need {
+func (h *Check) AppendNeeds(to []queue.Need) []queue.Need {
 	for _, c := range h.fixedCharges() {
 		to = append(to, queue.Need{Limit: chargeID(&c), Units: c.Cost})
 	}
@@ -43,7 +46,7 @@ func (h *Hold) AppendNeeds(to []queue.Need) []queue.Need {
 // AppendSupplies appends, for each limit that AppendNeeds reports, an upper bound on how many units
 // become available over time. The wait queue uses it to refuse early a request that cannot be
 // admitted before its deadline. It may wait for other nodes until ctx is done.
-func (h *Hold) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
+func (h *Check) AppendSupplies(ctx context.Context, to []queue.Supply) []queue.Supply {
 	charges := h.fixedCharges()
 	if len(charges) > 0 {
 		h.Probe(ctx, charges)
@@ -72,8 +75,38 @@ func supplyOf(c *keylimit.Charge) queue.Supply {
 	return s
 }
 
-// ShortestWait returns the minimum retry delay among the amounts that refused the request.
-func (h *Hold) ShortestWait() time.Duration {
+const (
+	// SettleTime is how long a request waits before it trusts the remaining quota of its key limits.
+	// An earlier reading may be too low: concurrent requests charge those keys provisionally, and
+	// refund the charge if another limit refuses them.
+	SettleTime = 50 * time.Millisecond
+	// maxPollInterval bounds the time between the attempts of a queued request. A limit's reset time
+	// is known, but capacity may come earlier if an operator raises the limit or other requests
+	// refund their estimates.
+	maxPollInterval = time.Second
+	// holdPollInterval is the time between attempts while open holds refuse a request. Any node may
+	// settle them at any time. Only the first request in a key's queue makes attempts.
+	holdPollInterval = 20 * time.Millisecond
+)
+
+// Outlook returns, for a refused request that has waited so long, the earliest time after which it
+// could be admitted, and the delay until its next attempt. never is set if waiting cannot help.
+func (h *Check) Outlook(waited time.Duration) (earliest, retryAfter time.Duration, never bool) {
+	switch limit := h.Result().Limit; limit.Cause {
+	case cause.Concurrent, cause.Held:
+		return 0, holdPollInterval, false
+	case cause.KeyLimit, cause.Banned:
+		if earliest = limit.Reset; waited < SettleTime {
+			earliest = min(earliest, h.shortestWait())
+		}
+		return earliest, min(limit.Reset, maxPollInterval), false
+	default:
+		return 0, maxPollInterval, limit.Cause.Final()
+	}
+}
+
+// shortestWait returns the minimum retry delay among the amounts that refused the request.
+func (h *Check) shortestWait() time.Duration {
 	shortest := time.Duration(math.MaxInt64)
 	for i := range h.charges {
 		if c := &h.charges[i]; c.Refuses() {
@@ -84,8 +117,8 @@ func (h *Hold) ShortestWait() time.Duration {
 }
 
 // RefuseFor records a refusal for a queued request that cannot get its units before its deadline.
-// It does nothing and returns false if the shortfall concerns none of this hold's limits.
-func (h *Hold) RefuseFor(short queue.Shortfall) bool {
+// It does nothing and returns false if the shortfall concerns none of this check's limits.
+func (h *Check) RefuseFor(short queue.Shortfall) bool {
 	if h == nil {
 		return false
 	}

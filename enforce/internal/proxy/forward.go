@@ -42,6 +42,7 @@ type Exchange struct {
 
 	// Send sets these.
 	sent       bool
+	connected  bool
 	next       *backend      // the backend that the next Send must use, or nil
 	backend    *backend      // of the last attempt
 	endpoint   *endpoint     // the backend address of the last attempt
@@ -250,6 +251,9 @@ func (x *Exchange) Out() *http.Request { return x.out }
 
 // Sent reports whether a backend may have seen the whole request.
 func (x *Exchange) Sent() bool { return x.sent }
+
+// Connected reports whether any backend may have seen a part of the request.
+func (x *Exchange) Connected() bool { return x.connected }
 
 // BodyBytes returns how much of the client's body was read. Any goroutine may call it.
 func (x *Exchange) BodyBytes() int64 { return x.body.read.Load() }

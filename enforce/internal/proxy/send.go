@@ -127,6 +127,7 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 		res, err = wire.fresh.RoundTrip(x.out)
 	}
 	x.setFinal(true)
+	x.connected = x.connected || err == nil || !neverConnected(err)
 	x.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.delivered()
 	x.watchResponse(res, err)
 	return res, err

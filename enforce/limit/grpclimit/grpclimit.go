@@ -11,7 +11,9 @@
 // [Config.UnaryClient], [Config.StreamClient]. Use these to limit calls to a service that has no
 // limiter.
 //
-// The outcome of each unary call is reported to budgets that have the adapt setting.
+// The outcome of each unary call is reported to budgets that have the adapt setting. For key
+// limits, a server's call keeps its slot (concurrent) until its handler returns, and count_status
+// reads the HTTP equivalent of its code, such as 401 for UNAUTHENTICATED.
 //
 // Everything is safe for concurrent use.
 package grpclimit
@@ -63,18 +65,21 @@ type Config struct {
 // UnaryServer returns the interceptor for unary calls to a server.
 func (c Config) UnaryServer() grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
-		paid, err := c.admit(ctx, info.FullMethod)
-		if err != nil {
+		var paid charged
+		if err := c.admit(ctx, info.FullMethod, &paid); err != nil {
 			return nil, err
 		}
-		if !paid.adapts() {
-			return next(ctx, req)
-		}
 		var reply any
-		fields, _ := metadata.FromIncomingContext(ctx)
-		err = paid.report(ctx, info.FullMethod, fields, func() (err error) {
+		handle := func() (err error) {
 			reply, err = next(ctx, req)
 			return err
+		}
+		err := paid.whileHolding(ctx, func() error {
+			if !paid.adapts() {
+				return handle()
+			}
+			fields, _ := metadata.FromIncomingContext(ctx)
+			return paid.report(ctx, info.FullMethod, fields, handle)
 		})
 		return reply, err
 	}
@@ -83,13 +88,14 @@ func (c Config) UnaryServer() grpc.UnaryServerInterceptor {
 // StreamServer returns the interceptor for streams to a server.
 func (c Config) StreamServer() grpc.StreamServerInterceptor {
 	return func(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-		if _, err := c.admit(s.Context(), info.FullMethod); err != nil {
+		var paid charged
+		if err := c.admit(s.Context(), info.FullMethod, &paid); err != nil {
 			return err
 		}
 		if c.Messages {
 			s = &meteredStream{ServerStream: s, cfg: &c, method: info.FullMethod}
 		}
-		return next(srv, s)
+		return paid.whileHolding(s.Context(), func() error { return next(srv, s) })
 	}
 }
 
@@ -111,8 +117,7 @@ func (s *meteredStream) RecvMsg(m any) error {
 		s.begun = true
 		return nil
 	}
-	_, err := s.cfg.admit(s.Context(), s.method)
-	return err
+	return s.cfg.admit(s.Context(), s.method, &charged{continued: true})
 }
 
 // UnaryClient returns the interceptor for unary calls of a client.
@@ -172,33 +177,32 @@ func addressOf(ctx context.Context) netip.Addr {
 
 // admit admits or refuses a server's RPC. A refusal also sets the grpc-retry-pushback-ms trailer,
 // because gRPC retry policies ignore RetryInfo.
-func (c *Config) admit(ctx context.Context, method string) (to charged, err error) {
+func (c *Config) admit(ctx context.Context, method string, to *charged) (err error) {
 	if c.Class != nil || c.Classify != nil || c.Keys == nil {
 		if to.class, to.call, err = c.find(ctx, method); err != nil {
-			return to, err
+			return err
 		}
 	}
-	return to, c.pay(ctx, method, to.class, to.call)
-}
-
-func (c *Config) pay(ctx context.Context, method string, class *limit.Class, call limit.Call) (err error) {
 	if c.Keys != nil {
-		if hold := c.Keys.Open(); hold != nil {
-			defer hold.Close()
-			if err := c.payKeys(ctx, hold, method, class, &call); err != nil {
+		if keys := c.Keys.Open(); keys != nil {
+			defer keys.Close()
+			if err := c.payKeys(ctx, keys, method, to); err != nil {
 				return err
 			}
-			defer func() { hold.Finish(err == nil) }()
+			defer func() {
+				if keys.Finish(err == nil); err == nil {
+					to.holds = keys.Start()
+				}
+			}()
 		}
 	}
-	if class == nil {
+	if to.class == nil {
 		return nil
 	}
-	d := class.Decide(call)
-	if d.OK {
-		return nil
+	if d := to.class.Decide(to.call); !d.OK {
+		return refuse(ctx, to.class, d)
 	}
-	return refuse(ctx, class, d)
+	return nil
 }
 
 // refuse returns the error of a server's RPC that a class refuses, and sets the pushback trailer.

@@ -13,16 +13,16 @@ import (
 
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
-	"github.com/subak-io/subak/enforce/limit"
 )
 
-// payKeys charges a server's RPC to the key limits that match it. class may be nil.
-func (c *Config) payKeys(ctx context.Context, hold keyapi.Hold, method string, class *limit.Class, call *limit.Call) error {
-	r := keyapi.Request{HTTP: asRequest(ctx, method), TrustedHops: c.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
+// payKeys charges a server's RPC to the key limits that match it.
+func (c *Config) payKeys(ctx context.Context, keys keyapi.Check, method string, to *charged) error {
+	class, call := to.class, &to.call
+	r := keyapi.Request{HTTP: asRequest(ctx, method), TrustedHops: c.TrustedHops, Tenant: call.Tenant, Cost: call.Cost, Continued: to.continued}
 	if class != nil {
 		r.Budget = class.Budget()
 	}
-	result, ok := hold.PayFor(ctx, r)
+	result, ok := keys.PayFor(ctx, r)
 	switch {
 	case ok:
 		return nil
@@ -37,6 +37,20 @@ func (c *Config) payKeys(ctx context.Context, hold keyapi.Hold, method string, c
 	b := result.Limit
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(answer.PushbackField, answer.Pushback(b.Cause.Final(), b.Reset))) // fails only outside a server's stream
 	return exhausted(string(answer.AppendName(nil, result.Name, &b)), result.Answers.Detail(b, 0), b.Cause.String(), &b, b.Cause.Final())
+}
+
+// whileHolding runs an RPC's handler, and then settles the RPC's holds. After a panic or a
+// cancellation the status is unknown, so the RPC stays charged.
+func (c *charged) whileHolding(ctx context.Context, handle func() error) error {
+	if c.holds == nil {
+		return handle()
+	}
+	defer c.holds.End()
+	err := handle()
+	if ctx.Err() == nil {
+		c.holds.SetStatus(keyapi.StatusOfGRPC(int(status.Code(err))))
+	}
+	return err
 }
 
 // asRequest converts an RPC to the HTTP request that a Subak listener would see.

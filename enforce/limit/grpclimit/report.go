@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/internal/adapt"
 )
@@ -16,8 +17,10 @@ import (
 // charged records the class and call that an admitted RPC was charged as. class is nil if only key
 // limits were charged.
 type charged struct {
-	class *limit.Class
-	call  limit.Call
+	class     *limit.Class
+	call      limit.Call
+	holds     keyapi.OpenHolds // nil if there are none
+	continued bool             // the charge is for a further message of a stream
 }
 
 func (c *charged) adapts() bool { return c.class != nil && c.class.Adapts() }

@@ -7,12 +7,15 @@
 // [New] makes a wrapper for handlers. [Config.Class] charges all requests to one class, and
 // [Config.Classify] chooses a class for each. [Config.Keys] adds the node's key limits. A request
 // is charged on arrival, and is not refunded if its handler fails. For a budget with the adapt
-// setting, the handler is treated as the origin: its status and latency are reported.
+// setting, the handler is treated as the origin: its status and latency are reported. For key
+// limits, a request keeps its slot (concurrent) until the handler returns, and count_status reads
+// the handler's status.
 //
 // Everything is safe for concurrent use.
 package httplimit
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -104,34 +107,59 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer.ProblemTo(w, r, http.StatusForbidden, "no class is configured for this request")
 		return
 	}
-	var hold keyapi.Hold
+	var keys keyapi.Check
 	if h.cfg.Keys != nil {
-		hold = h.cfg.Keys.Open()
+		keys = h.cfg.Keys.Open()
 	}
-	switch {
-	case !h.admit(w, r, hold, class, &call):
-	case class != nil && class.Adapts():
-		serveReporting(h.next, w, r, class, call)
+	switch holds, ok := h.admit(w, r, keys, class, &call); {
+	case !ok:
+	case holds != nil:
+		defer holds.End()
+		observer := settler{holds, r.Context()}
+		h.serveAdmitted(&statusWriter{w, observer}, r, class, call)
+		observer.record(http.StatusOK)
 	default:
+		h.serveAdmitted(w, r, class, call)
+	}
+}
+
+// settler passes a handler's status to the request's holds.
+type settler struct {
+	holds   keyapi.OpenHolds
+	request context.Context
+}
+
+// record ignores the status once the request is cancelled. It may then describe the cancellation
+// instead of the outcome.
+func (s settler) record(status int) {
+	if s.request.Err() == nil {
+		s.holds.SetStatus(status)
+	}
+}
+
+func (h handler) serveAdmitted(w http.ResponseWriter, r *http.Request, class *limit.Class, call limit.Call) {
+	if class != nil && class.Adapts() {
+		serveReporting(h.next, w, r, class, call)
+	} else {
 		h.next.ServeHTTP(w, r)
 	}
 }
 
 // admit charges the key limits and then the class, and writes the refusal or the rate limit
-// headers. hold and class may be nil.
-func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.Hold, class *limit.Class, call *limit.Call) bool {
+// headers. keys, class and holds may be nil.
+func (m *middleware) admit(w http.ResponseWriter, r *http.Request, keys keyapi.Check, class *limit.Class, call *limit.Call) (holds keyapi.OpenHolds, ok bool) {
 	var result keyapi.Result
-	ok := true
-	if hold != nil {
-		defer hold.Close()
+	ok = true
+	if keys != nil {
+		defer keys.Close()
 		request := keyapi.Request{HTTP: r, TrustedHops: m.cfg.TrustedHops, Tenant: call.Tenant, Cost: call.Cost}
 		if class != nil {
 			request.Budget = class.Budget()
 		}
-		if result, ok = hold.PayFor(r.Context(), request); !ok {
+		if result, ok = keys.PayFor(r.Context(), request); !ok {
 			m.preferLonger(&result, class, call)
 			m.refuse(w, r, &result, false)
-			return false
+			return nil, false
 		}
 	}
 	sendsFields := !m.cfg.QuietAdmitted && m.cfg.Fields != answer.Off
@@ -142,8 +170,10 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.H
 			result.Or(keyapi.Result{Answers: m.answersFor(class), Limit: d.Binding(), Cost: call.Cost})
 		}
 	}
-	if hold != nil {
-		hold.Finish(ok)
+	if keys != nil {
+		if keys.Finish(ok); ok {
+			holds = keys.Start()
+		}
 	}
 	switch {
 	case !ok:
@@ -154,7 +184,7 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, hold keyapi.H
 	case sendsFields && result.Answers != nil:
 		result.Answers.Tell(w.Header(), m.cfg.Fields, result.Limit)
 	}
-	return ok
+	return holds, ok
 }
 
 // preferLonger replaces the refusal by a key limit with a refusal by the class, if the class

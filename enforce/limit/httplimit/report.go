@@ -1,7 +1,6 @@
 package httplimit
 
 import (
-	"bufio"
 	"io"
 	"net"
 	"net/http"
@@ -18,7 +17,8 @@ func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, c
 	if call.Tenant == "" && call.Key == "" {
 		call.Key, _, _ = net.SplitHostPort(r.RemoteAddr)
 	}
-	rep := &reporter{ResponseWriter: w, began: time.Now()}
+	rep := &reporter{began: time.Now()}
+	rep.statusWriter = statusWriter{w, rep}
 	attempt := class.BeginRequest(call, limit.Request{Method: r.Method, Host: r.Host, Path: r.URL.Path, Query: r.URL.RawQuery, Header: r.Header})
 	if r.Body != nil && r.Body != http.NoBody {
 		r = r.WithContext(r.Context()) // copy the request, so that the caller's Body is not replaced
@@ -33,7 +33,7 @@ func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, c
 
 // reporter records the status, latency and Retry-After of a handler's response.
 type reporter struct {
-	http.ResponseWriter
+	statusWriter
 	began     time.Time
 	uploading atomic.Int64 // ns spent waiting for the client's body
 	answer    limit.Answer
@@ -50,33 +50,6 @@ func (rep *reporter) record(status int) {
 		rep.answer.Header = http.Header{"Retry-After": wait}
 	}
 }
-
-func (rep *reporter) WriteHeader(status int) {
-	if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
-		rep.record(status)
-	}
-	rep.ResponseWriter.WriteHeader(status)
-}
-
-func (rep *reporter) Write(p []byte) (int, error) {
-	rep.record(http.StatusOK)
-	return rep.ResponseWriter.Write(p)
-}
-
-// Flush and Hijack exist for handlers that find them by type assertion.
-func (rep *reporter) Flush() { _ = rep.FlushError() }
-
-func (rep *reporter) FlushError() error {
-	rep.record(http.StatusOK)
-	return http.NewResponseController(rep.ResponseWriter).Flush()
-}
-
-func (rep *reporter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	rep.record(http.StatusSwitchingProtocols)
-	return http.NewResponseController(rep.ResponseWriter).Hijack()
-}
-
-func (rep *reporter) Unwrap() http.ResponseWriter { return rep.ResponseWriter }
 
 // timedBody measures the time spent reading the request body, so that a slow upload can be excluded
 // from the handler's latency.

@@ -6,6 +6,7 @@
 //
 //	d, err := node.Keys().Decide(ctx, keylimit.Call{Limit: "per-account"}, account)
 //	if err == nil && !d.OK { /* retry after d.Reset */ }
+//	defer d.Done()
 //
 // Unlike a decision for a class of a budget, a decision for a key may need one round trip to the
 // node that owns the key.
@@ -16,6 +17,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
@@ -42,9 +44,9 @@ func New(service *keylimit.Service, done <-chan struct{}) *Limits {
 }
 
 // Open starts the key limit checks of one request. It is for use by httplimit and grpclimit.
-func (l *Limits) Open() keyapi.Hold {
-	if hold := l.checker.Open(); hold != nil {
-		return hold
+func (l *Limits) Open() keyapi.Check {
+	if check := l.checker.Open(); check != nil {
+		return check
 	}
 	return nil
 }
@@ -68,15 +70,18 @@ type Decision struct {
 	OK bool
 	enforce.Binding
 
-	hold   *keycheck.Hold // set only for an admitted call with an estimated cost
-	budget string
+	check *keycheck.Check // set only for an admitted call with an estimated cost
+	holds *holds          // set only for an admitted call to a limit with concurrent or count_status
 }
 
 // Decide admits or refuses a call, and charges its key if it is admitted. key has one element for
 // each source in the limit's per setting, in that order; the element for client is an IP address.
+// For a limit without per, it has one element. Call [Decision.Done] when the work has ended.
 //
-// If another node's response does not arrive before ctx ends, this node decides alone, and a strict
-// limit refuses. The error is [ErrUnknown], [limit.ErrClosed], or describes an invalid call.
+// If another node's response does not arrive before ctx ends, this node decides alone, and a limit
+// with strict, concurrent or count_status refuses.
+//
+// The error is [ErrUnknown], [limit.ErrClosed], or describes an invalid call.
 func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decision, err error) {
 	select {
 	case <-l.done:
@@ -86,25 +91,25 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 	if call.Cost < 0 {
 		return d, fmt.Errorf("keylimit: the cost %d is negative", call.Cost)
 	}
-	hold, found := l.checker.Open(), false
-	if hold != nil {
-		d.budget, found, err = hold.AddKey(call.Limit, call.Plan, keycheck.Cost{Units: cmp.Or(call.Cost, 1), Varies: call.Estimate}, key)
-	}
+	check := l.checker.Open()
+	err = check.AddCall(keycheck.Call{Limit: call.Limit, Key: key, Plan: call.Plan, Cost: cmp.Or(call.Cost, 1), Estimate: call.Estimate})
 	switch {
-	case !found:
-		err = fmt.Errorf("%w: %s", ErrUnknown, call.Limit)
-	case err != nil:
-		err = fmt.Errorf("keylimit: %w", err)
-	default:
-		if d.OK = hold.Pay(ctx); d.OK {
-			hold.Finish(true)
+	case err == nil:
+		check.HoldFor = keycheck.RenewedTTL
+		if d.OK = check.Pay(ctx); d.OK {
+			check.Finish(true)
+			d.holds = newHolds(check.Start())
 		}
-		d.Binding = hold.Result().Limit
+		d.Binding = check.Result().Limit
+	case errors.Is(err, keycheck.ErrUnknown):
+		err = fmt.Errorf("%w: %s", ErrUnknown, call.Limit)
+	default:
+		err = fmt.Errorf("keylimit: %w", err)
 	}
 	if d.OK && call.Estimate {
-		d.hold = hold
+		d.check = check
 	} else {
-		hold.Close()
+		check.Close()
 	}
 	return d, err
 }
@@ -113,7 +118,38 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 // a debt of the key. Call it once. It ignores a negative cost, and calls that were refused or were
 // not estimates.
 func (d Decision) SetCost(cost int64) {
-	if cost >= 0 {
-		d.hold.Settle(d.budget, cost)
+	if cost >= 0 && d.check != nil {
+		entry, _ := d.check.KeyOf(0)
+		d.check.Settle(entry.CostOf, cost)
 	}
+}
+
+// SetStatus reports the outcome of the work as an HTTP status. A limit with count_status refunds the
+// call unless it lists that status. Only the first status counts, and only before [Decision.Done].
+func (d Decision) SetStatus(status int) {
+	if d.holds != nil {
+		d.holds.SetStatus(status)
+		runtime.KeepAlive(d.holds)
+	}
+}
+
+// Done ends the work, and frees its slot in a limit with concurrent. If no status was set, the call
+// stays charged. Done may be called on any Decision, and more than once.
+func (d Decision) Done() {
+	if d.holds != nil {
+		d.holds.End()
+	}
+}
+
+// holds is referenced only by the copies of one Decision. If the program drops them all without
+// calling Done, the garbage collector ends the holds, which would otherwise be renewed forever.
+type holds struct{ keyapi.OpenHolds }
+
+func newHolds(open keyapi.OpenHolds) *holds {
+	if open == nil {
+		return nil
+	}
+	h := &holds{open}
+	runtime.AddCleanup(h, func(open keyapi.OpenHolds) { go open.End() }, open) // a cleanup must not block
+	return h
 }

@@ -14,9 +14,13 @@ import (
 // String formats the amount as in a configuration file, without its unit: 100/min, 5000000/month.
 func (a Amount) String() string { return a.Format("") }
 
-// Format is like String, but includes the limit's unit: 200000 tokens/min.
+// Format is like String, but includes the limit's unit: 200000 tokens/min. An amount without a
+// period is a number of slots, such as "4 concurrent".
 func (a Amount) Format(unit string) string {
 	number := strconv.FormatInt(a.Units, 10)
+	if a.Period == 0 && a.Calendar == "" {
+		return number + " concurrent"
+	}
 	switch unit {
 	case "":
 	case pricing.Unit:

@@ -24,11 +24,21 @@ func WhilePending(inForce, adopted []Limit) (limits, outgoing []Limit) {
 		case limits[i].Shadow:
 			limits[i] = old
 		case !reflect.DeepEqual(old, limits[i]):
+			uniteStatuses(&old, &limits[i])
 			outgoing = append(outgoing, old)
 		}
 	}
 	slices.SortStableFunc(limits, func(a, b Limit) int { return cmp.Compare(a.Name, b.Name) })
 	return limits, outgoing
+}
+
+// uniteStatuses makes two versions of a limit count the statuses of both, if each has count_status.
+// They then share their counts, and a request pays a shared count under only one of the versions.
+func uniteStatuses(a, b *Limit) {
+	if len(a.CountStatus) > 0 && len(b.CountStatus) > 0 {
+		a.CountStatus = slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.CountStatus, b.CountStatus))))
+		b.CountStatus = a.CountStatus
+	}
 }
 
 // Raises reports whether a is more permissive than before: it unblocks the key, or raises or drops

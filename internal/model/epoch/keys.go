@@ -46,7 +46,7 @@ func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 			c.keyLimit(&policy.Limit{Per: b.Per, Default: b.Default, Unit: b.Unit, Concurrent: b.Concurrent}, b)
 		default:
 			c.keyLimit(a, b)
-			if (a.Burst > 0) != (b.Burst > 0) || a.Sliding != b.Sliding || a.Strict != b.Strict {
+			if (a.Burst > 0) != (b.Burst > 0) || a.Sliding != b.Sliding || a.Strict != b.Strict || (len(a.CountStatus) > 0) != (len(b.CountStatus) > 0) {
 				c.out = append(c.out, Difference{Subject: c.subject, What: "what is now counted in another way begins again at 0"})
 			}
 		}

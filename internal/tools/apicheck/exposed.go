@@ -20,7 +20,8 @@ func currentPaths(s string) string {
 	return strings.NewReplacer(
 		"/enforce/internal/hatch.Hatch", "/enforce/internal/billstate.State",
 		"/enforce/internal/hatch.", "/enforce/internal/billstate.",
-		"/enforce/internal/keyface.Tab", "/enforce/internal/keyapi.Hold",
+		"/enforce/internal/keyapi.Hold", "/enforce/internal/keyapi.Check",
+		"/enforce/internal/keyface.Tab", "/enforce/internal/keyapi.Check",
 		"/enforce/internal/keyface.Told", "/enforce/internal/keyapi.Result",
 		"/enforce/internal/keyface.", "/enforce/internal/keyapi.",
 		"/enforce/internal/llm.", "/internal/gateway/llm.",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -11,9 +12,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// Hold collects the keys of one request, and tracks what was charged to their limits, so that the
-// charges can be refunded or corrected. Its methods do nothing on a nil Hold.
-type Hold struct {
+// Check collects the keys of one request, and tracks what was charged to their limits, so that the
+// charges can be refunded or corrected. Its methods do nothing on a nil Check.
+type Check struct {
 	*compiled
 	// Shadow is set if the frontend admits the request regardless of the result.
 	Shadow bool
@@ -23,12 +24,20 @@ type Hold struct {
 	// only checks whether a key would refuse it. Taking tokens even briefly could cause requests
 	// ahead of it in the queue to be refused.
 	ProbeOnly bool
+	// HoldFor is the time after which the request's holds expire. It is 0 at a frontend that cannot
+	// see the response. The request then takes no slot, and count_status counts it whatever its
+	// status.
+	HoldFor time.Duration
+	// HoldEstimates makes estimated costs holds too, so that any node can settle them.
+	HoldEstimates bool
 
 	costs   []Cost
 	items   []item
 	charges []keylimit.Charge
 	text    []byte // the concatenated text of all keys
 	ok      bool
+	calls   int  // the number of calls that AddCall has added
+	mayHold bool // some limit has concurrent or count_status
 }
 
 // Cost is what a request is charged in one budget.
@@ -41,7 +50,7 @@ type Cost struct {
 	// capped at 1/marginDivisor of the key's limit, or a single high estimate would use up a small
 	// limit.
 	OutputMargin int64
-	// Done is the cost of work that is already complete. See [Hold.ChargeCompleted].
+	// Done is the cost of work that is already complete. See [Check.ChargeCompleted].
 	Done int64
 }
 
@@ -51,8 +60,8 @@ const marginDivisor = 10
 type item struct {
 	*limit
 	key              keylimit.Key
-	text, chargeSpan span // index ranges in Hold.text and Hold.charges
-	descriptor       int  // the index of the Envoy descriptor that the key came from
+	text, chargeSpan span // index ranges in Check.text and Check.charges
+	number           int  // the index of the call or the Envoy descriptor that the key came from
 	plan             string
 	cost             Cost
 	team             bool // the key is a team name, and therefore not a secret
@@ -65,46 +74,46 @@ type item struct {
 
 type span struct{ from, to int }
 
-var holdPool = sync.Pool{New: func() any { return new(Hold) }} //nolint:gochecknoglobals // keeps no state
+var checkPool = sync.Pool{New: func() any { return new(Check) }} //nolint:gochecknoglobals // keeps no state
 
-// maxPooledText is the largest text buffer that a pooled hold retains.
+// maxPooledText is the largest text buffer that a pooled check retains.
 const maxPooledText = 4 << 10
 
-// Close releases the hold. It does not refund anything.
-func (h *Hold) Close() {
+// Close releases the check. It does not refund anything.
+func (h *Check) Close() {
 	if h == nil || cap(h.text) > maxPooledText {
 		return
 	}
 	clear(h.items) // the items reference the request's memory
-	*h = Hold{costs: h.costs[:0], items: h.items[:0], charges: h.charges[:0], text: h.text[:0]}
-	holdPool.Put(h)
+	*h = Check{costs: h.costs[:0], items: h.items[:0], charges: h.charges[:0], text: h.text[:0]}
+	checkPool.Put(h)
 }
 
 // Empty reports whether no limit applies.
-func (h *Hold) Empty() bool { return h == nil || len(h.items) == 0 }
+func (h *Check) Empty() bool { return h == nil || len(h.items) == 0 }
 
-// Identity returns a value that is equal for holds with the same keys, and 0 for a hold without
+// Identity returns a value that is equal for checks with the same keys, and 0 for a check without
 // keys.
-func (h *Hold) Identity() (sum uint64) {
+func (h *Check) Identity() (sum uint64) {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		sum += h.items[i].key.ID
 	}
 	return sum
 }
 
-// Enforces reports whether the hold has a limit that takes its costs from the named budget and is
+// Enforces reports whether the check has a limit that takes its costs from the named budget and is
 // not in shadow mode.
-func (h *Hold) Enforces(budget string) bool {
+func (h *Check) Enforces(budget string) bool {
 	return slices.ContainsFunc(h.items, func(it item) bool { return it.CostOf == budget && !it.Shadow })
 }
 
 // AddCost records the request's cost in a budget, for the limits whose cost_of names that budget.
 // Call it before adding keys.
-func (h *Hold) AddCost(c Cost) { h.costs = append(h.costs, c) }
+func (h *Check) AddCost(c Cost) { h.costs = append(h.costs, c) }
 
 // add adds an item whose key is h.text[from:]. A duplicate key is charged only once, at the higher
 // cost.
-func (h *Hold) add(it item, from int) {
+func (h *Check) add(it item, from int) {
 	it.text, it.key = span{from, len(h.text)}, it.Hash(h.text[from:])
 	if it.problem != "" {
 		it.refusal = cause.BadKey
@@ -121,7 +130,7 @@ func (h *Hold) add(it item, from int) {
 
 // itemOf returns an item with its cost set but without a key. hits is the cost for a limit that
 // counts requests.
-func (h *Hold) itemOf(l *limit, hits int64) item {
+func (h *Check) itemOf(l *limit, hits int64) item {
 	if l.CostOf == "" {
 		return item{limit: l, cost: Cost{Units: hits}}
 	}
@@ -136,7 +145,7 @@ func (h *Hold) itemOf(l *limit, hits int64) item {
 
 // Pay charges either all keys or none, and reports whether the request is admitted. It may wait for
 // other nodes until ctx is done.
-func (h *Hold) Pay(ctx context.Context) bool {
+func (h *Check) Pay(ctx context.Context) bool {
 	if h.Empty() {
 		return true
 	}
@@ -145,6 +154,11 @@ func (h *Hold) Pay(ctx context.Context) bool {
 		it := &h.items[i]
 		h.addCharges(it)
 		h.ok = h.ok && (it.refusal == cause.None || it.Shadow)
+		if it.direct && h.HoldFor > 0 && h.calls == 0 {
+			// Only the key's owner knows its holds and its ban, so a client must not be able to end
+			// the wait for the owner. The counter bounds that wait.
+			ctx = context.WithoutCancel(ctx)
+		}
 	}
 	if !h.ok {
 		for i := range h.charges {
@@ -161,7 +175,7 @@ func (h *Hold) Pay(ctx context.Context) bool {
 	return h.ok
 }
 
-func (h *Hold) addCharges(it *item) {
+func (h *Check) addCharges(it *item) {
 	from := len(h.charges)
 	if it.refusal == cause.None {
 		var blocked bool
@@ -170,24 +184,42 @@ func (h *Hold) addCharges(it *item) {
 		}
 	}
 	if it.free {
-		h.charges = h.charges[:from]
+		h.dropCharges(from, func(c keylimit.Charge) bool { return !c.IsSlot() })
 	}
-	for i := from; i < len(h.charges) && it.cost.Varies; i++ {
+	for i := from; i < len(h.charges) && it.cost.Varies && !h.charges[i].IsSlot(); i++ { // a slot comes last
 		// Cap the estimate at the limit. A larger estimate would never be admitted, although the
 		// actual cost may fit.
 		c := &h.charges[i]
 		c.Cost = min(c.Cost+min(it.cost.OutputMargin, c.Rule.Capacity()/marginDivisor), c.Rule.Capacity())
 		c.Rule.Estimated = true
 	}
+	if it.Concurrent > 0 || h.holdsAmounts(it) {
+		h.prepareHolds(it, from)
+	}
 	if it.outgoing {
-		h.charges = keylimit.MergeCharges(h.charges, from)
+		h.mergeCharges(it, from)
 	}
 	it.chargeSpan = span{from, len(h.charges)}
 }
 
+// dropCharges removes some of the charges from the index from on.
+func (h *Check) dropCharges(from int, drop func(keylimit.Charge) bool) {
+	h.charges = h.charges[:from+len(slices.DeleteFunc(h.charges[from:], drop))]
+}
+
+// mergeCharges merges the charges of a limit's old version, which begin at the index from, into
+// those of its new version.
+func (h *Check) mergeCharges(it *item, from int) {
+	first := 0
+	if h.calls > 0 { // an earlier call with the same key pays separately
+		first = h.firstItemOf(it.number).chargeSpan.from
+	}
+	h.charges = h.charges[:first+len(keylimit.MergeCharges(h.charges[first:], from-first))]
+}
+
 // Finish completes a successful Pay after the budgets have decided. If they refused the request, it
 // refunds the keys.
-func (h *Hold) Finish(admitted bool) {
+func (h *Check) Finish(admitted bool) {
 	switch {
 	case h.Empty():
 	case admitted:
@@ -198,9 +230,9 @@ func (h *Hold) Finish(admitted bool) {
 }
 
 // Exhausted reports whether a key with a variable cost has used up its daily or monthly limit.
-// Shorter windows are ignored, because they may renew while the request runs, and the hold's copy
+// Shorter windows are ignored, because they may renew while the request runs, and the check's copy
 // of the remaining units would then be outdated.
-func (h *Hold) Exhausted() bool {
+func (h *Check) Exhausted() bool {
 	for i := 0; h != nil && !h.Shadow && i < len(h.items); i++ {
 		it := &h.items[i]
 		for k := it.chargeSpan.from; k < it.chargeSpan.to && it.cost.Varies && !it.Shadow; k++ {
@@ -212,16 +244,18 @@ func (h *Hold) Exhausted() bool {
 	return false
 }
 
-// Waive refunds all charges of an admitted request.
-func (h *Hold) Waive() {
-	if h != nil && len(h.charges) > 0 {
-		h.Refund(h.charges)
+// Waive refunds the charges of an admitted request, except for its holds, which are settled as usual.
+func (h *Check) Waive() {
+	for i := 0; h != nil && i < len(h.charges); i++ {
+		if !lastsUntilSettled(&h.charges[i]) {
+			h.Refund(h.charges[i : i+1])
+		}
 	}
 }
 
 // report updates the metrics of the limits that refused the request. It updates those of the other
 // limits only if the request was admitted.
-func (h *Hold) report(admitted bool) {
+func (h *Check) report(admitted bool) {
 	for i := range h.items {
 		it, result := &h.items[i], keylimit.Refused
 		switch why := h.refusalOf(it); {
@@ -246,7 +280,7 @@ func (h *Hold) report(admitted bool) {
 // reported reports whether the metrics already include the request for the new version of a limit,
 // while a configuration change is pending and both versions are checked. at is the index of the
 // item for the old version.
-func (h *Hold) reported(at int, why cause.Cause) bool {
+func (h *Check) reported(at int, why cause.Cause) bool {
 	return slices.ContainsFunc(h.items[:at], func(it item) bool {
 		return it.Outgoing == h.items[at].Entry && (why == cause.None || h.refusalOf(&it) != cause.None)
 	})
@@ -254,7 +288,7 @@ func (h *Hold) reported(at int, why cause.Cause) bool {
 
 // refusalOf returns the cause for which an item refuses the request, even in shadow mode, or
 // cause.None.
-func (h *Hold) refusalOf(it *item) cause.Cause {
+func (h *Check) refusalOf(it *item) cause.Cause {
 	for i := it.chargeSpan.from; i < it.chargeSpan.to; i++ {
 		if c := &h.charges[i]; !c.OK {
 			return causeOf(c)
@@ -273,13 +307,19 @@ func causeOf(c *keylimit.Charge) cause.Cause {
 		return cause.NoMajority
 	case c.Cause == wire.Full:
 		return cause.TableFull
+	case c.Cause == wire.Banned:
+		return cause.Banned
+	case c.IsSlot():
+		return cause.Concurrent
+	case c.Cause == wire.Held:
+		return cause.Held
 	}
 	return cause.KeyLimit
 }
 
 // ChargeCompleted counts the work that is already complete (Cost.Done). Call it after Pay. In
 // shadow mode it skips a key that is over its limit, whose debt would otherwise grow without bound.
-func (h *Hold) ChargeCompleted() {
+func (h *Check) ChargeCompleted() {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		it := &h.items[i]
 		if why := h.refusalOf(it); it.cost.Done == 0 || why != cause.None && (it.Shadow || h.Shadow) {
@@ -296,19 +336,19 @@ func (h *Hold) ChargeCompleted() {
 // Estimate updates the estimated cost of an admitted request, for the limits that take their costs
 // from the named budget. It caps the cost at the key's remaining units. An excess would be carried
 // into later windows, from which it could not be refunded if the estimate was too high.
-func (h *Hold) Estimate(budget string, units int64) {
+func (h *Check) Estimate(budget string, units int64) {
 	h.correct(budget, func(c *keylimit.Charge) int64 { return min(units, c.Cost+max(c.Remaining, 0)) })
 }
 
 // Settle sets the actual cost of a request, for the limits that take their costs from the named
 // budget. Any excess over the key's remaining units is carried into later windows as a debt.
-func (h *Hold) Settle(budget string, units int64) {
+func (h *Check) Settle(budget string, units int64) {
 	h.correct(budget, func(*keylimit.Charge) int64 { return min(units, count.MaxLimit) })
 }
 
-func (h *Hold) correct(budget string, cost func(*keylimit.Charge) int64) {
+func (h *Check) correct(budget string, cost func(*keylimit.Charge) int64) {
 	for i := 0; h != nil && i < len(h.charges); i++ {
-		if c := &h.charges[i]; c.Entry.CostOf == budget && c.OK {
+		if c := &h.charges[i]; c.Entry.CostOf == budget && c.OK && !c.IsSlot() {
 			before := c.Cost
 			h.Correct(c, cost(c))
 			c.Remaining = min(max(c.Remaining+before-c.Cost, 0), c.Rule.Capacity())

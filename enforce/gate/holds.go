@@ -1,0 +1,87 @@
+package gate
+
+import (
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+)
+
+// proxiedHolds settles the holds of a proxied request. Each hold is settled before the client can
+// see the event that ends it: the status before the response's head is sent, and the slots before
+// its last byte. A client that sends one request at a time is therefore never refused because of its
+// previous request.
+//
+// If a backend may have received the request but its status is unknown, as after a hang-up or a
+// timeout, the request stays charged.
+type proxiedHolds struct {
+	open keyapi.OpenHolds // nil if the request has no holds
+	rpc  *http.Response   // a gRPC response whose status follows in the trailers
+}
+
+// onResponse is called with the backend's final response, after any failover.
+func (h *proxiedHolds) onResponse(r *http.Request, res *http.Response) {
+	switch {
+	case h.open == nil:
+		return
+	case res.StatusCode != http.StatusOK || !strings.HasPrefix(res.Header.Get("Content-Type"), "application/grpc"):
+		h.open.SetStatus(res.StatusCode)
+	case res.Header["Grpc-Status"] != nil:
+		h.open.SetStatus(statusOfRPC(res.Header))
+	default:
+		h.rpc = res
+		return
+	}
+	// A body of unknown length needs no case here: its end is sent after the handler has returned.
+	switch {
+	case res.StatusCode == http.StatusSwitchingProtocols:
+	case res.ContentLength == 0 || r.Method == http.MethodHead:
+		h.open.End()
+	case res.ContentLength > 0:
+		res.Body = &heldBody{res.Body, res.ContentLength, h.open}
+	}
+}
+
+// onUnsent is called if no backend has received any part of the request. The proxy's own status then
+// applies, so that an outage does not lock users out.
+func (h *proxiedHolds) onUnsent(problem *proxy.Problem) {
+	if h.open != nil {
+		h.open.SetStatus(problem.Status)
+	}
+}
+
+func (h *proxiedHolds) end() {
+	if h.open == nil {
+		return
+	}
+	if h.rpc != nil {
+		h.open.SetStatus(statusOfRPC(h.rpc.Trailer))
+	}
+	h.open.End()
+}
+
+func statusOfRPC(fields http.Header) int {
+	code, err := strconv.Atoi(fields.Get("Grpc-Status"))
+	if err != nil {
+		return keyapi.UnknownStatus
+	}
+	return keyapi.StatusOfGRPC(code)
+}
+
+// heldBody ends a request's holds when the last byte of the response has been read from the backend.
+type heldBody struct {
+	io.ReadCloser
+	unread int64
+	holds  keyapi.OpenHolds
+}
+
+func (b *heldBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if b.unread -= int64(n); b.unread <= 0 {
+		b.holds.End()
+	}
+	return n, err
+}

@@ -1,0 +1,131 @@
+package keycheck
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// ErrUnknown means that the configuration has no key limit with a call's name.
+var ErrUnknown = errors.New("no such key limit")
+
+// Call is a request of a program that names the limit and the key itself. The limit's match
+// conditions are ignored.
+type Call struct {
+	Limit string          // the name of a configured limit
+	Entry *keylimit.Entry // a limit that the caller states; if it is set, Limit is ignored
+	Key   []string        // one part for each source in the limit's per, or one part if it has none
+	Plan  string
+	// Cost is in the limit's unit. A cost of 0 reads the counts, and takes no hold.
+	Cost int64
+	// Estimate is set if the true cost will be reported later.
+	Estimate bool
+}
+
+// AddCall adds a call. Calls are numbered from 0 in the order in which they are added. Two calls
+// with the same key are both charged. An error never contains the key.
+func (h *Check) AddCall(c Call) error {
+	versions := h.versionsOf(&c)
+	if len(versions) == 0 {
+		return ErrUnknown
+	}
+	if err := h.addCall(&versions[0], &c); err != nil {
+		return err
+	}
+	if len(versions) > 1 {
+		// Ignore an error: during a configuration change, the key's parts may fit only the new
+		// version of the limit.
+		_ = h.addCall(&versions[1], &c)
+	}
+	h.calls++
+	return nil
+}
+
+// versionsOf returns a call's limit, followed by its old version while a change is pending.
+func (h *Check) versionsOf(c *Call) []limit {
+	if h == nil {
+		return nil
+	}
+	if c.Entry != nil {
+		return []limit{compileLimit(c.Entry, answer.Plain)}
+	}
+	switch at := slices.IndexFunc(h.limits, func(l limit) bool { return l.Name == c.Limit }); {
+	case at < 0:
+		return nil
+	case h.limits[at].Outgoing != nil:
+		return h.limits[at : at+2]
+	default:
+		return h.limits[at : at+1]
+	}
+}
+
+func (h *Check) addCall(l *limit, c *Call) (err error) {
+	if len(c.Key) != len(l.per) {
+		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, l.DescribeKey(), len(c.Key))
+	}
+	it, from := item{limit: l, number: h.calls, plan: c.Plan, cost: Cost{Units: c.Cost, Varies: c.Estimate}}, len(h.text)
+	for k, part := range c.Key {
+		var f match.Request
+		if it.per[k].From == policy.Client {
+			if f.Client, err = netip.ParseAddr(part); err != nil {
+				return fmt.Errorf("part %d of a key of %s must be an IP address", k+1, l.Name)
+			}
+			part = ""
+		}
+		h.appendPart(&it, k, &f, part, unambiguous)
+	}
+	it.text, it.key = span{from, len(h.text)}, it.Hash(h.text[from:])
+	h.items = append(h.items, it)
+	return nil
+}
+
+// EachFor is like [Check.Each] for one call. The charge is nil for a refusal that needed no count,
+// such as that of a blocked key.
+func (h *Check) EachFor(call int, visit func(keyapi.Result, *keylimit.Charge)) {
+	for i := range h.items {
+		if it := &h.items[i]; !it.Shadow && it.number == call {
+			h.each(it, visit)
+		}
+	}
+}
+
+// KeyOf returns the limit and the hashed key of a call.
+func (h *Check) KeyOf(call int) (*keylimit.Entry, keylimit.Key) {
+	it := h.firstItemOf(call)
+	return it.Entry, it.key
+}
+
+func (h *Check) firstItemOf(call int) *item {
+	return &h.items[slices.IndexFunc(h.items, func(it item) bool { return it.number == call })]
+}
+
+// ChargesOf returns the charges of a call. Call it after Pay or Charges.
+func (h *Check) ChargesOf(call int) []keylimit.Charge {
+	end := len(h.charges)
+	if call+1 < h.calls {
+		end = h.firstItemOf(call + 1).chargeSpan.from
+	}
+	return h.charges[h.firstItemOf(call).chargeSpan.from:end]
+}
+
+// HoldOf returns the hold of an admitted call, and whether the call took one. Nothing renews it.
+func (h *Check) HoldOf(call int) (keylimit.Hold, bool) {
+	hold := keylimit.HoldOf(h.ChargesOf(call))
+	return hold, !hold.Empty()
+}
+
+// Charges returns the unpaid charges of all calls, for operations such as a reset. Call it once,
+// instead of Pay.
+func (h *Check) Charges() []keylimit.Charge {
+	for i := range h.items {
+		h.addCharges(&h.items[i])
+	}
+	return h.charges
+}

@@ -1,0 +1,115 @@
+package keylimit_test
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"runtime"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/subak-io/subak/enforce/limit/grpclimit"
+	"github.com/subak-io/subak/enforce/limit/httplimit"
+	"github.com/subak-io/subak/enforce/limit/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// endlessStream always has another message.
+type endlessStream struct {
+	grpc.ServerStream
+	ctx context.Context
+}
+
+func (s endlessStream) Context() context.Context { return s.ctx }
+func (endlessStream) RecvMsg(any) error          { return nil }
+
+// loginServers returns the ways in which a program can run a login under key limits.
+func loginServers(t *testing.T) map[string]func(ctx context.Context, keys *keylimit.Limits, login func() (status int)) {
+	asError := func(httpStatus int) error {
+		return status.Error(map[int]codes.Code{200: codes.OK, 401: codes.Unauthenticated}[httpStatus], "")
+	}
+	return map[string]func(context.Context, *keylimit.Limits, func() int){
+		"http": func(ctx context.Context, keys *keylimit.Limits, login func() int) {
+			wrap, _ := httplimit.New(httplimit.Config{Keys: keys})
+			wrap(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				if code := login(); code != http.StatusOK {
+					w.WriteHeader(code)
+				}
+			})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/", nil))
+		},
+		"unary": func(ctx context.Context, keys *keylimit.Limits, login func() int) {
+			grpclimit.Config{Keys: keys}.UnaryServer()(ctx, nil, &grpc.UnaryServerInfo{FullMethod: "/a.B/C"},
+				func(context.Context, any) (any, error) { return nil, asError(login()) })
+		},
+		"stream": func(ctx context.Context, keys *keylimit.Limits, login func() int) {
+			grpclimit.Config{Keys: keys, Messages: true}.StreamServer()(nil, endlessStream{ctx: ctx}, &grpc.StreamServerInfo{FullMethod: "/a.B/C"},
+				func(_ any, s grpc.ServerStream) error {
+					for range 3 {
+						if err := s.RecvMsg(nil); err != nil {
+							t.Errorf("a stream's own holds refuse its message: %v", err)
+						}
+					}
+					return asError(login())
+				})
+		},
+	}
+}
+
+// causeOf makes a call that succeeds if it is admitted.
+func causeOf(t *testing.T, keys *keylimit.Limits, limit string) string {
+	d, err := keys.Decide(t.Context(), keylimit.Call{Limit: limit}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Done()
+	d.SetStatus(http.StatusOK)
+	return d.Cause.String()
+}
+
+func TestAHandlerHoldsItsSlotAndItsGuessUntilItEnds(t *testing.T) {
+	logins := keylimittest.Limit(1)
+	logins.CountStatus = []int{401}
+	slots := policy.Limit{Name: "slots", Per: logins.Per, Concurrent: 1}
+	for server, serve := range loginServers(t) {
+		for ending, tt := range map[string]struct {
+			login func(hangUp func()) int
+			want  string
+		}{
+			"success": {func(func()) int { return 200 }, "none"},
+			"failure": {func(func()) int { return 401 }, "key-limit"},
+			"hang-up": {func(hangUp func()) int { hangUp(); return 200 }, "key-limit"},
+			"panic":   {func(func()) int { panic("in the handler") }, "key-limit"},
+		} {
+			keys, during := handle(t, logins, slots), ""
+			causes := func() string { return causeOf(t, keys, "slots") + " " + causeOf(t, keys, "per-key") }
+			func() {
+				ctx, hangUp := context.WithCancel(t.Context())
+				defer func() { recover(); hangUp() }()
+				serve(ctx, keys, func() int { during = causes(); return tt.login(hangUp) })
+			}()
+			causes() // if these calls were not settled, they would cause the next ones to be refused
+			if after := causes(); during != "concurrent held" || after != "none "+tt.want {
+				t.Errorf("%s, %s: %q during the request, and %q after it", server, ending, during, after)
+			}
+		}
+	}
+}
+
+func TestTheSlotOfAForgottenDecisionIsFreed(t *testing.T) {
+	keys := handle(t, policy.Limit{Name: "export", Concurrent: 1}) // its clock stands still, so no hold expires
+	d, err := keys.Decide(t.Context(), keylimit.Call{Limit: "export"}, "")
+	if runtime.GC(); err != nil || d.Quota != 1 || causeOf(t, keys, "export") != "concurrent" {
+		t.Fatalf("the call took no slot: %+v, %v", d, err)
+	}
+	runtime.KeepAlive(d)
+	for deadline := time.Now().Add(time.Minute); causeOf(t, keys, "export") != "none"; runtime.GC() {
+		if time.Now().After(deadline) {
+			t.Fatal("the slot is still taken")
+		}
+	}
+}
