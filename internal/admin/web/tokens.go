@@ -1,10 +1,9 @@
 package web
 
 import (
-	"crypto/sha256"
-	"crypto/subtle"
 	"net/http"
-	"strings"
+
+	"github.com/subak-io/subak/internal/base/bearer"
 )
 
 // Tokens are the bearer tokens of the admin interface. Several are valid at once, so that
@@ -17,38 +16,20 @@ type Tokens struct {
 	Read []string
 }
 
-// tokenHashes holds the SHA-256 hashes of the tokens, so that a comparison takes the same time for
-// a token of any length.
-type tokenHashes struct{ admin, read [][sha256.Size]byte }
+// tokenHashes holds the tokens in the form in which they are compared.
+type tokenHashes struct{ admin, read bearer.Tokens }
 
-func (t Tokens) hashes() *tokenHashes {
-	hash := func(tokens []string) (sums [][sha256.Size]byte) {
-		for _, token := range tokens {
-			sums = append(sums, sha256.Sum256([]byte(token)))
-		}
-		return sums
-	}
-	return &tokenHashes{hash(t.Admin), hash(t.Read)}
-}
+func (t Tokens) hashes() *tokenHashes { return &tokenHashes{bearer.New(t.Admin), bearer.New(t.Read)} }
 
 // open reports whether no token is needed.
 func (t *tokenHashes) open() bool { return len(t.admin) == 0 }
 
 // authorize returns nil if the request's token grants access to routes with scope s.
 func (t *tokenHashes) authorize(r *http.Request, s scope) *refusal {
-	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	sum := sha256.Sum256([]byte(strings.TrimSpace(given)))
-	among := func(sums [][sha256.Size]byte) bool {
-		found := 0
-		for i := range sums {
-			found |= subtle.ConstantTimeCompare(sum[:], sums[i][:])
-		}
-		return found == 1 && strings.EqualFold(scheme, "Bearer")
-	}
 	switch {
-	case t.open() || among(t.admin):
+	case t.open() || t.admin.Authorize(r):
 		return nil
-	case !among(t.read):
+	case !t.read.Authorize(r):
 		return &refusal{http.StatusUnauthorized, "token", "a valid token is needed: send Authorization: Bearer TOKEN"}
 	case s == privileged:
 		return &refusal{http.StatusForbidden, "read-only", "this token only reads: use one from admin.token_file"}
