@@ -18,9 +18,9 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// fastConn serves simple requests (see plain) on a listener that serves only forward-auth checks.
-// It avoids the goroutine, contexts, buffers and maps that net/http prepares for each request in
-// case the handler blocks, streams or hijacks.
+// fastConn serves simple requests (see plain) on a listener that serves only forward-auth checks,
+// and at the limit API. It avoids the goroutine, contexts, buffers and maps that net/http prepares
+// for each request in case the handler blocks, streams or hijacks.
 //
 // At the first request that is not simple, the connection is handed to net/http permanently, with
 // that request's bytes. So the fast path rejects nothing, and unusual input is handled as on any
@@ -79,8 +79,12 @@ func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *gua
 	}()
 	c.out.header = http.Header{}
 	c.readWithin(s.cfg.HeaderTimeout)
+	bodies, _ := s.http.Handler.(FastBodyHandler)
 	for {
 		buffered, whole, err := c.head()
+		if err == nil && bodies != nil {
+			buffered, whole, err = c.withBody(bodies, buffered, whole)
+		}
 		if err != nil {
 			return nil
 		}
@@ -156,8 +160,8 @@ func (m *missingRest) Read([]byte) (int, error) {
 }
 
 // plain parses a request that the fast path can serve: keep-alive HTTP/1.1 with one valid Host, a
-// path, no body and no Expect. For anything else it returns nil. It is at least as strict as
-// net/http.
+// path, no Expect, and no body unless withBody has added it to head. For anything else it returns
+// nil. It is at least as strict as net/http.
 func (c *fastConn) plain(head []byte) *http.Request {
 	if len(head) == 0 || len(head) > c.cfg.HeaderBytes || c.framing.check(head) < len(head) || !c.framing.between() {
 		return nil
@@ -184,6 +188,7 @@ func (c *fastConn) respond(r *http.Request) (more bool) {
 	c.awaited.reset()
 	c.out.reset()
 	c.http.Handler.ServeHTTP(&c.out, r)
+	_ = r.Body.Close() // skips what the handler has not read; the entire body is buffered
 	now := time.Now()
 	c.out.finish(now, c.leaving.Err() != nil)
 	if _, err := c.Write(c.out.text.Bytes()); err != nil || c.out.last {

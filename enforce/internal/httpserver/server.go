@@ -80,6 +80,9 @@ type Server struct {
 
 // New returns a server for h, and reads the TLS files.
 func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
+	if _, ok := h.(FastBodyHandler); ok {
+		cfg.Fast = true
+	}
 	s := &Server{cfg: cfg, log: log, conns: newConns(), leaving: newStage(), stopped: newStage(), ending: newStage()}
 	s.conns.heads.capacity = max(headsCapacity, minLargeHeads*int64(cfg.HeaderBytes))
 	s.http = &http.Server{
