@@ -1,11 +1,8 @@
 package gate
 
 import (
-	"context"
 	"net/http"
-	"time"
 
-	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
@@ -19,25 +16,6 @@ func (c *call) needs() []queue.Need {
 		return nil
 	}
 	return c.bill.AppendNeeds(c.keyCheck.AppendNeeds(nil))
-}
-
-// addSupplies stores in found how much capacity the request's limits have available, so that the
-// wait queue can predict which requests cannot be admitted in time. Call it after a queued request
-// was refused again.
-func (c *call) addSupplies(ctx context.Context, g *Gate, found *queue.AttemptResult, waited time.Duration) {
-	if c.wait.limit == 0 {
-		return
-	}
-	if waited < keycheck.SettleTime && !c.keyCheck.Empty() {
-		found.RetryAfter = min(found.RetryAfter, keycheck.SettleTime-waited)
-		return
-	}
-	found.Supplies = c.keyCheck.AppendSupplies(ctx, nil)
-	// Skip the budgets just after start-up, when the node may still receive a full bucket with its
-	// first share.
-	if !g.deps.Room.Cold() {
-		found.Supplies = g.biller.AppendSupplies(found.Supplies, &c.bill)
-	}
 }
 
 // refuseFor refuses a queued request early, because the wait queue predicts that the limit in short

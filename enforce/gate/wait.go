@@ -21,17 +21,6 @@ import (
 // attempt is skipped if the queue has predicted that the request cannot be admitted in time
 // (earlyrefusal.go).
 
-const (
-	// maxColdWait is how long a request may wait for a newly started node to receive its first
-	// share of the budget. It is longer than the start-up period during which the wait queue
-	// reports Cold.
-	maxColdWait = 4 * time.Second
-	// The node's share can rise without a notification, so the request at the head of the queue
-	// retries at least every maxPollInterval. Early in its wait it retries more often, down to
-	// minPollInterval.
-	minPollInterval, maxPollInterval = 5 * time.Millisecond, 100 * time.Millisecond
-)
-
 var (
 	errLeftQueue = &proxy.Problem{Status: http.StatusBadGateway, Detail: "the client has left the queue", Retry: true}
 	errStopping  = &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "this listener is stopping, and the request was not sent; try again", Retry: true}
@@ -90,7 +79,7 @@ func (g *Gate) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	c.wait.retrying = true
-	if limit := c.remainingWait(g.deps.Room, c.outlook(0), 0); limit > 0 && !c.queue(g, w, r, limit) {
+	if limit := c.lastRefusal(g, 0).RemainingWait(&c.bill, c.keyCheck); limit > 0 && !c.queue(g, w, r, limit) {
 		return
 	}
 	c.setMayWait(false)
@@ -155,55 +144,18 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 // retryInQueue makes another admission attempt for a queued request whose turn has come.
 func (c *call) retryInQueue(g *Gate, r *http.Request, depth queue.Depth, began time.Time) queue.AttemptResult {
 	if !g.proxy.TryReturn() {
-		return queue.AttemptResult{Shared: true, RetryAfter: minPollInterval}
+		return queue.AttemptResult{Shared: true, RetryAfter: charging.MinPollInterval}
 	}
 	if g.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
 		c.wait.inFlight = true
 		return queue.AttemptResult{Done: true}
 	}
 	g.proxy.Depart()
-	waited := time.Since(began)
-	o := c.outlook(waited)
-	if c.remainingWait(g.deps.Room, o, waited) <= 0 {
-		return queue.AttemptResult{Done: true}
-	}
-	found := queue.AttemptResult{RetryAfter: o.Expected}
-	if !c.keyRefused {
-		found = queue.AttemptResult{Shared: !o.OwnLimit, Fair: o.Fair, RetryAfter: min(o.Expected, max(waited/4, minPollInterval), maxPollInterval)}
-		if o.FetchWait > waited {
-			found.RetryAfter = min(found.RetryAfter, minPollInterval)
-		}
-	}
-	if c.addSupplies(r.Context(), g, &found, waited); !c.keyRefused {
-		c.bill.ReportWaiting(o, found.RetryAfter, depth, g.deps.Room.Cold())
-	}
-	return found
+	return g.biller.NextAttempt(r.Context(), &c.bill, c.keyCheck, c.lastRefusal(g, time.Since(began)), depth)
 }
 
-// outlook estimates whether and when a refused request could be admitted if it waits.
-func (c *call) outlook(waited time.Duration) charging.Forecast {
-	if !c.keyRefused {
-		return c.bill.Forecast()
-	}
-	o := charging.Forecast{OwnLimit: true}
-	o.Earliest, o.Expected, o.Never = c.keyCheck.Outlook(waited)
-	if c.budgetWaitsLonger {
-		budgets := c.bill.Forecast()
-		o.Never, o.Earliest = budgets.Never, max(o.Earliest, budgets.Earliest)
-	}
-	return o
-}
-
-// remainingWait returns how much longer a refused request may wait, or 0 if waiting cannot help.
-func (c *call) remainingWait(waitQueue *queue.Queue, o charging.Forecast, waited time.Duration) time.Duration {
-	limit := max(c.wait.limit, o.FetchWait)
-	if waitQueue.Cold() && !c.keyRefused {
-		limit = max(limit, maxColdWait)
-	}
-	if o.Never || o.Earliest > limit-waited {
-		return 0
-	}
-	return limit - waited
+func (c *call) lastRefusal(g *Gate, waited time.Duration) charging.Refusal {
+	return charging.Refusal{ByKey: c.keyRefused, BudgetsLonger: c.budgetWaitsLonger, Cold: g.deps.Room.Cold(), MaxWait: c.wait.limit, Waited: waited}
 }
 
 func collectWaits(c *collector[*Gate]) {

@@ -2,7 +2,8 @@
 //
 //   - bill.go charges a request at admission; backends.go adds the charges of a backend, and
 //     handles failover.
-//   - await.go and supply.go describe a refused request to the wait queue.
+//   - await.go, retry.go and supply.go describe a refused request to the wait queue.
+//   - named.go adds the charges of the limit API, whose callers name them.
 //   - measure.go and settle.go correct the charges from the response. Package cost has the
 //     arithmetic.
 //   - keys.go applies the same costs to key limits, and costmeter.go converts tokens into money.
