@@ -35,19 +35,20 @@ func (k *checker) change(roster []Node) {
 	// A complete configuration normally has per-node sections, so warn about them only in a partial
 	// file.
 	if !k.Given("cluster.name") {
-		for _, section := range []string{"node", "gossip", "protocol", "admin", "log", "access_log", "usage", "prices", "listeners", "envoy"} {
+		for _, section := range []string{"node", "gossip", "protocol", "admin", "log", "access_log", "usage", "prices", "listeners", "envoy", "limit_api"} {
 			if k.Given(section) {
 				k.Warn(section, "is each node's own, and a change leaves it as it is; edit the nodes' files and reload them")
 			}
 		}
 	}
 	k.c.droppedCosts, k.c.droppedRateLimit = k.c.frontendCosts(), k.c.HasRateLimit()
-	k.c.Listeners, k.c.Envoy = nil, nil // frontends are per node, and no part of a change
+	k.c.droppedLimitAPI = k.c.LimitAPI != nil
+	k.c.Listeners, k.c.Envoy, k.c.LimitAPI = nil, nil, nil // frontends are per node, and no part of a change
 	if k.Given("cluster.name") {
 		k.name("cluster.name", k.c.Cluster.Name)
 	}
 	k.calendar()
-	limits := k.Given("budgets") || k.Given("key_limits") || k.c.droppedRateLimit
+	limits := k.Given("budgets") || k.Given("key_limits") || k.c.HasFrontendLimits()
 	if whole := k.Given("cluster") && k.Given("nodes") && limits; !whole {
 		k.c.keepsBudgets, k.c.keepsKeyLimits = !k.Given("budgets"), !k.Given("key_limits")
 		k.c.keepsZone, k.c.keepsFirstDay = !k.Given("cluster.time_zone"), !k.Given("cluster.first_day")

@@ -70,6 +70,7 @@ func check(r *yamlfile.Report, c *Config, self bool) {
 	keyChecker{k}.limits()
 	frontendChecker{k}.listeners()
 	frontendChecker{k}.envoys()
+	frontendChecker{k}.limitAPI()
 	k.ports()
 	k.prices()
 	if r.OK() {
@@ -319,6 +320,9 @@ func (k *checker) ports() {
 	}
 	claim("gossip.listen", k.c.Gossip.Listen.String())
 	claim("admin.listen", k.c.Admin.Listen.Address)
+	if a := k.c.LimitAPI; a != nil {
+		claim("limit_api.listen", a.Listen.Address)
+	}
 	for i := range k.c.Listeners {
 		if a := k.c.Listeners[i].Listen; a.IsValid() {
 			claim(fmt.Sprintf("listeners[%d].listen", i), a.String())

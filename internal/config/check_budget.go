@@ -21,7 +21,7 @@ const (
 func (k *checker) budgets() {
 	budgets := k.c.Budgets
 	switch {
-	case len(budgets) == 0 && len(k.c.KeyLimits) == 0 && !k.Bad("key_limits") && !k.c.HasRateLimit():
+	case len(budgets) == 0 && len(k.c.KeyLimits) == 0 && !k.Bad("key_limits") && !k.c.HasFrontendLimits():
 		k.Fault("budgets", "lists no budget", "write at least one with a name and a limit, or key_limits; see subak config example")
 	case len(budgets) > maxBudgets:
 		k.Fault("budgets", fmt.Sprintf("lists more than %d budgets", maxBudgets), "list fewer")

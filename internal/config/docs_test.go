@@ -68,9 +68,11 @@ func TestTheExampleShowsEveryFieldAndNothingElse(t *testing.T) {
 			line, _, _ = strings.Cut(line, "\n")
 			shown[path] = strings.Contains("adapt:"+line, yamlfile.FieldName(field)+":") && line != ""
 		}
-		if _, prices, _ := strings.Cut(Example(), "# prices:"); strings.HasPrefix(path, "prices") { // commented out, because prices would refuse other models
-			prices, _, _ = strings.Cut(prices, "\n\n")
-			shown[path] = strings.Contains("prices:"+prices, yamlfile.FieldName(field)+":")
+		// These sections are commented out, because they would refuse other models, or open a port.
+		if section, _, _ := strings.Cut(path, "."); section == "prices" || section == "limit_api" {
+			_, text, _ := strings.Cut(Example(), "# "+section+":")
+			text, _, _ = strings.Cut(text, "\n\n")
+			shown[path] = strings.Contains(section+":"+text, yamlfile.FieldName(field)+":")
 		}
 		// Model gateway fields are commented out, because a listener that serves checks cannot have
 		// them. A backend's charges and a rule's backends have the same fields as the listener's.

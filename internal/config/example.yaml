@@ -323,6 +323,15 @@ key_limits:
 #   # For all other models. Default none: their calls are refused.
 #   default: {input: 15, output: 75}
 
+# ---- POST /v1/limit, for limits in your own code. Default none --------------
+# limit_api:
+#   # IP:PORT or unix:/path. Other than on loopback it needs a token. Default 127.0.0.1:7900.
+#   listen: 127.0.0.1:7900
+#   # Bearer tokens, one per line; not those of admin. Default empty: no authentication.
+#   token_file: limit-api.token
+#   # As for a listener. Default no TLS.
+#   tls: {cert_file: "", key_file: "", client_ca_file: "", min_version: "1.2"}
+
 # ---- the HTTP listeners. Default none ---------------------------------------
 listeners:
   - name: edge

@@ -36,6 +36,9 @@ func (c *Config) GuardedFiles() []GuardedFile {
 	for _, e := range c.Envoy {
 		files = append(files, GuardedFile{Path: e.TLS.KeyFile, Holds: "a private key for TLS"})
 	}
+	if a := c.LimitAPI; a != nil {
+		files = append(files, GuardedFile{Path: a.TokenFile, Holds: "the tokens of the limit API"}, GuardedFile{Path: a.TLS.KeyFile, Holds: "a private key for TLS"})
+	}
 	files = slices.DeleteFunc(files, func(f GuardedFile) bool { return f.Path == "" })
 	slices.SortStableFunc(files, func(a, b GuardedFile) int { return strings.Compare(a.Path, b.Path) })
 	return slices.CompactFunc(files, func(a, b GuardedFile) bool { return a.Path == b.Path })

@@ -24,7 +24,7 @@ type KnownTenants struct {
 // KnownTenants returns the tenants known at this node. lists holds the listeners' team lists, by
 // key file.
 func (c *Config) KnownTenants(lists map[string]*teams.List) KnownTenants {
-	t := KnownTenants{teams: lists, anyName: !c.standalone}
+	t := KnownTenants{teams: lists, anyName: !c.standalone || c.LimitAPI != nil}
 	for _, w := range c.chargePaths() {
 		t.addresses = t.addresses || w.naming == address
 		t.anyName = t.anyName || w.naming == anyName && !strings.HasSuffix(w.source, ".auth")

@@ -92,7 +92,7 @@ func (c *Config) anyKeyAmount(is func(policy.Amount) bool) bool {
 // cannot provide or trust.
 func (d *linter) keyLimitsAtFrontends() {
 	if len(d.c.KeyLimits) == 0 {
-		if !d.c.HasRateLimit() {
+		if !d.c.HasFrontendLimits() {
 			d.unused("node", d.c.Node, "without key_limits", "key_table", "key_wait")
 		}
 		return
@@ -110,7 +110,7 @@ func (d *linter) keyLimitsAtFrontends() {
 		path := fmt.Sprintf("key_limits[%d]", i)
 		p := limits[slices.IndexFunc(limits, func(l policy.Limit) bool { return l.Name == written.Name })]
 		if p.OnlyCallers() {
-			if d.c.standalone {
+			if d.c.standalone && d.c.LimitAPI == nil {
 				d.warnf(path, "limits nothing at this node: it has no per, and there is no limit_api through which programs could name it; add one of the two")
 			}
 			continue

@@ -73,7 +73,7 @@ func (c *Config) chargePaths() (all []chargePath) {
 	for i := range c.Envoy {
 		all = append(all, c.Envoy[i].chargePaths(fmt.Sprintf("envoy[%d]", i))...)
 	}
-	return all
+	return append(all, c.limitAPIChargePaths()...)
 }
 
 func (t *TenantSource) chargePath(path string) chargePath {

@@ -14,10 +14,11 @@ import (
 
 // Secrets holds the keys and tokens that the configuration refers to. They must never be printed.
 type Secrets struct {
-	Keys       [][]byte // gossip keys of 32 bytes, in the operator's order; none = unencrypted
-	Tokens     []string // admin tokens; empty if none is required
-	ReadTokens []string // read-only admin tokens
-	Warnings   []string // about lines that were skipped
+	Keys           [][]byte // gossip keys of 32 bytes, in the operator's order; none = unencrypted
+	Tokens         []string // admin tokens; empty if none is required
+	ReadTokens     []string // read-only admin tokens
+	LimitAPITokens []string
+	Warnings       []string // about lines that were skipped
 }
 
 const (
@@ -25,7 +26,7 @@ const (
 	maxKeys        = 64
 )
 
-// Secrets reads the gossip keys and admin tokens from the configuration and the files that it
+// Secrets reads the gossip keys and all tokens from the configuration and the files that it
 // names. [Load] does not read them, so that a configuration can be checked on a machine without the
 // secrets. The error is a [Faults].
 func (c *Config) Secrets() (Secrets, error) {
@@ -53,6 +54,11 @@ func (c *Config) Secrets() (Secrets, error) {
 		faults = append(faults, yamlfile.Origin{File: c.Admin.ReadTokenFile, Line: 1}.Fault("admin.read_token_file",
 			"has a token of admin.token_file, which may change everything", "write another output of subak keygen"))
 	}
+	s.LimitAPITokens = tokens("limit_api.token_file", c.LimitAPI.tokenFile())
+	if slices.ContainsFunc(slices.Concat(s.Tokens, s.ReadTokens), func(t string) bool { return slices.Contains(s.LimitAPITokens, t) }) {
+		faults = append(faults, yamlfile.Origin{File: c.LimitAPI.TokenFile, Line: 1}.Fault("limit_api.token_file",
+			"has a token of the admin interface, which every caller could then use", "write another output of subak keygen"))
+	}
 	if len(faults) > 0 {
 		return Secrets{}, faults
 	}
@@ -61,7 +67,7 @@ func (c *Config) Secrets() (Secrets, error) {
 
 // SecretFiles names the files that Secrets reads. Some names may be empty.
 func (c *Config) SecretFiles() []string {
-	return []string{c.Gossip.KeyFile, c.Admin.TokenFile, c.Admin.ReadTokenFile}
+	return []string{c.Gossip.KeyFile, c.Admin.TokenFile, c.Admin.ReadTokenFile, c.LimitAPI.tokenFile()}
 }
 
 func readKeys(file string) (keys [][]byte, faults Faults) {
@@ -126,6 +132,9 @@ func (c *Config) missingFiles() []string {
 	}
 	for i := range c.Envoy {
 		frontend(fmt.Sprintf("envoy[%d].tls", i), c.Envoy[i].TLS)
+	}
+	if c.LimitAPI != nil {
+		frontend("limit_api.tls", c.LimitAPI.TLS)
 	}
 	return out
 }

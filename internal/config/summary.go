@@ -18,6 +18,7 @@ type Summary struct {
 	Budgets   []BudgetSummary   `json:"budgets"`
 	Listeners []ListenerSummary `json:"listeners"`
 	KeyLimits []KeyLimitSummary `json:"key_limits,omitempty"`
+	LimitAPI  *LimitAPISummary  `json:"limit_api,omitempty"`
 	Prices    string            `json:"prices,omitempty"` // human-readable
 
 	WithoutMajority WithoutMajority `json:"without_majority,omitempty"` // empty for a list of nodes with the default, refuse
@@ -79,7 +80,7 @@ func (c *Config) Summary() *Summary {
 		s.Budgets = append(s.Budgets, c.Budgets[i].summary(&spec))
 		s.Budgets[i].BurstSeconds, s.Budgets[i].Details = c.storedDuration(&c.Budgets[i]).Seconds(), c.budgetDetails(i)
 	}
-	s.KeyLimits, s.Prices = c.keySummaries(), c.priceWords()
+	s.KeyLimits, s.Prices, s.LimitAPI = c.keySummaries(), c.priceWords(), c.LimitAPI.summary()
 	if c.countAllowances() > 0 || c.anyKeyAmount(func(a policy.Amount) bool { return a.Calendar != "" }) || c.anyClass(func(t *Tenants) bool { return t.Fair }) {
 		s.Calendar = c.Cluster.calendarWords()
 	}

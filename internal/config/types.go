@@ -47,7 +47,7 @@ type Config struct {
 	// Membership configures joining, leaving and the loss of a majority. See
 	// docs/operate/membership.md.
 	Membership Membership `yaml:"membership"`
-	// Budgets are the rate limits that all nodes share. Required unless key_limits or
+	// Budgets are the rate limits that all nodes share. Required unless key_limits, limit_api or
 	// envoy[].ratelimit is set. About forty two-class budgets fit in one gossip packet.
 	Budgets []Budget `yaml:"budgets"`
 	// KeyLimits give each API key, client address or other key its own cluster-wide limit. All
@@ -62,6 +62,9 @@ type Config struct {
 	Listeners []Listener `yaml:"listeners"`
 	// Envoy lists the gRPC services for Envoy proxies. Default none. See docs/reference/envoy.md.
 	Envoy []Envoy `yaml:"envoy"`
+	// LimitAPI is the HTTP API at which programs in any language ask for decisions. Default none.
+	// See docs/reference/limit-api.md.
+	LimitAPI *LimitAPI `yaml:"limit_api,omitempty"`
 
 	warnings     []string
 	droppedCosts epoch.Sizes          // costs named by the frontends that ParseChange dropped
@@ -72,6 +75,7 @@ type Config struct {
 	secretSources []GuardedFile // the files that contain secret field values
 	// droppedRateLimit is set if a frontend that ParseChange dropped had a ratelimit section.
 	droppedRateLimit bool
+	droppedLimitAPI  bool // ParseChange dropped a limit_api section
 	// These fields mark the settings that a file from ParseChange omits. The cluster keeps its
 	// current values for them.
 	keepsNodes, keepsBudgets, keepsKeyLimits, keepsZone, keepsFirstDay bool

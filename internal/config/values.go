@@ -95,13 +95,13 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 	return values, nil
 }
 
-// HasFrontends reports whether a file has listeners or Envoy services, which a change does not
-// modify.
+// HasFrontends reports whether a file has listeners, Envoy services or the limit API, which a change
+// does not modify.
 func HasFrontends(data []byte) bool {
 	c, r := Default(), newReport("")
 	r.Sources = yamlfile.Sources{Needed: func(string) bool { return false }}
 	r.Decode("", data, c)
-	return len(c.Listeners)+len(c.Envoy) > 0
+	return len(c.Listeners)+len(c.Envoy) > 0 || c.LimitAPI != nil
 }
 
 func (v Values) sources() yamlfile.Sources {

@@ -53,7 +53,7 @@ func (k *checker) warn() {
 		warnf("%d nodes: each sends its row to all others each tick; above about 300 this is too much", len(c.Nodes))
 	}
 	c.warnSize(warnf)
-	if len(c.Listeners)+len(c.Envoy) == 0 {
+	if len(c.Listeners)+len(c.Envoy) == 0 && c.LimitAPI == nil {
 		warnf("there are no listeners and no Envoy services: this node decides nothing and lends all it has")
 	}
 	sizes := c.Sizes()

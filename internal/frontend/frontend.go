@@ -1,8 +1,9 @@
 // Package frontend opens, reconfigures, drains and closes the ports at which requests reach a node.
 //
-// There are three kinds of frontend: HTTP listeners, the gRPC services for Envoy, and the JSON
-// endpoint that envoyproxy/ratelimit offers. Packages gate, envoy and quota decide on the requests.
-// This package only manages their life cycle, for package node, which calls [Manager].
+// There are four kinds of frontend: HTTP listeners, the gRPC services for Envoy, the JSON endpoint
+// that envoyproxy/ratelimit offers, and the limit API. Packages gate, envoy, quota and limitapi
+// decide on the requests. This package only manages their life cycle, for package node, which calls
+// [Manager].
 //
 // # Life cycle
 //
@@ -19,6 +20,7 @@
 //	socket.go            replacing a server without closing its socket
 //	listener.go          HTTP listeners; teams.go and prices.go reload their key files and prices
 //	envoy.go             Envoy frontends; ratelimit.go adds envoyproxy/ratelimit compatibility
+//	limitapi.go          the limit API and its tokens
 //	quotas.go            quotas for proxies; quota_record.go preserves them across a restart
 //	proxy_checks.go      key limit checks from nginx and HAProxy
 //	steering.go          backend probes and routing tables
@@ -38,6 +40,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -47,6 +50,7 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -75,6 +79,8 @@ type Deps struct {
 	// Ready reports the node's readiness, which the Envoy frontends serve as their gRPC health
 	// status.
 	Ready func() (ok bool, reason string)
+	// RecentlyReady is like Ready, but cheap enough for every call of the limit API.
+	RecentlyReady func() (ok bool, reason string)
 	// OnCut is called when a proxy's usage report is implausible and is not accepted in full.
 	OnCut func(quota.Cut)
 	// DrainMax overrides node.drain unless it is 0.
@@ -92,17 +98,19 @@ type Deps struct {
 
 // Manager owns all frontends of a node.
 type Manager struct {
-	deps     Deps
-	planners *planners
-	steering steeringWorkers
+	deps      Deps
+	planners  *planners
+	steering  steeringWorkers
+	apiTokens atomic.Pointer[bearer.Tokens]
 
 	mu        sync.Mutex
 	cfg       *config.Config // the configuration that was last applied
 	listeners []*frontend[*listener]
 	envoys    []*frontend[*envoyFrontend]
 	jsons     []*frontend[*jsonFrontend]
-	start     starter // nil until Serve
-	closed    bool    // the node is stopping
+	apis      []*frontend[*limitAPI] // at most one
+	start     starter                // nil until Serve
+	closed    bool                   // the node is stopping
 
 	retiring sync.WaitGroup // counts the removed frontends and replaced servers that are still draining
 }
@@ -157,6 +165,10 @@ func (m *Manager) apply(cfg *config.Config) error {
 	if err == nil {
 		jsons, err = m.planJSON(e, cfg, envoys)
 	}
+	var apis []*frontend[*limitAPI]
+	if err == nil {
+		apis, err = m.planLimitAPI(e, cfg)
+	}
 	if err == nil {
 		err = e.planPrices(cfg)
 	}
@@ -166,7 +178,7 @@ func (m *Manager) apply(cfg *config.Config) error {
 	if err != nil {
 		return errors.Join(err, e.undo())
 	}
-	m.cfg, m.listeners, m.envoys, m.jsons = cfg, listeners, envoys, jsons
+	m.cfg, m.listeners, m.envoys, m.jsons, m.apis = cfg, listeners, envoys, jsons, apis
 	for _, gone := range e.do(m.start) {
 		m.retire(gone)
 	}
@@ -200,13 +212,16 @@ func (m *Manager) Serve(start func(func(context.Context) error)) {
 	for _, d := range m.jsons {
 		start(d.socket.lease.run)
 	}
+	for _, d := range m.apis {
+		start(d.socket.lease.run)
+	}
 	startPlanners(start, m.allPlanners())
 	start(m.steering.run)
 	start(m.deps.prices.run)
 }
 
-// sockets returns the sockets of the HTTP listeners, the Envoy frontends and the JSON frontends, in
-// that order. The caller holds the manager's lock.
+// sockets returns the sockets of the HTTP listeners, the Envoy frontends, the JSON frontends and
+// the limit API, in that order. The caller holds the manager's lock.
 func (m *Manager) sockets() (all []*socket) {
 	for _, d := range m.listeners {
 		all = append(all, d.socket)
@@ -217,11 +232,14 @@ func (m *Manager) sockets() (all []*socket) {
 	for _, d := range m.jsons {
 		all = append(all, d.socket)
 	}
+	for _, d := range m.apis {
+		all = append(all, d.socket)
+	}
 	return all
 }
 
-// Addrs returns the addresses of the HTTP listeners, the Envoy frontends and the JSON frontends, in
-// that order.
+// Addrs returns the addresses of the HTTP listeners, the Envoy frontends, the JSON frontends and
+// the limit API, in that order.
 func (m *Manager) Addrs() (addrs []net.Addr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -286,6 +304,9 @@ func (m *Manager) end() (all []retiree) {
 	for _, d := range m.jsons {
 		all = append(all, d.leave())
 	}
+	for _, d := range m.apis {
+		all = append(all, d.leave())
+	}
 	if p := m.planners.proxies; p != nil {
 		all = append(all, retiree{name: "quotas", drain: p.drain, close: nothingToClose})
 	}
@@ -332,6 +353,7 @@ func (m *Manager) Collectors() []prometheus.Collector {
 		envoy.NewCollector(listParts(m, &m.envoys, func(d *frontend[*envoyFrontend]) *envoy.Service { return d.kind.service() })),
 		quota.NewCollector(m.quotaServices),
 		rateLimitMetrics{m},
+		limitAPIMetrics{m},
 	)
 }
 

@@ -26,6 +26,7 @@
 //   - outgoing.go: two versions of a limit while a configuration change is pending
 //   - former.go, former_counts.go: state under former secrets of the key hash
 //   - sums.go: plain counters for the frontend that replaces envoyproxy/ratelimit
+//   - stated.go: limits that callers of the limit API state
 //   - report.go: request counts for metrics
 //
 // # Related packages

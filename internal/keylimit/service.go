@@ -19,6 +19,7 @@ import (
 type Service struct {
 	limits atomic.Pointer[Limits]
 	sums   atomic.Pointer[Sums]
+	stated atomic.Pointer[Stated]
 }
 
 // Limits returns the current limits, or nil if there are none. A request must call it once and use

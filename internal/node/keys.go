@@ -20,7 +20,7 @@ type keysSource struct {
 	parent          *epoch.Record // parent of the adopted epoch while that epoch is not yet in force; nil if unknown
 	adopted, active ledger.EpochID
 	provisional     bool
-	sums            bool
+	sums, stated    bool
 	tuning          replication.Tuning
 	lineage         uint64
 	regroups        int
@@ -68,7 +68,8 @@ func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits
 // change may be abandoned, as after a canary trial. Call followKeys only on the main loop, or
 // before the loop starts.
 func (n *Node) followKeys(t loop.Turn) {
-	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
+	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), n.loadedConfig.LimitAPI != nil,
+		replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.bootstrapped}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
@@ -80,7 +81,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	newLineage := from.lineage != n.keysFrom.lineage
 	n.keysFrom = from
 	s := from.limits(n.keys.InForce)
-	s.Sums, s.Members, s.Tuning = from.sums, n.keys.Members(), from.tuning
+	s.Sums, s.Stated, s.Members, s.Tuning = from.sums, from.stated, n.keys.Members(), from.tuning
 	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
 	if from.provisional || from.active == from.adopted || newLineage {
 		s.Members = nil

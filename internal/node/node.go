@@ -272,7 +272,7 @@ func (n *Node) RequestedCost() (sum int64) {
 	if sums := n.Keys().Sums(); sums != nil {
 		sum += sums.Added.Load()
 	}
-	if limits := n.Keys().Limits(); limits != nil {
+	if limits := n.Keys().WithStated(); limits != nil {
 		for _, e := range limits.Entries {
 			for result := range e.Counts {
 				sum += e.Counts[result].Load()

@@ -62,13 +62,13 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	})
 	n.frontends = frontend.New(cfg, frontend.Deps{
 		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
-		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, OnCut: n.incidents.Cut, DrainMax: opts.DrainMax,
+		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, RecentlyReady: n.recentlyReady, OnCut: n.incidents.Cut, DrainMax: opts.DrainMax,
 		Budgets: func() gate.Budgets { return n.inForce.Load().budgets },
 		Limit:   func(budget string) allocator.Rate { return n.inForce.Load().limits[budget] },
 	})
 	n.changes = changes.New(changes.Deps{
 		Config: cfg, Log: n.log, Calls: n.calls, MissingTargets: n.frontends.MissingTargets, Peers: func() []gossip.Member { return n.gossip.Members() },
-		HasRateLimit: func() bool { return len(n.RateLimits()) > 0 },
+		HasFrontendLimits: func() bool { return len(n.RateLimits()) > 0 || n.frontends.HasLimitAPI() },
 	})
 	n.reloader = changes.NewReloader(changes.ReloadDeps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,

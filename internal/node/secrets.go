@@ -10,12 +10,12 @@ import (
 	"github.com/subak-io/subak/internal/config"
 )
 
-// setSecrets applies the gossip keys and the admin tokens. A failure of one does not affect the
-// other.
+// setSecrets applies the gossip keys and the tokens. A failure of one does not affect the others.
 func (n *Node) setSecrets(s config.Secrets) error {
 	for _, warning := range s.Warnings {
 		n.log.Warn(warning)
 	}
+	n.frontends.SetLimitAPITokens(s.LimitAPITokens)
 	err := n.gossip.SetKeys(s.Keys)
 	if errors.Is(err, gossip.ErrEncryption) {
 		err = errors.New("gossip.keys: encryption is turned on or off only at the start; fix: restart all nodes")

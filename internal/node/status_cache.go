@@ -93,3 +93,16 @@ func (n *Node) cachedStatus(budget string) api.Status {
 	}
 	return *n.lastStatus.Load()
 }
+
+// recentlyReady is Ready for the request path. It does not wait for the main loop while the last
+// status says that the node is ready, and only asks for a newer one.
+func (n *Node) recentlyReady() (bool, string) {
+	last := n.lastStatus.Load()
+	if !last.Ready {
+		return n.Ready()
+	}
+	if time.Since(last.Time) >= time.Second {
+		n.statusWanted.Store(true)
+	}
+	return true, last.Reason
+}

@@ -168,7 +168,10 @@ func summaryPart(p *page, s *config.Summary) {
 		p.line("  no rule matches: %s", l.Unknown)
 		p.lines("  ", l.Details)
 	}
-	if len(s.Budgets)+len(s.KeyLimits)+len(s.Listeners) > 0 {
+	if a := s.LimitAPI; a != nil {
+		p.line("\nlimit API on %s: %s", a.Listen, a.Serves)
+	}
+	if len(s.Budgets)+len(s.KeyLimits)+len(s.Listeners) > 0 || s.LimitAPI != nil {
 		p.line("")
 	}
 }

@@ -12,7 +12,8 @@ import (
 )
 
 const aboutAPI = `The admin listener of a Subak node. Rates are per second. New versions add routes and fields, so
-a client must ignore fields that it does not know. The token is needed if the node has one.`
+a client must ignore fields that it does not know. The token is needed if the node has one.
+The operations with the tag "limit" are served at limit_api.listen instead, with a token of their own.`
 
 // apiSchema writes the OpenAPI description, in version 3.0, which most generators of clients read.
 type apiSchema struct {
@@ -27,6 +28,7 @@ func openAPI(dir string) *page {
 	for _, op := range operations {
 		paths[op.Path] = object{strings.ToLower(op.Method): s.operation(op)}
 	}
+	s.addLimitAPI(paths)
 	return jsonPage(object{
 		"openapi":  "3.0.3",
 		"info":     object{"title": "Subak admin API", "version": "1", "description": aboutAPI},
@@ -35,7 +37,7 @@ func openAPI(dir string) *page {
 		"paths":    paths,
 		"components": object{
 			"schemas":         s.schemas,
-			"securitySchemes": object{"token": object{"type": "http", "scheme": "bearer"}},
+			"securitySchemes": object{"token": object{"type": "http", "scheme": "bearer"}, "limitToken": object{"type": "http", "scheme": "bearer"}},
 		},
 	}, s.errs...)
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -30,21 +31,22 @@ key_limits: [{name: each, per: {header: X-Tenant}, limit: 1M/s}]
 `
 
 // startNodes runs two real nodes with tenants, allowances and steering, and sends one a request.
-func startNodes(t *testing.T) (admin string) {
+func startNodes(t *testing.T) (admin, limitAPI string) {
 	service := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(service.Close)
-	at, err := rig.FreePorts("127.0.0.1", 6)
+	at, err := rig.FreePorts("127.0.0.1", 8)
 	must(t, err)
-	for name, own := range map[string][]string{"one": at[:3], "two": at[3:]} {
+	for name, own := range map[string][]string{"one": at[:4], "two": at[4:]} {
 		cfg, err := config.Parse("subak.yaml", fmt.Appendf(nil, `
 cluster: {name: shop, state: new}
 node: {name: %s}
 nodes: [{name: one}, {name: two}]
 gossip: {listen: %q, seeds: [%q, %q], term: 2s}
 admin: {listen: %q}
+limit_api: {listen: %q}
 listeners:
   - {name: web, listen: %q, budget: api, tenant: {header: X-Tenant}, steering: price, backends: [{name: a, url: %q, capacity: 1000/s}]}`+budgets,
-			name, own[0], at[0], at[3], own[1], own[2], service.URL, 100))
+			name, own[0], at[0], at[4], own[1], own[3], own[2], service.URL, 100))
 		must(t, err)
 		ended := make(chan error)
 		go func() { ended <- node.Run(t.Context(), cfg, node.Options{Log: slog.New(slog.DiscardHandler)}) }()
@@ -53,10 +55,10 @@ listeners:
 	patience, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	must(t, rig.Await(patience, 50*time.Millisecond, func() bool {
-		return responds("http://"+at[1]+"/readyz", "") && responds("http://"+at[4]+"/readyz", "") && responds("http://"+at[2], "") &&
+		return responds("http://"+at[1]+"/readyz", "") && responds("http://"+at[5]+"/readyz", "") && responds("http://"+at[2], "") &&
 			responds("http://"+at[1]+"/v1/history?budget=api", "") && responds("http://"+at[1]+"/v1/tenants", `"refused`)
 	}))
-	return "http://" + at[1]
+	return "http://" + at[1], "http://" + at[3]
 }
 
 func responds(url, with string) bool {
@@ -80,10 +82,15 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 	for _, schema := range doc.Components.Schemas {
 		schema.Value.AdditionalProperties.Has = new(false)
 	}
-	admin, succeeded := startNodes(t), map[string]bool{}
+	admin, limitAPI := startNodes(t)
+	succeeded := map[string]bool{}
 	call := func(method, target, body string, want int) {
 		path, _, _ := strings.Cut(target, "?")
-		got := validatedCall(t, &routers.Route{Spec: doc, Path: path, Method: method, PathItem: doc.Paths.Value(path), Operation: doc.Paths.Value(path).GetOperation(method)}, admin+target, body)
+		server := admin
+		if len(doc.Paths.Value(path).Servers) > 0 {
+			server = limitAPI
+		}
+		got := validatedCall(t, &routers.Route{Spec: doc, Path: path, Method: method, PathItem: doc.Paths.Value(path), Operation: doc.Paths.Value(path).GetOperation(method)}, server+target, body)
 		if succeeded[path] = succeeded[path] || got == http.StatusOK; got != want {
 			t.Errorf("%s %s: got %d, want %d", method, target, got, want)
 		}
@@ -102,6 +109,16 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 		call("POST", "/v1/keys/"+route, `{"name": "each", "key": "other"}`, 200)
 	}
 	call("POST", "/v1/keys/set", `{"name": "each", "key": "other", "limit": ["5/min"]}`, 200)
+	const stated = `"name": "sms", "key": "alice", "limit": "5/min"`
+	call("POST", "/v1/limit", `{`+stated+`, "window": "sliding", "cost": 2, "estimate": true, "ttl": "1m", "wait": "1s"}`, 200)
+	call("POST", "/v1/limit", `[{"name": "each", "key": ["alice"], "plan": "pro"}, {"budget": "api", "class": "default", "tenant": "acme"}]`, 200)
+	call("POST", "/v1/limit", `{"name": "none", "key": "alice"}`, 404)
+	hold := takeHold(t, limitAPI, `{`+stated+`, "estimate": true}`)
+	call("POST", "/v1/renew", `{"hold": "`+hold+`", "ttl": "1m"}`, 200)
+	call("POST", "/v1/settle", `{"hold": "`+hold+`", "cost": 2}`, 200)
+	call("POST", "/v1/refund", `{`+stated+`, "cost": 1, "id": "first"}`, 200)
+	call("POST", "/v1/block", `{`+stated+`, "count_refused": true, "ttl": "1m", "used": 9}`, 200)
+	call("POST", "/v1/reset", `{`+stated+`}`, 200)
 	call("POST", "/v1/losses/accept", `{"all": true}`, 200)
 	call("POST", "/v1/losses/accept", `{"ids": ["none"]}`, 400)
 	snapshot := savedSnapshot(t, admin)
@@ -123,6 +140,15 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 			}
 		}
 	}
+}
+
+func takeHold(t *testing.T, limitAPI, call string) string {
+	response, err := http.Post(limitAPI+"/v1/limit", "application/json", strings.NewReader(call))
+	must(t, err)
+	defer response.Body.Close()
+	var answer struct{ Hold string }
+	must(t, json.NewDecoder(response.Body).Decode(&answer))
+	return answer.Hold
 }
 
 func savedSnapshot(t *testing.T, admin string) string {

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -20,7 +19,7 @@ var ErrUnknown = errors.New("no such key limit")
 // conditions are ignored.
 type Call struct {
 	Limit string          // the name of a configured limit
-	Entry *keylimit.Entry // a limit that the caller states; if it is set, Limit is ignored
+	Entry *keylimit.Entry // a limit without per that the caller states; if it is set, Limit is ignored
 	Key   []string        // one part for each source in the limit's per, or one part if it has none
 	Plan  string
 	// Cost is in the limit's unit. A cost of 0 reads the counts, and takes no hold.
@@ -54,7 +53,9 @@ func (h *Check) versionsOf(c *Call) []limit {
 		return nil
 	}
 	if c.Entry != nil {
-		return []limit{compileLimit(c.Entry, answer.Plain)}
+		l := h.stated
+		l.Entry = c.Entry
+		return []limit{l}
 	}
 	switch at := slices.IndexFunc(h.limits, func(l limit) bool { return l.Name == c.Limit }); {
 	case at < 0:

@@ -40,12 +40,13 @@ func New(service *keylimit.Service, style answer.Style) *Checker {
 // Open returns an empty check, or nil if there are no key limits. The caller must close it.
 func (ck *Checker) Open() *Check {
 	if limits := ck.service.Limits(); limits != nil {
-		return ck.open(limits)
+		return ck.OpenOn(limits)
 	}
 	return nil
 }
 
-func (ck *Checker) open(limits *keylimit.Limits) *Check {
+// OpenOn is Open for the given limits, which may have no entries.
+func (ck *Checker) OpenOn(limits *keylimit.Limits) *Check {
 	c := ck.last.Load()
 	if c == nil || c.Limits != limits {
 		c = compile(limits, ck.style)
@@ -61,6 +62,7 @@ func (ck *Checker) open(limits *keylimit.Limits) *Check {
 type compiled struct {
 	*keylimit.Limits
 	limits  []limit
+	stated  limit // the template for limits that callers state, which differ only in their Entry
 	service *keylimit.Service
 }
 
@@ -89,7 +91,7 @@ type source struct {
 func sourceOf(s policy.Source) source { return source{s, http.CanonicalHeaderKey(s.Name)} }
 
 func compile(limits *keylimit.Limits, style answer.Style) *compiled {
-	c := &compiled{Limits: limits}
+	c := &compiled{Limits: limits, stated: compileLimit(&keylimit.Entry{}, style)}
 	for _, e := range limits.Entries {
 		c.limits = append(c.limits, compileLimit(e, style))
 		if e.Outgoing != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-// frontend is an address on which the node accepts requests: an HTTP listener or an Envoy service.
+// frontend is an address on which the node accepts requests: an HTTP listener, an Envoy service or
+// the limit API.
 type frontend struct {
 	field, listen string
 	tls           *tlsfiles.Config // nil without TLS
@@ -26,6 +27,9 @@ func frontends(cfg *config.Config) (all []frontend) {
 	for i := range cfg.Envoy {
 		e := &cfg.Envoy[i]
 		all = append(all, frontend{fmt.Sprintf("envoy[%d]", i), e.Listen.String(), e.TLS.Files()})
+	}
+	if a := cfg.LimitAPI; a != nil {
+		all = append(all, frontend{"limit_api", a.Listen.String(), a.TLS.Files()})
 	}
 	return all
 }

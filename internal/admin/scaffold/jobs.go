@@ -25,6 +25,8 @@ type Job struct {
 	// gateway is set for the job that shares a model provider's account among teams; see
 	// gateway.go.
 	gateway bool
+	// limitAPI is set if the frontend is the limit API, which needs a token unless it is on loopback.
+	limitAPI bool
 }
 
 // Jobs returns all jobs. The first is the default.
@@ -41,6 +43,7 @@ func Jobs() []Job {
 		externalProxy("traefik", "Traefik asks the node about each request", checkListener, "traefik-subak.yaml"),
 		externalProxy("envoy", "Envoy asks the node about each request", envoyFrontend, "envoy-subak.yaml"),
 		gateway(),
+		limitAPI(),
 	}
 }
 
@@ -63,6 +66,15 @@ func perKey() Job {
 	job := proxy("per-key", "a limit for each API key, over all nodes", keyLimit("per-key", "header: "+header)+bareListener, Each, KeyHeader)
 	job.command = "curl -i -H {{.sample}} {{.url}}"
 	return job
+}
+
+func limitAPI() Job {
+	return Job{
+		Name: "api", About: "limits in your own code, which asks the node over HTTP", Asks: []string{Each}, port: 7900, public: true, limitAPI: true,
+		file:    "key_limits:\n  - {name: per-user, limit: {{.each}}}\nlimit_api:\n  listen: {{.listen}}{{with .apiToken}}\n  token_file: {{.}}{{end}}",
+		purpose: `Ask for a decision. Over the limit, the answer has "allowed":false`,
+		command: `curl {{.apiURL}}{{with .apiToken}} -H "Authorization: Bearer $(cat {{.}})"{{end}} -H 'Content-Type: application/json' -d '{"name": "per-user", "key": "alice"}'`,
+	}
 }
 
 // proxy returns a job in which the node itself is the reverse proxy. The template file must end

@@ -49,7 +49,7 @@ func Questions() []Question {
 		{Limit, "100/s", "The limit of all nodes together, such as 100/s or 600/min", "the `RATE` that all nodes together admit", `^budgets\[0\](\.limit|$)`},
 		{Tokens, "200k/min", "The provider's limit in tokens", "for gateway, the provider's `RATE` limit in tokens; --limit is its limit in calls, by default 500/min", `^budgets\[1\]`},
 		{Teams, "search,support", "The teams, each of which gets a key", "for gateway, the `NAMES` of the teams, each of which gets a key", ""},
-		{Each, "10/s", "The limit for each client or key, over all nodes, such as 10/s or 100/min", "for per-client and per-key, the `AMOUNT` that each address or key may use, across all nodes", `^key_limits\[0\]\.limit`},
+		{Each, "10/s", "The limit for each client or key, over all nodes, such as 10/s or 100/min", "for per-client, per-key and api, the `AMOUNT` that each address or key may use, across all nodes", `^key_limits\[0\]\.limit`},
 		{KeyHeader, "X-Api-Key", "The header that has the key", "for per-key, the `HEADER` that has the key", `^key_limits\[0\]\.per`},
 		{Header, "X-Tenant", "The header that names the tenant", "for fair, the `HEADER` that names the tenant", `\.tenant\b`},
 		{Backend, "http://127.0.0.1:9000", "The address of your service", "the `URL` of your service; for gateway, by default the provider's", `\.backends\b`},

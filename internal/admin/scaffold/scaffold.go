@@ -20,12 +20,13 @@ import (
 
 // The names of the files. They are relative, so that a directory can be copied to a machine.
 const (
-	SharedFile = "subak.yaml"
-	SchemaFile = "subak.schema.json"
-	KeyFile    = "gossip.keys"
-	TokenFile  = "admin.token"
-	TeamFile   = "teams.txt"
-	DataDir    = "data"
+	SharedFile   = "subak.yaml"
+	SchemaFile   = "subak.schema.json"
+	KeyFile      = "gossip.keys"
+	TokenFile    = "admin.token"
+	APITokenFile = "limit-api.token"
+	TeamFile     = "teams.txt"
+	DataDir      = "data"
 )
 
 // listenVariable is the environment variable that gives each local node its own frontend address. A
@@ -85,7 +86,7 @@ func New(o Options) (*Setup, error) {
 	for _, q := range Questions() {
 		if _, given := o.Answers[q.Name]; given && !o.Answers.Applies(q.Name) {
 			job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, q.Name) })]
-			if q.Name == Limit { // only per-key lacks --limit, so the user probably meant --each
+			if q.Name == Limit { // only per-key and api lack --limit, so the user probably meant --each
 				return nil, &AnswerError{q.Name, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key"}
 			}
 			return nil, &AnswerError{q.Name, "has no effect in the job " + p.job.Name, "leave it out, or choose --job " + job.Name}
@@ -138,10 +139,13 @@ func (p *plan) usualAdmin() bool {
 }
 
 func (p *plan) secrets() []string {
-	if p.needsToken() {
-		return []string{KeyFile, TokenFile}
-	}
-	return []string{KeyFile}
+	return slices.DeleteFunc([]string{KeyFile, TokenFile, APITokenFile}, func(file string) bool {
+		return file == TokenFile && !p.needsToken() || file == APITokenFile && !p.needsAPIToken()
+	})
+}
+
+func (p *plan) needsAPIToken() bool {
+	return p.job.limitAPI && !p.nodes[0].frontend.Addr().IsLoopback()
 }
 
 // schemaComment makes editors with a YAML language server check and complete the file.
@@ -216,6 +220,10 @@ func (p *plan) fill(text, frontend string) string {
 	v[Backend], v[Listen] = scalar(backendURL(p.answers.get(Backend))), frontend
 	v["url"] = shellQuote("http://" + dial(p.nodes[0].frontend) + "/")
 	v["sample"] = "'" + strings.ReplaceAll(p.answers.get(KeyHeader), "'", `'\''`) + ": test'"
+	v["apiURL"], v["apiToken"] = shellQuote("http://"+dial(p.nodes[0].frontend)+"/v1/limit"), ""
+	if p.needsAPIToken() {
+		v["apiToken"] = APITokenFile
+	}
 	p.addGateway(v)
 	var b strings.Builder
 	if err := template.Must(template.New("").Option("missingkey=error").Parse(text)).Execute(&b, v); err != nil {

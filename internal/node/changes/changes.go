@@ -42,9 +42,9 @@ type Deps struct {
 	// MissingTargets returns warnings for this node's rules whose budget or class is missing from a
 	// document.
 	MissingTargets func(*epoch.Document) []string
-	// HasRateLimit reports whether any of this node's frontends has its own limits, in the format
-	// of envoyproxy/ratelimit.
-	HasRateLimit func() bool
+	// HasFrontendLimits reports whether any of this node's frontends has its own limits: those
+	// of envoyproxy/ratelimit, or those that callers of the limit API state.
+	HasFrontendLimits func() bool
 	// Peers returns the gossip members. It is called on the main loop, once the node is running.
 	Peers func() []gossip.Member
 }
@@ -130,7 +130,7 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 			return api.Change{}, fmt.Errorf("%w:\n%w", web.ErrInvalid, err)
 		}
 		ch.Document, warnings = cfg.Over(present), cfg.Warnings()
-		if limitsNothing(ch.Document) && !limitsNothing(present) && !cfg.HasRateLimit() && !d.deps.HasRateLimit() {
+		if limitsNothing(ch.Document) && !limitsNothing(present) && !cfg.HasFrontendLimits() && !d.deps.HasFrontendLimits() {
 			return api.Change{}, fmt.Errorf("%w: the change leaves no limit at all; fix: keep a budget or a key limit", web.ErrInvalid)
 		}
 	}

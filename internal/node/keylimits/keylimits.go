@@ -51,6 +51,8 @@ type Setting struct {
 	Calendar calendar.Spec
 	// Sums is set if a frontend of this node applies its own limits with keylimit.Sums.
 	Sums bool
+	// Stated is set if this node serves the limit API, whose callers may state their own limits.
+	Stated bool
 	// Members is the membership roster, or nil while the node has not joined a cluster. Every
 	// request that a key limit applies to is then refused.
 	Members []string
@@ -65,7 +67,7 @@ type Setting struct {
 	replication.Tuning
 }
 
-func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Sums }
+func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Sums || s.Stated }
 
 // Admin manages the overrides that operators set for individual keys. keyadmin.Manager implements
 // it.
@@ -173,7 +175,7 @@ func (k *Keys) Apply(s Setting) {
 		k.startLocked()
 	}
 	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar ||
-		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || s.Sums != before.Sums || s.Sums && s.Wait != before.Wait {
+		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || s.Sums != before.Sums || s.Stated != before.Stated || s.Sums && s.Wait != before.Wait {
 		k.publishLocked()
 	}
 }
@@ -216,6 +218,10 @@ func (k *Keys) publishLocked() {
 	k.service.SetSums(sums)
 	days, _ := k.setting.Calendar.Load() // the epoch was validated
 	s := keylimit.Environment{Secret: current, Former: former, Calendar: days, Wall: time.Now, Registry: &k.registry}
+	if k.admin != nil {
+		s.Overrides, s.Refusals = k.admin, k.admin
+	}
+	k.service.SetStated(k.statedLocked(s))
 	switch r := k.running.Load(); {
 	case len(k.setting.Limits) == 0:
 		k.service.Set(nil)
@@ -225,10 +231,18 @@ func (k *Keys) publishLocked() {
 	default:
 		s.Counter = r.counter
 	}
-	if k.admin != nil {
-		s.Overrides, s.Refusals = k.admin, k.admin
-	}
 	k.service.Set(keylimit.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
+}
+
+// statedLocked returns the limits that callers state, or nil if the node has no limit API or cannot
+// count yet.
+func (k *Keys) statedLocked(env keylimit.Environment) *keylimit.Stated {
+	r := k.running.Load()
+	if r == nil || !k.setting.Stated || !k.canCountLocked() {
+		return nil
+	}
+	env.Counter = r.counter
+	return keylimit.NewStated(env, k.service.Stated())
 }
 
 func (k *Keys) receiveCounts(from string, packet []byte) {

@@ -81,6 +81,16 @@ func (k *Keys) report() *report {
 		c.UnknownPlans, c.UnknownPlanNames = k.registry.UnknownPlans(l.Name).Read()
 		r.Limits = append(r.Limits, c)
 	}
+	for _, e := range k.service.StatedForMetrics() {
+		c := api.KeyLimitCount{Name: e.Name, Default: e.Default.String() + " (stated by callers)", Requests: map[string]int64{}}
+		if e.Name == keylimit.OtherStated {
+			c.Default = "stated by callers"
+		}
+		for result := range keylimit.Results {
+			c.Requests[result.String()] = e.Counts[result].Load()
+		}
+		r.Limits = append(r.Limits, c)
+	}
 	return r
 }
 
@@ -101,7 +111,7 @@ func (k *Keys) alarms(c *api.KeyCounter) (list []api.Alarm) {
 		list = append(list, api.Alarm{Kind: kind, Words: fmt.Sprintf(format, args...)})
 	}
 	const repair = "fix: start the missing nodes or repair the network (UDP on the gossip port); subak members lists them"
-	now, t, serves := k.deps.Now(), &k.alarmState, len(k.setting.Limits) > 0 && k.setting.Members != nil && !k.leaving
+	now, t, serves := k.deps.Now(), &k.alarmState, (len(k.setting.Limits) > 0 || k.setting.Stated) && k.setting.Members != nil && !k.leaving
 	if lost := c.Evicted + c.Uncounted; lost != t.lost {
 		t.lost, t.lostAt = lost, now
 	}

@@ -1,0 +1,97 @@
+package limitapi
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// attempt is the kind of an attempt to admit a request.
+type attempt uint8
+
+const (
+	finalAttempt  attempt = iota // a refusal is counted
+	firstAttempt                 // of a request that may wait; it must not overtake the queue
+	queuedAttempt                // the request's turn has come
+)
+
+// limit serves /v1/limit.
+func (q *request) limit(ctx context.Context) (p *problem) {
+	var wait time.Duration
+	spends := false
+	for i := range q.calls {
+		c := &q.calls[i]
+		wait, q.ttl, spends = max(wait, c.wait), max(q.ttl, c.ttl), spends || c.cost > 0
+	}
+	switch q.ttl = cmp.Or(q.ttl, keylimit.DefaultHoldTTL); {
+	case !spends:
+		p = q.look(ctx)
+	case wait > 0:
+		p = q.admitOrWait(ctx, wait)
+	default:
+		p = q.admit(ctx, finalAttempt)
+	}
+	if p == nil {
+		q.respond()
+	}
+	return p
+}
+
+// look reads the counts. It counts as neither an admission nor a refusal.
+func (q *request) look(ctx context.Context) *problem {
+	if p := q.resolve(); p != nil {
+		return p
+	}
+	if q.check != nil && !q.limits.Inspect(ctx, q.check.Charges()) {
+		return unavailable(keylimit.ErrUnreachable.Error())
+	}
+	q.judgeSums(1)
+	q.biller.Check(&q.bill)
+	return nil
+}
+
+// admit charges all calls or none, and sets the request's outcome. The keys go first, so that a
+// refused key creates no demand on a budget.
+func (q *request) admit(ctx context.Context, kind attempt) *problem {
+	if p := q.resolve(); p != nil {
+		return p
+	}
+	yields := kind == firstAttempt && !q.deps.Queue.Empty() && q.deps.Queue.Ahead(q.queueEntry().LaneKey)
+	q.bill.SetWaits(kind != finalAttempt)
+	if c := q.check; c != nil {
+		c.HoldFor, c.HoldEstimates, c.WillRetry, c.ProbeOnly = q.ttl, true, kind != finalAttempt, yields
+	}
+	switch q.outcome, q.keyRefused = refused, !q.check.Pay(ctx); {
+	case q.keyRefused:
+		q.budgetsRefuseLonger = q.biller.RefusesLonger(&q.bill, nil, charging.Choice{}, new(q.check.Result()))
+	case yields:
+		q.biller.Check(&q.bill)
+	default:
+		_, paid := q.biller.Pay(&q.bill, nil)
+		if paid && q.judgeSums(0) {
+			q.outcome = allowed
+		}
+		q.check.Finish(paid)
+	}
+	return nil
+}
+
+// judgeSums applies the limit of a call with count_refused, whose charges the counter always
+// accepts. It marks those as refused that have no space for more units, and reports whether all
+// have.
+func (q *request) judgeSums(more int64) (within bool) {
+	if !q.calls[0].CountsRefused {
+		return true
+	}
+	charges, within := q.check.ChargesOf(0), true
+	for i := range charges {
+		if c := &charges[i]; c.OK && c.Total()+more > c.Rule.Limit {
+			c.OK, c.Cause, c.Retry, within = false, wire.Spent, c.Reset, false
+		}
+	}
+	return within
+}

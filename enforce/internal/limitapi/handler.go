@@ -1,0 +1,207 @@
+// Package limitapi serves the HTTP API at which programs in any language ask for decisions.
+// docs/reference/limit-api.md describes it for callers.
+//
+// It counts nothing itself. Key limits go through package keycheck, budgets through package
+// charging, and waiting calls into the node's wait queue, just as the requests of a listener do. A
+// request is validated entirely before anything is charged.
+//
+//   - handler.go, guard.go, problem.go: routes, callers and errors
+//   - call.go, json.go: from a body to calls
+//   - target.go: from a call to its key limit or class
+//   - decide.go, wait.go: /v1/limit
+//   - adjust.go: the other routes
+//   - answer.go: from counts to a response
+//   - observe.go: metrics and the access log
+//
+// A Handler is safe for concurrent use.
+package limitapi
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+	responses "github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/base/bearer"
+	"github.com/subak-io/subak/internal/base/samesite"
+	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// Node provides what may change while a Handler serves. Its methods are called for each request.
+type Node interface {
+	Ready() (ok bool, reason string)
+	// Authentication returns the valid tokens. If one is required and there is none, nobody may call.
+	Authentication() (tokens bearer.Tokens, required, unixSocket bool)
+	// Budget returns a budget's current limiter, or nil, and its classes in the limiter's order.
+	Budget(name string) (limiter *enforce.Limiter, classes []string)
+	// ParseAmounts parses amounts in the syntax of the configuration file.
+	ParseAmounts(texts []string) (policy.Allowed, error)
+}
+
+// Deps holds a Handler's dependencies.
+type Deps struct {
+	Node
+	Now    func() int64        // the lease clock
+	Hash   func(string) uint64 // of a tenant's name
+	Keys   *keylimit.Service
+	Queue  *queue.Queue
+	Access *accesslog.Log // may be nil
+}
+
+// Handler serves the limit API, and is the Prometheus collector of its metrics.
+type Handler struct {
+	deps     Deps
+	routes   []*route // the last one stands for all unknown paths
+	hosts    *samesite.Guard
+	checker  *keycheck.Checker
+	biller   *charging.Biller
+	classes  classCache
+	metrics  metrics
+	waiting  atomic.Int64
+	requests sync.Pool
+}
+
+type route struct {
+	path              string
+	allowed, required fields
+	maxTTL            time.Duration
+	takesLists        bool
+	// serve appends the response to the request's out, or returns a problem.
+	serve  func(*request, context.Context) *problem
+	counts outcomeCounts
+}
+
+func newRoutes() []*route {
+	const key = fieldName | fieldKey
+	return []*route{
+		{
+			path: "/v1/limit", serve: (*request).limit, takesLists: true, maxTTL: keylimit.MaxHoldTTL,
+			required: key, allowed: keyFields | budgetFields | fieldCost | fieldEstimate | fieldTTL | fieldWait,
+		},
+		{path: "/v1/settle", serve: (*request).settle, required: fieldHold, allowed: fieldHold | fieldCost | fieldStatus},
+		{path: "/v1/renew", serve: (*request).renew, required: fieldHold, allowed: fieldHold | fieldTTL, maxTTL: keylimit.MaxHoldTTL},
+		{path: "/v1/refund", serve: (*request).refund, required: key, allowed: keyFields | fieldCost | fieldID},
+		{path: "/v1/reset", serve: (*request).reset, required: key, allowed: keyFields},
+		{path: "/v1/block", serve: (*request).block, required: key | fieldTTL, allowed: keyFields | fieldTTL | fieldUsed, maxTTL: keylimit.MaxBlock},
+		{path: "other"},
+	}
+}
+
+// New returns a handler.
+func New(deps Deps) *Handler {
+	return &Handler{
+		deps: deps, routes: newRoutes(), hosts: samesite.New(nil, false), metrics: newMetrics(),
+		checker: keycheck.New(deps.Keys, responses.Plain), biller: charging.New(deps.Now, deps.Hash),
+		requests: sync.Pool{New: func() any { return new(request) }},
+	}
+}
+
+// request is the state of one HTTP request.
+type request struct {
+	*Handler
+	body    bytes.Buffer
+	calls   []call
+	list    bool
+	limits  *keylimit.Limits // nil until a call needs them
+	stated  *keylimit.Stated
+	check   *keycheck.Check // the calls of key limits, or nil
+	bill    charging.Bill   // the calls of budgets
+	answers []answer        // by call
+	amounts []amount        // storage for those of the answers
+	out     []byte
+
+	outcome                         outcome
+	keyRefused, budgetsRefuseLonger bool
+	ttl                             time.Duration // of the holds
+	waited                          time.Duration
+}
+
+// RespondsPromptly implements httpserver.FastBodyHandler. It rules out every body that may have the
+// field "wait", whose letters could be written as escapes.
+func (*Handler) RespondsPromptly(body []byte) bool {
+	return !bytes.Contains(body, []byte(`"wait"`)) && !bytes.Contains(body, []byte(`\u006`)) && !bytes.Contains(body, []byte(`\u007`))
+}
+
+var jsonType = []string{"application/json"} //nolint:gochecknoglobals // never changes
+
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var began time.Time
+	if h.deps.Access.On() {
+		began = time.Now()
+	}
+	q, rt, status := h.requests.Get().(*request), h.routeOf(r.URL.Path), http.StatusOK
+	q.Handler = h
+	defer q.release()
+	if p := q.serve(w, r, rt); p != nil {
+		status, q.outcome, q.out = p.status, outcomeOf(p), p.write(w.Header(), q.out[:0])
+	}
+	rt.counts[q.outcome].Add(1)
+	w.Header()["Content-Type"], q.out = jsonType, append(q.out, '\n')
+	w.WriteHeader(status)
+	_, _ = w.Write(q.out) // if the caller has left, its holds expire
+	if !began.IsZero() {
+		q.log(r, rt, status, began)
+	}
+}
+
+func (h *Handler) routeOf(path string) (rt *route) {
+	for _, rt = range h.routes {
+		if rt.path == path {
+			break
+		}
+	}
+	return rt
+}
+
+// bodyTimeout is the time in which a body must arrive.
+const bodyTimeout = 10 * time.Second
+
+func (q *request) serve(w http.ResponseWriter, r *http.Request, rt *route) (p *problem) {
+	// The deadline stays after an early error, because net/http then reads the body to discard it.
+	setReadDeadline(w, bodyTimeout)
+	if p = q.authorize(r); p != nil {
+		return p
+	}
+	if p = checkForm(r, rt); p != nil {
+		return p
+	}
+	if _, err := q.body.ReadFrom(io.LimitReader(r.Body, maxBodyBytes+1)); err != nil {
+		return invalid("the body is incomplete; send all of it within %v", bodyTimeout)
+	} else if q.body.Len() > maxBodyBytes {
+		return tooLarge()
+	}
+	setReadDeadline(w, 2*maxWait)
+	if q.calls, q.list, p = parse(q.calls, q.body.Bytes(), rt); p != nil {
+		return p
+	}
+	if ok, reason := q.deps.Ready(); !ok {
+		return unavailable("this node is not ready: " + reason)
+	}
+	return rt.serve(q, r.Context())
+}
+
+// setReadDeadline does nothing on the server's fast path, where the body has already arrived.
+func setReadDeadline(w http.ResponseWriter, after time.Duration) {
+	if c, ok := w.(interface{ SetReadDeadline(time.Time) error }); ok {
+		_ = c.SetReadDeadline(time.Now().Add(after)) // fails only on a closed connection
+	}
+}
+
+func (q *request) release() {
+	pool := &q.requests
+	q.check.Close()
+	q.body.Reset()
+	clear(q.calls)
+	*q = request{body: q.body, calls: q.calls[:0], answers: q.answers[:0], amounts: q.amounts[:0], out: q.out[:0]}
+	pool.Put(q)
+}

@@ -1,0 +1,62 @@
+package limitapi
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/internal/gateway/queue"
+)
+
+// admitOrWait is admit for a request that may wait. Calls and proxied requests with the same limits
+// share one lane of the queue.
+func (q *request) admitOrWait(ctx context.Context, most time.Duration) (p *problem) {
+	if p = q.admit(ctx, firstAttempt); p != nil || q.outcome == allowed {
+		return p
+	}
+	if q.refusal(most, 0).RemainingWait(&q.bill, q.check) <= 0 {
+		return q.admit(ctx, finalAttempt)
+	}
+	entry, began := q.queueEntry(), time.Now()
+	entry.Most, entry.Stop, entry.Needs = most, httpserver.Leaving(ctx), q.bill.AppendNeeds(q.check.AppendNeeds(nil))
+	q.waiting.Add(1)
+	ending, short := q.deps.Queue.Wait(ctx, entry, func(depth queue.Depth) queue.AttemptResult {
+		if p = q.admit(ctx, queuedAttempt); p != nil || q.outcome == allowed {
+			return queue.AttemptResult{Done: true}
+		}
+		return q.biller.NextAttempt(ctx, &q.bill, q.check, q.refusal(most, time.Since(began)), depth)
+	})
+	q.waiting.Add(-1)
+	switch q.waited = time.Since(began); {
+	case p != nil || q.outcome == allowed:
+		return p
+	case ending == queue.Canceled:
+		return unavailable("the caller has left the queue")
+	case ending == queue.Stopped:
+		return unavailable("this node is stopping")
+	case ending == queue.Infeasible && q.refuseFor(short):
+		return nil
+	}
+	return q.admit(ctx, finalAttempt)
+}
+
+func (q *request) queueEntry() queue.Call {
+	entry := q.bill.QueueCall()
+	entry.Keys = q.check.Identity()
+	entry.Tenant = cmp.Or(entry.Tenant, entry.Keys)
+	return entry
+}
+
+func (q *request) refusal(most, waited time.Duration) charging.Refusal {
+	return charging.Refusal{ByKey: q.keyRefused, BudgetsLonger: q.budgetsRefuseLonger, Cold: q.deps.Queue.Cold(), MaxWait: most, Waited: waited}
+}
+
+// refuseFor refuses a request whose turn cannot come in time. It gets no final attempt, which could
+// take capacity from the requests ahead of it.
+func (q *request) refuseFor(short queue.Shortfall) bool {
+	q.bill.SetWaits(false)
+	q.keyRefused = q.check.RefuseFor(short)
+	return q.keyRefused || q.biller.RefuseFor(&q.bill, short)
+}

@@ -1,0 +1,124 @@
+package frontend
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/bearer"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// limitAPI is the frontend at which programs ask for decisions. Its handler reads the current
+// limits for each call, so a renewal replaces only the settings, and the server if TLS changes.
+type limitAPI struct {
+	deps    Deps
+	tokens  *atomic.Pointer[bearer.Tokens]
+	cfg     atomic.Pointer[config.LimitAPI] // nil until the frontend is open
+	handler http.Handler
+	metrics prometheus.Collector
+}
+
+var _ kind[config.LimitAPI] = (*limitAPI)(nil)
+
+func (m *Manager) newLimitAPI() *limitAPI {
+	d := &limitAPI{deps: m.deps, tokens: &m.apiTokens}
+	d.handler, d.metrics = gate.NewLimitAPI(gate.Deps{Now: m.deps.Relaxed, Hash: m.deps.Tenant, Access: m.deps.access, Keys: m.deps.Keys, Room: m.deps.waitQueue}, d)
+	return d
+}
+
+func (m *Manager) planLimitAPI(e *changeSet, cfg *config.Config) ([]*frontend[*limitAPI], error) {
+	var configured []config.LimitAPI
+	if cfg.LimitAPI != nil {
+		configured = append(configured, *cfg.LimitAPI)
+	}
+	return plan(e, m.apis, configured, m.newLimitAPI, func(c *config.LimitAPI) (string, string) { return config.LimitAPIName, c.Listen.String() })
+}
+
+// SetLimitAPITokens replaces the tokens of the limit API. It ignores an empty list: whether a token
+// is required is part of the frontend's configuration, so a port that was opened with tokens keeps
+// them until it has drained.
+func (m *Manager) SetLimitAPITokens(tokens []string) {
+	if len(tokens) > 0 {
+		m.apiTokens.Store(new(bearer.New(tokens)))
+	}
+}
+
+// HasLimitAPI reports whether the limit API is open.
+func (m *Manager) HasLimitAPI() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.apis) > 0
+}
+
+func (d *limitAPI) listen(address string, _ int, _ string) (l net.Listener, err error) {
+	if d.deps.Listen != nil {
+		l, err = d.deps.Listen(address)
+	} else {
+		l, err = envoy.Listen(context.Background(), address)
+	}
+	if err != nil {
+		return nil, config.ListenError("limit_api.listen", err)
+	}
+	return l, nil
+}
+
+func (d *limitAPI) prepare(c *config.LimitAPI, _ int) (r renewal, err error) {
+	r = renewal{restart: "TLS", commit: func() { d.cfg.Store(c) }}
+	if before := d.cfg.Load(); before != nil && before.TLS == c.TLS {
+		return r, nil
+	}
+	if r.server, err = gate.NewServer(gate.Config{Name: config.LimitAPIName, TLS: c.TLS.Files()}, d.handler, d.deps.Log); err != nil {
+		err = config.TLSError("limit_api.tls", err)
+	}
+	return r, err
+}
+
+func (*limitAPI) planner() *planner { return nil }
+
+func (*limitAPI) close() {}
+
+// Ready implements limitapi.Node.
+func (d *limitAPI) Ready() (ok bool, reason string) { return d.deps.RecentlyReady() }
+
+// Authentication implements limitapi.Node.
+func (d *limitAPI) Authentication() (tokens bearer.Tokens, required, unixSocket bool) {
+	if t := d.tokens.Load(); t != nil {
+		tokens = *t
+	}
+	c := d.cfg.Load()
+	return tokens, c.TokenFile != "", c.Listen.Network == "unix"
+}
+
+// Budget implements limitapi.Node.
+func (d *limitAPI) Budget(name string) (limiter *enforce.Limiter, classes []string) {
+	for _, b := range d.deps.Budgets() {
+		if b.Name == name {
+			return b.Limiter, b.Classes
+		}
+	}
+	return nil, nil
+}
+
+// ParseAmounts implements limitapi.Node.
+func (*limitAPI) ParseAmounts(texts []string) (policy.Allowed, error) {
+	return config.ParseKeyAllowed("", texts...)
+}
+
+// limitAPIMetrics exports the metrics of the limit API while it is open.
+type limitAPIMetrics struct{ *Manager }
+
+func (m limitAPIMetrics) Describe(out chan<- *prometheus.Desc) { m.newLimitAPI().metrics.Describe(out) }
+
+func (m limitAPIMetrics) Collect(out chan<- prometheus.Metric) {
+	for _, d := range listParts(m.Manager, &m.apis, func(d *frontend[*limitAPI]) *limitAPI { return d.kind })() {
+		d.metrics.Collect(out)
+	}
+}

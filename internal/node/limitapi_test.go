@@ -1,0 +1,185 @@
+package node
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	dto "github.com/prometheus/client_model/go"
+)
+
+type apiReply struct {
+	status        int
+	Allowed, Open bool
+	Used          int
+	Cause, Hold   string
+}
+
+func postJSON(t *testing.T, url, token, body string) (reply apiReply) {
+	r, _ := http.NewRequest(http.MethodPost, url, strings.NewReader(body))
+	r.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + token}, "K": {"alice"}}
+	res, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Error(err)
+		return reply
+	}
+	defer res.Body.Close()
+	text, _ := io.ReadAll(res.Body)
+	json.Unmarshal(text, &reply)
+	reply.status = res.StatusCode
+	return reply
+}
+
+func (l *testNode) apiURL(route string) string {
+	addrs := l.node.frontends.Addrs()
+	return fmt.Sprintf("http://%s/v1/%s", addrs[len(addrs)-1], route)
+}
+
+func (l *testNode) callAPI(route, body string) apiReply {
+	return postJSON(l.t, l.apiURL(route), "", body)
+}
+
+// allowedOf spreads parallel calls over the nodes, and returns the replies that allow them.
+func allowedOf(calls int, body string, nodes []*testNode) (allowed []apiReply) {
+	var callers sync.WaitGroup
+	replies := make([]apiReply, calls)
+	for i := range replies {
+		callers.Go(func() { replies[i] = nodes[i%len(nodes)].callAPI("limit", body) })
+	}
+	callers.Wait()
+	return slices.DeleteFunc(replies, func(r apiReply) bool { return !r.Allowed })
+}
+
+// singleWith returns the file of a single node with the given limits and frontends.
+func singleWith(admin, sections string) string {
+	return `cluster: {name: test, single: true}
+node: {name: a}
+nodes: [{name: a}]
+gossip: {listen: "127.0.0.1:0", profile: local, tick: 100ms, term: 1s}
+admin: {listen: "127.0.0.1:0"` + admin + "}\n" + sections
+}
+
+// This test is not parallel, because counts are exact only while no node is taken for silent.
+func TestThreeNodesShareTheCountsOfTheLimitAPI(t *testing.T) {
+	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer backend.Close()
+	var nodes []*testNode
+	for _, name := range []string{"a", "b", "c"} {
+		s := setup{name: name, dir: t.TempDir(), backend: backend.URL, more: `limit_api: {listen: "127.0.0.1:0"}
+key_limits:
+  - {name: edge, per: {header: K}, limit: 2/hour}
+  - {name: export, concurrent: 4}
+  - {name: login, limit: 2/15min, count_status: [401], ban: 1h}`}
+		if len(nodes) > 0 {
+			s.seed = nodes[0].node.gossip.Addr()
+		}
+		nodes = append(nodes, beginText(t, s, strings.Replace(s.yaml(), "check: {enabled: true},", "", 1)))
+	}
+	for _, l := range nodes {
+		eventually(t, l.name+" counts with its peers", func() bool { s := l.status(); return s.Ready && s.Keys.Live == 3 && s.Keys.State == "serving" })
+	}
+	a, b, c := nodes[0], nodes[1], nodes[2]
+	check := func(what string, got, want any) {
+		t.Helper()
+		if got != want {
+			t.Fatalf("%s: got %v, want %v", what, got, want)
+		}
+	}
+	check("150 calls", len(allowedOf(150, `{"name":"own","key":"k","limit":"100/hour"}`, nodes)), 100)
+	check("a budget", len(allowedOf(30, `{"budget":"origin","class":"low","cost":5,"wait":"30s"}`, nodes)), 30)
+
+	check("the proxy", postJSON(t, a.url("/"), "", "").status, http.StatusOK)
+	check("the API after the proxy", b.callAPI("limit", `{"name":"edge","key":"alice"}`).Used, 2)
+	check("the proxy after the API", postJSON(t, c.url("/"), "", "").status, http.StatusTooManyRequests)
+
+	const export = `{"name":"export","key":"k","ttl":"1h"}`
+	holders := allowedOf(30, export, nodes)
+	check("slots", len(holders), 4)
+	for i, l := range nodes {
+		check("settling", l.callAPI("settle", `{"hold":"`+holders[0].Hold+`"}`).Open, i == 0)
+	}
+	check("the freed slot", a.callAPI("limit", `{"name":"export","key":"k","ttl":"200ms"}`).Allowed, true)
+	check("the abandoned slot", b.callAPI("limit", `{"name":"export","key":"k","wait":"20s"}`).Allowed, true)
+	check("a fifth slot", c.callAPI("limit", export).Cause, "concurrent")
+
+	const login = `{"name":"login","key":"k"}`
+	for i, status := range []int{200, 200, 200, 401, 401} {
+		hold := nodes[i%3].callAPI("limit", login).Hold
+		check("a login", a.callAPI("settle", fmt.Sprintf(`{"hold":%q,"status":%d}`, hold, status)).Open, true)
+	}
+	check("after two failed logins", b.callAPI("limit", login).Cause, "banned")
+}
+
+func TestCallersCannotLiftAnOperatorsBlockAndNoLogHasTheirKey(t *testing.T) {
+	t.Parallel()
+	const call = `{"name":"own","key":"sk-4f9a","limit":"5/min"}`
+	log := filepath.Join(t.TempDir(), "access.log")
+	a := beginText(t, setup{name: "a"}, singleWith("", "limit_api: {listen: '127.0.0.1:0'}\nusage: {names: true}\naccess_log: {requests: all, file: "+log+"}"))
+	eventually(t, "a call is allowed", func() bool { return a.callAPI("limit", call).Allowed })
+	if got := postJSON(t, "http://"+a.node.web.Addr()+"/v1/keys/block", "", `{"name":"own","key":"sk-4f9a"}`); got.status != http.StatusOK {
+		t.Fatalf("the operator's block: %+v", got)
+	}
+	for _, route := range []string{"reset", "refund", "limit"} {
+		if got := a.callAPI(route, call); got.Cause != "blocked" {
+			t.Errorf("%s: %+v", route, got)
+		}
+	}
+	a.callAPI("sk-4f9a", call)
+	a.end()
+	text, _ := os.ReadFile(log)
+	for _, want := range []string{`"door":"api"`, `"path":"/v1/reset"`, `"decision":"refused","cause":"blocked"`, `"key_limit":"own"`, `"status":404`} {
+		mustLog(t, string(text), want)
+	}
+	if strings.Contains(string(text)+a.logged.String(), "sk-4f9a") {
+		t.Errorf("a log has the key:\n%s", text)
+	}
+}
+
+func TestTheLimitAPIFollowsReloadsAndDrains(t *testing.T) {
+	t.Parallel()
+	const admin, first, second = "k3v9Jd81hQw0Lc6TnR4y", "p7q2Jd81hQw0Lc6TnR4y", "z5m8Jd81hQw0Lc6TnR4y"
+	const call = `{"name":"own","key":"k","limit":"1/5min"`
+	dir := t.TempDir()
+	os.WriteFile(dir+"/admin", []byte(admin), 0o600)
+	file := singleWith(", token_file: "+dir+"/admin", "budgets: [{name: origin, limit: 10/s}]\n")
+	a := beginText(t, setup{name: "a", drain: time.Minute}, file)
+	reloadWith := func(token string) {
+		os.WriteFile(dir+"/api", []byte(token), 0o600)
+		a.reload(file + "limit_api: {listen: '127.0.0.1:0', token_file: " + dir + "/api}")
+	}
+	reloadWith(first)
+	url := a.apiURL("limit")
+	eventually(t, "a call is allowed", func() bool { return postJSON(t, url, first, call+"}").Allowed })
+	reloadWith(second)
+	reloadWith(admin) // is refused, so the second token stays
+	for token, want := range map[string]int{first: 401, admin: 401, "": 401, second: 200} {
+		if got := postJSON(t, url, token, call+"}"); got.status != want || got.Allowed {
+			t.Errorf("token %q: got %+v, want %d and a count that has outlasted the reloads", token, got, want)
+		}
+	}
+	if got := postJSON(t, "http://"+a.node.web.Addr()+"/v1/keys/show", second, `{"name":"own","key":"k"}`); got.status != http.StatusUnauthorized {
+		t.Errorf("the admin API with a caller's token: %+v", got)
+	}
+
+	waiter := make(chan apiReply, 1)
+	go func() { waiter <- postJSON(t, url, second, call+`,"wait":"10m"}`) }()
+	eventually(t, "the call waits", func() bool {
+		families, _ := a.node.reg.Gather()
+		return slices.ContainsFunc(families, func(f *dto.MetricFamily) bool {
+			return f.GetName() == "budget_limit_api_requests_waiting" && f.GetMetric()[0].GetGauge().GetValue() == 1
+		})
+	})
+	a.end()
+	if got := <-waiter; got.status != http.StatusServiceUnavailable {
+		t.Errorf("a waiting call at a stopping node: %+v", got)
+	}
+}
