@@ -76,6 +76,16 @@ func TestPrometheusGetsATokenThatOnlyReads(t *testing.T) {
 	}
 }
 
+func TestTheLimitAPIGetsATokenAndAPrivateService(t *testing.T) {
+	t.Parallel()
+	out := release{t, "default"}.helm("template", chart, "--set=config.limit_api.listen=0.0.0.0:7900,service.type=LoadBalancer,networkPolicy.enabled=true")
+	for _, want := range []string{"token_file: /etc/subak-secret/limit-api-token", "{name: http-limit-api, port: 7900}", "ports: [{port: 7900}]"} {
+		if !strings.Contains(out, want) || strings.Contains(out, "LoadBalancer") {
+			t.Errorf("the manifests lack %s, or have a load balancer", want)
+		}
+	}
+}
+
 func TestHelmDoesNotDistortNumbersOrOff(t *testing.T) {
 	t.Parallel()
 	var configMap struct{ Data map[string]string }
@@ -103,6 +113,7 @@ func TestBadValuesGetOneLineOfAdvice(t *testing.T) {
 		{"gateway", "config.gossip.keys={secret}", "put the keys into the Secret"},
 		{"gateway", "config.listeners[0].listen=0.0.0.0:7947", "in use by the admin interface: choose another port"},
 		{"gateway", "config.listeners[0].listen=0.0.0.0", "write listen: 0.0.0.0:8080"},
+		{"gateway", "config.limit_api.listen=0.0.0.0:7947", "in use by the admin interface"},
 		{"gateway", "serviceMonitor.enabled=true", "install the Prometheus Operator"},
 		{"gateway", "autoscaling.enabled=true", "set config.nodes to auto"},
 		{"autoscaled", "autoscaling.minReplicas=2", "at least 3"},

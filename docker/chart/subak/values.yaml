@@ -30,7 +30,9 @@ autoscaling:
 # the StatefulSet. The chart never generates keys, so no upgrade can replace them.
 secretName: ""
 
-# Subak's configuration, as `subak config example` explains it. It needs budgets or key_limits.
+# Subak's configuration, as `subak config example` explains it. It needs budgets, key_limits
+# or limit_api. A limit_api that is not on loopback gets the Service NAME-limit-api, and needs the
+# Secret's entry limit-api-token.
 # The chart fills in the node's name, addresses and paths and, unless this is a PoP,
 # the roster and the seeds.
 #
@@ -101,8 +103,8 @@ podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
 
-# Closes every port but those of the Service for clients. Gossip stays open to the other
-# nodes, and the admin port to the chart's Jobs and to adminFrom.
+# Closes every port but those of the Service for clients and of the limit API. Gossip stays open
+# to the other nodes, and the admin port to the chart's Jobs and to adminFrom.
 networkPolicy:
   enabled: false
   # NetworkPolicyPeers, such as your Prometheus.

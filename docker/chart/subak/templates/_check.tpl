@@ -8,7 +8,7 @@
 {{- if not (regexMatch "^[a-z]([-a-z0-9]{0,50}[a-z0-9])?$" $name) }}
   {{- fail (printf "%q cannot name a StatefulSet and its Services: set fullnameOverride to at most 52 lower-case letters, digits and dashes, a letter first" $name) }}
 {{- end }}
-{{- if not (or $config.budgets $config.key_limits) }}
+{{- if not (or $config.budgets $config.key_limits $config.limit_api) }}
   {{- fail "config.budgets is empty, and so is config.key_limits: copy the chart's examples/gateway.yaml, edit it and pass it with --values" }}
 {{- end }}
 
@@ -46,7 +46,9 @@
 {{- end }}
 
 {{- $ports := dict "7946" "gossip" "7947" "the admin interface" }}
-{{- range concat (default list $config.listeners) (default list $config.envoy) }}
+{{- $frontends := concat (default list $config.listeners) (default list $config.envoy) }}
+{{- with $config.limit_api }}{{ $frontends = append $frontends (dict "name" "limit_api" "listen" .listen) }}{{ end }}
+{{- range $frontends }}
   {{- if not (hasPrefix "unix:" .listen) }}
     {{- $port := splitList ":" .listen | last }}
     {{- if not (regexMatch ":[1-9][0-9]*$" .listen) }}
@@ -116,9 +118,11 @@
   {{- $secretName := include "subak.secret" . }}
   {{- $secret := lookup "v1" "Secret" .Release.Namespace $secretName }}
   {{- if not $secret }}
-    {{- fail (printf "Secret %s is missing: run kubectl -n %s create secret generic %s --from-literal=gossip-keys=$(openssl rand -base64 32) --from-literal=admin-token=$(openssl rand -base64 32) --from-literal=read-token=$(openssl rand -base64 32)" $secretName .Release.Namespace $secretName) }}
+    {{- fail (printf "Secret %s is missing: run kubectl -n %s create secret generic %s --from-literal=gossip-keys=$(openssl rand -base64 32) --from-literal=admin-token=$(openssl rand -base64 32) --from-literal=read-token=$(openssl rand -base64 32)%s" $secretName .Release.Namespace $secretName (ternary "" " --from-literal=limit-api-token=$(openssl rand -base64 32)" (empty (include "subak.limitAPIToken" .)))) }}
   {{- end }}
-  {{- range list "gossip-keys" "admin-token" }}
+  {{- $entries := list "gossip-keys" "admin-token" }}
+  {{- if include "subak.limitAPIToken" . }}{{ $entries = append $entries "limit-api-token" }}{{ end }}
+  {{- range $entries }}
     {{- if not (dig "data" . "" $secret) }}
       {{- fail (printf "Secret %s has no entry %s: add it, with the output of subak keygen" $secretName .) }}
     {{- end }}

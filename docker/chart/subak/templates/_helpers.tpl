@@ -127,6 +127,18 @@ that entry, and scraping must keep working with it.
 {{- end }}
 {{- end }}
 
+{{/* The port of the limit API, if other pods can reach it. */}}
+{{- define "subak.limitAPIPort" -}}
+{{- with .Values.config.limit_api }}
+  {{- if not (regexMatch `^(127\.|\[::1\]|localhost:|unix:)` .listen) }}{{ splitList ":" .listen | last }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the token of the limit API comes from the chart's Secret. */}}
+{{- define "subak.limitAPIToken" -}}
+{{ if and (include "subak.limitAPIPort" .) (not (.Values.config.limit_api).token_file) }}true{{ end }}
+{{- end }}
+
 {{/* The configuration file. */}}
 {{- define "subak.config" -}}
 {{- $name := include "subak.name" . }}
@@ -149,6 +161,9 @@ that entry, and scraping must keep working with it.
   {{- $_ = unset $config "nodes" }}
 {{- end }}
 {{- $config = mergeOverwrite $config (deepCopy .Values.config) }}
+{{- if include "subak.limitAPIToken" . }}
+  {{- $_ := set $config.limit_api "token_file" "/etc/subak-secret/limit-api-token" }}
+{{- end }}
 {{- $choice := include "subak.withoutMajority" . }}
 {{- if ne $choice "refuse" }}
   {{- $membership := set (default dict $config.membership) "without_majority" $choice }}
@@ -173,7 +188,7 @@ that entry, and scraping must keep working with it.
 {{/* A hash of the settings that a node reads only at its start. */}}
 {{- define "subak.restartHash" -}}
 {{- $config := include "subak.config" . | fromYaml }}
-{{- $settings := list (omit $config "nodes" "membership" "budgets" "key_limits" "listeners" "envoy" "log" "access_log") (omit (default dict $config.log) "level") }}
+{{- $settings := list (omit $config "nodes" "membership" "budgets" "key_limits" "listeners" "envoy" "limit_api" "log" "access_log") (omit (default dict $config.log) "level") }}
 {{- if has ($config.membership).without_majority (list "regroup" "witness") }}
   {{- $settings = append $settings (ternary (pick $config.membership "without_majority") $config.membership (kindIs "string" $config.nodes)) }}
 {{- end }}

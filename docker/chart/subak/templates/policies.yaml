@@ -27,6 +27,9 @@ spec:
       {{- end }}
     - ports: [{port: 7947}]
       from: {{ concat $own .Values.networkPolicy.adminFrom | toJson }}
+    {{- with include "subak.limitAPIPort" . }}
+    - ports: [{port: {{ . }}}]
+    {{- end }}
     {{- range include "subak.ports" . | fromYamlArray }}
     - ports: [{port: {{ .targetPort | default .port }}, protocol: {{ .protocol | default "TCP" }}}]
     {{- end }}

@@ -34,6 +34,18 @@ spec:
   ports:
     {{- nindent 4 . }}
 {{- end }}
+{{- with include "subak.limitAPIPort" . }}
+---
+# Separate from the Service for clients, which may be a public load balancer.
+apiVersion: v1
+kind: Service
+{{ include "subak.metadata" (list $ "-limit-api") }}
+spec:
+  selector:
+    {{- include "subak.selector" $ | nindent 4 }}
+  ports:
+    - {name: {{ ternary "http" "tls" (empty ($.Values.config.limit_api.tls).cert_file) }}-limit-api, port: {{ . }}}
+{{- end }}
 {{- $pop := .Values.pop }}
 {{- if and $pop.name (ne $pop.expose "HostPort") }}
 {{- $split := and $pop.splitProtocols (eq $pop.expose "LoadBalancer") }}
