@@ -1,4 +1,4 @@
-// Package drive is a closed-loop load generator for HTTP and gRPC servers.
+// Package drive is a closed-loop load generator for HTTP, gRPC and Redis servers.
 //
 // # Model
 //
@@ -21,6 +21,7 @@
 package drive
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/binary"
@@ -42,8 +43,9 @@ type Kind string
 
 // The supported protocols.
 const (
-	HTTP Kind = "http" // HTTP/1.1
-	RPC  Kind = "grpc" // one unary method over HTTP/2 with prior knowledge
+	HTTP  Kind = "http"  // HTTP/1.1
+	RPC   Kind = "grpc"  // one unary method over HTTP/2 with prior knowledge
+	Redis Kind = "redis" // one command, whose reply is a list of two integers
 )
 
 // Target is a server and the requests for it.
@@ -54,7 +56,7 @@ type Target struct {
 	// each. 0 means 1.
 	Conns   int
 	Streams int
-	// Request is the entire HTTP request, or the gRPC request message.
+	// Request is the entire HTTP request or Redis command, or the gRPC request message.
 	Request []byte
 	// Method is the full gRPC method name, /package.Service/Method.
 	Method string
@@ -86,7 +88,7 @@ type Driver struct {
 	drawn  []uint32 // the precomputed key sequence, if Zipf is set
 }
 
-// conn is one HTTP or gRPC connection.
+// conn is one connection to the target.
 type conn interface {
 	// run sends requests until more returns false, and returns when all responses have arrived.
 	run(more func() bool, h *load.Histogram) error
@@ -94,7 +96,7 @@ type conn interface {
 
 // Dial opens the target's connections.
 func Dial(t Target) (*Driver, error) {
-	if t.Kind != HTTP && t.Kind != RPC {
+	if t.Kind != HTTP && t.Kind != RPC && t.Kind != Redis {
 		return nil, fmt.Errorf("drive: no protocol %q", t.Kind)
 	}
 	d := &Driver{target: t}
@@ -108,9 +110,12 @@ func Dial(t Target) (*Driver, error) {
 			d.Close()
 			return nil, fmt.Errorf("drive: %w", err)
 		}
-		if d.raw = append(d.raw, raw); t.Kind == HTTP {
+		switch d.raw = append(d.raw, raw); t.Kind {
+		case HTTP:
 			d.conns = append(d.conns, &httpConn{d: d, raw: raw, request: bytes.Clone(t.Request), buf: make([]byte, maxResponseSize)})
-		} else {
+		case Redis:
+			d.conns = append(d.conns, &redisConn{d: d, raw: raw, request: bytes.Clone(t.Request), in: bufio.NewReader(raw)})
+		default:
 			d.conns = append(d.conns, newRPC(d, raw))
 		}
 	}

@@ -33,7 +33,7 @@ func TestNodesOfAllFrontendsHaveAValidConfiguration(t *testing.T) {
 
 func TestNodesWithAKeyLimitHaveAValidConfiguration(t *testing.T) {
 	at := []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"}
-	if _, err := config.Parse("n0", []byte(keyNodeFile("n0", 0, rig.NewKey(), "min", zipfKeys, at, at[1:], at[2:]))); err != nil {
+	if _, err := config.Parse("n0", []byte(keyNodeFile("n0", 0, rig.NewKey(), envoyKeyLimit("min"), zipfKeys, at, at[1:], at[2:]))); err != nil {
 		t.Error(err)
 	}
 }

@@ -30,12 +30,13 @@ type harness struct {
 
 // server is a process that is measured.
 type server struct {
-	process *rig.Process
-	addr    string
-	target  int       // index of its target in the load generator
-	node    *rig.Node // nil for other servers
-	keys    uint32    // if set, the number of keys that requests cycle through
-	beside  *server   // a companion process, such as a proxy's node; its CPU time counts too
+	process  *rig.Process
+	addr     string
+	target   int           // index of its target in the load generator
+	node     *rig.Node     // nil for other servers
+	keys     uint32        // if set, the number of keys that requests cycle through
+	requests *drive.Target // if set, replaces the target of the case, for a server with another protocol
+	beside   *server       // a companion process, such as a proxy's node; its CPU time counts too
 }
 
 // opener returns the Open function of a case. That function starts a load generator and the
@@ -68,6 +69,9 @@ func (r *harness) startContender(ctx context.Context, t drive.Target, v contende
 	s, err := v.start(ctx, r)
 	if err != nil {
 		return err
+	}
+	if s.requests != nil {
+		t = *s.requests
 	}
 	t.Addr, t.Keys = s.addr, cmp.Or(s.keys, t.Keys)
 	if s.target, err = r.gen.Dial(t); err != nil {

@@ -129,5 +129,5 @@ func (b *Bench) Cases() []measure.Case {
 	all = append(all, b.quotaCases()...)
 	all = append(all, b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...)...)
 	all = append(all, b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...)...)
-	return append(append(all, b.keyCases()...), b.versusRedis(), b.withoutCounting(), b.atOneRate(), b.amongMany(), b.redisMemory())
+	return append(append(all, b.keyCases()...), b.versusRedis(), b.limitAPI(), b.withoutCounting(), b.atOneRate(), b.amongMany(), b.redisMemory())
 }

@@ -137,22 +137,29 @@ func together(all []server) server {
 	return all[0]
 }
 
-// keyNodeText is the configuration of one of three nodes that have only a key limit.
+// keyNodeText is the configuration of one of three nodes, without its limit and frontend.
 const keyNodeText = `cluster: {name: peers}
 node: {name: %s, key_table: %d}
 gossip: {listen: %q, seeds: [%q, %q, %q], keys: [%q], profile: lan, term: 2s}
 admin: {listen: %q}
 log: {level: warn}
 nodes: [{name: n0}, {name: n1}, {name: n2}]
-key_limits: [{name: api, per: {descriptor: api_key}, limit: %d/%s}]
-envoy: [{name: envoys, listen: %q}]
 `
 
-func keyNodeFile(name string, i int, key, period string, table int, gossip, admin, frontend []string) string {
-	return fmt.Sprintf(keyNodeText, name, table, gossip[i], gossip[0], gossip[1], gossip[2], key, admin[i], store.PerMinute, period, frontend[i])
+// envoyKeyLimit returns a key limit and an Envoy frontend, with a verb for the frontend's address.
+func envoyKeyLimit(period string) string {
+	return fmt.Sprintf("key_limits: [{name: api, per: {descriptor: api_key}, limit: %d/%s}]\nenvoy: [{name: envoys, listen: %%q}]\n", store.PerMinute, period)
+}
+
+func keyNodeFile(name string, i int, key, limit string, table int, gossip, admin, frontend []string) string {
+	return fmt.Sprintf(keyNodeText+limit, name, table, gossip[i], gossip[0], gossip[1], gossip[2], key, admin[i], frontend[i])
 }
 
 func keyNodes(ctx context.Context, r *harness, period string, table int) (server, error) {
+	return threeNodes(ctx, r, envoyKeyLimit(period), table)
+}
+
+func threeNodes(ctx context.Context, r *harness, limit string, table int) (server, error) {
 	ports, err := rig.FreePorts(host, 3*replicas)
 	if err != nil {
 		return server{}, err
@@ -162,7 +169,7 @@ func keyNodes(ctx context.Context, r *harness, period string, table int) (server
 	for i := range replicas {
 		n, err := r.rig.Node(fmt.Sprintf("n%d-%d", len(r.servers), i), admin[i], timeout)
 		if err == nil {
-			err = n.Configure(keyNodeFile(fmt.Sprint("n", i), i, key, period, table, gossip, admin, frontend))
+			err = n.Configure(keyNodeFile(fmt.Sprint("n", i), i, key, limit, table, gossip, admin, frontend))
 		}
 		if err == nil {
 			err = n.Launch(r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap"))
