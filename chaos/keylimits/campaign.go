@@ -27,6 +27,7 @@ const (
 type Outcome struct {
 	Faults    []string
 	Admitted  int  // admissions under strict limits that were checked
+	Holds     int  // slots that were granted and checked
 	LostState bool // a majority lost its state, so the checker reset its counts
 	Err       error
 }
@@ -46,6 +47,9 @@ type run struct {
 	lostState      []bool // by node: whether the node has been down and has not yet fetched the counts that it missed
 	keys           []*key
 	healed         bool
+	slots          slots
+	restarts       int
+	atEnd          []func() // checks that each command has had its response
 }
 
 type key struct {
@@ -59,7 +63,8 @@ type admission struct {
 }
 
 // Run simulates one seed. It checks that no strict limit is exceeded, that every request gets
-// exactly one response, and that after the faults a new key of each kind gets its limit.
+// exactly one response, and that after the faults a new key of each kind gets its limit. The checks
+// on holds are in holds.go.
 func Run(seed uint64) Outcome {
 	r := &run{World: NewWorld(seed, 2+int(seed%5)), oneWay: map[[2]int]bool{}}
 	r.side, r.lostState = make([]int, len(r.Nodes)), make([]bool, len(r.Nodes))
@@ -76,10 +81,13 @@ func Run(seed uint64) Outcome {
 		r.After(r.upTo(faultsFor), r.fault)
 	}
 	r.load()
+	r.slots = slots{part: r.slotPart(1+r.Rand.Int64N(4), holdTTL), tickets: map[count.Ticket]bool{}}
+	r.After(time.Second, r.loadSlots) // once the nodes agree on the owner
 	r.World.Run(faultsFor + time.Second)
 	r.heal()
 	r.World.Run(healFor)
 	r.checkServes()
+	r.checkSlotsReturned()
 	if r.Err != nil {
 		r.Err = fmt.Errorf("seed %d, %d nodes, delay %v: %w\n\t%s", seed, len(r.Nodes), r.delay, r.Err, strings.Join(r.Faults, "\n\t"))
 	}
@@ -130,6 +138,8 @@ func (r *run) load() {
 			case r.Rand.IntN(8) == 0: // refund the request, as if another limit had refused it
 				req.Cost = -req.Cost
 				n.Correct(req, v.Tag)
+			case req.Rule.Strict && r.Rand.IntN(8) == 0:
+				r.refundThroughHold(req, v.Tag)
 			case req.Rule.Strict:
 				r.checkAdmission(k, asked, req.Cost, v)
 			}
@@ -229,6 +239,7 @@ func (r *run) fault() {
 
 func (r *run) restart(n *Node) {
 	if r.trackStateLoss(); n.Core == nil {
+		r.restarts++
 		n.Start()
 	}
 }

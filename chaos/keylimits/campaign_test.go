@@ -9,9 +9,10 @@ var first, seeds = flag.Uint64("first", 1, "the first seed"), flag.Uint64("seeds
 
 func TestNoFaultLetsAStrictKeyExceedItsLimit(t *testing.T) {
 	t.Parallel()
-	admitted, forgot, failed := 0, 0, 0
+	admitted, holds, forgot, failed := 0, 0, 0, 0
 	for seed := *first; seed < *first+*seeds && failed < 4; seed++ {
 		o := Run(seed)
+		holds += o.Holds
 		if admitted += o.Admitted; o.LostState {
 			forgot++
 		}
@@ -20,8 +21,8 @@ func TestNoFaultLetsAStrictKeyExceedItsLimit(t *testing.T) {
 			t.Error(o.Err)
 		}
 	}
-	t.Logf("%d admissions were checked; in %d of %d runs a majority lost its state", admitted, forgot, *seeds)
-	if admitted < 20*int(*seeds) {
+	t.Logf("%d admissions and %d holds were checked; in %d of %d runs a majority lost its state", admitted, holds, forgot, *seeds)
+	if admitted < 20*int(*seeds) || holds < 10*int(*seeds) {
 		t.Error("too few")
 	}
 }

@@ -104,3 +104,18 @@ type resetOf uint64
 func (r resetOf) Find(key uint64) (keylimit.Override, bool) {
 	return keylimit.Override{Reset: 1}, key == uint64(r)
 }
+
+func TestALimitWithoutHoldsAllocatesNothing(t *testing.T) {
+	l := keylimittest.New(t, true, keylimittest.Limit(500)).Limits()
+	charges, ctx := make([]keylimit.Charge, 0, 1), t.Context()
+	for _, want := range []bool{true, false} {
+		allocations := testing.AllocsPerRun(499, func() {
+			if charges, _ = l.Entries[0].AppendCharges(charges[:0], keylimit.Key{ID: 1}, "", 1); l.Decide(ctx, charges) != want {
+				t.Fatalf("got %+v", charges[0].Verdict)
+			}
+		})
+		if allocations != 0 {
+			t.Errorf("admitted: %v, allocations: %v", want, allocations)
+		}
+	}
+}

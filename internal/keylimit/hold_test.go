@@ -312,7 +312,11 @@ func TestAMillionAbandonedHoldsEvictNoSpentKey(t *testing.T) {
 	for range 4 {
 		passes("busy", 1)
 	}
-	for i := range 1_000_000 {
+	keys := 1_000_000
+	if testing.Short() {
+		keys /= 10 // still three times what the table holds
+	}
+	for i := range keys {
 		passes(strconv.Itoa(i), 1)
 	}
 	l.With(func(core *replication.Core, _ int64) {

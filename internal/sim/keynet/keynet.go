@@ -12,6 +12,7 @@ import (
 
 	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/table"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 // World is a set of simulated nodes and the network between them.
@@ -199,6 +200,12 @@ func (n *Node) Request(r replication.Request, done func(v replication.Verdict, w
 		}
 		n.Core.Wait(n.now(), &r, &replication.Waiter{Done: func(v replication.Verdict) { done(v, true) }})
 	})
+}
+
+// Submit submits a command to the node, and calls done as replication.Call describes. done is not
+// called if the node dies first.
+func (n *Node) Submit(command wire.Command, done func(*wire.Result)) {
+	n.w.After(0, func() { n.do(func() { n.Core.Submit(n.now(), &replication.Call{Command: command, Done: done}) }) })
 }
 
 // Correct adjusts the cost of a request that was already admitted.
