@@ -27,6 +27,7 @@
 //   - former.go, former_counts.go: state under former secrets of the key hash
 //   - sums.go: plain counters for the frontend that replaces envoyproxy/ratelimit
 //   - stated.go: limits that callers of the limit API state
+//   - months.go: this and last month's usage, for invoices
 //   - report.go: request counts for metrics
 //
 // # Related packages

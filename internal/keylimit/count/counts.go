@@ -20,6 +20,9 @@ const refundBit = 1
 // that can only overstate the key's usage.
 func IsRefund(l *table.Shard) bool { return l.Tag&refundBit != 0 }
 
+// RefundTag returns the tag of the shard that holds the refunds of the shard with the given tag.
+func RefundTag(tag uint32) uint32 { return tag | refundBit }
+
 // FullyRefunded reports whether all units of the shard l have been refunded. shards are all shards
 // of its key.
 func FullyRefunded(shards []table.Shard, l *table.Shard) bool {
@@ -63,6 +66,10 @@ type Counts struct {
 	series uint32
 	// hasRecords is set once the table has had a record (see holds.go). Until then none is looked up.
 	hasRecords bool
+
+	// OnLateRefund, if set, is called with each refund to a calendar window that has ended. It must
+	// not use the counts.
+	OnLateRefund func(id uint64, tag uint32, units int64)
 }
 
 // New returns empty counts; see [table.New].
@@ -88,6 +95,9 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 			return true
 		}
 		if shards, l = c.open(now, from.ID, from.Tag, shards); l == nil {
+			if from.Persistent {
+				c.reportNoSpace(now, from.ID, now+int64(from.TTL))
+			}
 			return false
 		}
 	}
@@ -154,6 +164,7 @@ func (c *Counts) DirtyKeys() int { return len(c.dirty) }
 func (c *Counts) open(now int64, id uint64, tag uint32, shards []table.Shard) ([]table.Shard, *table.Shard) {
 	for i := range shards {
 		if shards[i].End() <= now {
+			c.Discarding(now, &shards[i])
 			shards[i] = table.Shard{ID: id, Tag: tag}
 			return shards, &shards[i]
 		}
@@ -163,6 +174,14 @@ func (c *Counts) open(now int64, id uint64, tag uint32, shards []table.Shard) ([
 		return shards, nil
 	}
 	return more, &more[len(more)-1]
+}
+
+// reportNoSpace reports a persistent shard with the given expiry time that did not fit.
+func (c *Counts) reportNoSpace(now int64, id uint64, end int64) {
+	l := table.Shard{ID: id}
+	l.SetEnd(end)
+	l.Set(table.Persistent)
+	c.Discarding(now, &l)
 }
 
 func (c *Counts) newTag() uint32 {

@@ -147,6 +147,8 @@ func (k *Key) open(tag uint32, end int64) (l *table.Shard) {
 		if k.rule.Period >= PersistentPeriod {
 			l.Set(table.Persistent)
 		}
+	} else if k.rule.WindowLeft > 0 {
+		k.counts.reportNoSpace(k.now, k.id, end)
 	}
 	return l
 }
@@ -181,6 +183,9 @@ func (k *Key) Refund(tag uint32, n int64) {
 	l := withTag(k.shards, tag)
 	switch {
 	case l == nil || l.End() <= k.now || tag&refundBit != 0:
+		if k.counts.OnLateRefund != nil && k.rule.WindowLeft > 0 && tag&refundBit == 0 {
+			k.counts.OnLateRefund(k.id, tag, n)
+		}
 		return
 	case tag == bucketTag:
 		setFullAt(l, max(k.now, fullAt(l)-k.rule.timeFor(n)))

@@ -63,6 +63,7 @@ type Core struct {
 	cluster    *cluster
 	counts     *count.Counts
 	replicator *replicator
+	archive    *archive
 	voter      *voter
 	proposer   *proposer
 	owner      *owner
@@ -87,10 +88,12 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.counts = count.New(cfg.MaxShards, true, cfg.Random)
 	strict := count.New(cfg.MaxShards, false, cfg.Random)
 	c.replicator = &replicator{cluster: c.cluster, counts: c.counts, rights: rights{cluster: c.cluster, counts: c.counts}}
+	c.archive = &archive{cluster: c.cluster, counts: c.counts, strict: strict, replicator: c.replicator}
 	c.voter = &voter{cluster: c.cluster, counts: strict}
 	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, keys: map[uint64]*strictKey{}, quorumAt: now}
 	c.requester = &requester{cluster: c.cluster, counts: c.counts, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
 	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
+	c.owner.archive = c.archive
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}}
 	//mutant:copy-holds drop
 	c.counts.Replicate = c.replicator.copy

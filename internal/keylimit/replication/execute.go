@@ -241,6 +241,7 @@ func (o *owner) reset(m *wire.Command) {
 		if !counted(&p) {
 			continue
 		}
+		o.archive.beforeReset(p.ID, &p.Rule)
 		if o.counts.Reset(o.now, p.ID); m.Span > 0 {
 			var k count.Key
 			p.Rule.Period, p.Rule.WindowLeft = min(m.Span, count.MaxPeriod), 0

@@ -18,6 +18,7 @@ type owner struct {
 	counts     *count.Counts
 	replicator *replicator
 	proposer   *proposer
+	archive    *archive
 	requester  *requester
 
 	leases     map[uint64]*lease

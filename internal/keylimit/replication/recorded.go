@@ -19,3 +19,21 @@ func (c *Core) Decided() int64 {
 	s := &c.cluster.stats
 	return s.AtOwner + s.FromTokens + s.FromRefusal + s.Optimistic + s.Waited
 }
+
+// Used returns the units that count against a key according to this node's own copy, without the
+// unspent tokens that this node has leased out. Unlike a verdict, it can exceed the limit.
+func (c *Core) Used(now int64, r *Request) int64 {
+	var k count.Key
+	counts := c.counts
+	if r.Rule.Strict {
+		counts = c.proposer.counts
+	}
+	k.Open(counts, now, r.ID, &r.Rule)
+	used := r.Rule.Capacity() - k.Remaining
+	for _, l := range counts.Find(r.ID) {
+		if l.End() > now {
+			used -= c.owner.unspent(r.ID, l.Tag)
+		}
+	}
+	return max(0, used)
+}

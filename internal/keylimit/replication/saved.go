@@ -8,7 +8,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// Saved is a counter shard as it is stored on disk or in a snapshot.
+// Saved is a counter shard as it is stored on disk or in a snapshot. Its TTL is not positive if it
+// has expired since it was saved.
 type Saved struct {
 	count.Copy
 	Strict bool
@@ -16,6 +17,7 @@ type Saved struct {
 
 // Export appends the persistent counts of one slot.
 func (c *Core) Export(now int64, slot int, to []Saved) []Saved {
+	c.archive.collect(now, slot)
 	return appendSaved(appendSaved(to, now, slot, c.counts, false), now, slot, c.proposer.counts, true)
 }
 
@@ -44,8 +46,8 @@ func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict b
 // Import merges a count from this node's disk. Call it before the first Turn or Receive, so that
 // the initial handover includes it.
 func (c *Core) Import(now int64, s Saved) {
-	c.cluster.began = now             // the startup grace period for reaching peers begins after the disk has been read
-	if s.Strict && c.voter.caughtUp { // the node is the only member, so no peer can correct an outdated count from its disk
+	c.cluster.began = now                          // the startup grace period for reaching peers begins after the disk has been read
+	if s.Strict && s.TTL > 0 && c.voter.caughtUp { // the node is the only member, so no peer can correct an outdated count from its disk
 		c.proposer.counts.SealIfAhead(s.Copy)
 	}
 	c.merge(now, s)
@@ -58,7 +60,7 @@ func (c *Core) Restore(now int64, s Saved) bool {
 	if o := c.cluster.placementOf(s.ID); !s.Strict && o[0] != nil && !o.has(c.cluster.self) {
 		return true
 	}
-	if s.Strict {
+	if s.Strict && s.TTL > 0 {
 		c.proposer.counts.SealIfAhead(s.Copy)
 	} else if c.counts.IsMarker(s.Copy) {
 		return true // the marker belongs to an earlier minority, and would charge a later one for all usage since
@@ -67,8 +69,13 @@ func (c *Core) Restore(now int64, s Saved) bool {
 }
 
 func (c *Core) merge(now int64, s Saved) bool {
-	if s.ID == 0 || s.TTL <= 0 {
+	if s.ID == 0 {
 		return true
+	}
+	if s.TTL <= 0 {
+		c.cluster.now = now
+		shard, keep := c.archive.archived(s.Copy)
+		return !keep || c.counts.Merge(now, shard, false)
 	}
 	if s.Persistent = true; s.Strict {
 		c.cluster.now = now
@@ -77,8 +84,11 @@ func (c *Core) merge(now int64, s Saved) bool {
 	return c.counts.Merge(now, s.Copy, false)
 }
 
-// Horizon returns the latest expiry time of any persistent count, or 0 if there has been none.
-func (c *Core) Horizon() int64 { return max(c.counts.Horizon(), c.proposer.counts.Horizon()) }
+// Horizon returns the latest expiry time of any persistent count, or 0 if there has been none. For a
+// monthly count, that is the expiry of its archived copy.
+func (c *Core) Horizon() int64 {
+	return c.archive.extend(max(c.counts.Horizon(), c.proposer.counts.Horizon()))
+}
 
 // HasSuccessor reports whether a live peer will go on counting after this node has left.
 func (c *Core) HasSuccessor() bool {

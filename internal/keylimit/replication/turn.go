@@ -183,6 +183,7 @@ func (c *Core) tick(gap int64) {
 	for range c.cluster.sweepsDue() {
 		slot := c.cluster.swept % table.Slots
 		c.cluster.swept++
+		c.archive.collect(c.cluster.now, slot)
 		c.replicator.sweep(slot)
 		c.proposer.counts.Sweep(c.cluster.now, slot)
 	}

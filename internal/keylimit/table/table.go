@@ -51,6 +51,10 @@ type Table struct {
 	evictionSlot int // the slot in which the last search for an eviction victim ended
 	evicted      int64
 	blocks       blocks
+
+	// OnDiscard, if set, is called with each persistent shard that is freed because it has expired
+	// or because the table is full. It must not use the table.
+	OnDiscard func(now int64, l Shard)
 }
 
 // array is the header of one slot's array. It is read for every request, so it is kept small enough
@@ -185,6 +189,13 @@ func (t *Table) Sweep(now int64, slot int) {
 	}
 }
 
+// Discarding reports to OnDiscard a shard that is about to be overwritten, or that did not fit.
+func (t *Table) Discarding(now int64, l *Shard) {
+	if t.OnDiscard != nil && l.Is(Persistent) {
+		t.OnDiscard(now, *l)
+	}
+}
+
 // Drop empties a slot.
 func (t *Table) Drop(slot int) {
 	a := &t.slots[slot]
@@ -240,6 +251,7 @@ func (t *Table) rebuild(slot int, now int64) {
 	shards, next := a.shards(), 0
 	for i := range old {
 		if old[i].End() <= now {
+			t.Discarding(now, &old[i])
 			continue
 		}
 		if next = max(next, position(old[i].ID, positions)); next == len(shards) {
@@ -279,6 +291,7 @@ func (t *Table) evictOne(now int64, id uint64) bool {
 				continue
 			}
 			if l.End() <= now {
+				t.Discarding(now, l)
 				t.removeAt(t.evictionSlot, i)
 				return true
 			}
@@ -291,6 +304,7 @@ func (t *Table) evictOne(now int64, id uint64) bool {
 	if !t.evicts || victim == nil || victim.Level() >= protectedLevel {
 		return false
 	}
+	t.Discarding(now, victim)
 	t.Remove(victim.ID, victim.Tag)
 	t.evicted++
 	return true

@@ -230,10 +230,11 @@ type Features int64
 
 // The features.
 const (
-	TakesRights   Features = 1 << iota
-	TakesCommands          // and knows the causes Held and Banned
+	TakesRights    Features = 1 << iota
+	TakesCommands           // and knows the causes Held and Banned
+	ArchivesMonths          // adds no item, but announces that the node keeps the counts of last month
 
-	AllFeatures = TakesRights | TakesCommands
+	AllFeatures = TakesRights | TakesCommands | ArchivesMonths
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.

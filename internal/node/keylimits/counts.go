@@ -129,7 +129,7 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 	if r == nil {
 		return errNoCounter
 	}
-	_ = readCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // the chunk was validated above
+	_ = readAllCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // the chunk was validated above
 		r.counter.With(func(core *replication.Core, now int64) {
 			evicted := core.Stats().Evicted
 			for _, s := range saved {

@@ -77,7 +77,7 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 		return
 	}
 	defer file.Close()
-	_ = readCounts(file, time.Now, func(saved []replication.Saved) { // checkCounts has reported any damage
+	_ = readAllCounts(file, time.Now, func(saved []replication.Saved) { // checkCounts has reported any damage
 		counter.With(func(core *replication.Core, now int64) {
 			for _, s := range saved {
 				core.Import(now, s)

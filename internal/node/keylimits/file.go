@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
@@ -50,8 +51,16 @@ func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 }
 
 // readCounts calls take with the counts of each intact block. It reduces their remaining lifetimes
-// by the time since the block was saved.
-func readCounts(file io.Reader, wall func() time.Time, take func([]replication.Saved)) (err error) {
+// by the time since the block was saved, and omits the counts that have expired.
+func readCounts(file io.Reader, wall func() time.Time, take func([]replication.Saved)) error {
+	return readAllCounts(file, wall, func(saved []replication.Saved) {
+		take(slices.DeleteFunc(saved, func(s replication.Saved) bool { return s.TTL <= 0 }))
+	})
+}
+
+// readAllCounts is like readCounts, but includes expired counts, from which the counter recovers
+// last month's usage.
+func readAllCounts(file io.Reader, wall func() time.Time, take func([]replication.Saved)) (err error) {
 	le, in := binary.LittleEndian, bufio.NewReader(file)
 	if line, _ := in.Peek(len(firstLine)); string(line) != firstLine {
 		return fmt.Errorf("%w, or of a later version", errDamaged)
@@ -83,12 +92,11 @@ func appendCounts(to []replication.Saved, body []byte, wall time.Time) []replica
 	le := binary.LittleEndian
 	passed := uint64(max(0, wall.UnixMilli()-int64(le.Uint64(body)))) // a clock that was set back must not extend the counts
 	for b := body[clockBytes:]; len(b) > 0; b = b[countBytes:] {
-		if left := min(le.Uint64(b[20:]), maxRemainingMillis); left > passed {
-			to = append(to, replication.Saved{Strict: b[29] == 1, Copy: count.Copy{
-				ID: le.Uint64(b), Tag: le.Uint32(b[8:]), Used: int64(le.Uint64(b[12:])),
-				TTL: time.Duration(left-passed) * time.Millisecond, Level: int64(b[28]), Persistent: true,
-			}})
-		}
+		left := int64(min(le.Uint64(b[20:]), maxRemainingMillis)) - int64(min(passed, maxRemainingMillis))
+		to = append(to, replication.Saved{Strict: b[29] == 1, Copy: count.Copy{
+			ID: le.Uint64(b), Tag: le.Uint32(b[8:]), Used: int64(le.Uint64(b[12:])),
+			TTL: time.Duration(left) * time.Millisecond, Level: int64(b[28]), Persistent: true,
+		}})
 	}
 	return to
 }

@@ -108,6 +108,7 @@ type Keys struct {
 
 	mu         sync.Mutex // guards the fields below
 	setting    Setting
+	days       calendar.Calendar // caches setting.Calendar
 	secrets    secretSet
 	published  []secretUse // the snapshot of secrets that requests use; copy-on-write
 	neededAt   int64       // when this node or another member was last known to have key limits
@@ -171,6 +172,7 @@ func (k *Keys) Apply(s Setting) {
 			r.scheduleBroadcast() // a new member needs the hash secret in order to use the counts that it receives
 		}
 		r.counter.With(func(core *replication.Core, now int64) { core.Tune(s.Tuning); r.followRosterLocked(core, now, &s) })
+		k.archiveMonthsLocked(r.counter)
 	case s.needsCounter():
 		k.startLocked()
 	}

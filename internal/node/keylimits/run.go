@@ -3,6 +3,7 @@ package keylimits
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/cluster/peer"
@@ -60,6 +61,7 @@ func (k *Keys) startLocked() {
 		Name: k.deps.Name, Members: k.setting.Members, Tuning: k.setting.Tuning, Now: k.deps.Now,
 		Send: func(to string, packet []byte) { k.deps.Mux.Send(to, peer.Counts, packet) },
 	})
+	k.archiveMonthsLocked(counter)
 	if err := k.disk.consumeMarker(counter, k.setting.Lineage); err != nil { // must precede loadCounts, which would delete the marker file
 		k.deps.Log.Warn("cannot use this node's saved vote on strict counts; it catches up from the other nodes instead", "file", k.disk.path(markerFile), "err", err)
 	}
@@ -94,6 +96,9 @@ func (k *Keys) maintenanceLoop(ctx context.Context, r *run) {
 			k.saveSecrets()
 		case <-ticker.C:
 			k.watchVote(r)
+			k.mu.Lock()
+			k.archiveMonthsLocked(r.counter)
+			k.mu.Unlock()
 			if k.unneeded() {
 				k.save(r) // the limits may be added again later
 				k.endWait(&r.vote)
@@ -101,6 +106,14 @@ func (k *Keys) maintenanceLoop(ctx context.Context, r *run) {
 			}
 		}
 	}
+}
+
+// archiveMonthsLocked tells the counter when the last month and the current one end.
+func (k *Keys) archiveMonthsLocked(counter *keylimit.Counter) {
+	if k.days.Spec() != k.setting.Calendar {
+		k.days, _ = k.setting.Calendar.Load() // the epoch was validated
+	}
+	counter.ArchiveMonths(slices.Concat(k.setting.Limits, k.setting.Outgoing), k.days, time.Now())
 }
 
 func (k *Keys) save(r *run) {
