@@ -51,10 +51,11 @@ func (p *program) keyCommand() *cobra.Command {
 		Example: `  subak key show per-key -
   subak key set per-key - 5000/hour --keep --note "ticket 4711"
   subak key block login 192.0.2.1 --for 24h
-  subak key list`,
+  subak key list
+  subak key usage plans customers.csv --month last`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 { // the error omits the argument, which may be a secret key
-				return errors.New("expected one of show, set, block, unset, reset and list")
+				return errors.New("expected one of show, set, block, unset, reset, list and usage")
 			}
 			return nil
 		},
@@ -65,8 +66,9 @@ func (p *program) keyCommand() *cobra.Command {
 		p.keyAction(api.KeySet, "Override a key's limits, or make it unlimited", "subak key set per-key - 500/s --keep\n  subak key set per-key - 10/s 5000/hour\n  subak key set per-key - unlimited --for 2h\n  subak key set spend search 2000USD/month"),
 		p.keyAction(api.KeyBlock, "Refuse all requests of a key that the limit applies to", "subak key block login 192.0.2.1 --for 24h"),
 		p.keyAction(api.KeyUnset, "Undo set or block", "subak key unset login 192.0.2.1"),
-		p.keyAction(api.KeyReset, "Reset a key's usage to zero", "subak key reset login 192.0.2.1"),
+		p.keyAction(api.KeyReset, "Reset a key's usage to zero, and end its ban", "subak key reset login 192.0.2.1\n  subak key reset plans acme --period day"),
 		p.keyListCommand(),
+		p.keyUsageCommand(),
 	)
 	return cmd
 }
@@ -86,6 +88,8 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 				return errors.New("expected the arguments " + use)
 			case cmd.Flags().Changed("for") && lasts < time.Second:
 				return errors.New("--for must be at least 1s")
+			case cmd.Flags().Changed("period") && r.Period == "":
+				return errors.New("--period is empty; leave it out to reset all periods")
 			}
 			return nil
 		},
@@ -115,6 +119,9 @@ func (p *program) keyAction(action api.KeyAction, short, example string) *cobra.
 	cmd.Flags().StringVar(&r.Plan, "plan", "", "treat the key as if its requests named this `PLAN`")
 	if action == api.KeySet {
 		cmd.Flags().BoolVar(&r.Keep, "keep", false, "keep the key's amounts for the periods that this command does not set")
+	}
+	if action == api.KeyReset {
+		cmd.Flags().StringVar(&r.Period, "period", "", "reset only the amount with this `PERIOD`, such as min, day or month (default: all)")
 	}
 	if action == api.KeySet || action == api.KeyBlock {
 		cmd.Flags().Var((*durationWithDays)(&lasts), "for", "expire the override after this time, such as 30m, 24h or 7d (default: never)")
@@ -265,14 +272,26 @@ func (p *page) key(k *api.Key, plan string) *page {
 	if k.Shadow {
 		p.labelled("", "in shadow mode: nothing is refused")
 	}
-	var left []string
+	var used, left []string
 	for _, a := range k.Amounts {
 		left = append(left, leftWords(&a))
+		if a.Used != nil {
+			used = append(used, formatKeyUnits(*a.Used, a.Unit)+" of "+a.Amount)
+		}
 	}
 	if len(left) > 0 && k.Unreached > 0 {
 		left = append(left, "this node does not reach "+count(k.Unreached, "member", "members")+", so less may be left")
 	}
 	p.labelled("left", left...)
+	p.labelled("used", used...)
+	if s := k.Slots; s != nil && s.Used != nil {
+		p.labelled("slots", fmt.Sprintf("%d of %d in use", *s.Used, s.Most))
+	} else if s != nil {
+		p.labelled("slots", fmt.Sprintf("unknown of %d: the node that counts this key did not answer", s.Most))
+	}
+	if k.BannedSeconds > 0 {
+		p.labelled("banned", "refused for another "+formatSeconds(k.BannedSeconds)+"; subak key reset ends the ban")
+	}
 	for _, o := range k.Overrides {
 		label, words := "override", "since "+formatTime(o.Since)
 		if o.Limit == "reset" {
@@ -288,14 +307,18 @@ func (p *page) key(k *api.Key, plan string) *page {
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }
 
+func formatKeyUnits(n int64, unit string) string {
+	if unit == pricing.Unit {
+		return pricing.FormatDollars(n)
+	}
+	return strconv.FormatInt(n, 10)
+}
+
 func leftWords(a *api.KeyAmount) string {
 	if a.Left < 0 {
 		return "unknown of " + a.Amount + ": " + cmp.Or(a.Unknown, "the node that counts this key did not answer")
 	}
-	amount := func(n int64) string { return strconv.FormatInt(n, 10) }
-	if a.Unit == pricing.Unit {
-		amount = pricing.FormatDollars
-	}
+	amount := func(n int64) string { return formatKeyUnits(n, a.Unit) }
 	words := amount(a.Left) + " of " + a.Amount
 	if a.Most != a.Units {
 		words = fmt.Sprintf("%s of %s at once, at %s", amount(a.Left), amount(a.Most), a.Amount)

@@ -46,7 +46,7 @@ budget to see its details. --json prints all budgets unless you name a budget or
 				if watch != 0 {
 					return a.watchStatus(ctx, c, q, watch)
 				}
-				s, err := q.fetch(ctx, c)
+				s, err := q.fetchWithKeyTraffic(ctx, c)
 				if err == nil {
 					err = a.printStatus(&s)
 				}
@@ -81,7 +81,7 @@ func (a *nodeCommand) watchStatus(ctx context.Context, c *api.Client, q statusQu
 	ticks := time.NewTicker(every)
 	defer ticks.Stop()
 	for {
-		s, err := q.fetch(ctx, c)
+		s, err := q.fetchWithKeyTraffic(ctx, c)
 		fmt.Fprint(a.out, before)
 		switch {
 		case ctx.Err() != nil:

@@ -1,11 +1,28 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
 	"github.com/subak-io/subak/internal/model/api"
 )
+
+// fetchWithKeyTraffic adds the cluster's requests under each key limit to the node's status. The
+// status is still useful without them, for example from a node of an older release.
+func (q statusQuery) fetchWithKeyTraffic(ctx context.Context, c *api.Client) (api.Status, error) {
+	s, err := q.fetch(ctx, c)
+	if err != nil || s.Keys == nil || len(s.Keys.Limits) == 0 {
+		return s, err
+	}
+	if traffic, err := c.KeyTraffic(ctx); err == nil {
+		for i := range traffic.Limits {
+			traffic.Limits[i].Recent = nil
+		}
+		s.Keys.Cluster = &traffic
+	}
+	return s, nil
+}
 
 func keyCounterPart(p *page, c *api.KeyCounter) {
 	if c == nil {
@@ -18,24 +35,39 @@ func keyCounterPart(p *page, c *api.KeyCounter) {
 		strict = fmt.Sprintf(", and %d strict ones", c.StrictCounts)
 	}
 	p.line("  table: %d of %d counts%s, in %.1f MB", c.Counts, c.Most, strict, float64(c.Bytes)/1e6)
-	var rows [][]string
-	for _, l := range c.Limits {
-		each, refusals := l.Default, fmt.Sprint(l.NotAdmitted())
-		if l.Strict {
-			each += ", strict"
-		}
-		if l.Shadow {
-			each, refusals = each+", shadow", "("+refusals+")"
-		}
-		rows = append(rows, []string{l.Name, each, fmt.Sprint(l.Requests["admitted"]), refusals})
-	}
-	if rows != nil {
-		p.table("  ", []string{"limit", "each key", ">admitted here", ">refused here"}, rows)
-	}
+	keyLimitsTable(p, c)
 	for _, l := range c.Limits {
 		if l.UnknownPlans > 0 {
 			p.line("  %s: %d of its requests named an unknown plan and got the default; the latest names: %+q", l.Name, l.UnknownPlans, l.UnknownPlanNames)
 		}
+	}
+}
+
+func keyLimitsTable(p *page, c *api.KeyCounter) {
+	header, totals := []string{"limit", "each key", ">admitted here", ">refused here"}, map[string]api.Decisions{}
+	if c.Cluster != nil {
+		header = append(header, ">admitted in cluster", ">refused in cluster")
+		for _, l := range c.Cluster.Limits {
+			totals[l.Name] = l.Total
+		}
+	}
+	var rows [][]string
+	for _, l := range c.Limits {
+		each, refusals, all := l.Default, "%d", totals[l.Name]
+		if l.Strict {
+			each += ", strict"
+		}
+		if l.Shadow {
+			each, refusals = each+", shadow", "(%d)"
+		}
+		row := []string{l.Name, each, fmt.Sprint(l.Requests["admitted"]), fmt.Sprintf(refusals, l.NotAdmitted()), fmt.Sprint(all.Admitted), fmt.Sprintf(refusals, all.Refused)}
+		rows = append(rows, row[:len(header)])
+	}
+	if rows != nil {
+		p.table("  ", header, rows)
+	}
+	if c.Cluster != nil && len(c.Cluster.Missing) > 0 {
+		p.line("  the cluster's counts lack %s: no answer, or an older release", list(c.Cluster.Missing))
 	}
 }
 

@@ -27,7 +27,7 @@ budgets:
     limit: %d/s
     allowances: [1M/month]
     tenants: {named: [{name: acme, limit: 50/s, allowances: [1000/day]}]}
-key_limits: [{name: each, per: {header: X-Tenant}, limit: 1M/s}]
+key_limits: [{name: each, per: {header: X-Tenant}, limit: [1M/s, 1M/month]}]
 `
 
 // startNodes runs two real nodes with tenants, allowances and steering, and sends one a request.
@@ -119,6 +119,8 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 	call("POST", "/v1/refund", `{`+stated+`, "cost": 1, "id": "first"}`, 200)
 	call("POST", "/v1/block", `{`+stated+`, "count_refused": true, "ttl": "1m", "used": 9}`, 200)
 	call("POST", "/v1/reset", `{`+stated+`}`, 200)
+	call("POST", "/v1/keys/usage", `{"name": "each", "keys": ["acme"]}`, 200)
+	call("POST", "/v1/keys/usage.csv?name=each", "acme", 200)
 	call("POST", "/v1/losses/accept", `{"all": true}`, 200)
 	call("POST", "/v1/losses/accept", `{"ids": ["none"]}`, 400)
 	snapshot := savedSnapshot(t, admin)

@@ -23,7 +23,7 @@ type Operation struct {
 	// is the response's media type.
 	Body, Response reflect.Type
 	Text           string
-	// File reports whether the request body is a snapshot file.
+	// File reports whether the request body is a file, such as a snapshot.
 	File bool
 }
 
@@ -87,6 +87,16 @@ func descriptions() map[string]Operation {
 		}},
 		api.RefusedKeysPath: {ID: "getRefusedKeys", Summary: "The most refused keys of each limit, over all nodes", Response: reflect.TypeFor[api.RefusedKeys](), Query: []Parameter{
 			oneLimit, {Name: "top", About: fmt.Sprintf("How many keys of each limit, 1 to %d. Default %d.", api.RefusedKeysMax, api.RefusedKeysDefault), Number: true},
+		}},
+		api.KeyTrafficPath: {ID: "getKeyTraffic", Summary: "The admitted and refused requests of each key limit, over all nodes", Response: reflect.TypeFor[api.KeyTraffic]()},
+		api.KeyUsagePath: {
+			ID: "getKeyUsage", Summary: fmt.Sprintf("This or last month's usage of up to %d keys", api.KeyUsageKeysMax),
+			Body: reflect.TypeFor[api.KeyUsageRequest](), Response: reflect.TypeFor[api.KeyUsage](),
+		},
+		api.KeyUsageCSVPath: {ID: "getKeyUsageCSV", Summary: "This or last month's usage as CSV, for a file that lists keys", File: true, Text: "text/csv", Query: []Parameter{
+			{Name: "name", About: "The key limit.", Required: true},
+			{Name: "month", About: "this, last, or one of the two as YYYY-MM. Default this."},
+			{Name: "column", About: "The heading of the column with the keys. Default key."},
 		}},
 
 		api.SnapshotPath: {ID: "saveSnapshot", Summary: "A snapshot of the cluster's counts, overrides, usage and bill; it needs the admin token", Text: api.SnapshotMediaType},

@@ -22,11 +22,12 @@ const (
 
 // requiredScope returns the permission that a route requires. It is derived from the method and
 // path, so that a new route cannot accidentally accept read-only tokens. The admin token is
-// required for every private route other than a GET, except for the POST that only shows a key. It
+// required for every private route other than a GET, except for the POSTs that only read keys. It
 // is also required for profiles, which slow the node and expose its command line, and for
 // snapshots, which contain the secrets used to hash keys.
 func (rt *route) requiredScope() scope {
-	if rt.scope == private && (rt.method != http.MethodGet && rt.path != api.KeyShow.Path() || strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath) {
+	reads := rt.method == http.MethodGet || rt.path == api.KeyShow.Path() || rt.path == api.KeyUsagePath || rt.path == api.KeyUsageCSVPath
+	if rt.scope == private && (!reads || strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath) {
 		return privileged
 	}
 	return rt.scope

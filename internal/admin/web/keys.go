@@ -29,12 +29,19 @@ type KeyAdmin interface {
 	// MostRefused collects the most refused keys from all nodes. Like Change, it waits briefly for
 	// the other nodes.
 	MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error)
+	// Traffic collects the requests of each key limit from all nodes.
+	Traffic(context.Context) api.KeyTraffic
+	// Usage collects a month's usage of the given keys from all nodes.
+	Usage(context.Context, api.KeyUsageRequest) (api.KeyUsage, error)
 }
 
 func (s *Server) keyRoutes() []route {
 	list := []route{
 		{api.OverridesPath, http.MethodGet, private, s.withKeys(s.serveOverrides)},
 		{api.RefusedKeysPath, http.MethodGet, private, s.withKeys(s.serveRefusedKeys)},
+		{api.KeyTrafficPath, http.MethodGet, private, s.withKeys(s.serveKeyTraffic)},
+		{api.KeyUsagePath, http.MethodPost, private, s.asExport(s.serveKeyUsage)},
+		{api.KeyUsageCSVPath, http.MethodPost, private, s.asExport(s.serveKeyUsageCSV)},
 	}
 	for _, action := range []api.KeyAction{api.KeyShow, api.KeySet, api.KeyBlock, api.KeyUnset, api.KeyReset} {
 		list = append(list, route{action.Path(), http.MethodPost, private, s.withKeys(s.serveKey(action))})
@@ -52,14 +59,7 @@ func (s *Server) withKeys(next http.HandlerFunc) http.HandlerFunc {
 func (s *Server) serveKey(action api.KeyAction) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var request api.KeyRequest
-		body := json.NewDecoder(r.Body)
-		body.DisallowUnknownFields()
-		if err := body.Decode(&request); err != nil {
-			status := http.StatusBadRequest
-			if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-				status = http.StatusRequestEntityTooLarge
-			}
-			fail(w, status, `the body is not an object such as {"name": "per-key", "key": "..."}: `+err.Error())
+		if !readKeyBody(w, r, &request, `{"name": "per-key", "key": "..."}`) {
 			return
 		}
 		if action == api.KeyShow {
@@ -70,10 +70,29 @@ func (s *Server) serveKey(action api.KeyAction) http.HandlerFunc {
 		done, err := s.cfg.Keys.Change(r.Context(), action, request)
 		if done.Changed {
 			s.log.Warn("override of a key", "action", action, "name", done.Key.Name, "fingerprint", done.Key.Fingerprint,
-				"limit", done.Key.Limit, "seconds", request.Seconds, "note", request.Note, "from", r.RemoteAddr)
+				"limit", done.Key.Limit, "period", request.Period, "seconds", request.Seconds, "note", request.Note, "from", r.RemoteAddr)
 		}
 		writeResult(w, done, err, http.StatusServiceUnavailable)
 	}
+}
+
+// readKeyBody decodes a JSON body. On failure it writes the error response and returns false.
+func readKeyBody(w http.ResponseWriter, r *http.Request, request any, example string) bool {
+	body := json.NewDecoder(r.Body)
+	body.DisallowUnknownFields()
+	err := body.Decode(request)
+	if err != nil {
+		status := http.StatusBadRequest
+		if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+			status = http.StatusRequestEntityTooLarge
+		}
+		fail(w, status, "the body is not an object such as "+example+": "+err.Error())
+	}
+	return err == nil
+}
+
+func (s *Server) serveKeyTraffic(w http.ResponseWriter, r *http.Request) {
+	reply(w, http.StatusOK, s.cfg.Keys.Traffic(r.Context()))
 }
 
 func (s *Server) serveOverrides(w http.ResponseWriter, r *http.Request) {

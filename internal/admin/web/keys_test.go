@@ -19,6 +19,16 @@ func (someKeys) Change(context.Context, api.KeyAction, api.KeyRequest) (api.KeyC
 	return api.KeyChange{}, nil
 }
 
+func (someKeys) Traffic(context.Context) api.KeyTraffic {
+	return api.KeyTraffic{Nodes: 3, Missing: []string{"syd", "old"}, StepSeconds: 2, Limits: []api.LimitTraffic{
+		{Name: "per-key", Recent: []api.Decisions{{Admitted: 20, Refused: 30}, {Admitted: 20, Refused: 20}}},
+	}}
+}
+
+func (someKeys) Usage(_ context.Context, r api.KeyUsageRequest) (api.KeyUsage, error) {
+	return api.KeyUsage{Keys: make([]api.KeyMonthly, len(r.Keys))}, nil
+}
+
 func (someKeys) MostRefused(context.Context, string, int) (api.RefusedKeys, error) {
 	return api.RefusedKeys{Minutes: 5, Nodes: 4, Missing: []string{"syd"}, Limits: []api.LimitRefused{
 		{Name: "per-key", Per: "header <b>X-Key", Limit: "100/min", Refusals: 12345, Keys: []api.RefusedKey{
@@ -40,7 +50,9 @@ func TestTheReadTokenShowsKeysAndChangesNone(t *testing.T) {
 		_, show := c.ShowKey(t.Context(), api.KeyRequest{})
 		_, list := c.Overrides(t.Context(), "")
 		_, top := c.RefusedKeys(t.Context(), "", 1)
-		if err := errors.Join(show, list, top); err != nil {
+		_, traffic := c.KeyTraffic(t.Context())
+		_, usage := c.KeyUsage(t.Context(), api.KeyUsageRequest{Keys: []string{"k"}}, nil)
+		if err := errors.Join(show, list, top, traffic, usage); err != nil {
 			t.Errorf("%s: %v", token, err)
 		}
 		for _, action := range []api.KeyAction{api.KeySet, api.KeyBlock, api.KeyUnset, api.KeyReset} {
@@ -55,7 +67,7 @@ func TestTheReadTokenShowsKeysAndChangesNone(t *testing.T) {
 func testRefusedKeysAreListed(t *testing.T, b *browser) {
 	backend := setUpDashboard(t, b, fiveCities(), Config{Keys: someKeys{}}, func(s *api.Status) { s.Keys = &api.KeyCounter{} })
 	b.open()
-	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd"} {
+	for _, want := range []string{"100/min per header <b>X-Key", "refused 12,345 requests", api.Fingerprint("per-key", 1<<60), "blocked", "no key", "would have refused 1 request", "2001:db8:aaaa:bbbb::/64", "No answer from syd, old"} {
 		b.waitForText("#keys-panel", want)
 	}
 	b.screenshot("keys")
@@ -67,7 +79,7 @@ func testRefusedKeysAreListed(t *testing.T, b *browser) {
 			s.Budgets, s.Keys = nil, &api.KeyCounter{Limits: []api.KeyLimitCount{{Name: "per-key"}}}
 		}
 	})
-	b.waitForText(".verdict", "One key limit")
+	b.waitForText("#verdict-line", "40 admitted, 50 refused")
 	b.wait(`document.querySelector('.plot-panel').hidden && !document.querySelector('#keys-panel').hidden`)
 	b.expectNoErrors()
 }

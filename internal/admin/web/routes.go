@@ -95,6 +95,8 @@ func (s *Server) guarded(rt route) http.Handler {
 		maxBytes := int64(bodyBytesMax)
 		if rt.path == applyPath {
 			maxBytes = changeBytesMax
+		} else if strings.HasPrefix(rt.path, api.KeyUsagePath) {
+			maxBytes = api.KeyUsageBytesMax
 		} else if strings.HasPrefix(rt.path, api.KeysPath) {
 			maxBytes = keyBytesMax
 		} else if strings.HasPrefix(rt.path, api.SnapshotPath) {

@@ -144,17 +144,18 @@ type Config struct {
 
 // Server is the admin HTTP server. It listens from New on, and serves requests during Run.
 type Server struct {
-	cfg      Config
-	backend  Backend
-	log      *slog.Logger
-	listener net.Listener
-	address  address
-	guard    *guard
-	conns    *connLimiter
-	changing chan struct{} // semaphore of size changesMax
-	metrics  metrics
-	hub      *hub
-	http     *http.Server
+	cfg       Config
+	backend   Backend
+	log       *slog.Logger
+	listener  net.Listener
+	address   address
+	guard     *guard
+	conns     *connLimiter
+	changing  chan struct{} // semaphore of size changesMax
+	exporting chan struct{} // semaphore of size 1
+	metrics   metrics
+	hub       *hub
+	http      *http.Server
 }
 
 // New binds the address and returns the server. It fails if other machines can reach the address
@@ -173,7 +174,7 @@ func New(cfg Config, b Backend) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, backend: b, log: cfg.Log, listener: listener, address: addr, metrics: newMetrics()}
+	s := &Server{cfg: cfg, backend: b, log: cfg.Log, listener: listener, address: addr, metrics: newMetrics(), exporting: make(chan struct{}, 1)}
 	if err := s.metrics.register(cfg.Registerer); err != nil {
 		listener.Close()
 		return nil, fmt.Errorf("admin: register metrics: %w", err)

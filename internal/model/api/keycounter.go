@@ -36,6 +36,8 @@ type KeyCounter struct {
 	Evicted   int64           `json:"evicted"`
 	Uncounted int64           `json:"uncounted"`
 	Limits    []KeyLimitCount `json:"limits"`
+	// Cluster has the totals over all nodes. Only subak status adds it, from /v1/keys/traffic.
+	Cluster *KeyTraffic `json:"cluster,omitempty"`
 }
 
 // KeyLimitCount holds one key limit's decisions at this node since it started.

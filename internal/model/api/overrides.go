@@ -54,6 +54,8 @@ type KeyRequest struct {
 	Limit []string `json:"limit,omitempty"`
 	// Keep makes the set action retain the key's amounts for periods that Limit does not name.
 	Keep bool `json:"keep,omitempty"`
+	// Period restricts the reset action to the amount with this period, such as min or month.
+	Period string `json:"period,omitempty"`
 	// Seconds is how long a set or block lasts. 0 means until it is unset.
 	Seconds int64 `json:"seconds,omitempty"`
 	// Note is a comment for set, block and reset, visible to anyone with read access.
@@ -74,10 +76,21 @@ type Key struct {
 	Shadow    bool        `json:"shadow,omitempty"`
 	Amounts   []KeyAmount `json:"amounts"`
 	Overrides []Override  `json:"overrides,omitempty"`
+	// Slots is set if the limit bounds the key's concurrent requests.
+	Slots *KeySlots `json:"slots,omitempty"`
+	// BannedSeconds is set if the key is banned. It is the time until the ban has ended and one of
+	// the key's amounts has quota.
+	BannedSeconds float64 `json:"banned_seconds,omitempty"`
 	// Unused is true if the key has no count and this node has not refused it recently.
 	Unused bool `json:"unused,omitempty"`
 	// Unreached is the number of unreachable members, whose counts may be missing.
 	Unreached int `json:"unreached,omitempty"`
+}
+
+// KeySlots is the number of requests that a key has in progress.
+type KeySlots struct {
+	Used *int64 `json:"used,omitempty"` // absent if the node that counts the key did not respond
+	Most int64  `json:"most"`
 }
 
 // KeyAmount is the remaining quota under one of a key's amounts.
@@ -88,6 +101,9 @@ type KeyAmount struct {
 	Unit string `json:"unit,omitempty"`
 	Kind string `json:"kind"` // window, sliding or bucket
 	Most int64  `json:"most"` // the maximum remaining quota: the amount, or a bucket's burst
+	// Used is the usage that counts against the amount, which it can exceed. It is absent if it is
+	// unknown.
+	Used *int64 `json:"used,omitempty"`
 	// Left is the remaining quota, or -1 if the node that counts the key did not respond. It
 	// excludes quota that has been leased to other nodes for a busy key.
 	Left int64 `json:"left"`

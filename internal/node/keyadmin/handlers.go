@@ -19,6 +19,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
@@ -111,20 +112,45 @@ func (mgr *Manager) describeKey(ctx context.Context, s *subject, plan string) ap
 		return k
 	}
 	charges, _ := e.AppendCharges(nil, s.key, plan, 0)
+	mgr.describeCounts(ctx, s, charges, &k)
+	return k
+}
+
+// describeCounts adds the state of the key's amounts, slots and ban to k.
+func (mgr *Manager) describeCounts(ctx context.Context, s *subject, charges []keylimit.Charge, k *api.Key) {
 	s.limits.keyLimits.Inspect(ctx, charges)
 	s.limits.keyLimits.With(func(core *replication.Core, _ int64) { all := core.Stats(); k.Unreached = all.Members - all.Live })
 	kinds := [count.Kinds]string{count.Window: "window", count.Sliding: "sliding", count.Bucket: "bucket"}
-	for _, c := range charges {
-		a := api.KeyAmount{Amount: c.Amount.Format(e.Unit), Units: c.Amount.Units, Unit: e.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Capacity(), Left: c.Remaining}
+	used := mgr.usedOf(ctx, s, charges)
+	for i, c := range charges {
+		// Each verdict's Retry is the longer of the ban and the wait for its own amount.
+		if c.Cause == wire.Banned && (k.BannedSeconds == 0 || c.Retry.Seconds() < k.BannedSeconds) {
+			k.BannedSeconds = c.Retry.Seconds()
+		}
+		if c.IsSlot() {
+			if k.Slots = (&api.KeySlots{Most: c.Amount.Units}); c.Remaining >= 0 {
+				k.Slots.Used = new(c.Total())
+			}
+			continue
+		}
+		a := api.KeyAmount{Amount: c.Amount.Format(c.Entry.Unit), Units: c.Amount.Units, Unit: c.Entry.Unit, Kind: kinds[c.Rule.Kind], Most: c.Rule.Headroom(c.Rule.Capacity()), Left: -1}
+		if c.Remaining >= 0 {
+			a.Left = max(0, c.Rule.Headroom(c.Remaining))
+		}
 		if s.lacksFormerCounts() {
 			a.Left, a.Unknown = -1, formerUnknown
+		}
+		if a.Left >= 0 {
+			a.Used = &used[i]
 		}
 		if a.Left >= 0 && a.Left < a.Most {
 			a.RenewsSeconds, a.RetrySeconds = c.Reset.Seconds(), c.Retry.Seconds()
 		}
+		if a.Left == 0 && c.Rule.Sum { // a sum never refuses, so its verdict has no Retry
+			a.RetrySeconds = max(a.RetrySeconds, a.RenewsSeconds)
+		}
 		k.Amounts = append(k.Amounts, a)
 	}
-	return k
 }
 
 // describeOverride converts a record for the admin API. e is the record's limit, or nil if that has
@@ -164,6 +190,8 @@ func rejectUnusedFields(action api.KeyAction, r *api.KeyRequest) error {
 	switch lasts := action == api.KeySet || action == api.KeyBlock; {
 	case len(r.Limit) > 0 && action != api.KeySet:
 		return refuse(web.ErrInvalid, "%s takes no limit", action)
+	case r.Period != "" && action != api.KeyReset:
+		return refuse(web.ErrInvalid, "%s takes no period", action)
 	case r.Keep && action != api.KeySet:
 		return refuse(web.ErrInvalid, "%s takes no keep", action)
 	case r.Seconds != 0 && !lasts:
@@ -229,6 +257,8 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 	for _, old := range mgr.recordsOf(s.key.ID) {
 		if old.Kind == overrides.Limits && rec.Kind == old.Kind && !rec.Removed {
 			replaced = describeOverride(s.entry, old).Limit
+		} else if old.Kind == overrides.Reset && rec.Kind == old.Kind && s.caller.Rule == nil && r.Period == "" {
+			logReset(s.limits.keyLimits, s.entry, old)
 		}
 	}
 	var dropped []string
@@ -237,9 +267,12 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 	}
 	// Checked before the change, since a reset or a new limit may switch the key to other counts.
 	unused := !rec.Removed && !s.lacksFormerCounts() && !mgr.inUse(ctx, &s)
-	if action == api.KeyReset && s.caller.Rule != nil {
+	switch {
+	case r.Period != "":
+		done, err = mgr.resetPeriod(ctx, &s, &r)
+	case action == api.KeyReset && s.caller.Rule != nil:
 		done, err = mgr.resetCaller(ctx, &s)
-	} else {
+	default:
 		done, err = mgr.write(ctx, rec)
 	}
 	if done.Changed && s.caller.Rule != nil && action != api.KeyReset {

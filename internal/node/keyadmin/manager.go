@@ -10,8 +10,11 @@
 //   - catalog.go, ratelimit.go: the rules of ratelimit listeners, which are managed like key limits
 //   - kind.go, file.go: overrides on disk and in snapshots
 //   - resets.go, void.go: ending resets, and reporting overrides that have no effect
+//   - period.go: resetting one period
 //   - moves.go: moving overrides from former hash secrets to the current one
 //   - refused.go, top.go: the most refused keys, on one node and across the cluster
+//   - traffic.go, used.go, usage.go: the requests of each limit, the usage of one key, and a month's
+//     usage of many keys, which query.go fetches from other nodes
 //
 // A plaintext key is hashed immediately. It is stored, sent or shown only if it is known not to be
 // a secret.
@@ -35,6 +38,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
 
@@ -82,6 +86,11 @@ type Manager struct {
 	problem  atomic.Pointer[string]         // why overrides are not being saved, or nil
 	saving   sync.Mutex                     // guards file
 	file     file
+
+	traffic    traffic
+	monthQuery query[monthRequest, monthResponse]
+	usedQuery  query[[]replication.Request, []int64]
+
 	// running makes a new Run wait until the previous one has returned.
 	running sync.Mutex
 
@@ -108,6 +117,9 @@ func New(deps Deps) *Manager {
 		file: newFile(deps.DataDir, deps.Cluster), moves: make(chan move, movesMax),
 	}
 	d.initTopQuery()
+	d.traffic.query = newQuery(&d.deps, trafficMethod, topTimeout, d.ownTraffic)
+	d.monthQuery = newQuery(&d.deps, monthMethod, monthTimeout, d.ownMonth)
+	d.usedQuery = newQuery(&d.deps, usedMethod, usedTimeout, d.ownUsed)
 	return d
 }
 
@@ -173,6 +185,8 @@ func (mgr *Manager) exchange(ctx context.Context) {
 	tick, minute := time.NewTimer(clock.UntilBeat(every)), time.NewTicker(time.Minute)
 	defer tick.Stop()
 	defer minute.Stop()
+	sample := time.NewTicker(trafficStep)
+	defer sample.Stop()
 	var peers []string
 	var peersAt time.Time
 	turn := func() {
@@ -191,6 +205,8 @@ func (mgr *Manager) exchange(ctx context.Context) {
 			turn()
 		case <-minute.C:
 			mgr.NextMinute()
+		case <-sample.C:
+			mgr.traffic.sample(mgr.deps.Limits())
 		case in := <-mgr.inbox:
 			switch {
 			case len(in.packet) > 0 && in.packet[0] >= overrides.Kinds:

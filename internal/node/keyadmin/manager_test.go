@@ -39,6 +39,7 @@ func testLimits() []policy.Limit {
 		{Name: "api", Per: header, Default: perMinute(5), Plans: map[string]policy.Allowed{"pro": twoMinutes}, Keys: map[string]policy.Allowed{"acme": perMinute(7)}},
 		{Name: "login", Per: []policy.Source{{From: policy.Client}}, Default: perMinute(5), Strict: true},
 		{Name: "trial", Per: header, Default: perMinute(5), Shadow: true, Burst: 3},
+		holdingLimit(),
 	}
 }
 

@@ -56,6 +56,7 @@ func (mgr *Manager) endResetsLoop(ctx context.Context) {
 				void.found(r.Limit, why)
 			}
 			if r.Kind == overrides.Reset && ctx.Err() == nil && canEndReset(ctx, limits, e, r) {
+				logReset(limits, e, r)
 				mgr.withLock(func() { mgr.node.Retire(mgr.now(), r) })
 			}
 		}
@@ -106,6 +107,11 @@ func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry
 	// Wait until the key's longest window has ended. Until then, a restarting node may load from
 	// its disk a count that predates the reset.
 	if slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return age < max(c.Rule.Period, c.Rule.WindowLeft) }) {
+		return false
+	}
+	// A ban belongs to a reset like a count. Ending the reset must neither revive the ban that it
+	// ended, nor end a later one.
+	if age < e.Ban || hasSlotOrBan(ctx, limits, e, key) {
 		return false
 	}
 	//mutant:reset-ends-empty set true

@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/ratelimit"
 )
@@ -173,8 +174,18 @@ func (mgr *Manager) inUse(ctx context.Context, s *subject) bool {
 	if _, reset := s.entry.AllowedFor(s.key, ""); reset != 0 {
 		charges = append(charges, s.entry.PossibleCharges(s.key, reset)...)
 	}
-	s.limits.keyLimits.Inspect(ctx, charges)
-	return slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Remaining >= 0 && c.Remaining < c.Rule.Capacity() })
+	return hasState(ctx, s.limits.keyLimits, charges) || hasSlotOrBan(ctx, s.limits.keyLimits, s.entry, s.key)
+}
+
+func hasSlotOrBan(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry, key keylimit.Key) bool {
+	charges, _ := e.AppendCharges(nil, key, "", 0)
+	return e.Direct() && hasState(ctx, limits, charges)
+}
+
+// hasState reports whether the owner has usage or a ban for any of the charges.
+func hasState(ctx context.Context, limits *keylimit.Limits, charges []keylimit.Charge) bool {
+	limits.Inspect(ctx, charges)
+	return slices.ContainsFunc(charges, func(c keylimit.Charge) bool { return c.Cause == wire.Banned || c.Remaining >= 0 && c.Total() > 0 })
 }
 
 // hasAnyOverride is hasOverride for all known hashes of a key.

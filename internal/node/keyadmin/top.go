@@ -268,7 +268,7 @@ func rulesToList(limits *catalog, name string, parts []part) (rules []*ratelimit
 
 // sumUp aggregates the parts from all nodes for one limit.
 func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
-	l := api.LimitRefused{Name: e.Name, Per: e.DescribeKey(), Limit: e.Default.Format(e.Unit), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
+	l := api.LimitRefused{Name: e.Name, Per: e.DescribeKey(), Limit: e.DescribeDefault(), Shadow: e.Shadow, Keys: []api.RefusedKey{}}
 	sums, nodes, scope := map[uint64]RefusedKey{}, map[uint64]int{}, e.Scope()
 	for _, p := range parts {
 		if p.Scope != scope {

@@ -3,7 +3,10 @@ package keylimits
 import (
 	"bytes"
 	"context"
+	"errors"
+	"io"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,6 +42,8 @@ type node struct {
 	w       *world
 	cut     atomic.Bool
 	receive func(string, []byte)
+	rpc     peer.RPC
+	serve   func(string, io.ReadWriteCloser)
 	driver  *durable.Driver
 	begin   func()
 	end     func()
@@ -65,7 +70,7 @@ func inWorld(t *testing.T, scenario func(*world)) {
 			for _, n := range w.all() {
 				n.Close()
 			}
-			time.Sleep(time.Second) // lets the packets in flight arrive
+			time.Sleep(time.Minute) // lets the packets in flight arrive, and idle streams time out
 		}()
 		scenario(w)
 	})
@@ -108,6 +113,7 @@ func (w *world) add(deps Deps) *node {
 		n.Keys.Close()
 	})
 	deps.Mux.Connect(n)
+	n.rpc.Connect(n)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.nodes[deps.Name] = n
@@ -152,6 +158,20 @@ func (n *node) SendExpress(peer string, packet []byte) bool {
 		time.AfterFunc(time.Millisecond, func() { to.receive(n.deps.Name, kept) })
 	}
 	return true
+}
+
+func (n *node) OnStream(f func(string, io.ReadWriteCloser)) { n.serve = f }
+
+func (n *node) OpenStream(_ context.Context, peer string) (io.ReadWriteCloser, error) {
+	n.w.mu.Lock()
+	to := n.w.nodes[peer]
+	n.w.mu.Unlock()
+	if to == nil || to.cut.Load() || n.cut.Load() {
+		return nil, errors.New("no route")
+	}
+	near, far := net.Pipe()
+	go to.serve(n.deps.Name, far)
+	return near, nil
 }
 
 func (n *node) stop() {

@@ -59,7 +59,7 @@ func (w *world) startFull(deps Deps) fullNode {
 			return slices.DeleteFunc(slices.Clone(n.Members()), func(name string) bool { return name == deps.Name })
 		},
 		Send: func(to string, packet []byte) { n.deps.Mux.Send(to, peer.Overrides, packet) },
-		RPC:  &peer.RPC{},
+		RPC:  &n.rpc,
 	})
 	if _, err := manager.Kind().Load(); err != nil {
 		w.t.Fatal(err)

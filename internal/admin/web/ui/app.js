@@ -9,6 +9,7 @@ import * as flow from './flow.js';
 import * as members from './members.js';
 import * as node from './node.js';
 import * as tenants from './tenants.js';
+import * as key from './key.js';
 import * as keys from './keys.js';
 import * as notices from './notices.js';
 import * as steering from './steering.js';
@@ -103,6 +104,7 @@ async function start() {
 function askToken(message) {
   stream.close();
   token.clear();
+  key.close();
   state.status = null;
   byId('main').hidden = true;
   byId('freeze').hidden = true;
@@ -148,7 +150,7 @@ function render() {
 function showVerdict() {
   const s = state.status;
   if (!s) return;
-  const judged = verdict.judge(s, current());
+  const judged = verdict.judge(s, current(), keys.headline());
   const shown = state.lost ? verdict.outdated(judged) : judged;
   verdict.show(shown);
   document.title = `${{ ok: '\u2713', idle: '?', warn: '!', bad: '\u2717' }[shown.level]} ${name(s.node)} \u00b7 Subak`;

@@ -1,14 +1,23 @@
-// The most refused keys of each key limit. They are not part of the status, because the node has
-// to query all its peers, so they are fetched while the page is visible.
+// The traffic and the most refused keys of each key limit. They are not part of the status, because
+// the node has to query all its peers, so they are fetched while the page is visible.
 
-import { byId, el, keyed, text } from './dom.js';
+import { byId, el, keyed, segments, text } from './dom.js';
 import { grouped, name, names } from './format.js';
 import { get } from './stream.js';
+import { Plot } from './plot.js';
+import * as key from './key.js';
 
 const EVERY = 2000; // ms between two fetches
+const SERIES = [{ key: 'admitted', label: 'Admitted', filled: true }, { key: 'refused', label: 'Refused' }];
 
 let due = 0;
+let timeSpan = 300_000;
+let summary = '';
 
+// headline describes the recent traffic of the limit that refuses most.
+export const headline = () => summary;
+
+const total = (l, result) => (l.recent ?? []).reduce((sum, step) => sum + (step[result] ?? 0), 0);
 const counted = (n, word) => `${grouped(n)} ${word}${n === 1 ? '' : 's'}`;
 
 // show is called on every status.
@@ -17,41 +26,68 @@ export async function show(status) {
   if (!status.keys || performance.now() < due) return;
   due = Infinity;
   try {
-    draw(await get('v1/keys/refused'));
+    key.refresh();
+    draw(...await Promise.all([get('v1/keys/refused'), get('v1/keys/traffic')]));
   } catch (error) {
+    summary = '';
     text(byId('keys-note'), `These figures are old: ${error.message}`);
   } finally {
     due = performance.now() + EVERY;
   }
 }
 
-function draw(all) {
-  byId('keys-panel').hidden = all.limits.length === 0;
-  text(byId('keys-span'), `last ${all.minutes} minutes, ${counted(all.nodes, 'node')}`);
-  keyed(byId('keys'), all.limits, (l) => l.name, createLimit, updateLimit);
-  const missing = all.missing ? `No answer from ${names(all.missing)}. ` : '';
-  text(byId('keys-note'), `${missing}A key that may be a secret is shown by its fingerprint. To look at one or block it, use subak key.`);
+function draw(refused, traffic) {
+  const limits = refused.limits.map((l) => ({ ...traffic.limits.find((t) => t.name === l.name), ...l, step: traffic.step_seconds }));
+  byId('keys-panel').hidden = limits.length === 0;
+  text(byId('keys-span'), `last ${refused.minutes} minutes, ${counted(Math.min(refused.nodes, traffic.nodes), 'node')}`);
+  keyed(byId('keys'), limits, (l) => l.name, createLimit, updateLimit);
+  key.offer(new Map(limits.map((l) => [l.name, l.plans])));
+  const silent = [...new Set([...refused.missing ?? [], ...traffic.missing ?? []])];
+  const missing = silent.length ? `No answer from ${names(silent)} (unreachable, or of an older release), so the figures are too low. ` : '';
+  text(byId('keys-note'), `${missing}A key that may be a secret is shown by its fingerprint. Select a key to see or change it.`);
+  const [first] = limits.filter((l) => l.total).sort((a, b) => total(b, 'refused') - total(a, 'refused') || total(b, 'admitted') - total(a, 'admitted'));
+  summary = first ? `${name(first.name)}: ${grouped(total(first, 'admitted'))} admitted, ${grouped(total(first, 'refused'))} ${first.shadow ? 'would be ' : ''}refused in the last 5 minutes` : '';
 }
 
 function createLimit() {
-  const head = el('tr', {}, el('th', { scope: 'col' }, 'Key'), el('th', { scope: 'col' }, 'Own limit'),
+  const head = el('tr', {}, el('th', { scope: 'col' }, 'Most refused keys'), el('th', { scope: 'col' }, 'Own limit'),
     el('th', { scope: 'col', class: 'num' }, 'Nodes'), el('th', { scope: 'col', class: 'num' }, 'Refusals'));
-  return el('div', {}, el('h3'), el('p', { class: 'muted' }),
+  const legend = el('ul', { class: 'legend' });
+  const host = el('div', { class: 'plot', tabIndex: 0, role: 'group', 'aria-label': 'Plot. Arrow keys move through time.' });
+  const box = el('div', {}, el('div', {}, el('h3'), el('p', { class: 'muted' }), el('div', {}, legend, host)),
     el('div', { class: 'scroll', tabIndex: 0 }, el('table', { class: 'plain' }, el('thead', {}, head), el('tbody'))));
+  box.plot = Object.assign(new Plot(host, legend, SERIES), { maxHeight: 190, span: timeSpan });
+  return box;
 }
 
 function updateLimit(box, l) {
-  const [title, about, table] = box.children;
+  const [title, about, graph] = box.firstElementChild.children;
+  const table = box.lastElementChild;
   text(title, name(l.name) + (l.shadow ? ' (shadow)' : ''));
   text(about, `${name(l.limit)} per ${name(l.per)} \u00b7 ${l.shadow ? 'would have refused' : 'refused'} ${counted(l.refusals, 'request')}`);
+  graph.hidden = !l.total; // the limits of ratelimit count only their refusals here
+  box.plot.samples.points = (l.recent ?? []).map(({ admitted = 0, refused = 0 }, age) => ({ t: -1000 * age * l.step, admitted: admitted / l.step, refused: refused / l.step })).reverse();
+  box.plot.draw();
   table.hidden = l.keys.length === 0;
-  keyed(table.querySelector('tbody'), l.keys, (k) => k.fingerprint,
-    () => el('tr', {}, el('th', { scope: 'row' }, el('code'), el('span', { class: 'muted' })), el('td'), el('td', { class: 'num' }), el('td', { class: 'num' })), updateKey);
+  keyed(table.querySelector('tbody'), l.keys, (k) => k.fingerprint, (k) => createKey(l, k), updateKey);
+}
+
+function createKey(l, { fingerprint }) {
+  const button = el('button', { type: 'button', class: 'quiet', onclick: () => key.open({ name: l.name, fingerprint }) }, el('code'));
+  return el('tr', {}, el('th', { scope: 'row' }, button, el('span', { class: 'muted' })), el('td'), el('td', { class: 'num' }), el('td', { class: 'num' }));
 }
 
 function updateKey(tr, k) {
   const [who, ...cells] = tr.children;
-  text(who.firstElementChild, name(k.address || k.fingerprint));
+  text(who.querySelector('code'), name(k.address || k.fingerprint));
   text(who.lastElementChild, k.empty ? ' no key' : '');
   [k.limit ? name(k.limit) : '\u2013', grouped(k.nodes), grouped(k.refusals)].forEach((value, i) => text(cells[i], value));
 }
+
+segments(byId('keys-time'), [['60000', '1 min'], ['300000', '5 min']], String(timeSpan), (value) => {
+  timeSpan = Number(value);
+  for (const { plot } of byId('keys').children) {
+    plot.span = timeSpan;
+    plot.draw();
+  }
+});

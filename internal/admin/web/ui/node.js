@@ -6,6 +6,8 @@ import { figure, grouped, name, rate, shortRate, span } from './format.js';
 // show draws the panel for budget b (which may be missing) of the status.
 export function show(status, b) {
   showShare(b);
+  byId('node-share').hidden = !status.summary.budgets;
+  byId('node-classes').parentElement.hidden = !status.summary.budgets;
   showClasses(b);
   const epoch = status.epoch ?? {};
   const facts = [

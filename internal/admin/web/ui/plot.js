@@ -1,4 +1,4 @@
-// The plot of one budget over the last minutes: limit, sum of shares, sum of
+// The plot of rates over the last minutes; by default, a budget's limit, sum of shares and sum of
 // demand. Times come from the node; "now" is its newest sample.
 
 import { el, svg, text, tip } from './dom.js';
@@ -10,7 +10,7 @@ const PAD = { left: 46, right: 10, top: 28, bottom: 26 };
 
 export const SERIES = [
   { key: 'limit', label: 'Limit' },
-  { key: 'share', label: 'Sum of shares' },
+  { key: 'share', label: 'Sum of shares', filled: true },
   { key: 'demand', label: 'Sum of demand' },
 ];
 
@@ -66,8 +66,10 @@ function ago(ms, span) {
 
 // Plot draws into host and legend. Set unit, samples, span, fit and maxScale, then draw.
 export class Plot {
-  constructor(host, legend) {
+  constructor(host, legend, series = SERIES) {
     this.host = host;
+    this.series = series;
+    this.maxHeight = 280;
     this.samples = new Samples();
     this.unit = '/s';
     this.span = 300_000;
@@ -75,7 +77,7 @@ export class Plot {
     this.maxScale = Infinity; // in multiples of the limit; higher demand is always clipped
     this.cursor = null; // index among the points drawn
     this.values = {};
-    legend.replaceChildren(...SERIES.map(({ key, label }) => {
+    legend.replaceChildren(...series.map(({ key, label }) => {
       this.values[key] = el('strong');
       return el('li', { class: `series-${key}` }, el('span', { class: 'swatch', 'aria-hidden': 'true' }), `${label} `, this.values[key]);
     }));
@@ -114,14 +116,15 @@ export class Plot {
   // draw lays out the whole picture for the host's width.
   draw() {
     const width = Math.max(240, this.host.clientWidth);
-    const height = width < 500 ? 220 : 280;
+    const height = Math.min(width < 500 ? 220 : Infinity, this.maxHeight);
     const points = this.samples.points;
     const now = points.at(-1)?.t ?? 0;
     // One point before the window, so that lines enter from its edge.
     const first = points.findIndex((p) => p.t >= now - this.span);
     this.shown = points.slice(Math.max(0, first));
     const limit = points.at(-1)?.limit ?? 0;
-    const highest = this.shown.reduce((m, p) => Math.max(m, p.limit, p.share, Math.min(p.demand, this.maxScale * p.limit)), limit);
+    const clipped = (p, key) => (key === 'demand' ? Math.min(p.demand, this.maxScale * p.limit) : p[key]);
+    const highest = this.shown.reduce((m, p) => Math.max(m, ...this.series.map(({ key }) => clipped(p, key))), limit);
     const marks = ticks(perPeriod(this.fit ? limit * 1.1 : highest * 1.02, this.unit), 4).map((v) => v / perPeriod(1, this.unit));
     const top = this.fit ? limit * 1.2 || 1 : marks.at(-1);
     const inner = { w: width - PAD.left - PAD.right, h: height - PAD.top - PAD.bottom };
@@ -134,10 +137,8 @@ export class Plot {
     root.append(...this.axes(marks.filter((v) => v <= top), inner));
     const clip = svg('g', { 'clip-path': 'inset(0)' });
     clip.append(
-      svg('path', { class: 'area-share', d: area(this.shown, 'share', this.x, this.y) }),
-      svg('path', { class: 'line-demand', d: line(this.shown, 'demand', this.x, this.y) }),
-      svg('path', { class: 'line-share', d: line(this.shown, 'share', this.x, this.y) }),
-      svg('path', { class: 'line-limit', d: line(this.shown, 'limit', this.x, this.y) }));
+      ...this.series.filter((s) => s.filled).map(({ key }) => svg('path', { class: `area-${key}`, d: area(this.shown, key, this.x, this.y) })),
+      ...this.series.map(({ key }) => svg('path', { class: `line-${key}`, d: line(this.shown, key, this.x, this.y) })).reverse());
     this.hair = svg('g', { class: 'hair' });
     root.append(clip, this.hair);
     this.host.replaceChildren(root);
@@ -169,21 +170,20 @@ export class Plot {
     if (!this.shown) return;
     const at = this.cursor === null ? null : this.shown[Math.min(this.cursor, this.shown.length - 1)];
     const p = at ?? this.shown.at(-1);
-    for (const { key } of SERIES) text(this.values[key], p ? rate(p[key], this.unit) : '');
+    for (const { key } of this.series) text(this.values[key], p ? rate(p[key], this.unit) : '');
     this.hair?.replaceChildren();
     if (!at) return;
     const x = this.x(at.t);
     this.hair.append(svg('line', { x1: x, x2: x, y1: PAD.top, y2: this.size.height - PAD.bottom }),
-      ...SERIES.map(({ key }) => svg('circle', { class: `dot-${key}`, cx: x, cy: this.y(at[key]), r: 3.5 })));
+      ...this.series.map(({ key }) => svg('circle', { class: `dot-${key}`, cx: x, cy: this.y(at[key]), r: 3.5 })));
     const box = this.host.getBoundingClientRect();
     const seconds = Math.round((this.shown.at(-1).t - at.t) / 1000);
-    tip([seconds ? `${seconds} s ago` : 'now', ...SERIES.map(({ key, label }) => `${label}: ${rate(at[key], this.unit)}`)], box.left + x, box.top + 60);
+    tip([seconds ? `${seconds} s ago` : 'now', ...this.series.map(({ key, label }) => `${label}: ${rate(at[key], this.unit)}`)], box.left + x, box.top + 60);
   }
 
   describe() {
     const p = this.samples.points.at(-1);
     if (!p) return 'No samples yet';
-    return `Last ${this.span / 60_000} min. Now: limit ${rate(p.limit, this.unit)}, sum of shares ${rate(p.share, this.unit)}, ` +
-      `sum of demand ${rate(p.demand, this.unit)}.`;
+    return `Last ${this.span / 60_000} min. Now: ${this.series.map(({ key, label }) => `${label.toLowerCase()} ${rate(p[key], this.unit)}`).join(', ')}.`;
   }
 }

@@ -23,7 +23,7 @@ export class Refused extends Error {
 // Paths are relative and cookies are sent: the page may be under any path of a proxy,
 // behind its login.
 async function request(path, options = {}) {
-  const headers = {};
+  const headers = options.body ? { 'Content-Type': 'application/json' } : {};
   if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
   const response = await fetch(path, { ...options, headers, cache: 'no-store', credentials: 'same-origin' });
   if (response.ok) return response;
@@ -43,9 +43,9 @@ export async function get(path, query = {}) {
   return response.json();
 }
 
-// post sends an empty POST and fetches JSON.
-export async function post(path) {
-  return (await request(path, { method: 'POST', signal: AbortSignal.timeout(TIMEOUT) })).json();
+// post sends a POST, with an optional JSON body, and fetches JSON.
+export async function post(path, body) {
+  return (await request(path, { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(TIMEOUT) })).json();
 }
 
 // parser returns a function that takes pieces of an event stream and calls

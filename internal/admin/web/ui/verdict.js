@@ -91,8 +91,9 @@ function concerns(status) {
 const RANK = { ok: 0, idle: 1, warn: 2, bad: 3 };
 
 // judge returns the headline for budget b, the tiles and a summary. Screen readers
-// announce the summary, so it has no figures that keep changing.
-export function judge(status, b) {
+// announce the summary, so it has no figures that keep changing. keyTraffic is the
+// headline of a cluster that has only key limits.
+export function judge(status, b, keyTraffic) {
   const exceeded = status.summary.over.count > 0;
   const tiles = [judgeBudgets(status), judgeViews(status), judgeMembers(status), judgeNode(status)];
   const all = [...tiles, ...concerns(status)];
@@ -100,7 +101,7 @@ export function judge(status, b) {
   const wrong = all.slice(1).filter((t) => RANK[t.level] >= RANK.warn).map((t) => t.title.replace(/^This node is/, 'this node is'));
   const say = tiles[0].title + (wrong.length ? `${exceeded || status.summary.lowered.count ? ';' : ', but'} ${wrong.join(', ')}` : '');
   // An exceeded budget takes precedence over every other headline.
-  return { level, line: b && !exceeded ? traffic(b, status.summary.budgets > 1) : tiles[0].title, say, tiles };
+  return { level, line: b && !exceeded ? traffic(b, status.summary.budgets > 1) : (!status.summary.budgets && keyTraffic) || tiles[0].title, say, tiles };
 }
 
 // outdated marks judge's result as stale after the connection was lost.

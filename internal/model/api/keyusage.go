@@ -1,0 +1,127 @@
+package api
+
+import (
+	"context"
+	"encoding/csv"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/csvfile"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+)
+
+// The routes that export a month's usage. Both use POST, so that no key appears in a URL.
+const (
+	KeyUsagePath    = KeysPath + "usage"
+	KeyUsageCSVPath = KeysPath + "usage.csv"
+)
+
+// The limits of one request for a month's usage.
+const (
+	KeyUsageKeysMax  = 100_000
+	KeyUsageBytesMax = 16 << 20
+)
+
+// KeyUsageRequest asks how much some keys have used in a month.
+type KeyUsageRequest struct {
+	Name string `json:"name"` // a key limit with a monthly amount
+	// Month is this (the default), last, or one of these two months as YYYY-MM.
+	Month string   `json:"month,omitempty"`
+	Keys  []string `json:"keys"`
+}
+
+// KeyUsage is the usage of some keys in one month of the cluster's calendar.
+type KeyUsage struct {
+	Name  string    `json:"name"`
+	Month string    `json:"month"` // as YYYY-MM
+	From  time.Time `json:"from"`
+	To    time.Time `json:"to"`
+	// Unit is the limit's unit, or empty for requests. With USD, the numbers are microdollars.
+	Unit string `json:"unit,omitempty"`
+	// Gaps explains why usage may be missing for any key.
+	Gaps []string     `json:"gaps,omitempty"`
+	Keys []KeyMonthly `json:"keys"` // in the order of the request
+}
+
+// KeyMonthly is one key's usage in a month.
+type KeyMonthly struct {
+	Fingerprint string `json:"fingerprint,omitempty"`
+	// Used is absent if some of the key's usage may be missing.
+	Used *int64 `json:"used,omitempty"`
+	// AtLeast is the usage that was found.
+	AtLeast int64  `json:"at_least"`
+	Note    string `json:"note,omitempty"`
+}
+
+// Incomplete returns the number of keys whose usage may be missing.
+func (u *KeyUsage) Incomplete() (n int) {
+	for _, k := range u.Keys {
+		if k.Used == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// WriteCSV writes a header and one row for each key. keys are those of the request.
+func (u *KeyUsage) WriteCSV(w io.Writer, keys []string) error {
+	out, unit := csv.NewWriter(w), csvfile.Text(u.Unit)
+	if unit == "" {
+		unit = "requests"
+	}
+	gaps := strings.Join(u.Gaps, ". ")
+	_ = out.Write([]string{"key", "month", "used", "unit", "at_least", "fingerprint", "note"}) // out.Error returns the first error
+	for i, k := range u.Keys {
+		used, notes := "", []string{gaps, k.Note}
+		if k.Used != nil {
+			used, notes = u.format(*k.Used), notes[1:]
+		}
+		note := strings.Join(slices.DeleteFunc(notes, func(s string) bool { return s == "" }), ". ")
+		_ = out.Write([]string{csvfile.Text(keys[i]), u.Month, used, unit, u.format(k.AtLeast), k.Fingerprint, csvfile.Text(note)})
+	}
+	out.Flush()
+	return out.Error()
+}
+
+func (u *KeyUsage) format(n int64) string {
+	if u.Unit == pricing.Unit {
+		return fmt.Sprintf("%d.%06d", n/pricing.Dollar, n%pricing.Dollar)
+	}
+	return strconv.FormatInt(n, 10)
+}
+
+// KeyUsage returns a month's usage of any number of keys. It asks for a few thousand at a time, and
+// calls progress, unless that is nil, after each response.
+func (c *Client) KeyUsage(ctx context.Context, r KeyUsageRequest, progress func(done, all int)) (all KeyUsage, err error) {
+	for keys := r.Keys; len(all.Keys) < len(keys); {
+		r.Keys = firstBatch(keys[len(all.Keys):])
+		part, err := post[KeyUsage](ctx, c, KeyUsagePath, r)
+		if err != nil {
+			return all, err
+		}
+		if len(part.Keys) != len(r.Keys) {
+			return all, &Garbled{c.address, fmt.Errorf("it has %d keys instead of %d", len(part.Keys), len(r.Keys))}
+		}
+		part.Keys = append(all.Keys, part.Keys...)
+		part.Gaps = slices.Compact(slices.Sorted(slices.Values(append(all.Gaps, part.Gaps...))))
+		all, r.Month = part, part.Month // the month may end during the export
+		if progress != nil {
+			progress(len(all.Keys), len(keys))
+		}
+	}
+	return all, nil
+}
+
+// firstBatch returns as many keys as fit in a request, even if JSON escapes every byte.
+func firstBatch(keys []string) []string {
+	const maxKeys, maxBytes = 5000, KeyUsageBytesMax / 8
+	n := 0
+	for size := 0; n < min(len(keys), maxKeys) && size < maxBytes; n++ {
+		size += len(keys[n])
+	}
+	return keys[:n]
+}

@@ -1,0 +1,226 @@
+package keyadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/overrides"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// This file exports a month's usage for invoices. It asks every node rather than each key's owner,
+// because counts may be on their way to a new owner, and only a majority has all strict counts.
+
+const (
+	monthMethod  = "keys.month"
+	monthTimeout = 10 * time.Second
+	// idsPerCall keeps a response below the size limit of an RPC, even if every count has the
+	// maximum number of shards.
+	idsPerCall = 2000
+	// settleAfter is how long after a month's end leased tokens may still be returned.
+	settleAfter = time.Minute
+)
+
+type monthRequest struct {
+	Month int      `json:"month"`
+	IDs   []uint64 `json:"ids"`
+}
+
+type monthResponse struct {
+	Shards []replication.MonthShard `json:"shards"`
+	Flags  replication.MonthFlags   `json:"flags"`
+}
+
+func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
+	limits := mgr.deps.Limits()
+	if limits == nil {
+		return monthResponse{}, errNoLimits
+	}
+	shards, flags, ok := limits.ReadMonth(r.Month, r.IDs)
+	if !ok {
+		return monthResponse{}, errors.New("this node does not keep that month")
+	}
+	return monthResponse{shards, flags}, nil
+}
+
+// monthReader reads the counts of one month from all nodes.
+type monthReader struct {
+	mgr   *Manager
+	month keylimit.Month
+	nodes []string // those that have responded to every call
+	flags replication.MonthFlags
+}
+
+func (r *monthReader) read(ctx context.Context, ids []uint64) (shards []replication.MonthShard) {
+	for some := range slices.Chunk(ids, idsPerCall) {
+		var responses []monthResponse
+		r.nodes, responses = r.mgr.monthQuery.askAll(ctx, r.nodes, monthRequest{r.month.Number(), some})
+		for _, response := range responses {
+			shards, r.flags = append(shards, response.Shards...), r.flags|response.Flags
+		}
+	}
+	return shards
+}
+
+// used returns the usage of each key, summed over all its resets and hash secrets.
+func (r *monthReader) used(ctx context.Context, e *keylimit.Entry, keys []keylimit.Key) []int64 {
+	resets := r.resets(ctx, e, keys)
+	var ids []uint64
+	starts := make([]int, len(keys)+1)
+	for i, key := range keys {
+		ids = e.AppendMonthIDs(ids, key, resets)
+		starts[i+1] = len(ids)
+	}
+	byID, used := replication.SumMonth(r.read(ctx, ids)), make([]int64, len(keys))
+	for i := range keys {
+		for _, id := range ids[starts[i]:starts[i+1]] {
+			used[i] += byID[id]
+		}
+	}
+	return used
+}
+
+// resets returns a function that lists the reset numbers under which a hash of one of the keys may
+// have been counted.
+func (r *monthReader) resets(ctx context.Context, e *keylimit.Entry, keys []keylimit.Key) func(hash uint64) []uint64 {
+	var ids []uint64
+	numbers := map[uint64][]uint64{}
+	for _, key := range keys {
+		for _, hash := range e.Hashes(key) {
+			id := keylimit.ResetLogID(hash)
+			ids = append(ids, id)
+			if current, found := r.mgr.Find(hash); found {
+				numbers[id] = []uint64{current.Reset}
+			}
+		}
+	}
+	for _, s := range r.read(ctx, ids) {
+		numbers[s.ID] = append(numbers[s.ID], (&overrides.Record{Stamp: s.Used}).Number())
+	}
+	return func(hash uint64) []uint64 {
+		all := append([]uint64{0}, numbers[keylimit.ResetLogID(hash)]...)
+		slices.Sort(all)
+		return slices.Compact(all)
+	}
+}
+
+// logReset records a reset that is about to be replaced or ended, so that the key's usage since
+// that reset is still billed. e is nil if the limit has been removed.
+func logReset(limits *keylimit.Limits, e *keylimit.Entry, reset *overrides.Record) {
+	if e != nil && keylimit.HasMonthlyAmount(e.Limit) {
+		last, this := e.Months()
+		limits.AddToMonth(last, keylimit.ResetLogID(reset.Key), reset.Stamp)
+		limits.AddToMonth(this, keylimit.ResetLogID(reset.Key), reset.Stamp)
+	}
+}
+
+// gaps explains why the counts that were read may be incomplete.
+func (r *monthReader) gaps(now time.Time) (gaps []string) {
+	add := func(applies bool, format string, args ...any) {
+		if applies {
+			gaps = append(gaps, fmt.Sprintf(format, args...))
+		}
+	}
+	missing := slices.DeleteFunc(slices.Clone(r.mgr.deps.Members()), func(name string) bool { return slices.Contains(r.nodes, name) })
+	ended := now.Sub(r.month.End)
+	add(len(missing) > 0, "no answer from %s (unreachable, starting, or of an older release)", strings.Join(missing, ", "))
+	add(ended >= 0 && ended < settleAfter, "the month ended less than a minute ago, and its counts are not final")
+	add(ended >= settleAfter && r.flags&replication.MonthArchived == 0, "the cluster has kept no counts of that month")
+	add(r.flags&replication.MonthOlderNode != 0, "a node of an older release discarded its counts when the month ended")
+	add(r.flags&replication.MonthTableFull != 0, "counts were dropped because node.key_table was full")
+	add(r.flags&replication.MonthMoved != 0, "the calendar or a node's clock was changed during the month")
+	for _, g := range r.mgr.deps.Gaps.List("") {
+		// Accepting a loss ends its alarm, but does not bring the counts back.
+		covers := g.To.After(r.month.Start) && g.Expires.After(r.month.Start) && g.From.Before(r.month.End)
+		add(covers && (g.Kind == durable.KeyCounts || g.Kind == durable.Secrets), "counts may have been lost (%s in subak loss list)", g.ID)
+	}
+	return gaps
+}
+
+// Usage implements web.KeyAdmin.
+func (mgr *Manager) Usage(ctx context.Context, r api.KeyUsageRequest) (api.KeyUsage, error) {
+	e, month, err := mgr.checkUsageRequest(&r)
+	if err != nil {
+		return api.KeyUsage{}, err
+	}
+	out := api.KeyUsage{Name: e.Name, Month: month.String(), From: month.Start, To: month.End, Unit: e.Unit, Keys: make([]api.KeyMonthly, len(r.Keys))}
+	keys := make([]keylimit.Key, len(r.Keys))
+	for i, text := range r.Keys {
+		if spelt, err := e.Canonical(text); err != nil {
+			out.Keys[i].Note = err.Error()
+		} else {
+			keys[i] = e.Hash([]byte(spelt))
+			out.Keys[i].Fingerprint = api.Fingerprint(e.Name, keys[i].ID)
+		}
+	}
+	reader := monthReader{mgr: mgr, month: month, nodes: mgr.liveNodes()}
+	used := reader.used(ctx, e, keys)
+	out.Gaps = reader.gaps(time.Now())
+	tenants, uncountedPlans := mgr.deps.Tenants(), hasUncountedPlans(e)
+	for i, text := range r.Keys {
+		row := &out.Keys[i]
+		if row.AtLeast = used[i]; row.Note == "" && used[i] == 0 {
+			row.Note = cmp.Or(tenants.TeamKey(text), e.LikelyMistake(text))
+		}
+		if row.Note == "" && len(out.Gaps) == 0 {
+			row.Used, row.Note = &used[i], usageNote(e, keys[i], uncountedPlans && used[i] == 0)
+		}
+	}
+	return out, ctx.Err()
+}
+
+func (mgr *Manager) checkUsageRequest(r *api.KeyUsageRequest) (e *keylimit.Entry, month keylimit.Month, err error) {
+	limits := mgr.catalog()
+	e, rule := limits.find(r.Name)
+	switch {
+	case e == nil:
+		return nil, month, limits.noSuchLimit()
+	case rule != nil || !keylimit.HasMonthlyAmount(e.Limit):
+		return nil, month, refuse(web.ErrInvalid, "%s does not count months; fix: give an entry of key_limits an amount such as 1M/month", e.Name)
+	case len(r.Keys) == 0 || len(r.Keys) > api.KeyUsageKeysMax:
+		return nil, month, refuse(web.ErrInvalid, "give 1 to %d keys in one request", api.KeyUsageKeysMax)
+	case !mgr.deps.Settled() || !mgr.Ready():
+		return nil, month, errStarting
+	}
+	switch last, this := e.Months(); r.Month {
+	case "", "this", this.String():
+		return e, this, nil
+	case "last", last.String():
+		return e, last, nil
+	default:
+		return nil, month, refuse(web.ErrInvalid, "only this month and the last are kept; fix: ask for this, last, %s or %s", this, last)
+	}
+}
+
+// isUncounted reports whether the amounts admit requests without counting them by the month.
+func isUncounted(allowed policy.Allowed) bool {
+	return !allowed.Blocked && !keylimit.CountsMonths(allowed)
+}
+
+func hasUncountedPlans(e *keylimit.Entry) bool {
+	return isUncounted(e.Default) || slices.ContainsFunc(slices.Collect(maps.Values(e.Plans)), isUncounted)
+}
+
+// usageNote warns if the configuration admits requests of a key without counting them.
+func usageNote(e *keylimit.Entry, key keylimit.Key, mayHaveUncountedPlan bool) string {
+	switch allowed, _ := e.AllowedFor(key, ""); {
+	case allowed != &e.Default && isUncounted(*allowed):
+		return "this key's own limit has no monthly amount, so its requests are not counted"
+	case allowed == &e.Default && mayHaveUncountedPlan:
+		return "requests under a plan without a monthly amount are not counted"
+	case e.Shadow:
+		return "in shadow mode, requests beyond the monthly amount are not counted"
+	}
+	return ""
+}
