@@ -95,6 +95,8 @@ type Entry struct {
 	// Sum makes the amounts keep counting beyond their limits, and refuse nothing; see
 	// [Charge.Total]. It requires a direct limit with fixed windows.
 	Sum bool
+	// Stated is set if the limit comes from a caller, and not from the configuration.
+	Stated bool
 
 	env           Environment
 	hasher                 // for the current secret

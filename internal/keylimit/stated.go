@@ -108,7 +108,7 @@ func (s *Stated) newEntry(l *statedLimit, allowed policy.Allowed) *Entry {
 		env.Refusals = nil // it keeps a table for each name
 	}
 	e := NewLimits([]policy.Limit{{Name: l.Name, Default: allowed, Sliding: l.Sliding}}, env).Entries[0]
-	e.Counts, e.Sum = counts, l.CountsRefused
+	e.Counts, e.Sum, e.Stated = counts, l.CountsRefused, true
 	return e
 }
 

@@ -53,15 +53,20 @@ func keyLimitsTable(p *page, c *api.KeyCounter) {
 	}
 	var rows [][]string
 	for _, l := range c.Limits {
-		each, refusals, all := l.Default, "%d", totals[l.Name]
+		each, refusals := l.Default, "%d"
 		if l.Strict {
 			each += ", strict"
 		}
 		if l.Shadow {
 			each, refusals = each+", shadow", "(%d)"
 		}
-		row := []string{l.Name, each, fmt.Sprint(l.Requests["admitted"]), fmt.Sprintf(refusals, l.NotAdmitted()), fmt.Sprint(all.Admitted), fmt.Sprintf(refusals, all.Refused)}
-		rows = append(rows, row[:len(header)])
+		row := []string{l.Name, each, fmt.Sprint(l.Requests["admitted"]), fmt.Sprintf(refusals, l.NotAdmitted())}
+		if all, known := totals[l.Name]; known {
+			row = append(row, fmt.Sprint(all.Admitted), fmt.Sprintf(refusals, all.Refused))
+		} else if c.Cluster != nil {
+			row = append(row, "-", "-")
+		}
+		rows = append(rows, row)
 	}
 	if rows != nil {
 		p.table("  ", header, rows)

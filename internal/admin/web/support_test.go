@@ -41,6 +41,7 @@ func (c SupportCase) Run(t *testing.T) {
 	b.waitForText("#key-why", "Refused if it has no plan: 5/month is used up")
 	choosePro()
 	b.waitForText("#key-why", "Refused: 20/month is used up")
+	b.waitForText("#key-facts", "Refusals in the last 5 minutes")
 	fingerprint := b.text("#key-id")
 	fill("#key-amount", "1M/month")
 	b.waitForText("#key-error", "this token only reads")

@@ -186,8 +186,8 @@ func (mgr *Manager) checkUsageRequest(r *api.KeyUsageRequest) (e *keylimit.Entry
 	switch {
 	case e == nil:
 		return nil, month, limits.noSuchLimit()
-	case rule != nil || !keylimit.HasMonthlyAmount(e.Limit):
-		return nil, month, refuse(web.ErrInvalid, "%s does not count months; fix: give an entry of key_limits an amount such as 1M/month", e.Name)
+	case rule != nil || e.Stated || !keylimit.HasMonthlyAmount(e.Limit):
+		return nil, month, refuse(web.ErrInvalid, "%s does not count months for invoices; fix: give an entry of key_limits an amount such as 1M/month", e.Name)
 	case len(r.Keys) == 0 || len(r.Keys) > api.KeyUsageKeysMax:
 		return nil, month, refuse(web.ErrInvalid, "give 1 to %d keys in one request", api.KeyUsageKeysMax)
 	case !mgr.deps.Settled() || !mgr.Ready():

@@ -8,17 +8,17 @@ import { post } from './stream.js';
 let subject = null; // {name, key} or {name, fingerprint}
 let version = 0; // incremented when responses in flight become outdated
 let loading = false;
-let plansOf = new Map();
+let limits = [];
 let confirmed = null; // the change that the dialog asks about
 
 function options(select, pairs) {
   keyed(select, pairs, ([value]) => value, ([value]) => el('option', { value }), (option, [, label]) => text(option, label));
 }
 
-// offer sets the limits that can be searched: a Map from each name to its plans.
-export function offer(limits) {
-  plansOf = limits;
-  options(byId('key-limit'), [...limits.keys()].map((limit) => [limit, name(limit)]));
+// offer sets the limits that can be searched, with their plans and most refused keys.
+export function offer(all) {
+  limits = all;
+  options(byId('key-limit'), limits.map((l) => [l.name, name(l.name)]));
 }
 
 export function close() {
@@ -35,7 +35,7 @@ export async function open(wanted) {
   subject = wanted;
   byId('key-limit').value = wanted.name;
   byId('key-text').value = wanted.key ?? wanted.fingerprint;
-  const plans = plansOf.get(wanted.name) ?? [];
+  const plans = limits.find((l) => l.name === wanted.name)?.plans ?? [];
   options(byId('key-plan'), [['', 'Not known'], ...plans.map((p) => [p, name(p)]), ['default', 'No plan']]);
   byId('key-plan').value = '';
   byId('key-plan').parentElement.hidden = !plans.length;
@@ -79,15 +79,17 @@ function judge(k, plan) {
   const unknown = k.amounts.find((a) => a.left < 0) ?? (k.slots && k.slots.used === undefined && {});
   if (unknown) return ['warn', `Unknown: ${unknown.unknown ?? 'the node that counts this key did not answer'}.`];
   if (k.unused) return ['idle', 'This key has no count. If it should be in use, check its spelling and the limit.'];
-  return ['ok', k.plans && !plan ? 'Within the default limit.' : 'Within its limit.'];
+  return ['ok', k.plans && !plan ? 'Within the default limit now.' : 'Within its limit now.'];
 }
 
 function facts(k, plan) {
   const source = { override: 'by an override', keys: 'by its entry in the configuration', plan: `by the plan ${name(plan)}`, default: 'the default' }[k.source];
   const when = (time) => new Date(time).toLocaleString();
+  const refusals = limits.find((l) => l.name === k.name)?.keys.find((other) => other.fingerprint === k.fingerprint)?.refusals;
   return [
     `Limit: ${name(k.limit, 200)}, ${source}.`,
     k.plans && !plan && 'Only its requests name its plan. Choose the plan to see the amounts that apply.',
+    refusals && `Refusals in the last 5 minutes: ${grouped(refusals)}.${k.amounts[0]?.unit ? ' A request is also refused if it costs more than is left.' : ''}`,
     k.slots?.used >= 0 && `Concurrent requests: ${grouped(k.slots.used)} of ${grouped(k.slots.most)}.`,
     ...(k.overrides ?? []).map((o) => `${o.limit === 'reset' ? 'Reset at' : 'Override since'} ${when(o.since)}${o.until ? `, until ${when(o.until)}` : ''}${o.note ? `: ${name(o.note, 120)}` : '.'}`),
     k.unreached && 'Some nodes cannot be reached, so less may be left.',

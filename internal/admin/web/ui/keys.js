@@ -41,7 +41,7 @@ function draw(refused, traffic) {
   byId('keys-panel').hidden = limits.length === 0;
   text(byId('keys-span'), `last ${refused.minutes} minutes, ${counted(Math.min(refused.nodes, traffic.nodes), 'node')}`);
   keyed(byId('keys'), limits, (l) => l.name, createLimit, updateLimit);
-  key.offer(new Map(limits.map((l) => [l.name, l.plans])));
+  key.offer(limits);
   const silent = [...new Set([...refused.missing ?? [], ...traffic.missing ?? []])];
   const missing = silent.length ? `No answer from ${names(silent)} (unreachable, or of an older release), so the figures are too low. ` : '';
   text(byId('keys-note'), `${missing}A key that may be a secret is shown by its fingerprint. Select a key to see or change it.`);
