@@ -89,7 +89,11 @@ type keyFleet struct {
 }
 
 func newKeyFleet(t *testing.T, s keyShape, limits string) *keyFleet {
-	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	return newKeyFleetFor(t, s, limits, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+}
+
+func newKeyFleetFor(t *testing.T, s keyShape, limits string, handler http.Handler) *keyFleet {
+	backend := httptest.NewServer(handler)
 	t.Cleanup(backend.Close)
 	f := &keyFleet{Fleet: fleet.New(t, ""), keyShape: s, t: t, client: &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
 	t.Cleanup(f.client.CloseIdleConnections)
