@@ -110,7 +110,9 @@ func keySentence(b *enforce.Binding) string {
 	case cause.TooLargeForKey:
 		return "this request costs more than this client may use at once of its %l in key limit %k"
 	case cause.NoMajority:
-		return "key limit %k cannot be counted now: this node is starting, or got no answer from a majority of the nodes or from the key's owner"
+		return "key limit %k cannot be counted now: this node is starting, or got no answer from a majority of the nodes"
+	case cause.NoOwner:
+		return "key limit %k cannot be counted now: the node that counts this key did not answer"
 	case cause.TableFull:
 		return "key limit %k has no room for a new key or hold"
 	case cause.Concurrent:

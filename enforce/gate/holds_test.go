@@ -315,7 +315,7 @@ func TestACheckTakesNoSlotAndAlwaysCounts(t *testing.T) {
 	l := loginLimit(2)
 	l.Concurrent = 1
 	k := newKeyed(t, gate.Config{}, l)
-	for _, want := range []int{200, 200, 403} {
+	for _, want := range []int{200, 200, 429} {
 		wantStatus(t, k.do("/v1/check"), want)
 	}
 }

@@ -39,6 +39,7 @@ const (
 	Concurrent // the key has as many requests in progress as its limit allows
 	Held       // the rest of the key's limit is held by requests in progress, which may still free it
 	Banned     // the key has exceeded a limit with a ban, or a program has blocked it for a time
+	NoOwner    // the request needs a hold, and the node that owns the key did not respond
 
 	Count = iota // the number of causes
 )
@@ -50,7 +51,7 @@ func (c Cause) Reason() uint8 {
 		c = Budget
 	case FairShare, Repeat:
 		c = Class
-	case TenantLimit, TenantAllowance, Blocked, KeyLimit, NoMajority, TableFull, BadKey, Concurrent, Held, Banned:
+	case TenantLimit, TenantAllowance, Blocked, KeyLimit, NoMajority, TableFull, BadKey, Concurrent, Held, Banned, NoOwner:
 		c = Each
 	case TooLargeForTenant, TooLargeForKey, OverLimit:
 		c = TooLarge
@@ -78,7 +79,7 @@ func (c Cause) String() string {
 		"allowance", "fair-share", "repeat", "tenant-limit", "tenant-allowance", "too-large-for-tenant", "blocked",
 		"key-limit", "too-large-for-key", "no-majority", "table-full", "bad-key",
 		"origin", "origin-paused", "over-limit",
-		"concurrent", "held", "banned",
+		"concurrent", "held", "banned", "no-owner",
 	}[c]
 }
 
@@ -112,5 +113,6 @@ func (c Cause) Words() string {
 		Concurrent:        "the key had too many requests in progress",
 		Held:              "requests in progress held the rest of the key's limit",
 		Banned:            "the key was banned",
+		NoOwner:           "the node that owns the key did not respond",
 	}[c]
 }

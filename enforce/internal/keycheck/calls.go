@@ -20,7 +20,6 @@ var ErrUnknown = errors.New("no such key limit")
 type Call struct {
 	Limit string          // the name of a configured limit
 	Entry *keylimit.Entry // a limit without per that the caller states; if it is set, Limit is ignored
-	Key   []string        // one part for each source in the limit's per, or one part if it has none
 	Plan  string
 	// Cost is in the limit's unit. A cost of 0 reads the counts, and takes no hold.
 	Cost int64
@@ -30,18 +29,21 @@ type Call struct {
 
 // AddCall adds a call. Calls are numbered from 0 in the order in which they are added. Two calls
 // with the same key are both charged. An error never contains the key.
-func (h *Check) AddCall(c Call) error {
+//
+// key has one part for each source in the limit's per, or one part if it has none. It is not a field
+// of Call, where it would escape to the heap together with the plan.
+func (h *Check) AddCall(c Call, key []string) error {
 	versions := h.versionsOf(&c)
 	if len(versions) == 0 {
 		return ErrUnknown
 	}
-	if err := h.addCall(&versions[0], &c); err != nil {
+	if err := h.addCall(&versions[0], &c, key); err != nil {
 		return err
 	}
 	if len(versions) > 1 {
 		// Ignore an error: during a configuration change, the key's parts may fit only the new
 		// version of the limit.
-		_ = h.addCall(&versions[1], &c)
+		_ = h.addCall(&versions[1], &c, key)
 	}
 	h.calls++
 	return nil
@@ -67,12 +69,12 @@ func (h *Check) versionsOf(c *Call) []limit {
 	}
 }
 
-func (h *Check) addCall(l *limit, c *Call) (err error) {
-	if len(c.Key) != len(l.per) {
-		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, l.DescribeKey(), len(c.Key))
+func (h *Check) addCall(l *limit, c *Call, key []string) (err error) {
+	if len(key) != len(l.per) {
+		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, l.DescribeKey(), len(key))
 	}
 	it, from := item{limit: l, number: h.calls, plan: c.Plan, cost: Cost{Units: c.Cost, Varies: c.Estimate}}, len(h.text)
-	for k, part := range c.Key {
+	for k, part := range key {
 		var f match.Request
 		if it.per[k].From == policy.Client {
 			if f.Client, err = netip.ParseAddr(part); err != nil {

@@ -267,7 +267,7 @@ func (h *Check) report(admitted bool) {
 			result = keylimit.Shadowed
 		case why == cause.Blocked:
 			result = keylimit.Blocked
-		case why == cause.NoMajority:
+		case why == cause.NoMajority, why == cause.NoOwner:
 			result = keylimit.NoMajority
 		case why == cause.TableFull:
 			result = keylimit.TableFull
@@ -303,6 +303,8 @@ func causeOf(c *keylimit.Charge) cause.Cause {
 		return cause.None
 	case c.Cause == wire.TooLarge:
 		return cause.TooLargeForKey
+	case c.Cause == wire.Unreachable && !c.Rule.Strict:
+		return cause.NoOwner
 	case c.Cause == wire.Unreachable:
 		return cause.NoMajority
 	case c.Cause == wire.Full:

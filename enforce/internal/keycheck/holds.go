@@ -2,7 +2,6 @@ package keycheck
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -53,10 +52,15 @@ func (h *Check) Start() keyapi.OpenHolds {
 	if h == nil || !h.mayHold {
 		return nil
 	}
-	return &openHolds{
-		amounts: h.startRenewing(func(c keylimit.Charge) bool { return c.IsSlot() }),
-		slots:   h.startRenewing(func(c keylimit.Charge) bool { return !c.IsSlot() }),
+	var amounts, slots []keylimit.Charge
+	for _, c := range h.charges {
+		if c.IsSlot() {
+			slots = append(slots, c)
+		} else {
+			amounts = append(amounts, c)
+		}
 	}
+	return &openHolds{h.startRenewing(amounts), h.startRenewing(slots)}
 }
 
 // openHolds has two holds, because a response's status is known long before a stream ends. Either
@@ -80,9 +84,9 @@ type renewedHold struct {
 	timer *time.Timer // nil once the hold is settled; guarded by mu
 }
 
-// startRenewing returns the hold of all charges that are not skipped, or nil if it is empty.
-func (h *Check) startRenewing(skip func(keylimit.Charge) bool) *renewedHold {
-	hold := keylimit.HoldOf(slices.DeleteFunc(slices.Clone(h.charges), skip))
+// startRenewing returns the hold of the charges, or nil if none of them is held.
+func (h *Check) startRenewing(charges []keylimit.Charge) *renewedHold {
+	hold := keylimit.HoldOf(charges)
 	if hold.Empty() {
 		return nil
 	}

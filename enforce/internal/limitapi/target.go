@@ -46,7 +46,7 @@ func (q *request) addKey(c *call) *problem {
 		}
 		q.check = q.checker.OpenOn(q.limits)
 	}
-	named := keycheck.Call{Limit: c.Name, Key: c.key(), Plan: c.plan, Cost: c.cost, Estimate: c.estimate}
+	named := keycheck.Call{Limit: c.Name, Plan: c.plan, Cost: c.cost, Estimate: c.estimate}
 	if c.has(fieldLimit) {
 		if q.limits.Has(c.Name) {
 			return invalid(`%s is configured in key_limits, so a call cannot state its limit; remove "limit", or use another name`, c.Name)
@@ -56,7 +56,7 @@ func (q *request) addKey(c *call) *problem {
 			return invalid(`"limit" is not valid: %v`, err)
 		}
 	}
-	if err := q.check.AddCall(named); errors.Is(err, keycheck.ErrUnknown) {
+	if err := q.check.AddCall(named, c.key()); errors.Is(err, keycheck.ErrUnknown) {
 		return unknownName(q.limits)
 	} else if err != nil {
 		return invalid("%v", err)

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -15,6 +16,7 @@ import (
 	"github.com/subak-io/subak/enforce/limit/grpclimit"
 	"github.com/subak-io/subak/enforce/limit/httplimit"
 	"github.com/subak-io/subak/enforce/limit/keylimit"
+	counting "github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -112,4 +114,25 @@ func TestTheSlotOfAForgottenDecisionIsFreed(t *testing.T) {
 			t.Fatal("the slot is still taken")
 		}
 	}
+}
+
+func TestOnlyTheProgramCanEndTheWaitForAKeysOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := keylimittest.Limit(100)
+		l.Concurrent = 100
+		ended, end := context.WithCancel(t.Context())
+		end()
+		causes, served := map[string]int{}, 0
+		for _, m := range keylimittest.Three(t, time.Millisecond) {
+			m.Set(counting.NewLimits([]policy.Limit{l}, counting.Environment{Counter: m.Counter}))
+			keys := keylimit.New(&m.Service, nil)
+			d, _ := keys.Decide(ended, keylimit.Call{Limit: l.Name}, "")
+			d.Done()
+			causes[d.Cause.String()]++
+			loginServers(t)["http"](ended, keys, func() int { served++; return 200 })
+		}
+		if causes["none"] != 1 || causes["no-owner"] != 2 || served != 3 {
+			t.Errorf("calls got %v, and the owner decided %d of 3 requests", causes, served)
+		}
+	})
 }

@@ -92,7 +92,7 @@ func (l *Limits) Decide(ctx context.Context, call Call, key ...string) (d Decisi
 		return d, fmt.Errorf("keylimit: the cost %d is negative", call.Cost)
 	}
 	check := l.checker.Open()
-	err = check.AddCall(keycheck.Call{Limit: call.Limit, Key: key, Plan: call.Plan, Cost: cmp.Or(call.Cost, 1), Estimate: call.Estimate})
+	err = check.AddCall(keycheck.Call{Limit: call.Limit, Plan: call.Plan, Cost: cmp.Or(call.Cost, 1), Estimate: call.Estimate}, key)
 	switch {
 	case err == nil:
 		check.HoldFor = keycheck.RenewedTTL
@@ -138,18 +138,22 @@ func (d Decision) SetStatus(status int) {
 func (d Decision) Done() {
 	if d.holds != nil {
 		d.holds.End()
+		d.holds.cleanup.Stop()
 	}
 }
 
 // holds is referenced only by the copies of one Decision. If the program drops them all without
 // calling Done, the garbage collector ends the holds, which would otherwise be renewed forever.
-type holds struct{ keyapi.OpenHolds }
+type holds struct {
+	keyapi.OpenHolds
+	cleanup runtime.Cleanup
+}
 
 func newHolds(open keyapi.OpenHolds) *holds {
 	if open == nil {
 		return nil
 	}
-	h := &holds{open}
-	runtime.AddCleanup(h, func(open keyapi.OpenHolds) { go open.End() }, open) // a cleanup must not block
+	h := &holds{OpenHolds: open}
+	h.cleanup = runtime.AddCleanup(h, func(open keyapi.OpenHolds) { go open.End() }, open) // a cleanup must not block
 	return h
 }
