@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 )
@@ -24,9 +25,11 @@ type proxiedHolds struct {
 
 // onResponse is called with the backend's final response, after any failover.
 func (h *proxiedHolds) onResponse(r *http.Request, res *http.Response) {
-	switch {
-	case h.open == nil:
+	if h.open == nil {
 		return
+	}
+	httpserver.DetectHangUp(r.Context()) // or an abandoned, idle stream would keep its slot for over a minute
+	switch {
 	case res.StatusCode != http.StatusOK || !strings.HasPrefix(res.Header.Get("Content-Type"), "application/grpc"):
 		h.open.SetStatus(res.StatusCode)
 	case res.Header["Grpc-Status"] != nil:

@@ -21,8 +21,12 @@ import (
 
 var hangUpRequests = flag.Int("hang-up-requests", 2000, "the number of requests in the search for leaked slots")
 
-// proxyHoldTTL is the documented time after which the holds of a crashed node expire.
-const proxyHoldTTL = 10 * time.Second
+const (
+	// proxyHoldTTL is the documented time after which the holds of a crashed node expire.
+	proxyHoldTTL = 10 * time.Second
+	// hangUpNoticed is long enough for the proxy to notice a hang-up, and too short for a hold to expire.
+	hangUpNoticed = 4 * time.Second
+)
 
 func holdLimits(slots int) string {
 	return fmt.Sprintf(`
@@ -50,6 +54,7 @@ func TestHoldsAtTheProxiesOfThreeNodes(t *testing.T) {
 			undisturbed(t, func(t *testing.T) *keyFleet {
 				return newKeyFleetFor(t, s, holdLimits(4), http.HandlerFunc(holdBackend))
 			}, func(_ *testing.T, f *keyFleet) {
+				f.expect("30 parallel streams", f.openStreams(f.t.Context(), "dave", 30, f.members...), 4, 4)
 				checkLogins(f)
 				checkHangUps(f)
 				checkChangesWithOpenHolds(f)
@@ -104,7 +109,7 @@ func checkLogins(f *keyFleet) {
 
 // checkHangUps abandons a quarter of the requests: before, during or after their admission.
 func checkHangUps(f *keyFleet) {
-	const clients, keys = 10, 3
+	const clients, keys = 10, 100
 	var running sync.WaitGroup
 	var admitted, unanswered atomic.Int64
 	for client := range clients {
@@ -113,7 +118,9 @@ func checkHangUps(f *keyFleet) {
 			for range *hangUpRequests / clients {
 				path, patience := "/export/short", time.Minute
 				if random.IntN(4) == 0 {
-					path, patience = "/export/stream", 100*time.Microsecond<<random.IntN(8)
+					if patience = 100 * time.Microsecond << random.IntN(9); random.IntN(4) == 0 {
+						path = "/export/stream"
+					}
 				}
 				ctx, hangUp := context.WithTimeout(f.t.Context(), patience)
 				if res := f.get(ctx, f.members[random.IntN(3)], path, fmt.Sprint("busy", random.IntN(keys))); res == nil {
@@ -130,9 +137,13 @@ func checkHangUps(f *keyFleet) {
 	if admitted.Load() == 0 || unanswered.Load() == 0 {
 		f.miss("the load had no admissions or no early hang-ups")
 	}
-	_ = rig.Sleep(f.t.Context(), time.Second) // enough to notice the last hang-ups, and far too little for holds to expire
+	_ = rig.Sleep(f.t.Context(), hangUpNoticed)
 	for k := range keys {
-		f.expect("streams after the hang-ups", f.openStreams(f.t.Context(), fmt.Sprint("busy", k), 30, f.members...), 4, 4)
+		ctx, hangUp := context.WithCancel(f.t.Context())
+		if seen := f.openStreams(ctx, fmt.Sprint("busy", k), 5, f.members...); seen[http.StatusOK] != 4 {
+			f.miss("five streams of key %d after the hang-ups: %v", k, seen)
+		}
+		hangUp()
 	}
 }
 
@@ -153,18 +164,19 @@ func checkChangesWithOpenHolds(f *keyFleet) {
 	f.expect("streams before the changes", f.openStreams(ctx, "carol", 3, f.members...), 3, 3)
 	f.reload(f.frame + holdLimits(6))
 	f.awaitSlots(6, f.members...)
-	other.MustRun("apply", "-f", f.File(holdLimits(4)), "--canary", canary.Name, "--trial", "20m")
-	f.awaitSlots(4, canary)
-	f.expect("streams at the canary", f.openStreams(ctx, "carol", 10, canary), 1, 1)
-	f.expect("streams beside the canary", f.openStreams(ctx, "carol", 10, other), 2, 2)
+	other.MustRun("apply", "-f", f.File(holdLimits(5)), "--canary", canary.Name, "--trial", "20m")
+	f.awaitSlots(5, canary)
+	f.expect("streams at the canary", f.openStreams(ctx, "carol", 10, canary), 2, 2)
+	f.expect("streams beside the canary", f.openStreams(ctx, "carol", 10, other), 1, 1)
 	other.MustRun("change", "promote")
-	f.awaitSlots(4, f.members...)
+	f.awaitSlots(5, f.members...)
 	hangUp()
-	_ = rig.Sleep(f.t.Context(), time.Second)
-	f.expect("streams after the changes", f.openStreams(f.t.Context(), "carol", 30, f.members...), 4, 4)
+	_ = rig.Sleep(f.t.Context(), hangUpNoticed)
+	f.expect("streams after the changes", f.openStreams(f.t.Context(), "carol", 30, f.members...), 5, 5)
 }
 
-// checkCrashWithOpenHolds uses enough keys for the crashed node to own some of them.
+// checkCrashWithOpenHolds uses enough keys for the crashed node to own some of them. Each has five
+// slots by now.
 func checkCrashWithOpenHolds(f *keyFleet) {
 	const keys = 12
 	ctx, survivors, victim := f.t.Context(), f.members[:2], f.members[2]
@@ -175,7 +187,7 @@ func checkCrashWithOpenHolds(f *keyFleet) {
 	victim.Kill()
 	_ = rig.Sleep(ctx, proxyHoldTTL+time.Second)
 	for k := range keys {
-		f.expect("streams beside the one that has survived", f.openStreams(ctx, fmt.Sprint(k), 8, survivors...), 3, 3)
+		f.expect("streams beside the one that has survived", f.openStreams(ctx, fmt.Sprint(k), 8, survivors...), 4, 4)
 	}
 	f.expect("the banned key", f.burst("http://"+survivors[0].Listener+"/login", 2, 1, only("alice")), 0, 0)
 }

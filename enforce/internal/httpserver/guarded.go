@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -37,8 +38,8 @@ import (
 // Only a write distinguishes them, because the former replies with a reset. Every response begins
 // with the same byte, so that byte is sent early when the backend is slow. Once the response has
 // begun, its next piece or a TCP keep-alive causes the reset. That takes over a minute if a
-// language model sends nothing. So with Config.KeepsBodies, a FIN followed by silentProbes probes
-// without any response data counts as a disconnect.
+// language model sends nothing. So with Config.KeepsBodies or [DetectHangUp], a FIN followed by
+// silentProbes probes without any response data counts as a disconnect.
 const (
 	silentProbes = 6
 
@@ -75,16 +76,17 @@ type guarded struct {
 	timer   *time.Timer
 	ended   bool // the client has closed its sending half
 
-	complete    atomic.Bool // a complete request was passed to net/http, and its response is not finished
-	surplus     atomic.Bool // the client may have sent more than was read
-	reused      atomic.Bool // the connection has served a request before
-	last        atomic.Bool // a response was sent with Connection: close
-	late        atomic.Bool // the header timeout expired in the middle of a line
-	hijacked    atomic.Bool
-	closed      atomic.Bool
-	pausing     atomic.Bool
-	interrupted atomic.Bool   // net/http is aborting its pending Read
-	wake        chan struct{} // closed or interrupted may have changed
+	complete       atomic.Bool // a complete request was passed to net/http, and its response is not finished
+	surplus        atomic.Bool // the client may have sent more than was read
+	reused         atomic.Bool // the connection has served a request before
+	last           atomic.Bool // a response was sent with Connection: close
+	late           atomic.Bool // the header timeout expired in the middle of a line
+	finEndsRequest atomic.Bool // like finMeansGone, for the current request only
+	hijacked       atomic.Bool
+	closed         atomic.Bool
+	pausing        atomic.Bool
+	interrupted    atomic.Bool   // net/http is aborting its pending Read
+	wake           chan struct{} // closed or interrupted may have changed
 
 	writing    sync.Mutex
 	responding bool // the final (non-1xx) response has begun; guarded by writing
@@ -229,7 +231,7 @@ func (c *guarded) probe() (err error) {
 		return nil // the write in progress will detect a reset
 	}
 	defer c.writing.Unlock()
-	if c.silent++; c.finMeansGone && c.responding && c.silent > silentProbes && !c.hijacked.Load() && c.ended {
+	if c.silent++; (c.finMeansGone || c.finEndsRequest.Load()) && c.responding && c.silent > silentProbes && !c.hijacked.Load() && c.ended {
 		return io.EOF
 	}
 	if c.responding || c.probed || c.hijacked.Load() {
@@ -297,6 +299,7 @@ func (c *guarded) responseDone() {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	c.responding = false
+	c.finEndsRequest.Store(false)
 	c.reused.Store(true)
 }
 
@@ -372,6 +375,24 @@ func (c *guarded) follow(state http.ConnState) {
 		c.hijacked.Store(true)
 	}
 }
+
+type connKey struct{}
+
+// connContext is the http.Server's ConnContext hook.
+func connContext(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, c)
+}
+
+// DetectHangUp cancels a request within seconds if its HTTP/1 client closes the connection while the
+// response is idle. The price is that a half-closed client loses such a response; see silentProbes.
+// It does nothing if the request is not from a Server.
+func DetectHangUp(request context.Context) {
+	if c, ok := request.Value(connKey{}).(interface{ detectHangUp() }); ok {
+		c.detectHangUp()
+	}
+}
+
+func (c *guarded) detectHangUp() { c.finEndsRequest.Store(true) }
 
 // Hijacked is what a handler gets if it takes over a connection of a Server.
 type Hijacked interface {

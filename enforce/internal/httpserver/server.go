@@ -93,6 +93,7 @@ func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 		Protocols:         new(http.Protocols),
 		ConnState:         follow,
+		ConnContext:       connContext,
 		BaseContext:       s.baseContext,
 	}
 	// Pings detect a dead client while its streams are idle.
