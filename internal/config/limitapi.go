@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // LimitAPIName names the limit API in logs, where other frontends have their configured names.
@@ -50,6 +52,18 @@ func (c *Config) limitAPIChargePaths() (all []chargePath) {
 		}
 	}
 	return all
+}
+
+// ParseStatedAmounts parses the amounts that a caller of the limit API states. Unlike those in a
+// file, they have no unit.
+func ParseStatedAmounts(texts []string) (policy.Allowed, error) {
+	for _, text := range texts {
+		var a KeyAmount
+		if err := a.UnmarshalText([]byte(text)); err != nil || a.Unit != "" && !meansRequests(a.Unit, nil) {
+			return policy.Allowed{}, fmt.Errorf("%q is not a whole number without a unit, per day, per month, or per whole seconds up to 366d; fix: write it like 5/min, 100/900s or 2M/month", text)
+		}
+	}
+	return ParseKeyAllowed("", texts...)
 }
 
 // LimitAPISummary describes the limit API.

@@ -35,3 +35,16 @@ func TestTheLimitAPINeedsItsOwnPortAndToken(t *testing.T) {
 		}
 	}
 }
+
+func TestStatedAmountsHaveNoUnit(t *testing.T) {
+	for texts, want := range map[string]string{
+		"20/day,5/86400s,3/min": "3/min and 5/24h and 20/day <nil>",
+		"5 tokens/min":          "without a unit",
+		"5/1500ms":              "whole seconds",
+		"5/min,9/60s":           "the same period",
+	} {
+		if got := fmt.Sprint(ParseStatedAmounts(strings.Split(texts, ","))); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", texts, got, want)
+		}
+	}
+}

@@ -109,7 +109,7 @@ func (d *limitAPI) Budget(name string) (limiter *enforce.Limiter, classes []stri
 
 // ParseAmounts implements limitapi.Node.
 func (*limitAPI) ParseAmounts(texts []string) (policy.Allowed, error) {
-	return config.ParseKeyAllowed("", texts...)
+	return config.ParseStatedAmounts(texts)
 }
 
 // limitAPIMetrics exports the metrics of the limit API while it is open.

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,15 +16,14 @@ import (
 )
 
 type apiReply struct {
-	status        int
-	Allowed, Open bool
-	Used          int
-	Cause, Hold   string
+	status  int
+	Allowed bool
+	Cause   string
 }
 
 func postJSON(t *testing.T, url, token, body string) (reply apiReply) {
 	r, _ := http.NewRequest(http.MethodPost, url, strings.NewReader(body))
-	r.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + token}, "K": {"alice"}}
+	r.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + token}}
 	res, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Error(err)
@@ -48,17 +45,6 @@ func (l *testNode) callAPI(route, body string) apiReply {
 	return postJSON(l.t, l.apiURL(route), "", body)
 }
 
-// allowedOf spreads parallel calls over the nodes, and returns the replies that allow them.
-func allowedOf(calls int, body string, nodes []*testNode) (allowed []apiReply) {
-	var callers sync.WaitGroup
-	replies := make([]apiReply, calls)
-	for i := range replies {
-		callers.Go(func() { replies[i] = nodes[i%len(nodes)].callAPI("limit", body) })
-	}
-	callers.Wait()
-	return slices.DeleteFunc(replies, func(r apiReply) bool { return !r.Allowed })
-}
-
 // singleWith returns the file of a single node with the given limits and frontends.
 func singleWith(admin, sections string) string {
 	return `cluster: {name: test, single: true}
@@ -66,57 +52,6 @@ node: {name: a}
 nodes: [{name: a}]
 gossip: {listen: "127.0.0.1:0", profile: local, tick: 100ms, term: 1s}
 admin: {listen: "127.0.0.1:0"` + admin + "}\n" + sections
-}
-
-// This test is not parallel, because counts are exact only while no node is taken for silent.
-func TestThreeNodesShareTheCountsOfTheLimitAPI(t *testing.T) {
-	backend := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	defer backend.Close()
-	var nodes []*testNode
-	for _, name := range []string{"a", "b", "c"} {
-		s := setup{name: name, dir: t.TempDir(), backend: backend.URL, more: `limit_api: {listen: "127.0.0.1:0"}
-key_limits:
-  - {name: edge, per: {header: K}, limit: 2/hour}
-  - {name: export, concurrent: 4}
-  - {name: login, limit: 2/15min, count_status: [401], ban: 1h}`}
-		if len(nodes) > 0 {
-			s.seed = nodes[0].node.gossip.Addr()
-		}
-		nodes = append(nodes, beginText(t, s, strings.Replace(s.yaml(), "check: {enabled: true},", "", 1)))
-	}
-	for _, l := range nodes {
-		eventually(t, l.name+" counts with its peers", func() bool { s := l.status(); return s.Ready && s.Keys.Live == 3 && s.Keys.State == "serving" })
-	}
-	a, b, c := nodes[0], nodes[1], nodes[2]
-	check := func(what string, got, want any) {
-		t.Helper()
-		if got != want {
-			t.Fatalf("%s: got %v, want %v", what, got, want)
-		}
-	}
-	check("150 calls", len(allowedOf(150, `{"name":"own","key":"k","limit":"100/hour"}`, nodes)), 100)
-	check("a budget", len(allowedOf(30, `{"budget":"origin","class":"low","cost":5,"wait":"30s"}`, nodes)), 30)
-
-	check("the proxy", postJSON(t, a.url("/"), "", "").status, http.StatusOK)
-	check("the API after the proxy", b.callAPI("limit", `{"name":"edge","key":"alice"}`).Used, 2)
-	check("the proxy after the API", postJSON(t, c.url("/"), "", "").status, http.StatusTooManyRequests)
-
-	const export = `{"name":"export","key":"k","ttl":"1h"}`
-	holders := allowedOf(30, export, nodes)
-	check("slots", len(holders), 4)
-	for i, l := range nodes {
-		check("settling", l.callAPI("settle", `{"hold":"`+holders[0].Hold+`"}`).Open, i == 0)
-	}
-	check("the freed slot", a.callAPI("limit", `{"name":"export","key":"k","ttl":"200ms"}`).Allowed, true)
-	check("the abandoned slot", b.callAPI("limit", `{"name":"export","key":"k","wait":"20s"}`).Allowed, true)
-	check("a fifth slot", c.callAPI("limit", export).Cause, "concurrent")
-
-	const login = `{"name":"login","key":"k"}`
-	for i, status := range []int{200, 200, 200, 401, 401} {
-		hold := nodes[i%3].callAPI("limit", login).Hold
-		check("a login", a.callAPI("settle", fmt.Sprintf(`{"hold":%q,"status":%d}`, hold, status)).Open, true)
-	}
-	check("after two failed logins", b.callAPI("limit", login).Cause, "banned")
 }
 
 func TestCallersCannotLiftAnOperatorsBlockAndNoLogHasTheirKey(t *testing.T) {

@@ -70,6 +70,9 @@ func (h *Check) versionsOf(c *Call) []limit {
 }
 
 func (h *Check) addCall(l *limit, c *Call, key []string) (err error) {
+	if l.OnlyCallers() && len(key) > 1 {
+		return fmt.Errorf("%s has no per, so its key is a single string; join the %d parts", l.Name, len(key))
+	}
 	if len(key) != len(l.per) {
 		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, l.DescribeKey(), len(key))
 	}

@@ -79,7 +79,7 @@ func (q *request) withCharges(operation func(*call, []keylimit.Charge) error) *p
 	if err := operation(&q.calls[0], q.check.Charges()); err != nil {
 		return problemOf(err)
 	}
-	q.judgeSums(1)
+	q.limitSums(1)
 	q.respond()
 	return nil
 }

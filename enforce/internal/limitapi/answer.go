@@ -69,7 +69,7 @@ func amountOf(r *keyapi.Result) amount {
 		a.Calendar = p
 	}
 	if l.Cause.Final() {
-		a.retryMs = never
+		a.resetMs, a.retryMs = 0, never
 	} else if l.Cause != cause.None {
 		a.retryMs = max(1, a.resetMs)
 	}

@@ -49,7 +49,7 @@ func (q *request) look(ctx context.Context) *problem {
 	if q.check != nil && !q.limits.Inspect(ctx, q.check.Charges()) {
 		return unavailable(keylimit.ErrUnreachable.Error())
 	}
-	q.judgeSums(1)
+	q.limitSums(1)
 	q.biller.Check(&q.bill)
 	return nil
 }
@@ -72,7 +72,7 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 		q.biller.Check(&q.bill)
 	default:
 		_, paid := q.biller.Pay(&q.bill, nil)
-		if paid && q.judgeSums(0) {
+		if paid && q.limitSums(0) {
 			q.outcome = allowed
 		}
 		q.check.Finish(paid)
@@ -80,10 +80,10 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 	return nil
 }
 
-// judgeSums applies the limit of a call with count_refused, whose charges the counter always
+// limitSums applies the limit of a call with count_refused, whose charges the counter always
 // accepts. It marks those as refused that have no space for more units, and reports whether all
 // have.
-func (q *request) judgeSums(more int64) (within bool) {
+func (q *request) limitSums(more int64) (within bool) {
 	if !q.calls[0].CountsRefused {
 		return true
 	}

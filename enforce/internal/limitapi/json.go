@@ -66,12 +66,12 @@ func (r *reader) texts(to []string) (n int, ok bool) {
 
 // integer reads a field's value. It accepts 5.0, as which Python writes a whole floating-point
 // number.
-func (r *reader) integer(least, most int64) (n int64, ok bool) {
+func (r *reader) integer(lowest, highest int64) (n int64, ok bool) {
 	r.peek()
 	end := strings.IndexAny(r.rest, ",} \t\r\n")
 	n, err := strconv.ParseInt(strings.TrimSuffix(r.rest[:end], ".0"), 10, 64)
 	r.rest = r.rest[end:]
-	return n, err == nil && least <= n && n <= most
+	return n, err == nil && lowest <= n && n <= highest
 }
 
 func (r *reader) boolean() (value, ok bool) {

@@ -12,21 +12,21 @@ import (
 
 // admitOrWait is admit for a request that may wait. Calls and proxied requests with the same limits
 // share one lane of the queue.
-func (q *request) admitOrWait(ctx context.Context, most time.Duration) (p *problem) {
+func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *problem) {
 	if p = q.admit(ctx, firstAttempt); p != nil || q.outcome == allowed {
 		return p
 	}
-	if q.refusal(most, 0).RemainingWait(&q.bill, q.check) <= 0 {
+	if q.refusal(timeout, 0).RemainingWait(&q.bill, q.check) <= 0 {
 		return q.admit(ctx, finalAttempt)
 	}
 	entry, began := q.queueEntry(), time.Now()
-	entry.Most, entry.Stop, entry.Needs = most, httpserver.Leaving(ctx), q.bill.AppendNeeds(q.check.AppendNeeds(nil))
+	entry.Most, entry.Stop, entry.Needs = timeout, httpserver.Leaving(ctx), q.bill.AppendNeeds(q.check.AppendNeeds(nil))
 	q.waiting.Add(1)
 	ending, short := q.deps.Queue.Wait(ctx, entry, func(depth queue.Depth) queue.AttemptResult {
 		if p = q.admit(ctx, queuedAttempt); p != nil || q.outcome == allowed {
 			return queue.AttemptResult{Done: true}
 		}
-		return q.biller.NextAttempt(ctx, &q.bill, q.check, q.refusal(most, time.Since(began)), depth)
+		return q.biller.NextAttempt(ctx, &q.bill, q.check, q.refusal(timeout, time.Since(began)), depth)
 	})
 	q.waiting.Add(-1)
 	switch q.waited = time.Since(began); {
@@ -49,8 +49,8 @@ func (q *request) queueEntry() queue.Call {
 	return entry
 }
 
-func (q *request) refusal(most, waited time.Duration) charging.Refusal {
-	return charging.Refusal{ByKey: q.keyRefused, BudgetsLonger: q.budgetsRefuseLonger, Cold: q.deps.Queue.Cold(), MaxWait: most, Waited: waited}
+func (q *request) refusal(timeout, waited time.Duration) charging.Refusal {
+	return charging.Refusal{ByKey: q.keyRefused, BudgetsLonger: q.budgetsRefuseLonger, Cold: q.deps.Queue.Cold(), MaxWait: timeout, Waited: waited}
 }
 
 // refuseFor refuses a request whose turn cannot come in time. It gets no final attempt, which could
