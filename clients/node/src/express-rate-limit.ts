@@ -1,0 +1,52 @@
+import type { ClientRateLimitInfo, Options, Store } from "express-rate-limit";
+import type { CountOptions, Decision } from "./calls.js";
+import { Subak, type SubakOptions } from "./client.js";
+import { count, counter } from "./counter.js";
+
+export type SubakStoreOptions = (SubakOptions | { client: Subak }) & {
+  /** Separates the counts of limiters. The default is "rl:". */
+  prefix?: string;
+  /** The limit's name in Subak's metrics. The default is "express-rate-limit". */
+  name?: string;
+};
+
+/** A store for express-rate-limit, in place of rate-limit-redis. */
+export class SubakStore implements Store {
+  readonly prefix: string;
+  readonly #name: string;
+  readonly #client: Subak;
+  #counter: CountOptions = {};
+
+  constructor({ prefix = "rl:", name = "express-rate-limit", ...options }: SubakStoreOptions) {
+    this.prefix = prefix;
+    this.#name = name;
+    this.#client = "client" in options ? options.client : new Subak(options);
+  }
+
+  init({ limit, windowMs }: Pick<Options, "limit" | "windowMs">): void {
+    // A store is not given the result of a limit that is a function of the request.
+    this.#counter = counter(typeof limit === "number" ? limit : Number.POSITIVE_INFINITY, windowMs);
+  }
+
+  async increment(key: string): Promise<ClientRateLimitInfo> {
+    const decision = await this.#client.limit(this.#name, this.prefix + key, this.#counter);
+    return info({ ...decision, used: Math.max(1, decision.used) }); // the library rejects 0, the count when failing open
+  }
+
+  async get(key: string): Promise<ClientRateLimitInfo | undefined> {
+    const decision = await this.#client.limit(this.#name, this.prefix + key, { ...this.#counter, cost: 0 });
+    return decision.resetMs > 0 ? info(decision) : undefined;
+  }
+
+  async decrement(key: string): Promise<void> {
+    await this.#client.refund(this.#name, this.prefix + key, this.#counter);
+  }
+
+  async resetKey(key: string): Promise<void> {
+    await this.#client.reset(this.#name, this.prefix + key, this.#counter);
+  }
+}
+
+function info(decision: Decision): ClientRateLimitInfo {
+  return { totalHits: count(decision), resetTime: new Date(Date.now() + decision.resetMs) };
+}
