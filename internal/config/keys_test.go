@@ -90,7 +90,7 @@ func TestKeyLimitsNeedNoBudgetAndAreSummedUpAsTheyWereRead(t *testing.T) {
 func TestAKeysAmountsAreReadBackFromHowTheyArePrinted(t *testing.T) {
 	for text, want := range map[string]string{
 		"100/min": "100/min", "100 per minute": "100/min", "30r/m": "30/min", "10 rps": "10/s", "1.5k/h": "1500/hour", "5/15min": "5/15min",
-		"5/90s": "5/90s", "1/day": "1/day", "1/24h": "1/24h", "1/1d": "1/24h", "2/week": "2/7d", "5M/month": "5000000/month",
+		"5/90s": "5/90s", "5/31622400s": "5/366d", "1/day": "1/day", "1/24h": "1/24h", "1/1d": "1/24h", "2/week": "2/7d", "5M/month": "5000000/month",
 		"0/s": "blocked", "Blocked": "blocked", "unlimited": "unlimited",
 	} {
 		for _, text := range []string{text, want} {

@@ -15,7 +15,7 @@ var (
 	perWord     = regexp.MustCompile(`(?i)/|\s(?:per|an?|each|every)\s`)
 	shortRate   = regexp.MustCompile(`(?i)^(.*)([rqbt])p([smhd])$`) // rps, qpm, Mbps, TPM
 	requestWord = regexp.MustCompile(`(?i)(r|reqs?|requests?)$`)
-	periodWords = regexp.MustCompile(`^([1-9]\d{0,4})?\s*(\pL+)$`)
+	periodWords = regexp.MustCompile(`^([1-9]\d{0,7})?\s*(\pL+)$`)
 
 	groupedDigits = regexp.MustCompile(`^\s*\d+(\.\d+\.|[\pZ_'’])\d`)
 )
@@ -51,16 +51,16 @@ func periodSeconds(words string) (seconds int64, ok bool) {
 	if m == nil || m[2] == "M" { // M is ambiguous between minute and month
 		return 0, false
 	}
-	n, _ := strconv.ParseInt(cmp.Or(m[1], "1"), 10, 64) // at most five digits
+	n, _ := strconv.ParseInt(cmp.Or(m[1], "1"), 10, 64) // at most eight digits, for a year in seconds
 	switch strings.ToLower(m[2]) {
 	case "s", "sec", "secs", "second", "seconds":
 		return n, true
 	case "m", "min", "mins", "minute", "minutes":
 		return n * 60, true
 	case "h", "hr", "hrs", "hour", "hours":
-		return n * 3600, true
+		return n * 3600, n < 100_000
 	case "d", "day", "days":
-		return n * 86400, true
+		return n * 86400, n < 100_000 // more would overflow a time.Duration
 	}
 	return 0, false
 }
