@@ -49,11 +49,11 @@ build: ## build the static binary bin/subak
 install: $(if $(shell command -v $(GO)),build) ## install the binary, manual, completions and systemd unit into PREFIX (/usr/local)
 	@scripts/packaging/install.sh $(BIN)
 
-package: ## deb, rpm, tarballs, images, SBOMs and checksums in bin/dist; fewer with PLATFORMS=linux/amd64
+package: ## deb, rpm, tarballs, images, clients, SBOMs and checksums in bin/dist; fewer with PLATFORMS=linux/amd64
 	@scripts/package.sh '$(VERSION)'
 
 package-test: ## the deb from install to purge, under systemd in a clean Debian container; as root
-	@SETUP_WITH=package scripts/setup.sh
+	@SETUP_WITH='package clients' scripts/setup.sh
 	@scripts/package-test.sh '$(VERSION)'
 
 release: ## test the tag VERSION=vX.Y.Z, then write its packages, chart and notes to bin/release
@@ -289,6 +289,11 @@ sdk-test: ## the Node SDKs of OpenAI and Anthropic against the three nodes of su
 sdk-figures: ## run sdk-test and also check its delays and utilization; needs two free cores
 	@$(MAKE) --no-print-directory sdk-test FLAGS=-timing
 
+.PHONY: clients-test
+clients-test: ## lint and build the Node.js and Python clients, and run them against real nodes and beside Redis; RUN=regexp for some
+	@SETUP_WITH=clients scripts/setup.sh
+	@scripts/clients-test.sh '$(VERSION)' -run '$(RUN)'
+
 .PHONY: side-by-side costs-afterwards
 BY_HAND = scripts/check.sh $@ $(GO) test -tags sidebyside -timeout 30m -count=1 -v ./testbed/sidebyside
 side-by-side: ## envoyproxy/ratelimit and Redis beside three nodes: REAL=/its/binary FILES=/dir,/dir [FLAGS='-calls n']; needs redis-server
@@ -328,7 +333,7 @@ fmt: ## format the Go sources
 # Steps marked "beside:" only compute, and run in the background at low priority. The fuzzer reports
 # a long delay as a hang, so it starts when the foreground steps mostly wait for real processes.
 CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
-    test test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test demo-short demo-changes testbed-ci docker
+    test test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test demo-short demo-changes testbed-ci docker
 
 ci: ## run everything that CI runs, and print the time of each step
 	@RACE=1 MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)

@@ -11,4 +11,6 @@
 // 127.0.0.1:9000. A command that ends in "&" keeps running, until "kill %N" or the end of the page.
 // A reader is slower than a test, so the other commands of a session are repeated until they print
 // the output shown.
+//
+// The guide to the Node.js and Python clients runs in make clients-test, which installs them.
 package docs

@@ -30,6 +30,9 @@ const (
 	refill       = 1100 * time.Millisecond // pause between attempts, in which the lowest limit refills one request
 )
 
+// clientsGuide needs the installed clients, so make clients-test follows it.
+const clientsGuide = "guides/in-your-code.md"
+
 var (
 	fenced   = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 	fileName = regexp.MustCompile(`^(?:#|//) ([\w-]+\.\w+)\n`)
@@ -45,6 +48,9 @@ func TestEveryExampleDoesWhatItShows(t *testing.T) {
 	// The tests of the pages mostly wait, so all run concurrently, however few cores there are.
 	var wg sync.WaitGroup
 	for _, path := range slices.Concat([]string{"../README.md"}, glob(t, "start/*.md"), glob(t, "guides/*.md")) {
+		if path == clientsGuide {
+			continue
+		}
 		wg.Go(func() {
 			t.Run(strings.TrimSuffix(filepath.Base(path), ".md"), func(t *testing.T) { follow(t, read(t, path)) })
 		})

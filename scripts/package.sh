@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# package.sh VERSION: writes packages, tarballs, images, SBOMs and checksums to bin/dist.
+# package.sh VERSION: writes packages, tarballs, images, clients, SBOMs and checksums to bin/dist.
 # The same commit, tags and Go version give the same bytes.
 #
 #   PLATFORMS  OS/ARCH pairs; default linux and darwin on amd64 and arm64
-#   FORMATS    default "tar sbom deb rpm image"; the last three exist only for linux
+#   FORMATS    default "clients tar sbom deb rpm image"; the last three exist only for linux
 #   DIST       another output directory
 #   BINARY     packs this binary for this machine instead of building one
 set -euo pipefail
@@ -12,7 +12,7 @@ umask 022
 repo=$PWD
 go=${GO:-go}
 dist=${DIST:-bin/dist}
-formats=${FORMATS:-tar sbom deb rpm image}
+formats=${FORMATS:-clients tar sbom deb rpm image}
 
 fail() { echo "package: FAILED, $*" >&2; exit 1; }
 
@@ -76,10 +76,20 @@ pack() (
     done
 )
 
+# finish adds the checksums, and moves all files to the output directory.
+finish() {
+    (cd "$work/out" && sha256sum subak[_-]* >SHA256SUMS)
+    if [[ -z ${DIST:-} ]]; then
+        rm -f bin/dist/* # so that a wildcard finds one version
+    fi
+    mv "$work"/out/* "$dist"
+    echo "package: ok, $(wc -l <"$dist/SHA256SUMS") files of $PACKAGE_VERSION in $dist, $SECONDS s"
+}
+
 VERSION=${1:-}
 [[ $VERSION =~ ^[0-9A-Za-z][0-9A-Za-z.-]*$ ]] || fail "'$VERSION' is not a version; write for example VERSION=v0.2.0"
 for format in $formats; do
-    [[ $format =~ ^(tar|sbom|deb|rpm|image)$ ]] || fail "unknown format $format; choose from tar, sbom, deb, rpm and image"
+    [[ $format =~ ^(clients|tar|sbom|deb|rpm|image)$ ]] || fail "unknown format $format; choose from clients, tar, sbom, deb, rpm and image"
 done
 tar=$(command -v gtar || command -v tar)
 [[ $("$tar" --version) == *GNU* ]] && command -v sha256sum >/dev/null || fail "install GNU tar and coreutils"
@@ -94,6 +104,15 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'fail "see the error above"' ERR
 mkdir -p "$work"/{out,packaging} "$dist"
+
+if [[ $formats == *clients* ]]; then
+    echo "package: the clients"
+    scripts/packaging/clients.sh "$VERSION" "$work/out"
+fi
+if [[ $formats == clients ]]; then
+    finish
+    exit
+fi
 
 echo "package: building the packer and the manual"
 "$go" build -C scripts/packaging/pack -buildvcs=false -ldflags '-s -w' -o "$repo/bin/pack" .
@@ -112,9 +131,4 @@ for platform in ${PLATFORMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64};
     pack "${platform%/*}" "${platform#*/}"
 done
 
-(cd "$work/out" && sha256sum subak_* >SHA256SUMS)
-if [[ -z ${DIST:-} ]]; then
-    rm -f bin/dist/* # so that a wildcard finds one version
-fi
-mv "$work"/out/* "$dist"
-echo "package: ok, $(wc -l <"$dist/SHA256SUMS") files of $PACKAGE_VERSION in $dist, $SECONDS s"
+finish

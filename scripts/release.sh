@@ -44,7 +44,7 @@ check_tree # somebody may have edited it meanwhile
 DIST=$work/out scripts/package.sh "$version"
 chart >"$work/out/subak-${version#v}.tgz"
 printf '# Subak %s\n\n%s\n' "$version" "$notes" >"$work/out/NOTES.md"
-(cd "$work/out" && sha256sum subak-*.tgz NOTES.md >>SHA256SUMS)
+(cd "$work/out" && sha256sum "subak-${version#v}.tgz" NOTES.md >>SHA256SUMS)
 
 out=bin/release/$version
 mkdir -p bin/release

@@ -5,6 +5,7 @@
 #   With micromamba on the PATH: what Debian does not have comes from conda-forge, into
 #   bin/tools, where the tests look and which `make clean` removes.
 #   Second releases of Caddy and Traefik go to bin/current-caddy and bin/old-traefik.
+#   Node.js, Python and the Python libraries for the clients go to bin/client-tools.
 #   With apt: the current releases of nginx and HAProxy are unpacked into bin/current.
 #   Anywhere else: prints what is missing and how a test behaves without it.
 #
@@ -31,12 +32,13 @@ needs() {
 		old-traefik|bin/old-traefik/bin/traefik|conda-forge, apart|traefik=2.11.2|the proxy tests|
 		grpcurl|grpcurl|conda-forge|grpcurl=1.9.3|the proxy tests|
 		wrk|wrk|Debian|wrk|the load tool test and make bench-peers|
-		redis|redis-server|Debian|redis-server|make bench-peers|
+		redis|redis-server|Debian|redis-server|make bench-peers and make clients-test|
 		qemu|qemu-aarch64-static qemu-aarch64|Debian|qemu-user-static|running the arm64 golden-hash test|
 		helm|helm|conda-forge|kubernetes-helm=4.2.0|make chart-test|kube
 		kubernetes|kube-apiserver|conda-forge|kubernetes-server=1.34.3|make chart-test|kube
 		etcd|etcd|conda-forge|etcd=3.4.16|make chart-test|kube
 		node|npm|conda-forge|nodejs=22|make sdk-test|sdks
+		client-tools|bin/client-tools/bin/mypy|conda-forge, apart|nodejs=20 python=3.11 pip flit-core=4.0.2 h11=0.16 limits=5.8.0 flask=3.1 flask-limiter=3.13 redis-py=7.4 mypy=2.3.0 ruff=0.16.9|make clients-test and make package|clients
 		engine|dockerd|Debian|docker.io|make docker-smoke|docker
 		compose|docker-compose|Debian|docker-compose|make docker-smoke|docker
 		nft|nft|Debian|nftables|make docker-smoke|docker
@@ -136,7 +138,8 @@ from_forge_apart() {
 	echo "$1" | while IFS='|' read -r name source package reason; do
 		echo "setup: installing $package into bin/$name" >&2
 		rm -rf "bin/${name:?}"
-		quietly micromamba create -y -p "$PWD/bin/$name" --override-channels -c conda-forge "$package" ||
+		# shellcheck disable=SC2086
+		quietly micromamba create -y -p "$PWD/bin/$name" --override-channels -c conda-forge $package ||
 			tell "$name|$source|$package|$reason"
 	done
 }
@@ -183,6 +186,14 @@ from_newer_debian() {
 	quietly scripts/current-proxies.sh || tell "$1"
 }
 
+# from_npm DIR: installs the packages of a lock file, unless npm's own record shows that they are installed.
+from_npm() {
+	if present npm && [ -z "$(find "$1/node_modules/.package-lock.json" -newer "$1/package-lock.json" 2>/dev/null)" ]; then
+		echo "setup: installing $1/node_modules" >&2
+		quietly npm ci --prefix "$1" --ignore-scripts --no-audit --no-fund
+	fi
+}
+
 lacking=$(missing conda-forge)
 if [ -n "$lacking" ]; then
 	from_forge "$lacking"
@@ -200,10 +211,11 @@ lacking=$(missing "a newer Debian")
 if [ -n "$lacking" ]; then
 	from_newer_debian "$lacking"
 fi
-# Install the SDKs of the lock file, unless npm's own record shows that they are installed.
-sdks=testbed/sdks
-if wanted sdks && present npm && [ -z "$(find "$sdks/node_modules/.package-lock.json" -newer "$sdks/package-lock.json" 2>/dev/null)" ]; then
-	echo "setup: installing the SDKs of OpenAI and Anthropic into $sdks/node_modules" >&2
-	PATH="$PWD/$tools/bin:$PATH"
-	quietly npm ci --prefix "$sdks" --ignore-scripts --no-audit --no-fund
+PATH="$PWD/$tools/bin:$PATH:$PWD/bin/client-tools/bin"
+if wanted sdks; then
+	from_npm testbed/sdks
+fi
+if wanted clients; then
+	from_npm clients/node
+	from_npm testbed/clients
 fi

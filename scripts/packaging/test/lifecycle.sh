@@ -53,7 +53,7 @@ quietly ls /usr/share/{subak/{nginx,haproxy}.lua,man/man1/subak-run.1.gz,bash-co
 quietly systemd-analyze verify --man=no subak.service
 [[ ! -s out ]]
 quietly systemd-analyze security --offline=yes --threshold=20 subak.service
-tar -xzOf new/*.tar.gz --wildcards '*/bin/subak' | cmp - /usr/bin/subak
+tar -xzOf new/*_linux_*.tar.gz --wildcards '*/bin/subak' | cmp - /usr/bin/subak
 grep -q "$(sha256sum </usr/bin/subak | cut -c1-64)" new/*.cdx.json
 tar -xOf new/*.image.tar --wildcards '*.tar.gz' | tar -xzO usr/bin/subak | cmp - /usr/bin/subak
 

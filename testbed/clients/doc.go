@@ -1,0 +1,6 @@
+// Package clients tests the Node.js and Python clients, as installed from their packages, against
+// real nodes and beside a real Redis. The Go tests start the servers, and run the applications and
+// test suites in the folders node and python.
+//
+// The tests need the build tag clients. make clients-test installs the packages and runs the tests.
+package clients
