@@ -11,8 +11,7 @@ func TestKeyUsagePrintsEveryKeyInOrderAndFailsIfAnyIsIncomplete(t *testing.T) {
 	t.Parallel()
 	n := launch(t, `cluster: {name: billing, single: true}
 gossip: {listen: "127.0.0.1:0"}
-node: {name: n0}
-nodes: [{name: n0}]
+nodes: [{name: ams}]
 key_limits:
   - {name: plans, per: {header: X-Key}, limit: 2/month, keys: {staff: unlimited}}
   - {name: hourly, per: {header: X-Key}, limit: 9/hour}

@@ -66,7 +66,8 @@ func TestAReadTokenShowsEverythingAndChangesNothing(t *testing.T) {
 	s := serve(t, Config{Tokens: Tokens{Admin: []string{"a"}, Read: []string{"r1", "r2"}}, Gatherer: prometheus.NewRegistry()}, &scripted{scene: fiveCities()})
 	for _, rt := range s.routes() {
 		resp, _ := call(t, s, rt.method, concrete(rt.path), "Authorization: Bearer r2")
-		refused := rt.method == http.MethodPost && rt.path != "/v1/keys/show" || strings.Contains(rt.path, "pprof") || rt.path == "/v1/snapshot"
+		refused := rt.method == http.MethodPost && rt.path != "/v1/keys/show" && rt.path != "/v1/keys/usage" && rt.path != "/v1/keys/usage.csv" ||
+			strings.Contains(rt.path, "pprof") || rt.path == "/v1/snapshot"
 		if resp.StatusCode == http.StatusUnauthorized || refused != (resp.StatusCode == http.StatusForbidden) {
 			t.Errorf("%s %s: got %d, want refused %v", rt.method, rt.path, resp.StatusCode, refused)
 		}

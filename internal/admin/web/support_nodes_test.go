@@ -73,6 +73,7 @@ func TestSupportHelpsARefusedCustomerOfRealNodes(t *testing.T) {
 	t.Cleanup(func() { running.Wait(); log.Close() })
 	last, stopLast := context.WithCancel(t.Context())
 	defer stopLast()
+	stopped := make(chan struct{}, len(admin))
 	for i, ctx := range []context.Context{t.Context(), t.Context(), last} {
 		cfg, err := config.Parse("subak.yaml", fmt.Appendf(nil, paidAPI, i, gossip[i], strings.Join(gossip, `","`), admin[i], filepath.Join(dir, adminToken), filepath.Join(dir, readToken), edge[i]))
 		must(t, err)
@@ -80,6 +81,7 @@ func TestSupportHelpsARefusedCustomerOfRealNodes(t *testing.T) {
 			if err := node.Run(ctx, cfg, node.Options{Log: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))}); err != nil {
 				t.Error(err)
 			}
+			stopped <- struct{}{}
 		})
 	}
 	patience, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -103,6 +105,7 @@ func TestSupportHelpsARefusedCustomerOfRealNodes(t *testing.T) {
 	web.SupportCase{URL: "http://" + admin[0], AdminToken: adminToken, ReadToken: readToken, Key: markupKey, StopNode: func() string {
 		export(`^200 key,month,used.*\n`+regexp.QuoteMeta(markupKey)+`,[\d-]+,\d\d+,requests,.*\n'=1\+1,[\d-]+,0,`, markupKey+"\r\n=1+1\r\n")
 		stopLast()
+		<-stopped
 		return "n2"
 	}}.Run(t)
 	export(`\nk,[\d-]+,,requests,0,.*no answer from n2`, "k")

@@ -143,7 +143,9 @@ func (r *monthReader) gaps(now time.Time) (gaps []string) {
 	for _, g := range r.mgr.deps.Gaps.List("") {
 		// Accepting a loss ends its alarm, but does not bring the counts back.
 		covers := g.To.After(r.month.Start) && g.Expires.After(r.month.Start) && g.From.Before(r.month.End)
-		add(covers && (g.Kind == durable.KeyCounts || g.Kind == durable.Secrets), "counts may have been lost (%s in subak loss list)", g.ID)
+		// A key's counts cannot be found without the hash secret and the record of its last reset.
+		needed := g.Kind == durable.KeyCounts || g.Kind == durable.Secrets || g.Kind == durable.Overrides && !IsVoidGap(g.ID)
+		add(covers && needed, "counts may have been lost (%s in subak loss list)", g.ID)
 	}
 	return gaps
 }

@@ -127,7 +127,10 @@ func TestLastMonthIsRestoredFromASnapshotUnderAnotherSecret(t *testing.T) {
 					}
 				}
 			}
-			time.Sleep(3 * time.Minute)
+			time.Sleep(time.Second)
+			n.Close() // a restart ends the grace period in which a restored secret is kept without counts
+			n = w.startFull(Deps{Name: "new", DataDir: n.deps.DataDir})
+			time.Sleep(2 * time.Minute)
 			n.expectUsage("last", customers, customers)
 			n.expectUsage("this", "9", "2")
 		})
