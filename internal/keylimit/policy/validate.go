@@ -27,7 +27,7 @@ const (
 	MinIPv6Prefix, MaxIPv6Prefix = 16, 128
 	MinStatus, MaxStatus         = 200, 599
 
-	MaxConcurrent = 4096
+	MaxConcurrent = count.MaxHolds
 
 	MaxUnits  = count.MaxLimit
 	MaxPeriod = count.MaxPeriod
