@@ -85,6 +85,8 @@ func (a *amount) setCount(c *keylimit.Charge) {
 		a.remaining, a.resetMs = 0, max(a.retryMs, a.resetMs*min(a.used, 1))
 	case a.slots, a.used == 0 && !c.Rule.Sum && a.Calendar == "":
 		a.resetMs = 0
+	case c.Reset == 0 && a.cause == cause.KeyLimit: // the wait queue has refused the call without reading the count
+		a.resetMs = a.retryMs
 	case a.Period > 0 && c.Reset > a.Period && c.Reset <= a.Period+expiryRounding:
 		a.resetMs = a.Period.Milliseconds()
 	}

@@ -90,7 +90,7 @@ func TestWaitingCallsPassInOrderAndHopelessOnesAreRefusedEarly(t *testing.T) {
 		for i, want := range []string{"true 0s", "true 10s", "true 20s", "false 0s"} {
 			callers.Go(func() {
 				r := n.post("limit", `{"name":"own","key":"k","limit":"1/10s","wait":"25s"}`)
-				if got := fmt.Sprint(r.Allowed, time.Since(began).Round(time.Second)); got != want {
+				if got := fmt.Sprint(r.Allowed, time.Since(began).Round(time.Second)); got != want || r.ResetMs == 0 {
 					t.Errorf("call %d: got %s, want %s: %s", i, got, want, r.text)
 				}
 			})
