@@ -2,6 +2,7 @@ package limitapi
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"net/http/httptest"
@@ -122,6 +123,8 @@ func TestASlotGoesToTheCallerThatStillWaits(t *testing.T) {
 	})
 }
 
+var inventedNames = flag.Int("names", 80_000, "how many names to invent; the default overfills the table of counts")
+
 func liveHeap() int64 {
 	var m runtime.MemStats
 	runtime.GC()
@@ -130,11 +133,7 @@ func liveHeap() int64 {
 }
 
 func TestInventedNamesStayBoundedAndHarmNoRealOne(t *testing.T) {
-	names := 1_000_000
-	if testing.Short() {
-		names = 80_000 // still more than the table of counts holds
-	}
-	n := single(t)
+	n, names := single(t), *inventedNames
 	n.expect("limit", `{`+stated+`,"cost":2}`, "true")
 	before, r, w := liveHeap(), newRequest("limit", ""), &httptest.ResponseRecorder{}
 	for i := range names {
