@@ -61,12 +61,13 @@ test("a list of calls is all or none", async () => {
 test("a mistake throws even when failing open", async (t) => {
   const open = connect(NODES, { fail: "open" });
   await assert.rejects(open.limit("smss", "k"), { name: "CallError", httpStatus: 404 });
-  for (const key of [undefined, "", "k".repeat(10_000), "k".repeat(20_000_000)]) {
+  for (const key of [undefined, "", "k".repeat(10_000)]) {
     await assert.rejects(open.limit("sms", key), CallError);
   }
   for (const options of [{ cots: 1 }, { cost: 0.5 }, { cost: NaN }, { wait: 5 }, { waitMs: "5s" }, { waitMs: -1e6 }]) {
     await assert.rejects(open.limit("sms", "k", options), CallError);
   }
+  await assert.rejects(connect(down, { fail: "open" }).limit("sms", "k".repeat(70_000)), CallError);
   const website = await faulty(t, (response) => response.end("<html>"));
   await assert.rejects(connect(website.address, { fail: "open" }).limit("sms", "k"), CallError);
   for (const options of [{ fail: undefined }, { nodes: [] }, { nodes: "7900" }, { timeout: 5 }, { token: "a\nb" }]) {

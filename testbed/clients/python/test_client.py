@@ -92,7 +92,7 @@ class BothClients:
         client = self.connect(NODES, fail="open")
         mistakes = {
             "name": ["smss"],
-            "key": [None, "", "k" * 20_000_000],
+            "key": [None, "", "k" * 10_000],
             "cots": [1],
             "cost": [0.5],
             "wait": ["5s", -99],
@@ -101,6 +101,8 @@ class BothClients:
             for value in values:
                 with self.assertRaises(CallError, msg=field):
                     await client.limit(**{"name": "sms", "key": "k", field: value})
+        with self.assertRaises(CallError):
+            await self.connect(DOWN, fail="open").limit("sms", "k" * 70_000)
         website, _ = self.faulty(ALLOWED.replace(b"{", b"<"))
         with self.assertRaises(CallError):
             await self.connect(website, fail="open").limit("sms", "k")
