@@ -20,6 +20,9 @@ const refundBit = 1
 // that can only overstate the key's usage.
 func IsRefund(l *table.Shard) bool { return l.Tag&refundBit != 0 }
 
+// RefundTag returns the tag of the shard that holds the refunds of the shard with the given tag.
+func RefundTag(tag uint32) uint32 { return tag | refundBit }
+
 // FullyRefunded reports whether all units of the shard l have been refunded. shards are all shards
 // of its key.
 func FullyRefunded(shards []table.Shard, l *table.Shard) bool {
@@ -49,6 +52,10 @@ func CopyOf(now int64, l *table.Shard) Copy {
 // Counts is a table of counter shards that tracks which shards must be replicated.
 type Counts struct {
 	*table.Table
+	// Replicate is called with every change to a hold, and with every reset. These are sent at once,
+	// and Changes does not report them. It must not modify the Counts.
+	Replicate func(Copy)
+
 	random func() uint64
 	dirty  []uint64                 // IDs that have a dirty shard
 	marked [table.Slots / 64]uint64 // bitmap of the slots that may have minority markers; see minority.go
@@ -57,11 +64,17 @@ type Counts struct {
 	// series is a random value that this node puts into the seriesBits of the tags of new strict
 	// shards. The node increments only shards with that value. It is 0 before the first Seal.
 	series uint32
+	// hasRecords is set once the table has had a record (see holds.go). Until then none is looked up.
+	hasRecords bool
+
+	// OnLateRefund, if set, is called with each refund to a calendar window that has ended. It must
+	// not use the counts.
+	OnLateRefund func(id uint64, tag uint32, units int64)
 }
 
 // New returns empty counts; see [table.New].
 func New(capacity int, evicts bool, random func() uint64) *Counts {
-	return &Counts{Table: table.New(capacity, evicts), random: random}
+	return &Counts{Table: table.New(capacity, evicts), Replicate: func(Copy) {}, random: random}
 }
 
 // Merge merges a copy from another node or from disk, and reports whether the table had space for
@@ -72,10 +85,19 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 		c.removeFolded(from.ID, from.Tag)
 		return true
 	}
+	if isRecord(from.ID) {
+		return c.mergeRecord(now, from) != nil
+	}
 	shards := c.Find(from.ID)
 	l := withTag(shards, from.Tag)
 	if l == nil {
+		if c.wasReset(from) {
+			return true
+		}
 		if shards, l = c.open(now, from.ID, from.Tag, shards); l == nil {
+			if from.Persistent {
+				c.reportNoSpace(now, from.ID, now+int64(from.TTL))
+			}
 			return false
 		}
 	}
@@ -142,6 +164,7 @@ func (c *Counts) DirtyKeys() int { return len(c.dirty) }
 func (c *Counts) open(now int64, id uint64, tag uint32, shards []table.Shard) ([]table.Shard, *table.Shard) {
 	for i := range shards {
 		if shards[i].End() <= now {
+			c.Discarding(now, &shards[i])
 			shards[i] = table.Shard{ID: id, Tag: tag}
 			return shards, &shards[i]
 		}
@@ -151,6 +174,14 @@ func (c *Counts) open(now int64, id uint64, tag uint32, shards []table.Shard) ([
 		return shards, nil
 	}
 	return more, &more[len(more)-1]
+}
+
+// reportNoSpace reports a persistent shard with the given expiry time that did not fit.
+func (c *Counts) reportNoSpace(now int64, id uint64, end int64) {
+	l := table.Shard{ID: id}
+	l.SetEnd(end)
+	l.Set(table.Persistent)
+	c.Discarding(now, &l)
 }
 
 func (c *Counts) newTag() uint32 {

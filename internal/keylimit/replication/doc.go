@@ -83,11 +83,19 @@
 //
 // Had c proposed a new shard T = 1 instead, the sum 20 + 1 would have failed the round.
 //
+// # Commands
+//
+// Holds, bans, resets and refunds by callers do not use token requests. A node sends the key's owner a
+// command (commander.go), which the owner applies to all of the key's counts at once (execute.go).
+// Nothing is leased or cached. The resulting state is shards, which are replicated as above, but holds
+// and bans without delay; see count/holds.go.
+//
 // # Other files
 //
 //   - core.go, turn.go: the API, packet dispatch, timers and the node's lifecycle
 //   - cluster.go, link.go: heartbeats, failure detection and reliable delivery
 //   - fastpath.go, probe.go: the common request, and checks that take no tokens
 //   - flood.go, deferred.go: floods of new keys, and requests from peers that are not live yet
+//   - archive.go, archive_read.go: keeping and reading last month's counts
 //   - saved.go: exporting and importing counts for disks and snapshots
 package replication
