@@ -114,10 +114,10 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch holds, ok := h.admit(w, r, keys, class, &call); {
 	case !ok:
 	case holds != nil:
+		// A handler that writes nothing has not necessarily succeeded: a framework may write its error
+		// after this middleware has returned. End then leaves the request charged.
 		defer holds.End()
-		observer := settler{holds, r.Context()}
-		h.serveAdmitted(&statusWriter{w, observer}, r, class, call)
-		observer.record(http.StatusOK)
+		h.serveAdmitted(&statusWriter{w, settler{holds, r.Context()}}, r, class, call)
 	default:
 		h.serveAdmitted(w, r, class, call)
 	}
@@ -136,6 +136,9 @@ func (s settler) record(status int) {
 		s.holds.SetStatus(status)
 	}
 }
+
+// hijacked leaves the request charged, because the handler may write any status to the connection.
+func (s settler) hijacked() { s.record(keyapi.UnknownStatus) }
 
 func (h handler) serveAdmitted(w http.ResponseWriter, r *http.Request, class *limit.Class, call limit.Call) {
 	if class != nil && class.Adapts() {

@@ -51,6 +51,8 @@ func (rep *reporter) record(status int) {
 	}
 }
 
+func (rep *reporter) hijacked() { rep.record(http.StatusSwitchingProtocols) }
+
 // timedBody measures the time spent reading the request body, so that a slow upload can be excluded
 // from the handler's latency.
 type timedBody struct {

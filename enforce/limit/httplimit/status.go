@@ -10,7 +10,10 @@ import (
 // must ignore all calls but the first.
 type statusWriter struct {
 	http.ResponseWriter
-	observer interface{ record(status int) }
+	observer interface {
+		record(status int)
+		hijacked()
+	}
 }
 
 func (w *statusWriter) WriteHeader(status int) {
@@ -34,7 +37,7 @@ func (w *statusWriter) FlushError() error {
 }
 
 func (w *statusWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	w.observer.record(http.StatusSwitchingProtocols)
+	w.observer.hijacked()
 	return http.NewResponseController(w.ResponseWriter).Hijack()
 }
 

@@ -39,9 +39,7 @@ func loginServers(t *testing.T) map[string]func(ctx context.Context, keys *keyli
 		"http": func(ctx context.Context, keys *keylimit.Limits, login func() int) {
 			wrap, _ := httplimit.New(httplimit.Config{Keys: keys})
 			wrap(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-				if code := login(); code != http.StatusOK {
-					w.WriteHeader(code)
-				}
+				w.WriteHeader(login())
 			})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/", nil))
 		},
 		"unary": func(ctx context.Context, keys *keylimit.Limits, login func() int) {
@@ -98,6 +96,22 @@ func TestAHandlerHoldsItsSlotAndItsGuessUntilItEnds(t *testing.T) {
 			if after := causes(); during != "concurrent held" || after != "none "+tt.want {
 				t.Errorf("%s, %s: %q during the request, and %q after it", server, ending, during, after)
 			}
+		}
+	}
+}
+
+func TestAGuessCountsIfTheMiddlewareSeesNoStatus(t *testing.T) {
+	logins := keylimittest.Limit(1)
+	logins.CountStatus = []int{401}
+	for name, handler := range map[string]http.HandlerFunc{
+		"an outer layer writes the error":  func(http.ResponseWriter, *http.Request) {},
+		"the handler takes the connection": func(w http.ResponseWriter, _ *http.Request) { w.(http.Hijacker).Hijack() },
+	} {
+		keys := handle(t, logins)
+		wrap, _ := httplimit.New(httplimit.Config{Keys: keys})
+		wrap(handler).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+		if got := causeOf(t, keys, "per-key"); got != "key-limit" {
+			t.Errorf("%s: the next guess has the cause %s, want key-limit", name, got)
 		}
 	}
 }
