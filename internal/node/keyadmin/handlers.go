@@ -257,8 +257,6 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 	for _, old := range mgr.recordsOf(s.key.ID) {
 		if old.Kind == overrides.Limits && rec.Kind == old.Kind && !rec.Removed {
 			replaced = describeOverride(s.entry, old).Limit
-		} else if old.Kind == overrides.Reset && rec.Kind == old.Kind && s.caller.Rule == nil && r.Period == "" {
-			logReset(s.limits.keyLimits, s.entry, old)
 		}
 	}
 	var dropped []string
@@ -272,6 +270,10 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 		done, err = mgr.resetPeriod(ctx, &s, &r)
 	case action == api.KeyReset && s.caller.Rule != nil:
 		done, err = mgr.resetCaller(ctx, &s)
+	case action == api.KeyReset:
+		mgr.logResets(&s) // the one that is being replaced
+		done, err = mgr.write(ctx, rec)
+		mgr.logResets(&s) // the new one, which a node in another partition may replace without knowing it
 	default:
 		done, err = mgr.write(ctx, rec)
 	}

@@ -115,8 +115,17 @@ func (r *monthReader) resets(ctx context.Context, e *keylimit.Entry, keys []keyl
 	}
 }
 
-// logReset records a reset that is about to be replaced or ended, so that the key's usage since
-// that reset is still billed. e is nil if the limit has been removed.
+// logResets calls logReset for the reset that is in force for a key, if there is one.
+func (mgr *Manager) logResets(s *subject) {
+	for _, r := range mgr.recordsOf(s.key.ID) {
+		if r.Kind == overrides.Reset {
+			logReset(s.limits.keyLimits, s.entry, r)
+		}
+	}
+}
+
+// logReset records a reset, so that the key's usage since then is still billed after the reset has
+// been replaced or has ended. e is nil if the limit has been removed.
 func logReset(limits *keylimit.Limits, e *keylimit.Entry, reset *overrides.Record) {
 	if e != nil && keylimit.HasMonthlyAmount(e.Limit) {
 		last, this := e.Months()

@@ -158,6 +158,24 @@ func TestLeasedTokensAreNotBilled(t *testing.T) {
 	})
 }
 
+func TestUsageAfterAResetThatLosesAMergeIsBilled(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.limits[0].Default.Amounts = []policy.Amount{{Units: 10, Calendar: calendar.Month}}
+		nodes := w.bootstrap("a", "b", "c")
+		nodes[0].send("k", 2)
+		time.Sleep(time.Second)
+		nodes[2].cut.Store(true)
+		time.Sleep(5 * time.Second)
+		nodes[0].change(api.KeyReset, api.KeyRequest{Key: "k"})
+		nodes[0].send("k", 3)
+		time.Sleep(time.Second)
+		nodes[2].change(api.KeyReset, api.KeyRequest{Key: "k"})
+		nodes[2].cut.Store(false)
+		time.Sleep(time.Minute)
+		nodes[1].expectUsage("this", "k", "5")
+	})
+}
+
 func TestResetsAndNewLimitsDoNotLowerTheInvoice(t *testing.T) {
 	inWorld(t, func(w *world) {
 		nodes := w.lateInJanuary(10, false)
