@@ -178,6 +178,9 @@ func (m *Manager) apply(cfg *config.Config) error {
 	if err != nil {
 		return errors.Join(err, e.undo())
 	}
+	if hasAPITokens(m.cfg) && !hasAPITokens(cfg) {
+		m.apiTokens.Store(nil) // or they would be valid again if a later token file is unreadable
+	}
 	m.cfg, m.listeners, m.envoys, m.jsons, m.apis = cfg, listeners, envoys, jsons, apis
 	for _, gone := range e.do(m.start) {
 		m.retire(gone)

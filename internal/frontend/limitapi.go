@@ -44,11 +44,15 @@ func (m *Manager) planLimitAPI(e *changeSet, cfg *config.Config) ([]*frontend[*l
 
 // SetLimitAPITokens replaces the tokens of the limit API. It ignores an empty list: whether a token
 // is required is part of the frontend's configuration, so a port that was opened with tokens keeps
-// them until it has drained.
+// them until a configuration without them is applied.
 func (m *Manager) SetLimitAPITokens(tokens []string) {
 	if len(tokens) > 0 {
 		m.apiTokens.Store(new(bearer.New(tokens)))
 	}
+}
+
+func hasAPITokens(cfg *config.Config) bool {
+	return cfg != nil && cfg.LimitAPI != nil && cfg.LimitAPI.TokenFile != ""
 }
 
 // HasLimitAPI reports whether the limit API is open.

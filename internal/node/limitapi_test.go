@@ -79,6 +79,22 @@ func TestCallersCannotLiftAnOperatorsBlockAndNoLogHasTheirKey(t *testing.T) {
 	}
 }
 
+func TestARemovedLimitAPIDoesNotReturnWithItsOldToken(t *testing.T) {
+	t.Parallel()
+	const token = "p7q2Jd81hQw0Lc6TnR4y"
+	dir := t.TempDir()
+	os.WriteFile(dir+"/api", []byte(token), 0o600)
+	file := singleWith("", "budgets: [{name: origin, limit: 10/s}]\n")
+	withAPI := file + "limit_api: {listen: '127.0.0.1:0', token_file: " + dir + "/api}"
+	a := beginText(t, setup{name: "a"}, withAPI)
+	a.reload(file)
+	os.Remove(dir + "/api")
+	a.reload(withAPI)
+	if got := postJSON(t, a.apiURL("limit"), token, `{"budget":"origin"}`); got.status != http.StatusUnauthorized {
+		t.Errorf("got %+v, want 401", got)
+	}
+}
+
 func TestTheLimitAPIFollowsReloadsAndDrains(t *testing.T) {
 	t.Parallel()
 	const admin, first, second = "k3v9Jd81hQw0Lc6TnR4y", "p7q2Jd81hQw0Lc6TnR4y", "z5m8Jd81hQw0Lc6TnR4y"
