@@ -21,7 +21,7 @@
 //   - service.go, plans.go, periods.go: from configured limits and a key to charges
 //   - counter.go, decide.go, inspect.go: deciding, correcting and reading charges
 //   - direct.go: charges that the key's owner decides together, for concurrency limits and bans
-//   - hold.go, holdid.go: settling and renewing holds, and their IDs
+//   - hold.go, renewed.go, holdid.go: settling and renewing holds, and their IDs
 //   - adjust.go: resets, refunds and timed blocks by callers
 //   - outgoing.go: two versions of a limit while a configuration change is pending
 //   - former.go, former_counts.go: state under former secrets of the key hash
