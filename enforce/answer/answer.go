@@ -113,8 +113,8 @@ type Refusal struct {
 	// Wait is the time until the request could pass. Jitter, in whole seconds, is added so
 	// that refused clients do not return together.
 	Wait, Jitter time.Duration
-	// Never means that the request would be refused after any wait (see [Never]), so no Retry-After
-	// is sent. A Binding with a permanent cause has the same effect.
+	// Never is set if no wait can help the request, for example because its cost exceeds the limit.
+	// No Retry-After is then sent. That also applies if the field Binding reports such a refusal.
 	Never  bool
 	Quota  enforce.Quota // not read where Fields is Off
 	Fields Fields

@@ -56,8 +56,8 @@ type set [ways]Bucket
 type Bucket struct {
 	key  atomic.Uint64 // 0 is none
 	used atomic.Uint64 // credit spent
-	// offered is the value that the field used would have if the work passed to Ask had been
-	// admitted. It is meaningful only while it exceeds used.
+	// offered is the credit that would be spent if the work passed to Ask had been admitted too. It
+	// is meaningful only while it exceeds the credit actually spent.
 	offered atomic.Uint64
 	table   uint64 // Table.id
 }

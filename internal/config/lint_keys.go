@@ -55,7 +55,8 @@ func (d *linter) keyLimits() {
 	}
 }
 
-// keyAmounts warns about amounts in one key's limit that are unreachable or cannot slide.
+// keyAmounts warns about an amount that never applies because another is tighter, and about a
+// calendar day or month in a limit with sliding windows.
 func (d *linter) keyAmounts(path string, allowed policy.Allowed, p *policy.Limit) {
 	for i, a := range allowed.Amounts {
 		if a.Calendar != "" && p.Sliding {

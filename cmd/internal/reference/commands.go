@@ -76,7 +76,7 @@ func (p *page) flags(cmd *cobra.Command, common *pflag.FlagSet) {
 		p.printf("\n[Common flags](#common-flags): %s.\n", strings.Join(shared, ", "))
 	}
 	if sharesRunFlags {
-		p.printf("\nIt also takes the flags of [`subak run`](#subak-run) that set fields.\n")
+		p.printf("\nIt also takes the flags of [`subak run`](#subak-run) that override fields of the configuration file.\n")
 	}
 }
 

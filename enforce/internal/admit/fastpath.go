@@ -9,9 +9,9 @@ import (
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
-// This file has the fast paths. A request without a tenant or an earlier refusal goes straight to
-// the buckets, and a tenant with plenty of tokens is admitted immediately. All other requests use a
-// ticket.
+// This file has the fast paths. A request that has no tenant and is not a retry goes straight to
+// the buckets, and a tenant with plenty of tokens is admitted immediately. All other requests take
+// the general path in ticket.go.
 
 // Verdict is the outcome for a caller that keeps no ticket.
 type Verdict struct {

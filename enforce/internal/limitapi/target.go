@@ -70,7 +70,7 @@ func unknownName(limits *keylimit.Limits) *problem {
 	for _, e := range limits.Entries {
 		names = append(names, e.Name)
 	}
-	return notFound(`no key limit has that name (configured: %s); add it to key_limits, or state it in the call, as in "limit": "5/min"`, cmp.Or(strings.Join(names, ", "), "none"))
+	return notFound(`no key limit has that name (configured: %s); add it to key_limits and run subak apply, or state it in the call, as in "limit": "5/min"`, cmp.Or(strings.Join(names, ", "), "none"))
 }
 
 func (q *request) addBudget(c *call) *problem {

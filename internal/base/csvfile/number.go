@@ -13,8 +13,8 @@ type Number struct{ Whole, Nanos int64 }
 // Float is the number as a float.
 func (n Number) Float() float64 { return (float64(float64(n.Whole)*1e9) + float64(n.Nanos)) / 1e9 }
 
-// ErrNoNumber means that a cell is not a number in any supported format. The caller supplies the
-// fix.
+// ErrNoNumber means that a cell is not a number in any supported format. The caller adds advice
+// to the message.
 var ErrNoNumber = errors.New("not a number")
 
 // lookAhead is how many rows are searched for a number that shows the decimal mark.

@@ -180,9 +180,9 @@ func (d *Detector) check(p *peer, now int64, after, before point) {
 	}
 }
 
-// minGain returns a lower bound on how much the peer's clock gained on ours, and the longest
-// possible interval on our clock. The peer took its readings at or after from.at, and at or before
-// to.at.
+// minGain compares two readings of the peer's clock, taken no earlier than from.at and no later than
+// to.at on our clock. It returns a lower bound on how much the peer's clock gained on ours, and the
+// longest time that can have passed between the readings.
 func minGain(from, to point) (gained, span int64) {
 	span = to.at - from.at
 	return clamp(to.clock-from.clock-slack) - span, span

@@ -99,7 +99,8 @@ type Bursts struct {
 type Sun struct {
 	Swing config.Percent `yaml:"swing"`             // amplitude; required
 	Day   int64          `yaml:"day" default:"240"` // cycles
-	// Begins is the time of day at which the trace starts, in cycles after midnight UTC. Default 0.
+	// Begins is the time of day at which the trace starts, in simulation steps after midnight UTC. A
+	// day has Day steps. Default 0.
 	Begins int64 `yaml:"begins" default:"0"`
 }
 
