@@ -86,7 +86,7 @@ func (w *world) all() (all []*node) {
 }
 
 func (w *world) setting() Setting {
-	return Setting{Limits: w.limits, Members: w.members, Lineage: w.lineage, Tuning: replication.Tuning{MaxShards: w.shards, Wait: 10 * time.Millisecond}}
+	return Setting{Limits: slices.Clone(w.limits), Members: w.members, Lineage: w.lineage, Tuning: replication.Tuning{MaxShards: w.shards, Wait: 10 * time.Millisecond}}
 }
 
 // add creates a node that has no setting yet.
