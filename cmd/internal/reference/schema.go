@@ -102,7 +102,8 @@ func (s fileSchema) value(t reflect.Type, inList bool) object {
 		return list
 	}
 	name := t.Name()
-	if inList {
+	// KeyMatch was released before it could be in a list, and other schemas may refer to that name.
+	if inList && t != reflect.TypeFor[config.KeyMatch]() {
 		name += "Entry"
 	}
 	if s.definitions[name] == nil {
