@@ -171,9 +171,10 @@ func (m *membership) unconfirmed(t *table) bool {
 	return !t.synced || t.claimOf(m.self).Units > max(t.Granted, t.Mark)
 }
 
-// final reports whether the node cannot expect to get any more units in this window.
+// final reports whether the node cannot expect to get any more units in this window. A peer keeps
+// units for policyWindow after its last request, and then needs time to return them.
 func (t *table) final(now int64) bool {
-	return t.emptySince != 0 && now-t.emptySince >= peerTimeout
+	return t.emptySince != 0 && now-t.emptySince >= policyWindow+peerTimeout
 }
 
 func sinceWhen(since, now int64, holds bool) int64 {

@@ -30,3 +30,18 @@ func TestEveryNodeNamesTheEndOfTheWindowSoonAfterTheLastUnitIsSpent(t *testing.T
 		}
 	}
 }
+
+// A peer keeps a few units for some seconds after its last request, and then returns them.
+func TestAnAllowanceIsNotReportedAsSpentWhileAPeerCanReturnUnits(t *testing.T) {
+	l := newTestCluster(1, 3, 80)
+	l.rounds(10, l.nodes, 0)
+	l.spend(l.nodes[1], 1)
+	for range 100 {
+		if l.rounds(1, l.nodes, 1); l.nodes[0].Status(l.now)[0].Spent && l.spent < l.amount {
+			t.Fatalf("reported as spent after %d of %d", l.spent, l.amount)
+		}
+	}
+	if l.spent != l.amount {
+		t.Errorf("spent %d of %d", l.spent, l.amount)
+	}
+}
