@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
@@ -24,7 +25,10 @@ type BackendBudgets struct {
 type backendSet struct {
 	proxy   *proxy.Proxy
 	several bool
-	tenant  charging.TenantSource // the rule's tenant setting, or else the listener's
+	// accounts is set if the listener is a gateway, and several backends bring their own headers,
+	// which hold their API keys.
+	accounts bool
+	tenant   charging.TenantSource // the rule's tenant setting, or else the listener's
 	// charges holds the charges of each backend. It is nil if no backend has budgets.
 	charges [][]charging.Charge
 	// eligible lists the indices of the backends whose budgets all exist on this node. Requests
@@ -54,6 +58,7 @@ func (g *Gate) compileBackendSets() error {
 	for _, r := range append(slices.Clone(g.cfg.Rules), Rule{}) {
 		backends, tenant := g.cfg.backendsOf(&r), cmp.Or(r.Tenant, g.cfg.Tenant)
 		w := backendSet{several: len(backends) > 1, tenant: tenant.canonical()}
+		w.accounts = w.several && g.cfg.style() == answer.WithError && slices.ContainsFunc(backends, func(b Backend) bool { return b.SetHeaders != nil })
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
 			own, err := g.compileCharges(b.Target, b.Charges, tenant)
@@ -95,7 +100,7 @@ func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 	if c.backends.charges == nil || c.exempt || g.freePreflight(&c.request) || g.denies(c) {
 		return
 	}
-	if len(c.backends.eligible) == 0 {
+	if index, pinned := c.placement.Pinned(); len(c.backends.eligible) == 0 || pinned && !slices.Contains(c.backends.eligible, index) {
 		c.problem = errNoBudget
 		return
 	}
@@ -112,7 +117,7 @@ func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted boo
 	}
 	among := c.choice
 	if among.Order == nil {
-		if among.Order = c.backends.filterEligible(c.backends.proxy.Order(proxied, &c.request)); len(among.Order) == 0 {
+		if among.Order = c.backends.filterEligible(c.backends.proxy.Order(proxied, &c.request, c.placement)); len(among.Order) == 0 {
 			among.Order = c.backends.eligible
 		}
 	}
@@ -125,7 +130,7 @@ func (w *backendSet) filterEligible(backends []int) []int {
 }
 
 func (c *call) options(r *http.Request) proxy.Call {
-	o := proxy.Call{Seat: c.seat, Body: c.body, Failover: c.failsOver(), Cuttable: c.measurement != nil || c.paysBackend()}
+	o := proxy.Call{Seat: c.seat, Body: c.body, Placement: c.placement, Failover: c.failsOver(), Cuttable: c.measurement != nil || c.paysBackend()}
 	o.Repeatable = o.Failover && c.backends.several && llm.Repeatable(r, c.request.LLM, c.body.Bytes())
 	return o
 }
@@ -134,7 +139,16 @@ func (c *call) options(r *http.Request) proxy.Call {
 // responded.
 func (c *call) failsOver() bool {
 	ask := c.request.LLM
-	return c.paysBackend() || c.backends.several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
+	return c.paysBackend() || c.backends.accounts || c.backends.several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
+}
+
+// keepForFailover buffers a body that no limit has needed, so that the request can go to another
+// provider account. It returns false if it has set c.problem.
+func (g *Gate) keepForFailover(w http.ResponseWriter, r *http.Request, c *call) bool {
+	if c.request.Problem != "" || !c.backends.accounts || g.denies(c) || r.ContentLength > proxy.BodyMax || mayBeUnbounded(r) {
+		return true
+	}
+	return c.bufferBody(g.proxy, w, r)
 }
 
 // send forwards the request, and returns the first successful response or else the last failure. If
@@ -151,11 +165,15 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 		if c.measurement.RetryWithoutUsageOption(res) {
 			res, problem = x.Send()
 		}
+		var others []int
 		if c.paysBackend() {
 			c.bill.OnBackendResponse(c.watch, res, g.deps.Now)
+			others = c.backends.filterEligible(x.Others())
 		}
-		if !c.paysBackend() || !g.failOver(w, r, c, x, res) {
-			c.bill.OnResponse(c.watch, res, g.deps.Now)
+		if len(others) == 0 || !g.failOver(w, r, c, x, res, others) {
+			if c.bill.OnResponse(c.watch, res, g.deps.Now); len(others) > 0 {
+				x.OthersAreFull()
+			}
 			return res, problem
 		}
 	}
@@ -164,11 +182,7 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 // failOver tries to admit a request at another backend after the previous backend has failed, and
 // reports whether the request was admitted. Only the new backend's budgets are charged. The request
 // may wait for their capacity for the rest of its allowed wait time.
-func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response) bool {
-	others := c.backends.filterEligible(x.Others())
-	if len(others) == 0 {
-		return false
-	}
+func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response, others []int) bool {
 	next := call{
 		request: c.request, body: c.body, bodyRead: true, backends: c.backends, matchedRule: true, exempt: true,
 		choice: charging.Choice{Charges: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0)},

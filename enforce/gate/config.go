@@ -119,6 +119,10 @@ type Backend struct {
 	// a list has budgets, a request goes to a backend with free capacity, and fails over to another
 	// after a 429 or 5xx. The request may then be processed twice.
 	Budgets *BackendBudgets
+	// Name tells apart backends with the same URL, such as two accounts at one provider, so that
+	// conversations and stored objects stay with theirs if the list is reordered. It may be empty,
+	// and appears in the log.
+	Name string
 }
 
 // Address returns the backend's host and port, with the scheme's port as the default.

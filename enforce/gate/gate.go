@@ -234,7 +234,7 @@ func (c *Config) proxy() proxy.Config {
 		BodyBytes: l.BodyBytes, BodyStall: l.BodyStall, WriteStall: l.WriteStall,
 		InFlight: l.InFlight, Concurrency: proxy.Concurrency(c.Concurrency), Shed: c.Shed, OnlyTeams: c.Teams != nil,
 	}
-	p.Backends = forProxy(c.Backends)
+	p.Backends, p.Gateway = forProxy(c.Backends), c.style() == answer.WithError
 	if s := c.Steering; s != nil {
 		p.Steering = &proxy.Steering{Table: s.Table, Sticky: proxy.Sticky(s.Sticky), Metric: s.Metric}
 	}
@@ -253,7 +253,7 @@ func (c *Config) proxy() proxy.Config {
 
 func forProxy(backends []Backend) (list []proxy.Backend) {
 	for _, b := range backends {
-		list = append(list, proxy.Backend{URL: b.URL, Weight: b.Weight, SetHeaders: b.SetHeaders})
+		list = append(list, proxy.Backend{URL: b.URL, Weight: b.Weight, SetHeaders: b.SetHeaders, Name: b.Name})
 	}
 	return list
 }

@@ -55,7 +55,8 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	defer c.release()
-	if g.matchProxied(w, r, c) {
+	if g.matchProxied(w, r, c) && g.keepForFailover(w, r, c) {
+		c.followConversation(r)
 		g.admit(w, r, c)
 	}
 	if c.problem != nil {
@@ -118,6 +119,8 @@ type call struct {
 	backends *backendSet     // the backends of the first matching rule
 	choice   charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
 	chosen   int             // index of the backend whose budgets were charged
+
+	placement proxy.Placement // see pin.go
 }
 
 // match fills in c.bill from the matching rules, without reading the request body.

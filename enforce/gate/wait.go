@@ -97,7 +97,8 @@ func (g *Gate) yields(c *call) bool {
 func (c *call) queueEntry() queue.Call {
 	in := c.bill.QueueCall()
 	if c.paysBackend() {
-		in.Pool += c.backends.poolID
+		pinned, _ := c.placement.Pinned() // a request that waits for one backend must not block those for the others
+		in.Pool += c.backends.poolID + uint64(pinned+1)
 	}
 	in.Keys = c.keyCheck.Identity()
 	in.Tenant = cmp.Or(in.Tenant, in.Keys)

@@ -69,7 +69,9 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 	hasKey := false
 	for at, b := range l.eachBackend(path) {
 		hasKey = k.setHeaders(at, b) || hasKey
+		b.keySource = k.keySource(at, b)
 	}
+	k.warnTwins(path, l)
 	if at := path + ".rewrite_host"; hasKey && k.Given(at) && !l.RewriteHost {
 		k.Fault(at, "is false, so a client could choose the Host that gets the key in set_headers", "remove it")
 	}

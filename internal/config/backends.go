@@ -114,7 +114,7 @@ func (l *Listener) backendCosts(charge func(own string, charges []Charge)) {
 
 func gateBackends(list []Backend) (out []gate.Backend, err error) {
 	for _, b := range list {
-		one := gate.Backend{Weight: int(b.Weight), SetHeaders: b.ownHeaders()}
+		one := gate.Backend{Weight: int(b.Weight), SetHeaders: b.ownHeaders(), Name: b.account()}
 		if one.URL, err = url.Parse(b.URL); err != nil { // validated at load time
 			return nil, fmt.Errorf("backend %q: %w", b.URL, err)
 		}
@@ -178,10 +178,8 @@ func (k frontendChecker) ruleRouting(path string, l *Listener, r *ClassRule) {
 	for j := range r.Backends {
 		at := fmt.Sprintf("%s.backends[%d]", path, j)
 		k.backend(at, &r.Backends[j])
-		for _, field := range []string{"name", "capacity"} {
-			if k.Given(at + "." + field) {
-				k.Fault(at+"."+field, "is for steering, which does not choose among a rule's backends", "remove it")
-			}
+		if k.Given(at + ".capacity") {
+			k.Fault(at+".capacity", "is for steering, which does not choose among a rule's backends", "remove it")
 		}
 		if r.Backends[j].Penalty != 0 {
 			k.Fault(at+".penalty", "is for steering, which does not choose among a rule's backends", "remove it")

@@ -209,7 +209,8 @@ type Backend struct {
 	Class string `yaml:"class,omitempty"`
 	// Charges are further costs, such as tokens, of requests sent to this backend. Default none.
 	Charges []Charge `yaml:"charges,omitempty"`
-	// Name identifies the backend across nodes for steering. Default its host and port.
+	// Name identifies the backend across nodes, for steering and among provider accounts with the
+	// same URL. Default its host and port.
 	Name string `yaml:"name,omitempty"`
 	// Capacity is the maximum request rate that steering sends to this backend from all nodes. The
 	// nodes detect a lower true capacity themselves. Default none; required with export_weights.
@@ -217,6 +218,8 @@ type Backend struct {
 	// Penalty is added to the backend's latency for steering, for example because traffic to it
 	// costs money. At most 10s. Default 0s.
 	Penalty time.Duration `yaml:"penalty,omitempty" default:"0s"`
+
+	keySource string // see frontendChecker.keySource
 }
 
 // Check configures a listener's forward-auth endpoint.

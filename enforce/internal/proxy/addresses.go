@@ -34,6 +34,7 @@ type addressSet struct {
 	stale      atomic.Bool  // the last lookup failed, and the addresses are from an earlier one
 	resolved   atomic.Bool  // at least one lookup has finished
 	resolvedAt atomic.Int64 // when the last lookup finished, by the lease clock
+	key        keyHealth
 
 	mu      sync.Mutex
 	pending chan struct{} // closed when the lookup in progress ends, or nil; guarded by mu
@@ -85,7 +86,13 @@ func (s *addressSet) healthiest(skip *endpoint) (best *endpoint) {
 	return best
 }
 
-func (s *addressSet) state() healthState { return s.healthiest(nil).state() }
+func (s *addressSet) state() healthState {
+	state := s.healthiest(nil).state()
+	if s.key.out.Load() {
+		return max(state, keyIsRefused)
+	}
+	return state
+}
 
 // unusedFamily reports whether an address is unreachable only because the backend or this machine
 // does not use its IP version, as with a server at localhost that listens only on 127.0.0.1. Such

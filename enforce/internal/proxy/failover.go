@@ -1,10 +1,6 @@
 package proxy
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/json"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -14,16 +10,14 @@ import (
 )
 
 // An ordinary request is retried at a second backend only if the first cannot have processed it.
-// With Call.Failover it is also retried after a 429, and with Call.Repeatable after any failure
-// that has not been relayed to the client yet.
+// With Call.Failover it is also retried after a 429 or a refusal of the backend's API key, and with
+// Call.Repeatable after any failure that has not been relayed to the client yet.
 
 const (
 	// failoverGrace is how long a buffered body is protected from eviction after it has been sent.
 	// That is long enough to resend the body to another backend, because a provider that refuses a
 	// call does so immediately.
 	failoverGrace = 2 * time.Second
-	// firstEventMax is how much of a stream is read to see whether it begins with an error.
-	firstEventMax = 4 << 10
 )
 
 // failover is the extra state of an exchange with Call.Failover.
@@ -39,13 +33,19 @@ type failover struct {
 	// refused is set if the backend did not process the last attempt. A request that is not
 	// repeatable may fail over only in that case.
 	refused, repeatable bool
+	// badKeys counts the attempts whose API key did not work. They do not count as retries.
+	badKeys  int
+	withheld time.Duration // see withholdFor
 }
 
 // Order returns the backends that a request may currently go to, as indexes of Config.Backends,
-// starting with the next one in round-robin order. It is for callers that choose the backend
-// themselves; see [Exchange.Aim].
-func (p *Proxy) Order(r *http.Request, f *match.Request) []int {
-	req := requestOf(r, f)
+// starting with the one that its placement prefers, or else the next in round-robin order. It is
+// for callers that choose the backend themselves; see [Exchange.Aim].
+func (p *Proxy) Order(r *http.Request, f *match.Request, at Placement) []int {
+	if index, ok := at.Pinned(); ok {
+		return []int{index}
+	}
+	req := requestOf(r, f, at)
 	return p.pool.order(&req, nil)
 }
 
@@ -57,6 +57,14 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 		}
 	}
 	fits := func(b *backend) bool { return b.addresses.state() <= best && !slices.Contains(tried, b) }
+	if r.conversation != 0 {
+		for _, b := range p.ranked(r.conversation) {
+			if fits(b) || tried == nil && order == nil && p.trialDue(b, r) {
+				order = append(order, b.index)
+			}
+		}
+		return order
+	}
 	first := 0
 	if tried != nil { // do not advance the round robin, or the next request would go to the backend that has just failed
 		first = tried[len(tried)-1].index + 1
@@ -84,6 +92,9 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 // trialDue reports whether r could be sent to an unhealthy address of b, to test whether that
 // address has recovered.
 func (p *pool) trialDue(b *backend, r *request) bool {
+	if b.addresses.state() == keyIsRefused {
+		return b.addresses.key.trial(p.Now(), r, false)
+	}
 	return slices.ContainsFunc(b.addresses.list(), func(e *endpoint) bool {
 		return (e.state() != unreachable || b.addresses.watchers.Load() == 0) && (e.trialDue(p.Now()) || e.untried(p.Now(), r, false))
 	})
@@ -103,10 +114,17 @@ func (x *Exchange) Aim(index int) {
 // the last attempt did not fail, or if the request cannot be retried.
 func (x *Exchange) Others() []int {
 	f := x.failover
-	if f == nil || !f.failed || !f.refused && !f.repeatable || len(f.tried) > x.proxy.cfg.Retries || x.in.Context().Err() != nil || x.idle.expired() {
+	if f == nil || !f.failed || !f.refused && !f.repeatable || x.pin != 0 || x.in.Context().Err() != nil || x.idle.expired() {
 		return nil
 	}
-	others := x.proxy.pool.order(&x.request, f.tried)
+	if max(len(f.tried)-f.badKeys, 1) > x.proxy.cfg.Retries {
+		return nil
+	}
+	p := x.proxy.pool
+	others := p.order(&x.request, f.tried)
+	if !x.verdict.fault.OfAccount() { // do not trade an error that clients retry for one that they do not
+		others = slices.DeleteFunc(others, func(i int) bool { return p.backends[i].addresses.key.out.Load() })
+	}
 	if len(others) == 0 || !x.holdBody() {
 		return nil
 	}
@@ -185,64 +203,15 @@ func (*failover) moveOn(x *Exchange) bool {
 	return true
 }
 
-// recordResponse records whether a response is a failure, and returns its effective status. An
-// event stream that begins with an error event counts as 502, regardless of its status line. f may
-// be nil.
-func (f *failover) recordResponse(x *Exchange, res *http.Response) (status int) {
-	if status = effectiveStatus(res); f == nil {
-		return status
-	}
-	if f.repeatable && len(x.proxy.pool.backends) > 1 && status == http.StatusOK && x.body.src == nil && beginsWithError(x, res) {
-		status = http.StatusBadGateway
+// recordStatus records whether the last attempt's response is a reason to fail over. f may be nil.
+func (f *failover) recordStatus(x *Exchange, status int) {
+	if f == nil {
+		return
 	}
 	f.failed, f.status = failing(status), status
-	return status
-}
-
-// beginsWithError waits for the first server-sent event of a response, and reports whether it is an
-// error. The event is not consumed.
-func beginsWithError(x *Exchange, res *http.Response) bool {
-	if !IsEventStream(res.Header) || res.Header.Get("Content-Encoding") != "" {
-		return false
-	}
-	x.idle.start()
-	defer x.idle.pause() // the idle timer stays paused until Relay, because the request may have to wait for another backend
-	events := bufio.NewReaderSize(res.Body, firstEventMax)
-	var end error
-	var seen []byte
-	for end == nil && !hasBlankLine(seen) && len(seen) < firstEventMax {
-		_, end = events.Peek(len(seen) + 1)
-		seen, _ = events.Peek(events.Buffered())
-	}
-	// Peek has consumed the read error, so replay it after the buffered bytes.
-	if res.Body = (readCloser{events, res.Body}); end != nil {
-		res.Body = readCloser{io.MultiReader(bytes.NewReader(seen), failedReader{end}), res.Body}
-	}
-	return isErrorEvent(seen) || end != nil && len(bytes.TrimSpace(seen)) == 0 && x.in.Context().Err() == nil && !x.idle.expired()
-}
-
-func hasBlankLine(text []byte) bool {
-	text = bytes.TrimLeft(text, "\r\n")
-	return bytes.Contains(text, []byte("\n\n")) || bytes.Contains(text, []byte("\n\r\n")) || bytes.Contains(text, []byte("\r\r"))
-}
-
-// isErrorEvent reports whether the first server-sent event in text is an error. Anthropic's API and
-// OpenAI's Responses API name the event "error". Other APIs send a JSON object with an "error"
-// member.
-func isErrorEvent(text []byte) bool {
-	var data []byte
-	text = bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
-	for line := range bytes.Lines(bytes.TrimLeft(text, "\ufeff\r\n")) {
-		if line = bytes.TrimSpace(line); len(line) == 0 {
-			break
-		}
-		name, value, _ := bytes.Cut(line, []byte(":"))
-		if value = bytes.TrimSpace(value); string(name) == "event" && string(value) == "error" {
-			return true
-		} else if string(name) == "data" {
-			data = append(data, value...)
+	if fault := x.verdict.fault; fault.OfKey() && x.sentKey() {
+		if f.failed, f.refused = true, true; fault.OfAccount() {
+			f.badKeys++
 		}
 	}
-	var event struct{ Error any }
-	return bytes.Contains(data, []byte(`"error"`)) && json.Unmarshal(data, &event) == nil && event.Error != nil
 }

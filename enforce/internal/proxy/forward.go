@@ -49,6 +49,7 @@ type Exchange struct {
 	trial      *endpoint     // an unhealthy address that the next attempt should try, or nil
 	callerHash uint64        // caches the result of the method caller
 	replay     *replayBuffer // nil unless the body may have to be sent again
+	verdict    verdict       // of the last attempt
 	res        *http.Response
 	back       io.Writer // to the backend, if it has switched protocols
 
@@ -67,12 +68,14 @@ type Call struct {
 	Failover   bool  // allows a retry at another backend; see failover.go
 	Repeatable bool  // with Failover: it does no harm if two backends process the request
 	Cuttable   bool  // Exchange.Cut may be called
+
+	Placement Placement
 }
 
 // Prepare builds the outgoing request, except for the backend's address. The caller must always
 // call End.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
-	x := &Exchange{proxy: p, w: w, seat: c.Seat, request: requestOf(r, f)}
+	x := &Exchange{proxy: p, w: w, seat: c.Seat, request: requestOf(r, f, c.Placement)}
 	x.trace.Got1xxResponse = x.informational
 	// The GotConn hook treats a second connection as a resend by the transport. A custom transport
 	// may take several connections at once, so it gets the hook only if steering needs it to
@@ -163,6 +166,7 @@ func (x *Exchange) header(f *match.Request) http.Header {
 // target points the outgoing request at a backend. Path and query are forwarded unchanged, except
 // that spaces are escaped: HTTP/2 permits them, but they would split an HTTP/1 request line.
 func (x *Exchange) target(b *backend) {
+	x.verdict = verdict{keyWasOut: b.addresses.key.out.Load()}
 	u := &x.url
 	if u.Host != "" { // the transport may still be writing the previous attempt
 		u = new(url.URL)

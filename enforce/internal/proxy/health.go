@@ -32,9 +32,10 @@ const (
 type healthState int32
 
 const (
-	inUse       healthState = iota
-	avoided                 // out of use for a while, because it keeps returning errors
-	failsProbes             // it accepts connections, but fails its health checks
+	inUse        healthState = iota
+	avoided                  // out of use for a while, because it keeps returning errors
+	keyIsRefused             // of a backend, not of an address; see keyHealth
+	failsProbes              // it accepts connections, but fails its health checks
 	unreachable
 )
 

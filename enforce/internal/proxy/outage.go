@@ -62,7 +62,7 @@ func (p *pool) warn(b *backend, e *endpoint, msg, cause string, err error) {
 	if !e.outage.failed(p.Now(), msg+cause) {
 		return
 	}
-	args := append(logged(b, e), "cause", cause)
+	args := append(p.logged(b, e), "cause", cause)
 	if err != nil {
 		args = append(args, "err", b.loggable(err))
 	}
@@ -70,18 +70,18 @@ func (p *pool) warn(b *backend, e *endpoint, msg, cause string, err error) {
 }
 
 // recovered logs the end of an outage after a complete, successful response from an address. The
-// outage continues while the address fails its probes.
+// outage continues while the address fails its probes, or the backend's key is refused.
 func (p *pool) recovered(b *backend, e *endpoint) {
-	if e.state() != failsProbes && e.outage.recovered() {
-		p.log.Info("backend answers again", logged(b, e)...)
+	if e.state() != failsProbes && !b.addresses.key.out.Load() && e.outage.recovered() {
+		p.log.Info("backend answers again", p.logged(b, e)...)
 	}
 }
 
-func logged(b *backend, e *endpoint) []any {
+func (p *pool) logged(b *backend, e *endpoint) []any {
 	if e.address.IsValid() {
-		return []any{"backend", b.name, "address", e.address}
+		return []any{"backend", p.described(b), "address", e.address}
 	}
-	return []any{"backend", b.name}
+	return []any{"backend", p.described(b)}
 }
 
 func isA[E error](err error) bool {

@@ -6,22 +6,29 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A request first picks a backend, by weight or by steering, and then one of that backend's
-// addresses.
+// A request first picks a backend, by its Placement, by weight or by steering, and then one of that
+// backend's addresses.
 
 // choose returns the backend for an attempt, or nil if there is none, and moves the request's
 // concurrency slot to that backend. failed is the backend of the previous attempt, or nil. choose
 // returns failed again only if there is no alternative.
 func (x *Exchange) choose(failed *backend) *backend {
 	var b *backend
-	if x.trial = nil; x.steered != nil {
+	switch x.trial = nil; {
+	case x.pin != 0:
+		b = x.proxy.pool.backends[x.pin-1]
+	case x.steered != nil:
 		b = x.bySteering(failed)
-	} else {
+	case x.conversation != 0:
+		b = x.byAffinity(failed)
+	default:
 		b = x.byWeight(failed)
 	}
 	seated := x.seat.moveTo(b, x.proxy.pool, x.proxy.cfg.Concurrency.PerBackend)
 	if seated != b {
-		x.trial = nil
+		if x.trial = nil; x.pin != 0 {
+			return nil
+		}
 	}
 	return seated
 }
@@ -36,14 +43,18 @@ func (x *Exchange) byWeight(skip *backend) *backend {
 	}
 	for range p.table {
 		b := p.backends[p.table[(p.turn.Add(1)-1)%uint64(len(p.table))]]
-		if b == skip {
-			continue
-		}
-		if s := b.addresses.state(); s == inUse || x.claimTrial(b, 0) || s <= p.best(skip) {
+		if x.accepts(b, skip) {
 			return b
 		}
 	}
 	return p.healthiest(skip) // concurrent requests advanced the rotation past all healthy backends
+}
+
+// accepts reports whether the request may go to b: b is healthy, due for a trial, or no worse than
+// the other backends except skip.
+func (x *Exchange) accepts(b, skip *backend) bool {
+	s := b.addresses.state()
+	return b != skip && (s == inUse || x.claimTrial(b, 0) || s <= x.proxy.pool.best(skip))
 }
 
 // claimTrial reports whether this request should be sent to one of b's ejected addresses, to test
@@ -51,6 +62,9 @@ func (x *Exchange) byWeight(skip *backend) *backend {
 // nanoseconds ago.
 func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
 	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, never) // the backend may have new addresses
+	if b.addresses.state() == keyIsRefused {
+		return b.addresses.key.trial(x.proxy.pool.Now()-overdue, &x.request, true)
+	}
 	for _, e := range b.addresses.list() {
 		if x.tries(b, e, overdue) {
 			x.trial = e

@@ -27,6 +27,7 @@ type Backend struct {
 	URL        *url.URL // scheme http, https or h2c
 	Weight     int
 	SetHeaders *http.Header // see secrets.go
+	Name       string       // see BackendID
 }
 
 // Address returns the backend's host and port, with the scheme's port as the default.
@@ -58,6 +59,9 @@ type pool struct {
 // backend is an upstream server in one pool. Its addresses, counters and connections are shared
 // with the pools of later configurations.
 type backend struct {
+	id       BackendID
+	account  string // Backend.Name
+	weight   int
 	index    int    // in the pool
 	url      string // as configured
 	name     string // its host and port
@@ -89,6 +93,8 @@ func (p *pool) renew(cfg *Config, log *slog.Logger) *pool {
 		b := p.inherit(c.URL, newBackendHeaders(c.SetHeaders), cfg.ResponseTimeout)
 		next.hasBackendHeaders = next.hasBackendHeaders || b.headers != nil
 		b.index, weights[i] = i, max(c.Weight, 1)
+		b.account, b.weight = c.Name, weights[i]
+		b.id = next.identify(b)
 		b.link.users.Add(1)
 		next.backends = append(next.backends, b)
 	}

@@ -6,14 +6,15 @@
 // (concurrency.go), and then becomes an [Exchange] (forward.go, send.go, resend.go, relay.go). Its
 // body is either streamed, with a small buffer for resends (replay.go), or buffered entirely in
 // advance (body.go). One [bodyPool] bounds the memory of both. A call to a language model may go to
-// another backend after a failure (failover.go).
+// another backend after a failure (failover.go), which includes a refused API key (key.go) and an
+// error before the first output of a stream (stream.go).
 //
 // # Backends
 //
 // A backend's name resolves to addresses (addresses.go), each with its own connections (link.go)
 // and health state (health.go). Requests (verdict.go) and probes (probe.go) update that state, and
 // pick.go reads it. With steering, the routing table gets a summary for each backend. A rule may
-// have its own backends (groups.go).
+// have its own backends (groups.go), and a request may be tied to one backend (placement.go).
 //
 // # State that survives a reload
 //
@@ -51,6 +52,8 @@ type Config struct {
 	// OnlyTeams sends a backend's configured headers, such as its API key, only with requests that
 	// were authenticated as a team's.
 	OnlyTeams bool
+	// Gateway says that the backends are providers of language models, whose errors are then read.
+	Gateway bool
 	// RuleHeaders are the canonical names of the headers that rules and tenant sources read. A
 	// client must not be able to send them to the backend under another spelling, or as trailers.
 	RuleHeaders []string

@@ -80,10 +80,11 @@ type request struct {
 	client netip.Addr
 	team   string
 	ask    *llm.Request // nil unless the body was read
+	Placement
 }
 
-func requestOf(r *http.Request, f *match.Request) request {
-	return request{in: r, path: f.Path, client: f.Client, team: f.Team, ask: f.LLM}
+func requestOf(r *http.Request, f *match.Request, at Placement) request {
+	return request{in: r, path: f.Path, client: f.Client, team: f.Team, ask: f.LLM, Placement: at}
 }
 
 func (r *request) scope(tenant string) adapt.Scope {

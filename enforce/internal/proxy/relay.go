@@ -70,7 +70,7 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 	x.takeLoadReport(res.Trailer)
 	x.backend.headers.redactTrailer(res.Trailer)
 	trail(h, res.Trailer, announced)
-	if !failing(effectiveStatus(res)) {
+	if x.verdict.served {
 		x.proxy.pool.recovered(x.backend, x.endpoint)
 	}
 	return nil

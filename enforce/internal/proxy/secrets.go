@@ -71,7 +71,7 @@ func (o *backendHeaders) writeTo(h http.Header) {
 		// to bill another provider account, whether its own or one that the backend's key can
 		// access.
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return teams.IsKeyHeader(name) || namesAccount(name) })
-		// Restrict the response to encodings that redactBody can search for secrets.
+		// Restrict the response to encodings that peekError can read.
 		if accepted := h["Accept-Encoding"]; hasToken(accepted, "gzip") && !strings.Contains(accepted[0], "gzip;q=0") {
 			h["Accept-Encoding"] = []string{"gzip"}
 		} else if accepted != nil {
@@ -142,11 +142,13 @@ func (x *Exchange) redact(res *http.Response) {
 	switch {
 	case res.StatusCode < http.StatusMultipleChoices || x.in.Method == http.MethodHead:
 	case res.StatusCode == http.StatusUnauthorized && o.hasKey:
-		x.warn("backend refuses its key", "it answers 401; check the key in its set_headers", nil)
 		replaceBody(res, []byte(keyRefused))
 		res.Header.Set("Content-Type", "application/json")
 	case len(o.secrets) > 0:
-		o.redactBody(res)
+		text := string(x.peekError(res))
+		if clean := withoutAccount(o.hide(text), res.Header); clean != text {
+			replaceBody(res, []byte(clean))
+		}
 	}
 }
 
@@ -174,22 +176,22 @@ func (o *backendHeaders) shownIn(text string) bool {
 	return slices.ContainsFunc(o.secrets, func(secret string) bool { return strings.Contains(text, secret) })
 }
 
-func (o *backendHeaders) redactBody(res *http.Response) {
+// peekError returns the start of an error's body, decompressed, without consuming it.
+func (x *Exchange) peekError(res *http.Response) []byte {
+	x.idle.start()
+	defer x.idle.pause()
 	coding := strings.ToLower(res.Header.Get("Content-Encoding"))
 	sent, err := io.ReadAll(io.LimitReader(res.Body, errorBytesMax))
 	text := sent
 	if z, notGzip := gzip.NewReader(bytes.NewReader(sent)); coding == "gzip" && notGzip == nil {
 		text, _ = io.ReadAll(io.LimitReader(z, errorBytesMax)) // ignore the error, so that a truncated body is searched too
 	}
-	if clean := withoutAccount(o.hide(string(text)), res.Header); clean != string(text) {
-		replaceBody(res, []byte(clean))
-		return
-	}
 	rest := io.Reader(res.Body)
 	if err != nil {
 		rest = failedReader{err}
 	}
 	res.Body = readCloser{io.MultiReader(bytes.NewReader(sent), rest), res.Body}
+	return text
 }
 
 const hidden = "(redacted)"

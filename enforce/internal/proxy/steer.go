@@ -28,7 +28,8 @@ type Sticky struct {
 // steered is the extra state of an exchange at a listener with steering.
 type steered struct {
 	*Steering
-	key string
+	key            string
+	byConversation bool // key comes from the prompt, and so does not identify a caller
 	// connected is the time at which the attempt got its connection; latency is measured from then.
 	// Including the handshakes would make a rarely used backend, which has no idle connections,
 	// seem several times slower than it is.
@@ -38,6 +39,9 @@ type steered struct {
 // steer prepares the exchange for steering.
 func (x *Exchange) steer(cfg *Steering, f *match.Request) {
 	s, now := &steered{Steering: cfg, key: cfg.Sticky.key(x.in, f)}, x.proxy.pool.Now
+	if s.key == "" && x.conversation != 0 {
+		s.key, s.byConversation = strconv.FormatUint(x.conversation, 36), true
+	}
 	s.connected.Store(now())
 	s.Metric.Request(x.out.Header)
 	x.steered = s
@@ -76,7 +80,7 @@ func (x *Exchange) bySteering(failed *backend) *backend {
 	}
 	var out route.Set
 	for j, b := range p.backends {
-		if b.addresses.state() != avoided || best == avoided {
+		if state := b.addresses.state(); state <= best || state >= failsProbes {
 			continue
 		}
 		// Probes cannot show that a backend has stopped returning errors, so send it a client

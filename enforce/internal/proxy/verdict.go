@@ -12,9 +12,18 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/internal/base/fdlimit"
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // This file updates the health of a backend address from the outcome of each attempt.
+
+// verdict is what an attempt has shown beyond its status.
+type verdict struct {
+	keyWasOut bool      // the backend's key counted as refused when the attempt began
+	fault     llm.Fault // from an error's body, or from a stream
+	inStream  bool      // the fault came after status 200
+	served    bool      // the attempt counts as a success of its address
+}
 
 // effectiveStatus returns the response's HTTP status. For a gRPC call that failed before its first
 // message, and so has status 200, it returns the HTTP equivalent of the gRPC status.
@@ -86,7 +95,9 @@ func (x *Exchange) caller() uint64 {
 		}
 	}
 	_, _ = d.WriteString(x.team)
-	_, _ = d.WriteString(x.stickyKey())
+	if s := x.steered; s != nil && !s.byConversation {
+		_, _ = d.WriteString(s.key)
+	}
 	x.callerHash = d.Sum64() | 1
 	return x.callerHash
 }
@@ -96,9 +107,38 @@ func keepsAnswering(status int) string { return "it keeps answering " + strconv.
 // recordResponse updates the address's health from a response head, and returns the status that
 // steering should count.
 func (x *Exchange) recordResponse(res *http.Response) (status int) {
-	p, e := x.proxy.pool, x.endpoint
-	e.connected()
-	if status = x.failover.recordResponse(x, res); failing(status) {
+	x.endpoint.connected()
+	var stream *eventStream
+	switch status = effectiveStatus(res); {
+	case status == http.StatusOK:
+		if stream = x.followStream(res); stream != nil && !stream.underWay() && stream.fault() != llm.NoFault {
+			x.verdict.fault, x.verdict.inStream = stream.fault(), true
+			status = statusOf(x.verdict.fault)
+		}
+	case llm.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.sentKey()):
+		x.verdict.fault = llm.FaultOf(status, x.peekError(res))
+	case status == http.StatusUnauthorized && x.sentKey():
+		x.warn("backend refuses its key", "it answers 401; check the key in its set_headers", nil)
+		x.recordSuccess()
+		x.verdict.served = false // the address works, but the logged outage goes on
+		return status
+	}
+	if x.failover.recordStatus(x, status); status == http.StatusOK && stream != nil && stream.ofModel {
+		x.recordServed(x.endpoint)
+		stream.judging = true
+		return status
+	}
+	return x.recordStatus(status, retryAfter(res.Header))
+}
+
+// recordStatus is recordResponse for an attempt whose result is known. wait is its Retry-After.
+func (x *Exchange) recordStatus(status int, wait time.Duration) int {
+	e := x.endpoint
+	if x.verdict.fault.OfKey() {
+		x.recordKeyRefused()
+		return http.StatusBadRequest // it says nothing about the address or its load
+	}
+	if failing(status) {
 		if status == http.StatusTooManyRequests && x.overOwnQuota(e) {
 			// The caller is over its own quota, so steering should count a client error, not a
 			// backend failure.
@@ -107,16 +147,29 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 		why := keepsAnswering(status)
 		if status == http.StatusLoopDetected {
 			why = "it leads back to this listener"
+		} else if x.verdict.inStream && status == http.StatusBadGateway {
+			why = "its streams keep failing"
 		}
-		if x.recordFailure(why, retryAfter(res.Header)) && status != http.StatusLoopDetected {
+		if x.recordFailure(why, wait) && status != http.StatusLoopDetected {
 			// Count one caller's repeated failures as client errors, so that steering does not move
 			// other callers' traffic.
 			return http.StatusBadRequest
 		}
 		return status
 	}
-	if x.recordServed(e); !e.troubled.Load() {
-		return status
+	if status < http.StatusMultipleChoices {
+		x.recordKeyAccepted()
+	}
+	x.recordServed(e)
+	x.recordSuccess()
+	return status
+}
+
+// recordSuccess ends the failure streak of the last attempt's address.
+func (x *Exchange) recordSuccess() {
+	p, e := x.proxy.pool, x.endpoint
+	if x.verdict.served = true; !e.troubled.Load() {
+		return
 	}
 	now, allOut := p.Now(), p.best(nil) == avoided
 	if e.served(now, x.caller()); allOut {
@@ -127,7 +180,6 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 			other.readmit(now)
 		}
 	}
-	return status
 }
 
 // recordFailure records the failure of a request that reached its backend, and reports whether the
@@ -139,7 +191,7 @@ func (x *Exchange) recordFailure(why string, wait time.Duration) (repeated bool)
 		if b.addresses.unusedFamily(e) {
 			continue
 		}
-		if all++; e != x.endpoint && e.state() != inUse {
+		if all++; e != x.endpoint && (e.state() != inUse || b.addresses.key.out.Load()) {
 			out++
 		}
 	}
@@ -182,10 +234,21 @@ func (p *pool) ejectIfDown(b *backend) {
 	}
 }
 
+func (p *pool) describeFault(name string, s healthState, why, fix string) string {
+	state := "is avoided"
+	if s <= p.best(nil) {
+		state = "still gets requests, as no other is better, but fails"
+	}
+	return fmt.Sprintf("backend %s %s because %s; fix: %s", name, state, why, fix)
+}
+
 // Faults describes each problem with the backends, in the form "backend NAME ...". It omits
 // problems that the routing table already shows.
 func (p *Proxy) Faults() (faults []string) {
 	for _, b := range p.pool.backends {
+		if why, fix := b.addresses.key.problem(); why != "" {
+			faults = append(faults, p.pool.describeFault(p.pool.described(b), keyIsRefused, why, fix))
+		}
 		if p.pool.routes != nil && !p.pool.routes.Health(b.index).Usable() {
 			continue
 		}
@@ -197,15 +260,12 @@ func (p *Proxy) Faults() (faults []string) {
 			if s == inUse || b.addresses.unusedFamily(e) {
 				continue
 			}
-			name, state := b.name, "is avoided"
+			name := p.pool.described(b)
 			if e.address.IsValid() {
 				name += " at " + e.address.String()
 			}
-			if s <= p.pool.best(nil) {
-				state = "still gets requests, as no other is better, but fails"
-			}
 			fixes := [...]string{avoided: "see its log and this node's", failsProbes: "repair it, or correct probe.path, probe.host or probe.headers", unreachable: "bring it back, or remove it"}
-			faults = append(faults, fmt.Sprintf("backend %s %s because %s; fix: %s", name, state, why, fixes[s]))
+			faults = append(faults, p.pool.describeFault(name, s, why, fixes[s]))
 		}
 	}
 	for _, group := range p.groups {

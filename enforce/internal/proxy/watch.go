@@ -44,7 +44,8 @@ func (x *Exchange) traceWrites() {
 // CallerHash and Scope.
 func (x *Exchange) Outcome() adapt.Outcome {
 	out := x.watched.Load().outcome
-	if f := x.failover; f != nil && f.failed && out.Verdict == adapt.Served { // a stream began with an error
+	if f := x.failover; f != nil && f.failed && out.Verdict == adapt.Served || x.verdict.fault.OfAccount() {
+		// Neither an error event nor an account without credit shows the capacity.
 		out.Verdict = adapt.Nothing
 	}
 	return out

@@ -52,5 +52,5 @@ func (f *frames) scanPayload() {
 		payload = []byte(`{"error":"exception"}`) // the form in which other streams report errors
 	}
 	f.to.Write(payload)
-	f.to.reset()
+	f.to.Reset()
 }

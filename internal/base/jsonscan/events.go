@@ -26,7 +26,7 @@ func (e *events) Write(p []byte) {
 		case c == '\n' && e.afterCR:
 		case c == '\n' || c == '\r':
 			if e.column == 0 {
-				e.to.reset()
+				e.to.Reset()
 			}
 			e.column, e.other = 0, false
 		case e.column < len(dataField):

@@ -169,8 +169,8 @@ func (s *Scanner) endValue() {
 	s.wantKey, s.head, s.size = false, s.head[:0], 0
 }
 
-// reset discards an unfinished document.
-func (s *Scanner) reset() {
+// Reset discards an unfinished document.
+func (s *Scanner) Reset() {
 	*s = Scanner{Found: s.Found, Documents: s.Documents, Elements: s.Elements, Objects: s.Objects, path: s.path[:0], open: s.open[:0], head: s.head[:0]}
 }
 

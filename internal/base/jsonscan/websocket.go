@@ -29,7 +29,7 @@ func (m *messages) Write(p []byte) {
 		}
 		if p = p[n:]; m.inHead >= 2 && m.longer == 0 && m.left == 0 {
 			if m.inHead = 0; m.first&(finalBit|controlBit) == finalBit {
-				m.to.reset()
+				m.to.Reset()
 			}
 		}
 	}

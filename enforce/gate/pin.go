@@ -1,0 +1,43 @@
+package gate
+
+import (
+	"net/http"
+
+	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/llm"
+)
+
+// pin restricts a request to the backend that stores an object which the request names. It returns
+// false if the listener no longer has that backend. Call it between chargesFor and writeBill.
+//
+// The backend may belong to another rule, because a request that fetches an object does not name
+// the model that created it. A call to a model never leaves its rule's backends, since it would
+// evade their budgets. It stays unpinned, and succeeds if they share the object's account.
+func (g *Gate) pin(c *call, id proxy.BackendID) bool {
+	callsModel := c.request.LLM != nil && !c.request.LLM.Free && c.request.LLM.Model != ""
+	for _, byURL := range [...]bool{false, true} {
+		if index, ok := c.backends.proxy.Find(id, byURL); ok {
+			c.placement = proxy.Pin(index)
+			return true
+		}
+		for i := range g.backendSets {
+			if index, ok := g.backendSets[i].proxy.Find(id, byURL); ok {
+				if !callsModel {
+					other := g.backendSets[i]
+					other.tenant = c.backends.tenant
+					c.backends, c.placement = &other, proxy.Pin(index)
+				}
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// followConversation makes a request that is not pinned prefer the backend whose prompt cache holds
+// its conversation.
+func (c *call) followConversation(r *http.Request) {
+	if _, pinned := c.placement.Pinned(); !pinned && c.backends.several && c.body != nil {
+		c.placement = proxy.Affinity(llm.Conversation(r, c.request.Team, c.body.Bytes()))
+	}
+}

@@ -1,0 +1,136 @@
+package llm
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+
+	"github.com/subak-io/subak/internal/base/jsonscan"
+)
+
+// Progress follows a stream of server-sent events, in constant memory, to find its first output and
+// its first error. An event of unknown form counts as output, so that it is never delayed. The zero
+// value is ready for use, and must not be copied afterwards.
+type Progress struct {
+	Began  bool  // an event or a comment is complete
+	Output bool  // the model has produced something, before any error
+	Fault  Fault // of the first error
+
+	line    []byte // the start of the current line, unless inData
+	inData  bool
+	afterCR bool
+	data    jsonscan.Scanner
+	event   streamEvent
+}
+
+// streamEvent is what is known about the current event.
+type streamEvent struct {
+	name, kind string // the field "event", and the JSON member "type"
+	hasLines   bool
+	hasData    bool
+	isChunk    bool // it has the form of a chat completion's chunk, or of Gemini's
+	hasContent bool
+	hasError   bool
+	errorFields
+}
+
+// eventLineMax is enough for a line that names an event.
+const eventLineMax = 64
+
+// Write reads the next piece of the stream.
+func (p *Progress) Write(text []byte) {
+	for len(text) > 0 && p.Fault == NoFault {
+		c, n := text[0], 1
+		switch {
+		case c == '\n' && p.afterCR:
+		case c == '\n' || c == '\r':
+			p.endLine()
+		case p.inData:
+			if n = bytes.IndexAny(text, "\r\n"); n < 0 {
+				n = len(text)
+			}
+			if !p.event.hasData && len(bytes.TrimLeft(text[:n], " ")) > 0 {
+				p.beginData()
+			}
+			if p.event.hasData {
+				p.data.Write(text[:n])
+			}
+		case len(p.line) < eventLineMax:
+			p.line = bytes.TrimPrefix(append(p.line, c), []byte("\ufeff"))
+			p.inData = string(p.line) == "data:"
+		}
+		p.afterCR, text = c == '\r', text[n:]
+	}
+}
+
+func (p *Progress) beginData() {
+	if p.event.hasData = true; p.data.Found == nil {
+		p.data.Found = p.event.found
+	}
+	p.data.Reset()
+}
+
+// End completes the last event when the stream ends.
+func (p *Progress) End() { p.Write([]byte("\n\n\n")) }
+
+func (p *Progress) endLine() {
+	e := &p.event
+	if len(p.line) > 0 {
+		if name, ok := bytes.CutPrefix(p.line, []byte("event:")); ok {
+			e.name = string(bytes.TrimSpace(name))
+		} else if p.line[0] == '{' { // JSON without the framing of events is of unknown form
+			e.hasContent = true
+		}
+		e.hasLines, p.line, p.inData = true, p.line[:0], false
+		return
+	}
+	if kind := cmp.Or(e.kind, e.name); e.hasError || e.name == "error" || kind == "error" || kind == "response.failed" {
+		p.Fault = e.fault()
+	} else if e.hasContent || e.hasData && !e.isChunk && !precedesOutput(kind) {
+		p.Output = true
+	}
+	p.Began, *e = p.Began || e.hasLines, streamEvent{}
+}
+
+// precedesOutput reports whether an event of this kind only announces output, or keeps the
+// connection open.
+func precedesOutput(kind string) bool {
+	switch kind {
+	case "ping", "keepalive", "message_start", "content_block_start", "message-start", "response.created", "response.queued", "response.in_progress",
+		"response.output_item.added", "response.content_part.added", "response.reasoning_summary_part.added":
+		return true
+	}
+	return false
+}
+
+func (e *streamEvent) found(path, head []byte, weight int64) {
+	under := func(prefix string) bool { return bytes.HasPrefix(path, []byte(prefix)) }
+	empty := len(head) == 0 || string(head) == "null"
+	switch string(path) {
+	case ".type":
+		e.kind = string(head)
+	case ".code", ".message": // the Responses API may put these beside "type": "error"
+		e.read(string(path), head, weight)
+	case ".object":
+		e.isChunk = e.isChunk || string(head) == "chat.completion.chunk"
+	case ".choices.index", ".choices.delta.role", ".candidates.index", ".candidates.content.role", ".prompt_filter_results.prompt_index":
+		e.isChunk = true
+	case ".item.type", ".content_block.type": // a tool call is output from its start, because the provider may already run it
+		kind := string(head)
+		e.hasContent = e.hasContent || kind != "message" && kind != "reasoning" && kind != "text" && kind != "thinking"
+	case ".content_block.text", ".part.text":
+		e.hasContent = e.hasContent || !empty
+	default:
+		switch {
+		case string(path) == ".error" || under(".error.") || under(".response.error."):
+			if !empty && string(head) != "false" {
+				_, member, _ := strings.Cut(string(path), ".error")
+				e.hasError = true
+				e.read(member, head, weight)
+			}
+		case under(".choices.content_filter"):
+		case under(".choices.") || under(".candidates."):
+			e.isChunk, e.hasContent = true, e.hasContent || !empty
+		}
+	}
+}
