@@ -15,7 +15,8 @@ x-node: &node
   # see docs/operate/run.md for its effect without a volume.
   command: ["run", "--bootstrap"]
   depends_on: [origin]
-  stop_grace_period: 15s
+  # Enough for the node.drain of a model gateway. A node exits as soon as its last request ends.
+  stop_grace_period: 16m
 
 services:
   ams:

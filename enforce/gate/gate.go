@@ -224,6 +224,9 @@ func (c *Config) style() answer.Style {
 	return answer.Plain
 }
 
+// InFlight returns the number of requests that the listener is forwarding.
+func (g *Gate) InFlight() int64 { return g.proxy.InFlight() }
+
 // proxy converts c, which must be valid, to the reverse proxy's configuration, with the defaults
 // filled in.
 func (c *Config) proxy() proxy.Config {

@@ -337,6 +337,16 @@ func (m *Manager) Drain() {
 	}
 }
 
+// InFlight returns the number of requests that the listeners are forwarding.
+func (m *Manager) InFlight() (requests int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.listeners {
+		requests += d.kind.gate.Load().InFlight()
+	}
+	return requests
+}
+
 // Close releases the sockets, the connections to backends and the access log.
 func (m *Manager) Close() (err error) {
 	for _, d := range m.end() {

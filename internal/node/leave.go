@@ -26,6 +26,8 @@ const (
 	shareMax = config.DefaultDrain / 2
 	// savingMax is the time allowed for the shutdown steps that follow the drain.
 	savingMax = 15 * time.Second
+	// progressEvery is how often a stopping node reports the requests that it is waiting for.
+	progressEvery = 10 * time.Second
 )
 
 // leave shuts the node down in this order:
@@ -55,6 +57,7 @@ func (n *Node) leave() {
 		n.log.Info("leaving: draining requests", "at_most", drain)
 		n.frontends.Drain()
 	}()
+	go n.reportDrain(drained, time.Now().Add(drain))
 	if longer := drain - config.DefaultDrain; longer > lastRequests && n.pacesBodies() {
 		await(drained, longer)
 	} else {
@@ -74,6 +77,24 @@ func (n *Node) leave() {
 	}
 	n.durable.HandOver()
 	n.announceLeave()
+}
+
+// reportDrain shows that a long shutdown is waiting for requests, so that nobody kills the process
+// as hung.
+func (n *Node) reportDrain(drained <-chan struct{}, deadline time.Time) {
+	for pause := time.Second; ; pause = progressEvery {
+		select {
+		case <-drained:
+			return
+		case <-time.After(pause):
+		}
+		if requests, left := n.frontends.InFlight(), time.Until(deadline).Round(time.Second); requests > 0 {
+			n.log.Info("leaving: waiting for requests in flight", "requests", requests, "at_most", left)
+			if n.opts.Draining != nil {
+				n.opts.Draining(requests, left)
+			}
+		}
+	}
 }
 
 func (n *Node) returnCapacity() {

@@ -115,6 +115,8 @@ type Options struct {
 	Started func(*Node)
 	// Stopping, if set, is called when shutdown begins, with the maximum duration of the shutdown.
 	Stopping func(atMost time.Duration)
+	// Draining, if set, is called repeatedly while shutdown waits for requests in flight.
+	Draining func(requests int64, atMost time.Duration)
 }
 
 // Node is one running node.

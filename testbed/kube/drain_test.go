@@ -16,6 +16,7 @@ func TestTheGracePeriodFollowsTheDrain(t *testing.T) {
 	for _, tc := range []struct{ example, values, want string }{
 		{"gateway", "", "30"},
 		{"gateway", "config.node.drain=2m30s", "172"},
+		{"gateway", "config.node.drain=15m", "922"},
 		{"autoscaled", "config.node.drain=60s", "134"},
 		{"sidecar", "", "60"},
 		{"sidecar", "config.node.drain=60s,extraContainersGraceSeconds=0", "82"},

@@ -39,7 +39,7 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 	tuning, stop := context.WithCancel(ctx)
 	defer stop()
 	opts.Log, opts.Version, opts.Reload = log, readBuild().Version, hangup
-	opts.Stopping = p.systemd().stopping
+	opts.Stopping, opts.Draining = p.systemd().stopping, p.systemd().draining
 	opts.Started = func(n *node.Node) {
 		for _, c := range beside {
 			c.Start(n, log)

@@ -54,6 +54,13 @@ func (s systemd) stopping(atMost time.Duration) {
 	}
 }
 
+// draining shows the progress of a shutdown in systemctl status.
+func (s systemd) draining(requests int64, atMost time.Duration) {
+	if s.socket != "" {
+		s.notify(fmt.Sprintf("STATUS=stopping; requests in flight: %d; waiting at most %v more", requests, atMost))
+	}
+}
+
 // ended reports the node's error to systemctl status, and chooses the exit code.
 func (s systemd) ended(err error) error {
 	if s.socket == "" || err == nil {

@@ -97,6 +97,7 @@ resources:
 
 # How long a terminating pod keeps serving while it is removed from the Services. After that,
 # responses in flight have config.node.drain (default 8s). The pod's grace period covers both.
+# A gateway to language models needs drain: 15m, as in the file from subak init.
 shutdownDelaySeconds: 5
 
 podDisruptionBudget:

@@ -13,6 +13,9 @@ const (
 	gatewayJob = "gateway"
 	// maxGatewayLines is the maximum number of lines in a generated gateway configuration.
 	maxGatewayLines = 15
+	// gatewayDrain lets a stopping node finish the longest calls. The providers' SDKs allow ten minutes
+	// for a call, and streams can take longer.
+	gatewayDrain = "drain: 15m"
 )
 
 func gateway() Job {

@@ -185,14 +185,14 @@ func (p *plan) sharedFile(frontend string) string {
 	}
 	switch {
 	case len(p.nodes) == 1:
-		disk := ""
+		disk, drain := "", ""
 		if p.job.gateway { // the month's bill must outlast a restart
-			disk = ", data_dir: " + DataDir
+			disk, drain = ", data_dir: "+DataDir, ", "+gatewayDrain
 		}
-		fmt.Fprintf(&b, "cluster: {name: %s, single: true%s}\nnode: {name: %s}\n", name, disk, scalar(first.name))
+		fmt.Fprintf(&b, "cluster: {name: %s, single: true%s}\nnode: {name: %s%s}\n", name, disk, scalar(first.name), drain)
 		fmt.Fprintf(&b, "gossip: {listen: %q, key_file: %s}\n", first.gossip, KeyFile)
 	case p.job.gateway:
-		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\ngossip: {%s}\n", name, DataDir, strings.Join(gossip, ", "))
+		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\nnode: {%s}\ngossip: {%s}\n", name, DataDir, gatewayDrain, strings.Join(gossip, ", "))
 	default:
 		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\ngossip:\n  %s\n", name, DataDir, strings.Join(gossip, "\n  "))
 	}

@@ -180,7 +180,7 @@ func TestAGatewayHasAtMostFifteenLinesAndTheDefaultsOfAProvider(t *testing.T) {
 			t.Errorf("%v: %d lines, %v", a, lines, err)
 		}
 		l := cfg.Listeners[0]
-		if !l.RewriteHost || l.ResponseTimeout != 10*time.Minute || !strings.HasPrefix(l.Backends[0].URL, "https://") || cfg.Cluster.DataDir == "" || cfg.Budgets[1].Limit.Unit != " tokens/s" {
+		if cfg.Node.Drain < l.ResponseTimeout || !l.RewriteHost || l.ResponseTimeout != 10*time.Minute || !strings.HasPrefix(l.Backends[0].URL, "https://") || cfg.Cluster.DataDir == "" || cfg.Budgets[1].Limit.Unit != " tokens/s" {
 			t.Errorf("%v:\n%s", a, text)
 		}
 	}
