@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -116,6 +117,7 @@ func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted boo
 		return admitted
 	}
 	among := c.choice
+	among.AwaitFirst = time.Until(c.preferUntil) > 0
 	if among.Order == nil {
 		if among.Order = c.backends.filterEligible(c.backends.proxy.Order(proxied, &c.request, c.placement)); len(among.Order) == 0 {
 			among.Order = c.backends.eligible

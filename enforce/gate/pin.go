@@ -2,6 +2,7 @@ package gate
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
@@ -34,10 +35,17 @@ func (g *Gate) pin(c *call, id proxy.BackendID) bool {
 	return false
 }
 
-// followConversation makes a request that is not pinned prefer the backend whose prompt cache holds
+// affinityWait is how long a conversation waits for its backend's tokens to arrive from other nodes,
+// before it goes to another backend.
+const affinityWait = time.Second
+
+// followConversation makes a request that has no placement prefer the backend whose prompt cache holds
 // its conversation.
 func (c *call) followConversation(r *http.Request) {
-	if _, pinned := c.placement.Pinned(); !pinned && c.backends.several && c.body != nil {
-		c.placement = proxy.Affinity(llm.Conversation(r, c.request.Team, c.body.Bytes()))
+	if c.body == nil || c.request.Problem != "" || !c.backends.several || c.placement != (proxy.Placement{}) {
+		return
+	}
+	if conversation := llm.Conversation(r, c.request.Team, c.body.Bytes()); conversation != 0 {
+		c.placement, c.preferUntil = proxy.Affinity(conversation), time.Now().Add(affinityWait)
 	}
 }

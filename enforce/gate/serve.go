@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
@@ -120,7 +121,8 @@ type call struct {
 	choice   charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
 	chosen   int             // index of the backend whose budgets were charged
 
-	placement proxy.Placement // see pin.go
+	placement   proxy.Placement // see pin.go
+	preferUntil time.Time       // see affinityWait; zero unless the request is part of a conversation
 }
 
 // match fills in c.bill from the matching rules, without reading the request body.

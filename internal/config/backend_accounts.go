@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -42,8 +43,5 @@ func (k frontendChecker) warnTwins(path string, l *Listener) {
 
 // account tells a backend apart from others with the same URL.
 func (b *Backend) account() string {
-	if b.Name != "" {
-		return b.Name
-	}
-	return b.keySource
+	return cmp.Or(b.Name, b.keySource)
 }

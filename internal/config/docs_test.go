@@ -104,7 +104,7 @@ func TestTheExampleSetsDefaults(t *testing.T) {
 	d.Admin.Hosts = []string{} // none, written as []
 	d.KeyLimits, d.secretSources = c.KeyLimits, c.secretSources
 	d.Nodes, d.Budgets, d.Listeners, d.Envoy, d.warnings = c.Nodes, c.Budgets, c.Listeners, c.Envoy, c.warnings
-	if diff := cmp.Diff(d, c, compareAddresses(), cmp.AllowUnexported(Config{})); diff != "" {
+	if diff := cmp.Diff(d, c, compareAddresses(), cmp.AllowUnexported(Config{}, Backend{})); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -243,7 +243,7 @@ func TestTheEffectiveConfigurationLoadsAgainAndHidesSecrets(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", name, err, printed)
 		}
-		if diff := cmp.Diff(c, again, cmpopts.EquateComparable(Endpoint{}), cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(Config{}), compareAddresses()); diff != "" {
+		if diff := cmp.Diff(c, again, cmpopts.EquateComparable(Endpoint{}), cmpopts.EquateEmpty(), cmpopts.IgnoreUnexported(Config{}), cmp.AllowUnexported(Backend{}), compareAddresses()); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}

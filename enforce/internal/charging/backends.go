@@ -30,6 +30,9 @@ func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
 type Choice struct {
 	Charges [][]Charge // each backend's own charges
 	Order   []int      // the backends to try, in order; at least one
+	// AwaitFirst makes a request that may wait stay with the first backend if that has capacity at
+	// other nodes, from which this node is about to fetch it.
+	AwaitFirst bool
 }
 
 // PayFirstAvailable is like Pay, but includes the charges of the first backend that has capacity,
@@ -47,6 +50,9 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 		}
 		if refused = append(refused, *bill); !bill.backendRefuses() {
 			break // a charge that applies to every backend was refused, so the other backends would fail too
+		}
+		if among.AwaitFirst && waits && len(refused) == 1 && bill.Forecast().FetchWait > 0 {
+			break
 		}
 	}
 	at := soonest(refused)

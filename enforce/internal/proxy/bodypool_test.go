@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // upload is a client that sends a number of bytes, pausing before each step, and then ends or
@@ -268,7 +270,10 @@ func TestOnlyAFirstEventThatIsAnErrorCounts(t *testing.T) {
 		"data: {\"text\":\"error\"}\n\nevent: error\n\n":     false,
 		": error\n\n": false,
 	} {
-		if got := isErrorEvent([]byte(text)); got != want {
+		var p llm.Progress
+		p.Write([]byte(text))
+		p.End()
+		if got := p.Fault != llm.NoFault && !p.Output; got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}
@@ -279,20 +284,11 @@ func TestTheWaitForAnotherBackendIsNoIdleStream(t *testing.T) {
 		x := &Exchange{}
 		x.idle, _ = newIdleTimer(t.Context(), time.Second, &x.body)
 		defer x.idle.stop()
-		res := &http.Response{Header: http.Header{"Content-Type": {"text/event-stream"}}, Body: io.NopCloser(strings.NewReader("event: error\n\n"))}
-		failed := beginsWithError(x, res)
+		s := &eventStream{x: x, from: strings.NewReader("event: error\n\n")}
+		s.withhold(withholdFor)
+		failed := s.fault() != llm.NoFault
 		if time.Sleep(time.Minute); !failed || x.idle.expired() {
 			t.Errorf("failed: %v, cut: %v", failed, x.idle.expired())
-		}
-	})
-}
-
-func FuzzFirstEvent(f *testing.F) {
-	f.Add("event: error\n\n", "data: {}\n\n")
-	f.Fuzz(func(t *testing.T, first, rest string) {
-		first = "id: 1\n" + first + "\n\n"
-		if isErrorEvent([]byte(first)) != isErrorEvent([]byte(first+rest)) {
-			t.Errorf("%q changes what %q means", rest, first)
 		}
 	})
 }

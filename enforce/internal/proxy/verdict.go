@@ -87,9 +87,13 @@ func (x *Exchange) caller() uint64 {
 		clear(address[8:]) // one site owns an entire /64
 	}
 	_, _ = d.Write(address[:])
+	header := x.out.Header
+	if x.bare != nil { // the backend's own key must not make this look like another caller
+		header = x.bare
+	}
 	for _, names := range [...][]string{{"Authorization", "X-Api-Key", "Api-Key", "Cookie"}, x.proxy.cfg.RuleHeaders} {
 		for _, name := range names {
-			for _, value := range x.out.Header[name] {
+			for _, value := range header[name] {
 				_, _ = d.WriteString(value)
 			}
 		}

@@ -1,6 +1,7 @@
 package llm
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -15,8 +16,8 @@ type Fault uint8
 // The causes. If an error shows several, the later one in this list applies.
 const (
 	NoFault     Fault = iota
-	ServerFault       // the provider is overloaded or broken
 	CallerFault       // the request would fail anywhere
+	ServerFault       // the provider is overloaded or broken
 	RateLimited
 	KeyRejected // the API key is invalid, or its account is closed
 	NoCredit    // the account has no money, or has reached its spending limit
@@ -95,12 +96,12 @@ func (e *errorFields) fault() Fault {
 	case e.status/100 == 4 && e.status != http.StatusRequestTimeout:
 		return CallerFault
 	}
-	return max(stated, ServerFault)
+	return cmp.Or(stated, ServerFault)
 }
 
 func faultOfCode(code string) Fault {
 	switch code {
-	case "invalid_api_key", "account_deactivated", "access_terminated", "organization_restricted",
+	case "invalid_api_key", "account_deactivated", "access_terminated", "organization_restricted", "organization_on_hold",
 		"API_KEY_INVALID", "API_KEY_EXPIRED", "API_KEY_SERVICE_BLOCKED", "API_KEY_IP_ADDRESS_BLOCKED", "CONSUMER_SUSPENDED", "SERVICE_DISABLED":
 		return KeyRejected
 	case "insufficient_quota", "billing_not_active", "billing_hard_limit_reached", "billing_error", "enforced_spend_limit_reached", "BILLING_DISABLED":
@@ -109,6 +110,8 @@ func faultOfCode(code string) Fault {
 		return KeyLimited
 	case "rate_limit_exceeded", "rate_limit_error", "too_many_requests":
 		return RateLimited
+	case "server_error", "server_is_overloaded":
+		return ServerFault
 	case "context_length_exceeded", "content_filter", "request_too_large", "not_found_error":
 		return CallerFault
 	}
