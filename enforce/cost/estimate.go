@@ -48,7 +48,7 @@ func (t *Tariff) estimate(tenant uint64, bodyBytes int64, ask *llm.Request) int6
 		return min(max(t.byModel(ask, t.output(tenant)), 1), t.rule.Max)
 	}
 	if t.rule.Estimate == ByBody {
-		return t.byBody(bodyBytes)
+		return t.byBody(bodyBytes, ask)
 	}
 	if t.rule.Estimate == ByRecent {
 		if mean, known := t.mean(tenant); known {
@@ -78,7 +78,12 @@ func (t *Tariff) output(tenant uint64) int64 {
 	return defaultOutput
 }
 
-func (t *Tariff) byBody(bytes int64) int64 {
+// byBody estimates by size. A model request counts as if it had no JSON escapes, which some clients
+// use for all characters outside ASCII.
+func (t *Tariff) byBody(bytes int64, req *llm.Request) int64 {
+	if req != nil {
+		bytes -= req.EscapeBytes
+	}
 	return min(t.rule.Cost+t.rule.unitsOf(bytes), t.rule.Max)
 }
 

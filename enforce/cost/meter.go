@@ -151,7 +151,7 @@ func (o Outcome) String() string {
 // End makes the final charge, and returns its amount and outcome. Call it exactly once.
 func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 	if m.tariff.rule.Estimate == ByBody { // the size of a chunked request body was unknown at admission
-		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes))
+		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes, billstate.CallOf(&m.bill.tickets).Request))
 	}
 	var cost, spent int64
 	if m.response != nil {

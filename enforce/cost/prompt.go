@@ -9,7 +9,7 @@ import (
 
 // Prompt counts the bytes of a language model request that should be excluded when tokens are
 // estimated from its size. For example, a photo takes megabytes, but costs about as much as a few
-// pages of text. The zero value is ready to use.
+// pages of text, and a JSON escape takes six bytes for one letter. The zero value is ready to use.
 type Prompt struct {
 	scan   jsonscan.Scanner
 	upload bool
@@ -34,4 +34,4 @@ func (p *Prompt) Write(piece []byte) {
 }
 
 // OpaqueBytes returns the value for [Ending.OpaqueBytes].
-func (p *Prompt) OpaqueBytes() int64 { return p.opaque }
+func (p *Prompt) OpaqueBytes() int64 { return p.opaque + p.scan.EscapeBytes }

@@ -130,7 +130,7 @@ func TestUsageIsSplitByKindOfToken(t *testing.T) {
 		{
 			"Gemini's modalities", `{"modelVersion":"g","usageMetadata":{"promptTokenCount":100,"cachedContentTokenCount":50,"candidatesTokenCount":30,"thoughtsTokenCount":9,"totalTokenCount":139,"trafficType":"ON_DEMAND_FLEX",` +
 				`"promptTokensDetails":[{"modality":"TEXT","tokenCount":60},{"tokenCount":40,"modality":"AUDIO"}],"cacheTokensDetails":[{"modality":"AUDIO","tokenCount":15}],"candidatesTokensDetails":[{"modality":"IMAGE","tokenCount":28}]}}`,
-			139, used{Model: "g", Tier: "flex", Input: 25, CachedInput: 50, AudioInput: 25, Output: 11, ImageOutput: 28, Reasoning: 9},
+			139, used{Model: "g", Tier: "flex", Input: 25, CachedInput: 50, CachedAudio: 15, AudioInput: 25, Output: 11, ImageOutput: 28, Reasoning: 9},
 		},
 		{
 			"Gemini lowers the prompt", sse(`{"usageMetadata":{"promptTokenCount":170,"totalTokenCount":170}}`, `{"usageMetadata":{"promptTokenCount":80,"candidatesTokenCount":11,"totalTokenCount":91}}`),

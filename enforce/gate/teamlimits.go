@@ -14,6 +14,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/spending"
 )
 
 // This file reports a team's own limits to that team, in place of the limits that the provider
@@ -77,9 +78,10 @@ type teamLimits struct {
 
 // teamMonth is one team's spending in the current month.
 type teamMonth struct {
-	Name   string      `json:"name"`
-	USD    json.Number `json:"usd"`
-	Models []teamModel `json:"models"`
+	Name         string      `json:"name"`
+	USD          json.Number `json:"usd"`
+	EstimatedUSD json.Number `json:"estimated_usd,omitempty"`
+	Models       []teamModel `json:"models"`
 }
 
 type teamModel struct {
@@ -87,6 +89,11 @@ type teamModel struct {
 	Calls  int64            `json:"calls"`
 	Tokens map[string]int64 `json:"tokens"` // by kind
 	USD    json.Number      `json:"usd"`
+	// The remaining fields are like those of a line in the admin API's bill.
+	EstimatedUSD    json.Number    `json:"estimated_usd,omitempty"`
+	Pending         int64          `json:"pending,omitempty"`
+	UnpricedReasons spending.Notes `json:"unpriced_reasons,omitempty"`
+	IgnoredFields   []string       `json:"ignored_fields,omitempty"`
 }
 
 type teamLimit struct {
@@ -133,17 +140,21 @@ func (g *Gate) monthOf(team string) *teamMonth {
 		return nil
 	}
 	name, lines := g.deps.Spending.Team(time.Now(), team)
-	month, total := &teamMonth{Name: name, Models: []teamModel{}}, pricing.Sum{}
+	month, total := &teamMonth{Name: name, Models: []teamModel{}}, spending.Line{}
 	for _, l := range lines {
-		m := teamModel{l.Model, l.Calls, map[string]int64{}, json.Number(l.Cost().String())}
+		m := teamModel{
+			Model: l.Model, Calls: l.Calls, Tokens: map[string]int64{}, USD: json.Number(l.Cost().String()),
+			EstimatedUSD: json.Number(l.EstimatedCost.StringOrEmpty()), Pending: l.Pending, UnpricedReasons: l.Reasons, IgnoredFields: l.Ignored.Texts(),
+		}
 		for kind, n := range l.Tokens {
 			if n > 0 {
 				m.Tokens[pricing.Kind(kind).String()] = n
 			}
 		}
-		month.Models, total = append(month.Models, m), total.Plus(l.Cost())
+		month.Models = append(month.Models, m)
+		total.Add(l)
 	}
-	month.USD = json.Number(total.String())
+	month.USD, month.EstimatedUSD = json.Number(total.Cost().String()), json.Number(total.EstimatedCost.StringOrEmpty())
 	return month
 }
 

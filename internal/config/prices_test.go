@@ -47,7 +47,7 @@ func TestPricesAreExactAndSurviveBeingPrinted(t *testing.T) {
 		}
 		read, _ := c.Prices.ReadTable()
 		for model, want := range map[string]string{"GPT-4.1": "100000 1125000", "prod": "1000000 3000000", "else": "1000000 3000000"} {
-			if p, _ := c.PriceList(read).Find(model); fmt.Sprint(p.Estimate(1e6, 1e6)) != want {
+			if p, _ := c.PriceList(read).Find(model); fmt.Sprint(p.Standard(pricing.Input), p.Standard(pricing.Output)) != want {
 				t.Errorf("%s costs %+v, want %s", model, p, want)
 			}
 		}

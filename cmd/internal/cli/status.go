@@ -133,6 +133,7 @@ func statusPage(s *api.Status) *page {
 	p.labelled("ready", once(readyWords(s))...)
 	p.labelled("ALARM", alarmWords(s.Alarms)...)
 	p.labelled("RELOAD", s.Reload.Problems...)
+	p.labelled("UNPRICED", s.Unpriced...)
 	p.labelled("TAKEOVER", takeoverWords(s)...)
 	p.labelled("IDLE", once(idleWords(s))...)
 	p.labelled("LOWERED", loweredWords(s)...)

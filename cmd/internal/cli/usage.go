@@ -85,22 +85,23 @@ func (p *program) writeCSV(rows, warnings []string) error {
 
 // usageRow is a row of the table, in which similar kinds of token share a column.
 type usageRow struct {
-	calls, guessed, unpriced       int64
-	input, cached, written, output int64
-	cost                           pricing.Sum
+	calls, guessed, pending, unpriced int64
+	input, cached, written, output    int64
+	cost, estimated                   pricing.Sum
 }
 
 func (r *usageRow) add(l *api.UsageLine) *usageRow {
 	r.calls, r.guessed, r.unpriced, r.cost = r.calls+l.Calls, r.guessed+l.Guessed, r.unpriced+l.Unpriced, r.cost.Plus(pricing.ParseSum(l.USD))
+	r.pending, r.estimated = r.pending+l.Pending, r.estimated.Plus(pricing.ParseSum(l.EstimatedUSD))
 	for _, k := range l.Kinds {
-		switch {
-		case k.Kind == pricing.CachedInput.String():
+		switch pricing.KindNamed(k.Kind).General() {
+		case pricing.CachedInput:
 			r.cached += k.Tokens
-		case strings.HasPrefix(k.Kind, pricing.CacheWrite.String()):
+		case pricing.CacheWrite:
 			r.written += k.Tokens
-		case strings.HasSuffix(k.Kind, pricing.Input.String()):
+		case pricing.Input:
 			r.input += k.Tokens
-		case k.Kind != pricing.Searches.String():
+		case pricing.Output:
 			r.output += k.Tokens
 		}
 	}
@@ -108,14 +109,22 @@ func (r *usageRow) add(l *api.UsageLine) *usageRow {
 }
 
 func (r *usageRow) cells(team, model string) []string {
-	cents := pricing.Add(r.cost.Micro, pricing.Cent/2) / pricing.Cent
-	dollars := fmt.Sprintf("$%s.%02d", humanize.Comma(cents/100), cents%100)
+	cost := roundedDollars(r.cost)
 	if r.unpriced == r.calls {
-		dollars = "-"
-	} else if cents == 0 && r.cost.CeilMicro() > 0 {
-		dollars = "<$0.01"
+		cost = "-"
 	}
-	return []string{team, model, humanize.Comma(r.calls), humanize.Comma(r.input), humanize.Comma(r.cached), humanize.Comma(r.written), humanize.Comma(r.output), dollars}
+	return []string{
+		team, model, humanize.Comma(r.calls), humanize.Comma(r.input), humanize.Comma(r.cached), humanize.Comma(r.written), humanize.Comma(r.output),
+		cost, roundedDollars(r.estimated),
+	}
+}
+
+func roundedDollars(s pricing.Sum) string {
+	cents := pricing.Add(s.Micro, pricing.Cent/2) / pricing.Cent
+	if cents == 0 && s.CeilMicro() > 0 {
+		return "<$0.01"
+	}
+	return fmt.Sprintf("$%s.%02d", humanize.Comma(cents/100), cents%100)
 }
 
 // usagePage formats the bill and the usage by tenant. It omits the bill if the cluster counts only
@@ -153,16 +162,48 @@ func billPage(bill *api.Usage) *page {
 		p.line("No call to a model is counted in %s. Months with calls: %s.", bill.Month, cmp.Or(list(bill.Months), "none"))
 	} else {
 		p.line("%s, from the first call at %s\n", bill.Month, formatTime(bill.Since))
-		p.table("", []string{"TEAM", "MODEL", ">CALLS", ">INPUT", ">CACHED", ">CACHE WRITE", ">OUTPUT", ">COST"}, append(rows, total.cells("(all)", "(all)")))
+		rows = slices.Concat([][]string{{"TEAM", "MODEL", ">CALLS", ">INPUT", ">CACHED", ">CACHE WRITE", ">OUTPUT", ">COST", ">OF IT ESTIMATED"}}, rows, [][]string{total.cells("(all)", "(all)")})
+		if bill.EstimatedUSD == "" {
+			for i, row := range rows {
+				rows[i] = row[:len(row)-1]
+			}
+		}
+		p.table("", rows[0], rows[1:])
 		p.line("")
 	}
 	if total.guessed > 0 {
 		p.line("The tokens of %s are estimates, since the response was truncated or did not state them.", count(int(total.guessed), "call", "calls"))
 	}
-	if total.unpriced > 0 {
-		p.line("There is no cost for %s, since the node had no prices.", count(int(total.unpriced), "call", "calls"))
+	if total.pending > 0 {
+		p.line("Pending: %s in batches or in the background. The estimate is replaced when the team fetches the result.", count(int(total.pending), "call", "calls"))
 	}
-	return p.countedAt(bill.Nodes, bill.Gaps)
+	return p.unpriced(bill.Lines).countedAt(bill.Nodes, bill.Gaps)
+}
+
+// unpriced lists what the bill lacks a price for.
+func (p *page) unpriced(lines []api.UsageLine) *page {
+	var withoutPrices int64
+	var ignored []string
+	for _, l := range lines {
+		if l.UnpricedReasons == nil { // v0.3.0 gives no reasons
+			withoutPrices += l.Unpriced
+		}
+		for _, r := range l.UnpricedReasons {
+			if r.Reason == spending.NoPrices {
+				withoutPrices += r.Calls
+			} else {
+				p.line("UNPRICED: %s in %s of %s to %s.", r.Reason, count(int(r.Calls), "call", "calls"), l.Team, l.Model)
+			}
+		}
+		if l.IgnoredFields != nil {
+			ignored = append(ignored, fmt.Sprintf("%s in the price table's entry for %s.", strings.Join(l.IgnoredFields, ", "), l.Model))
+		}
+	}
+	if withoutPrices > 0 {
+		p.line("There is no cost for %s, since the node had no prices.", count(int(withoutPrices), "call", "calls"))
+	}
+	slices.Sort(ignored)
+	return p.lines("IGNORED: ", slices.Compact(ignored))
 }
 
 func (p *page) countedAt(nodes []api.UsageNode, gaps []string) *page {

@@ -1,7 +1,7 @@
 package charging
 
 import (
-	"cmp"
+	"net/url"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/keycheck"
@@ -11,9 +11,6 @@ import (
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
-
-// defaultOutput is the number of output tokens for which money is reserved if a call sets no limit.
-const defaultOutput = 1024
 
 // CostMeter converts the tokens of one call into money, for key limits in dollars and for the
 // monthly bill. It uses the prices that were current when the call arrived. It is nil for a request
@@ -37,7 +34,7 @@ func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (
 		return nil, nil
 	}
 	if store.Expect(); list != nil {
-		t.price, err = list.Find(t.llmRequest.Model)
+		t.price, err = spending.PriceOf(list, &t.llmRequest)
 	}
 	return t, err
 }
@@ -49,11 +46,7 @@ func (t *CostMeter) ReportTo(keys *keycheck.Check) {
 	if t == nil || t.price == nil {
 		return
 	}
-	output := cmp.Or(t.llmRequest.MaxOutput, defaultOutput)
-	if t.llmRequest.API == llm.Embeddings {
-		output = 0
-	}
-	if forPrompt, forOutput := t.price.Estimate(max(t.llmRequest.Prompt, 1), output); forPrompt > 0 || forOutput > 0 {
+	if forPrompt, forOutput := spending.Estimate(t.price, &t.llmRequest); forPrompt > 0 || forOutput > 0 {
 		keys.AddCost(keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), OutputMargin: forOutput, Varies: true})
 	}
 }
@@ -73,26 +66,14 @@ func (t *CostMeter) settle(keys *keycheck.Check, tenant string, u llm.Usage) {
 	if t == nil {
 		return
 	}
-	c := spending.Call{
-		Team: t.team, Tenant: tenant, Model: cmp.Or(t.llmRequest.Model, u.Model), Price: t.price, Tier: pricing.TierOf(u.Tier), Estimated: u.Estimated,
-		Tokens: tokensOf(&u),
-	}
-	// Only the default price matched, but the response may name the real model behind an alias.
-	if t.price != nil && t.price.Name == "" {
-		c.Price = cmp.Or(t.list.Lookup(u.Model), t.price)
-	}
-	var micro int64
-	if c.Tokens != (pricing.Tokens{}) {
-		micro = t.store.Add(time.Now(), &c)
-	}
-	keys.Settle(policy.Priced, micro)
+	c := spending.CallOf(t.list, t.price, &t.llmRequest, &u)
+	c.Team, c.Tenant = t.team, tenant
+	keys.Settle(policy.Priced, t.store.Add(time.Now(), &c))
 }
 
-func tokensOf(u *llm.Usage) pricing.Tokens {
-	reasoning := min(u.Reasoning, u.Output)
-	return pricing.Tokens{
-		pricing.Input: u.Input, pricing.CachedInput: u.CachedInput, pricing.CacheWrite: u.CacheWrite, pricing.CacheWriteHour: u.CacheWriteHour,
-		pricing.AudioInput: u.AudioInput, pricing.Output: u.Output - reasoning, pricing.Reasoning: reasoning,
-		pricing.AudioOutput: u.AudioOutput, pricing.ImageOutput: u.ImageOutput, pricing.Searches: u.Searches,
+// sentTo records the backend's URL, because a regional endpoint may cost more.
+func (t *CostMeter) sentTo(backend *url.URL) {
+	if t != nil && backend != nil {
+		t.llmRequest.Region = llm.RegionOf(backend.Hostname())
 	}
 }

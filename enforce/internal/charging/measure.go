@@ -163,6 +163,7 @@ func (m *Measurement) OnResponse(res *http.Response) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.response = res
+	m.costMeter.sentTo(m.x.Out().URL)
 	for _, one := range m.meters {
 		one.Head(res.StatusCode, res.Header)
 	}

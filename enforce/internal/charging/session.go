@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -41,10 +41,6 @@ func (t *CostMeter) chargeSoFar(keys *keycheck.Check, u *llm.Usage) {
 	if t == nil || t.price == nil {
 		return
 	}
-	var sum pricing.Sum
-	tokens := tokensOf(u)
-	for _, part := range t.price.Costs(&tokens, pricing.TierOf(u.Tier)) {
-		sum = sum.Plus(part)
-	}
-	keys.Settle(policy.Priced, sum.CeilMicro())
+	c := spending.CallOf(t.list, t.price, &t.llmRequest, u)
+	keys.Settle(policy.Priced, c.Cost().CeilMicro())
 }

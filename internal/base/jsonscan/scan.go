@@ -5,6 +5,8 @@ package jsonscan
 import (
 	"net/http"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Scanner finds the values in JSON that arrives in pieces. Unlike encoding/json it needs
@@ -16,6 +18,8 @@ type Scanner struct {
 	// Found is called for each string, number and literal, with its path, its first bytes and the
 	// [Weight] of the entire value.
 	Found func(path, head []byte, weight int64)
+	// Closed, unless it is nil, is called with the path of each object that ends.
+	Closed func(path []byte)
 	// Documents counts the outermost values that have ended.
 	Documents int64
 	// Elements makes Documents also count each object or array that is an element of a top-level
@@ -24,6 +28,8 @@ type Scanner struct {
 	// Objects counts the objects opened so far, which lets callers distinguish the objects of an
 	// array.
 	Objects int64
+	// EscapeBytes counts the bytes by which escapes were longer than their characters in UTF-8.
+	EscapeBytes int64
 
 	path    []byte
 	open    []container
@@ -87,6 +93,9 @@ func (s *Scanner) punctuation(c byte) {
 			s.ignored--
 		} else if last := len(s.open) - 1; last >= 0 {
 			s.path, s.open = s.path[:s.open[last].pathLen], s.open[:last]
+			if c == '}' && s.Closed != nil {
+				s.Closed(s.path)
+			}
 			if last == 0 || last == 1 && s.Elements && !s.open[0].object {
 				s.Documents++
 			}
@@ -126,13 +135,24 @@ func (s *Scanner) escapePart(c byte) {
 		s.digits, s.code = 4, 0
 	case s.escaped:
 		s.size++
+		s.EscapeBytes++
 	default:
 		s.code = s.code<<4 | rune(c&0xf+c>>6*9) // the value of a hex digit in either case
 		if s.digits--; s.digits == 0 {
 			s.size += Weight(s.code)
+			s.EscapeBytes += EscapeExcess(s.code)
 		}
 	}
 	s.escaped = false
+}
+
+// EscapeExcess returns how many bytes longer the escape \uXXXX is than its character in UTF-8. Each
+// half of a surrogate pair stands for two bytes.
+func EscapeExcess(c rune) int64 {
+	if utf16.IsSurrogate(c) {
+		return 4
+	}
+	return int64(6 - utf8.RuneLen(c))
 }
 
 func isHex(c byte) bool { return c-'0' <= 9 || c|0x20-'a' <= 5 }
@@ -171,7 +191,7 @@ func (s *Scanner) endValue() {
 
 // Reset discards an unfinished document.
 func (s *Scanner) Reset() {
-	*s = Scanner{Found: s.Found, Documents: s.Documents, Elements: s.Elements, Objects: s.Objects, path: s.path[:0], open: s.open[:0], head: s.head[:0]}
+	*s = Scanner{Found: s.Found, Closed: s.Closed, Documents: s.Documents, Elements: s.Elements, Objects: s.Objects, path: s.path[:0], open: s.open[:0], head: s.head[:0]}
 }
 
 const eventsType, framesType = "text/event-stream", "application/vnd.amazon.eventstream"

@@ -21,7 +21,7 @@ func Conversation(r *http.Request, team string, body []byte) uint64 {
 	var key, start uint64
 	continued := false
 	for more := p.open('}'); more; more = p.comma('}') {
-		switch name := p.key(); string(name) {
+		switch name, _ := p.key(); string(name) {
 		case "prompt_cache_key":
 			key = p.hashText(name, 1)
 		case "system", "instructions", "systemInstruction", "system_instruction":
@@ -56,7 +56,7 @@ func (p *parser) hashFirstTurn() (hash uint64, others bool) {
 		}
 		complete = true
 		for more := p.open('}'); more; more = p.comma('}') {
-			if name := p.key(); string(name) == "role" && p.next() == '"' {
+			if name, _ := p.key(); string(name) == "role" && p.next() == '"' {
 				role, _ := p.quoted()
 				complete = string(role) == "user"
 			} else {
@@ -80,7 +80,8 @@ func (p *parser) hashText(key []byte, depth int) (hash uint64) {
 	switch p.next() {
 	case '{':
 		for more := p.open('}'); more; more = p.comma('}') {
-			hash += p.hashText(p.key(), depth+1)
+			name, _ := p.key()
+			hash += p.hashText(name, depth+1)
 		}
 	case '[':
 		for more := p.open(']'); more; more = p.comma(']') {

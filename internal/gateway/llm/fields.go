@@ -28,6 +28,19 @@ const (
 	fIncludeUsage
 	fSettings // a nested object with generation settings
 	fOptions  // the "options" object, which is read like fSettings
+
+	// The remaining fields affect only the price; see options.go.
+	fTier
+	fSpeed
+	fGeo
+	fSearchOptions
+	fParameters
+	fText
+	fCount
+	fSeconds
+	fSize
+	fResolution
+	fQuality
 	fieldCount
 )
 
@@ -39,6 +52,7 @@ const (
 	atTop
 	inSettings
 	inStreamOptions
+	inParameters
 )
 
 // fieldOf maps a key to a field, using the spellings that providers document.
@@ -72,6 +86,14 @@ func fieldOf(at scope, key []byte) field {
 			return fSettings
 		case "options":
 			return fOptions
+		case "service_tier", "serviceTier":
+			return fTier
+		case "speed":
+			return fSpeed
+		case "inference_geo":
+			return fGeo
+		case "web_search_options":
+			return fSearchOptions
 		}
 	case inSettings:
 		switch string(key) {
@@ -102,10 +124,11 @@ func resemblesField(at scope, key []byte) bool {
 		}
 	}
 	switch string(folded) {
-	case "model", "models", "fallbacks", "stream", "background", "maxcompletiontokens", "n", "bestof", "streamoptions", "generationconfig", "inferenceconfig":
+	case "model", "models", "fallbacks", "stream", "background", "maxcompletiontokens", "n", "bestof", "streamoptions", "generationconfig", "inferenceconfig",
+		"servicetier", "speed", "inferencegeo":
 		return at == atTop
 	case "maxtokens", "maxoutputtokens":
-		return at != inStreamOptions
+		return at == atTop || at == inSettings
 	case "candidatecount":
 		return at == inSettings
 	case "includeusage":
@@ -117,6 +140,7 @@ func resemblesField(at scope, key []byte) bool {
 // requestParser collects the fields of a JSON request body.
 type requestParser struct {
 	parser
+	req                Request // a copy, because a pointer would move the request to the heap
 	model              string
 	stream, background bool
 	maxOutput, choices int64
@@ -130,7 +154,7 @@ type span struct{ from, to int }
 const outputMax, choicesMax = 1 << 24, 1 << 10
 
 func readJSON(req *Request, body []byte) error {
-	r := requestParser{parser: parser{text: body}}
+	r := requestParser{parser: parser{text: body}, req: *req}
 	if r.space(); r.next() != '{' {
 		if bytes.HasPrefix(body, []byte("\xef\xbb\xbf")) {
 			return errors.New("the body begins with a byte order mark, which JSON must not have")
@@ -144,8 +168,12 @@ func readJSON(req *Request, body []byte) error {
 	if r.space(); r.at < len(body) {
 		return errors.New("the body goes on after its JSON object")
 	}
+	*req = r.req
 	req.Model, req.Stream, req.Background = r.model, r.stream, r.background
 	req.Prompt, req.MaxOutput = TokensOf(r.weight), r.maxOutput*max(r.choices, 1)
+	if req.EscapeBytes = r.escapeBytes; req.API == Other {
+		req.Media.Count = max(req.Media.Count, r.choices)
+	}
 	if req.API == Chat && r.stream {
 		req.UsageSplice = r.usageSplice(opens)
 	}
@@ -156,8 +184,11 @@ func readJSON(req *Request, body []byte) error {
 func (r *requestParser) members(at scope) error {
 	var seen [fieldCount]bool
 	for more := r.open('}'); more; more = r.comma('}') {
-		key := r.key()
+		key, _ := r.key()
 		f := fieldOf(at, key)
+		if f == unread && r.req.API == Other {
+			f = mediaFieldOf(at, string(key))
+		}
 		switch {
 		case r.failed:
 			return r.syntaxError()
@@ -181,6 +212,8 @@ func (r *requestParser) member(f field, key []byte) (err error) {
 	switch {
 	case (f == fSettings || f == fOptions) && r.next() == '{':
 		return r.members(inSettings)
+	case f == fParameters && r.next() == '{':
+		return r.members(inParameters)
 	case f == fStreamOptions && r.next() == '{':
 		err = r.members(inStreamOptions)
 	default:
@@ -189,6 +222,10 @@ func (r *requestParser) member(f field, key []byte) (err error) {
 	}
 	if err != nil || f == unread {
 		return err
+	}
+	if f >= fTier {
+		r.req.readOption(f, r.text[from:r.at])
+		return nil
 	}
 	r.weight = weight // settings do not count towards the prompt size
 	switch value := r.text[from:r.at]; {

@@ -47,11 +47,16 @@ func readFormPart(req *Request, part *multipart.Part) (ok bool) {
 		req.Model = string(value)
 		return ok
 	}
+	head, headErr := io.ReadAll(io.LimitReader(part, optionMax))
 	size, err := io.Copy(io.Discard, part)
-	if part.FileName() == "" {
+	if size += int64(len(head)); part.FileName() == "" {
 		req.Prompt += TokensOf(size)
+		if f := mediaFieldOf(atTop, name); f != fText { // head is only the start of a text
+			req.setOption(f, string(head))
+		}
 	} else {
 		req.Prompt += mediaTokens(size, strings.HasPrefix(name, "image") || name == "mask")
+		req.Media.UploadSeconds += audioSeconds(head, size)
 	}
-	return err == nil
+	return headErr == nil && err == nil
 }

@@ -1,6 +1,9 @@
 package llm
 
-import "bytes"
+import (
+	"bytes"
+	"slices"
+)
 
 // This file lists the JSON paths at which providers' responses carry usage, text and errors. Entire
 // paths are compared, because a caller can put any key into metadata or a tool's input.
@@ -20,11 +23,17 @@ const (
 	writeHour       // one-hour cache writes; included in the cache writes
 	audioInput      // included in input
 	audioRead       // cached audio; included in both audioInput and readPart
+	imageInput      // the kinds for images and video are like those for audio
+	imageRead
+	videoInput
+	videoRead
+	write12Hours // included in the cache writes
 	output
 	reasoningExtra // reasoning tokens that are not included in output
 	reasoning      // included in output, like audioOutput and imageOutput
 	audioOutput
 	imageOutput
+	videoOutput
 	total
 	billedInput // Cohere bills fewer tokens than it counts
 	billedOutput
@@ -98,6 +107,14 @@ func countOf(path []byte) kind {
 		return audioInput
 	case ".usage.input_token_details.cached_tokens_details.audio_tokens":
 		return audioRead
+	case ".usage.prompt_tokens_details.image_tokens", ".usage.input_token_details.image_tokens", ".usage.input_tokens_details.image_tokens":
+		return imageInput
+	case ".usage.input_token_details.cached_tokens_details.image_tokens", ".usage.input_tokens_details.cached_tokens_details.image_tokens":
+		return imageRead
+	case ".usage.prompt_tokens_details.video_tokens":
+		return videoInput
+	case ".usage.input_tokens_details.cache_write_tokens_details.ttl_12h_tokens", ".usage.prompt_tokens_details.cache_write_tokens_details.ttl_12h_tokens":
+		return write12Hours
 	case ".usage.completion_tokens", ".usage.output_tokens",
 		gemini + "candidatesTokenCount", gemini + "responseTokenCount", ".usage.total_output_tokens",
 		".usage.outputTokens", bedrock + "outputTokenCount",
@@ -117,7 +134,8 @@ func countOf(path []byte) kind {
 		return billedInput
 	case ".usage.billed_units.output_tokens", ".meta.billed_units.output_tokens":
 		return billedOutput
-	case ".usage.server_tool_use.web_search_requests", ".tool_usage.web_search.num_requests", ".usage.server_tool_use_details.web_search_requests":
+	case ".usage.server_tool_use.web_search_requests", ".tool_usage.web_search.num_requests", ".usage.server_tool_use_details.web_search_requests",
+		".usage.server_side_tool_usage_details.web_search_calls", ".usage.num_search_queries":
 		return searches
 	// Anthropic's totals omit the tokens of context compaction, so read the counts per iteration.
 	case ".usage.iterations.input_tokens",
@@ -164,7 +182,7 @@ func kindOf(path []byte) kind {
 		return eventType
 	case ".model", ".response.model", ".message.model", ".session.model", ".modelVersion", ".interaction.model":
 		return modelName
-	case ".service_tier", ".response.service_tier", ".usage.service_tier", gemini + "serviceTier", gemini + "trafficType", ".serviceTier.type":
+	case ".service_tier", ".response.service_tier", ".usage.service_tier", gemini + "serviceTier", gemini + "trafficType", ".serviceTier.type", ".interaction.service_tier":
 		return tierName
 	case ".x_groq.id":
 		return groqMark
@@ -175,27 +193,28 @@ func kindOf(path []byte) kind {
 // listedKind returns the kind of a count in a list of labeled counts, such as Gemini's counts per
 // modality, or unrelated.
 func listedKind(list []byte, label string) kind {
-	switch label {
-	case "AUDIO":
-		switch string(list) {
-		case gemini + "promptTokensDetails":
-			return audioInput
-		case gemini + "cacheTokensDetails":
-			return audioRead
-		case gemini + "candidatesTokensDetails", gemini + "responseTokensDetails":
-			return audioOutput
-		}
-	case "IMAGE":
-		if string(list) == gemini+"candidatesTokensDetails" {
-			return imageOutput
-		}
-	case "1h":
-		if string(list) == ".usage.cacheDetails" {
+	var byModality [3]kind
+	switch string(list) {
+	case gemini + "promptTokensDetails", gemini + "promptTokenDetails", ".usage.input_tokens_by_modality":
+		byModality = [...]kind{audioInput, imageInput, videoInput}
+	case gemini + "cacheTokensDetails", ".usage.cached_tokens_by_modality":
+		byModality = [...]kind{audioRead, imageRead, videoRead}
+	case gemini + "candidatesTokensDetails", gemini + "responseTokensDetails", ".usage.output_tokens_by_modality":
+		byModality = [...]kind{audioOutput, imageOutput, videoOutput}
+	default:
+		if label == "1h" && string(list) == ".usage.cacheDetails" {
 			return writeHour
 		}
+		return unrelated
+	}
+	if i := slices.Index(listLabels[:len(byModality)], label); i >= 0 {
+		return byModality[i]
 	}
 	return unrelated
 }
+
+// listLabels are the labels that listedKind knows, beginning with the modalities.
+var listLabels = [...]string{"AUDIO", "IMAGE", "VIDEO", "1h"}
 
 // countHeaders are where Bedrock's InvokeModel reports tokens.
 var countHeaders = [...]string{

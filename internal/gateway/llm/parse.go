@@ -17,10 +17,11 @@ const depthMax = 200
 // that it skips. encoding/json is unsuitable, because it would copy every image and does not report
 // duplicate keys.
 type parser struct {
-	text   []byte
-	at     int
-	failed bool // once set, the position no longer advances and next returns 0
-	weight int64
+	text        []byte
+	at          int
+	failed      bool // once set, the position no longer advances and next returns 0
+	weight      int64
+	escapeBytes int64 // see Request.EscapeBytes
 }
 
 func (p *parser) syntaxError() error {
@@ -71,13 +72,13 @@ func (p *parser) comma(closer byte) bool {
 	return false
 }
 
-// key consumes a key and its colon, and returns the key without unescaping it.
-func (p *parser) key() []byte {
-	key, _ := p.quoted()
+// key consumes a key and its colon, and returns the key without unescaping it, and its weight.
+func (p *parser) key() (key []byte, weight int64) {
+	key, weight = p.quoted()
 	p.space()
 	p.need(p.skip(':'))
 	p.space()
-	return key
+	return key, weight
 }
 
 // value consumes any JSON value. key is the nearest enclosing object key.
@@ -86,8 +87,8 @@ func (p *parser) value(key []byte, depth int) {
 	switch p.next() {
 	case '{':
 		for more := p.open('}'); more; more = p.comma('}') {
-			inner := p.key()
-			p.weight += int64(len(inner))
+			inner, weight := p.key()
+			p.weight += weight
 			p.value(inner, depth+1)
 		}
 	case '[':
@@ -166,11 +167,13 @@ func (p *parser) escape() rune {
 	switch p.next() {
 	case '"', '\\', '/', 'b', 'f', 'n', 'r', 't':
 		p.at++
+		p.escapeBytes++
 		return ' '
 	case 'u':
 		if p.at+5 <= len(p.text) {
 			if code, err := strconv.ParseUint(string(p.text[p.at+1:p.at+5]), 16, 16); err == nil {
 				p.at += 5
+				p.escapeBytes += jsonscan.EscapeExcess(rune(code))
 				return rune(code)
 			}
 		}

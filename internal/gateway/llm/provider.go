@@ -33,6 +33,17 @@ func ProviderOf(h http.Header) Provider {
 	return Unknown
 }
 
+// RegionOf returns the region of a backend's host if that is a regional endpoint of OpenAI or
+// Vertex AI, or else "".
+func RegionOf(host string) string {
+	for _, domain := range [...]string{".api.openai.com", "-aiplatform.googleapis.com", ".rep.googleapis.com"} {
+		if region, is := strings.CutSuffix(strings.ToLower(host), domain); is && region != "global" {
+			return strings.TrimPrefix(region, "aiplatform.")
+		}
+	}
+	return ""
+}
+
 // Output returns the expected output tokens of a call. That is the argument typical, capped by the
 // request's own output limit.
 func (a *Request) Output(typical int64) int64 {

@@ -3,11 +3,12 @@
 //
 // [Read] extracts a [Request] from the URL and the body (read.go; path.go for the URL, fields.go
 // and form.go for the body). A [ResponseReader] extracts the [Usage] from a response (response.go
-// and tally.go; the providers' JSON paths are in jsonpaths.go). provider.go has the rules by which
+// and tally.go; the providers' JSON paths are in jsonpaths.go). What affects only the price is read
+// by options.go for a request, and by extras.go for a response. provider.go has the rules by which
 // each provider counts tokens against its rate limits. Package cost turns these counts into
-// charges, and package pricing into money.
+// charges, and package spending into money.
 //
-// The package reads no clock and has no global state. All amounts are in tokens.
+// The package reads no clock and has no global state.
 package llm
 
 // Request holds the properties of a language model request that determine its cost.
@@ -26,11 +27,23 @@ type Request struct {
 	// Background is set if the provider continues the work after the client disconnects. The client
 	// can fetch the result later at no cost.
 	Background bool
+	// Trains is set if the request starts fine-tuning, whose cost no response states.
+	Trains bool
 	// UsageSplice is the edit of the body that makes a streamed response report its usage. It is
 	// zero if no edit is needed.
 	UsageSplice Splice
 	// Provider is set if the URL path identifies the provider.
 	Provider Provider
+	// EscapeBytes is how much shorter the body would be with UTF-8 in place of its JSON escapes.
+	EscapeBytes int64
+
+	// Tier, Speed and Geo are the requested service_tier, speed and inference_geo, in lower case.
+	Tier, Speed, Geo string
+	// SearchSize is the context size of the web search that a chat request asks for, or "".
+	SearchSize string
+	// Region is not set by Read, because it depends on the backend; see [RegionOf].
+	Region string
+	Media  Media
 }
 
 // Splice is an edit of a body: Text replaces Cut bytes at the offset At.

@@ -2,6 +2,7 @@ package llm
 
 import (
 	"bytes"
+	"cmp"
 	"hash/crc32"
 	"net/http"
 	"strings"
@@ -27,6 +28,7 @@ type ResponseReader struct {
 	past      Tally
 	lastInput int64
 
+	extras      extrasReader
 	model, tier string
 	groq        bool
 	raisedIn    int64 // the last document that raised the cost
@@ -83,6 +85,7 @@ type entry struct {
 func NewResponseReader(lettersPerToken int64) *ResponseReader {
 	a := &ResponseReader{perToken: lettersPerToken}
 	a.scan.Found, a.scan.Elements, a.body = a.found, true, &a.scan
+	a.scan.Closed = a.extras.closed
 	return a
 }
 
@@ -90,6 +93,8 @@ func NewResponseReader(lettersPerToken int64) *ResponseReader {
 func (a *ResponseReader) Head(status int, h http.Header) {
 	a.body, a.session = a.scan.Framed(status, h), status == http.StatusSwitchingProtocols
 	a.groq = h["X-Groq-Region"] != nil
+	a.extras.session, a.extras.Speed = a.session, h.Get("X-Amzn-Bedrock-Performanceconfig-Latency")
+	a.tier = tierNamed(cmp.Or(h.Get("X-Amzn-Bedrock-Service-Tier"), h.Get("X-Gemini-Service-Tier")))
 	a.Trailer(h)
 }
 
@@ -146,10 +151,13 @@ func (a *ResponseReader) found(path, head []byte, weight int64) {
 		}
 	case eventType:
 		a.recordEvent(head)
+		a.extras.event(head)
 	case modelName:
 		setIfChanged(&a.model, head)
 	case tierName:
-		setIfChanged(&a.tier, head)
+		if a.tier != string(head) && string(head) != "auto" { // a stream says auto until the tier is chosen
+			a.tier = tierNamed(string(head))
+		}
 	case groqMark:
 		a.groq = true
 	case unrelated:
@@ -167,11 +175,13 @@ func setIfChanged(to *string, value []byte) {
 
 func (a *ResponseReader) foundOther(path, head []byte, weight int64) {
 	ofGemini := bytes.HasPrefix(path, []byte(gemini))
-	switch k := countOf(path); {
+	k := countOf(path)
+	a.extras.found(path, head, k)
+	switch {
 	case k != unrelated:
 		a.recordCount(k, jsonscan.Amount(head), ofGemini)
 		a.omitsZero = a.omitsZero || string(path) == ".eval_count"
-	case ofGemini || bytes.HasPrefix(path, []byte(".usage.cacheDetails.")):
+	case ofGemini || bytes.HasPrefix(path, []byte(".usage.")):
 		a.recordEntry(path, head, ofGemini)
 	case a.bareIn == a.document() && string(path) == ".text":
 		a.recordText(path, head, weight)
@@ -221,11 +231,11 @@ func (a *ResponseReader) recordEntry(path, head []byte, revises bool) {
 		*e = entry{object: a.scan.Objects}
 	}
 	switch string(path[dot:]) {
-	case ".tokenCount", ".inputTokens":
+	case ".tokenCount", ".inputTokens", ".tokens":
 		e.count = jsonscan.Amount(head)
 	case ".modality", ".ttl":
-		for _, label := range [...]string{"AUDIO", "IMAGE", "1h"} {
-			if string(head) == label {
+		for _, label := range listLabels {
+			if bytes.EqualFold(head, []byte(label)) {
 				e.label = label
 			}
 		}

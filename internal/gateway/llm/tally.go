@@ -2,7 +2,6 @@ package llm
 
 import (
 	"cmp"
-	"strings"
 
 	"github.com/subak-io/subak/internal/base/jsonscan"
 )
@@ -23,11 +22,12 @@ func (t *Tally) add(more *Tally) {
 	}
 }
 
-func (t *Tally) amounts() [12]*int64 {
+func (t *Tally) amounts() [18]*int64 {
 	u := &t.Usage
 	return [...]*int64{
 		&t.Input, &t.Output, &u.Input, &u.CachedInput, &u.CacheWrite, &u.CacheWriteHour, &u.AudioInput,
 		&u.Output, &u.AudioOutput, &u.ImageOutput, &u.Reasoning, &u.Searches,
+		&u.ImageInput, &u.VideoInput, &u.CachedAudio, &u.CachedImage, &u.CacheWrite12Hours, &u.VideoOutput,
 	}
 }
 
@@ -97,6 +97,10 @@ func split(v *[counts]int64, generated int64) (u Usage) {
 	if v[output] == 0 {
 		u.Reasoning = min(max(v[reasoning], v[reasoningExtra]), u.Output)
 	}
+	fresh, cached := u.Input, u.CachedInput
+	u.ImageInput, u.VideoInput = take(&fresh, v[imageInput]-v[imageRead]), take(&fresh, v[videoInput]-v[videoRead])
+	u.CachedAudio, u.CachedImage = take(&cached, v[audioRead]), take(&cached, v[imageRead])
+	u.CacheWrite12Hours, u.VideoOutput = min(v[write12Hours], u.CacheWrite), min(v[videoOutput], u.Output-u.Reasoning)
 	return u
 }
 
@@ -112,7 +116,7 @@ func (a *ResponseReader) Estimate(prompt int64) Tally {
 		prompt = max(prompt, a.lastInput) // each turn is billed for the entire conversation so far
 	}
 	if a.hasInput() && !a.partial() {
-		prompt = 0
+		prompt, t.Usage.InputStated = 0, true
 	} else if a.values[output] == 0 && t.Output > 0 { // only a total was reported, and it includes the prompt
 		prompt = min(prompt, t.Output)
 		t.Output, t.Usage.Output = t.Output-prompt, max(t.Usage.Output-prompt, 0)
@@ -122,26 +126,22 @@ func (a *ResponseReader) Estimate(prompt int64) Tally {
 		out = max(out, a.tokensIn(a.all))
 	}
 	t.Raise(prompt, out)
+	t.Usage.Searches = cmp.Or(t.Usage.Searches, a.extras.searchResults)
 	return a.withPastTurns(t)
 }
 
-// withPastTurns adds the usage of a session's earlier turns to t, and sets the model name.
+// withPastTurns adds the usage of a session's earlier turns to t, and all that is not counted by turn.
 func (a *ResponseReader) withPastTurns(t Tally) Tally {
 	if a.session {
 		t.add(&a.past)
 	}
-	t.Usage.Model = a.model
+	t.Usage.Model, t.Usage.Tier = a.model, a.tier
+	a.extras.addTo(&t.Usage)
 	return t
 }
 
 // Tier returns the service tier in lower case.
-func (a *ResponseReader) Tier() string {
-	if a.tier == "" {
-		return ""
-	}
-	// Vertex AI reports ON_DEMAND, ON_DEMAND_FLEX and so on.
-	return cmp.Or(strings.TrimPrefix(strings.TrimPrefix(strings.ToLower(a.tier), "on_demand"), "_"), "default")
-}
+func (a *ResponseReader) Tier() string { return a.tier }
 
 func (a *ResponseReader) tokensIn(t text) int64 {
 	return max(t.pieces, min((t.weight+a.perToken-1)/a.perToken, jsonscan.AmountMax))

@@ -18,10 +18,20 @@ type Usage struct {
 
 	// Reasoning is the part of Output that the model spent on thinking.
 	Reasoning int64
+	// The following are likewise parts of the counts above, which only some models price separately.
+	ImageInput, VideoInput   int64 // of Input
+	CachedAudio, CachedImage int64 // of CachedInput
+	CacheWrite12Hours        int64 // of CacheWrite
+	VideoOutput              int64 // of Output
+
 	// Searches counts the provider's web searches, which are billed per search.
 	Searches int64
 	// Estimated is set if the response did not report all counts, so that some are estimates.
 	Estimated bool
+	// InputStated is set in an estimate if the response did report its input.
+	InputStated bool
+
+	Extras
 }
 
 // Prompt returns the total of all input kinds. Some models charge higher rates when it exceeds a

@@ -13,11 +13,11 @@
 // Without a match it repeats the search without the name's date or fine-tuning suffix, and then
 // falls back to prices.default. If there is no default either, the request is refused.
 //
-// Package config builds the [List] (internal/config/prices.go). The gate calls Find once per
-// request, through charging.NewCostMeter. When the call ends, [Price.Costs] (price.go) selects the
-// rate of each kind of token by service tier and prompt length, and package spending adds the
-// result to the monthly bill. plausible.go warns of prices that were probably written in the wrong
-// unit.
+// Package config builds the [List] (internal/config/prices.go). entry.go maps the table's fields to
+// kinds of usage (kind.go), and records the price fields that have no effect. [Price.Quote]
+// (quote.go) selects the rate of each kind by the call's mode and prompt length, and reports
+// whatever it cannot price. Package spending adds the result to the monthly bill. plausible.go
+// warns of prices that were probably written in the wrong unit.
 //
 // # Units
 //

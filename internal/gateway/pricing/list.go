@@ -1,6 +1,7 @@
 package pricing
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -71,6 +72,18 @@ func (l *List) LookupExact(name string) *Price {
 		}
 	}
 	return l.Table.prices[name]
+}
+
+// Variant returns the entry for a model's name with a prefix and a suffix, or nil. The prefix
+// follows the provider's, as in azure/hd/1024-x-1024/dall-e-3.
+func (l *List) Variant(model, prefix, suffix string) *Price {
+	if l == nil {
+		return nil
+	}
+	name := strings.ToLower(model)
+	name = baseName(cmp.Or(l.Like[name], name))
+	at := strings.IndexByte(name, '/') + 1
+	return l.LookupExact(name[:at] + prefix + name[at:] + suffix)
 }
 
 // providersOf returns some of the provider prefixes under which the table lists a model. Find only

@@ -13,10 +13,6 @@ const (
 	MaxPlausibleRate Rate = 2000 * Dollar
 )
 
-// Standard returns the rate of a kind of token in the standard service tier, without surcharges for
-// long prompts.
-func (p *Price) Standard(k Kind) Rate { return p.rateOf(k, Standard, 0) }
-
 // ImplausiblePriceWarning returns a warning about implausible prices in the table, or "". It skips
 // models whose price the configuration overrides, and models of providers that are not in
 // Providers. The public table does contain wrong prices, and they matter only to those who use the

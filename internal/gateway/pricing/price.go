@@ -1,75 +1,70 @@
 package pricing
 
-// Kind is a category of token that may have its own price. The kinds are disjoint. Their numeric
-// values are part of the stored format of bills, and must not change.
-type Kind uint8
-
-// The kinds of token. The input kinds come before Output.
-const (
-	Input Kind = iota
-	CachedInput
-	CacheWrite
-	CacheWriteHour
-	AudioInput
-	Output
-	Reasoning // used only for models that price reasoning differently from Output
-	AudioOutput
-	ImageOutput
-	Searches // web searches, priced per search
-	Kinds    // the number of kinds
+import (
+	"math/bits"
+	"slices"
 )
 
-func (k Kind) String() string {
-	return [Kinds]string{"input", "cached_input", "cache_write", "cache_write_hour", "audio_input", "output", "reasoning", "audio_output", "image_output", "searches"}[k]
-}
+// Tier is the suffix of a price field, which selects among the rates of one kind. For tokens it is
+// a provider's service tier. It can also be the resolution of a video, or the context size of a
+// search.
+type Tier string
 
-// Tokens holds a token count for each kind.
-type Tokens [Kinds]int64
-
-// Tier is a provider's service tier, which affects the price.
-type Tier uint8
-
-// The service tiers.
+// The service tiers that have several names. A table may have any others.
 const (
-	Standard Tier = iota
-	Flex
-	Priority
-	Batch
+	Standard Tier = ""
+	Flex     Tier = "flex"
+	Priority Tier = "priority"
+	Batch    Tier = "batch"
 )
 
-// TierOf parses the service tier named in a provider's response. Unknown names give Standard.
+// TierOf returns the tier for a lower-case name in a request, a response or a price table.
 func TierOf(name string) Tier {
 	switch name {
-	case "flex", "on_demand_flex":
-		return Flex
-	case "priority", "on_demand_priority":
-		return Priority
-	case "batch", "batches":
+	case "auto", "default", "standard", "standard_only", "unspecified":
+		return Standard
+	case "batches":
 		return Batch
 	}
-	return Standard
+	return Tier(name)
 }
 
-// Price holds the token rates of one model.
+// Price holds the rates of one model.
 type Price struct {
 	// Name is the name of the entry in the price list. It is empty for the default price.
-	Name  string
-	rates []rate
+	Name string
+	// ByTokens is set if the model has prices for its input and output tokens.
+	ByTokens bool
+	// Unit, unless it is zero, measures the calls that are not billed by their tokens.
+	Unit Kind
+	// OutputKind, unless it is zero, is the only kind of token that the model is meant to generate.
+	OutputKind Kind
+	// SearchUnit is the table's web_search_billing_unit: per_query, per_prompt or "".
+	SearchUnit string
+	// Ignored lists the price fields of the table's entry that have no effect.
+	Ignored []string
+
+	provider    string
+	rates       []rate
+	multipliers map[string]Rate // by speed, geography or region, in units of 1/unity
 }
 
-// rate is the price of one kind of token in one service tier. It applies to all such tokens of a
-// call whose prompt has more than `above` tokens.
+// unity is the multiplier that changes nothing.
+const unity Rate = 1_000_000
+
+// rate is the price of one kind in one tier. It applies to the entire count of a call whose prompt
+// has more than `above` tokens.
 type rate struct {
 	Rate
+	tier  Tier
 	above int32
 	kind  Kind
-	tier  Tier
 }
 
-// NewPrice returns a price without service tiers. Kinds that are missing from rates fall back to
-// the Input or Output rate.
+// NewPrice returns a price without service tiers. Kinds of token that are missing from rates fall
+// back to the Input or Output rate.
 func NewPrice(name string, rates map[Kind]Rate) *Price {
-	p := &Price{Name: name}
+	p := &Price{Name: name, ByTokens: true}
 	for k := range Kinds {
 		if r, ok := rates[k]; ok {
 			p.rates = append(p.rates, rate{Rate: r, kind: k})
@@ -78,55 +73,81 @@ func NewPrice(name string, rates map[Kind]Rate) *Price {
 	return p
 }
 
-// find returns the applicable rate with the highest prompt-length threshold. Among equal
-// thresholds, it prefers the given tier to Standard.
+// Charges reports whether the model has a rate above 0 for exactly this kind.
+func (p *Price) Charges(k Kind) bool {
+	return slices.ContainsFunc(p.rates, func(r rate) bool { return r.kind == k && r.Rate > 0 })
+}
+
+// Free reports whether all rates are 0, which only the operator can configure.
+func (p *Price) Free() bool {
+	return !slices.ContainsFunc(p.rates, func(r rate) bool { return r.Rate > 0 })
+}
+
+// find returns the rate of exactly this kind and tier that has the highest threshold below prompt.
 func (p *Price) find(k Kind, tier Tier, prompt int64) (best rate, found bool) {
 	for _, r := range p.rates {
-		applies := r.kind == k && (r.tier == tier || r.tier == Standard) && (r.above == 0 || prompt > int64(r.above))
-		if applies && (!found || r.above > best.above || r.above == best.above && r.tier == tier) {
+		if r.kind == k && r.tier == tier && (r.above == 0 || prompt > int64(r.above)) && (!found || r.above >= best.above) {
 			best, found = r, true
 		}
 	}
 	return best, found
 }
 
-func (p *Price) rateOf(k Kind, tier Tier, prompt int64) Rate {
-	own, found := p.find(k, tier, prompt)
-	usual := Input
-	if k >= Output {
-		usual = Output
+// tokenRate returns the rate of a kind of token. exact is false if the rate had to be inferred.
+//
+// Tables often omit a combination of kind, tier and threshold. The standard rate is then raised by
+// the surcharge that the tier has for shorter prompts, or else for plain tokens. No discount but
+// that for batches is extended in this way, so that a gap in the table cannot make a call cheap.
+func (p *Price) tokenRate(k Kind, tier Tier, prompt int64) (r Rate, exact bool) {
+	plain := Input
+	if OutputKinds.Has(k) {
+		plain = Output
 	}
-	other, _ := p.find(usual, tier, prompt)
-	switch {
-	case k == CacheWriteHour && (!found || own.above < other.above):
-		return 2 * other.Rate // Anthropic's pricing rule; the table lists this rate for only a few models
-	case found || k == Searches:
-		return own.Rate
-	}
-	return other.Rate
-}
-
-// Costs returns the cost of a call for each kind of token. It modifies t: Reasoning tokens are
-// moved to Output, unless the model prices them differently. A nil Price only moves the tokens, and
-// returns zero costs.
-func (p *Price) Costs(t *Tokens, tier Tier) (costs [Kinds]Sum) {
-	var prompt int64
-	for k := range Output {
-		prompt = Add(prompt, t[k])
-	}
-	if p == nil || t[Reasoning] > 0 && p.rateOf(Reasoning, Standard, 0) == p.rateOf(Output, Standard, 0) {
-		t[Output], t[Reasoning] = Add(t[Output], t[Reasoning]), 0
-	}
-	for k := range Kinds {
-		if p != nil && t[k] > 0 {
-			costs[k] = p.rateOf(k, tier, prompt).Times(t[k])
+	standard, listed := p.find(k, Standard, prompt)
+	own, inTier := p.find(k, tier, prompt)
+	if k == CacheWriteHour {
+		if input, _ := p.find(Input, Standard, prompt); !listed && !inTier || max(own.above, standard.above) < input.above {
+			r, exact = p.tokenRate(Input, tier, prompt)
+			return 2 * r, exact // Anthropic's pricing rule; the table lists this rate for only some models
 		}
 	}
-	return costs
+	switch {
+	case inTier && own.above >= standard.above:
+		return own.Rate, true
+	case !listed && k == plain:
+		return 0, true
+	case !listed && k == k.General():
+		return p.tokenRate(plain, tier, prompt)
+	case !listed:
+		return p.tokenRate(k.General(), tier, prompt)
+	case tier == Batch:
+		return standard.Rate / 2, slices.Contains(halvingProviders, p.provider)
+	case !inTier:
+		own, _ = p.find(plain, tier, 0)
+	}
+	if base, _ := p.find(own.kind, Standard, int64(own.above)+1); own.Rate > base.Rate && base.Rate > 0 {
+		return standard.scaled(own.Rate, base.Rate), false
+	}
+	return standard.Rate, false
 }
 
-// Estimate returns the cost, in microdollars, of an uncached prompt and of the output, given their
-// token counts.
-func (p *Price) Estimate(prompt, output int64) (forPrompt, forOutput int64) {
-	return p.rateOf(Input, Standard, prompt).Times(prompt).CeilMicro(), p.rateOf(Output, Standard, prompt).Times(output).CeilMicro()
+// halvingProviders are known to charge half for every token of a batch, although the table lists
+// that for only some models and kinds. The operator's own prices have no provider.
+var halvingProviders = []string{"anthropic", "openai", "azure", ""}
+
+// scaled returns r * num / den, rounded down and capped at maxUnitRate.
+func (r Rate) scaled(num, den Rate) Rate {
+	hi, lo := bits.Mul64(uint64(r), uint64(num))
+	if hi >= uint64(den) {
+		return maxUnitRate
+	}
+	n, _ := bits.Div64(hi, lo, uint64(den))
+	return Rate(min(n, uint64(maxUnitRate)))
+}
+
+// Standard returns the rate of a kind of token in the standard service tier, without surcharges for
+// long prompts.
+func (p *Price) Standard(k Kind) Rate {
+	r, _ := p.tokenRate(k, Standard, 0)
+	return r
 }

@@ -41,6 +41,14 @@ func (s Sum) CeilMicro() int64 { return Add(s.Micro, min(s.Pico, 1)) }
 // String formats the exact amount in dollars, such as 12.50 or 0.00000015.
 func (s Sum) String() string { return string(s.appendTo(nil)) }
 
+// StringOrEmpty is like String, but returns "" for 0.
+func (s Sum) StringOrEmpty() string {
+	if s == (Sum{}) {
+		return ""
+	}
+	return s.String()
+}
+
 func (s Sum) appendTo(dst []byte) []byte {
 	// To print the fraction with its leading zeros, add one dollar to it. The resulting leading
 	// digit 1 is then overwritten with the decimal point.
@@ -74,11 +82,14 @@ func AppendDollars(dst []byte, micro int64) []byte {
 // FormatDollars is like AppendDollars, but returns a string.
 func FormatDollars(micro int64) string { return string(AppendDollars(nil, micro)) }
 
-// Rate is a price in picodollars per token, which equals microdollars per million tokens.
+// Rate is a price in picodollars per token or other unit, which equals microdollars per million.
 type Rate int64
 
 // MaxRate is the highest valid rate, one dollar per token.
 const MaxRate Rate = Dollar * picoInMicro
+
+// maxUnitRate is the highest valid rate of anything else, such as a second of video.
+const maxUnitRate = 1000 * MaxRate
 
 // Times returns the price of n tokens.
 func (r Rate) Times(n int64) Sum {

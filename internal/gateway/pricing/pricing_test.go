@@ -70,7 +70,7 @@ const someTable = `{
  "steps": {"tiered_pricing": [{"range": [0, 32000.0], "input_cost_per_token": 1e-06, "output_cost_per_token": 2e-06},
    {"range": [32000.0, 64000.0], "input_cost_per_token": 3e-06, "output_cost_per_token": 4e-06}]},
  "vectors": {"mode": "embedding", "input_cost_per_token": 2e-08},
- "speaker": {"mode": "audio_speech", "input_cost_per_token": 2e-06, "output_cost_per_second": 0.01},
+ "speaker": {"mode": "chat", "input_cost_per_token": 2e-06, "output_cost_per_second": 0.01},
  "negative": {"input_cost_per_token": -1, "output_cost_per_token": 1e-06}
 }`
 
@@ -138,8 +138,9 @@ func TestEachKindOfTokenHasThePriceOfItsTierAndLength(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for kind, cost := range p.Costs(&c.tokens, c.tier) {
-			if c.tokens[kind] > 0 {
+		q := p.Quote(&c.tokens, 1, &Mode{Tier: c.tier})
+		for kind, cost := range q.Costs {
+			if q.Tokens[kind] > 0 {
 				got = append(got, fmt.Sprint(Kind(kind), " ", cost))
 			}
 		}
@@ -174,8 +175,10 @@ func FuzzNoModelOfATableIsFree(f *testing.F) {
 			return
 		}
 		for name, p := range table.prices {
-			if in, out := p.Estimate(1, 1); in < 0 || out < 0 || p.rateOf(Input, Standard, 0)+p.rateOf(Output, Standard, 0) <= 0 {
-				t.Errorf("%q costs %d and %d", name, in, out)
+			tokens := Tokens{Input: 1, Output: 1}
+			tokens[p.Unit] = 1
+			if q := p.Quote(&tokens, 1, &Mode{}); q.Costs.Total().CeilMicro() <= 0 {
+				t.Errorf("%q costs %v", name, q.Costs)
 			}
 		}
 	})

@@ -2,99 +2,169 @@ package spending
 
 import (
 	"encoding/binary"
+	"maps"
+	"slices"
 
 	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
-// partFormat is the header of a serialized part (one process's totals for a month). The body
-// consists of the bill lines, encoded as varints.
+// partFormat is the header of a serialized part (one process's totals for a month).
+//
+// The body is a list of basic lines (codec.go), which have only the fields and kinds of v0.3.0.
+// That release rejects anything else, and must be able to store, replicate and sum every part. So
+// the basic lines hold all the money, with newer kinds merged into older ones.
+//
+// If that loses anything, an extension follows, which has all lines in full and the jobs. It is
+// split into words of seven bytes, and each word is written as the cost of a kind whose count is 0,
+// in further basic lines. v0.3.0 skips such costs. A reader uses the extension if it can decode it,
+// and otherwise the basic lines.
 const partFormat = "subak bill 1\n"
+
+const (
+	extensionVersion = 1
+	wordBytes        = 7
+)
 
 // IsMonth reports whether text is a month in the form 2026-03.
 func IsMonth(text string) bool { return parts.IsMonth(text) }
 
 // Encode implements [parts.Content].
-func (d *monthTotals) Encode() (out []byte) {
-	number := func(n int64) { out = binary.AppendUvarint(out, uint64(n)) }
-	names := map[string]int64{} // dictionary: a name is written out on first use, after its new index, and later by index alone
-	for _, l := range d.order {
-		for _, name := range [...]string{l.Team, l.Model} {
-			if n, ok := names[name]; ok {
-				number(n)
-				continue
-			}
-			number(int64(len(names)))
-			number(int64(len(name)))
-			names[name], out = int64(len(names)), append(out, name...)
-		}
-		var kinds int64
-		for k, n := range l.Tokens {
-			kinds |= min(n, 1) << k
-		}
-		for _, n := range [...]int64{l.Calls, l.Estimated, l.Unpriced, kinds} {
-			number(n)
-		}
-		for k, n := range l.Tokens {
-			if n > 0 {
-				number(n)
-				number(l.Costs[k].Micro)
-				number(l.Costs[k].Pico)
-			}
-		}
+func (d *monthTotals) Encode() []byte {
+	ids := slices.Sorted(maps.Keys(d.pending))
+	lines := slices.DeleteFunc(slices.Clone(d.order), func(l *Line) bool { return l.Calls == 0 })
+	estimates := lineSet{}
+	for _, id := range ids {
+		estimates.add(d.pending[id]...)
 	}
-	return out
+	var w writer
+	carrier, extended := Key{None, None}, len(d.settled) > 0
+	for _, l := range slices.Concat(lines, estimates.sorted()) {
+		basic := l.basic()
+		w.line(&basic)
+		carrier = l.Key // an existing key, so that v0.3.0 shows no empty line
+		basic.inferDetails()
+		extended = extended || basic.Tokens != l.Tokens || basic.EstimatedCost != l.EstimatedCost || !slices.Equal(basic.Reasons, l.Reasons) || len(l.Ignored) > 0 || l.Pending > 0
+	}
+	if extended {
+		w.embed(carrier, d.extension(lines, ids))
+	}
+	return w.out
 }
 
-// decodeLines calls visit for each line in an untrusted body, and reports whether the body was
-// valid. visit must not retain the line.
-func decodeLines(body []byte, visit func(*Line)) bool {
+func (d *monthTotals) extension(lines []*Line, pending []uint64) []byte {
+	var w writer
+	w.numbers(extensionVersion)
+	w.fullLines(lines)
+	w.numbers(int64(len(pending)))
+	for _, id := range pending {
+		w.out = binary.BigEndian.AppendUint64(w.out, id)
+		w.fullLines(d.pending[id])
+	}
+	w.numbers(int64(len(d.settled)))
+	for id := range d.settled {
+		w.out = binary.BigEndian.AppendUint64(w.out, id)
+	}
+	return w.out
+}
+
+// basic returns the line as v0.3.0 can represent it. Money that is not for tokens goes under
+// searches, the only such kind in that release.
+func (l *Line) basic() Line {
+	b := Line{Key: l.Key, Calls: l.Calls, Estimated: l.Estimated, Unpriced: l.Unpriced}
+	for k := range pricing.Kinds {
+		to, n := k, l.Tokens[k]
+		switch {
+		case n == 0:
+			continue
+		case k < pricing.OriginalKinds:
+		case k.IsToken():
+			to = k.General()
+		default:
+			to, n = pricing.Searches, 1-min(b.Tokens[pricing.Searches], 1) // a cost needs a count above 0
+		}
+		b.Tokens[to], b.Costs[to] = pricing.Add(b.Tokens[to], n), b.Costs[to].Plus(l.Costs[k])
+	}
+	return b
+}
+
+// inferDetails sets the fields that a basic line lacks, as far as they follow from the others.
+func (l *Line) inferDetails() {
+	if l.Estimated == l.Calls {
+		l.EstimatedCost = l.Cost()
+	}
+	if l.Unpriced > 0 {
+		l.Reasons = Notes{{NoPrices, l.Unpriced}}
+	}
+}
+
+// embed writes an extension as basic lines, padded with zeros.
+func (w *writer) embed(k Key, extension []byte) {
+	for chunk := range slices.Chunk(extension, wordBytes*int(pricing.OriginalKinds)) {
+		w.head(&Line{Key: k}, 1<<((len(chunk)+wordBytes-1)/wordBytes)-1)
+		for piece := range slices.Chunk(chunk, wordBytes) {
+			var word [8]byte
+			copy(word[:], piece)
+			w.numbers(0, int64(binary.LittleEndian.Uint64(word[:])), 0)
+		}
+	}
+}
+
+// decodeBasic calls visit for each basic line in an untrusted body. It returns the extension, and
+// whether the body was valid. visit must not retain the line.
+func decodeBasic(body []byte, visit func(*Line)) (extension []byte, ok bool) {
 	var l Line
 	for r := (reader{rest: body}); len(r.rest) > 0; {
-		if r.line(&l); r.failed {
-			return false
+		kinds := r.line(&l, pricing.OriginalKinds)
+		if r.failed {
+			return nil, false
 		}
-		visit(&l)
-	}
-	return true
-}
-
-type reader struct {
-	rest   []byte
-	names  []string
-	failed bool
-}
-
-const anyNumber = 1<<63 - 1
-
-func (r *reader) line(l *Line) {
-	*l = Line{Key: Key{r.name(), r.name()}, Calls: r.number(anyNumber), Estimated: r.number(anyNumber), Unpriced: r.number(anyNumber)}
-	kinds := r.number(1<<pricing.Kinds - 1)
-	for k := range pricing.Kinds {
-		if kinds>>k&1 == 1 {
-			l.Tokens[k], l.Costs[k] = r.number(anyNumber), pricing.Sum{Micro: r.number(anyNumber), Pico: r.number(999_999)}
+		if l.Calls > 0 {
+			visit(&l)
+			continue
+		}
+		for k := pricing.Kind(0); kinds.Has(k); k++ {
+			extension = binary.LittleEndian.AppendUint64(extension, uint64(l.Costs[k].Micro))[:len(extension)+wordBytes]
 		}
 	}
+	return extension, true
 }
 
-func (r *reader) number(limit int64) int64 {
-	n, size := binary.Uvarint(r.rest)
-	if size <= 0 || n > uint64(limit) {
-		r.failed = true
-		return 0
-	}
-	r.rest = r.rest[size:]
-	return int64(n)
+func isValid(body []byte) bool {
+	_, ok := decodeBasic(body, func(*Line) {})
+	return ok
 }
 
-func (r *reader) name() string {
-	n := r.number(int64(len(r.names)))
-	if n == int64(len(r.names)) {
-		size := int(r.number(pricing.MaxNameBytes))
-		if size > len(r.rest) {
-			r.failed, size = true, 0
+// decodePart calls visit for each line of a valid body, except for the estimates of the jobs that
+// it returns. visit must not retain the line.
+func decodePart(body []byte, visit func(*Line)) jobs {
+	extension, _ := decodeBasic(body, func(*Line) {})
+	if lines, found, ok := decodeExtension(extension); ok {
+		for _, l := range lines {
+			visit(l)
 		}
-		r.names, r.rest = append(r.names, string(r.rest[:size])), r.rest[size:]
+		return found
 	}
-	return r.names[n]
+	decodeBasic(body, func(l *Line) {
+		l.inferDetails()
+		visit(l)
+	})
+	return jobs{}
+}
+
+func decodeExtension(data []byte) (lines []*Line, found jobs, ok bool) {
+	r := reader{rest: data}
+	if r.number(anyNumber) != extensionVersion {
+		return nil, found, false
+	}
+	lines, found = r.fullLines(anyNumber), newJobs()
+	for n := r.number(maxPending); n > 0 && !r.failed; n-- {
+		if id, estimate := r.id(), r.fullLines(maxJobLines+1); len(estimate) > 0 {
+			found.pending[id] = estimate
+		}
+	}
+	for n := r.number(maxSettled); n > 0 && !r.failed; n-- {
+		found.settled[r.id()] = true
+	}
+	return lines, found, !r.failed
 }

@@ -3,7 +3,9 @@
 //
 // Each process counts its own calls in a separate record, called a part, and a bill is the sum of
 // all parts of a month. Package parts stores and replicates the parts, and package pricing supplies
-// the prices. store.go records calls, part.go has the encoding, and sum.go adds the parts up.
+// the prices. call.go and media.go turn a request and its usage into a [Call], store.go records
+// calls, and jobs.go the work whose usage is known only later. notes.go tracks what has no price.
+// part.go has the encoding, and sum.go adds the parts up.
 //
 // A [Store] takes the current time as an argument, and is safe for concurrent use. [Store.Add]
 // never blocks on the disk.
@@ -31,15 +33,25 @@ type Key struct{ Team, Model string }
 type Line struct {
 	Key
 	// Calls counts all calls. Estimated counts those whose responses did not report their tokens.
-	// Unpriced counts those made while no prices were configured, which add tokens but no cost.
+	// Unpriced counts those that had no price at all, which add tokens but no cost.
 	Calls, Estimated, Unpriced int64
-	Tokens                     pricing.Tokens
-	Costs                      [pricing.Kinds]pricing.Sum
+	// Pending counts the estimated calls whose usage may still become known; see [Job].
+	Pending int64
+	Tokens  pricing.Tokens
+	Costs   pricing.Costs
+	// EstimatedCost is the part of Costs for which the count or the rate is an estimate.
+	EstimatedCost pricing.Sum
+	// Reasons says why calls were unpriced, entirely or in part. Ignored has the price fields of the
+	// model that had no effect.
+	Reasons, Ignored Notes
 }
 
 // Add adds the counts of o.
 func (l *Line) Add(o *Line) {
 	l.Calls, l.Estimated, l.Unpriced = pricing.Add(l.Calls, o.Calls), pricing.Add(l.Estimated, o.Estimated), pricing.Add(l.Unpriced, o.Unpriced)
+	l.Pending, l.EstimatedCost = pricing.Add(l.Pending, o.Pending), l.EstimatedCost.Plus(o.EstimatedCost)
+	l.Reasons.addAll(o.Reasons)
+	l.Ignored.addAll(o.Ignored)
 	for k, n := range o.Tokens {
 		if n > 0 {
 			l.Tokens[k], l.Costs[k] = pricing.Add(l.Tokens[k], n), l.Costs[k].Plus(o.Costs[k])
@@ -47,22 +59,22 @@ func (l *Line) Add(o *Line) {
 	}
 }
 
-// Cost returns the total cost over all kinds of token.
-func (l *Line) Cost() (all pricing.Sum) {
-	for _, cost := range l.Costs {
-		all = all.Plus(cost)
-	}
-	return all
-}
+// Cost returns the total cost over all kinds.
+func (l *Line) Cost() pricing.Sum { return l.Costs.Total() }
 
 // lineSet accumulates bill lines by team and model.
 type lineSet map[Key]*Line
 
-func (s lineSet) add(l *Line) {
-	if s[l.Key] == nil {
-		s[l.Key] = &Line{Key: l.Key}
+func (s lineSet) add(lines ...*Line) {
+	for _, l := range lines {
+		if l.Calls == 0 { // the line only reserves a name for a pending job
+			continue
+		}
+		if s[l.Key] == nil {
+			s[l.Key] = &Line{Key: l.Key}
+		}
+		s[l.Key].Add(l)
 	}
-	s[l.Key].Add(l)
 }
 
 func (s lineSet) sorted() []*Line {

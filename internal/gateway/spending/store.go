@@ -34,8 +34,9 @@ type Config struct {
 // nodes.
 type Store struct {
 	*parts.Store
-	cfg  Config
-	team teamCache
+	cfg    Config
+	others totalCache
+	recent recentNotes
 }
 
 // monthTotals holds the calls that this process has counted in one month.
@@ -43,57 +44,47 @@ type monthTotals struct {
 	lines    lineSet
 	order    []*Line
 	unlisted map[string]int // number of models without a price entry, by team; every team has an entry
+	jobs
+	pendingLines int
 }
 
 // New returns an empty store.
 func New(cfg Config) *Store {
-	return &Store{cfg: cfg, Store: parts.NewStore(parts.Config{
+	return &Store{cfg: cfg, recent: recentNotes{last: map[recentNote]time.Time{}}, Store: parts.NewStore(parts.Config{
 		Node: cfg.Node, Dir: cfg.Dir, Format: partFormat, Random: cfg.Random,
-		New:   func() parts.Content { return &monthTotals{lines: lineSet{}, unlisted: map[string]int{}} },
-		Valid: func(body []byte) bool { return decodeLines(body, func(*Line) {}) },
+		New: func() parts.Content {
+			return &monthTotals{lines: lineSet{}, unlisted: map[string]int{}, jobs: newJobs()}
+		},
+		Valid: isValid,
 	})}
-}
-
-// Call describes a completed call to a language model.
-type Call struct {
-	// Team is the caller's name in the key file. If it is empty, Tenant identifies the caller.
-	Team, Tenant string
-	Model        string         // used only if Price is nil or is the default price
-	Price        *pricing.Price // nil if no prices are configured
-	Tier         pricing.Tier
-	Tokens       pricing.Tokens
-	Estimated    bool
 }
 
 // Add records a call, and returns the microdollars to charge for it. The result is the amount by
 // which the total of the call's bill line, rounded down to whole microdollars, has grown. This way
 // the fractions of many tiny calls add up instead of being rounded each time.
 func (b *Store) Add(now time.Time, c *Call) (micro int64) {
-	add := Line{Key: Key{c.Team, cmp.Or(c.Model, None)}, Calls: 1, Tokens: c.Tokens}
-	if add.Costs = c.Price.Costs(&add.Tokens, c.Tier); c.Estimated {
-		add.Estimated = 1
+	for part := c; part != nil && !c.Empty(); part = part.delegate {
+		e := c.entryOf(part)
+		b.recent.add(now, &e.Line)
+		b.Update(now, func(own parts.Content) {
+			l := b.lineFor(own.(*monthTotals), &e)
+			micro = pricing.Add(micro, pricing.Sum{Pico: l.Cost().Pico}.Plus(e.Cost()).Micro)
+			l.Add(&e.Line)
+		})
 	}
-	listed := c.Price != nil && c.Price.Name != ""
-	if listed {
-		add.Model = c.Price.Name
-	} else if c.Price == nil {
-		add.Unpriced = 1
-	}
-	if add.Team == "" && c.Tenant != "" {
-		add.Team = b.cfg.DisplayName(c.Tenant)
-	}
-	add.Team = cmp.Or(add.Team, None)
-	isTenant := c.Team == ""
-	b.Update(now, func(c parts.Content) {
-		own := c.(*monthTotals)
-		if _, known := own.unlisted[add.Team]; len(add.Team) > pricing.MaxNameBytes || !known && isTenant && len(own.unlisted) >= b.cfg.Tenants {
-			add.Team = Other
-		}
-		l := own.lineOf(add.Key, listed)
-		micro = pricing.Sum{Pico: l.Cost().Pico}.Plus(add.Cost()).Micro
-		l.Add(&add)
-	})
 	return micro
+}
+
+// lineFor returns the line to which an entry belongs.
+func (b *Store) lineFor(own *monthTotals, e *entry) *Line {
+	team, isTenant := cmp.Or(e.Team, None), e.Team == ""
+	if isTenant && e.tenant != "" {
+		team = cmp.Or(b.cfg.DisplayName(e.tenant), None)
+	}
+	if _, known := own.unlisted[team]; len(team) > pricing.MaxNameBytes || !known && isTenant && len(own.unlisted) >= b.cfg.Tenants {
+		team = Other
+	}
+	return own.lineOf(Key{team, e.Model}, e.listed)
 }
 
 func (d *monthTotals) lineOf(k Key, listed bool) *Line {

@@ -49,6 +49,8 @@ type Status struct {
 	TickMillis float64 `json:"tick_ms"`
 	TermMillis float64 `json:"term_ms"`
 	Alarms     []Alarm `json:"alarms,omitempty"`
+	// Unpriced describes what this node could not price in the last day's calls to models.
+	Unpriced []string `json:"unpriced,omitempty"`
 	// Tenants is true if /v1/tenants has data.
 	Tenants bool `json:"tenants,omitempty"`
 	// Digests is the number of distinct views of the cluster among the live nodes, including this

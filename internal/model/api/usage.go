@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"time"
+
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // UsagePath is the route of a month's bill.
@@ -18,9 +21,11 @@ type Usage struct {
 	// Since is the time of the first call that is counted.
 	Since time.Time `json:"since,omitzero"`
 	// USD is the exact total of all lines in dollars, as a decimal string.
-	USD   string      `json:"usd"`
-	Lines []UsageLine `json:"lines"`
-	Nodes []UsageNode `json:"nodes"`
+	USD string `json:"usd"`
+	// EstimatedUSD is the part of USD that is an estimate. It is absent if there is none.
+	EstimatedUSD string      `json:"estimated_usd,omitempty"`
+	Lines        []UsageLine `json:"lines"`
+	Nodes        []UsageNode `json:"nodes"`
 	// Complete is true if no call is known to be missing. Otherwise Gaps describes what may be
 	// missing.
 	Complete bool     `json:"complete"`
@@ -73,17 +78,32 @@ type UsageLine struct {
 	// Guessed counts the calls whose responses did not report token usage, so that an estimate was
 	// billed.
 	Guessed int64 `json:"guessed,omitempty"`
-	// Unpriced counts the calls at nodes without prices. Their tokens are counted, but cost
-	// nothing.
-	Unpriced int64       `json:"unpriced,omitempty"`
-	USD      string      `json:"usd"`
-	Kinds    []UsageKind `json:"kinds"`
+	// Pending counts those of the guessed calls whose usage may still replace the estimate, such as
+	// batches that nobody has fetched yet.
+	Pending int64 `json:"pending,omitempty"`
+	// Unpriced counts the calls that had no price at all. Their tokens are counted, but cost nothing.
+	Unpriced int64 `json:"unpriced,omitempty"`
+	// UnpricedReasons says why calls were unpriced, entirely or in part. A call can have several.
+	UnpricedReasons []UsageReason `json:"unpriced_reasons,omitempty"`
+	// IgnoredFields lists the price fields in the model's table entry that had no effect.
+	IgnoredFields []string `json:"ignored_fields,omitempty"`
+	USD           string   `json:"usd"`
+	// EstimatedUSD is the part of USD that is an estimate. It is absent if there is none.
+	EstimatedUSD string      `json:"estimated_usd,omitempty"`
+	Kinds        []UsageKind `json:"kinds"`
 }
 
-// UsageKind is the usage of one kind of token. Each token belongs to exactly one kind.
+// UsageReason counts the calls that lacked a price for one reason.
+type UsageReason struct {
+	// Reason is no_prices, or names what had no price, as in tier:turbo or tool:x_search.
+	Reason string `json:"reason"`
+	Calls  int64  `json:"calls"`
+}
+
+// UsageKind is the usage of one kind of token or other unit. Each token belongs to exactly one kind.
 type UsageKind struct {
-	// Kind is input, cached_input, cache_write, cache_write_hour, audio_input, output, reasoning,
-	// audio_output, image_output, or searches, which counts searches instead of tokens.
+	// Kind is a kind of token, such as input, cached_input or output, or another unit, such as
+	// searches, images or input_seconds. Tokens is the count in either case.
 	Kind   string `json:"kind"`
 	Tokens int64  `json:"tokens"`
 	USD    string `json:"usd"`
@@ -116,13 +136,32 @@ func (c *Client) Usage(ctx context.Context, month string) (Usage, error) {
 }
 
 // CSV returns a header and one row per team, model and kind of token. Names are already escaped, so
-// no field needs quotes. An extra row of kind "calls" gives the number of calls, at no cost.
+// no field needs quotes. Extra rows give the number of calls, and what is estimated or unpriced.
+// Their cost is 0, so that the column usd adds up to the total.
 func (u *Usage) CSV() []string {
 	rows := []string{"month,team,model,kind,count,usd"}
 	for _, l := range u.Lines {
-		for _, k := range append([]UsageKind{{"calls", l.Calls, "0.00"}}, l.Kinds...) {
+		for _, k := range slices.Concat([]UsageKind{{"calls", l.Calls, "0.00"}}, l.Kinds, l.remarks()) {
 			rows = append(rows, fmt.Sprintf("%s,%s,%s,%s,%d,%s", u.Month, l.Team, l.Model, k.Kind, k.Tokens, k.USD))
 		}
+	}
+	return rows
+}
+
+func (l *UsageLine) remarks() (rows []UsageKind) {
+	add := func(kind string, count int64) {
+		if count > 0 {
+			rows = append(rows, UsageKind{kind, count, "0.00"})
+		}
+	}
+	add("estimated_calls", l.Guessed)
+	add("estimated_microdollars", pricing.ParseSum(l.EstimatedUSD).CeilMicro())
+	add("pending_calls", l.Pending)
+	for _, r := range l.UnpricedReasons {
+		add("unpriced:"+r.Reason, r.Calls)
+	}
+	for _, field := range l.IgnoredFields {
+		add("ignored:"+field, l.Calls)
 	}
 	return rows
 }

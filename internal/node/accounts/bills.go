@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/cluster/peer"
@@ -102,6 +103,7 @@ func (b *Bills) Run(ctx context.Context) error {
 // Save implements [durable.Kind]. The final save writes the bills to the log if they would
 // otherwise be lost with the process.
 func (b *Bills) Save(final bool) error {
+	b.Spending.DropSettled(time.Now())
 	cfg, err := b.deps.Config, b.Replicator.Save(final)
 	if volatile := err != nil || cfg.Cluster.DataDir == "" || cfg.Usage.HandOver; final && volatile && !b.HandedOver() {
 		b.log()

@@ -24,7 +24,11 @@ func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
 	if err != nil {
 		return api.Usage{}, err
 	}
-	bill := usageOf(q.Month, sum.Lines())
+	lines, err := b.Spending.Lines(q.Month, &sum)
+	if err != nil {
+		return api.Usage{}, err
+	}
+	bill := usageOf(q.Month, lines)
 	bill.Months = append(bill.Months, b.Spending.Counted()...)
 	bill.Since, bill.Nodes, bill.Gaps, bill.Complete = report.Since, NodesOf(&report), report.Gaps, len(report.Gaps) == 0
 	return bill, nil
@@ -40,20 +44,24 @@ func NodesOf(r *parts.Report) (nodes []api.UsageNode) {
 
 func usageOf(month string, lines []*spending.Line) api.Usage {
 	bill := api.Usage{Month: month, Months: []string{}, Lines: make([]api.UsageLine, 0, len(lines))}
-	var total pricing.Sum
+	var total, estimated pricing.Sum
 	for _, l := range lines {
 		line := api.UsageLine{
 			Team: escapeName(l.Team), Model: escapeName(l.Model), Calls: l.Calls, Guessed: l.Estimated, Unpriced: l.Unpriced,
 			USD: l.Cost().String(), Kinds: []api.UsageKind{},
+			EstimatedUSD: l.EstimatedCost.StringOrEmpty(), Pending: l.Pending, IgnoredFields: l.Ignored.Texts(),
+		}
+		for _, reason := range l.Reasons {
+			line.UnpricedReasons = append(line.UnpricedReasons, api.UsageReason{Reason: reason.Text, Calls: reason.Calls})
 		}
 		for k := range pricing.Kinds {
 			if l.Tokens[k] > 0 {
 				line.Kinds = append(line.Kinds, api.UsageKind{Kind: k.String(), Tokens: l.Tokens[k], USD: l.Costs[k].String()})
 			}
 		}
-		bill.Lines, total = append(bill.Lines, line), total.Plus(l.Cost())
+		bill.Lines, total, estimated = append(bill.Lines, line), total.Plus(l.Cost()), estimated.Plus(l.EstimatedCost)
 	}
-	bill.USD = total.String()
+	bill.USD, bill.EstimatedUSD = total.String(), estimated.StringOrEmpty()
 	return bill
 }
 

@@ -1,0 +1,124 @@
+package pricing
+
+import "slices"
+
+// Mode holds the options of a call that select among a model's rates. All are in lower case, and
+// the zero value is the standard mode.
+type Mode struct {
+	Tier Tier
+	// Speed and Geo name multipliers in the entry's provider_specific_entry, such as fast and us.
+	Speed, Geo string
+	// Region is set if the call went to a regional endpoint, for which some models cost more.
+	Region     string
+	SearchSize string // low, medium or high
+	Resolution string // of a video, such as 1080p
+}
+
+// Quote is the price of one call.
+type Quote struct {
+	Tokens Tokens
+	Costs  Costs
+	// Inferred has the kinds whose rate in the call's mode is not in the price list.
+	Inferred KindSet
+	// Unpriced names each option or kind that has no price at all, as in tier:turbo.
+	Unpriced []string
+}
+
+// Quote prices the usage of one or more calls, whose prompts it takes to be equally long. A nil
+// Price returns the counts without costs.
+func (p *Price) Quote(t *Tokens, calls int64, m *Mode) Quote {
+	q := Quote{Tokens: *t}
+	var prompt int64
+	for k := range Kinds {
+		if PromptKinds.Has(k) {
+			prompt = Add(prompt, t[k])
+		}
+		if t[k] > 0 && optionalKinds.Has(k) && (p == nil || p.Standard(k) == p.Standard(k.General())) {
+			q.Tokens[k.General()], q.Tokens[k] = Add(q.Tokens[k.General()], t[k]), 0
+		}
+	}
+	if p == nil || p.Free() {
+		return q
+	}
+	tier, multiplier, unknown := p.resolve(m)
+	q.Unpriced = unknown
+	for k := range Kinds {
+		if q.Tokens[k] <= 0 {
+			continue
+		}
+		var r Rate
+		var known bool
+		if k.IsToken() {
+			r, known = p.tokenRate(k, tier, prompt/calls)
+			if r = r.scaled(multiplier, unity); !known || unknown != nil {
+				q.Inferred |= 1 << k
+			}
+			known = k != CacheWrite12Hours || p.Charges(k)
+		} else {
+			r, known = p.unitRate(k, tier, m)
+		}
+		if q.Costs[k] = r.Times(q.Tokens[k]); !known {
+			q.Unpriced = append(q.Unpriced, "usage:"+k.String())
+		}
+	}
+	return q
+}
+
+// resolve returns the tier whose rates apply in a mode, the multiplier for the rates of tokens, and
+// the options that have no price. A table may give an option either as a tier or as a multiplier.
+func (p *Price) resolve(m *Mode) (tier Tier, multiplier Rate, unknown []string) {
+	multiplier = unity
+	for _, option := range [...]struct{ label, name string }{{"tier:", string(m.Tier)}, {"speed:", m.Speed}, {"geo:", m.Geo}} {
+		switch name := Tier(option.name); {
+		case TierOf(option.name) == Standard, name == "global", name == "not_available":
+		case tier == Standard && (name == m.Tier || name != Flex && name != Batch) && p.hasTier(name):
+			tier = name
+		case p.multipliers[option.name] > 0:
+			multiplier = multiplier.scaled(p.multipliers[option.name], unity)
+		case name == "fast" && m.Tier == name && p.hasTier(Priority): // OpenAI has two names for this tier
+			tier = Priority
+		default:
+			if unknown = append(unknown, option.label+option.name); name == m.Tier && !slices.Contains(tiersWithoutSurcharge, name) {
+				tier = p.dearestTier()
+			}
+		}
+	}
+	if m.Region != "" {
+		if uplift := max(p.multipliers[regionUplift+m.Region], p.multipliers[endpointUplift]); uplift > 0 {
+			multiplier = multiplier.scaled(uplift, unity)
+		}
+	}
+	return tier, multiplier, unknown
+}
+
+// tiersWithoutSurcharge are discounted or prepaid.
+var tiersWithoutSurcharge = []Tier{Flex, "scale", "reserved", "provisioned_throughput"}
+
+func (p *Price) hasTier(tier Tier) bool {
+	return tier == Batch || slices.ContainsFunc(p.rates, func(r rate) bool { return r.tier == tier && r.kind.IsToken() })
+}
+
+func (p *Price) dearestTier() Tier {
+	dearest, _ := p.find(Input, Standard, 0)
+	for _, r := range p.rates {
+		if r.kind == Input && r.above == 0 && r.Rate > dearest.Rate {
+			dearest = r
+		}
+	}
+	return dearest.tier
+}
+
+// unitRate returns the rate of a kind that is not a token.
+func (p *Price) unitRate(k Kind, tier Tier, m *Mode) (Rate, bool) {
+	switch {
+	case k == Searches:
+		tier = Tier(m.SearchSize)
+	case k == OutputSeconds && m.Resolution != "":
+		tier = Tier(m.Resolution)
+	}
+	r, found := p.find(k, tier, 0)
+	if !found {
+		r, found = p.find(k, Standard, 0)
+	}
+	return r.Rate, found
+}

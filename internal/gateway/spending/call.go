@@ -1,0 +1,191 @@
+package spending
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/gateway/llm"
+	"github.com/subak-io/subak/internal/gateway/pricing"
+)
+
+// defaultOutput is the number of output tokens for which money is reserved if a call sets no limit.
+const defaultOutput = 1024
+
+// Call describes a completed call to a model.
+type Call struct {
+	// Team is the caller's name in the key file. If it is empty, Tenant identifies the caller.
+	Team, Tenant string
+	Model        string         // used only if Price is nil or is the default price
+	Price        *pricing.Price // nil if the call has no price
+	pricing.Mode
+	Tokens pricing.Tokens
+	// Calls is the number of calls whose usage is summed in Tokens. 0 means 1.
+	Calls int64
+	// Estimated is set if the counts are estimates, except for the kinds in Stated.
+	Estimated bool
+	Stated    pricing.KindSet
+	// Unpriced names what the call used that Tokens does not cover, as in tool:x_search.
+	Unpriced []string
+
+	delegate *Call // the usage of a second model, which goes on that model's line
+}
+
+// CallOf returns what to bill for a request and the usage in its response. price is the result of
+// [PriceOf], and is nil, like list, if no prices are configured. The caller sets Team and Tenant.
+func CallOf(list *pricing.List, price *pricing.Price, req *llm.Request, u *llm.Usage) Call {
+	// Only the default price matched, but the response may name the real model behind an alias.
+	if price != nil && price.Name == "" {
+		price = cmp.Or(list.Lookup(u.Model), price)
+	}
+	c := Call{Model: cmp.Or(req.Model, u.Model), Price: price, Mode: modeOf(req, u), Tokens: tokensOf(u), Estimated: u.Estimated}
+	switch {
+	case c.Empty() && !u.Estimated && u.Seconds+u.Images+u.Queries+u.Pages == 0: // the provider did no work
+		return c
+	case req.Trains && u.Estimated:
+		return Call{Model: c.Model, Unpriced: []string{"usage:training"}}
+	}
+	if c.Stated = ^pricing.OutputKinds; !u.InputStated {
+		c.Stated &^= pricing.PromptKinds
+	}
+	if price != nil && !price.Free() {
+		c.Unpriced = strings.Fields(u.Unknown)
+		c.addDelegate(list, &u.Delegate)
+		c.addUnits(req, u)
+		c.addFees(req, u)
+	}
+	return c
+}
+
+// Estimate returns the microdollars to reserve when a request arrives: for all that the request
+// determines, taken as uncached, and for its output tokens.
+func Estimate(price *pricing.Price, req *llm.Request) (forPrompt, forOutput int64) {
+	inference := *req
+	inference.Trains = false // the cost is unknown, but a key without money must still be refused
+	c := CallOf(nil, price, &inference, &llm.Usage{Input: max(req.Prompt, 1), Output: req.Output(cmp.Or(req.MaxOutput, defaultOutput)), Estimated: true})
+	q := c.quote()
+	return q.Costs.Of(^pricing.OutputKinds).CeilMicro(), q.Costs.Of(pricing.OutputKinds).CeilMicro()
+}
+
+// modeOf prefers the response, because a provider may serve a call in a cheaper mode than was
+// requested, or in a dearer one that is the account's default.
+func modeOf(req *llm.Request, u *llm.Usage) pricing.Mode {
+	return pricing.Mode{
+		Tier: pricing.TierOf(cmp.Or(u.Tier, req.Tier)), Speed: cmp.Or(u.Speed, req.Speed), Geo: cmp.Or(u.Geo, req.Geo), Region: req.Region,
+		SearchSize: cmp.Or(u.SearchSize, req.SearchSize), Resolution: cmp.Or(resolutionOf(u.Size), req.Media.Resolution, resolutionOf(req.Media.Size)),
+	}
+}
+
+func tokensOf(u *llm.Usage) pricing.Tokens {
+	t := pricing.Tokens{
+		pricing.Input: u.Input, pricing.CachedInput: u.CachedInput, pricing.CacheWrite: u.CacheWrite, pricing.CacheWriteHour: u.CacheWriteHour,
+		pricing.AudioInput: u.AudioInput, pricing.Output: u.Output, pricing.AudioOutput: u.AudioOutput, pricing.ImageOutput: u.ImageOutput,
+		pricing.Searches: u.Searches, pricing.MapSearches: u.MapSearches, pricing.FileSearches: u.FileSearches, pricing.Citations: u.Citations,
+	}
+	parts := pricing.Tokens{
+		pricing.Reasoning: u.Reasoning, pricing.ImageInput: u.ImageInput, pricing.VideoInput: u.VideoInput, pricing.VideoOutput: u.VideoOutput,
+		pricing.CachedAudio: u.CachedAudio, pricing.CachedImage: u.CachedImage, pricing.CacheWrite12Hours: u.CacheWrite12Hours,
+	}
+	for k := range pricing.Kinds {
+		if parts[k] > 0 {
+			t[k] = min(parts[k], t[k.General()])
+			t[k.General()] -= t[k]
+		}
+	}
+	return t
+}
+
+func (c *Call) addDelegate(list *pricing.List, d *llm.Delegate) {
+	if *d == (llm.Delegate{}) {
+		return
+	}
+	other := &Call{Model: d.Model, Price: list.Lookup(d.Model), Mode: pricing.Mode{Geo: c.Geo, Region: c.Region}, Tokens: pricing.Tokens{
+		pricing.Input: d.Input, pricing.ImageInput: d.ImageInput, pricing.CachedInput: d.CachedInput, pricing.CachedImage: d.CachedImage,
+		pricing.CacheWrite: d.CacheWrite, pricing.CacheWriteHour: d.CacheWriteHour, pricing.Output: d.Output, pricing.ImageOutput: d.ImageOutput,
+	}}
+	if c.Tier == pricing.Batch {
+		other.Tier = c.Tier
+	}
+	if other.Price == nil || !other.Price.ByTokens {
+		other.Price, other.Estimated, other.Unpriced = c.Price, true, []string{"model:" + cmp.Or(d.Model, "unnamed")}
+	}
+	if c.delegate = other; d.Included {
+		for k, n := range other.Tokens {
+			c.Tokens[k] = max(c.Tokens[k]-n, 0)
+		}
+	}
+}
+
+// addFees adds what providers charge for each request or tool, on top of the tokens.
+func (c *Call) addFees(req *llm.Request, u *llm.Usage) {
+	t := &c.Tokens
+	if c.Price.Charges(pricing.Requests) {
+		t[pricing.Requests] = 1
+	}
+	if req.SearchSize != "" && req.API == llm.Chat { // OpenAI's search models always search, and do not say so
+		t[pricing.Searches] = max(t[pricing.Searches], 1)
+	}
+	if unit := c.Price.SearchUnit; unit == "per_prompt" || unit == "" && u.Grounded {
+		t[pricing.Searches], t[pricing.MapSearches] = min(t[pricing.Searches], 1), min(t[pricing.MapSearches], 1)
+	}
+	if u.CodeSessions > 0 { // an earlier call may already have paid for the session
+		c.guess(pricing.CodeSessions, u.CodeSessions)
+	}
+}
+
+// guess sets a count that neither the request nor the response states.
+func (c *Call) guess(k pricing.Kind, n int64) {
+	if !c.Estimated {
+		c.Estimated, c.Stated = true, ^pricing.KindSet(0)
+	}
+	c.Tokens[k], c.Stated = n, c.Stated&^(1<<k)
+}
+
+// Empty reports whether there is nothing to put on the bill.
+func (c *Call) Empty() bool {
+	return c.Tokens == pricing.Tokens{} && len(c.Unpriced) == 0 && c.delegate == nil
+}
+
+// Cost returns the price of the call.
+func (c *Call) Cost() (sum pricing.Sum) {
+	for ; c != nil; c = c.delegate {
+		q := c.quote()
+		sum = sum.Plus(q.Costs.Total())
+	}
+	return sum
+}
+
+func (c *Call) quote() pricing.Quote { return c.Price.Quote(&c.Tokens, max(c.Calls, 1), &c.Mode) }
+
+// entry is a line that is yet to be added to a bill. Its Team is empty if the caller is a tenant.
+type entry struct {
+	Line
+	tenant string
+	listed bool // the model has its own price
+}
+
+// entryOf prices part, which is c itself or its delegate.
+func (c *Call) entryOf(part *Call) entry {
+	q, calls := part.quote(), max(part.Calls, 1)
+	e := entry{tenant: c.Tenant, Line: Line{Key: Key{c.Team, cmp.Or(part.Model, None)}, Calls: calls, Tokens: q.Tokens, Costs: q.Costs}}
+	if part.Estimated {
+		e.Estimated, q.Inferred = calls, q.Inferred|^part.Stated
+	}
+	e.EstimatedCost = q.Costs.Of(q.Inferred)
+	for _, reason := range slices.Concat(part.Unpriced, q.Unpriced) {
+		e.Reasons.add(noteText(reason), calls)
+	}
+	if part.Price == nil {
+		if e.Unpriced = calls; len(e.Reasons) == 0 {
+			e.Reasons.add(NoPrices, calls)
+		}
+		return e
+	}
+	for _, field := range part.Price.Ignored {
+		e.Ignored.add(noteText(field), calls)
+	}
+	if e.listed = part.Price.Name != ""; e.listed {
+		e.Model = part.Price.Name
+	}
+	return e
+}
