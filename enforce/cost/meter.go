@@ -32,6 +32,8 @@ type Meter struct {
 	response *llm.ResponseReader // nil unless the measure is tokens
 	provider llm.Provider
 	streams  bool
+	// The output tokens that the response has shown, and when they last increased.
+	output, outputAt int64
 }
 
 func (m *Meter) init() {
@@ -115,6 +117,9 @@ func (m *Meter) running(now int64) int64 {
 		return (now - m.start + int64(time.Millisecond) - 1) / int64(time.Millisecond)
 	case Tokens, InputTokens, OutputTokens:
 		t := m.response.Estimate(0)
+		if billstate.CallOf(&m.bill.tickets).SoFar = t; t.Output > m.output {
+			m.output, m.outputAt = t.Output, now
+		}
 		return m.tariff.rule.Measure.of(t.Input, t.Output)
 	default:
 		return m.report.total()

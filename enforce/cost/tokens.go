@@ -3,6 +3,7 @@ package cost
 import (
 	"cmp"
 	"net/http"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/billstate"
 	"github.com/subak-io/subak/internal/gateway/llm"
@@ -104,8 +105,34 @@ func (m *Meter) estimateUsage(e Ending, complete bool) llm.Tally {
 	if !complete || !m.response.HasText() {
 		t.Raise(0, req.Output(max(m.tariff.output(m.ticket.Request.Tenant), defaultOutput)))
 	}
+	if !complete {
+		t.Raise(0, req.Output(m.hiddenOutput(req, &t)))
+	}
 	t.Usage.Estimated = true
 	return t
+}
+
+// timePerToken is the pace assumed for a stream that its client cancels. Most hosted models are
+// faster, so the estimate is rarely too high.
+const timePerToken = 40 * time.Millisecond
+
+// hiddenOutput returns the least output to assume if a client has disconnected before the output was
+// stated. A client could otherwise let a model reason for minutes, read the short answer, and leave
+// before the usage arrives. Time after the last text does not count, since the provider may have
+// stalled.
+func (m *Meter) hiddenOutput(req *llm.Request, t *llm.Tally) (tokens int64) {
+	_, stated, _ := m.response.Reports()
+	if req.API == llm.Session || billstate.CallOf(&m.bill.tickets).Interrupted || stated && m.response.HasText() {
+		return 0
+	}
+	if m.response.HasText() {
+		tokens = (m.outputAt - m.start) / int64(timePerToken)
+	}
+	// An operator's minimum applies to the price too. Except with ByModel, Cost is only its default.
+	if rule := &m.tariff.rule; rule.Measure != InputTokens && (rule.Estimate == ByModel || rule.Unreported > rule.Cost) {
+		tokens = max(tokens, rule.Unreported-rule.Measure.of(t.Input, 0))
+	}
+	return tokens
 }
 
 // fallback returns the charge to the caller for a response that did not report its complete usage.

@@ -20,7 +20,7 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 	}
 	c.keyCheck.WillRetry = c.wait.mayWait
 	if proxied != nil {
-		c.keyCheck.HoldFor = keycheck.RenewedTTL
+		c.keyCheck.HoldFor, c.keyCheck.ModelCall = keycheck.RenewedTTL, c.costMeter != nil
 	}
 	c.costMeter.ReportTo(c.keyCheck)
 	c.bill.ReportTo(c.keyCheck)

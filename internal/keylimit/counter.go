@@ -28,10 +28,11 @@ type Counter struct {
 	wake  chan struct{}
 	waits sync.Pool
 
-	mu   sync.Mutex // guards the fields below
-	core *replication.Core
-	last int64 // the latest time passed to the core
-	out  outbox
+	mu      sync.Mutex // guards the fields below
+	core    *replication.Core
+	last    int64 // the latest time passed to the core
+	out     outbox
+	tickets ticketPool
 	// State for Activity: the longest lifetime of any count created since Activity was last called,
 	// and the number of requests that the core had decided by that call.
 	longestLifetime time.Duration

@@ -259,12 +259,17 @@ func (c *Counter) refundLocked(charges []Charge) {
 // key's remaining units, the excess becomes a debt, which reduces the key's later windows.
 func (c *Counter) Correct(ch *Charge, cost int64) {
 	if ch.paid && !ch.IsSlot() {
-		if ch.Amount.Calendar != "" { // the calendar window may have advanced during a long request
-			ch.Entry.byCalendar(&ch.Rule, ch.Amount.Calendar)
-		}
+		ch.advanceCalendar()
 		c.mu.Lock()
 		c.correctLocked(ch, min(max(cost, 0), count.MaxLimit))
 		c.unlock()
+	}
+}
+
+// advanceCalendar updates the rule, since the calendar window may have changed during a long request.
+func (ch *Charge) advanceCalendar() {
+	if ch.Amount.Calendar != "" {
+		ch.Entry.byCalendar(&ch.Rule, ch.Amount.Calendar)
 	}
 }
 
@@ -283,8 +288,18 @@ func (c *Counter) ChargeCompleted(ch *Charge, units int64) {
 }
 
 func (c *Counter) correctLocked(ch *Charge, cost int64) {
-	if by := ch.Request; cost != ch.Cost {
-		by.Rule, by.Cost, ch.Cost = ch.debtRule(), cost-ch.Cost, cost
-		c.core.Correct(c.nowLocked(), &by, ch.Tag)
+	if ch.Reserved() {
+		c.bookLocked(ch, cost)
+		c.endReservationLocked(ch)
+	} else {
+		c.addLocked(ch, cost-ch.Cost)
+	}
+	ch.Cost = cost
+}
+
+// addLocked adds units, which may be negative, to a paid charge's count.
+func (c *Counter) addLocked(ch *Charge, units int64) {
+	if units != 0 {
+		c.core.Correct(c.nowLocked(), &replication.Request{ID: ch.ID, Rule: ch.debtRule(), Cost: units}, ch.Tag)
 	}
 }

@@ -22,6 +22,8 @@ type directState struct {
 	slot   bool
 	ttl    time.Duration // of the hold; 0 for a charge that is not held
 	ticket count.Ticket
+
+	reservation reservation
 }
 
 // These values take the place of Entry.rule's result in the IDs of a key's slots and ban, or are
@@ -129,6 +131,9 @@ func (ch *Charge) part() wire.Part {
 			p.Cost = min(p.Cost, 1)
 			p.TTL *= time.Duration(p.Cost)
 		}
+		if r := &d.reservation; r.wanted {
+			p.Cost, p.Reservation = r.booked, count.Reservation{Ticket: r.ticket, Margin: max(ch.Cost-r.booked, 0)}
+		}
 	}
 	return p
 }
@@ -189,7 +194,7 @@ func (m *command) verdict(i int) replication.Verdict {
 func (m *command) apply() {
 	taken := m.Op == wire.Take && m.result != nil && m.result.OK
 	for i, ch := range m.charges {
-		if ch.direct.ticket = (count.Ticket{}); taken {
+		if ch.direct.ticket = (count.Ticket{}); taken && !ch.wantsReservation() {
 			ch.direct.ticket = m.result.Parts[i].Ticket
 		}
 		switch v := m.verdict(i); {
@@ -197,6 +202,8 @@ func (m *command) apply() {
 			ch.Verdict, ch.paid, ch.pending = v, taken, false
 		case m.Op == wire.Take && !v.OK, !ch.OK && ch.Cause == wire.Spent && v.Cause == wire.Held:
 			ch.OK, ch.Cause, ch.Retry = false, v.Cause, v.Retry
+		case !ch.OK && ch.Cause == wire.Spent && ch.wantsReservation() && v.OK && m.result != nil: // a call has ended since the refusal
+			ch.Cause, ch.Retry = wire.Held, replication.HeldRetry
 		}
 	}
 }
@@ -227,11 +234,13 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 		return c.decideWithFormer(ctx, charges, true)
 	}
 	op, maxWait := wire.Take, maxSleep
+	c.prepareReservations(charges)
 	if !withOrdinary(ctx, charges, c.Decide) {
 		op, maxWait = wire.Check, probeWait
 	}
+	c.dropUnpaidReservations(charges, true) // before the check, which would count them as holds
 	commands := commandsFor(op, charges, func(ch *Charge) bool {
-		return ch.direct != nil && (!ch.Rule.Strict || ch.paid || op == wire.Check)
+		return ch.direct != nil && (!ch.Rule.Strict || ch.paid && !ch.wantsReservation() || op == wire.Check)
 	})
 	for _, m := range commands {
 		for _, ch := range m.charges {
@@ -241,7 +250,9 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 	c.run(ctx, commands, maxWait)
 	for _, m := range commands {
 		m.apply()
+		c.chargeUnrecorded(m)
 	}
+	c.dropUnpaidReservations(charges, false)
 	if !anyRefuses(charges) {
 		return true
 	}
@@ -277,7 +288,7 @@ func (c *Counter) inspectDirect(ctx context.Context, charges []Charge) bool {
 // refundDirect returns what commands have taken for the charges.
 func (c *Counter) refundDirect(ctx context.Context, charges []Charge, maxWait time.Duration) {
 	commands := commandsFor(wire.Settle, charges, func(ch *Charge) bool {
-		return ch.direct != nil && ch.paid && (!ch.Rule.Strict || ch.held())
+		return ch.direct != nil && ch.paid && !ch.wantsReservation() && (!ch.Rule.Strict || ch.held())
 	})
 	for _, m := range commands {
 		for _, ch := range m.charges {

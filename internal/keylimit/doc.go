@@ -22,6 +22,7 @@
 //   - counter.go, decide.go, inspect.go: deciding, correcting and reading charges
 //   - direct.go: charges that the key's owner decides together, for concurrency limits and bans
 //   - hold.go, renewed.go, holdid.go: settling and renewing holds, and their IDs
+//   - reservation.go: the hold on the estimate of a model call, whose cost is booked as it grows
 //   - adjust.go: resets, refunds and timed blocks by callers
 //   - outgoing.go: two versions of a limit while a configuration change is pending
 //   - former.go, former_counts.go: state under former secrets of the key hash

@@ -10,8 +10,8 @@ const (
 	// RenewedTTL is the TTL of a [RenewedHold]. It bounds how long the slots of a crashed node stay
 	// taken.
 	RenewedTTL = 10 * time.Second
-	// renewInterval leaves time for two more renewals after one that fails.
-	renewInterval = 3 * time.Second
+	// RenewInterval leaves time for two more renewals after one that fails.
+	RenewInterval = 3 * time.Second
 	// settleTimeout bounds how long a response is delayed for the owner of its key. A settlement
 	// that takes longer is still delivered.
 	settleTimeout = 3 * time.Second
@@ -38,7 +38,7 @@ func (s *Service) KeepRenewing(takenIn *Limits, charges []Charge) *RenewedHold {
 	r := &RenewedHold{hold: hold, service: s, takenIn: takenIn}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.timer = time.AfterFunc(renewInterval, r.renew)
+	r.timer = time.AfterFunc(RenewInterval, r.renew)
 	return r
 }
 
@@ -47,7 +47,7 @@ func (r *RenewedHold) renew() {
 	r.mu.Lock()
 	open := r.timer != nil
 	if open {
-		r.timer.Reset(renewInterval)
+		r.timer.Reset(RenewInterval)
 	}
 	r.mu.Unlock()
 	if open {

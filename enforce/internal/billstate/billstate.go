@@ -25,6 +25,8 @@ type Call struct {
 	Request *llm.Request
 	// Interrupted is set if the response broke off while the client was still connected.
 	Interrupted bool
+	// SoFar has the tokens that the response has stated or shown, as of the last Progress.
+	SoFar llm.Tally
 
 	// The remaining fields are set by the meter that ended last. In a WebSocket session, Usage
 	// grows with each turn.

@@ -63,6 +63,8 @@ func (m *Measurement) AttachKeys(keys *keycheck.Check, costMeter *CostMeter) {
 	if m == nil {
 		return
 	}
+	m.mu.Lock() // after a failover, the booking timer is running
+	defer m.mu.Unlock()
 	if m.costMeter = costMeter; !keys.Empty() {
 		m.keys = keys
 		eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, keys.Estimate)

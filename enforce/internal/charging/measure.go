@@ -51,6 +51,7 @@ type Measurement struct {
 	mu          sync.Mutex // guards meters and the fields below, which the timers and the transport also access
 	prompt      cost.Prompt
 	timers      []*time.Timer
+	booking     *time.Timer // nil unless key limits hold the estimate; see booking.go
 	ended       bool
 	turns       llm.Usage // the usage of a WebSocket session that has been charged to its key limits
 	overdrawn   bool      // the WebSocket session's usage has exhausted a key limit
@@ -111,6 +112,7 @@ func (m *Measurement) Begin(x *proxy.Exchange, path string) {
 	defer m.mu.Unlock()
 	m.x, m.path = x, path
 	m.startTimersLocked(x)
+	m.startBookingLocked()
 	m.requestUsage()
 	out := x.Out()
 	switch body := x.Body(); {
@@ -269,6 +271,9 @@ func (m *Measurement) End() {
 
 func (m *Measurement) endLocked(complete bool) {
 	m.ended = true
+	if m.booking != nil {
+		m.booking.Stop()
+	}
 	for _, t := range m.timers {
 		t.Stop()
 	}

@@ -3,10 +3,8 @@ package charging
 import (
 	"net/http"
 
-	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
-	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -28,19 +26,9 @@ func (m *Measurement) payTurnsLocked() bool {
 		if used := one.call.Usage; used != m.turns && used != (llm.Usage{}) {
 			m.turns = used
 			eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, m.keys.Settle)
-			m.costMeter.chargeSoFar(m.keys, &used)
+			m.keys.Settle(policy.Priced, m.costMeter.priceOf(&used))
 			m.overdrawn = m.keys.Exhausted()
 		}
 	}
 	return true
-}
-
-// chargeSoFar charges the cost of the usage so far to the key limits. Unlike settle, it adds
-// nothing to the monthly bill.
-func (t *CostMeter) chargeSoFar(keys *keycheck.Check, u *llm.Usage) {
-	if t == nil || t.price == nil {
-		return
-	}
-	c := spending.CallOf(t.list, t.price, &t.llmRequest, u)
-	keys.Settle(policy.Priced, c.Cost().CeilMicro())
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/keylimit"
-	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -30,14 +29,18 @@ type Check struct {
 	HoldFor time.Duration
 	// HoldEstimates makes estimated costs holds too, so that any node can settle them.
 	HoldEstimates bool
+	// ModelCall makes estimated costs holds of which only the booked part outlasts this process. The
+	// frontend must then call Book until it calls Settle.
+	ModelCall bool
 
-	costs   []Cost
-	items   []item
-	charges []keylimit.Charge
-	text    []byte // the concatenated text of all keys
-	ok      bool
-	calls   int  // the number of calls that AddCall has added
-	mayHold bool // some limit has concurrent or count_status
+	costs    []Cost
+	items    []item
+	charges  []keylimit.Charge
+	text     []byte // the concatenated text of all keys
+	ok       bool
+	calls    int  // the number of calls that AddCall has added
+	mayHold  bool // some limit has concurrent or count_status
+	reserves bool // some estimate of a model call is a hold
 }
 
 // Cost is what a request is charged in one budget.
@@ -81,6 +84,9 @@ const maxPooledText = 4 << 10
 
 // Close releases the check. It does not refund anything.
 func (h *Check) Close() {
+	if h.Reserves() {
+		h.keepEstimates()
+	}
 	if h == nil || cap(h.text) > maxPooledText {
 		return
 	}
@@ -154,7 +160,7 @@ func (h *Check) Pay(ctx context.Context) bool {
 		it := &h.items[i]
 		h.addCharges(it)
 		h.ok = h.ok && (it.refusal == cause.None || it.Shadow)
-		if it.direct && h.HoldFor > 0 && h.calls == 0 {
+		if (it.direct || h.reserves) && h.HoldFor > 0 && h.calls == 0 {
 			// Only the key's owner knows its holds and its ban, so a client must not be able to end
 			// the wait for the owner. The counter bounds that wait.
 			ctx = context.WithoutCancel(ctx)
@@ -195,6 +201,9 @@ func (h *Check) addCharges(it *item) {
 	}
 	if it.Concurrent > 0 || h.holdsAmounts(it) {
 		h.prepareHolds(it, from)
+	}
+	if h.ModelCall && it.cost.Varies && h.TakesReservations() {
+		h.reserve(it, from)
 	}
 	if it.outgoing {
 		h.mergeCharges(it, from)
@@ -339,20 +348,26 @@ func (h *Check) ChargeCompleted() {
 // from the named budget. It caps the cost at the key's remaining units. An excess would be carried
 // into later windows, from which it could not be refunded if the estimate was too high.
 func (h *Check) Estimate(budget string, units int64) {
-	h.correct(budget, func(c *keylimit.Charge) int64 { return min(units, c.Cost+max(c.Remaining, 0)) })
+	h.correct(budget, func(c *keylimit.Charge) {
+		if estimate := withinLimit(c, units); c.Reserved() {
+			c.Cost = estimate
+		} else {
+			h.Correct(c, estimate)
+		}
+	})
 }
 
 // Settle sets the actual cost of a request, for the limits that take their costs from the named
 // budget. Any excess over the key's remaining units is carried into later windows as a debt.
 func (h *Check) Settle(budget string, units int64) {
-	h.correct(budget, func(*keylimit.Charge) int64 { return min(units, count.MaxLimit) })
+	h.correct(budget, func(c *keylimit.Charge) { h.Correct(c, units) })
 }
 
-func (h *Check) correct(budget string, cost func(*keylimit.Charge) int64) {
+func (h *Check) correct(budget string, setCost func(*keylimit.Charge)) {
 	for i := 0; h != nil && i < len(h.charges); i++ {
 		if c := &h.charges[i]; c.Entry.CostOf == budget && c.OK && !c.IsSlot() {
 			before := c.Cost
-			h.Correct(c, cost(c))
+			setCost(c)
 			c.Remaining = min(max(c.Remaining+before-c.Cost, 0), c.Rule.Capacity())
 		}
 	}

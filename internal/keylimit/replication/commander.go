@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 
+	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
@@ -41,6 +42,7 @@ type commander struct {
 	calls     []*Call
 	attempts  map[uint64]*attempt // by number
 	abandoned ring[*attempt]      // attempts to take, which may still have a late result
+	postponed bool                // some call may await a debt; see reservations.go
 }
 
 // Submit has the key's owner execute a command. If this node is the owner, call.Done usually runs
@@ -117,6 +119,10 @@ func (cm *commander) send(call *Call, forwarded bool) {
 	if to == nil || to.congested() {
 		return
 	}
+	if cm.awaitsDebt(call) {
+		cm.postponed, call.Forwarded = true, forwarded
+		return
+	}
 	call.Number, call.Forwarded = cm.number(), forwarded || substitute
 	if to == cm.self && cm.owner.needsRecall(&call.Command) == nil {
 		call.finish(cm.owner.execute(&call.Command))
@@ -152,7 +158,7 @@ func (c *cluster) sendResult(to *pendingRequest, result *wire.Result) {
 
 func (cm *commander) handleResult(result *wire.Result) {
 	a := cm.attempts[result.Number]
-	if a == nil || len(result.Parts) != len(a.call.Parts) && a.call.Op != wire.Settle && a.call.Op != wire.Renew {
+	if a == nil || len(result.Parts) != len(a.call.Parts) && a.call.Op != wire.Settle && a.call.Op != wire.Renew && a.call.Op != wire.Book {
 		return
 	}
 	delete(cm.attempts, result.Number)
@@ -172,6 +178,9 @@ func (cm *commander) undo(take *Call, granted *wire.Result) {
 		if p.Tag, p.Ticket, p.Actual = granted.Parts[i].Tag, granted.Parts[i].Ticket, 0; p.Rule.Strict {
 			p.Actual = p.Cost // the command did not charge it
 		}
+		if p.Reserves() { // the retry has the same ticket, so only the cost was taken twice
+			p.Ticket, p.Reservation = count.Ticket{}, count.Reservation{}
+		}
 	}
 	cm.submit(&Call{Command: wire.Command{Op: wire.Settle, Key: take.Key, Parts: parts}, Done: func(*wire.Result) {}})
 }
@@ -190,7 +199,8 @@ func (cm *commander) abandon(call *Call) {
 
 // giveUp ends a call without the owner's result. A request that needs no hold is then counted in this
 // node's own table, because wrongly refusing a key is the worse error. A hold is never opened in that
-// way, since every impatient caller could then exceed a concurrency limit.
+// way, since every impatient caller could then exceed a concurrency limit. A reservation is, because
+// it only makes the count more exact.
 func (cm *commander) giveUp(call *Call) {
 	if call.finished {
 		return
@@ -208,6 +218,7 @@ func (cm *commander) giveUp(call *Call) {
 }
 
 func (cm *commander) tick() {
+	cm.sendPostponed()
 	cm.calls = slices.DeleteFunc(cm.calls, func(call *Call) bool {
 		switch {
 		case call.finished:

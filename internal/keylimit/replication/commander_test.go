@@ -17,10 +17,12 @@ func TestTheLargestCommandFitsInAPacket(t *testing.T) {
 		ID: word, Rule: count.Rule{Limit: amount, Burst: amount, Period: time.Hour, WindowLeft: time.Hour},
 		Cost: amount, Actual: amount, TTL: time.Hour, Tag: math.MaxUint32, Ticket: count.Ticket{Tag: math.MaxUint32, Generation: count.MaxGeneration},
 	}
-	c := wire.NewWriter()
-	(&wire.Command{Number: word, Key: word, Span: time.Hour, Receipt: word, Parts: slices.Repeat([]wire.Part{part}, wire.MaxParts)}).Code(c.Begin(wire.KindCommand))
-	if n := len(c.Take()); n > MaxLinkBody {
-		t.Errorf("it has %d bytes", n)
+	for _, part.Reservation = range []count.Reservation{{}, {Ticket: part.Ticket, Margin: amount}} {
+		c := wire.NewWriter()
+		(&wire.Command{Number: word, Key: word, Span: time.Hour, Receipt: word, Parts: slices.Repeat([]wire.Part{part}, wire.MaxParts)}).Code(c.Begin(wire.KindCommand))
+		if n := len(c.Take()); n > MaxLinkBody {
+			t.Errorf("it has %d bytes", n)
+		}
 	}
 }
 
@@ -31,6 +33,9 @@ func TestAnOwnerOfAnOlderReleaseIsSentNoCommand(t *testing.T) {
 		id += table.First(1)
 	}
 	a.cluster.byName["b"].features = wire.TakesRights
+	if a.TakesReservations() || !p.cores[1].TakesReservations() {
+		t.Error("only a node without older peers may keep margins outside the count")
+	}
 	part := wire.Part{ID: id, Rule: count.Rule{Limit: 1, Period: time.Hour}, Cost: 1, TTL: time.Minute}
 	var results []*wire.Result
 	for _, op := range []wire.Op{wire.Take, wire.Take, wire.Reset} {

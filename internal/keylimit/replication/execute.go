@@ -49,7 +49,7 @@ func (o *owner) needsRecall(m *wire.Command) *wire.Part {
 	for i := range m.Parts {
 		if p := &m.Parts[i]; m.Op == wire.Take && counted(p) && o.leasedOut(p.ID, &p.Rule, nil) {
 			var k count.Key
-			if o.open(&k, p.ID, &p.Rule); k.Remaining < p.Cost {
+			if o.open(&k, p.ID, &p.Rule); k.Remaining-o.counts.Margins(o.now, p.ID) < p.Cost+p.Reservation.Margin {
 				return p
 			}
 		}
@@ -75,6 +75,12 @@ func (o *owner) execute(m *wire.Command) *wire.Result {
 			result.OK = o.counts.RenewHold(o.now, p.ID, p.Ticket, m.Span) && result.OK
 		}
 		return result
+	case wire.Book:
+		for i := range m.Parts {
+			o.replicator.copyNow(m.Parts[i].ID) // the replica must have the cost that replaces the margin
+			result.OK = m.Parts[i].Reserves() && o.reserve(&m.Parts[i]) && result.OK
+		}
+		return result
 	case wire.Reset:
 		o.reset(m)
 	case wire.Refund:
@@ -97,7 +103,7 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 	result, spent := &wire.Result{OK: true, Parts: make([]wire.PartResult, len(m.Parts))}, false
 	for i, p := range m.Parts {
 		state, exhausted := o.check(&p)
-		if p.Rule.Strict && m.Op == wire.Take { // its cost is in the count already
+		if p.Rule.Strict && m.Op == wire.Take && !p.Reserves() { // its cost is in the count already
 			state = wire.PartResult{OK: true}
 		}
 		if state.OK && p.TTL > 0 && o.counts.Held(o.now, p.ID).Holds >= count.MaxHolds {
@@ -112,6 +118,7 @@ func (o *owner) decide(m *wire.Command) *wire.Result {
 	if result.OK = !o.applyBan(m.Key, result.Parts) && result.OK; result.OK && m.Op == wire.Take {
 		if result.OK = o.openHolds(m, result.Parts); result.OK {
 			o.chargeParts(m, result.Parts)
+			o.openReservations(m, result.Parts)
 		}
 	}
 	return result
@@ -131,18 +138,18 @@ func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
 		return wire.PartResult{Cause: wire.Held, Retry: HeldRetry}, false
 	}
 	var k count.Key
-	if p.Rule.Strict {
-		k.Open(o.proposer.counts, o.now, p.ID, &p.Rule)
-	} else {
-		o.open(&k, p.ID, &p.Rule)
+	o.openPart(&k, p)
+	free := k.Remaining
+	if p.Cost > 0 { // a mere look shows what has been spent
+		free -= o.counts.Margins(o.now, p.ID)
 	}
-	if state.Remaining = max(0, k.Remaining); !p.Rule.Sum || k.Started() {
+	if state.Remaining = max(0, free); !p.Rule.Sum || k.Started() {
 		state.Reset = k.Reset()
 	}
-	switch need := max(p.Cost, 1); {
+	switch need := max(p.Cost+p.Reservation.Margin, 1); {
 	case need > p.Rule.Capacity():
 		state.Cause = wire.TooLarge
-	case need <= k.Remaining:
+	case need <= free:
 		state.OK = true
 	case o.fitsWithoutHolds(p.ID, k.Remaining, need):
 		state.Cause, state.Retry = wire.Held, HeldRetry
@@ -151,6 +158,14 @@ func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
 		exhausted = !o.fitsWithoutHolds(p.ID, k.Unrestricted(), need)
 	}
 	return state, exhausted
+}
+
+func (o *owner) openPart(k *count.Key, p *wire.Part) {
+	if p.Rule.Strict {
+		k.Open(o.proposer.counts, o.now, p.ID, &p.Rule)
+	} else {
+		o.open(k, p.ID, &p.Rule)
+	}
 }
 
 // fitsWithoutHolds reports whether a count would have the needed units if all its holds were freed.
@@ -179,8 +194,8 @@ func (o *owner) openHolds(m *wire.Command, states []wire.PartResult) bool {
 		if p.TTL == 0 {
 			continue
 		}
-		state, capacity := &states[i], p.Rule.Capacity()
-		level := min((capacity-state.Remaining+p.Cost)*(table.MaxLevel+1)/capacity, table.MaxLevel)
+		state := &states[i]
+		level := levelOf(&p.Rule, state.Remaining-p.Cost)
 		if state.Ticket, state.OK = o.counts.OpenHold(o.now, p.ID, count.Hold{Amount: p.Cost, TTL: p.TTL, Level: level}); !state.OK {
 			o.stats.Uncounted++
 			state.Cause, state.Retry = wire.Full, time.Second
@@ -202,7 +217,8 @@ func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
 			var k count.Key
 			o.open(&k, p.ID, &p.Rule)
 			state.Tag = o.charge(&k, p.Cost, m.Forwarded, 0).Tag
-			if state.Remaining, state.Reset = max(0, k.Remaining), k.Reset(); p.TTL > 0 {
+			free := k.Remaining - o.counts.Margins(o.now, p.ID) - p.Reservation.Margin
+			if state.Remaining, state.Reset = max(0, free), k.Reset(); p.TTL > 0 || p.Reserves() {
 				o.replicator.copyNow(p.ID) // or the next owner could refund units that it never counted
 			}
 		}

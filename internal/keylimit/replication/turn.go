@@ -73,6 +73,7 @@ func (c *Core) read(from *peer, sentAt int64) {
 			var a wire.TokenResponse
 			if a.Code(in); in.OK() && !c.owner.relay(&a) {
 				c.requester.handleResponse(from, &a)
+				c.commander.sendPostponed()
 			}
 		case wire.KindTokenReturn:
 			c.tokenReturn = wire.TokenReturn{}

@@ -19,6 +19,7 @@ const (
 	Reset            // end the ban and delete the counts; then count each Cost in a window of length Span, unless that is 0
 	Refund           // subtract each part's Cost, once for each Receipt
 	Block            // ban the key for Span
+	Book             // update each part's Reservation, of which Cost is in the count
 	ops
 )
 
@@ -50,7 +51,13 @@ type Part struct {
 	TTL          time.Duration // if positive, Take opens a hold that lasts this long
 	Tag          uint32        // the shard in which Cost was counted
 	Ticket       count.Ticket  // without a ticket, Settle corrects the cost unconditionally
+	// Reservation is opened by Take, if its margin fits as well as Cost. It is sent with a command,
+	// but is no part of a hold's ID.
+	Reservation count.Reservation
 }
+
+// Reserves reports whether the part has a reservation.
+func (p *Part) Reserves() bool { return p.Reservation.Ticket.Generation != 0 }
 
 // Code reads or writes the item.
 func (m *Command) Code(c *Coder) {
@@ -61,18 +68,38 @@ func (m *Command) Code(c *Coder) {
 	c.word(&m.Receipt)
 	c.flag(&m.Forwarded)
 	for i := range List(c, &m.Parts, MaxParts) {
-		if m.Parts[i].Code(c); table.SlotOf(m.Parts[i].ID) != table.SlotOf(m.Key) {
+		if m.Parts[i].codeInCommand(c); table.SlotOf(m.Parts[i].ID) != table.SlotOf(m.Key) {
 			c.fail()
 		}
 	}
 }
 
-// Code reads or writes the part.
-func (p *Part) Code(c *Coder) {
+// codeInCommand omits the fields that a part with a reservation does not use, so that the largest
+// command fits in a packet.
+func (p *Part) codeInCommand(c *Coder) {
+	r := &p.Reservation
+	reserves := *r != count.Reservation{}
+	if c.flag(&reserves); !reserves {
+		p.Code(c)
+		return
+	}
+	p.codeCount(c)
+	c.amount(&p.Cost)
+	c.ticket(&r.Ticket)
+	c.amount(&r.Margin)
+	c.flag(&r.Ended)
+}
+
+func (p *Part) codeCount(c *Coder) {
 	if c.id(&p.ID); p.ID%2 == 0 {
 		c.fail()
 	}
 	c.rule(&p.Rule)
+}
+
+// Code reads or writes a part without a reservation.
+func (p *Part) Code(c *Coder) {
+	p.codeCount(c)
 	c.flag(&p.Concurrent)
 	c.amount(&p.Cost)
 	c.amount(&p.Actual)
@@ -87,7 +114,7 @@ type Result struct {
 	// OK means for Take and Check that all parts fit, for Settle and Renew that all holds were open,
 	// and otherwise that the table had space.
 	OK    bool
-	Parts []PartResult // empty for Settle and Renew
+	Parts []PartResult // empty for Settle, Renew and Book
 }
 
 // PartResult is the state of one count after a command.
