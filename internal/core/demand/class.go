@@ -24,6 +24,7 @@ type class struct {
 	cold              bool // requests are queued until the class first gets a share, so its real demand is not visible yet
 	refills           bool // the class's demand depends on its bucket level; see refill.go
 	full              bool // the class's bucket is full
+	stocked           bool // the bucket needs only the mean request rate; see stockedRequests
 
 	// When the class last had a request, a repeat, a refusal, and a refusal by a tenant's limit.
 	// Lease clock; 0 for never.

@@ -121,7 +121,7 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 		span := m.claimSpan(cluster, claimed)
 		c.claiming = span > 0 && within(now, c.refusedAt, span)
 		c.refills = m.cfg.Pace.refills || refills && within(now, c.offeredAt, refillWindow*m.cfg.Pace.interval)
-		jumped = m.readBucket(now, l, k) || jumped || jump || c.claiming && !claimed && lending
+		jumped = m.readBucket(now, l, k, someRefuse(cluster)) || jumped || jump || c.claiming && !claimed && lending
 		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.debtRate != 0 || c.queueRate != 0 || c.repeat != nil
 	}
 	return jumped, busy

@@ -61,8 +61,16 @@ const easedMargin = 8
 // time, the idle node would only withhold its base share from busy nodes.
 const refillWindow = 4 * slowWindow
 
-// readBucket reports whether the bucket of class k has changed between full and not full.
-func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int) (changed bool) {
+// While only other nodes refuse requests, a class with variable costs does not hurry to fill its
+// bucket of enforce.DeepRequests requests. From stockedRequests on it demands only its mean rate, and
+// from enoughRequests on it counts as full. If it demanded its base after every request, it would
+// replace each estimate while the request runs, and lose the refund to overflow. It would also move
+// its base back and forth, and nobody can use a rate that is in transit.
+const stockedRequests, enoughRequests = 5, 7
+
+// readBucket reports whether the bucket of class k has changed between full and not full. shortage
+// means that some node is refusing requests.
+func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int, shortage bool) (changed bool) {
 	if !m.classes[k].refills {
 		return false
 	}
@@ -71,6 +79,11 @@ func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int) (changed bool) 
 	full := q.Cap > 0 && q.Tokens >= q.Cap-q.Cap/32
 	if !m.cfg.Pace.refills && !c.claiming {
 		full = full || q.Tokens >= m.cfg.Pace.enough
+	}
+	c.stocked = false
+	if m.cfg.Pace.refills && !m.cfg.Pace.Shared && shortage && !c.claiming {
+		full = full || q.Tokens >= enoughRequests*l.LargestCost()
+		c.stocked = q.Tokens >= stockedRequests*l.LargestCost()
 	}
 	changed, c.full = full != c.full, full
 	return changed
@@ -91,7 +104,7 @@ func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 		switch {
 		case c.full && base > 0:
 			m.first[k], m.second[k] = min(base, minRate), 0
-		case m.Eased:
+		case m.Eased, c.stocked:
 			m.first[k] = max(c.freshRate+c.freshRate/easedMargin, min(base, minRate))
 		case m.cfg.Pace.Shared && base == 0 && k == 0: // at a rate of zero, the bucket could not keep tokens received from a peer
 			m.first[k] = max(m.first[k], minRate)
