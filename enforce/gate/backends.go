@@ -122,6 +122,9 @@ func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted boo
 		if among.Order = c.backends.filterEligible(c.backends.proxy.Order(proxied, &c.request, c.placement)); len(among.Order) == 0 {
 			among.Order = c.backends.eligible
 		}
+		if c.noOverflow {
+			among.Order = among.Order[:1]
+		}
 	}
 	c.measurement, c.chosen, admitted = biller.PayFirstAvailable(&c.bill, &c.request, proxied, among)
 	return admitted

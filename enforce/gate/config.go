@@ -105,6 +105,8 @@ type Config struct {
 	// Teams, if not nil, holds the API keys of the teams. Every request must present one, and the
 	// key's team becomes the request's tenant.
 	Teams *teams.Keys
+	// Isolate confines each of the Teams to inference and to its own objects at the model provider.
+	Isolate bool
 }
 
 // Backend is one upstream. Weight 0 means 1.
@@ -319,6 +321,9 @@ func (c Config) Validate() error {
 	c.validateBackendSets(bad)
 	if s := c.Steering; s != nil && (s.Table == nil || s.Table.Len() != len(c.Backends) || len(c.Backends) > route.MaxBackends) {
 		bad("steering", "want a table with one route for each backend, and at most %d", route.MaxBackends)
+	}
+	if c.Isolate && c.Teams == nil {
+		bad("auth.isolate", "needs the keys of the teams")
 	}
 	if c.Teams != nil && c.Check.Enabled {
 		bad("auth", "a check cannot take the key out of a request")

@@ -16,6 +16,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
@@ -40,6 +41,8 @@ type Gate struct {
 	readsMethods   bool // some rule matches by method
 	tenantByClient bool // the listener or some rule identifies tenants by client address
 	proxies        proxyWatch
+
+	objects *objects.Policy // nil unless the listener is a gateway
 
 	// Renew derives the following fields from those of the previous gate.
 	biller   *charging.Biller
@@ -100,6 +103,7 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	next.proxy = g.proxy.Renew(cfg.proxy(), log)
 	attachProxies(next.backendSets, cfg.Rules, next.proxy)
 	next.sharedAccount = cfg.Teams != nil || next.proxy.HasKey()
+	next.objects = cfg.objectPolicy()
 	return next, nil
 }
 
@@ -211,17 +215,22 @@ func (t TenantSource) canonical() charging.TenantSource {
 // style returns the format of the listener's error bodies: the one that language model SDKs parse
 // if the listener fronts a model provider, and otherwise the plain one.
 func (c *Config) style() answer.Style {
+	if c.Teams != nil || c.callsModels() {
+		return answer.WithError
+	}
+	return answer.Plain
+}
+
+// callsModels reports whether the listener counts tokens or matches models.
+func (c *Config) callsModels() bool {
 	forModel := func(list []Charge) bool {
 		return slices.ContainsFunc(list, func(c Charge) bool { return c.Measure.CountsTokens() })
 	}
 	atModel := func(list []Backend) bool {
 		return slices.ContainsFunc(list, func(b Backend) bool { return b.Budgets != nil && forModel(b.Budgets.Charges) })
 	}
-	if c.Teams != nil || forModel(c.Charges) || atModel(c.Backends) ||
-		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Match.Model != "" || forModel(r.Charges) || atModel(r.Backends) }) {
-		return answer.WithError
-	}
-	return answer.Plain
+	return forModel(c.Charges) || atModel(c.Backends) ||
+		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Match.Model != "" || forModel(r.Charges) || atModel(r.Backends) })
 }
 
 // InFlight returns the number of requests that the listener is forwarding.

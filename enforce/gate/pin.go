@@ -46,6 +46,10 @@ func (c *call) followConversation(r *http.Request) {
 		return
 	}
 	if conversation := llm.Conversation(r, c.request.Team, c.body.Bytes()); conversation != 0 {
-		c.placement, c.preferUntil = proxy.Affinity(conversation), time.Now().Add(affinityWait)
+		c.prefer(proxy.Affinity(conversation))
 	}
+}
+
+func (c *call) prefer(at proxy.Placement) {
+	c.placement, c.preferUntil = at, time.Now().Add(affinityWait)
 }

@@ -72,6 +72,10 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	if problem == nil {
 		c.measurement.OnResponse(res)
 		holds.onResponse(r, res)
+		if problem = c.tagResponse(x, res); problem != nil {
+			g.writeProblem(w, r, problem)
+			return
+		}
 		h := x.Head()
 		if g.hideAccount(h); !g.cfg.QuietAdmitted {
 			g.addQuota(h, res, c, g.deps.Now())

@@ -9,6 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/objects"
 )
 
 // ServeHTTP checks one request against the limits, and then forwards or refuses it.
@@ -56,7 +57,7 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	defer c.release()
-	if g.matchProxied(w, r, c) && g.keepForFailover(w, r, c) {
+	if g.readObjects(w, r, c) && g.matchProxied(w, r, c) && g.keepForFailover(w, r, c) {
 		c.followConversation(r)
 		g.admit(w, r, c)
 	}
@@ -92,6 +93,9 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 type call struct {
 	viaServeAsk, mayKeep bool // the request came through ServeAsk; the proxy that sent it may cache a refusal
 
+	objects  *objects.Call // nil unless the listener is a gateway
+	isolated bool          // problem is a refusal under Config.Isolate
+
 	request match.Request
 	bill    charging.Bill
 	// A path may have several normalized forms, so both flags can be set. unmatched means that some
@@ -123,6 +127,7 @@ type call struct {
 
 	placement   proxy.Placement // see pin.go
 	preferUntil time.Time       // see affinityWait; zero unless the request is part of a conversation
+	noOverflow  bool            // the request leaves its preferred backend if that fails, but not if it is busy
 }
 
 // match fills in c.bill from the matching rules, without reading the request body.
@@ -147,7 +152,7 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 	if how := g.bodyModeOf(c, charges); !byModel && how != bodyStreamed && !c.readModelRequest(g.proxy, w, r, how) {
 		return false
 	}
-	if !g.openCostMeter(c, charges) {
+	if !g.placeObjects(c) || !g.openCostMeter(c, charges) {
 		return false
 	}
 	if c.request.Problem == "" {

@@ -25,6 +25,7 @@ const (
 // Causes of refusals that do not come from a budget's limit.
 const (
 	NoRule       = "no-rule"
+	Isolation    = "isolation"
 	Busy         = "busy"
 	BadRequest   = "bad-request"
 	RateLimit    = "ratelimit"

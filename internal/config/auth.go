@@ -76,11 +76,25 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 		k.Fault(at, "is false, so a client could choose the Host that gets the key in set_headers", "remove it")
 	}
 	l.RewriteHost = l.RewriteHost || hasKey
-	forModel := func(c Charge) bool { return c.Rule().Measure.CountsTokens() }
-	if !k.Given(path+".response_timeout") && len(l.Backends) > 0 && (slices.ContainsFunc(l.Charges, forModel) || slices.ContainsFunc(l.BackendCharges(), forModel) ||
-		slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.Model != "" || slices.ContainsFunc(r.Charges, forModel) })) {
+	if !k.Given(path+".response_timeout") && l.callsModels() {
 		l.ResponseTimeout = modelTimeout
 	}
+	if l.Auth != nil && (hasKey || l.callsModels()) && !k.Given(path+".auth.isolate") {
+		k.Warn(path+".auth", "lets every team read and delete the others' files, responses and batches, and call all that the provider's key permits; "+
+			"add isolate: true once all nodes are upgraded, or isolate: false to accept this")
+	}
+}
+
+// callsModels reports whether the listener proxies requests whose tokens or models it reads.
+func (l *Listener) callsModels() bool {
+	forModel := func(c Charge) bool { return c.Rule().Measure.CountsTokens() }
+	return len(l.Backends) > 0 && (slices.ContainsFunc(l.Charges, forModel) || slices.ContainsFunc(l.BackendCharges(), forModel) ||
+		slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.Model != "" || slices.ContainsFunc(r.Charges, forModel) }))
+}
+
+// TagsObjects reports whether a listener may tag the IDs of objects at a model provider.
+func (c *Config) TagsObjects() bool {
+	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.callsModels() || l.Auth != nil && l.Auth.Isolate })
 }
 
 // isSecret reports whether a header in add_headers is certainly a credential. Earlier releases

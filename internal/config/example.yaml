@@ -353,7 +353,8 @@ listeners:
         # charges: [{budget: tokens-eu, measure: llm-tokens}]
     # Require a team's API key, from a file with lines of "TEAM KEY". The team is then the tenant.
     # Cannot be combined with check. Default none.
-    # auth: {key_file: teams.txt}
+    # isolate confines a team to inference and its own objects at a model provider. Default false.
+    # auth: {key_file: teams.txt, isolate: true}
     # Send requests where they are served fastest: off, price or market. Default off.
     # sticky, load_metric and export_weights take effect only with steering.
     steering: off

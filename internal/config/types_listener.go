@@ -115,6 +115,10 @@ type Auth struct {
 	// KeyFile has one line per API key: the team, a space, and either the key or "sha256:" and its
 	// hexadecimal digest. Edits apply within a second. Required.
 	KeyFile string `yaml:"key_file"`
+	// Isolate confines each team to inference and to its own files, responses, batches and other
+	// objects at the model provider. Other routes are closed until a rule names their path. Default
+	// false, with a warning unless it is written.
+	Isolate bool `yaml:"isolate,omitempty"`
 }
 
 // TLS configures a frontend's certificate and the client certificates that it accepts.

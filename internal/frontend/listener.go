@@ -57,7 +57,7 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 		return renewal{}, err
 	}
 	if keys != nil {
-		gc.Teams = &keys.keys
+		gc.Teams, gc.Isolate = &keys.keys, l.Auth.Isolate
 	}
 	before := d.gate.Load()
 	g, err := d.nextGate(l, gc)

@@ -27,6 +27,7 @@ type keysSource struct {
 	merges          int
 	bootstrapped    bool
 	unconfirmed     bool
+	tags            bool
 }
 
 // limits returns a Setting with the key limits and the calendar that currently apply.
@@ -72,7 +73,8 @@ func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits
 func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), n.loadedConfig.LimitAPI != nil,
 		replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
-		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved}
+		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved,
+		n.loadedConfig.TagsObjects()}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}
@@ -85,7 +87,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	s := from.limits(n.keys.InForce)
 	s.Sums, s.Stated, s.Members, s.Tuning = from.sums, from.stated, n.keys.Members(), from.tuning
 	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
-	s.Merges, s.Unconfirmed, s.Group = from.merges, from.unconfirmed, n.group
+	s.Merges, s.Unconfirmed, s.Group, s.Tags = from.merges, from.unconfirmed, n.group, from.tags
 	if from.provisional || from.active == from.adopted || newLineage {
 		s.Members = nil
 	}

@@ -106,3 +106,9 @@ func normalName(name string) (string, bool) {
 	}
 	return name, true
 }
+
+// Rewrite replaces the request's path, for matching and for forwarding.
+func (f *Request) Rewrite(path string) {
+	f.otherReadings = nil
+	f.Problem = f.setPath(path)
+}

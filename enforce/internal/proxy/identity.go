@@ -15,7 +15,8 @@ import (
 // Clients store it inside the IDs of their objects, so its computation must never change.
 type BackendID uint64
 
-func (id BackendID) sameURL(other BackendID) bool { return id>>32 == other>>32 }
+// SameURL reports whether two backends have the same URL.
+func (id BackendID) SameURL(other BackendID) bool { return id>>32 == other>>32 }
 
 // identify returns the ID of b, which is about to be appended to the pool.
 func (p *pool) identify(b *backend) BackendID {
@@ -33,7 +34,7 @@ func (p *pool) identify(b *backend) BackendID {
 func (p *Proxy) Find(id BackendID, byURL bool) (index int, ok bool) {
 	matches := 0
 	for _, b := range p.pool.backends {
-		if b.id == id || byURL && b.id.sameURL(id) {
+		if b.id == id || byURL && b.id.SameURL(id) {
 			index = b.index
 			matches++
 		}

@@ -21,6 +21,9 @@ func Pin(index int) Placement { return Placement{pin: index + 1} }
 // Affinity prefers one backend for all requests of a conversation, while that backend is healthy.
 func Affinity(conversation uint64) Placement { return Placement{conversation: conversation} }
 
+// Prefer is like Affinity, for a given backend.
+func Prefer(id BackendID) Placement { return Affinity(uint64(id)) }
+
 // Pinned returns the argument of Pin.
 func (p Placement) Pinned() (index int, ok bool) { return p.pin - 1, p.pin != 0 }
 
@@ -37,6 +40,9 @@ func (p *pool) ranked(conversation uint64) []*backend {
 		binary.LittleEndian.PutUint64(pair[8:], uint64(b.id))
 		uniform := float64(xxhash.Sum64(pair[:])>>11+1) / (1 << 53)
 		scores[i] = -math.Log(uniform) / float64(b.weight)
+		if conversation == uint64(b.id) { // see Prefer
+			scores[i] = -1
+		}
 	}
 	return slices.SortedFunc(slices.Values(p.backends), func(a, b *backend) int { return cmp.Compare(scores[a.index], scores[b.index]) })
 }

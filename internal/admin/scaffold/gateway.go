@@ -27,7 +27,7 @@ func gateway() Job {
 listeners:
   - name: gateway
     listen: {{.listen}}
-    auth: {key_file: ` + TeamFile + `}
+    auth: {key_file: ` + TeamFile + `, isolate: true}
     backends: [{url: {{.backend}}, set_headers: { {{- .credential -}} }}]
     budget: calls
     charges: [{budget: tokens, measure: llm-tokens}]`,

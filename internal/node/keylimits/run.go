@@ -168,6 +168,9 @@ func (k *Keys) Stop() {
 	k.mu.Lock()
 	k.closed = true
 	r := k.running.Load()
+	if r != nil && k.secrets.current().settled() {
+		k.updateSecretsLocked(r) // the final save must know of a tag from the last second
+	}
 	k.mu.Unlock()
 	if r != nil {
 		r.stop()

@@ -75,6 +75,7 @@ func (k *Keys) observeSecretsLocked(r *run) {
 	for i := range k.secrets.list {
 		h := &k.secrets.list[i]
 		h.hasOverrides = k.admin != nil && k.admin.UsesSecret(h.Value)
+		h.HasTags = h.HasTags || k.tags.keys[h.Value].Used()
 	}
 	if r != nil {
 		now := time.Now()
@@ -94,6 +95,7 @@ func (k *Keys) updateSecretsLocked(r *run) {
 	for _, lost := range k.secrets.update(now, k.deps.Name, k.setting.Members) {
 		k.reportLost(lost)
 	}
+	k.publishTagKeysLocked()
 	before := k.published
 	if k.published = k.secrets.snapshot(); slices.Equal(k.published, before) {
 		return
@@ -126,12 +128,12 @@ func (k *Keys) maySettleLocked(r *run) bool {
 
 func (k *Keys) reportLost(h secretEntry) {
 	expires := time.UnixMilli(h.CountsUntil)
-	if h.hasOverrides || h.overridesUntil > time.Now().UnixMilli() {
+	if h.HasTags || h.hasOverrides || h.overridesUntil > time.Now().UnixMilli() {
 		expires = durable.Forever
 	}
 	k.deps.Gaps.Report(durable.Gap{
 		ID: fmt.Sprintf("%s-%08x", durable.Secrets, h.Value.Scope("")), Kind: durable.Secrets, Expires: expires,
-		Cause: fmt.Sprintf("some counts and overrides of keys have no effect: they were made under one of more than %d different secrets of the key hash, "+
+		Cause: fmt.Sprintf("some counts and overrides of keys, or IDs of teams' objects, have no effect: they were made under one of more than %d different secrets of the key hash, "+
 			"which is the most that a cluster keeps; subak key list shows such overrides", keylimit.MaxSecrets),
 	})
 }
@@ -156,6 +158,8 @@ type secretsMessage struct {
 	// Set lists all secrets: the current one again, followed by the former ones.
 	Set   []wireSecret `msgpack:"s,omitempty"`
 	Reply bool         `msgpack:"r,omitempty"`
+	// StripsTags is set by every release that can remove the tag from the ID of an object.
+	StripsTags bool `msgpack:"t,omitempty"`
 }
 
 // wireSecret is the wire form of a secretEntry. The expiry of its counts is a duration, since
@@ -166,6 +170,7 @@ type wireSecret struct {
 	CountsLeft int64  `msgpack:"c,omitempty"` // ms
 	UsedAt     int64  `msgpack:"u,omitempty"`
 	Overrides  bool   `msgpack:"o,omitempty"` // the sender has overrides under this secret
+	HasTags    bool   `msgpack:"t,omitempty"`
 }
 
 func (m *secretsMessage) secret() secret {
@@ -194,7 +199,7 @@ func (m *secretsMessage) secrets(now int64) (list []secretEntry) {
 		return []secretEntry{h}
 	}
 	for _, t := range m.Set {
-		h := secretEntry{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt}}
+		h := secretEntry{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt, HasTags: t.HasTags}}
 		if t.CountsLeft > 0 {
 			h.CountsUntil = now + min(t.CountsLeft, int64(maxRemainingMillis))
 		}
@@ -218,8 +223,9 @@ func (k *Keys) secretsMessageLocked() *secretsMessage {
 	current, now := k.secrets.current(), time.Now().UnixMilli()
 	n := &secretsMessage{Low: binary.LittleEndian.Uint64(current.Value[:]), High: binary.LittleEndian.Uint64(current.Value[8:]), Born: current.Born, Limits: k.setting.needsCounter()}
 	for _, h := range k.secrets.list {
-		n.Set = append(n.Set, wireSecret{h.Value[:], h.Born, max(0, h.CountsUntil-now), h.UsedAt, h.hasOverrides})
+		n.Set = append(n.Set, wireSecret{h.Value[:], h.Born, max(0, h.CountsUntil-now), h.UsedAt, h.hasOverrides, h.HasTags})
 	}
+	n.StripsTags = true
 	return n
 }
 
@@ -291,6 +297,7 @@ func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secre
 			k.secrets.merge(h)
 		}
 		k.secrets.recordMemberSecret(now, from, n.secret().Value)
+		k.recordReleaseLocked(from, n.StripsTags)
 		if !before.settled() {
 			r.receivedFrom[from] = true
 		}

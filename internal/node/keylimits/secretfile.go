@@ -34,7 +34,8 @@ type currentSecretFile struct {
 	secret
 	// Others is set if keys/secrets/state.json exists, so that its deletion is detected. v0.3.0
 	// ignores the field.
-	Others bool `json:"others,omitempty"`
+	Others  bool `json:"others,omitempty"`
+	HasTags bool `json:"has_tags,omitempty"` // see secretUse
 }
 
 type allSecretsFile struct {
@@ -80,7 +81,7 @@ func (f *secretFile) load() (list []secretUse, damage error) {
 	found, currentErr := f.read(&f.current, "", &current)
 	foundAll, allErr := f.read(&f.all, allSecretsDir, &all)
 	if found {
-		list = append(list, secretUse{secret: current.secret})
+		list = append(list, secretUse{secret: current.secret, HasTags: current.HasTags})
 	}
 	if current.Others && !foundAll && allErr == nil {
 		allErr = fmt.Errorf("%s was deleted", filepath.Join(f.deps.DataDir, "keys", allSecretsDir))
@@ -124,7 +125,7 @@ func (f *secretFile) write(list []secretUse) error {
 	if err := f.open(&f.current, ""); err != nil {
 		return err
 	}
-	return f.current.Save(currentSecretFile{list[0].secret, others})
+	return f.current.Save(currentSecretFile{list[0].secret, others, list[0].HasTags})
 }
 
 func (f *secretFile) failed() error {

@@ -39,6 +39,7 @@ type exportedSecret struct {
 	Value       []byte `json:"value"`
 	CountsUntil int64  `json:"counts_until,omitempty"`
 	UsedAt      int64  `json:"used_at,omitempty"`
+	HasTags     bool   `json:"has_tags,omitempty"`
 }
 
 const secretsFormat = 1
@@ -90,7 +91,7 @@ func (k *Keys) saveSecrets() {
 // wait, because counting depends on the secrets.
 func (s secretsKind) Progress() (p durable.Progress) {
 	k := s.keys
-	if k.admin != nil && k.admin.HasOverrides() {
+	if k.hasTags() || k.admin != nil && k.admin.HasOverrides() {
 		p.Until = durable.Forever
 	} else if r := k.running.Load(); r != nil {
 		if until := tableUntil(r.counter); until != 0 {
@@ -114,7 +115,7 @@ func (s secretsKind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, er
 		k.observeSecretsLocked(k.running.Load())
 		for _, h := range k.secrets.list {
 			if h.hasState(time.Now().UnixMilli()) {
-				chunk.Secrets = append(chunk.Secrets, exportedSecret{h.Value[:], h.CountsUntil, h.UsedAt})
+				chunk.Secrets = append(chunk.Secrets, exportedSecret{h.Value[:], h.CountsUntil, h.UsedAt, h.HasTags})
 			}
 		}
 		k.mu.Unlock()
@@ -139,7 +140,7 @@ func (s secretsKind) Merge(_ context.Context, chunk []byte) error {
 	k, now := s.keys, time.Now().UnixMilli()
 	k.mu.Lock()
 	for _, x := range c.Secrets {
-		use := secretUse{secret{keylimit.Secret(x.Value), uint64(restoredBorn - x.UsedAt)}, min(x.CountsUntil, now+int64(maxRemainingMillis)), x.UsedAt}
+		use := secretUse{secret{keylimit.Secret(x.Value), uint64(restoredBorn - x.UsedAt)}, min(x.CountsUntil, now+int64(maxRemainingMillis)), x.UsedAt, x.HasTags}
 		k.secrets.merge(secretEntry{secretUse: use, overridesUntil: now + restoreFor})
 	}
 	k.updateSecretsLocked(k.running.Load())

@@ -11,7 +11,7 @@ import (
 )
 
 // The hash secrets of a cluster form a set, which nodes merge. New requests are counted under the
-// current secret. Former secrets are kept while counts or overrides exist under them (see
+// current secret. Former secrets are kept while counts, overrides or tags exist under them (see
 // keylimit.Former).
 //
 // The current secret is the one with the lowest Born, as in v0.3.0. That release does not support
@@ -72,6 +72,9 @@ type secretUse struct {
 	CountsUntil int64 `json:"counts_until,omitempty"`
 	// UsedAt is when any node last decided a request under this secret.
 	UsedAt int64 `json:"used_at,omitempty"`
+	// HasTags is set once any node has signed the ID of an object with this secret. Clients may keep
+	// an ID for any time, so it is never cleared.
+	HasTags bool `json:"has_tags,omitempty"`
 }
 
 // secretEntry is an element of a secretSet.
@@ -85,7 +88,7 @@ type secretEntry struct {
 }
 
 func (e *secretEntry) hasState(now int64) bool {
-	return now < e.CountsUntil || e.hasOverrides || now < e.overridesUntil
+	return now < e.CountsUntil || e.HasTags || e.hasOverrides || now < e.overridesUntil
 }
 
 func (e *secretEntry) extend(until int64) {
@@ -134,6 +137,7 @@ func (s *secretSet) merge(in secretEntry) {
 		h.Born = in.Born
 	}
 	h.extend(in.CountsUntil)
+	h.HasTags = h.HasTags || in.HasTags
 	h.UsedAt, h.overridesUntil, h.opaqueUntil = max(h.UsedAt, in.UsedAt), max(h.overridesUntil, in.overridesUntil), max(h.opaqueUntil, in.opaqueUntil)
 }
 
@@ -195,7 +199,7 @@ func (s *secretSet) usedByMajority(value keylimit.Secret, self string, members [
 	return 2*using > len(members)
 }
 
-// update chooses the current hash secret, and drops former secrets under which no counts or
+// update chooses the current hash secret, and drops former secrets under which no counts, tags or
 // overrides exist. It returns the secrets that are still needed but had to be dropped because there
 // were more than keylimit.MaxSecrets.
 func (s *secretSet) update(now int64, self string, members []string) (lost []secretEntry) {

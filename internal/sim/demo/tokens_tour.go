@@ -45,7 +45,7 @@ key_limits:
 listeners:
   - name: gateway
     listen: %q
-    auth: {key_file: %q}
+    auth: {key_file: %q, isolate: true}
     budget: calls
     wait: 1m
     backends:

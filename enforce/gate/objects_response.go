@@ -1,0 +1,95 @@
+package gate
+
+import (
+	"bytes"
+	"compress/gzip"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/subak-io/subak/enforce/internal/proxy"
+)
+
+const (
+	// sizedMax is the largest response that keeps a Content-Length when it is tagged. A chunked
+	// response takes two more writes.
+	sizedMax = 32 << 10
+	// readMax bounds a response that is read before it is sent, such as a list of models.
+	readMax = 8 << 20
+)
+
+var errUnreadable = &proxy.Problem{Status: http.StatusBadGateway, Detail: "the backend's response was cut off or cannot be read"}
+
+// tagResponse makes a response show tagged IDs. Call it after all that reads the provider's body. If
+// it returns a problem, it has closed the body.
+func (c *call) tagResponse(x *proxy.Exchange, res *http.Response) *proxy.Problem {
+	switch o := c.objects; {
+	case o == nil:
+	case res.StatusCode == http.StatusSwitchingProtocols && o.Isolate:
+		x.FilterTunnel(o.CheckSession)
+	case res.StatusCode < http.StatusOK || res.StatusCode > http.StatusAccepted: // an error may quote the request
+	case res.ContentLength == 0 || !o.Rewrites() && !o.ListsModels():
+	case c.rewriteBody(x, res) != nil:
+		res.Body.Close()
+		return errUnreadable
+	}
+	return nil
+}
+
+func (c *call) rewriteBody(x *proxy.Exchange, res *http.Response) error {
+	o, events := c.objects, proxy.IsEventStream(res.Header)
+	switch strings.ToLower(res.Header.Get("Content-Encoding")) {
+	case "", "identity":
+	case "gzip": // although the request did not accept it
+		res.Header.Del("Content-Encoding")
+		setBody(res, &lazyGzip{from: res.Body}, -1)
+	default:
+		return errUnreadable
+	}
+	if !o.ListsModels() {
+		tagged := o.Tag(res.Body, uint64(x.BackendID()), events)
+		if events || res.ContentLength < 0 || res.ContentLength > sizedMax {
+			setBody(res, tagged, -1)
+			return nil
+		}
+		res.Body = replacedBody{tagged, res.Body}
+	}
+	body, err := x.ReadResponse(readMax)
+	if err == nil && o.ListsModels() {
+		body, err = o.FilterModels(body)
+	}
+	setBody(res, bytes.NewReader(body), len(body))
+	return err
+}
+
+type replacedBody struct {
+	io.Reader
+	io.Closer
+}
+
+// setBody replaces a response's body. length is -1 if it is unknown.
+func setBody(res *http.Response, body io.Reader, length int) {
+	res.Body, res.ContentLength = replacedBody{body, res.Body}, int64(length)
+	for _, name := range [...]string{"Content-Length", "Content-Md5", "Content-Digest", "Accept-Ranges"} {
+		delete(res.Header, name)
+	}
+	if length >= 0 {
+		res.Header["Content-Length"] = []string{strconv.Itoa(length)}
+	}
+}
+
+// lazyGzip reads nothing before its first Read, when the proxy's timeouts apply.
+type lazyGzip struct {
+	from io.Reader
+	z    *gzip.Reader
+}
+
+func (l *lazyGzip) Read(p []byte) (_ int, err error) {
+	if l.z == nil {
+		if l.z, err = gzip.NewReader(l.from); err != nil {
+			return 0, err
+		}
+	}
+	return l.z.Read(p)
+}

@@ -1,0 +1,185 @@
+package objects
+
+import (
+	"bytes"
+	"encoding/json"
+	"net/http"
+	"strings"
+)
+
+const depthMax = 200
+
+// editor shortens a body in place, from left to right. Removing a tag never needs more room.
+type editor struct {
+	data          []byte
+	read, written int // data[:read] has become data[:written]
+}
+
+func (e *editor) replace(from, to int, text string) {
+	e.written += copy(e.data[e.written:], e.data[e.read:from])
+	e.written += copy(e.data[e.written:to], text)
+	e.read = to
+}
+
+// finish returns the new length.
+func (e *editor) finish() int {
+	if e.read == 0 {
+		return len(e.data)
+	}
+	return e.written + copy(e.data[e.written:], e.data[e.read:])
+}
+
+// jsonReader checks and strips the IDs in one JSON value. It is strict about structure, since a
+// lenient server might find fields in comments or after the end. It skips the inside of strings and
+// numbers, which is most of a prompt.
+type jsonReader struct {
+	call    *Call
+	edit    *editor
+	data    []byte
+	at      int
+	refusal *Refusal
+}
+
+// readJSON reads e.data[from:to].
+func (c *Call) readJSON(e *editor, from, to int, f field, in scope) *Refusal {
+	r := jsonReader{call: c, edit: e, data: e.data[:to], at: from}
+	if r.value(f, in, 0) && r.peek() == 0 && r.at == to || r.refusal != nil {
+		return r.refusal
+	}
+	return c.Refuse(http.StatusBadRequest, "the body cannot be checked: it is not valid JSON in UTF-8 at byte %d, or is nested %d levels deep", r.at, depthMax)
+}
+
+// peek skips white space, and returns the next byte, or 0 at the end.
+func (r *jsonReader) peek() byte {
+	for ; r.at < len(r.data); r.at++ {
+		if c := r.data[r.at]; c != ' ' && c != '\n' && c != '\t' && c != '\r' {
+			return c
+		}
+	}
+	return 0
+}
+
+func (r *jsonReader) take(c byte) bool {
+	if r.peek() != c {
+		return false
+	}
+	r.at++
+	return true
+}
+
+func (r *jsonReader) value(f field, in scope, depth int) bool {
+	switch c := r.peek(); {
+	case depth == depthMax:
+		return false
+	case c == '"':
+		return r.text(f)
+	case c == '{':
+		return r.object(in, depth)
+	case c != '[':
+		return r.literal(f)
+	}
+	if r.at++; r.take(']') {
+		return true
+	}
+	for r.value(f, in, depth+1) {
+		if !r.take(',') {
+			return r.take(']')
+		}
+	}
+	return false
+}
+
+func (r *jsonReader) object(in scope, depth int) bool {
+	if r.at++; r.take('}') {
+		return true
+	}
+	var buffer [32]byte
+	for r.peek() == '"' {
+		key, ok := unquote(r.quoted())
+		if !ok || !r.take(':') {
+			return false
+		}
+		key, _, _ = bytes.Cut(key, []byte{0}) // where a parser in C would end it
+		if f, inner := r.call.fieldOf(in, fold(buffer[:0], key)); !r.value(f, inner, depth+1) {
+			return false
+		}
+		if !r.take(',') {
+			return r.take('}')
+		}
+	}
+	return false
+}
+
+func (r *jsonReader) literal(f field) bool {
+	start := r.at
+	for r.at < len(r.data) && strings.IndexByte("0123456789.-+Etruefalsn", r.data[r.at]) >= 0 {
+		r.at++
+	}
+	switch word := r.data[start:r.at]; string(word) {
+	case "":
+		return false
+	case "null":
+	case "true", "false":
+		if f.role == storeFlag {
+			r.call.stores, r.call.declines = r.call.stores || word[0] == 't', word[0] == 'f'
+		}
+	default:
+		if f.role == required { // a server may convert a number to a string
+			_, r.refusal = r.call.read(string(word), f)
+		}
+	}
+	return r.refusal == nil
+}
+
+// quoted consumes a string, and returns it with its quotes, or nil if it does not end.
+func (r *jsonReader) quoted() []byte {
+	start := r.at
+	for r.at++; ; {
+		n := bytes.IndexByte(r.data[r.at:], '"')
+		if n < 0 {
+			return nil
+		}
+		r.at += n + 1
+		backslashes := 0
+		for r.data[r.at-2-backslashes] == '\\' {
+			backslashes++
+		}
+		if backslashes%2 == 0 {
+			return r.data[start:r.at]
+		}
+	}
+}
+
+func unquote(quoted []byte) (_ []byte, ok bool) {
+	if quoted == nil {
+		return nil, false
+	}
+	if bytes.IndexByte(quoted, '\\') < 0 {
+		return quoted[1 : len(quoted)-1], true
+	}
+	var s string
+	err := json.Unmarshal(quoted, &s)
+	return []byte(s), err == nil
+}
+
+func (r *jsonReader) text(f field) bool {
+	quoted := r.quoted()
+	if f.role == plain || f.role == link && bytes.HasPrefix(quoted, []byte(`"data:`)) {
+		return quoted != nil
+	}
+	value, ok := unquote(quoted)
+	switch {
+	case !ok:
+		return false
+	case f.role == toolType:
+		r.call.stores = r.call.stores || string(value) != "function" && string(value) != "custom"
+	case f.role == batchURL:
+		r.refusal = r.call.checkBatchURL(string(value))
+	case f.role != optional || bytes.HasSuffix(value, []byte(tagMark)):
+		var id string
+		if id, r.refusal = r.call.read(string(value), f); len(id) < len(value) {
+			r.edit.replace(r.at-len(quoted)+1, r.at-1, id)
+		}
+	}
+	return r.refusal == nil
+}
