@@ -2,6 +2,7 @@ package gate_test
 
 import (
 	"compress/gzip"
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -310,6 +311,28 @@ func TestALaterErrorInAStreamCountsAgainstTheBackend(t *testing.T) {
 			}
 		})
 	}
+}
+
+type departedClient struct{ http.ResponseWriter }
+
+func (departedClient) FlushError() error { return io.ErrClosedPipe }
+
+func TestWithheldUsageIsChargedIfTheClientLeaves(t *testing.T) {
+	p := newProviders(t, "weights", "a", "b")
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	p.replies["a"] = func() *http.Response {
+		leave()
+		return brokenReply(`data: {"type":"message_start","message":{"usage":{"input_tokens":5000,"output_tokens":1}}}` + "\n\n")()
+	}
+	r := httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/messages", strings.NewReader(aChat))
+	r.Header.Set("Authorization", "Bearer key-of-search")
+	defer func() {
+		if why, paid := recover(), tokensAtFirst-p.more["tokens"].tokensLeft(); paid < 5000 || p.calls["b"] > 0 {
+			t.Errorf("the call ends with %v after %v, and pays %d tokens", why, p.calls, paid)
+		}
+	}()
+	p.gate.ServeHTTP(departedClient{httptest.NewRecorder()}, r)
 }
 
 func TestAStreamStartsWhileTheModelStillReasons(t *testing.T) {

@@ -64,6 +64,7 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 	x.w.WriteHeader(res.StatusCode)
 	if err := x.relayBody(&out, announced > 0); err != nil {
 		x.countCut(err)
+		x.meterWithheld()
 		panic(http.ErrAbortHandler)
 	}
 	out.deadline(true) // also bound the write of the bytes that net/http still has buffered

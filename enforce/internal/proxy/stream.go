@@ -96,6 +96,15 @@ func (s *eventStream) withhold(atMost time.Duration) {
 	}
 }
 
+// meterWithheld passes withheld events through the wrappers of the response body after the client
+// has left. They may state the prompt's usage, which would otherwise have to be estimated. It does
+// not block, because the client's departure has canceled the attempt.
+func (x *Exchange) meterWithheld() {
+	if x.failover != nil && x.failover.withheld > 0 && x.in.Context().Err() != nil {
+		_, _ = io.CopyN(io.Discard, x.res.Body, withholdMax)
+	}
+}
+
 // underWay reports whether the stream has delivered something that the client is waiting for.
 func (s *eventStream) underWay() bool {
 	return s.progress.Output || !s.ofModel && s.progress.Began && s.progress.Fault == llm.NoFault

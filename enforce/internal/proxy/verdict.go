@@ -119,7 +119,7 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 			x.verdict.fault, x.verdict.inStream = stream.fault(), true
 			status = statusOf(x.verdict.fault)
 		}
-	case llm.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.sentKey()):
+	case llm.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.sentKey() && x.keyTest() != testsNothing):
 		x.verdict.fault = llm.FaultOf(status, x.peekError(res))
 	case status == http.StatusUnauthorized && x.sentKey():
 		x.warn("backend refuses its key", "it answers 401; check the key in its set_headers", nil)
