@@ -28,6 +28,7 @@ const (
 type providers struct {
 	*account
 	gate    *gate.Gate
+	table   *route.Table // nil without steering
 	logged  strings.Builder
 	calls   map[string]int
 	replies map[string]func() *http.Response // by account; the default is a success
@@ -94,10 +95,8 @@ func newProviders(t *testing.T, setup string, names ...string) *providers {
 		cfg.Backends, capacities = append(cfg.Backends, b), append(capacities, 1000)
 	}
 	if setup == "steering" {
-		cfg.Steering = &gate.Steering{Table: route.NewTable(names, capacities)}
-		for i := range names {
-			cfg.Steering.Table.Probed(i, time.Millisecond)
-		}
+		p.table = route.NewTable(names, capacities)
+		cfg.Steering = &gate.Steering{Table: p.table}
 	}
 	deps := p.deps()
 	deps.Transport, deps.Log = p, slog.New(slog.NewTextHandler(&p.logged, nil))
@@ -138,6 +137,15 @@ func (p *providers) wantServed(times int, team, path, body string) {
 			p.t.Fatalf("%s gets %d %.200q", path, w.Code, w.Body)
 		}
 	}
+}
+
+// reportsFirst reports whether the first account is shown as failing. With steering, the alarm
+// comes from the routing table.
+func (p *providers) reportsFirst(words string) bool {
+	if p.table != nil {
+		return p.table.Health(0).Failing
+	}
+	return strings.Contains(faults(p.gate), words)
 }
 
 // turn returns the account that serves the nth turn of a conversation.
@@ -288,7 +296,7 @@ func TestAStreamFailsOverUntilItsFirstOutput(t *testing.T) {
 					t.Fatalf("the client gets %.200q", w.Body)
 				}
 			}
-			if kept := metric(t, collector(p.gate), "budget_gate_kept_body_bytes"); kept != 0 || faults(p.gate) == "" {
+			if kept := metric(t, collector(p.gate), "budget_gate_kept_body_bytes"); kept != 0 || !p.reportsFirst("is avoided") {
 				t.Errorf("%v bytes are kept; alarms: %s", kept, faults(p.gate))
 			}
 		})
@@ -306,7 +314,7 @@ func TestALaterErrorInAStreamCountsAgainstTheBackend(t *testing.T) {
 			for range 20 {
 				p.ask("search", chatPath, aChat)
 			}
-			if p.calls["a"] != 5 || p.calls["b"] != 15 || !strings.Contains(faults(p.gate), "streams keep failing") || strings.Contains(p.logged.String(), "answers again") {
+			if p.calls["a"] != 5 || p.calls["b"] != 15 || !p.reportsFirst("streams keep failing") || strings.Contains(p.logged.String(), "answers again") {
 				t.Errorf("calls: %v; alarms: %s; log:\n%s", p.calls, faults(p.gate), &p.logged)
 			}
 		})
