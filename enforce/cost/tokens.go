@@ -14,10 +14,6 @@ import (
 // is charged only the tokens actually used. That second amount counts against allowances and key
 // limits, and appears on bills.
 
-// backgroundOutput is the assumed output of a background request without max_tokens. It is high
-// because background mode is used for long tasks.
-const backgroundOutput = 16_000
-
 // of returns the part of a call's tokens that the measure counts.
 func (m Measure) of(input, output int64) int64 {
 	switch m {
@@ -98,7 +94,7 @@ func (m *Meter) estimateUsage(e Ending, complete bool) llm.Tally {
 	}
 	t := m.response.Estimate(req.Prompt)
 	if req.Background {
-		t.Raise(0, cmp.Or(req.MaxOutput, backgroundOutput))
+		t.Raise(0, cmp.Or(req.MaxOutput, llm.BackgroundOutput))
 	}
 	// Reasoning tokens are not streamed, so the text received understates the output. Assume at
 	// least the typical output; otherwise a client could avoid the cost by disconnecting early.

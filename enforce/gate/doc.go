@@ -29,6 +29,8 @@
 //     then package internal/keycheck). A refused request may wait and repeat these and steps 6 to 8
 //     (gate/wait.go), unless it cannot be admitted in time (gate/earlyrefusal.go).
 //   - From step 5 to step 12: costs measured from the response (internal/charging/measure.go).
+//   - From step 4 to step 12: batches, background responses, and paid calls without a token charge
+//     (gate/tracker.go, then internal/charging/job.go).
 //   - In step 6: several tickets, of which all or none are charged (internal/admit/all.go).
 //   - After step 7: in a fair class, the capacity that a tenant must leave for other tenants
 //     (internal/tenant/reserve.go).

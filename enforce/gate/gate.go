@@ -38,6 +38,9 @@ type Gate struct {
 	keys        *keycheck.Checker
 	tenant      charging.TenantSource // the listener's setting
 
+	billsModels bool // some charge measures model tokens, and the node keeps a bill
+	log         *slog.Logger
+
 	readsMethods   bool // some rule matches by method
 	tenantByClient bool // the listener or some rule identifies tenants by client address
 	proxies        proxyWatch
@@ -102,6 +105,7 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	}
 	next.proxy = g.proxy.Renew(cfg.proxy(), log)
 	attachProxies(next.backendSets, cfg.Rules, next.proxy)
+	next.billsModels, next.log = g.deps.Spending != nil && next.anyCountsTokens(), log
 	next.sharedAccount = cfg.Teams != nil || next.proxy.HasKey()
 	next.objects = cfg.objectPolicy()
 	return next, nil

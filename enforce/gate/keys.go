@@ -12,7 +12,7 @@ import (
 // payKeys charges the request's key limits, and returns the result as an HTTP status. proxied is
 // nil for a forward-auth check.
 func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (status int) {
-	if c.exempt {
+	if c.exempt && !c.startsPaidWork() {
 		return http.StatusOK
 	}
 	if c.keyCheck = g.keys.Open(); c.keyCheck == nil {
@@ -24,8 +24,7 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 	}
 	c.costMeter.ReportTo(c.keyCheck)
 	c.bill.ReportTo(c.keyCheck)
-	c.keyCheck.AddRequest(&c.request, g.keyTenant(c))
-	if !c.checkPrice(c.costMeter.CheckPrice(c.keyCheck)) {
+	if !c.checkPrice(g.addKeys(c)) || !c.checkPrice(c.costMeter.CheckPrice(c.keyCheck)) {
 		return http.StatusForbidden
 	}
 	if c.keyCheck.ProbeOnly = g.yields(c); c.keyCheck.Pay(ctx) {
@@ -43,7 +42,7 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 }
 
 // keyTenant returns the request's tenant as key limits need it: either the tenant's name, or the
-// header to read the name from. The request must not be exempt from limits.
+// header to read the name from. The request must not be exempt from limits, unless it has a tracker.
 func (g *Gate) keyTenant(c *call) keycheck.Tenant {
 	source := g.tenantSource(c)
 	switch {

@@ -19,7 +19,7 @@ func (g *Gate) prices() *pricing.List {
 // openCostMeter sets c.costMeter, which prices the model tokens of a request, if those tokens will
 // be measured. It returns false, and sets c.problem, if a required price is missing.
 func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
-	if g.deps.Spending == nil || c.request.Problem != "" || c.exempt || g.denies(c) || !c.countsTokens(charges) {
+	if g.deps.Spending == nil || c.tracker != nil || c.request.Problem != "" || c.exempt || g.denies(c) || !c.countsTokens(charges) {
 		return true
 	}
 	var err error

@@ -59,17 +59,26 @@ func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().
 func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	holds := proxiedHolds{open: c.keyCheck.Start()}
 	defer holds.end()
+	if c.tracker != nil {
+		c.tracker.Begin(r, c.keyCheck)
+	}
 	x := c.backends.proxy.Prepare(w, r, &c.request, c.options(r))
 	defer x.End()
 	defer func() { // a closure, because failover may replace c.measurement and c.watch
 		c.measurement.End()
 		c.watch.End(c.measurement)
+		if c.tracker != nil {
+			c.tracker.End(x.Sent())
+		}
 	}()
 	res, problem := g.send(w, r, c, x) //nolint:bodyclose // Relay closes it
 	if to := x.Out().URL; to != r.URL {
 		c.backend = to.Host
 	}
 	if problem == nil {
+		if c.tracker != nil {
+			c.tracker.OnResponse(res, x.Out().URL.Hostname())
+		}
 		c.measurement.OnResponse(res)
 		holds.onResponse(r, res)
 		if problem = c.tagResponse(x, res); problem != nil {

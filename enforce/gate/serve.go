@@ -121,6 +121,9 @@ type call struct {
 	backend           string                // the host of the last backend tried
 	wait              waitState
 
+	tracker    charging.Tracker // set in place of costMeter, or nil
+	background bool             // the measurement sees no final usage, so it must leave the key limits to the tracker
+
 	backends *backendSet     // the backends of the first matching rule
 	choice   charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
 	chosen   int             // index of the backend whose budgets were charged
@@ -152,7 +155,7 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 	if how := g.bodyModeOf(c, charges); !byModel && how != bodyStreamed && !c.readModelRequest(g.proxy, w, r, how) {
 		return false
 	}
-	if !g.placeObjects(c) || !g.openCostMeter(c, charges) {
+	if !g.placeObjects(c) || !g.openTracker(w, r, c, charges) || !g.openCostMeter(c, charges) {
 		return false
 	}
 	if c.request.Problem == "" {
@@ -204,7 +207,7 @@ func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charg
 // method override header, because a client could then choose its tenant by sending that header.
 func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	switch {
-	case c.onlyOverridePays:
+	case c.onlyOverridePays, c.exempt && c.tracker != nil:
 		return &c.backends.tenant
 	case c.bill.Free() && !c.exempt:
 		return &g.tenant
@@ -296,6 +299,8 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	if c.keyCheck.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}
-	c.measurement.AttachKeys(c.keyCheck, c.costMeter)
+	if !c.background {
+		c.measurement.AttachKeys(c.keyCheck, c.costMeter)
+	}
 	return http.StatusOK
 }

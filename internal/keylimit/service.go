@@ -23,6 +23,7 @@ type Service struct {
 	limits atomic.Pointer[Limits]
 	sums   atomic.Pointer[Sums]
 	stated atomic.Pointer[Stated]
+	notes  atomic.Pointer[Counter]
 }
 
 // Limits returns the current limits, or nil if there are none. A request must call it once and use

@@ -104,6 +104,9 @@ func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
 // payable drops the token charges of a request that uses no tokens, so that the request is admitted
 // even if the token budget is exhausted.
 func payable(f *match.Request, charges []Charge) []Charge {
+	if f.NoTokens {
+		return slices.DeleteFunc(slices.Clone(charges), Charge.CountsTokens)
+	}
 	if f.LLM != nil && f.LLM.Free && slices.ContainsFunc(charges, Charge.byModel) {
 		return slices.DeleteFunc(slices.Clone(charges), Charge.byModel)
 	}

@@ -32,6 +32,8 @@ type Request struct {
 	Team, KeyID string
 	// LLM is the parsed language model request, or nil if the body was not read.
 	LLM *llm.Request
+	// NoTokens is set if the request pays no charge that measures model tokens, whatever its estimate.
+	NoTokens bool
 
 	anyModel bool // see TurnsOnModel
 	vouched  bool // the peer is trusted, so rules may match on the values in Header

@@ -37,3 +37,6 @@ func (c *Core) Stats() Stats {
 
 // CaughtUp is a cheaper equivalent of Stats().CaughtUp.
 func (c *Core) CaughtUp() bool { return c.voter.caughtUp }
+
+// HalfFull reports whether at least half of the node's table is in use.
+func (c *Core) HalfFull() bool { return c.counts.Len() >= c.cluster.MaxShards/2 }

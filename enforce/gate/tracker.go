@@ -1,0 +1,96 @@
+package gate
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/jobs"
+	"github.com/subak-io/subak/internal/gateway/llm"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+var errNoPrices = errors.New("a limit in dollars applies, but this node has no prices; the operator can configure prices")
+
+// anyCountsTokens reports whether some charge of the listener measures model tokens.
+func (g *Gate) anyCountsTokens() bool {
+	all := slices.Concat(g.fallback, slices.Concat(g.charges...))
+	for _, set := range g.backendSets {
+		all = append(all, slices.Concat(set.charges...)...)
+	}
+	return slices.ContainsFunc(all, charging.Charge.CountsTokens)
+}
+
+// openTracker sets c.tracker if the request needs one; see [charging.Tracker]. It returns false if it
+// has set c.problem.
+func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, charges []charging.Charge) bool {
+	if !g.billsModels || c.request.Problem != "" || g.denies(c) {
+		return true
+	}
+	route := jobs.RouteOf(r.Method, r.URL.Path)
+	measured := !c.exempt && c.countsTokens(charges)
+	unmeasured := !measured && c.request.Team != "" && g.prices() != nil
+	if route.Action == jobs.None && !unmeasured {
+		return true
+	}
+	if !measured && c.request.LLM == nil && !c.readUnmeasured(g.proxy, w, r) {
+		return false
+	}
+	accounts := charging.Accounts{Spending: g.deps.Spending, Prices: g.prices(), Keys: g.deps.Keys, Log: g.log}
+	var missing error
+	switch req := c.request.LLM; {
+	case req != nil && req.Free:
+		if route.Action != jobs.None {
+			c.tracker, c.request.NoTokens = accounts.FetchJob(route), true
+		}
+	case route.Action == jobs.StartResponse && req != nil && req.Background:
+		job := c.startJob(accounts, charges)
+		c.tracker, c.background, missing = job, true, job.AddResponse(req)
+	case route.Action == jobs.StartBatch && (req == nil || req.Model == "" || req.Provider == llm.Azure):
+		// Providers do not count batches against the rate limits that token budgets mirror.
+		job := c.startJob(accounts, charges)
+		c.tracker, c.request.NoTokens, missing = job, true, job.AddBatch(c.body.Bytes())
+	case unmeasured:
+		c.tracker = accounts.Unmeasured(c.request.Team, req)
+	}
+	return !measured || accounts.Prices == nil || c.checkPrice(missing)
+}
+
+// readUnmeasured parses a request that its rule lets pass unparsed, unless buffering the body would
+// hinder it.
+func (c *call) readUnmeasured(p *proxy.Proxy, w http.ResponseWriter, r *http.Request) bool {
+	if llm.UsesNoTokens(r) {
+		c.request.LLM = &llm.Request{Free: true}
+		return true
+	}
+	return r.ContentLength > proxy.BodyMax || c.readModelRequest(p, w, r, bodyParsed)
+}
+
+func (c *call) startJob(accounts charging.Accounts, charges []charging.Charge) *charging.JobStart {
+	if set := c.backends; len(set.eligible) > 0 && !c.exempt {
+		charges = slices.Concat(charges, set.charges[set.eligible[0]])
+	}
+	return accounts.StartJob(charging.CallerOf(&c.request, &c.backends.tenant), charges)
+}
+
+// startsPaidWork reports whether the request needs money even if its rule has Allow.
+func (c *call) startsPaidWork() bool { return c.tracker != nil && len(c.tracker.Costs()) > 0 }
+
+// addKeys adds the request's keys to c.keyCheck, with the costs of its tracker. It returns an error for
+// the client if a limit in dollars applies to those costs, but this node has no prices.
+func (g *Gate) addKeys(c *call) error {
+	if c.tracker != nil {
+		for _, cost := range c.tracker.Costs() {
+			c.keyCheck.AddCost(cost)
+		}
+	}
+	if c.keyCheck.AddRequest(&c.request, g.keyTenant(c)); c.exempt {
+		c.keyCheck.KeepOnly(policy.Priced)
+	}
+	if c.startsPaidWork() && g.prices() == nil && c.keyCheck.Enforces(policy.Priced) {
+		return errNoPrices
+	}
+	return nil
+}

@@ -1,0 +1,51 @@
+package llm
+
+import "github.com/subak-io/subak/internal/base/jsonscan"
+
+// BackgroundOutput is the assumed output of a background request without max_tokens. It is high
+// because background mode is used for long tasks.
+const BackgroundOutput = 16_000
+
+// ReadBatch calls visit for each request in the body of one of Anthropic's message batches. It stops at
+// the first error, which is meant for the client. Other bodies have no requests.
+func ReadBatch(body []byte, visit func(*Request) error) (err error) {
+	p := parser{text: body}
+	p.space()
+	p.eachMember("requests", '[', func() {
+		for more := p.open(']'); more; more = p.comma(']') {
+			p.eachMember("params", '{', func() {
+				from, req := p.at, Request{API: Messages}
+				p.value(nil, 1)
+				if err = readJSON(&req, body[from:p.at]); err == nil {
+					err = visit(&req)
+				}
+				p.need(err == nil)
+			})
+		}
+	})
+	return err
+}
+
+// eachMember consumes an object. read must consume the values that have the given key and first byte.
+func (p *parser) eachMember(key string, first byte, read func()) {
+	if p.need(p.next() == '{'); p.failed {
+		return
+	}
+	for more := p.open('}'); more; more = p.comma('}') {
+		if name, _ := p.key(); string(name) == key && p.next() == first {
+			read()
+		} else {
+			p.value(nil, 1)
+		}
+	}
+}
+
+// FoundIn replaces Write for a response that is nested in another document. It takes a value that outer
+// has found, with its path inside the response.
+func (a *ResponseReader) FoundIn(outer *jsonscan.Scanner, path, head []byte, weight int64) {
+	a.scan.Objects = outer.Objects
+	a.found(path, head, weight)
+}
+
+// ClosedIn is like FoundIn, for the end of an object.
+func (a *ResponseReader) ClosedIn(path []byte) { a.scan.Closed(path) }
