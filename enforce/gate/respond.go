@@ -60,7 +60,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	holds := proxiedHolds{open: c.keyCheck.Start()}
 	defer holds.end()
 	if c.tracker != nil {
-		c.tracker.Begin(r, c.keyCheck)
+		c.tracker.Begin(r.Context(), c.request.Header, c.keyCheck)
 	}
 	x := c.backends.proxy.Prepare(w, r, &c.request, c.options(r))
 	defer x.End()

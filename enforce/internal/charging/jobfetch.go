@@ -1,6 +1,7 @@
 package charging
 
 import (
+	"context"
 	"net/http"
 
 	"github.com/subak-io/subak/enforce/internal/keycheck"
@@ -22,18 +23,18 @@ func (a Accounts) FetchJob(route jobs.Route) Tracker { return &jobFetch{accounts
 
 func (f *jobFetch) Costs() []keycheck.Cost { return nil }
 
-func (f *jobFetch) Begin(r *http.Request, keys *keycheck.Check) {
+func (f *jobFetch) Begin(client context.Context, h http.Header, keys *keycheck.Check) {
 	switch f.route.Action {
 	case jobs.Results:
-		f.batch = f.accounts.findJob(r.Context(), f.route.ID)
+		f.batch = f.accounts.findJob(client, f.route.ID)
 	case jobs.Download:
-		if link, ok := f.accounts.Keys.Notes().ReadNote(r.Context(), fileNoteName(f.route.ID)); ok {
-			f.batch = f.accounts.findJob(r.Context(), string(link.Data))
+		if link, ok := f.accounts.Keys.Notes().ReadNote(client, fileNoteName(f.route.ID)); ok {
+			f.batch = f.accounts.findJob(client, string(link.Data))
 		}
 	}
 	if f.batch != nil || f.route.Action == jobs.Poll {
-		f.exchange.Begin(r, keys)
-		r.Header.Del("Range") // only the entire body has the entire usage
+		f.exchange.Begin(client, h, keys)
+		h.Del("Range") // only the entire body has the entire usage
 	}
 }
 

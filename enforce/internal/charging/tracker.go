@@ -25,7 +25,7 @@ type Tracker interface {
 	// Costs returns the estimates that the caller's key limits must cover. It is empty for a free request.
 	Costs() []keycheck.Cost
 	// Begin is called once the request is admitted. keys may be nil. It may edit the request's headers.
-	Begin(r *http.Request, keys *keycheck.Check)
+	Begin(client context.Context, h http.Header, keys *keycheck.Check)
 	// OnResponse may wrap the body of the response from the given host.
 	OnResponse(res *http.Response, host string)
 	// End is always called after Begin. sent is set if a backend may have received the request.
@@ -92,9 +92,9 @@ type exchange struct {
 	status int // 0 until a response arrives
 }
 
-func (x *exchange) Begin(r *http.Request, keys *keycheck.Check) {
-	x.client, x.keys = r.Context(), keys
-	r.Header.Set("Accept-Encoding", "identity")
+func (x *exchange) Begin(client context.Context, h http.Header, keys *keycheck.Check) {
+	x.client, x.keys = client, keys
+	h.Set("Accept-Encoding", "identity")
 }
 
 // detached returns the context for bookkeeping, which a client must not be able to interrupt. The key

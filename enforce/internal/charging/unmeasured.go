@@ -1,6 +1,7 @@
 package charging
 
 import (
+	"context"
 	"net/http"
 	"time"
 
@@ -40,9 +41,9 @@ func (a Accounts) Unmeasured(team string, req *llm.Request) Tracker {
 
 func (u *unmeasuredCall) Costs() []keycheck.Cost { return u.costs }
 
-func (u *unmeasuredCall) Begin(r *http.Request, keys *keycheck.Check) {
-	u.exchange.Begin(r, keys)
-	r.Header.Del("Sec-WebSocket-Extensions") // prevents compression of WebSocket messages
+func (u *unmeasuredCall) Begin(client context.Context, h http.Header, keys *keycheck.Check) {
+	u.exchange.Begin(client, h, keys)
+	h.Del("Sec-WebSocket-Extensions") // prevents compression of WebSocket messages
 }
 
 func (u *unmeasuredCall) OnResponse(res *http.Response, host string) {

@@ -22,6 +22,7 @@ const (
 	None          Action = iota
 	StartResponse        // starts a job only if its body has background: true
 	StartBatch
+	Delete
 	Poll     // returns the state of one job or several; this includes cancelling
 	Results  // returns the results of a batch
 	Download // returns a file, which may hold the results of a batch
@@ -46,6 +47,8 @@ func RouteOf(method, path string) (r Route) {
 		r.Action = StartResponse
 	case post && last == "batches":
 		r.Action = StartBatch
+	case method == http.MethodDelete && isCollection(second):
+		r.Action, r.ID = Delete, last
 	case get && last == "batches":
 		r.Action = Poll
 	case get && isCollection(second):
