@@ -279,7 +279,8 @@ type Target struct {
 type ClassRule struct {
 	// Match selects requests; all given conditions must hold. Required.
 	Match Match `yaml:"match"`
-	// Allow exempts matching requests, such as health checks, from all limits and charges. The rule
+	// Allow exempts matching requests, such as health checks, from all limits and charges, except
+	// that paid calls to a model provider still count in limits in dollars and on the bill. The rule
 	// may then set only match. Default false.
 	Allow bool `yaml:"allow,omitempty" default:"false"`
 	// Budget names the budget to charge. Default the listener's.

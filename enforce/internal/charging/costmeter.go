@@ -46,7 +46,9 @@ func (t *CostMeter) ReportTo(keys *keycheck.Check) {
 	if t == nil || t.price == nil {
 		return
 	}
-	if forPrompt, forOutput := spending.Estimate(t.price, &t.llmRequest); forPrompt > 0 || forOutput > 0 {
+	if t.llmRequest.Trains && !t.price.Free() {
+		keys.AddCost(unknownPrice())
+	} else if forPrompt, forOutput := spending.Estimate(t.price, &t.llmRequest); forPrompt > 0 || forOutput > 0 {
 		keys.AddCost(keycheck.Cost{Budget: policy.Priced, Units: max(forPrompt, 1), OutputMargin: forOutput, Varies: true})
 	}
 }

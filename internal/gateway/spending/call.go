@@ -15,9 +15,11 @@ const defaultOutput = 1024
 // Call describes a completed call to a model.
 type Call struct {
 	// Team is the caller's name in the key file. If it is empty, Tenant identifies the caller.
-	Team, Tenant string
-	Model        string         // used only if Price is nil or is the default price
-	Price        *pricing.Price // nil if the call has no price
+	Team, Tenant    string
+	TenantDisplayed bool // Tenant is a result of [Store.DisplayName]
+
+	Model string         // used only if Price is nil or is the default price
+	Price *pricing.Price // nil if the call has no price
 	pricing.Mode
 	Tokens pricing.Tokens
 	// Calls is the number of calls whose usage is summed in Tokens. 0 means 1.
@@ -160,14 +162,15 @@ func (c *Call) quote() pricing.Quote { return c.Price.Quote(&c.Tokens, max(c.Cal
 // entry is a line that is yet to be added to a bill. Its Team is empty if the caller is a tenant.
 type entry struct {
 	Line
-	tenant string
-	listed bool // the model has its own price
+	tenant    string
+	displayed bool
+	listed    bool // the model has its own price
 }
 
 // entryOf prices part, which is c itself or its delegate.
 func (c *Call) entryOf(part *Call) entry {
 	q, calls := part.quote(), max(part.Calls, 1)
-	e := entry{tenant: c.Tenant, Line: Line{Key: Key{c.Team, cmp.Or(part.Model, None)}, Calls: calls, Tokens: q.Tokens, Costs: q.Costs}}
+	e := entry{tenant: c.Tenant, displayed: c.TenantDisplayed, Line: Line{Key: Key{c.Team, cmp.Or(part.Model, None)}, Calls: calls, Tokens: q.Tokens, Costs: q.Costs}}
 	if part.Estimated {
 		e.Estimated, q.Inferred = calls, q.Inferred|^part.Stated
 	}

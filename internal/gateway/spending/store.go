@@ -75,11 +75,21 @@ func (b *Store) Add(now time.Time, c *Call) (micro int64) {
 	return micro
 }
 
+// DisplayName returns a tenant's name on the bill. Unlike the real name, it may be stored.
+func (b *Store) DisplayName(tenant string) string {
+	if tenant == "" {
+		return ""
+	}
+	return b.cfg.DisplayName(tenant)
+}
+
 // lineFor returns the line to which an entry belongs.
 func (b *Store) lineFor(own *monthTotals, e *entry) *Line {
 	team, isTenant := cmp.Or(e.Team, None), e.Team == ""
-	if isTenant && e.tenant != "" {
-		team = cmp.Or(b.cfg.DisplayName(e.tenant), None)
+	if isTenant && e.displayed {
+		team = cmp.Or(e.tenant, None)
+	} else if isTenant {
+		team = cmp.Or(b.DisplayName(e.tenant), None)
 	}
 	if _, known := own.unlisted[team]; len(team) > pricing.MaxNameBytes || !known && isTenant && len(own.unlisted) >= b.cfg.Tenants {
 		team = Other

@@ -51,6 +51,7 @@ type Setting struct {
 	Outgoing []policy.Limit
 	Calendar calendar.Spec
 	// Tags is set if a listener of this node may tag the IDs of objects, which needs the hash secret.
+	// Such a listener also keeps the notes of its jobs in the counter.
 	Tags bool
 	// Sums is set if a frontend of this node applies its own limits with keylimit.Sums.
 	Sums bool
@@ -189,7 +190,7 @@ func (k *Keys) Apply(s Setting) {
 	}
 	k.publishTagKeysLocked()
 	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar ||
-		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || s.Sums != before.Sums || s.Stated != before.Stated || s.Sums && s.Wait != before.Wait {
+		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || s.Tags != before.Tags || s.Sums != before.Sums || s.Stated != before.Stated || s.Sums && s.Wait != before.Wait {
 		k.publishLocked()
 	}
 }
@@ -231,6 +232,11 @@ func (k *Keys) publishLocked() {
 		sums.SetFormer(former)
 	}
 	k.service.SetSums(sums)
+	var notes *keylimit.Counter
+	if r := k.running.Load(); r != nil && k.setting.needsCounter() && k.canCountLocked() {
+		notes = r.counter
+	}
+	k.service.SetNotes(notes)
 	days, _ := k.setting.Calendar.Load() // the epoch was validated
 	s := keylimit.Environment{Secret: current, Former: former, Calendar: days, Wall: time.Now, Registry: &k.registry}
 	if k.admin != nil {
