@@ -28,7 +28,7 @@ func (l *Limits) BookEstimates(ctx context.Context, charges []Charge, cost int64
 	if h.Empty() {
 		return nil
 	}
-	_, _ = l.settle(ctx, h, func(p *heldPart) int64 { return p.Actual }) // a settlement is still delivered after an error
+	l.correctParts(ctx, h.parts)
 	for i := range h.parts {
 		p := &h.parts[i]
 		p.Cost, p.Actual = p.Actual, 0
@@ -52,7 +52,8 @@ func (l *Limits) CorrectEstimates(ctx context.Context, encoded []byte, age time.
 		return
 	}
 	for i := range h.parts {
-		switch p := &h.parts[i]; {
+		p := &h.parts[i]
+		switch p.Actual = min(cost, count.MaxLimit); {
 		case age < p.Rule.Lifetime():
 			// The estimate may be spread over several shards, and the window is known to be the same.
 			if p.calendar != "" && !p.Rule.Strict {
@@ -62,5 +63,21 @@ func (l *Limits) CorrectEstimates(ctx context.Context, encoded []byte, age time.
 			p.Cost = min(p.Cost, cost)
 		}
 	}
-	_, _ = l.Settle(ctx, h, cost) // a settlement is still delivered after an error
+	l.correctParts(ctx, h.parts)
+}
+
+// correctParts replaces the Cost of each part by its Actual. A command may be retried, and so cannot
+// refund strict tokens without a hold. Those are corrected as for a running request.
+func (l *Limits) correctParts(ctx context.Context, parts []heldPart) {
+	var byCommand Hold
+	for _, p := range parts {
+		if !p.Rule.Strict {
+			byCommand.parts = append(byCommand.parts, p)
+			continue
+		}
+		ch := Charge{Entry: &Entry{env: l.env}, paid: true}
+		ch.ID, ch.Rule, ch.Cost, ch.Tag, ch.Amount.Calendar = p.ID, p.Rule, p.Cost, p.Tag, p.calendar
+		l.Correct(&ch, p.Actual)
+	}
+	_, _ = l.settle(ctx, byCommand, func(p *heldPart) int64 { return p.Actual }) // a settlement is still delivered after an error
 }
