@@ -25,6 +25,8 @@ type Scanner struct {
 	// Elements makes Documents also count each object or array that is an element of a top-level
 	// array, as if the elements had arrived as separate events of a stream.
 	Elements bool
+	// MaskDots replaces the dots in keys by spaces, so that a key cannot pass for a longer path.
+	MaskDots bool
 	// Objects counts the objects opened so far, which lets callers distinguish the objects of an
 	// array.
 	Objects int64
@@ -182,6 +184,11 @@ func (s *Scanner) endValue() {
 	switch {
 	case s.ignored > 0:
 	case s.wantKey:
+		for i := 0; s.MaskDots && i < len(s.head); i++ {
+			if s.head[i] == '.' {
+				s.head[i] = ' '
+			}
+		}
 		s.path = append(append(s.path[:s.open[len(s.open)-1].pathLen], '.'), s.head...)
 	default:
 		s.Found(s.path, s.head, s.size)
@@ -191,7 +198,7 @@ func (s *Scanner) endValue() {
 
 // Reset discards an unfinished document.
 func (s *Scanner) Reset() {
-	*s = Scanner{Found: s.Found, Closed: s.Closed, Documents: s.Documents, Elements: s.Elements, Objects: s.Objects, path: s.path[:0], open: s.open[:0], head: s.head[:0]}
+	*s = Scanner{Found: s.Found, Closed: s.Closed, Documents: s.Documents, Elements: s.Elements, MaskDots: s.MaskDots, Objects: s.Objects, path: s.path[:0], open: s.open[:0], head: s.head[:0]}
 }
 
 const eventsType, framesType = "text/event-stream", "application/vnd.amazon.eventstream"

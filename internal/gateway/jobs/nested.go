@@ -18,7 +18,7 @@ type nestedReader struct {
 	current *llm.ResponseReader // nil between objects
 }
 
-func (r *nestedReader) init() { r.scan.Found, r.scan.Closed = r.found, r.closed }
+func (r *nestedReader) init() { r.scan.Found, r.scan.Closed, r.scan.MaskDots = r.found, r.closed, true }
 
 func (r *nestedReader) inside(path []byte) ([]byte, bool) {
 	for _, root := range r.roots {

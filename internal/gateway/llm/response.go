@@ -85,6 +85,7 @@ type entry struct {
 func NewResponseReader(lettersPerToken int64) *ResponseReader {
 	a := &ResponseReader{perToken: lettersPerToken}
 	a.scan.Found, a.scan.Elements, a.body = a.found, true, &a.scan
+	a.scan.MaskDots = true // responses echo metadata, whose keys the caller chooses
 	a.scan.Closed = a.extras.closed
 	return a
 }
