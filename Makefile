@@ -22,7 +22,7 @@ export GOFLAGS     += -trimpath
 
 .DEFAULT_GOAL := help
 .PHONY: help setup build demo demo-short changes test test-long race baseline fuzz-smoke bench golden lint fmt sim demo-changes demo-tokens sim-timed \
-    sim-smoke mutants explore figures scale evaluation evaluation-check bench-peers bench-peers-smoke bench-gateway recorded quota-floods testbed testbed-ci testbed-check contention docker ci clean
+    sim-smoke mutants explore figures scale evaluation evaluation-check bench-peers bench-peers-smoke bench-gateway recorded recorded-prices quota-floods testbed testbed-ci testbed-check contention docker ci clean
 
 EVERYDAY = build demo test lint fmt reference ci sim mutants bench-peers install clean
 
@@ -117,6 +117,11 @@ bench-peers: ## compare speed with other limiters and bare servers; 15 minutes o
 
 recorded: ## check token counting against the recorded provider responses (VCR cassettes) in DIR
 	$(GO) test -tags recorded -count 1 -v -run Recorded ./enforce/cost -cassettes "$(abspath $(DIR))"
+
+recorded-prices: ## price the responses in DIR from the table PRICES, and compare with the LiteLLM that PYTHON can import
+	@mkdir -p bin
+	$(GO) test -tags recorded -count 1 -run NoStatedUsage ./enforce/cost -cassettes "$(abspath $(DIR))" -prices "$(abspath $(PRICES))" -priced "$(abspath bin/priced.jsonl)"
+	LITELLM_LOCAL_MODEL_COST_MAP=True unshare --map-root-user --net "$(PYTHON)" scripts/compare-prices.py "$(PRICES)" bin/priced.jsonl
 
 bench-gateway: ## compare a gateway's latency and CPU with the program LITELLM; two minutes
 	@scripts/bench-gateway.sh "$(LITELLM)"

@@ -18,6 +18,8 @@ type Extras struct {
 	Grounded                                bool
 	MapSearches, FileSearches, CodeSessions int64
 	Citations                               int64 // tokens
+	// FreeInput is the part of Usage.Input that Google Search supplied, which Google does not bill.
+	FreeInput int64
 
 	Seconds                int64 // of the audio that was transcribed, or of the video that was ordered
 	Images, Queries, Pages int64
@@ -56,6 +58,7 @@ type extrasReader struct {
 	completesItem               bool // the current document completes one item
 	showsItem                   bool // the current document has one item, which may be incomplete
 	item                        outputItem
+	otherTools                  bool  // Gemini used a tool whose results are billed as input
 	searchResults               int64 // Anthropic's result blocks; its stream states the searches only at the end
 
 	step, advisor stepCounts // the current iteration, and the advisor's iterations in this document
@@ -178,6 +181,8 @@ func (x *extrasReader) foundTool(path, value []byte) bool {
 	case grounding + "webSearchQueries", grounding + "imageSearchQueries", ".serverContent.groundingMetadata.webSearchQueries":
 		x.inDocument[groundingQuery]++
 		x.completesItem = x.session
+	case grounding + "groundingChunks.retrievedContext.text", ".candidates.urlContextMetadata.urlMetadata.retrievedUrl", ".candidates.content.parts.executableCode.code":
+		x.otherTools = true
 	case grounding + "groundingChunks.web.uri":
 		x.inDocument[webSource]++
 	case grounding + "groundingChunks.maps.uri":
@@ -231,7 +236,7 @@ func isUnknownCounter(path, value []byte) bool {
 	case "text_tokens", "tokenCount", "tokens", "inputTokens", "totalTokens", "reasoning_tokens", "prompt_cache_miss_tokens",
 		"ephemeral_5m_input_tokens", "ttl_30m_tokens", "accepted_prediction_tokens", "rejected_prediction_tokens":
 		return false // parts or sums of known counts
-	case "web_fetch_requests", "tool_search_requests", "num_server_side_tools_used", "request_count":
+	case "web_fetch_requests", "tool_search_requests", "num_server_side_tools_used", "tool_calls_requested", "tool_calls_executed", "request_count":
 		return false // free, or listed again by tool
 	}
 	// Servers also report timings here, and their own calculation of the price.
@@ -308,8 +313,8 @@ func (x *extrasReader) endDocument() {
 func (x *extrasReader) count(what int) int64 { return max(x.summed[what], x.highest[what]) }
 
 // addTo completes u. A number of searches that the response states takes precedence over those that
-// it lists.
-func (x *extrasReader) addTo(u *Usage) {
+// it lists. toolTokens is the input that came from all of Gemini's tools together.
+func (x *extrasReader) addTo(u *Usage, toolTokens int64) {
 	u.Extras = x.Extras
 	queries := x.count(groundingQuery)
 	if x.count(mapSource) > 0 {
@@ -318,6 +323,9 @@ func (x *extrasReader) addTo(u *Usage) {
 		}
 	}
 	u.Searches, u.Grounded = cmp.Or(u.Searches, x.count(webSearch), queries), queries+u.MapSearches > 0
+	if queries > 0 && !x.otherTools {
+		u.FreeInput = toolTokens
+	}
 	u.FileSearches, u.Images = x.count(fileSearch), max(x.count(image), x.count(imageLink))
 	if t := &x.imageTool; t.output > 0 {
 		cachedImage, text := min(t.cachedImage, t.cached, t.imageInput), min(t.textOutput, t.output)

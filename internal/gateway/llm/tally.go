@@ -136,7 +136,7 @@ func (a *ResponseReader) withPastTurns(t Tally) Tally {
 		t.add(&a.past)
 	}
 	t.Usage.Model, t.Usage.Tier = a.model, a.tier
-	a.extras.addTo(&t.Usage)
+	a.extras.addTo(&t.Usage, a.values[toolInput])
 	return t
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 // Digest returns a hash that is equal for lists with the same prices, regardless of the layout of
-// their files. Nodes of different versions compare digests, so the hash input must not change: it
-// covers only the models, kinds and tiers that v0.3.0 reads. A nil list has the digest 0.
+// their files. Nodes of different versions compare digests, so the hash input must not change. A
+// nil list has the digest 0.
 func (l *List) Digest() uint64 {
 	if l == nil {
 		return 0
@@ -33,10 +33,10 @@ func (l *List) Digest() uint64 {
 
 func writePrices(w io.Writer, source string, prices map[string]*Price) {
 	for _, name := range slices.Sorted(maps.Keys(prices)) {
-		for _, r := range prices[name].rates {
-			if tier := slices.Index([]Tier{Standard, Flex, Priority, Batch}, r.tier); tier >= 0 && r.kind < OriginalKinds && prices[name].ByTokens {
-				fmt.Fprintf(w, "%s %q %d %d %d %d\n", source, name, uint8(r.kind), tier, r.above, int64(r.Rate))
-			}
+		p := prices[name]
+		for _, r := range p.rates {
+			fmt.Fprintf(w, "%s %q %d %q %d %d\n", source, name, uint8(r.kind), r.tier, r.above, int64(r.Rate))
 		}
+		fmt.Fprintf(w, "%q %v\n", p.SearchUnit, p.multipliers) // fmt sorts maps
 	}
 }

@@ -182,7 +182,7 @@ func (p *Price) readUnit(f fields, mode string) (err error) {
 			p.Unit, chosen = unit.kind, n
 			err = errors.Join(err, p.readRate(f, unit.name, rate{kind: unit.kind}))
 		}
-		for field := range f {
+		for _, field := range slices.Sorted(maps.Keys(f)) { // the order enters the digest
 			suffix, ok := strings.CutPrefix(field, unit.name+"_")
 			if ok && unit.kind == p.Unit && (TierOf(suffix) == Batch || p.Unit == OutputSeconds && isResolution(suffix)) {
 				err = errors.Join(err, p.readRate(f, field, rate{kind: unit.kind, tier: TierOf(suffix)}))

@@ -117,7 +117,9 @@ func (p *Price) tokenRate(k Kind, tier Tier, prompt int64) (r Rate, exact bool) 
 	case !listed && k == plain:
 		return 0, true
 	case !listed && k == k.General():
-		return p.tokenRate(plain, tier, prompt)
+		// A provider that reports cache reads nearly always discounts them, so the table has a gap.
+		r, exact = p.tokenRate(plain, tier, prompt)
+		return r, exact && (k != CachedInput || p.provider == "")
 	case !listed:
 		return p.tokenRate(k.General(), tier, prompt)
 	case tier == Batch:

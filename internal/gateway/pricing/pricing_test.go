@@ -183,3 +183,18 @@ func FuzzNoModelOfATableIsFree(f *testing.F) {
 		}
 	})
 }
+
+func TestTheDigestCoversEveryKindOfPrice(t *testing.T) {
+	const entry = `{"m": {"mode": "video_generation", "output_cost_per_second": 0.1, "output_cost_per_second_4k": 0.2, "output_cost_per_second_720p": 0.3,
+		"input_cost_per_token_turbo": 0.4, "provider_specific_entry": {"fast": 0.5, "us": 0.6}}}`
+	digest := func(text string) uint64 {
+		table, _ := ReadTable([]byte(text))
+		return (&List{Table: table}).Digest()
+	}
+	want := digest(entry)
+	for i := 1; i <= 6; i++ {
+		if digest(entry) != want || digest(strings.Replace(entry, fmt.Sprint("0.", i), "0.9", 1)) == want {
+			t.Errorf("the digest is unstable, or ignores price %d", i)
+		}
+	}
+}

@@ -92,7 +92,7 @@ func (p *Price) resolve(m *Mode) (tier Tier, multiplier Rate, unknown []string) 
 }
 
 // tiersWithoutSurcharge are discounted or prepaid.
-var tiersWithoutSurcharge = []Tier{Flex, "scale", "reserved", "provisioned_throughput"}
+var tiersWithoutSurcharge = []Tier{Flex, "scale", "reserved", "provisioned", "provisioned_throughput"}
 
 func (p *Price) hasTier(tier Tier) bool {
 	return tier == Batch || slices.ContainsFunc(p.rates, func(r rate) bool { return r.tier == tier && r.kind.IsToken() })

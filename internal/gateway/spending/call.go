@@ -80,7 +80,7 @@ func modeOf(req *llm.Request, u *llm.Usage) pricing.Mode {
 
 func tokensOf(u *llm.Usage) pricing.Tokens {
 	t := pricing.Tokens{
-		pricing.Input: u.Input, pricing.CachedInput: u.CachedInput, pricing.CacheWrite: u.CacheWrite, pricing.CacheWriteHour: u.CacheWriteHour,
+		pricing.Input: max(u.Input-u.FreeInput, 0), pricing.CachedInput: u.CachedInput, pricing.CacheWrite: u.CacheWrite, pricing.CacheWriteHour: u.CacheWriteHour,
 		pricing.AudioInput: u.AudioInput, pricing.Output: u.Output, pricing.AudioOutput: u.AudioOutput, pricing.ImageOutput: u.ImageOutput,
 		pricing.Searches: u.Searches, pricing.MapSearches: u.MapSearches, pricing.FileSearches: u.FileSearches, pricing.Citations: u.Citations,
 	}
@@ -124,7 +124,7 @@ func (c *Call) addFees(req *llm.Request, u *llm.Usage) {
 	if c.Price.Charges(pricing.Requests) {
 		t[pricing.Requests] = 1
 	}
-	if req.SearchSize != "" && req.API == llm.Chat { // OpenAI's search models always search, and do not say so
+	if req.API == llm.Chat && (req.SearchSize != "" || strings.Contains(c.Price.Name, "-search-")) { // OpenAI's search models always search, and do not say so
 		t[pricing.Searches] = max(t[pricing.Searches], 1)
 	}
 	if unit := c.Price.SearchUnit; unit == "per_prompt" || unit == "" && u.Grounded {
