@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -17,6 +18,7 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -51,6 +53,7 @@ func newAllowed(t *testing.T, backend http.HandlerFunc, changes ...func(*gate.Co
 	tokens.Name, tokens.CostOf, tokens.Unit = "tokens", "tokens", "tokens"
 	deps := a.bucket.deps()
 	deps.Keys = &keylimittest.New(t, true, calls, tokens).Service
+	deps.Spending = spending.New(spending.Config{Node: "a", Random: rand.Uint64})
 	cfg := gate.Config{
 		Name: "edge", Default: gate.Target{Budget: "calls", Class: "low"}, Backends: to(serve(t, backend)),
 		Charges: []gate.Charge{{Budget: "tokens", Class: "low", AskUsage: true, Rule: cost.Rule{Cost: 100, Max: 1e7, Estimate: cost.ByModel, Measure: cost.Tokens}}},
@@ -112,6 +115,28 @@ func TestACallThatASecondBackendServesIsNoOutage(t *testing.T) {
 	}
 	if calls, tokens := 100_000-a.calls.Left(), 100_000-a.tokens.Left(); calls != 1 || tokens != 42 {
 		t.Errorf("it has spent %d calls and %d tokens", calls, tokens)
+	}
+}
+
+func TestAnEstimateIsHeldAcrossAFailoverAndItsRefusalsAreShort(t *testing.T) {
+	var during atomic.Pointer[httptest.ResponseRecorder]
+	var gateway atomic.Pointer[allowed]
+	bad := gate.Backend{URL: serve(t, answering(http.StatusInternalServerError)), Budgets: &gate.BackendBudgets{Charges: tokensOf("of-backend")}}
+	a := newAllowed(t, func(w http.ResponseWriter, _ *http.Request) {
+		if a := gateway.Swap(nil); a != nil {
+			during.Store(a.chat(aChat))
+		}
+		io.WriteString(w, chatUsage)
+	}, func(cfg *gate.Config) { cfg.Backends = append([]gate.Backend{bad}, cfg.Backends...) })
+	gateway.Store(a)
+	if w := a.chat(fmt.Sprintf(`{"model":"m","max_tokens":%d}`, monthlyTokens)); w.Code != 200 || metric(t, collector(a.gate), "budget_gate_retries_total") != 1 {
+		t.Fatalf("got %d, want 200 after one retry", w.Code)
+	}
+	if w := during.Load(); w.Code != 429 || w.Header().Get("Retry-After") != "1" {
+		t.Errorf("during the call: %d %v", w.Code, w.Header())
+	}
+	if w := a.chat(aChat); w.Code != 200 {
+		t.Errorf("after the call: %d %s", w.Code, w.Body)
 	}
 }
 

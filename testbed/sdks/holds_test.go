@@ -52,23 +52,23 @@ func startPlainNodes(t *testing.T, nodes int, backend, charge, rest string) plai
 			gossip = fmt.Sprintf(`gossip: {listen: %q}`, ports[i])
 		}
 		g.admins, g.listeners = append(g.admins, "http://"+ports[nodes+i]), append(g.listeners, "http://"+ports[2*nodes+i])
-		g.files = append(g.files, write(fmt.Sprintf("n%d.yaml", i), fmt.Sprintf(`cluster: {name: plain, single: %v}
-node: {name: n%d, data_dir: "%s/data%d"}
+		g.files = append(g.files, write(fmt.Sprintf("n%d.yaml", i), fmt.Sprintf(`cluster: {name: plain, single: %v, data_dir: "%s/data%d"}
+node: {name: n%d}
 nodes: [%s]
 %s
 admin: {listen: %q}
 listeners:
   - {name: gateway, listen: %q, auth: {key_file: %q}, backends: [{url: %q}], budget: tokens, charges: [%s],
      rules: [{match: {path: /waits/*}, wait: 1m, budget: tokens, charges: [%[11]s]}]}
-%s`, nodes == 1, i, g.rig.Dir, i, strings.Join(roster, ", "), gossip, ports[nodes+i], ports[2*nodes+i], keyFile, backend, charge, rest)))
-		g.launch(i)
+%s`, nodes == 1, g.rig.Dir, i, i, strings.Join(roster, ", "), gossip, ports[nodes+i], ports[2*nodes+i], keyFile, backend, charge, rest)))
+		g.launch(i, "--bootstrap")
 	}
 	g.awaitReady()
 	return g
 }
 
-func (g plainNodes) launch(i int) {
-	p, err := g.rig.Start(rig.Launch{Name: fmt.Sprint("n", i), Path: rig.Subak(), Env: rig.CleanEnv(), Args: []string{"run", "--config", g.files[i]}})
+func (g plainNodes) launch(i int, flags ...string) {
+	p, err := g.rig.Start(rig.Launch{Name: fmt.Sprint("n", i), Path: rig.Subak(), Env: rig.CleanEnv(), Args: append([]string{"run", "--config", g.files[i]}, flags...)})
 	if err != nil {
 		g.t.Fatal(err)
 	}
