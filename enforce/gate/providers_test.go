@@ -321,6 +321,31 @@ func TestALaterErrorInAStreamCountsAgainstTheBackend(t *testing.T) {
 	}
 }
 
+func TestAStreamWithoutEventsIsNeitherDelayedNorRepeated(t *testing.T) {
+	for _, text := range []string{"Hello", "done", `{"response":"Hello"}` + "\n"} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newProviders(t, "unmeasured", "a", "b")
+			body, model := io.Pipe()
+			p.replies["a"] = func() *http.Response {
+				res := replyOf(200, openingEvents)()
+				res.Body = body
+				return res
+			}
+			r, w := httptest.NewRequest(http.MethodPost, chatPath, strings.NewReader(aChat)), httptest.NewRecorder()
+			r.Header.Set("Authorization", "Bearer key-of-search")
+			go p.gate.ServeHTTP(w, r)
+			io.WriteString(model, text)
+			if synctest.Wait(); w.Body.String() != text {
+				t.Errorf("the client has %q of %q", w.Body, text)
+			}
+			model.Close()
+			if synctest.Wait(); p.calls["b"] > 0 {
+				t.Errorf("the call that answered %q was repeated", text)
+			}
+		})
+	}
+}
+
 type departedClient struct{ http.ResponseWriter }
 
 func (departedClient) FlushError() error { return io.ErrClosedPipe }

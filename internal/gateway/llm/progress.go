@@ -58,9 +58,22 @@ func (p *Progress) Write(text []byte) {
 		case len(p.line) < eventLineMax:
 			p.line = bytes.TrimPrefix(append(p.line, c), []byte("\ufeff"))
 			p.inData = string(p.line) == "data:"
+			p.Output = p.Output || !mayBeEventLine(p.line)
 		}
 		p.afterCR, text = c == '\r', text[n:]
 	}
+}
+
+// mayBeEventLine reports whether the start of a line fits the syntax of server-sent events. Some
+// servers send bare text or JSON under that content type, and never complete an event.
+func mayBeEventLine(start []byte) bool {
+	start = bytes.TrimLeft(start, " \t")
+	for _, field := range [...]string{"data:", "event:", ":", "id:", "retry:", "\ufeff"} {
+		if n := min(len(start), len(field)); string(start[:n]) == field[:n] {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *Progress) beginData() {
@@ -78,8 +91,6 @@ func (p *Progress) endLine() {
 	if len(p.line) > 0 {
 		if name, ok := bytes.CutPrefix(p.line, []byte("event:")); ok {
 			e.name = string(bytes.TrimSpace(name))
-		} else if p.line[0] == '{' { // JSON without the framing of events is of unknown form
-			e.hasContent = true
 		}
 		e.hasLines, p.line, p.inData = true, p.line[:0], false
 		return

@@ -25,7 +25,7 @@ func TestWhichEventsAreOutputAndWhichAreErrors(t *testing.T) {
 			}
 		}
 	}
-	check(false, NoFault, ": wait", "data: ", "event: ping\ndata: {}", `data: {"type":"message_start","message":{"usage":{"output_tokens":1}}}`,
+	check(false, NoFault, ": wait", " ", "id: 1\nretry: 5\ndata", "data: ", "event: ping\ndata: {}", `data: {"type":"message_start","message":{"usage":{"output_tokens":1}}}`,
 		`data: {"type":"response.created","response":{"error":null,"metadata":{"error":"x"}}}`, `data: {"type":"response.output_item.added","item":{"type":"reasoning"}}`,
 		`data: {"type":"content_block_start","content_block":{"type":"text","text":""}}`, `data: {"choices":[],"prompt_filter_results":[{"prompt_index":0}]}`,
 		`data: {"choices":[{"index":0,"delta":{"role":"assistant","content":"","refusal":null},"finish_reason":null}]}`)
