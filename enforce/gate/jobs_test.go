@@ -39,6 +39,7 @@ type jobCluster struct {
 type jobOptions struct {
 	strict, noLimits bool
 	rules            []gate.Rule
+	configure        func(*gate.Config)
 }
 
 // jobCall is a request, and the provider's response to it.
@@ -47,6 +48,7 @@ type jobCall struct {
 	team                  string // search by default
 	status                int    // of the provider; 200 by default
 	cut                   bool   // the response breaks off after its last byte
+	takes                 time.Duration
 }
 
 type jobCallKey struct{}
@@ -78,7 +80,9 @@ func newJobCluster(t *testing.T, o jobOptions) *jobCluster {
 			Name: "gateway", Teams: new(teams.Keys), Backends: to(&url.URL{Scheme: "http", Host: "127.0.0.1:1"}), Rules: o.rules,
 			Default: gate.Target{Budget: "origin", Class: "low"}, Charges: []gate.Charge{tokenCharge(cost.Tokens)},
 		}
-		cfg.Teams.Set(keys)
+		if cfg.Teams.Set(keys); o.configure != nil {
+			o.configure(&cfg)
+		}
 		g, err := gate.New(cfg, deps)
 		if err != nil {
 			t.Fatal(err)
@@ -95,6 +99,7 @@ func (c *jobCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Body.Close()
 	}
 	call := r.Context().Value(jobCallKey{}).(jobCall)
+	time.Sleep(call.takes)
 	body, h := io.Reader(strings.NewReader(call.response)), http.Header{"Content-Type": {"application/json"}}
 	if strings.HasPrefix(call.response, "data:") {
 		h.Set("Content-Type", "text/event-stream")

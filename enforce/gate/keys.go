@@ -21,6 +21,7 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 	c.keyCheck.WillRetry = c.wait.mayWait
 	if proxied != nil {
 		c.keyCheck.HoldFor, c.keyCheck.ModelCall = keycheck.RenewedTTL, c.costMeter != nil
+		c.keyCheck.PaidWork = c.startsPaidWork()
 	}
 	c.costMeter.ReportTo(c.keyCheck)
 	c.bill.ReportTo(c.keyCheck)

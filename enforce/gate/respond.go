@@ -66,6 +66,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	defer x.End()
 	defer func() { // a closure, because failover may replace c.measurement and c.watch
 		c.measurement.End()
+		c.keyCheck.KeepEstimates() // an aborted response panics, and so never closes the check
 		c.watch.End(c.measurement)
 		if c.tracker != nil {
 			c.tracker.End(x.Sent())

@@ -36,6 +36,14 @@ func (ch *Charge) Reserve(spent int64) {
 	ch.direct.reservation = reservation{wanted: true, booked: max(spent, 1)}
 }
 
+// RespectReservations makes Decide refuse the charge unless it fits beside the margins of the key's
+// reservations, which only the owner knows. A strict limit has no margins.
+func (ch *Charge) RespectReservations() {
+	if ch.direct == nil && !ch.Rule.Strict {
+		ch.direct = &directState{}
+	}
+}
+
 func (ch *Charge) wantsReservation() bool { return ch.direct != nil && ch.direct.reservation.wanted }
 
 // Reserved reports whether the charge has an open reservation. Its Cost may then be set to a new

@@ -32,6 +32,9 @@ type Check struct {
 	// ModelCall makes estimated costs holds of which only the booked part outlasts this process. The
 	// frontend must then call Book until it calls Settle.
 	ModelCall bool
+	// PaidWork is for work at a model provider that has no hold of its own, such as a batch. Its
+	// estimated costs must fit beside what model calls hold.
+	PaidWork bool
 
 	costs    []Cost
 	items    []item
@@ -84,9 +87,7 @@ const maxPooledText = 4 << 10
 
 // Close releases the check. It does not refund anything.
 func (h *Check) Close() {
-	if h.Reserves() {
-		h.keepEstimates()
-	}
+	h.KeepEstimates()
 	if h == nil || cap(h.text) > maxPooledText {
 		return
 	}
@@ -160,7 +161,7 @@ func (h *Check) Pay(ctx context.Context) bool {
 		it := &h.items[i]
 		h.addCharges(it)
 		h.ok = h.ok && (it.refusal == cause.None || it.Shadow)
-		if (it.direct || h.reserves) && h.HoldFor > 0 && h.calls == 0 {
+		if (it.direct || h.reserves || h.PaidWork) && h.HoldFor > 0 && h.calls == 0 {
 			// Only the key's owner knows its holds and its ban, so a client must not be able to end
 			// the wait for the owner. The counter bounds that wait.
 			ctx = context.WithoutCancel(ctx)
@@ -202,7 +203,7 @@ func (h *Check) addCharges(it *item) {
 	if it.Concurrent > 0 || h.holdsAmounts(it) {
 		h.prepareHolds(it, from)
 	}
-	if h.ModelCall && it.cost.Varies && h.TakesReservations() {
+	if (h.ModelCall || h.PaidWork) && it.cost.Varies && h.TakesReservations() {
 		h.reserve(it, from)
 	}
 	if it.outgoing {

@@ -9,13 +9,18 @@ import (
 const BookInterval = keylimit.RenewInterval
 
 // reserve turns the estimates among an item's charges, which begin at the index from, into holds.
+// Those of PaidWork only respect the holds of others.
 func (h *Check) reserve(it *item, from int) {
 	var spent int64 // in tokens, Units is a typical cost, and the prompt follows with Book
 	if it.CostOf == policy.Priced {
 		spent = it.cost.Units
 	}
 	for i := from; i < len(h.charges); i++ {
-		if c := &h.charges[i]; c.Cost > 0 && !c.IsSlot() {
+		switch c := &h.charges[i]; {
+		case c.Cost <= 0 || c.IsSlot():
+		case h.PaidWork:
+			c.RespectReservations()
+		default:
 			c.Reserve(min(spent, c.Cost))
 			h.reserves = true
 		}
@@ -40,9 +45,10 @@ func withinLimit(c *keylimit.Charge, units int64) int64 {
 	return min(units, c.Cost+max(c.Remaining, 0))
 }
 
-// keepEstimates charges the estimate wherever no actual cost has replaced it.
-func (h *Check) keepEstimates() {
-	for i := range h.charges {
+// KeepEstimates ends the holds of a model call. It charges the estimate wherever no actual cost has
+// replaced it.
+func (h *Check) KeepEstimates() {
+	for i := 0; h.Reserves() && i < len(h.charges); i++ {
 		if c := &h.charges[i]; c.Reserved() {
 			h.Correct(c, c.Cost)
 		}

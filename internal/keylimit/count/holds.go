@@ -59,8 +59,8 @@ func isOpen(now int64, l *table.Shard) bool {
 	return l.End() > now && l.Used()&closedBit == 0 && l.Used() != tombstone
 }
 
-// packAmount rounds an amount up to a floating-point number. The result only decides whether a
-// refusal is reported as temporary. The exact amount is in the count.
+// packAmount rounds an amount up to a floating-point number. The exact amount is in the count, except
+// for the margin of a reservation, which is an estimate anyway.
 func packAmount(n int64) int64 {
 	exponent := max(0, bits.Len64(uint64(n))-mantissaBits)
 	mantissa := (n + 1<<exponent - 1) >> exponent

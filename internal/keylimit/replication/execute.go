@@ -217,7 +217,10 @@ func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
 			var k count.Key
 			o.open(&k, p.ID, &p.Rule)
 			state.Tag = o.charge(&k, p.Cost, m.Forwarded, 0).Tag
-			free := k.Remaining - o.counts.Margins(o.now, p.ID) - p.Reservation.Margin
+			free := k.Remaining
+			if p.Reserves() { // Remaining also caps the estimate of a job, which outlasts the margins
+				free -= o.counts.Margins(o.now, p.ID) + p.Reservation.Margin
+			}
 			if state.Remaining, state.Reset = max(0, free), k.Reset(); p.TTL > 0 || p.Reserves() {
 				o.replicator.copyNow(p.ID) // or the next owner could refund units that it never counted
 			}
