@@ -14,8 +14,8 @@ const partsMax = 1024
 // ReadBody checks the IDs in a request's entire body, removes their tags in place, and returns the
 // body's new length.
 func (c *Call) ReadBody(h http.Header, body []byte) (int, *Refusal) {
-	if len(body) == 0 {
-		return 0, nil
+	if len(body) == 0 || !c.Isolate && !c.Several && !bytes.Contains(body, []byte(tagMark)) {
+		return len(body), nil
 	}
 	e := editor{data: body}
 	refusal := c.readBody(h, &e)

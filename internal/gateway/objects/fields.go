@@ -55,6 +55,9 @@ func fold(to, name []byte) []byte {
 		}
 	}
 	for _, c := range name {
+		if c == 0 { // where a parser in C would end the name
+			break
+		}
 		if 'A' <= c && c <= 'Z' {
 			c += 'a' - 'A'
 		}

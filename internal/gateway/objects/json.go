@@ -52,7 +52,7 @@ func (c *Call) readJSON(e *editor, from, to int, f field, in scope) *Refusal {
 // peek skips white space, and returns the next byte, or 0 at the end.
 func (r *jsonReader) peek() byte {
 	for ; r.at < len(r.data); r.at++ {
-		if c := r.data[r.at]; c != ' ' && c != '\n' && c != '\t' && c != '\r' {
+		if c := r.data[r.at]; c > ' ' || c != ' ' && c != '\n' && c != '\t' && c != '\r' {
 			return c
 		}
 	}
@@ -93,21 +93,42 @@ func (r *jsonReader) object(in scope, depth int) bool {
 	if r.at++; r.take('}') {
 		return true
 	}
-	var buffer [32]byte
-	for r.peek() == '"' {
-		key, ok := unquote(r.quoted())
-		if !ok || !r.take(':') {
-			return false
-		}
-		key, _, _ = bytes.Cut(key, []byte{0}) // where a parser in C would end it
-		if f, inner := r.call.fieldOf(in, fold(buffer[:0], key)); !r.value(f, inner, depth+1) {
-			return false
-		}
+	for r.peek() == '"' && r.member(in, depth) {
 		if !r.take(',') {
 			return r.take('}')
 		}
 	}
 	return false
+}
+
+func (r *jsonReader) member(in scope, depth int) bool {
+	if n := textMember(r.data[r.at:]); n > 0 && in != inTool {
+		start := r.at
+		if r.at += n; r.peek() == '"' {
+			return r.quoted() != nil
+		}
+		r.at = start
+	}
+	key, ok := unquote(r.quoted())
+	if !ok || !r.take(':') {
+		return false
+	}
+	var buffer [32]byte
+	f, inner := r.call.fieldOf(in, fold(buffer[:0], key))
+	return r.value(f, inner, depth+1)
+}
+
+// textMember returns the length of the key and colon at the start of b, if a string under that key
+// is never an ID, or else 0. It is a shortcut for the keys that make up most of a conversation.
+func textMember(b []byte) int {
+	switch {
+	case len(b) < 10:
+	case string(b[:7]) == `"role":`, string(b[:7]) == `"type":`, string(b[:7]) == `"text":`:
+		return 7
+	case string(b[:10]) == `"content":`:
+		return 10
+	}
+	return 0
 }
 
 func (r *jsonReader) literal(f field) bool {
