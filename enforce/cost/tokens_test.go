@@ -231,7 +231,7 @@ func TestAnErrorWithoutOutputCostsTheCallerNothing(t *testing.T) {
 		"error is null":              {exchange{body: `{"error":null,"answer":"a"}`, whole: true}, 10 + defaultOutput, false},
 		"embeddings without a usage": {exchange{req: &llm.Request{API: llm.Embeddings, Prompt: 7}, body: `{"embeddings":[{"values":[1]}]}`, whole: true}, 7, false},
 		"embeddings that break off":  {exchange{req: &llm.Request{API: llm.Embeddings, Prompt: 7}, body: `{"embeddings":[{"values":[1`, stranded: true}, 7, false},
-		"queued without a bound":     {exchange{req: &llm.Request{API: llm.Responses, Prompt: 7, Background: true}, body: sse(`{"type":"response.created"}`)}, 7 + backgroundOutput, false},
+		"queued without a bound":     {exchange{req: &llm.Request{API: llm.Responses, Prompt: 7, Background: true}, body: sse(`{"type":"response.created"}`)}, 7 + llm.BackgroundOutput, false},
 		"work that is only queued":   {exchange{req: &llm.Request{API: llm.Responses, Prompt: 7, MaxOutput: 9000, Background: true}, body: `{"usage":null}`, whole: true}, 9007, false},
 	} {
 		got := tc.run(5)
