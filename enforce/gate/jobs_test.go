@@ -290,9 +290,15 @@ func TestATeamWithoutMoneyStartsNoPaidWorkUnderAnyRule(t *testing.T) {
 				c.expect(0, jobTotals{10_000, 0, 1, 10_000, 0})
 			} else {
 				c.send(0, jobCall{route: "POST /v1/messages/batches", body: strings.Replace(messageBatch, "wren", "unlisted", 1)}, 403)
+				c.send(0, jobCall{route: "POST /v1/conversations/conv_1", body: `{"inputs":"hi"}`}, 403)
+				c.send(0, jobCall{route: "POST /v1/vector_stores", body: `{}`, response: `{}`}, 200)
+				c.expect(0, jobTotals{10_000, 0, 1, 10_000, 1000})
 			}
 			c.send(0, startBackground(jobResponse("completed", 998_500)), 200) // leaves $0.004
 
+			c.send(1, jobCall{route: "POST /v1/conversations/conv_1/items", body: `{"items":[]}`}, 200)
+			c.send(1, jobCall{route: "POST /v1/chat/completions/chatcmpl-1", body: `{"metadata":{}}`}, 200)
+			c.send(1, jobCall{route: "POST /v1/videos/video_1/remix", body: `{"prompt":"hi"}`}, 429)
 			c.send(1, startBackground(""), 429)
 			c.send(1, jobCall{route: "POST /v1/batches", body: `{"input_file_id":"file-1"}`}, 429)
 			c.send(1, jobCall{route: "POST /v1/messages/batches", body: messageBatch}, 429)
@@ -304,6 +310,7 @@ func TestATeamWithoutMoneyStartsNoPaidWorkUnderAnyRule(t *testing.T) {
 			for _, route := range []string{
 				"GET /v1/batches/batch_1", "GET /v1/files/file-2/content", "POST /v1/batches/batch_1/cancel",
 				"POST /v1/fine_tuning/jobs/ftjob-1/cancel", "DELETE /v1/responses/resp_1", "DELETE /v1/videos/video_1",
+				"POST /v1/fine_tuning/jobs/ftjob-1/pause", "POST /v1/uploads", "POST /v1/conversations",
 			} {
 				c.send(1, jobCall{route: route, response: `{}`}, 200)
 			}

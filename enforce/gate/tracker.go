@@ -31,7 +31,8 @@ func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, char
 	}
 	route := jobs.RouteOf(r.Method, r.URL.Path)
 	measured := !c.exempt && c.countsTokens(charges)
-	unmeasured := !measured && c.request.Team != "" && g.prices() != nil
+	noModel := c.request.LLM != nil && c.request.LLM.Model == "" && llm.PaidWithoutModel(r.URL.Path)
+	unmeasured := (!measured || noModel) && c.request.Team != "" && g.prices() != nil
 	if route.Action == jobs.None && !unmeasured {
 		return true
 	}
@@ -53,7 +54,7 @@ func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, char
 		job := c.startJob(accounts, charges)
 		c.tracker, c.request.NoTokens, missing = job, true, job.AddBatch(c.body.Bytes())
 	case unmeasured:
-		c.tracker = accounts.Unmeasured(c.request.Team, req)
+		c.tracker, c.request.NoTokens = accounts.Unmeasured(c.request.Team, req), true
 	}
 	return !measured || accounts.Prices == nil || c.checkPrice(missing)
 }

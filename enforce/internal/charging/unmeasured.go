@@ -11,8 +11,8 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// unmeasuredCall is the [Tracker] of a team's call that its rule exempts from the token budgets. The
-// provider still charges for it, so it needs money, and goes on the bill.
+// unmeasuredCall is the [Tracker] of a team's call that pays no token budget, because of its rule or
+// because it has no model. The provider still charges for it, so it needs money, and goes on the bill.
 type unmeasuredCall struct {
 	exchange
 	accounts Accounts

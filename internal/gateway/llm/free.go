@@ -30,7 +30,7 @@ func isFree(r *http.Request, body []byte) bool {
 			return true
 		}
 	}
-	return UsesNoTokens(r)
+	return UsesNoTokens(r) || r.Method == http.MethodPost && onlyStores(r.URL.Path, body) && !queryMayCallModel(r.URL.RawQuery)
 }
 
 // UsesNoTokens reports whether the path alone shows that a request uses no tokens, regardless of
@@ -53,8 +53,10 @@ func UsesNoTokens(r *http.Request) bool {
 		return apiOf(parent[strings.IndexByte(parent, ':')+1:]) == Other
 	case "show", "delete":
 		return parent == "api"
+	case "pause":
+		return inCollection(dir, "/fine_tuning/jobs")
 	}
-	return false
+	return inCollection(r.URL.Path, "/uploads", "/skills") && apiOf(last) == Other
 }
 
 // queryMayCallModel reports whether a query overrides the HTTP method, or carries input for a

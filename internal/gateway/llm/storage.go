@@ -1,0 +1,41 @@
+package llm
+
+import "strings"
+
+// This file classifies the POST requests for objects that a provider stores. They name no model.
+
+// inCollection reports whether a path is that of one of the collections, or lies below it.
+func inCollection(path string, names ...string) bool {
+	rest := strings.TrimPrefix(strings.TrimPrefix(path, "/openai"), "/v1")
+	for _, name := range names {
+		if tail, ok := strings.CutPrefix(rest, name); ok && (tail == "" || tail[0] == '/') {
+			return plainPath(path)
+		}
+	}
+	return false
+}
+
+// onlyStores reports whether a request just edits a conversation or a stored completion. The path alone
+// does not show that, because other servers run inference at the same paths.
+func onlyStores(path string, body []byte) bool {
+	if dir, id := cutLast(path); !inCollection(path, "/conversations") && (id == "" || !plainPath(path) || !inCollection(dir, "/chat/completions")) {
+		return false
+	}
+	p := parser{text: body}
+	if p.space(); p.next() != '{' {
+		return len(body) == 0
+	}
+	for more := p.open('}'); more; more = p.comma('}') {
+		key, _ := p.key()
+		p.need(string(key) == "metadata" || string(key) == "items")
+		p.value(nil, 1)
+	}
+	p.space()
+	return !p.failed && p.at == len(body)
+}
+
+// PaidWithoutModel reports whether a provider may charge for a request to this path that names no model,
+// and that therefore cannot have a price.
+func PaidWithoutModel(path string) bool {
+	return inCollection(path, "/vector_stores", "/containers", "/videos", "/fine_tuning/jobs")
+}
