@@ -32,6 +32,8 @@ type Meter struct {
 	response *llm.ResponseReader // nil unless the measure is tokens
 	provider llm.Provider
 	streams  bool
+	// The output tokens that the response has shown, and when they last increased.
+	output, outputAt int64
 }
 
 func (m *Meter) init() {
@@ -115,6 +117,9 @@ func (m *Meter) running(now int64) int64 {
 		return (now - m.start + int64(time.Millisecond) - 1) / int64(time.Millisecond)
 	case Tokens, InputTokens, OutputTokens:
 		t := m.response.Estimate(0)
+		if billstate.CallOf(&m.bill.tickets).SoFar = t; t.Output > m.output {
+			m.output, m.outputAt = t.Output, now
+		}
 		return m.tariff.rule.Measure.of(t.Input, t.Output)
 	default:
 		return m.report.total()
@@ -151,7 +156,7 @@ func (o Outcome) String() string {
 // End makes the final charge, and returns its amount and outcome. Call it exactly once.
 func (m *Meter) End(now int64, e Ending) (paid int64, o Outcome) {
 	if m.tariff.rule.Estimate == ByBody { // the size of a chunked request body was unknown at admission
-		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes))
+		m.estimate = max(m.estimate, m.tariff.byBody(e.RequestBytes, billstate.CallOf(&m.bill.tickets).Request))
 	}
 	var cost, spent int64
 	if m.response != nil {

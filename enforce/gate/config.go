@@ -105,6 +105,8 @@ type Config struct {
 	// Teams, if not nil, holds the API keys of the teams. Every request must present one, and the
 	// key's team becomes the request's tenant.
 	Teams *teams.Keys
+	// Isolate confines each of the Teams to inference and to its own objects at the model provider.
+	Isolate bool
 }
 
 // Backend is one upstream. Weight 0 means 1.
@@ -119,6 +121,10 @@ type Backend struct {
 	// a list has budgets, a request goes to a backend with free capacity, and fails over to another
 	// after a 429 or 5xx. The request may then be processed twice.
 	Budgets *BackendBudgets
+	// Name tells apart backends with the same URL, such as two accounts at one provider, so that
+	// conversations and stored objects stay with theirs if the list is reordered. It may be empty,
+	// and appears in the log.
+	Name string
 }
 
 // Address returns the backend's host and port, with the scheme's port as the default.
@@ -315,6 +321,9 @@ func (c Config) Validate() error {
 	c.validateBackendSets(bad)
 	if s := c.Steering; s != nil && (s.Table == nil || s.Table.Len() != len(c.Backends) || len(c.Backends) > route.MaxBackends) {
 		bad("steering", "want a table with one route for each backend, and at most %d", route.MaxBackends)
+	}
+	if c.Isolate && c.Teams == nil {
+		bad("auth.isolate", "needs the keys of the teams")
 	}
 	if c.Teams != nil && c.Check.Enabled {
 		bad("auth", "a check cannot take the key out of a request")

@@ -16,6 +16,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
@@ -37,9 +38,14 @@ type Gate struct {
 	keys        *keycheck.Checker
 	tenant      charging.TenantSource // the listener's setting
 
+	billsModels bool // some charge measures model tokens, and the node keeps a bill
+	log         *slog.Logger
+
 	readsMethods   bool // some rule matches by method
 	tenantByClient bool // the listener or some rule identifies tenants by client address
 	proxies        proxyWatch
+
+	objects *objects.Policy // nil unless the listener is a gateway
 
 	// Renew derives the following fields from those of the previous gate.
 	biller   *charging.Biller
@@ -99,7 +105,9 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	}
 	next.proxy = g.proxy.Renew(cfg.proxy(), log)
 	attachProxies(next.backendSets, cfg.Rules, next.proxy)
+	next.billsModels, next.log = g.deps.Spending != nil && next.anyCountsTokens(), log
 	next.sharedAccount = cfg.Teams != nil || next.proxy.HasKey()
+	next.objects = cfg.objectPolicy()
 	return next, nil
 }
 
@@ -211,18 +219,26 @@ func (t TenantSource) canonical() charging.TenantSource {
 // style returns the format of the listener's error bodies: the one that language model SDKs parse
 // if the listener fronts a model provider, and otherwise the plain one.
 func (c *Config) style() answer.Style {
+	if c.Teams != nil || c.callsModels() {
+		return answer.WithError
+	}
+	return answer.Plain
+}
+
+// callsModels reports whether the listener counts tokens or matches models.
+func (c *Config) callsModels() bool {
 	forModel := func(list []Charge) bool {
 		return slices.ContainsFunc(list, func(c Charge) bool { return c.Measure.CountsTokens() })
 	}
 	atModel := func(list []Backend) bool {
 		return slices.ContainsFunc(list, func(b Backend) bool { return b.Budgets != nil && forModel(b.Budgets.Charges) })
 	}
-	if c.Teams != nil || forModel(c.Charges) || atModel(c.Backends) ||
-		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Match.Model != "" || forModel(r.Charges) || atModel(r.Backends) }) {
-		return answer.WithError
-	}
-	return answer.Plain
+	return forModel(c.Charges) || atModel(c.Backends) ||
+		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Match.Model != "" || forModel(r.Charges) || atModel(r.Backends) })
 }
+
+// InFlight returns the number of requests that the listener is forwarding.
+func (g *Gate) InFlight() int64 { return g.proxy.InFlight() }
 
 // proxy converts c, which must be valid, to the reverse proxy's configuration, with the defaults
 // filled in.
@@ -234,7 +250,7 @@ func (c *Config) proxy() proxy.Config {
 		BodyBytes: l.BodyBytes, BodyStall: l.BodyStall, WriteStall: l.WriteStall,
 		InFlight: l.InFlight, Concurrency: proxy.Concurrency(c.Concurrency), Shed: c.Shed, OnlyTeams: c.Teams != nil,
 	}
-	p.Backends = forProxy(c.Backends)
+	p.Backends, p.Gateway = forProxy(c.Backends), c.style() == answer.WithError
 	if s := c.Steering; s != nil {
 		p.Steering = &proxy.Steering{Table: s.Table, Sticky: proxy.Sticky(s.Sticky), Metric: s.Metric}
 	}
@@ -253,7 +269,7 @@ func (c *Config) proxy() proxy.Config {
 
 func forProxy(backends []Backend) (list []proxy.Backend) {
 	for _, b := range backends {
-		list = append(list, proxy.Backend{URL: b.URL, Weight: b.Weight, SetHeaders: b.SetHeaders})
+		list = append(list, proxy.Backend{URL: b.URL, Weight: b.Weight, SetHeaders: b.SetHeaders, Name: b.Name})
 	}
 	return list
 }

@@ -59,19 +59,33 @@ func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().
 func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	holds := proxiedHolds{open: c.keyCheck.Start()}
 	defer holds.end()
+	if c.tracker != nil {
+		c.tracker.Begin(r.Context(), c.request.Header, c.keyCheck)
+	}
 	x := c.backends.proxy.Prepare(w, r, &c.request, c.options(r))
 	defer x.End()
 	defer func() { // a closure, because failover may replace c.measurement and c.watch
 		c.measurement.End()
+		c.keyCheck.KeepEstimates() // an aborted response panics, and so never closes the check
 		c.watch.End(c.measurement)
+		if c.tracker != nil {
+			c.tracker.End(x.Sent())
+		}
 	}()
 	res, problem := g.send(w, r, c, x) //nolint:bodyclose // Relay closes it
 	if to := x.Out().URL; to != r.URL {
 		c.backend = to.Host
 	}
 	if problem == nil {
+		if c.tracker != nil {
+			c.tracker.OnResponse(res, x.Out().URL.Hostname())
+		}
 		c.measurement.OnResponse(res)
 		holds.onResponse(r, res)
+		if problem = c.tagResponse(x, res); problem != nil {
+			g.writeProblem(w, r, problem)
+			return
+		}
 		h := x.Head()
 		if g.hideAccount(h); !g.cfg.QuietAdmitted {
 			g.addQuota(h, res, c, g.deps.Now())

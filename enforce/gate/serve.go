@@ -3,11 +3,13 @@ package gate
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/objects"
 )
 
 // ServeHTTP checks one request against the limits, and then forwards or refuses it.
@@ -55,7 +57,8 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	defer c.release()
-	if g.matchProxied(w, r, c) {
+	if g.readObjects(w, r, c) && g.matchProxied(w, r, c) && g.keepForFailover(w, r, c) {
+		c.followConversation(r)
 		g.admit(w, r, c)
 	}
 	if c.problem != nil {
@@ -90,6 +93,9 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 type call struct {
 	viaServeAsk, mayKeep bool // the request came through ServeAsk; the proxy that sent it may cache a refusal
 
+	objects  *objects.Call // nil unless the listener is a gateway
+	isolated bool          // problem is a refusal under Config.Isolate
+
 	request match.Request
 	bill    charging.Bill
 	// A path may have several normalized forms, so both flags can be set. unmatched means that some
@@ -115,9 +121,16 @@ type call struct {
 	backend           string                // the host of the last backend tried
 	wait              waitState
 
+	tracker    charging.Tracker // set in place of costMeter, or nil
+	background bool             // the measurement sees no final usage, so it must leave the key limits to the tracker
+
 	backends *backendSet     // the backends of the first matching rule
 	choice   charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
 	chosen   int             // index of the backend whose budgets were charged
+
+	placement   proxy.Placement // see pin.go
+	preferUntil time.Time       // see affinityWait; zero unless the request is part of a conversation
+	noOverflow  bool            // the request leaves its preferred backend if that fails, but not if it is busy
 }
 
 // match fills in c.bill from the matching rules, without reading the request body.
@@ -142,7 +155,7 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 	if how := g.bodyModeOf(c, charges); !byModel && how != bodyStreamed && !c.readModelRequest(g.proxy, w, r, how) {
 		return false
 	}
-	if !g.openCostMeter(c, charges) {
+	if !g.placeObjects(c) || !g.openTracker(w, r, c, charges) || !g.openCostMeter(c, charges) {
 		return false
 	}
 	if c.request.Problem == "" {
@@ -194,7 +207,7 @@ func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charg
 // method override header, because a client could then choose its tenant by sending that header.
 func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	switch {
-	case c.onlyOverridePays:
+	case c.onlyOverridePays, c.exempt && c.tracker != nil:
 		return &c.backends.tenant
 	case c.bill.Free() && !c.exempt:
 		return &g.tenant
@@ -286,6 +299,8 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	if c.keyCheck.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}
-	c.measurement.AttachKeys(c.keyCheck, c.costMeter)
+	if !c.background {
+		c.measurement.AttachKeys(c.keyCheck, c.costMeter)
+	}
 	return http.StatusOK
 }

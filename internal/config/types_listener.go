@@ -115,6 +115,10 @@ type Auth struct {
 	// KeyFile has one line per API key: the team, a space, and either the key or "sha256:" and its
 	// hexadecimal digest. Edits apply within a second. Required.
 	KeyFile string `yaml:"key_file"`
+	// Isolate confines each team to inference and to its own files, responses, batches and other
+	// objects at the model provider. Other routes are closed until a rule names their path. Default
+	// false, with a warning unless it is written.
+	Isolate bool `yaml:"isolate,omitempty"`
 }
 
 // TLS configures a frontend's certificate and the client certificates that it accepts.
@@ -209,7 +213,8 @@ type Backend struct {
 	Class string `yaml:"class,omitempty"`
 	// Charges are further costs, such as tokens, of requests sent to this backend. Default none.
 	Charges []Charge `yaml:"charges,omitempty"`
-	// Name identifies the backend across nodes for steering. Default its host and port.
+	// Name identifies the backend across nodes, for steering and among provider accounts with the
+	// same URL. Default its host and port.
 	Name string `yaml:"name,omitempty"`
 	// Capacity is the maximum request rate that steering sends to this backend from all nodes. The
 	// nodes detect a lower true capacity themselves. Default none; required with export_weights.
@@ -217,6 +222,8 @@ type Backend struct {
 	// Penalty is added to the backend's latency for steering, for example because traffic to it
 	// costs money. At most 10s. Default 0s.
 	Penalty time.Duration `yaml:"penalty,omitempty" default:"0s"`
+
+	keySource string // see frontendChecker.keySource
 }
 
 // Check configures a listener's forward-auth endpoint.
@@ -272,7 +279,8 @@ type Target struct {
 type ClassRule struct {
 	// Match selects requests; all given conditions must hold. Required.
 	Match Match `yaml:"match"`
-	// Allow exempts matching requests, such as health checks, from all limits and charges. The rule
+	// Allow exempts matching requests, such as health checks, from all limits and charges, except
+	// that paid calls to a model provider still count in limits in dollars and on the bill. The rule
 	// may then set only match. Default false.
 	Allow bool `yaml:"allow,omitempty" default:"false"`
 	// Budget names the budget to charge. Default the listener's.

@@ -64,13 +64,14 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 	x.w.WriteHeader(res.StatusCode)
 	if err := x.relayBody(&out, announced > 0); err != nil {
 		x.countCut(err)
+		x.meterWithheld()
 		panic(http.ErrAbortHandler)
 	}
 	out.deadline(true) // also bound the write of the bytes that net/http still has buffered
 	x.takeLoadReport(res.Trailer)
 	x.backend.headers.redactTrailer(res.Trailer)
 	trail(h, res.Trailer, announced)
-	if !failing(effectiveStatus(res)) {
+	if x.verdict.served {
 		x.proxy.pool.recovered(x.backend, x.endpoint)
 	}
 	return nil

@@ -13,6 +13,9 @@ const (
 	gatewayJob = "gateway"
 	// maxGatewayLines is the maximum number of lines in a generated gateway configuration.
 	maxGatewayLines = 15
+	// gatewayDrain lets a stopping node finish the longest calls. The providers' SDKs allow ten minutes
+	// for a call, and streams can take longer.
+	gatewayDrain = "drain: 15m"
 )
 
 func gateway() Job {
@@ -24,7 +27,7 @@ func gateway() Job {
 listeners:
   - name: gateway
     listen: {{.listen}}
-    auth: {key_file: ` + TeamFile + `}
+    auth: {key_file: ` + TeamFile + `, isolate: true}
     backends: [{url: {{.backend}}, set_headers: { {{- .credential -}} }}]
     budget: calls
     charges: [{budget: tokens, measure: llm-tokens}]`,

@@ -33,8 +33,10 @@ func (l *List) Digest() uint64 {
 
 func writePrices(w io.Writer, source string, prices map[string]*Price) {
 	for _, name := range slices.Sorted(maps.Keys(prices)) {
-		for _, r := range prices[name].rates {
-			fmt.Fprintf(w, "%s %q %d %d %d %d\n", source, name, uint8(r.kind), uint8(r.tier), r.above, int64(r.Rate))
+		p := prices[name]
+		for _, r := range p.rates {
+			fmt.Fprintf(w, "%s %q %d %q %d %d\n", source, name, uint8(r.kind), r.tier, r.above, int64(r.Rate))
 		}
+		fmt.Fprintf(w, "%q %v\n", p.SearchUnit, p.multipliers) // fmt sorts maps
 	}
 }

@@ -70,7 +70,7 @@ const someTable = `{
  "steps": {"tiered_pricing": [{"range": [0, 32000.0], "input_cost_per_token": 1e-06, "output_cost_per_token": 2e-06},
    {"range": [32000.0, 64000.0], "input_cost_per_token": 3e-06, "output_cost_per_token": 4e-06}]},
  "vectors": {"mode": "embedding", "input_cost_per_token": 2e-08},
- "speaker": {"mode": "audio_speech", "input_cost_per_token": 2e-06, "output_cost_per_second": 0.01},
+ "speaker": {"mode": "chat", "input_cost_per_token": 2e-06, "output_cost_per_second": 0.01},
  "negative": {"input_cost_per_token": -1, "output_cost_per_token": 1e-06}
 }`
 
@@ -138,8 +138,9 @@ func TestEachKindOfTokenHasThePriceOfItsTierAndLength(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got []string
-		for kind, cost := range p.Costs(&c.tokens, c.tier) {
-			if c.tokens[kind] > 0 {
+		q := p.Quote(&c.tokens, 1, &Mode{Tier: c.tier})
+		for kind, cost := range q.Costs {
+			if q.Tokens[kind] > 0 {
 				got = append(got, fmt.Sprint(Kind(kind), " ", cost))
 			}
 		}
@@ -174,9 +175,26 @@ func FuzzNoModelOfATableIsFree(f *testing.F) {
 			return
 		}
 		for name, p := range table.prices {
-			if in, out := p.Estimate(1, 1); in < 0 || out < 0 || p.rateOf(Input, Standard, 0)+p.rateOf(Output, Standard, 0) <= 0 {
-				t.Errorf("%q costs %d and %d", name, in, out)
+			tokens := Tokens{Input: 1, Output: 1}
+			tokens[p.Unit] = 1
+			if q := p.Quote(&tokens, 1, &Mode{}); q.Costs.Total().CeilMicro() <= 0 {
+				t.Errorf("%q costs %v", name, q.Costs)
 			}
 		}
 	})
+}
+
+func TestTheDigestCoversEveryKindOfPrice(t *testing.T) {
+	const entry = `{"m": {"mode": "video_generation", "output_cost_per_second": 0.1, "output_cost_per_second_4k": 0.2, "output_cost_per_second_720p": 0.3,
+		"input_cost_per_token_turbo": 0.4, "provider_specific_entry": {"fast": 0.5, "us": 0.6}}}`
+	digest := func(text string) uint64 {
+		table, _ := ReadTable([]byte(text))
+		return (&List{Table: table}).Digest()
+	}
+	want := digest(entry)
+	for i := 1; i <= 6; i++ {
+		if digest(entry) != want || digest(strings.Replace(entry, fmt.Sprint("0.", i), "0.9", 1)) == want {
+			t.Errorf("the digest is unstable, or ignores price %d", i)
+		}
+	}
 }
