@@ -88,6 +88,9 @@ func EndToEnd(h http.Header) http.Header {
 	}
 	copied := false
 	for _, line := range lines {
+		if line == "keep-alive" || line == "close" && h["Close"] == nil { // canonicalizing these would allocate
+			continue
+		}
 		for token := range strings.SplitSeq(line, ",") {
 			name := textproto.CanonicalMIMEHeaderKey(strings.TrimSpace(token))
 			if _, ok := h[name]; !ok || HopByHop(name) {

@@ -27,6 +27,8 @@ type Exchange struct {
 	request
 
 	out      *http.Request
+	firstOut http.Request // what out points to at first
+	ctx      exchangeContext
 	bare     http.Header // out's headers without the current backend's configured headers; see applyBackendHeaders
 	url      url.URL
 	body     inbound
@@ -80,11 +82,13 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	if p.pool.Transport == nil || p.cfg.Steering != nil {
 		x.trace.GotConn = x.gotConn
 	}
-	ctx := context.WithValue(r.Context(), exchangeKey{}, x)
+	x.ctx = exchangeContext{r.Context(), x}
+	var ctx context.Context = &x.ctx
 	if p.cfg.StreamIdle > 0 || c.Cuttable {
 		x.idle, ctx = newIdleTimer(ctx, cmp.Or(p.cfg.StreamIdle, math.MaxInt64), &x.body)
 	}
-	out := r.WithContext(httptrace.WithClientTrace(ctx, &x.trace))
+	x.firstOut = *r.WithContext(httptrace.WithClientTrace(ctx, &x.trace))
+	out := &x.firstOut
 	out.Header, out.Host = p.via.sign(x.header(f), r), f.Host
 	out.RequestURI, out.Pattern, out.TransferEncoding, out.Close = "", "", nil, false
 	out.Body, out.Trailer = nil, nil

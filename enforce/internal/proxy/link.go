@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/httpclient"
 	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
@@ -93,10 +94,25 @@ func (l *link) newTransports(address netip.Addr) *transports {
 	fresh := newTransport(dial, l.timeout, false)
 	fresh.Protocols, fresh.DisableKeepAlives = up.Protocols, true
 	t.Proxy, up.Proxy = stopRepeat, stopRepeat
-	return &transports{transport: t, shortIdle: up, fresh: fresh, closeIdle: func() {
-		t.CloseIdleConnections()
-		up.CloseIdleConnections()
+	long, short := l.withFastPath(t, dial), l.withFastPath(up, dial)
+	return &transports{transport: long, shortIdle: short, fresh: fresh, closeIdle: func() {
+		long.CloseIdleConnections()
+		short.CloseIdleConnections()
 	}}
+}
+
+// pooledTransport is a transport that keeps idle connections.
+type pooledTransport interface {
+	http.RoundTripper
+	CloseIdleConnections()
+}
+
+// withFastPath lets simple requests to an http:// backend bypass t.
+func (l *link) withFastPath(t *http.Transport, dial dialFunc) pooledTransport {
+	if l.scheme != "http" {
+		return t
+	}
+	return httpclient.New(t, dial)
 }
 
 func (l *link) close() {
@@ -106,17 +122,13 @@ func (l *link) close() {
 	}
 }
 
-type dialFunc = func(ctx context.Context, network, hostPort string) (net.Conn, error)
+type dialFunc = httpclient.DialFunc
 
 // dialing returns a dial function that connects to address, if that is valid, instead of resolving
 // the URL's host. TLS still verifies the certificate against the URL's host.
 func dialing(d *net.Dialer, address netip.Addr) dialFunc {
 	return func(ctx context.Context, network, hostPort string) (net.Conn, error) {
-		c, err := d.DialContext(ctx, network, at(address, hostPort))
-		if err != nil {
-			return nil, err
-		}
-		return newBackendConn(c), nil
+		return d.DialContext(ctx, network, at(address, hostPort))
 	}
 }
 
@@ -133,7 +145,13 @@ func at(address netip.Addr, hostPort string) string {
 // connections, bodies passed on as they are.
 func newTransport(dial dialFunc, response time.Duration, h2c bool) *http.Transport {
 	t := &http.Transport{
-		DialContext:           dial,
+		DialContext: func(ctx context.Context, network, hostPort string) (net.Conn, error) {
+			c, err := dial(ctx, network, hostPort)
+			if err != nil {
+				return nil, err
+			}
+			return newBackendConn(c), nil
+		},
 		MaxIdleConnsPerHost:   1024,
 		IdleConnTimeout:       90 * time.Second,
 		TLSHandshakeTimeout:   5 * time.Second,

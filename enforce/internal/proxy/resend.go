@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+
+	"github.com/subak-io/subak/enforce/internal/httpclient"
 )
 
 // Over HTTP/2, net/http resends a request by itself if the request has no body, or if its
@@ -28,10 +30,24 @@ var errStreamRetried = errors.New("the HTTP/2 stream ended without an answer")
 // resends, and itself resends once, on a new connection.
 
 // errStale ends an attempt that the transport was about to repeat over HTTP/1.
-var errStale = errors.New("the idle connection was closed")
+var errStale = httpclient.ErrStale
 
 // exchangeKey is the context key under which an outgoing request carries its Exchange.
 type exchangeKey struct{}
+
+// exchangeContext is context.WithValue for exchangeKey. As a field of the Exchange, it needs no
+// allocation.
+type exchangeContext struct {
+	context.Context
+	x *Exchange
+}
+
+func (c *exchangeContext) Value(key any) any {
+	if key == (exchangeKey{}) {
+		return c.x
+	}
+	return c.Context.Value(key)
+}
 
 // stopRepeat serves as http.Transport.Proxy, which is the only hook that can abort a request before
 // it takes a connection. It blocks the transport's own HTTP/1 retries, and runs on the handler's

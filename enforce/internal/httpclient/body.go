@@ -1,0 +1,57 @@
+package httpclient
+
+import (
+	"cmp"
+	"io"
+	"net/http"
+	"sync/atomic"
+)
+
+// wholeBody is a copy of a body that arrived with its head. It holds no connection.
+type wholeBody struct{ rest string }
+
+// Read returns io.EOF with the last bytes, as net/http's bodies do.
+func (b *wholeBody) Read(p []byte) (int, error) {
+	n := copy(p, b.rest)
+	if b.rest = b.rest[n:]; b.rest == "" {
+		return n, io.EOF
+	}
+	return n, nil
+}
+
+func (*wholeBody) Close() error { return nil }
+
+// streamedBody owns a connection until the body ends or is closed. Close may be called during a
+// Read, and interrupts it.
+type streamedBody struct {
+	src       io.Reader // from http.ReadResponse; never closed, because that would read it to its end
+	conn      *conn
+	keepAlive bool
+	err       error       // that ended the body
+	done      atomic.Bool // conn was given up, and may belong to another request
+}
+
+func (b *streamedBody) Read(p []byte) (int, error) {
+	if b.done.Load() {
+		return 0, cmp.Or(b.err, http.ErrBodyReadAfterClose)
+	}
+	n, err := b.src.Read(p)
+	if err == nil {
+		return n, nil
+	}
+	complete := err == io.EOF
+	if !complete {
+		err = cmp.Or(b.conn.interruption(), err)
+	}
+	if b.err = err; !b.done.Swap(true) {
+		b.conn.release(complete && b.keepAlive)
+	}
+	return n, err
+}
+
+func (b *streamedBody) Close() error {
+	if !b.done.Swap(true) {
+		b.conn.discard()
+	}
+	return nil
+}
