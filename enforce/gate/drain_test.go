@@ -74,7 +74,7 @@ func TestAWebSocketMayUseALongDrain(t *testing.T) {
 			<-c.(interface{ Draining() <-chan struct{} }).Draining()
 			binding <- time.Now()
 		})
-		io.WriteString(s.connect(t), plainCheck)
+		io.WriteString(s.connect(t), "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n")
 		synctest.Wait()
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

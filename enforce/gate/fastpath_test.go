@@ -10,12 +10,14 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/fastpath"
 )
 
 // checks starts a listener that serves only forward-auth checks, and returns a connection to it.
@@ -35,7 +37,7 @@ func checks(t *testing.T, files *gate.TLS, dial func(address string) (net.Conn, 
 	return c, bufio.NewReader(c)
 }
 
-// A request with a body moves its connection from the fast path to net/http, possibly in the middle
+// A request with a late body moves its connection from the fast path to net/http, possibly in the middle
 // of the buffered input.
 func TestChecksOnOneConnectionAreAnsweredHoweverTheirBytesCome(t *testing.T) {
 	const (
@@ -213,6 +215,11 @@ func TestAPanicEndsOneConnectionOfChecks(t *testing.T) {
 	}
 }
 
+// closingPipe ends at a half-close, so that its client sees the end when a TCP client would.
+type closingPipe struct{ net.Conn }
+
+func (p closingPipe) CloseWrite() error { return p.Close() }
+
 // The server must close the connection of a slow client. The test does not check how soon.
 func TestSlowAndIdleCheckersAreCutOff(t *testing.T) {
 	const soon, half = 20 * time.Millisecond, "GET /v1/check HTTP/1.1\r\nHost:"
@@ -229,7 +236,9 @@ func TestSlowAndIdleCheckersAreCutOff(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, srv := servePipesWith(t, gate.Config{Limits: tc.lim, Check: gate.Check{Enabled: true}}, http.HandlerFunc(nothing))
-				c, _ := l.dial(t.Context(), "")
+				time.Sleep(time.Second) // in a server's first instant, interrupting a read takes a nanosecond
+				c, far := net.Pipe()
+				l.conns <- closingPipe{far}
 				defer c.Close()
 				r, begin := bufio.NewReader(c), time.Now()
 				if tc.first != "" {
@@ -276,7 +285,7 @@ func TestAcceptedConnectionsAreServedAfterTheListenerCloses(t *testing.T) {
 	for _, own := range []*gate.TLS{nil, files} {
 		for _, checks := range []bool{false, true} {
 			t.Run(fmt.Sprintf("TLS=%v checks=%v", own != nil, checks), func(t *testing.T) {
-				srv, err := gate.NewServer(gate.Config{TLS: own, Check: gate.Check{Enabled: checks}}, http.HandlerFunc(nothing), nil)
+				srv, err := newServer(t, gate.Config{TLS: own, Check: gate.Check{Enabled: checks}}, likeGate{http.HandlerFunc(nothing)})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -312,4 +321,40 @@ func readTwo(r *bufio.Reader) (codes [2]int) {
 		}
 	}
 	return codes
+}
+
+// keeper is a transport that keeps its requests, as a real one may beyond the response.
+type keeper chan *http.Request
+
+func (k keeper) RoundTrip(r *http.Request) (*http.Response, error) {
+	k <- r
+	return stub{}.RoundTrip(r)
+}
+
+func TestAConnectionMixesRefusedAndForwardedRequestsOnOnePath(t *testing.T) {
+	const rounds = 10
+	deps, kept := newFixture(t, 100, 0).deps(), make(keeper, rounds)
+	deps.Transport = kept
+	g, err := gate.New(gate.Config{
+		Backends: to(mustURL("http://origin")), Default: gate.Target{Budget: "origin", Class: "high"},
+		Rules: []gate.Rule{{Match: gate.Match{Path: "/low"}, Target: gate.Target{Budget: "origin", Class: "low"}}},
+	}, deps)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Close()
+	c, in := rawBytes(t, serve(t, g), "")
+	for i := range rounds {
+		fmt.Fprintf(c, "GET /low HTTP/1.1\r\nHost: a\r\nX-Round: none\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\nX-Round: %d\r\n\r\n", i)
+	}
+	c.(halfCloser).CloseWrite()
+	if got := statuses(in); !slices.Equal(got, slices.Repeat([]int{429, 200}, rounds)) {
+		t.Fatalf("answers %v", got)
+	}
+	for i := range rounds {
+		r := <-kept
+		if fast := r.Context().Value(http.ServerContextKey) == nil; fast != fastpath.Enabled() || r.Header.Get("X-Round") != fmt.Sprint(i) {
+			t.Errorf("round %d: fast path %v, headers %v", i, fast, r.Header)
+		}
+	}
 }

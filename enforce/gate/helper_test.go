@@ -73,7 +73,7 @@ func collector(g *gate.Gate) prometheus.Collector {
 // serve runs a handler on real TCP and returns its URL.
 func serve(t testing.TB, h http.Handler) *url.URL {
 	t.Helper()
-	srv, err := gate.NewServer(gate.Config{}, h, nil)
+	srv, err := newServer(t, gate.Config{}, h)
 	if err != nil {
 		t.Fatal(err)
 	}

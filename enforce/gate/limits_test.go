@@ -26,7 +26,7 @@ import (
 // serveWith runs a gate's server with the limits of its configuration.
 func serveWith(t testing.TB, cfg gate.Config, h http.Handler) (*url.URL, *gate.Server) {
 	t.Helper()
-	srv, err := gate.NewServer(cfg, h, nil)
+	srv, err := newServer(t, cfg, likeGate{h})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 		g.serve(w, r, c)
 	}
 	c.keyCheck.Close()
+	g.releaseRequest(w, r, c)
 }
 
 func (g *Gate) isCheck(r *http.Request) bool {

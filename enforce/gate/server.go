@@ -17,23 +17,41 @@ type Server struct {
 	server *httpserver.Server
 }
 
-// NewServer returns a server for h with cfg's Name, Limits and TLS, and reads the TLS files. If cfg
-// enables forward-auth checks and has no backends, simple requests take a fast path that bypasses
-// net/http's server. In that case h must neither block nor stream. A nil log discards messages.
+// NewServer returns a server for h with cfg's Name, Limits and TLS, and reads the TLS files. If h is
+// a [Gate], simple HTTP/1.1 requests take a fast path that bypasses net/http's server. Their context
+// then ends with the connection, not with the response. A nil log discards messages.
 func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	if err := cfg.Limits.validate(); err != nil {
 		return nil, err
 	}
+	if g, ok := h.(*Gate); ok {
+		h = fastGate{g}
+	}
 	l := cfg.Limits.withDefaults()
 	s, err := httpserver.New(httpserver.Config{
 		HeaderBytes: l.HeaderBytes, Connections: l.Connections, HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout,
-		WriteStall: l.WriteStall, TLS: cfg.TLS, Fast: cfg.Check.Enabled && len(cfg.Backends) == 0,
+		WriteStall: l.WriteStall, TLS: cfg.TLS,
 		ProxyProtocolFrom: cfg.ProxyProtocolFrom, KeepsBodies: cfg.KeepsBodies(),
 	}, h, logOf(log, cfg.Name))
 	if err != nil {
 		return nil, err
 	}
 	return &Server{cfg.Name, s}, nil
+}
+
+// fastGate makes a Gate an httpserver.FastHandler. If Gate had the method, a program's handler that
+// embeds a Gate would inherit it.
+type fastGate struct{ *Gate }
+
+// FastPathAwaitsBodies is false, because a request is refused without waiting for its body.
+func (fastGate) FastPathAwaitsBodies() bool { return false }
+
+// releaseRequest lets the server reuse a request's memory, unless the request was forwarded: a
+// transport may still read it after the response.
+func (g *Gate) releaseRequest(w http.ResponseWriter, r *http.Request, c *call) {
+	if c.verdict == http.StatusTooManyRequests || g.isCheck(r) {
+		httpserver.Release(w)
+	}
 }
 
 // Serve accepts from ln until Shutdown or Close, and then returns

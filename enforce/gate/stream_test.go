@@ -70,7 +70,7 @@ func servePipes(t *testing.T, h http.Handler) *pipes {
 }
 
 func servePipesWith(t *testing.T, cfg gate.Config, h http.Handler) (*pipes, *gate.Server) {
-	srv, err := gate.NewServer(cfg, h, nil)
+	srv, err := newServer(t, cfg, likeGate{h})
 	if err != nil {
 		t.Fatal(err)
 	}

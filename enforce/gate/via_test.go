@@ -24,7 +24,7 @@ func TestListenersOfOneNameInAChainEachAddToVia(t *testing.T) {
 func TestALoopEndsWith508AfterOneRound(t *testing.T) {
 	w := newFixture(t, 10, 10)
 	var first atomic.Pointer[gate.Gate]
-	u := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { first.Load().ServeHTTP(w, r) }))
+	u := serve(t, likeGate{http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { first.Load().ServeHTTP(w, r) })})
 	first.Store(w.gate(gate.Config{Backends: to(serve(t, w.gate(gate.Config{Backends: to(u)})))}))
 	wantStatus(t, send(t, "GET", u, "/", "Connection: Via"), http.StatusLoopDetected)
 	if charged, loops := w.counts(1).Admitted, metric(t, collector(first.Load()), "budget_gate_loops_total"); charged != 2 || loops != 1 {

@@ -244,7 +244,7 @@ func TestAWaiterIsDroppedWhenItsClientLeavesAndToldToRetryWhenTheServerStops(t *
 	w := newFixture(t, 0, 0)
 	cfg := gate.Config{Name: "edge", Wait: time.Hour, Backends: to(serve(t, http.HandlerFunc(echo))), Default: gate.Target{Budget: "origin", Class: "low"}}
 	g := w.gate(cfg)
-	s, err := gate.NewServer(cfg, g, nil)
+	s, err := newServer(t, cfg, g)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,10 +22,11 @@ import (
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/base/fastpath/fastpathtest"
 	"github.com/subak-io/subak/internal/config"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(fastpathtest.BothPaths{M: m}) }
 
 func parse(t *testing.T, frontends string) *config.Config {
 	t.Helper()
@@ -45,6 +46,7 @@ budgets: [{name: origin, limit: 10/s, classes: [{name: high, reserve: 60%}, {nam
 // functions that it starts.
 func open(t *testing.T, cfg *config.Config) (*Manager, *[]func(context.Context) error) {
 	t.Helper()
+	fastpathtest.Repeat(t)
 	now := clock.NewBoot().Now
 	m := New(cfg, Deps{Log: slog.New(slog.DiscardHandler), Now: now, Relaxed: now, DrainMax: time.Second, Budgets: func() gate.Budgets {
 		return gate.Budgets{{Name: "origin", Classes: []string{"high", "low"}, Limiter: enforce.NewLimiter(enforce.LimiterConfig{Classes: 2}, now())}}

@@ -35,6 +35,10 @@ func (d *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	d.gate.Load().ServeHTTP(w, r)
 }
 
+// FastPathAwaitsBodies gives the listener the server's fast path, on the same terms as a bare gate.
+// See FastHandler in enforce/internal/httpserver.
+func (*listener) FastPathAwaitsBodies() bool { return false }
+
 func (d *listener) listen(address string, at int, name string) (l net.Listener, err error) {
 	if d.deps.Listen != nil {
 		l, err = d.deps.Listen(address)

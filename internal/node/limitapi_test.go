@@ -13,6 +13,8 @@ import (
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/subak-io/subak/internal/base/fastpath/fastpathtest"
 )
 
 type apiReply struct {
@@ -37,6 +39,7 @@ func postJSON(t *testing.T, url, token, body string) (reply apiReply) {
 }
 
 func (l *testNode) apiURL(route string) string {
+	fastpathtest.Repeat(l.t)
 	addrs := l.node.frontends.Addrs()
 	return fmt.Sprintf("http://%s/v1/%s", addrs[len(addrs)-1], route)
 }

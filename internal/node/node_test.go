@@ -23,6 +23,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/subak-io/subak/internal/base/fastpath/fastpathtest"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/state"
@@ -30,7 +31,7 @@ import (
 
 // A memberlist probe may outlive Shutdown by the probe timeout, and there is no way to wait for it.
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
+	goleak.VerifyTestMain(fastpathtest.BothPaths{M: m}, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),
 		goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).Ping"))
 }
 
@@ -184,6 +185,7 @@ func (l *testNode) end() {
 }
 
 func (l *testNode) url(path string) string {
+	fastpathtest.Repeat(l.t)
 	return "http://" + l.node.frontends.Addrs()[0].String() + path
 }
 

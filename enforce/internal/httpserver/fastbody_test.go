@@ -15,7 +15,7 @@ import (
 // bodyEcho responds with whether the request took the fast path, and the start of its body.
 type bodyEcho struct{}
 
-func (bodyEcho) RespondsPromptly(body []byte) bool { return string(body) != "slow" }
+func (bodyEcho) FastPathAwaitsBodies() bool { return true }
 
 func (bodyEcho) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start, _ := io.ReadAll(io.LimitReader(r.Body, 4))
@@ -30,8 +30,7 @@ func TestSmallBodiesTakeTheFastPathAndKeepTheirBoundaries(t *testing.T) {
 		"pipelined":           {post("a") + post("b"), "true:a true:b"},
 		"in pieces":           {post("a") + head + "Content-Length: 2\r\n\r\n|b|c" + post("d"), "true:a true:bc true:d"},
 		"a request in a body": {post("abcd"+post("x")) + post("b"), "true:abcd true:b"},
-		"not prompt":          {post("a") + post("slow") + post("b"), "true:a false:slow false:b"},
-		"large":               {post(strings.Repeat("a", fastHeadMax)) + post("b"), "false:aaaa false:b"},
+		"large":               {post(strings.Repeat("a", fastRequestMax)) + post("b"), "false:aaaa false:b"},
 		"chunked":             {head + "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n", "false:a"},
 		"Expect":              {head + "expect: 100-continue\r\nContent-Length: 1\r\n\r\n", "100"},
 		"two lengths":         {head + "Content-Length: 1\r\nContent-Length: 1\r\n\r\na", "400"},

@@ -1,43 +1,64 @@
 package httpserver
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
 	"io"
-	"net"
 	"net/http"
+	"os"
 	"runtime/debug"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/net/http/httpguts"
 )
 
-// fastConn serves simple requests (see plain) on a listener that serves only forward-auth checks,
-// and at the limit API. It avoids the goroutine, contexts, buffers and maps that net/http prepares
-// for each request in case the handler blocks, streams or hijacks.
+// FastHandler is a handler whose simple requests (see fastParser) may bypass net/http's server. It
+// may block and stream, but accepts these differences:
+//
+//   - A request's context is that of its connection. It ends when the client is gone, but not when
+//     the handler returns, and it lacks net/http's values.
+//   - The response's header map is reused after the handler returns.
+//   - It cannot set Transfer-Encoding or a write deadline, and can hijack the connection only if the
+//     request asks for an upgrade.
+type FastHandler interface {
+	http.Handler
+	// FastPathAwaitsBodies reports whether the server may wait for a small body before it calls the
+	// handler. Otherwise a request whose body has not arrived with its head goes to net/http.
+	FastPathAwaitsBodies() bool
+}
+
+// Release declares that nothing will use the request, or its URL, header map, value slices or body,
+// after the handler returns, so that the fast path can reuse them. Strings stay valid.
+func Release(w http.ResponseWriter) {
+	if w, ok := w.(*fastResponse); ok {
+		w.released = true
+	}
+}
+
+// fastConn serves the simple requests of an HTTP/1 connection. It avoids the goroutine, contexts and
+// maps that net/http prepares for each request. Like net/http it works on top of guarded, which
+// detects disconnects, announces a shutdown and closes the connection.
 //
 // At the first request that is not simple, the connection is handed to net/http permanently, with
-// that request's bytes. So the fast path rejects nothing, and unusual input is handled as on any
-// listener.
+// that request's bytes. So the fast path rejects nothing.
 type fastConn struct {
-	net.Conn
-	cfg     *Config
-	http    *http.Server // for its handler and its log
-	leaving context.Context
-	stopped context.Context
-	awaited *head
-	tls     *tls.ConnectionState // nil in clear text
+	server *Server
+	client *guarded
+	tls    *tls.ConnectionState // nil in clear text
+	state  atomic.Uint32
+
+	parser fastParser
+	buffer []byte
+	unread []byte    // the part of buffer that is not yet served
+	headBy time.Time // when the header timeout expires; zero while the connection is idle
+	out    fastResponse
+
+	// Set at the first simple request.
 	peer    string
-	in      *bufio.Reader
-	out     fastResponse
-	framing framing // validates the request heads read so far
-	state   atomic.Uint32
+	ctx     context.Context
+	cancel  context.CancelFunc
+	watcher *time.Timer   // runs watch
+	watched chan struct{} // receives when watch returns
 }
 
 // The states of a fastConn. The reading goroutine and Shutdown both use compare-and-swap to leave
@@ -48,166 +69,208 @@ const (
 	fastOver
 )
 
-// fastHeadMax is the largest request head that the fast path handles. It equals the combined size
-// of net/http's read and write buffers.
-const fastHeadMax = 8 << 10
+const (
+	// fastBufferMin is the first size of the read buffer, which grows up to fastRequestMax.
+	fastBufferMin = 2 << 10
+	// fastPiecesMax bounds how often the fast path parses a request that is still arriving, before it
+	// hands the connection to net/http. It exceeds the number of reads that the largest request needs
+	// on Ethernet.
+	fastPiecesMax = 10
+	// requestStart is the number of bytes after which net/http no longer considers a connection idle.
+	requestStart = 4
+)
 
-// fastPiecesMax bounds how often the fast path parses a request head that is still arriving, before
-// it hands the connection to net/http. It exceeds the number of Ethernet frames that the largest
-// head needs.
-const fastPiecesMax = 8
-
-var fastReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, fastHeadMax) }}
-
-// serveFast serves simple requests on the fast path. At the first other request it returns the
-// connection to hand to net/http. It returns nil when the connection has ended.
-func (s *Server) serveFast(conn net.Conn, state *tls.ConnectionState) (rest *guarded) {
-	c := &fastConn{
-		Conn: conn, cfg: &s.cfg, http: s.http, leaving: s.leaving, stopped: s.stopped, awaited: headOf(conn),
-		tls: state, peer: conn.RemoteAddr().String(),
-	}
+// serveFast serves simple requests until the connection ends, or until net/http must take it over.
+func (s *Server) serveFast(g *guarded, state *tls.ConnectionState) (handOver bool) {
+	c := &fastConn{server: s, client: g, tls: state, buffer: make([]byte, fastBufferMin)}
+	c.parser.headMax = min(s.cfg.HeaderBytes, fastRequestMax)
 	defer context.AfterFunc(s.stopped, c.closeIfIdle)()
-	c.in = fastReaders.Get().(*bufio.Reader)
-	c.in.Reset(conn)
 	defer func() {
-		c.in.Reset(nil)
-		fastReaders.Put(c.in)
-		c.logPanic(recover())
-		if rest == nil {
-			conn.Close()
+		if c.cancel != nil {
+			c.cancel()
+		}
+		if !handOver {
+			_ = g.Close()
 		}
 	}()
-	c.out.header = http.Header{}
-	c.readWithin(s.cfg.HeaderTimeout)
-	bodies, _ := s.http.Handler.(FastBodyHandler)
-	for {
-		buffered, whole, err := c.head()
-		if err == nil && bodies != nil {
-			buffered, whole, err = c.withBody(bodies, buffered, whole)
+	for c.startHeaderTimeout(); ; {
+		r, err := c.next()
+		if err != nil || !c.state.CompareAndSwap(fastWaiting, fastBusy) {
+			return false
 		}
-		if err != nil {
-			return nil
+		if r == nil {
+			c.giveBack()
+			return true
 		}
-		second := c.framing.second
-		r := c.plain(buffered[:whole])
-		if !c.state.CompareAndSwap(fastWaiting, fastBusy) {
-			return nil
-		}
-		if r == nil { // net/http must parse the request again; buffered still holds it, with at most the case of header names changed
-			rest = s.guard(conn)
-			rest.ahead, rest.framing.second = bytes.Clone(buffered), second
-			return rest
-		}
-		if !c.respond(r) {
-			return nil
+		if !c.respond(r) || !c.becomeIdle() {
+			return false
 		}
 	}
 }
 
-func (c *fastConn) readWithin(d time.Duration) { _ = c.SetReadDeadline(time.Now().Add(d)) }
+func (c *fastConn) startHeaderTimeout() {
+	c.headBy = time.Now().Add(c.server.cfg.HeaderTimeout)
+	_ = c.client.SetReadDeadline(c.headBy) // if it fails, so does the read
+}
 
-// head waits for a request head (request line and headers), and returns the buffered bytes and the
-// head's length. The length is 0 if net/http must handle the request: its head is too large,
-// truncated, malformed so far, or preceded by a stray line end.
-func (c *fastConn) head() (buffered []byte, whole int, err error) {
-	for pieces := 0; ; _, err = c.in.Peek(len(buffered) + 1) {
-		buffered, _ = c.in.Peek(c.in.Buffered()) // reading may have moved the buffer's contents
-		end := bytes.Index(buffered, []byte("\r\n\r\n"))
-		switch {
-		case len(buffered) > 0 && lineEnd(buffered[0]):
-			return buffered, 0, nil
-		case end >= 0:
-			return buffered, end + 4, nil
-		case errors.Is(err, bufio.ErrBufferFull), errors.Is(err, io.EOF) && len(buffered) > 0:
-			return buffered, 0, nil
-		case err != nil:
-			return nil, 0, err
+// next waits for a request. It returns nil without an error if net/http must handle the input.
+func (c *fastConn) next() (*fastRequest, error) {
+	for pieces, awaitsBody := 0, false; ; {
+		if c.unread = c.unread[c.client.framing.skip(c.unread):]; len(c.unread) > 0 {
+			r, result := c.parse()
+			switch pieces++; {
+			case result == simple:
+				return r, nil
+			case result == notSimple, pieces > fastPiecesMax, result == partialBody && !c.server.fast.FastPathAwaitsBodies():
+				return nil, nil
+			case result == partialBody && !awaitsBody: // a body gets as much time as a head
+				awaitsBody = true
+				c.startHeaderTimeout()
+			case c.headBy.IsZero() && len(c.unread) >= requestStart:
+				c.startHeaderTimeout()
+			}
 		}
-		if len(buffered) == 0 {
-			continue
-		}
-		if pieces++; pieces > fastPiecesMax || !c.needsMore(buffered) {
-			return buffered, 0, nil
-		}
-		if pieces == 1 {
-			c.readWithin(c.cfg.HeaderTimeout)
+		if err := c.fill(); errors.Is(err, io.EOF) && len(c.unread) > 0 {
+			return nil, nil
+		} else if err != nil {
+			return nil, err
 		}
 	}
 }
 
-// needsMore reports whether net/http would wait for the rest of an unfinished head. If net/http
-// would respond immediately, the fast path must not wait either: for example, a head with bare LF
-// line ends never gets its CRLF CRLF.
-func (c *fastConn) needsMore(unfinished []byte) bool {
-	trial := framing{second: c.framing.second}
-	if len(unfinished) > c.cfg.HeaderBytes || trial.check(unfinished) < len(unfinished) {
-		return false
+// parse takes a simple request from the unread input.
+func (c *fastConn) parse() (*fastRequest, parsed) {
+	r := fastRequests.Get().(*fastRequest)
+	size, result := c.parser.parse(r, c.unread)
+	if result != simple {
+		r.recycle()
+		return nil, result
 	}
-	var rest missingRest
-	// Run the parser only to see whether it asks rest for more bytes. Its result is always an
-	// error, because the request head is incomplete.
-	_, _ = http.ReadRequest(bufio.NewReader(io.MultiReader(bytes.NewReader(unfinished), &rest)))
-	return rest.wanted
+	c.unread = c.unread[size:]
+	c.client.framing.second, c.client.framing.blank = true, 0
+	return r, simple
 }
 
-// missingRest is a reader that stands in for the bytes not yet received, and records whether the
-// parser asked for them.
-type missingRest struct{ wanted bool }
-
-func (m *missingRest) Read([]byte) (int, error) {
-	m.wanted = true
-	return 0, io.EOF
+// fill reads more input.
+func (c *fastConn) fill() error {
+	if len(c.unread) == len(c.buffer) {
+		c.buffer = make([]byte, 2*len(c.buffer))
+	}
+	kept := copy(c.buffer, c.unread)
+	n, err := c.client.next(c.buffer[kept:])
+	if c.unread = c.buffer[:kept+n]; n > 0 {
+		return nil // the next read returns err again
+	}
+	return err
 }
 
-// plain parses a request that the fast path can serve: keep-alive HTTP/1.1 with one valid Host, a
-// path, no Expect, and no body unless withBody has added it to head. For anything else it returns
-// nil. It is at least as strict as net/http.
-func (c *fastConn) plain(head []byte) *http.Request {
-	if len(head) == 0 || len(head) > c.cfg.HeaderBytes || c.framing.check(head) < len(head) || !c.framing.between() {
-		return nil
+// giveBack prepares the connection for net/http, which will take it for a new one.
+func (c *fastConn) giveBack() {
+	g := c.client
+	if !c.headBy.IsZero() {
+		g.headBy.Store(new(c.headBy))
 	}
-	r, err := http.ReadRequest(c.in)
-	if err != nil || r.ProtoMajor != 1 || r.ProtoMinor != 1 || r.Method == http.MethodHead ||
-		!strings.HasPrefix(r.RequestURI, "/") || r.Host == "" || !httpguts.ValidHostHeader(r.Host) || len(r.Header["Expect"]) > 0 {
-		return nil
+	// Stray bytes after a request get no response, which the client might take for its next one's.
+	if trial := g.framing; g.reused.Load() && trial.check(c.unread) < requestStart {
+		g.muted.Store(true)
 	}
-	if keep := r.Header["Connection"]; len(keep) > 1 || len(keep) == 1 && !strings.EqualFold(keep[0], "keep-alive") {
-		return nil
-	}
-	for name := range r.Header {
-		if !httpguts.ValidHeaderFieldName(name) {
-			return nil
-		}
-	}
-	r.RemoteAddr, r.TLS = c.peer, c.tls
-	return r
+	g.ahead = append(c.unread, g.ahead...)
 }
 
 // respond serves one request, and reports whether the connection stays open.
-func (c *fastConn) respond(r *http.Request) (more bool) {
-	c.awaited.reset()
-	c.out.reset()
-	c.http.Handler.ServeHTTP(&c.out, r)
-	_ = r.Body.Close() // skips what the handler has not read; the entire body is buffered
-	now := time.Now()
-	c.out.finish(now, c.leaving.Err() != nil)
-	if _, err := c.Write(c.out.text.Bytes()); err != nil || c.out.last {
-		return false
+func (c *fastConn) respond(r *fastRequest) (more bool) {
+	g := c.client
+	g.head.await(false)
+	g.complete.Store(true)
+	_ = g.Conn.SetReadDeadline(time.Time{})
+	if c.ctx == nil {
+		c.peer, c.watched = g.RemoteAddr().String(), make(chan struct{}, 1)
+		c.ctx, c.cancel = context.WithCancel(connContext(c.server.baseContext(nil), g))
+		c.watcher = time.AfterFunc(watchAfter, c.watch)
+	} else {
+		c.watcher.Reset(watchAfter)
 	}
-	_ = c.SetReadDeadline(now.Add(c.cfg.IdleTimeout))
-	c.state.Store(fastWaiting)
-	return c.stopped.Err() == nil // Shutdown may have skipped this connection while it was busy
+	r.RemoteAddr, r.TLS = c.peer, c.tls
+	r.Request = *r.WithContext(c.ctx)
+	saidAll := r.Close && r.ContentLength == 0 // some clients send a line end after a body
+
+	more = c.handle(&r.Request)
+	c.stopWatching()
+	if c.out.released {
+		r.recycle()
+	}
+	if more && c.ctx.Err() == nil {
+		return true
+	}
+	// Nothing may have looked for further input, so assume that there is some (see linger). The
+	// exception keeps a connection for one small request cheap.
+	if !saidAll || len(c.unread) > 0 || c.out.written > wireBuffer {
+		g.surplus.Store(true)
+	}
+	return false
 }
 
-// logPanic logs a panic of the handler; it ends this connection and nothing else.
-func (c *fastConn) logPanic(cause any) {
-	if err, _ := cause.(error); cause != nil && !errors.Is(err, http.ErrAbortHandler) {
-		c.http.ErrorLog.Printf("panic serving %s: %v\n%s", c.peer, cause, debug.Stack())
+// handle calls the handler and completes its response. A panic ends this connection and nothing else.
+func (c *fastConn) handle(r *http.Request) (more bool) {
+	defer func() {
+		cause := recover()
+		if cause == nil {
+			return
+		}
+		if err, _ := cause.(error); !errors.Is(err, http.ErrAbortHandler) {
+			c.server.http.ErrorLog.Printf("panic serving %s: %v\n%s", c.peer, cause, debug.Stack())
+		}
+		c.cancel()
+		_ = c.out.wire.Flush()
+	}()
+	c.out.begin(c, r)
+	c.server.fast.ServeHTTP(&c.out, r)
+	return c.out.finish()
+}
+
+// Write sends a part of a response, and cancels the request if that fails.
+func (c *fastConn) Write(p []byte) (int, error) {
+	n, err := c.client.Write(p)
+	if err != nil {
+		c.cancel()
+		_ = c.client.socket().Close()
 	}
+	return n, err
+}
+
+// watch cancels the request when the client is gone. It runs on its own goroutine during a response
+// that has taken watchAfter, and is the connection's only reader until stopWatching returns.
+func (c *fastConn) watch() {
+	stop := context.AfterFunc(c.server.closed, c.cancel)
+	err := c.client.awaitDisconnect(make([]byte, 1))
+	if stop(); !c.client.interrupted.Load() || !errors.Is(err, os.ErrDeadlineExceeded) {
+		c.cancel()
+	}
+	c.watched <- struct{}{}
+}
+
+func (c *fastConn) stopWatching() {
+	if !c.watcher.Stop() {
+		_ = c.client.SetReadDeadline(time.Unix(1, 0))
+		<-c.watched
+		_ = c.client.SetReadDeadline(time.Time{})
+	}
+}
+
+// becomeIdle reports whether the connection may wait for another request.
+func (c *fastConn) becomeIdle() bool {
+	g := c.client
+	g.responseDone()
+	g.surplus.Store(len(c.unread)+len(g.ahead) > 0)
+	g.head.await(true)
+	c.headBy = time.Time{}
+	_ = g.Conn.SetReadDeadline(g.begin.Add(time.Since(g.begin)).Add(c.server.cfg.IdleTimeout)) // time.Now would read two clocks
+	c.state.Store(fastWaiting)
+	return !g.last.Load() && c.server.stopped.Err() == nil // Shutdown may have skipped this connection while it was busy
 }
 
 func (c *fastConn) closeIfIdle() {
 	if c.state.CompareAndSwap(fastWaiting, fastOver) {
-		_ = c.Close()
+		_ = c.client.Close()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -86,13 +87,16 @@ func echoRequest(w http.ResponseWriter, r *http.Request) {
 	if r.Context().Value(http.ServerContextKey) == nil {
 		fastResponses.Add(1)
 	}
+	defer Release(w)
 	body, err := io.ReadAll(r.Body)
 	var fields []string
 	for name, v := range r.Header {
 		fields = append(fields, fmt.Sprintf("%q=%q", name, v))
 	}
 	slices.Sort(fields)
-	seen := fmt.Sprintf("%q %q %q %q %q %q %v %v %v %d %v %q %v %q", r.Method, r.RequestURI, r.URL, r.Proto, r.Host, r.RemoteAddr,
+	target := *r.URL
+	target.User = nil // a pointer; RequestURI has its text
+	seen := fmt.Sprintf("%q %q %#v %q %q %q %v %v %v %d %v %q %v %q", r.Method, r.RequestURI, target, r.Proto, r.Host, r.RemoteAddr,
 		r.Close, r.TransferEncoding, r.TLS, r.ContentLength, r.Trailer, body, err != nil, fields)
 	h := fnv.New64()
 	io.WriteString(h, seen)
@@ -115,13 +119,25 @@ func echoRequest(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+type fastFunc struct{ http.HandlerFunc }
+
+func (fastFunc) FastPathAwaitsBodies() bool { return false }
+
+// onPath returns h with or without the fast path.
+func onPath(fast bool, h http.HandlerFunc) http.Handler {
+	if fast {
+		return fastFunc{h}
+	}
+	return h
+}
+
 // serverPair is one server with the fast path, and one that uses only net/http.
 type serverPair struct{ fast, plain *scripts }
 
-func newServerPair(t testing.TB) serverPair {
-	start := func(cfg Config) *scripts {
-		cfg.HeaderBytes, cfg.HeaderTimeout, cfg.IdleTimeout, cfg.WriteStall = 5000, time.Minute, time.Minute, time.Minute
-		s, err := New(cfg, http.HandlerFunc(echoRequest), slog.New(slog.DiscardHandler))
+func newServerPair(t testing.TB, h http.HandlerFunc) serverPair {
+	start := func(fast bool) *scripts {
+		cfg := Config{HeaderBytes: 5000, HeaderTimeout: time.Minute, IdleTimeout: time.Hour, WriteStall: time.Minute}
+		s, err := New(cfg, onPath(fast, h), slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -136,7 +152,7 @@ func newServerPair(t testing.TB) serverPair {
 		})
 		return l
 	}
-	return serverPair{fast: start(Config{Fast: true}), plain: start(Config{})}
+	return serverPair{fast: start(true), plain: start(false)}
 }
 
 // ask sends pieces on a new connection, and returns the server's entire output.
@@ -149,15 +165,11 @@ func (l *scripts) ask(pieces [][]byte) string {
 	return c.got.String()
 }
 
-// normalizeResponses sorts the headers of every response, and removes the Date header.
+var dateField = regexp.MustCompile(`Date: \w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT`)
+
+// normalizeResponses replaces the time in the Date headers.
 func normalizeResponses(text string) string {
-	parts := strings.Split(text, "\r\n\r\n")
-	for i, p := range parts {
-		lines := slices.DeleteFunc(strings.Split(p, "\r\n"), func(l string) bool { return strings.HasPrefix(l, "Date: ") })
-		slices.Sort(lines)
-		parts[i] = strings.Join(lines, "\r\n")
-	}
-	return strings.Join(parts, "\r\n\r\n")
+	return dateField.ReplaceAllLiteralString(text, "Date: now")
 }
 
 // badRequest is the response with which net/http closes a connection that it cannot parse.
@@ -184,7 +196,7 @@ func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte
 }
 
 // plainHeads is the number of entries in heads that qualify for the fast path.
-const plainHeads = 9
+const plainHeads = 15
 
 var heads = []string{
 	"GET / HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -197,15 +209,27 @@ var heads = []string{
 	"CONNECT /x HTTP/1.1\r\nHost: a:80\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nX: \xff\t \r\n\r\n",
 	"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
+	"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
+	"\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET /a%2fb/é*#? HTTP/1.1\r\nhOST:a\r\nX:\r\nY: 1\r\nx: 2\r\n\r\n",
+	"GET /? HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("X: "+strings.Repeat("x", 40)+"\r\n", fastFieldsMax-1) + "\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\n" + strings.Repeat("X: x\r\n", fastFieldsMax) + "\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nConnection: clo\u017fe\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n",
+	"GET /?a b HTTP/1.1\r\nHost: a\r\n\r\n",
+	"GET / HTTP/1.1\r\nHost: a\r\nX: a\rb\r\n\r\n",
+	"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: +1\r\n\r\na",
+	"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 0000000000000000001\r\n\r\na",
+	"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\ncontent-length: 1\r\n\r\na",
+	"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
 	"POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nTrailer: X\r\n\r\n5\r\nhello\r\n0\r\nX: y\r\n\r\n",
 	"POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\nhello",
 	"GET / HTTP/1.1\r\nHost: a\r\nExpect: a cake\r\n\r\n",
-	"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n",
 	"OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n",
 	"CONNECT a:80 HTTP/1.1\r\nHost: a:80\r\n\r\n",
 	"CONNECT  HTTP/1.1\r\nHost: a:80\r\n\r\n",
 	"GET http://b/ HTTP/1.1\r\nHost: a\r\n\r\n",
-	"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nConnection: x\r\nConnection: close\r\n\r\n",
 	"GET / HTTP/1.0\r\nHost: a\r\n\r\n",
 	"GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
@@ -226,7 +250,6 @@ var heads = []string{
 	"G?T / HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET / HTTP/1.1\nHost: a\n\n",
 	"GET / HTTP/1.1\r\nHost: a\r\n b\r\n\r\n",
-	"\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n",
 	"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 4990) + "\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nX: " + strings.Repeat("x", 7000) + "\r\n\r\n",
@@ -237,7 +260,7 @@ var heads = []string{
 }
 
 func TestPlainRequestsAloneTakeTheFastPath(t *testing.T) {
-	tw := newServerPair(t)
+	tw := newServerPair(t, echoRequest)
 	for i, h := range heads {
 		before := fastResponses.Load()
 		tw.fast.ask([][]byte{[]byte(h)})
@@ -248,7 +271,7 @@ func TestPlainRequestsAloneTakeTheFastPath(t *testing.T) {
 }
 
 func TestTheFastPathAnswersLikeNetHTTP(t *testing.T) {
-	tw := newServerPair(t)
+	tw := newServerPair(t, echoRequest)
 	for _, h := range heads {
 		tw.same(t, [][]byte{[]byte(h)})
 		tw.same(t, [][]byte{[]byte(heads[0] + h)})
@@ -275,7 +298,7 @@ func FuzzFastPath(f *testing.F) {
 		f.Add([]byte(heads[1]+h+heads[0]), uint16(len(heads[1])+len(h)/2))
 		f.Add([]byte(h), uint16(0))
 	}
-	tw := newServerPair(f)
+	tw := newServerPair(f, echoRequest)
 	f.Fuzz(func(t *testing.T, data []byte, cut uint16) {
 		at := min(int(cut), len(data))
 		pieces := [][]byte{data[:at], data[at:]}

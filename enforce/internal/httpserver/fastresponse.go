@@ -1,84 +1,150 @@
 package httpserver
 
 import (
-	"bytes"
+	"bufio"
+	"fmt"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
-
-	"golang.org/x/net/http/httpguts"
 )
 
-// fastResponse is the http.ResponseWriter of the fast path. It buffers the entire response and sets
-// Content-Length and Date. It sends no 1xx response and does not sniff the content type.
+// The sizes of net/http's buffers. With the same sizes, the same responses get a Content-Length, and
+// a client has received the same part of a response that pauses or is aborted.
+const bodyBuffer, wireBuffer = 2 << 10, 4 << 10
+
+// fastResponse is the http.ResponseWriter of the fast path. It sends the same bytes as net/http's,
+// within the limits that [FastHandler] states. It belongs to one connection, so that a stray write
+// cannot reach another client.
+//
+// A body passes through two buffers. The head is completed when the first one is flushed: if the
+// handler has returned by then, the body's length is known, and otherwise the body is sent in chunks.
 type fastResponse struct {
-	header http.Header
-	status int
-	text   bytes.Buffer // the head; after finish, the whole response
-	body   bytes.Buffer
-	last   bool // the connection is to be closed
-	date   []byte
-	second int64 // the Unix time that date represents
+	*responseBuffers // nil between requests
+	conn             *fastConn
+
+	toHEAD    bool  // the request's method is HEAD
+	last      bool  // the connection is to be closed
+	status    int   // 0 until the final status is set
+	length    int64 // the Content-Length, or -1
+	written   int64
+	implied   impliedFields
+	trailers  []string // the names that the head announces
+	committed bool     // the head is complete
+	chunked   bool
+	returned  bool // the handler has returned
+	released  bool // see Release
 }
 
-// ownFields are the headers that the server controls. A handler's values for them are not written.
-var ownFields = map[string]bool{"Connection": true, "Content-Length": true, "Date": true, "Trailer": true, "Transfer-Encoding": true}
-
-func (a *fastResponse) reset() {
-	clear(a.header)
-	a.text.Reset()
-	a.body.Reset()
-	a.status, a.last = 0, false
+// responseBuffers is the memory that a connection needs only while it responds.
+type responseBuffers struct {
+	header     http.Header
+	fields     []responseField
+	head       []byte
+	body, wire *bufio.Writer
+	date       []byte
+	second     int64 // the Unix time that date represents
 }
 
-func (a *fastResponse) Header() http.Header { return a.header }
+var responsePool = sync.Pool{New: func() any {
+	return &responseBuffers{header: http.Header{}, body: bufio.NewWriterSize(nil, bodyBuffer), wire: bufio.NewWriterSize(nil, wireBuffer)}
+}}
 
-func (a *fastResponse) WriteHeader(status int) {
-	if a.status != 0 || status < http.StatusOK {
-		return
+func (w *fastResponse) begin(c *fastConn, r *http.Request) {
+	*w = fastResponse{responseBuffers: responsePool.Get().(*responseBuffers), conn: c, toHEAD: r.Method == http.MethodHead, last: r.Close, length: -1}
+	w.body.Reset(bodyFramer{w})
+	w.wire.Reset(c)
+}
+
+func (w *fastResponse) Header() http.Header { return w.header }
+
+func (w *fastResponse) WriteHeader(status int) {
+	switch {
+	case w.status != 0:
+	case status < 100 || status > 999:
+		panic(fmt.Sprintf("invalid WriteHeader code %v", status))
+	case status < http.StatusOK && status != http.StatusSwitchingProtocols:
+		w.sendInterim(status)
+	default:
+		w.status = status
+		w.startHead()
 	}
-	a.status = status
-	a.text.WriteString("HTTP/1.1 ")
-	a.number(status)
-	a.text.WriteByte(' ')
-	a.text.WriteString(http.StatusText(status))
-	a.text.WriteString("\r\n")
-	if len(a.header) > 0 {
-		a.last = httpguts.HeaderValuesContainsToken(a.header["Connection"], "close")
-		_ = a.header.WriteSubset(&a.text, ownFields) // a bytes.Buffer never fails
-	}
 }
 
-func (a *fastResponse) Write(p []byte) (int, error) {
-	a.WriteHeader(http.StatusOK)
-	if !a.mayHaveBody() {
+func (w *fastResponse) Write(p []byte) (int, error) {
+	if w.WriteHeader(http.StatusOK); len(p) == 0 {
+		return 0, nil
+	}
+	if !w.mayHaveBody() {
 		return 0, http.ErrBodyNotAllowed
 	}
-	return a.body.Write(p)
+	if w.written += int64(len(p)); w.length >= 0 && w.written > w.length {
+		return 0, http.ErrContentLength
+	}
+	return w.body.Write(p)
 }
 
-func (a *fastResponse) mayHaveBody() bool {
-	return a.status != http.StatusNoContent && a.status != http.StatusNotModified
+func (w *fastResponse) mayHaveBody() bool {
+	return w.status >= http.StatusOK && w.status != http.StatusNoContent && w.status != http.StatusNotModified
 }
 
-func (a *fastResponse) number(n int) {
-	a.text.Write(strconv.AppendInt(a.text.AvailableBuffer(), int64(n), 10))
+// FlushError implements Flush for an http.ResponseController.
+func (w *fastResponse) FlushError() error {
+	w.flushBody()
+	return w.wire.Flush()
 }
 
-func (a *fastResponse) finish(now time.Time, last bool) {
-	a.WriteHeader(http.StatusOK)
-	if s := now.Unix(); s != a.second {
-		a.second, a.date = s, now.UTC().AppendFormat(a.date[:0], http.TimeFormat)
+func (w *fastResponse) Flush() { _ = w.FlushError() }
+
+// flushBody moves the head and the body so far to w.wire, which keeps any error for its next Flush.
+func (w *fastResponse) flushBody() {
+	w.WriteHeader(http.StatusOK)
+	_ = w.body.Flush()
+	w.commitHead(nil)
+}
+
+// SetReadDeadline and EnableFullDuplex have nothing to do, because the request's body has arrived.
+func (*fastResponse) SetReadDeadline(time.Time) error { return nil }
+func (*fastResponse) EnableFullDuplex() error         { return nil }
+
+// finish sends the rest of the response, and reports whether another may follow it.
+func (w *fastResponse) finish() (more bool) {
+	w.returned = true
+	if w.flushBody(); w.chunked {
+		_, _ = w.wire.WriteString("0\r\n")
+		_ = w.trailer().Write(w.wire)
+		_, _ = w.wire.WriteString("\r\n")
 	}
-	a.text.WriteString("Date: ")
-	a.text.Write(a.date)
-	if a.last = a.last || last; a.last {
-		a.text.WriteString("\r\nConnection: close")
+	err := w.wire.Flush()
+	w.recycle()
+	truncated := !w.toHEAD && w.mayHaveBody() && w.length >= 0 && w.written != w.length
+	return err == nil && !truncated && !w.last
+}
+
+func (w *fastResponse) recycle() {
+	b := w.responseBuffers
+	if w.responseBuffers = nil; cap(b.head) > fastRequestMax || len(b.header) > fastFieldsMax {
+		return // one large head must not make later responses expensive
 	}
-	if a.mayHaveBody() {
-		a.text.WriteString("\r\nContent-Length: ")
-		a.number(a.body.Len())
+	clear(b.header)
+	b.body.Reset(nil)
+	b.wire.Reset(nil)
+	responsePool.Put(b)
+}
+
+// bodyFramer moves a piece of the body from the first buffer to the second.
+type bodyFramer struct{ w *fastResponse }
+
+func (f bodyFramer) Write(p []byte) (int, error) {
+	w := f.w
+	switch w.commitHead(p); {
+	case w.toHEAD:
+		return len(p), nil
+	case !w.chunked:
+		return w.wire.Write(p)
 	}
-	a.text.WriteString("\r\n\r\n")
-	a.text.Write(a.body.Bytes())
+	_, _ = w.wire.Write(append(strconv.AppendInt(w.wire.AvailableBuffer(), int64(len(p)), 16), "\r\n"...))
+	n, _ := w.wire.Write(p)
+	_, err := w.wire.WriteString("\r\n") // a bufio.Writer repeats its first error
+	return n, err
 }

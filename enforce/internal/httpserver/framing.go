@@ -229,7 +229,7 @@ func (f *framing) chunkSize(text []byte) (problem string) {
 	return ""
 }
 
-func folded(text []byte) bool { return text[0] == ' ' || text[0] == '\t' }
+func folded(text []byte) bool { return isBlank(text[0]) }
 
 // isField reports whether a line is the field of that name; a blank before the
 // colon is left to net/http, which refuses it.
@@ -238,4 +238,15 @@ func isField(text []byte, name string) bool {
 	return text[0]|0x20 == name[0] && len(text) > len(name) && text[len(name)] == ':' && bytes.EqualFold(text[:len(name)], []byte(name))
 }
 
-func trim(v []byte) []byte { return bytes.Trim(v, " \t") }
+// trim removes spaces and tabs. It is several times as fast as bytes.Trim.
+func trim(v []byte) []byte {
+	for len(v) > 0 && isBlank(v[0]) {
+		v = v[1:]
+	}
+	for len(v) > 0 && isBlank(v[len(v)-1]) {
+		v = v[:len(v)-1]
+	}
+	return v
+}
+
+func isBlank(c byte) bool { return c == ' ' || c == '\t' }

@@ -31,8 +31,8 @@ import (
 //
 // Nothing that an HTTP/1 client sends, or stops sending, after a complete request ends that
 // request. net/http cancels a request at any read error, including EOF, so guarded hides all input
-// that follows a request until the response is complete. The fast path does not read while it
-// responds. A tunnel passes EOF on to the backend.
+// that follows a request until the response is complete. The fast path uses the same code.
+// A tunnel passes EOF on to the backend.
 //
 // A client that has disconnected and one that has only closed its sending half both send a FIN.
 // Only a write distinguishes them, because the former replies with a reset. Every response begins
@@ -47,8 +47,8 @@ const (
 	probeEvery = 250 * time.Millisecond
 	firstByte  = "H" // of "HTTP/1.x"
 
-	// watchAfter is how long a reused connection waits before it starts the background read that
-	// detects a disconnect. If the response is faster than that, the read is saved.
+	// watchAfter is how long a connection that is reused or on the fast path waits before it starts
+	// the background read that detects a disconnect. If the response is faster, the read is saved.
 	watchAfter = 50 * time.Millisecond
 	// The most input that is buffered after a complete request; the rest stays in the kernel's
 	// buffer.
@@ -80,13 +80,16 @@ type guarded struct {
 	surplus        atomic.Bool // the client may have sent more than was read
 	reused         atomic.Bool // the connection has served a request before
 	last           atomic.Bool // a response was sent with Connection: close
-	late           atomic.Bool // the header timeout expired in the middle of a line
+	muted          atomic.Bool // net/http's response to an incomplete request is not to be sent
 	finEndsRequest atomic.Bool // like finMeansGone, for the current request only
 	hijacked       atomic.Bool
 	closed         atomic.Bool
 	pausing        atomic.Bool
 	interrupted    atomic.Bool   // net/http is aborting its pending Read
 	wake           chan struct{} // closed or interrupted may have changed
+
+	// headBy is the deadline of a head that began to arrive on the fast path, or nil.
+	headBy atomic.Pointer[time.Time]
 
 	writing    sync.Mutex
 	responding bool // the final (non-1xx) response has begun; guarded by writing
@@ -113,7 +116,7 @@ func (c *guarded) Read(p []byte) (int, error) {
 		}
 		if err != nil {
 			if c.framing.inHead() && errors.Is(err, os.ErrDeadlineExceeded) {
-				c.late.Store(true)
+				c.muted.Store(true)
 			}
 			return 0, err
 		}
@@ -167,6 +170,11 @@ func (c *guarded) watchClient(buf []byte) error {
 			return err
 		}
 	}
+	return c.awaitDisconnect(buf)
+}
+
+// awaitDisconnect saves further input in c.ahead, until the client is gone or the read is interrupted.
+func (c *guarded) awaitDisconnect(buf []byte) error {
 	for len(c.ahead) < aheadMax {
 		n, err := c.Conn.Read(buf)
 		if n > 0 {
@@ -255,7 +263,7 @@ func (c *guarded) Write(p []byte) (int, error) {
 	// After a header timeout in the middle of a line, net/http parses the partial line and responds
 	// with 400. No client retries a 400, although the delay may have been this process's fault. So
 	// suppress the response and let the connection close, as after any other header timeout.
-	if c.late.Load() {
+	if c.muted.Load() {
 		return 0, os.ErrDeadlineExceeded
 	}
 	c.writing.Lock()
@@ -306,6 +314,13 @@ func (c *guarded) responseDone() {
 // SetReadDeadline implements net.Conn. net/http interrupts a pending read by setting a deadline far
 // in the past, so such a deadline also wakes pause.
 func (c *guarded) SetReadDeadline(t time.Time) error {
+	switch by := c.headBy.Load(); {
+	case by == nil:
+	case t.IsZero(): // net/http has read the head
+		c.headBy.Store(nil)
+	case t.After(*by):
+		t = *by
+	}
 	past := !t.IsZero() && t.Before(c.begin)
 	c.interrupted.Store(past)
 	if past && c.pausing.Load() {

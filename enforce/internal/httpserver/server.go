@@ -4,7 +4,7 @@
 //
 // net/http parses the requests and calls the handler. Below it, each connection is wrapped to time
 // out a client that stalls (conn.go), and in HTTP/1 to refuse ambiguous framing (framing.go) and to
-// decide when a request ends (guarded.go). For a handler that never blocks, simple requests bypass
+// decide when a request ends (guarded.go). For a FastHandler, simple requests bypass
 // net/http's server (fastpath.go). Partially received request heads share a bounded amount of
 // memory (heads.go). A load balancer may supply the client's address (proxyprotocol.go).
 // shutdown.go has the order in which connections end.
@@ -28,6 +28,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/tlsfiles"
+	"github.com/subak-io/subak/internal/base/fastpath"
+	"github.com/subak-io/subak/internal/base/socket"
 )
 
 // Config describes a server. It has no defaults; the fields are those of gate.Limits.
@@ -37,9 +39,6 @@ type Config struct {
 	HeaderTimeout, IdleTimeout time.Duration
 	WriteStall                 time.Duration    // 0 means no limit
 	TLS                        *tlsfiles.Config // nil in clear text
-	// Fast lets simple requests bypass net/http's server (see fastConn). The handler must then
-	// neither block nor stream.
-	Fast bool
 	// KeepsBodies is set if the handler buffers request bodies, as for calls to a language model.
 	// The handler may then leave a body unread until it has memory, so HTTP/2 needs larger windows
 	// (streamWindow). Its responses are also expensive to produce, so a client's FIN may count as a
@@ -65,6 +64,7 @@ const streamsMax, streamWindow = 250, 128 << 10
 type Server struct {
 	cfg   Config
 	http  *http.Server
+	fast  FastHandler     // nil if net/http serves all requests
 	files *tlsfiles.Files // nil without TLS
 	tls   *tls.Config     // nil without TLS
 	log   *slog.Logger
@@ -76,14 +76,15 @@ type Server struct {
 	leaving stage // first stage of shutdown: no connection is accepted, and each response closes its connection
 	stopped stage // shutdown stage: no request is read; handshakes, idle connections and the TLS file watcher end
 	ending  stage // shutdown stage: WebSockets receive a close frame
+	closed  stage // last stage: the remaining requests are aborted
 }
 
 // New returns a server for h, and reads the TLS files.
 func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
-	if _, ok := h.(FastBodyHandler); ok {
-		cfg.Fast = true
+	s := &Server{cfg: cfg, log: log, conns: newConns(), leaving: newStage(), stopped: newStage(), ending: newStage(), closed: newStage()}
+	if fast, ok := h.(FastHandler); ok && fastpath.Enabled() {
+		s.fast = fast
 	}
-	s := &Server{cfg: cfg, log: log, conns: newConns(), leaving: newStage(), stopped: newStage(), ending: newStage()}
 	s.conns.heads.capacity = max(headsCapacity, minLargeHeads*int64(cfg.HeaderBytes))
 	s.http = &http.Server{
 		Handler:           h,
@@ -150,12 +151,12 @@ func (s *Server) accept(ln net.Listener) (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		raw, isRelayed := expectRelay(raw, s.cfg.ProxyProtocolFrom)
+		raw, isRelayed := expectRelay(socket.DirectConn(raw), s.cfg.ProxyProtocolFrom)
 		switch c := s.conns.track(raw, &s.cfg); {
 		case c == nil:
 			s.refused.Add(1)
 			raw.Close()
-		case s.files == nil && !s.cfg.Fast && !isRelayed:
+		case s.files == nil && s.fast == nil && !isRelayed:
 			return s.guard(c), nil
 		default:
 			go s.prepare(c)
@@ -177,12 +178,8 @@ func (s *Server) prepare(c *conn) {
 	if r, ok := c.Conn.(*relayed); ok && !s.readRelay(c, r) {
 		return
 	}
-	if s.files == nil && !s.cfg.Fast {
-		s.handOver(s.guard(c))
-		return
-	}
 	if s.files == nil {
-		if g := s.serveFast(c, nil); g != nil {
+		if g := s.guard(c); s.fast == nil || s.serveFast(g, nil) {
 			s.handOver(g)
 		}
 		return
@@ -196,11 +193,7 @@ func (s *Server) prepare(c *conn) {
 		s.handOver(t)
 		return
 	}
-	g := s.guard(t)
-	if s.cfg.Fast {
-		g = s.serveFast(t, &state)
-	}
-	if g != nil {
+	if g := s.guard(t); s.fast == nil || s.serveFast(g, &state) {
 		s.handOver(&guardedTLS{g, t})
 	}
 }

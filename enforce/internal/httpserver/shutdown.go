@@ -81,6 +81,7 @@ func (s *Server) Close() error {
 	for _, c := range left {
 		_ = c.Close() // fails only on a connection that has just been closed
 	}
+	s.closed.begin()
 	return err
 }
 

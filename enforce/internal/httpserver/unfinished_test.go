@@ -16,8 +16,8 @@ import (
 // sendAndStay sends pieces and keeps the connection open. It returns the server's output once the
 // server is blocked. It must run in a synctest bubble.
 func sendAndStay(t *testing.T, fast bool, pieces ...string) string {
-	cfg := Config{Fast: fast, HeaderBytes: 1000, HeaderTimeout: time.Minute, IdleTimeout: time.Minute, WriteStall: time.Minute}
-	s, err := New(cfg, http.HandlerFunc(echoRequest), slog.New(slog.DiscardHandler))
+	cfg := Config{HeaderBytes: 1000, HeaderTimeout: time.Minute, IdleTimeout: time.Minute, WriteStall: time.Minute}
+	s, err := New(cfg, onPath(fast, echoRequest), slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -158,9 +158,6 @@ func FuzzParse(f *testing.F) {
 				if !sameKey || c.Name != w.Name || c.hold != w.Hold || c.estimate != w.Estimate || float64(c.cost) != cost || cost < 0 {
 					t.Errorf("got %+v, want %+v", c, w)
 				}
-				if c.wait > 0 && new(Handler).RespondsPromptly(body) {
-					t.Error("a call that waits would take the fast path")
-				}
 			}
 		}
 	})

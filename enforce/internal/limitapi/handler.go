@@ -28,6 +28,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	responses "github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/bearer"
@@ -126,11 +127,9 @@ type request struct {
 	waited                          time.Duration
 }
 
-// RespondsPromptly implements httpserver.FastBodyHandler. It rules out every body that may have the
-// field "wait", whose letters could be written as escapes.
-func (*Handler) RespondsPromptly(body []byte) bool {
-	return !bytes.Contains(body, []byte(`"wait"`)) && !bytes.Contains(body, []byte(`\u006`)) && !bytes.Contains(body, []byte(`\u007`))
-}
+// FastPathAwaitsBodies implements httpserver.FastHandler. Every call has a body, which many clients
+// send separately from the head.
+func (*Handler) FastPathAwaitsBodies() bool { return true }
 
 var jsonType = []string{"application/json"} //nolint:gochecknoglobals // never changes
 
@@ -152,6 +151,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !began.IsZero() {
 		q.log(r, rt, status, began)
 	}
+	httpserver.Release(w)
 }
 
 func (h *Handler) routeOf(path string) (rt *route) {

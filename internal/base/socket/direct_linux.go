@@ -3,6 +3,7 @@
 package socket
 
 import (
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -22,15 +23,20 @@ type directListener struct{ net.Listener }
 
 func (l directListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
+	return DirectConn(c), err
+}
+
+// DirectConn is like Direct, for one connection.
+func DirectConn(c net.Conn) net.Conn {
 	switch c.(type) {
 	case *net.TCPConn, *net.UnixConn: // only these exact types, since a wrapper may have its own Read and Write
 		if raw, err := c.(syscall.Conn).SyscallConn(); err == nil {
 			d := &directConn{Conn: c, raw: raw}
 			d.in.try, d.out.try = d.in.receive, d.out.send
-			return d, nil
+			return d
 		}
 	}
-	return c, err
+	return c
 }
 
 type directConn struct {
@@ -61,6 +67,9 @@ func (c *directConn) Read(b []byte) (int, error) {
 
 func (c *directConn) Write(b []byte) (int, error) { return c.run("write", &c.out, c.raw.Write, b) }
 
+// CloseWrite half-closes the connection.
+func (c *directConn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
+
 // run retries a read or write each time the socket becomes ready, until it completes.
 func (c *directConn) run(op string, call *call, whenReady func(func(uintptr) bool) error, b []byte) (int, error) {
 	call.Lock()
@@ -68,6 +77,9 @@ func (c *directConn) run(op string, call *call, whenReady func(func(uintptr) boo
 	call.bytes, call.n, call.errno = b, 0, 0
 	err := whenReady(call.try)
 	call.bytes = nil
+	if failed, ok := errors.AsType[*net.OpError](err); ok {
+		failed.Op = op // instead of "raw-read", which net/http does not recognize
+	}
 	if err == nil && call.errno != 0 {
 		err = &net.OpError{Op: op, Net: c.LocalAddr().Network(), Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, call.errno)}
 	}
