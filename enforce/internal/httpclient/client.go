@@ -22,6 +22,8 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/socket"
 )
 
 // ErrStale means that the backend closed a reused connection without responding, and that the
@@ -60,7 +62,7 @@ func New(fallback *http.Transport, dial DialFunc) *Client {
 
 // RoundTrip implements http.RoundTripper.
 func (cl *Client) RoundTrip(r *http.Request) (*http.Response, error) {
-	if !supported || !simple(r) {
+	if !socket.NoWait || !simple(r) {
 		return cl.fallback.RoundTrip(r)
 	}
 	head := requestHeads.Get().(*requestHead)

@@ -19,6 +19,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/socket"
 )
 
 // generous bounds waits that end at once unless the test fails.
@@ -345,7 +347,7 @@ func TestAWriteToAFullSocketEnds(t *testing.T) {
 		g := newRig(t, &http.Transport{})
 		g.overNewConnection()
 		g.pool.idle[0].raw.Control(func(fd uintptr) {
-			for writeNow(fd, make([]byte, 16)) > 0 {
+			for socket.WriteNow(fd, make([]byte, 16)) > 0 {
 			}
 		})
 		ctx, cancel := context.WithCancel(t.Context())

@@ -10,6 +10,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/socket"
 )
 
 const (
@@ -51,13 +53,13 @@ type roundTrip struct {
 	unwatch      func() bool // nil before watch
 }
 
-func newConn(socket net.Conn, p *pool) (*conn, error) {
-	raw, err := socket.(syscall.Conn).SyscallConn()
+func newConn(dialed net.Conn, p *pool) (*conn, error) {
+	raw, err := dialed.(syscall.Conn).SyscallConn()
 	if err != nil {
-		socket.Close()
+		dialed.Close()
 		return nil, err
 	}
-	c := &conn{socket: socket, raw: raw, pool: p}
+	c := &conn{socket: socket.DirectConn(dialed), raw: raw, pool: p}
 	c.in, c.sendStep = bufio.NewReaderSize(c, bufferBytes), c.checkAndWrite
 	return c, nil
 }
@@ -99,14 +101,14 @@ func (c *conn) send(request []byte) bool {
 
 // checkAndWrite returns false to wait until the socket is readable, and is then called again.
 func (c *conn) checkAndWrite(fd uintptr) (done bool) {
-	if c.unsent == nil || c.reused && !nothingToRead(fd) {
+	if c.unsent == nil || c.reused && !socket.Empty(fd) {
 		return true
 	}
 	if c.trace != nil && c.trace.GotConn != nil {
 		c.trace.GotConn(httptrace.GotConnInfo{Conn: c.socket, Reused: c.reused})
 	}
 	var err error
-	if c.written = writeNow(fd, c.unsent); c.written < len(c.unsent) {
+	if c.written = socket.WriteNow(fd, c.unsent); c.written < len(c.unsent) {
 		err = c.writeRest()
 	}
 	if c.unsent = nil; c.trace != nil && c.trace.WroteRequest != nil {
@@ -143,7 +145,7 @@ func (c *conn) Read(p []byte) (int, error) {
 
 // silent reports whether an idle connection is still open and has received nothing.
 func (c *conn) silent() (yes bool) {
-	_ = c.raw.Control(func(fd uintptr) { yes = nothingToRead(fd) })
+	_ = c.raw.Control(func(fd uintptr) { yes = socket.Empty(fd) })
 	return yes
 }
 

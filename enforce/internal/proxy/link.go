@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/httpclient"
+	"github.com/subak-io/subak/internal/base/fastpath"
 	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
@@ -109,7 +110,7 @@ type pooledTransport interface {
 
 // withFastPath lets simple requests to an http:// backend bypass t.
 func (l *link) withFastPath(t *http.Transport, dial dialFunc) pooledTransport {
-	if l.scheme != "http" {
+	if l.scheme != "http" || !fastpath.Enabled() {
 		return t
 	}
 	return httpclient.New(t, dial)
