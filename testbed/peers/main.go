@@ -70,7 +70,7 @@ func driveCommand() *cobra.Command {
 
 // serveCommand returns the hidden subcommand that runs a baseline server in a separate process.
 func serveCommand(out io.Writer) *cobra.Command {
-	collect := 0
+	var collect, size int
 	c := &cobra.Command{
 		Use: "serve KIND [BACKEND]", Hidden: true, Args: cobra.RangeArgs(1, 2),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -92,13 +92,14 @@ func serveCommand(out io.Writer) *cobra.Command {
 			case "uncounted":
 				return store.ServeUncounted(l)
 			case "backend":
-				return floor.Backend(l)
+				return floor.Backend(l, size)
 			case "proxy", "proxy-tuned":
 				return floor.Proxy(l, backend, args[0] == "proxy-tuned")
 			}
 			return fmt.Errorf("serve: no server %q", args[0])
 		},
 	}
+	c.Flags().IntVar(&size, "size", floor.SmallResponse, "bytes in each response of a backend")
 	c.Flags().IntVar(&collect, "gogc", 0, "as the variable GOGC; 0 is Go's own")
 	return c
 }

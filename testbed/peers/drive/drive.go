@@ -3,7 +3,7 @@
 // # Model
 //
 // A [Target] has a fixed number of open connections, each with a fixed number of requests in
-// flight, over HTTP/1.1 or cleartext gRPC. Requests are prepared bytes, and responses are parsed
+// flight, over HTTP/1.1, HTTP/2 or gRPC. Requests are prepared bytes, and responses are parsed
 // only far enough to verify them. The generator thus needs much less CPU than a Go server, and the
 // server limits the rate when each has one core.
 //
@@ -24,6 +24,8 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -44,6 +46,7 @@ type Kind string
 // The supported protocols.
 const (
 	HTTP  Kind = "http"  // HTTP/1.1
+	HTTP2 Kind = "h2"    // a GET over HTTP/2
 	RPC   Kind = "grpc"  // one unary method over HTTP/2 with prior knowledge
 	Redis Kind = "redis" // one command, whose reply is a list of two integers
 )
@@ -52,13 +55,13 @@ const (
 type Target struct {
 	Kind Kind
 	Addr string // host:port, or a comma-separated list over which connections are spread
-	// Conns is the number of connections. Streams is the number of concurrent gRPC requests on
+	// Conns is the number of connections. Streams is the number of concurrent HTTP/2 requests on
 	// each. 0 means 1.
 	Conns   int
 	Streams int
 	// Request is the entire HTTP request or Redis command, or the gRPC request message.
 	Request []byte
-	// Method is the full gRPC method name, /package.Service/Method.
+	// Method is the path of an HTTP/2 request. For gRPC, that is /package.Service/Method.
 	Method string
 	// Vary, if positive, is the offset in Request at which a key of 8 hexadecimal digits is
 	// written. Requests cycle through Keys distinct keys. If Keys is 0, no key repeats.
@@ -72,6 +75,13 @@ type Target struct {
 	Zipf float64
 	// Empty requires HTTP responses to have no body. Any 2xx status is accepted.
 	Empty bool
+	// Refusals also accepts the status 429 over HTTP/1.1. A batch's Value is the number of those.
+	Refusals bool
+	// Reconnect opens a connection for each HTTP/1.1 request. The request should ask the server to
+	// close it.
+	Reconnect bool
+	// Certificate, if set, enables TLS. It is the server's self-signed certificate, in PEM.
+	Certificate []byte
 	// ResponsePrefix is the prefix that every gRPC response message must have.
 	ResponsePrefix []byte
 }
@@ -81,11 +91,12 @@ const timeout = 10 * time.Second
 
 // Driver holds the connections to one target.
 type Driver struct {
-	target Target
-	raw    []net.Conn
-	conns  []conn // parallel to raw
-	keys   atomic.Uint32
-	drawn  []uint32 // the precomputed key sequence, if Zipf is set
+	target  Target
+	raw     []net.Conn
+	conns   []conn // parallel to raw
+	keys    atomic.Uint32
+	refused atomic.Int64 // in the current batch
+	drawn   []uint32     // the precomputed key sequence, if Zipf is set
 }
 
 // conn is one connection to the target.
@@ -96,7 +107,7 @@ type conn interface {
 
 // Dial opens the target's connections.
 func Dial(t Target) (*Driver, error) {
-	if t.Kind != HTTP && t.Kind != RPC && t.Kind != Redis {
+	if t.Kind != HTTP && t.Kind != HTTP2 && t.Kind != RPC && t.Kind != Redis {
 		return nil, fmt.Errorf("drive: no protocol %q", t.Kind)
 	}
 	d := &Driver{target: t}
@@ -105,7 +116,7 @@ func Dial(t Target) (*Driver, error) {
 	}
 	addrs := strings.Split(t.Addr, ",")
 	for i := range max(t.Conns, 1) {
-		raw, err := net.DialTimeout("tcp", addrs[i%len(addrs)], timeout)
+		raw, err := t.connect(addrs[i%len(addrs)])
 		if err != nil {
 			d.Close()
 			return nil, fmt.Errorf("drive: %w", err)
@@ -120,6 +131,19 @@ func Dial(t Target) (*Driver, error) {
 		}
 	}
 	return d, nil
+}
+
+func (t *Target) connect(addr string) (net.Conn, error) {
+	dialer := &net.Dialer{Timeout: timeout, KeepAlive: -1}
+	if t.Certificate == nil {
+		return dialer.Dial("tcp", addr)
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool(), NextProtos: []string{"http/1.1"}}
+	config.RootCAs.AppendCertsFromPEM(t.Certificate)
+	if t.Kind != HTTP {
+		config.NextProtos = []string{"h2"}
+	}
+	return tls.DialWithDialer(dialer, "tcp", addr, config)
 }
 
 // Close closes the connections.
@@ -169,7 +193,7 @@ func (d *Driver) run(more func() bool) (measure.Reading, error) {
 		wg.Go(func() { errs[i] = c.run(more, &hists[i]) })
 	}
 	wg.Wait()
-	b := measure.Reading{Elapsed: time.Since(start)}
+	b := measure.Reading{Elapsed: time.Since(start), Value: float64(d.refused.Swap(0))}
 	for i := range hists[1:] {
 		hists[0].Merge(&hists[1+i])
 	}

@@ -2,8 +2,10 @@ package drive
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strconv"
 	"time"
 
@@ -24,13 +26,33 @@ func (c *httpConn) run(more func() bool, h *load.Histogram) error {
 	for more() {
 		c.d.vary(c.request, c.d.target.Vary)
 		sent := time.Now()
-		if _, err := c.raw.Write(c.request); err != nil {
-			return fmt.Errorf("send: %w", err)
-		}
-		if err := c.readResponse(); err != nil {
+		if err := c.exchange(); err != nil {
 			return err
 		}
 		h.Add(time.Since(sent))
+	}
+	return nil
+}
+
+func (c *httpConn) exchange() error {
+	if c.d.target.Reconnect {
+		next, err := c.d.target.connect(c.raw.RemoteAddr().String())
+		if err != nil {
+			return err
+		}
+		c.raw = next
+		defer next.Close()
+		_ = next.SetDeadline(time.Now().Add(timeout))
+	}
+	if _, err := c.raw.Write(c.request); err != nil {
+		return fmt.Errorf("send: %w", err)
+	}
+	if err := c.readResponse(); err != nil || !c.d.target.Reconnect {
+		return err
+	}
+	// If the generator closed first, it would run out of ports, which stay in TIME_WAIT.
+	if n, err := c.raw.Read(c.buf); n > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+		return errors.New("the server did not close the connection after its response")
 	}
 	return nil
 }
@@ -51,7 +73,9 @@ func (c *httpConn) readResponse() error {
 			}
 			continue
 		}
-		if !bytes.HasPrefix(c.buf, []byte("HTTP/1.1 2")) {
+		if c.d.target.Refusals && bytes.HasPrefix(c.buf, []byte("HTTP/1.1 429")) {
+			c.d.refused.Add(1)
+		} else if !bytes.HasPrefix(c.buf, []byte("HTTP/1.1 2")) {
 			line, _, _ := bytes.Cut(c.buf[:head], []byte("\r\n"))
 			return fmt.Errorf("answer %q, want success", line)
 		}

@@ -14,8 +14,9 @@ import (
 	"github.com/subak-io/subak/internal/sim/load"
 )
 
-// rpcConn is an HTTP/2 connection with several unary calls in flight. Like a busy client, it
-// buffers its writes until it has handled all input. Write errors are reported by the next flush.
+// rpcConn is an HTTP/2 connection with several unary calls or GET requests in flight. Like a busy
+// client, it buffers its writes until it has handled all input. Write errors are reported by the
+// next flush.
 type rpcConn struct {
 	d       *Driver
 	io      *bufio.ReadWriter
@@ -25,13 +26,14 @@ type rpcConn struct {
 	request []byte // the gRPC message with its length prefix
 	dec     *hpack.Decoder
 
-	next    uint32 // the next stream's number
-	window  int64  // remaining connection-level send window, in bytes
-	taken   uint32 // bytes received since the last WINDOW_UPDATE
-	calls   map[uint32]*call
-	idle    []*call
-	status  string // grpc-status of the current header block, "" for none
-	message string
+	next       uint32 // the next stream's number
+	window     int64  // remaining connection-level send window, in bytes
+	taken      uint32 // bytes received since the last WINDOW_UPDATE
+	calls      map[uint32]*call
+	idle       []*call
+	httpStatus string // of the latest response
+	status     string // grpc-status of the current header block, "" for none
+	message    string
 }
 
 // call is one request in flight.
@@ -58,7 +60,7 @@ func newRPC(d *Driver, raw net.Conn) *rpcConn {
 	_ = c.frames.WriteWindowUpdate(0, windowMax-65535)
 	c.request = append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(d.target.Request))), d.target.Request...)
 	c.dec = hpack.NewDecoder(4096, c.field)
-	c.first, c.head = headerBlocks(raw.RemoteAddr().String(), d.target.Method)
+	c.first, c.head = headerBlocks(raw.RemoteAddr().String(), &d.target)
 	for range max(d.target.Streams, 1) {
 		c.idle = append(c.idle, &call{})
 	}
@@ -67,15 +69,21 @@ func newRPC(d *Driver, raw net.Conn) *rpcConn {
 
 // headerBlocks returns the HPACK-encoded headers for the first request of a connection, and for all
 // later requests.
-func headerBlocks(authority, method string) (first, later []byte) {
+func headerBlocks(authority string, t *Target) (first, later []byte) {
+	method, scheme := "GET", "http"
+	rest := [][2]string{{"user-agent", "bench-peers"}}
+	if t.Kind == RPC {
+		method, rest = "POST", append(rest, [2]string{"content-type", "application/grpc"}, [2]string{"te", "trailers"})
+	}
+	if t.Certificate != nil {
+		scheme = "https"
+	}
+	fields := append([][2]string{{":method", method}, {":scheme", scheme}, {":path", t.Method}, {":authority", authority}}, rest...)
 	var b bytes.Buffer
 	e := hpack.NewEncoder(&b)
 	for i := range 2 {
 		b.Reset()
-		for _, f := range [][2]string{
-			{":method", "POST"}, {":scheme", "http"}, {":path", method}, {":authority", authority},
-			{"content-type", "application/grpc"}, {"te", "trailers"}, {"user-agent", "bench-peers"},
-		} {
+		for _, f := range fields {
 			_ = e.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]}) // writes to a buffer, so it cannot fail
 		}
 		if i == 0 {
@@ -102,6 +110,8 @@ func (c *rpcConn) run(more func() bool, h *load.Histogram) error {
 	}
 }
 
+func (c *rpcConn) isGRPC() bool { return c.d.target.Kind == RPC }
+
 // send starts one call.
 func (c *rpcConn) send() {
 	l := c.idle[len(c.idle)-1]
@@ -114,9 +124,11 @@ func (c *rpcConn) send() {
 	for _, at := range c.d.target.VaryToo {
 		c.d.vary(c.request, prefixLen+at)
 	}
-	_ = c.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: c.next, BlockFragment: head, EndHeaders: true})
-	_ = c.frames.WriteData(c.next, true, c.request)
-	c.window -= int64(len(c.request))
+	_ = c.frames.WriteHeaders(http2.HeadersFrameParam{StreamID: c.next, BlockFragment: head, EndHeaders: true, EndStream: !c.isGRPC()})
+	if c.isGRPC() {
+		_ = c.frames.WriteData(c.next, true, c.request)
+		c.window -= int64(len(c.request))
+	}
 	l.sent, l.response = time.Now(), l.response[:0]
 	c.calls[c.next] = l
 	c.next += 2
@@ -130,7 +142,7 @@ func (c *rpcConn) receive(h *load.Histogram) error {
 	}
 	switch f := frame.(type) {
 	case *http2.DataFrame:
-		return c.data(f)
+		return c.data(f, h)
 	case *http2.HeadersFrame:
 		return c.headers(f, h)
 	case *http2.SettingsFrame:
@@ -151,15 +163,18 @@ func (c *rpcConn) receive(h *load.Histogram) error {
 	return nil
 }
 
-func (c *rpcConn) data(f *http2.DataFrame) error {
+func (c *rpcConn) data(f *http2.DataFrame, h *load.Histogram) error {
 	l := c.calls[f.StreamID]
-	if l == nil || f.StreamEnded() {
+	if l == nil || f.StreamEnded() && c.isGRPC() {
 		return fmt.Errorf("unexpected data on stream %d", f.StreamID)
 	}
 	l.response = append(l.response, f.Data()...)
 	if c.taken += f.Length; c.taken >= giveBack {
 		_ = c.frames.WriteWindowUpdate(0, c.taken)
 		c.taken = 0
+	}
+	if f.StreamEnded() {
+		c.finish(f.StreamID, h)
 	}
 	return nil
 }
@@ -174,7 +189,14 @@ func (c *rpcConn) headers(f *http2.HeadersFrame, h *load.Histogram) error {
 	if _, err := c.dec.Write(f.HeaderBlockFragment()); err != nil {
 		return fmt.Errorf("answer: %w", err)
 	}
+	if c.httpStatus != "200" {
+		return fmt.Errorf("status %q, want 200", c.httpStatus)
+	}
 	if !f.StreamEnded() {
+		return nil
+	}
+	if !c.isGRPC() {
+		c.finish(f.StreamID, h)
 		return nil
 	}
 	if c.status != "0" {
@@ -183,14 +205,21 @@ func (c *rpcConn) headers(f *http2.HeadersFrame, h *load.Histogram) error {
 	if len(l.response) < prefixLen || !bytes.HasPrefix(l.response[prefixLen:], c.d.target.ResponsePrefix) {
 		return fmt.Errorf("answer % x, want it to begin with % x", l.response, c.d.target.ResponsePrefix)
 	}
-	h.Add(time.Since(l.sent))
-	delete(c.calls, f.StreamID)
-	c.idle = append(c.idle, l)
+	c.finish(f.StreamID, h)
 	return nil
+}
+
+func (c *rpcConn) finish(stream uint32, h *load.Histogram) {
+	l := c.calls[stream]
+	h.Add(time.Since(l.sent))
+	delete(c.calls, stream)
+	c.idle = append(c.idle, l)
 }
 
 func (c *rpcConn) field(f hpack.HeaderField) {
 	switch f.Name {
+	case ":status":
+		c.httpStatus = f.Value
 	case "grpc-status":
 		c.status = f.Value
 	case "grpc-message":

@@ -23,8 +23,8 @@ type pipes struct {
 	io.WriteCloser
 }
 
-// generator is the net/rpc service of the load generator process. Its parent makes one call at a
-// time.
+// generator is the net/rpc service of the load generator process. Its parent calls Dial only while no
+// batch runs.
 type generator struct{ drivers []*Driver }
 
 // Dial connects to one more target.
@@ -64,7 +64,8 @@ func Serve(in io.Reader, out io.WriteCloser) error {
 	return nil
 }
 
-// Remote controls a generator through a pair of pipes. It is not safe for concurrent use.
+// Remote controls a generator through a pair of pipes. Only batches for different targets may run
+// concurrently.
 type Remote struct{ client *rpc.Client }
 
 // NewRemote returns a remote that writes its orders to out and reads the replies from in.

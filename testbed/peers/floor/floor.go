@@ -88,12 +88,12 @@ func (p *pool) Get() []byte {
 
 func (p *pool) Put(b []byte) { p.p.Put(&b) }
 
-// responseSize is the size of the backend's response body in bytes, like a small API object.
-const responseSize = 512
+// SmallResponse is the usual size of the backend's response body in bytes, like a small API object.
+const SmallResponse = 512
 
-// Backend responds to every request with the same small 200 response, as cheaply as possible. It
+// Backend responds to every request with the same 200 response, as cheaply as possible. It
 // only scans for the end of the headers, so requests must have no body.
-func Backend(l net.Listener) error {
+func Backend(l net.Listener, responseSize int) error {
 	answer := fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
 		responseSize, bytes.Repeat([]byte("x"), responseSize))
 	for {

@@ -10,8 +10,8 @@
 //
 // Load is a closed loop over a fixed number of persistent connections: [httpConns] HTTP connections
 // with one request in flight each, or [rpcConns] gRPC connections with [rpcStreams] each. A node
-// runs alone, with limits that the load never reaches and with default frontend settings. Any
-// unexpected response fails the batch.
+// runs alone, with default frontend settings, and with limits that the load never reaches unless
+// the case measures refusals. Any unexpected response fails the batch.
 //
 // # Units
 //

@@ -24,7 +24,7 @@ func TestNodesOfAllFrontendsHaveAValidConfiguration(t *testing.T) {
 		"access log": loggingListener("127.0.0.1:9", "all", "access.log"),
 	} {
 		for _, tenants := range []string{"", keyTenants} {
-			if _, err := config.Parse(name, []byte(nodeFile("127.0.0.1:7", "127.0.0.1:8", "127.0.0.1:9", tenants, frontend))); err != nil {
+			if _, err := config.Parse(name, []byte(nodeFile("127.0.0.1:7", "127.0.0.1:8", "127.0.0.1:9", unreachedLimit, tenants, frontend))); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}

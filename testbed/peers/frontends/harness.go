@@ -111,6 +111,10 @@ func (r *harness) floor(ctx context.Context, kind string, args ...string) (s ser
 // node starts a node and waits until it is ready. text configures its frontend, with LISTEN as a
 // placeholder for the address. tenants, unless empty, configures the tenants of its first class.
 func (r *harness) node(ctx context.Context, tenants, text string) (server, error) {
+	return r.nodeWithLimit(ctx, unreachedLimit, tenants, text)
+}
+
+func (r *harness) nodeWithLimit(ctx context.Context, perSecond int, tenants, text string) (server, error) {
 	ports, err := rig.FreePorts(host, 3)
 	if err != nil {
 		return server{}, err
@@ -119,7 +123,7 @@ func (r *harness) node(ctx context.Context, tenants, text string) (server, error
 	if err != nil {
 		return server{}, err
 	}
-	if err := n.Configure(nodeFile(ports[2], ports[1], ports[0], tenants, text)); err != nil {
+	if err := n.Configure(nodeFile(ports[2], ports[1], ports[0], perSecond, tenants, text)); err != nil {
 		return server{}, err
 	}
 	if err := n.Launch(r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap")); err != nil {
@@ -128,14 +132,17 @@ func (r *harness) node(ctx context.Context, tenants, text string) (server, error
 	return server{process: n.Process(), addr: ports[0], node: n}, n.Process().Await(ctx, "readiness", n.Ready)
 }
 
-func nodeFile(gossip, admin, frontend, tenants, text string) string {
+func nodeFile(gossip, admin, frontend string, perSecond int, tenants, text string) string {
 	if tenants != "" {
 		tenants = ", tenants: " + tenants
 	}
-	return fmt.Sprintf(nodeText, gossip, admin, tenants) + strings.ReplaceAll(text, "LISTEN", frontend)
+	return fmt.Sprintf(nodeText, gossip, admin, perSecond, tenants) + strings.ReplaceAll(text, "LISTEN", frontend)
 }
 
-// nodeText configures a single node with a limit that no load reaches.
+// unreachedLimit is a number of requests per second that no load reaches.
+const unreachedLimit = 10_000_000
+
+// nodeText configures a single node.
 const nodeText = `cluster: {name: peers, single: true}
 node: {name: here}
 gossip: {listen: %q, profile: local, tick: 200ms, term: 2s}
@@ -144,6 +151,6 @@ log: {level: warn}
 nodes: [{name: here}]
 budgets:
   - name: origin
-    limit: 10000000/s
+    limit: %d/s
     classes: [{name: confirmed, reserve: 60%%%s}, {name: uncleared, reserve: 40%%}]
 `

@@ -126,6 +126,7 @@ func (b *Bench) Floors() []measure.Case {
 // Cases returns the benchmark cases of all frontends.
 func (b *Bench) Cases() []measure.Case {
 	all := []measure.Case{b.rls(), b.check(), b.proxy(), b.accessLog()}
+	all = append(all, b.proxyCases()...)
 	all = append(all, b.quotaCases()...)
 	all = append(all, b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...)...)
 	all = append(all, b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...)...)

@@ -65,7 +65,7 @@ backend site
     http-request deny deny_status 429 if { sc0_http_req_rate gt 10000000 }`
 )
 
-// otherProxy is nginx or HAProxy.
+// otherProxy is nginx, HAProxy or Caddy.
 type otherProxy struct {
 	name, limiter   string
 	main            string // template of the top-level configuration
@@ -149,6 +149,19 @@ func (p otherProxy) start(ctx context.Context, r *harness, text string, node *se
 }
 
 func (p otherProxy) launch(ctx context.Context, r *harness, text string, isBackend bool) (server, error) {
+	s, err := p.run(r, text, isBackend)
+	if err != nil {
+		return s, err
+	}
+	client := &http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
+	return s, s.process.Await(ctx, "an admitted request", func() bool {
+		res, err := client.Get("http://" + s.addr + proxyPath)
+		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
+	})
+}
+
+// run starts the proxy's process without waiting for it to listen.
+func (p otherProxy) run(r *harness, text string, isBackend bool) (server, error) {
 	program, err := exec.LookPath(p.name)
 	if err != nil {
 		if program, err = exec.LookPath("/usr/sbin/" + p.name); err != nil {
@@ -164,20 +177,17 @@ func (p otherProxy) launch(ctx context.Context, r *harness, text string, isBacke
 	if isBackend {
 		backend = s.addr // not used
 	}
-	text = strings.NewReplacer("SITE", s.addr, "SPARE", ports[1], "BACKEND", backend).Replace(fmt.Sprintf(p.main, text))
+	text = strings.NewReplacer("SITE_PORT", strings.TrimPrefix(s.addr, host+":"), "SITE", s.addr, "SPARE", ports[1], "BACKEND", backend).Replace(fmt.Sprintf(p.main, text))
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return server{}, err
 	}
-	args := []string{"-db", "-f", file}
-	if p.name == "nginx" {
-		args = []string{"-e", "stderr", "-p", dir, "-c", file}
-	}
-	if s.process, err = r.rig.Start(r.bench.launch(p.name, r.bench.cores(isBackend), program, args...)); err != nil {
-		return server{}, err
-	}
-	client := &http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
-	return s, s.process.Await(ctx, "an admitted request", func() bool {
-		res, err := client.Get("http://" + s.addr + proxyPath)
-		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
-	})
+	args := map[string][]string{
+		"nginx":   {"-e", "stderr", "-p", dir, "-c", file},
+		"haproxy": {"-db", "-f", file},
+		"caddy":   {"run", "--adapter", "caddyfile", "--config", file},
+	}[p.name]
+	launch := r.bench.launch(p.name, r.bench.cores(isBackend), program, args...)
+	launch.Env = append(os.Environ(), "XDG_CONFIG_HOME="+dir, "XDG_DATA_HOME="+dir) // where Caddy stores its state
+	s.process, err = r.rig.Start(launch)
+	return s, err
 }

@@ -211,15 +211,15 @@ func ofRedis(name, kind string) contender {
 	}}
 }
 
-// redis starts a Redis server without replication or persistence.
-func (r *harness) redis(ctx context.Context) (s server, err error) {
+// redis starts a Redis server without persistence, with additional arguments.
+func (r *harness) redis(ctx context.Context, args ...string) (s server, err error) {
 	ports, err := rig.FreePorts(host, 1)
 	if err != nil {
 		return s, err
 	}
 	s.addr = ports[0]
-	s.process, err = r.rig.Start(r.bench.launch("Redis", r.bench.Place.Server, "redis-server",
-		"--bind", host, "--port", strings.TrimPrefix(s.addr, host+":"), "--save", "", "--appendonly", "no"))
+	args = append(args, "--bind", host, "--port", strings.TrimPrefix(s.addr, host+":"), "--dir", r.rig.Dir, "--save", "", "--appendonly", "no")
+	s.process, err = r.rig.Start(r.bench.launch("Redis", r.bench.Place.Server, "redis-server", args...))
 	if err != nil {
 		return s, err
 	}
