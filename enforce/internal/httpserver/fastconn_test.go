@@ -25,6 +25,14 @@ func (l *scripts) dial() net.Conn {
 	return client
 }
 
+// work waits as a handler waits for a backend.
+func work(r *http.Request, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-r.Context().Done():
+	}
+}
+
 func TestSlowClientsMeetTheSameDeadlinesOnBothPaths(t *testing.T) {
 	const start, get, pause = "GET / HTTP/1.1\r\n", "GET / HTTP/1.1\r\nHost: a\r\n\r\n", 5 * time.Second
 	for name, tc := range map[string]struct {
@@ -49,7 +57,7 @@ func TestSlowClientsMeetTheSameDeadlinesOnBothPaths(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			pair := newServerPair(t, func(w http.ResponseWriter, r *http.Request) {
 				if io.Copy(w, r.Body); r.URL.Path == "/slow" {
-					time.Sleep(2 * time.Hour)
+					work(r, 2*time.Hour)
 				}
 				fmt.Fprint(w, r.Context().Err())
 			})
@@ -86,7 +94,7 @@ func TestNoClientGetsAnothersResponse(t *testing.T) {
 			kept.Store(strings.Clone(id), id)
 			delay, _ := time.ParseDuration(r.URL.RawQuery)
 			w.Header()["Id"] = append(w.Header()["Id"], r.Header["Id"]...)
-			time.Sleep(delay)
+			work(r, delay)
 			io.Copy(w, r.Body)
 			if Release(w); r.URL.Path == "/abort" {
 				panic(http.ErrAbortHandler)

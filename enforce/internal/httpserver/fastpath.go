@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"os"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -15,8 +14,8 @@ import (
 // FastHandler is a handler whose simple requests (see fastParser) may bypass net/http's server. It
 // may block and stream, but accepts these differences:
 //
-//   - A request's context is that of its connection. It ends when the client is gone, but not when
-//     the handler returns, and it lacks net/http's values.
+//   - A request's context is that of its connection. It does not end when the handler returns, it
+//     lacks net/http's values, and it notices a disconnect only in a request that has called Done.
 //   - The response's header map is reused after the handler returns.
 //   - It cannot set Transfer-Encoding or a write deadline, and can hijack the connection only if the
 //     request asks for an upgrade.
@@ -54,11 +53,8 @@ type fastConn struct {
 	out    fastResponse
 
 	// Set at the first simple request.
-	peer    string
-	ctx     context.Context
-	cancel  context.CancelFunc
-	watcher *time.Timer   // runs watch
-	watched chan struct{} // receives when watch returns
+	peer string
+	ctx  *fastContext
 }
 
 // The states of a fastConn. The reading goroutine and Shutdown both use compare-and-swap to leave
@@ -86,8 +82,8 @@ func (s *Server) serveFast(g *guarded, state *tls.ConnectionState) (handOver boo
 	c.parser.headMax = min(s.cfg.HeaderBytes, fastRequestMax)
 	defer context.AfterFunc(s.stopped, c.closeIfIdle)()
 	defer func() {
-		if c.cancel != nil {
-			c.cancel()
+		if c.ctx != nil {
+			c.ctx.cancel()
 		}
 		if !handOver {
 			_ = g.Close()
@@ -182,20 +178,16 @@ func (c *fastConn) respond(r *fastRequest) (more bool) {
 	g := c.client
 	g.head.await(false)
 	g.complete.Store(true)
-	_ = g.Conn.SetReadDeadline(time.Time{})
 	if c.ctx == nil {
-		c.peer, c.watched = g.RemoteAddr().String(), make(chan struct{}, 1)
-		c.ctx, c.cancel = context.WithCancel(connContext(c.server.baseContext(nil), g))
-		c.watcher = time.AfterFunc(watchAfter, c.watch)
-	} else {
-		c.watcher.Reset(watchAfter)
+		c.peer, c.ctx = g.RemoteAddr().String(), c.server.newFastContext(g)
 	}
 	r.RemoteAddr, r.TLS = c.peer, c.tls
 	r.Request = *r.WithContext(c.ctx)
 	saidAll := r.Close && r.ContentLength == 0 // some clients send a line end after a body
 
+	c.ctx.beginRequest()
 	more = c.handle(&r.Request)
-	c.stopWatching()
+	c.ctx.endRequest()
 	if c.out.released {
 		r.recycle()
 	}
@@ -220,7 +212,7 @@ func (c *fastConn) handle(r *http.Request) (more bool) {
 		if err, _ := cause.(error); !errors.Is(err, http.ErrAbortHandler) {
 			c.server.http.ErrorLog.Printf("panic serving %s: %v\n%s", c.peer, cause, debug.Stack())
 		}
-		c.cancel()
+		c.ctx.cancel()
 		_ = c.out.wire.Flush()
 	}()
 	c.out.begin(c, r)
@@ -232,29 +224,10 @@ func (c *fastConn) handle(r *http.Request) (more bool) {
 func (c *fastConn) Write(p []byte) (int, error) {
 	n, err := c.client.Write(p)
 	if err != nil {
-		c.cancel()
+		c.ctx.cancel()
 		_ = c.client.socket().Close()
 	}
 	return n, err
-}
-
-// watch cancels the request when the client is gone. It runs on its own goroutine during a response
-// that has taken watchAfter, and is the connection's only reader until stopWatching returns.
-func (c *fastConn) watch() {
-	stop := context.AfterFunc(c.server.closed, c.cancel)
-	err := c.client.awaitDisconnect(make([]byte, 1))
-	if stop(); !c.client.interrupted.Load() || !errors.Is(err, os.ErrDeadlineExceeded) {
-		c.cancel()
-	}
-	c.watched <- struct{}{}
-}
-
-func (c *fastConn) stopWatching() {
-	if !c.watcher.Stop() {
-		_ = c.client.SetReadDeadline(time.Unix(1, 0))
-		<-c.watched
-		_ = c.client.SetReadDeadline(time.Time{})
-	}
 }
 
 // becomeIdle reports whether the connection may wait for another request.
@@ -264,7 +237,7 @@ func (c *fastConn) becomeIdle() bool {
 	g.surplus.Store(len(c.unread)+len(g.ahead) > 0)
 	g.head.await(true)
 	c.headBy = time.Time{}
-	_ = g.Conn.SetReadDeadline(g.begin.Add(time.Since(g.begin)).Add(c.server.cfg.IdleTimeout)) // time.Now would read two clocks
+	_ = g.Conn.SetReadDeadline(time.Now().Add(c.server.cfg.IdleTimeout))
 	c.state.Store(fastWaiting)
 	return !g.last.Load() && c.server.stopped.Err() == nil // Shutdown may have skipped this connection while it was busy
 }
