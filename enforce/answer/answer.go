@@ -152,7 +152,8 @@ func Never(r enforce.Reason) bool {
 // Refuse writes a complete refusal. Headers that are already set on w are sent too.
 func (c *Class) Refuse(w http.ResponseWriter, r Refusal) {
 	b := r.binding()
-	c.deny(w.Header(), r.Fields, &b, r.Jitter)
+	h := newSetter(w.Header(), denialFields+documentFields)
+	c.deny(&h, r.Fields, &b, r.Jitter)
 	if kind, isCall := isGRPC(r.Request); isCall {
 		w.Header().Set(PushbackField, Pushback(b.Cause.Final(), b.Reset+r.Jitter))
 		endCall(w, kind, grpcResourceExhausted, c.Detail(b, r.Jitter))
@@ -160,7 +161,7 @@ func (c *Class) Refuse(w http.ResponseWriter, r Refusal) {
 	}
 	buf := documents.Get().(*[]byte)
 	*buf = c.AppendDocument((*buf)[:0], &b, r.Jitter)
-	writeDocument(w, http.StatusTooManyRequests, *buf)
+	writeDocument(w, &h, http.StatusTooManyRequests, *buf)
 	documents.Put(buf)
 }
 
@@ -171,17 +172,17 @@ var documents = sync.Pool{New: func() any { return new([]byte) }} //nolint:goche
 // Deny sets the headers of a refusal, without status and body.
 func (c *Class) Deny(h http.Header, r Refusal) {
 	b := r.binding()
-	c.deny(h, r.Fields, &b, r.Jitter)
+	c.deny(new(newSetter(h, denialFields)), r.Fields, &b, r.Jitter)
 }
 
-func (c *Class) deny(h http.Header, f Fields, b *enforce.Binding, jitter time.Duration) {
+func (c *Class) deny(h *setter, f Fields, b *enforce.Binding, jitter time.Duration) {
 	if !b.Cause.Final() {
-		h["Retry-After"] = []string{strconv.FormatInt(retryAfter(b, jitter), 10)}
+		h.set("Retry-After", strconv.FormatInt(retryAfter(b, jitter), 10))
 	}
 	if c.style == WithError {
-		addSDKHeaders(h, b, jitter)
+		addSDKHeaders(h.header, b, jitter)
 	}
-	c.Tell(h, f, *b)
+	c.tell(h, f, b)
 }
 
 // Admit is like [Class.Tell], for an admitted request when only the state of its token bucket is
@@ -236,7 +237,7 @@ func ProblemTo(w http.ResponseWriter, r *http.Request, status int, detail string
 func (s Style) ProblemTo(w http.ResponseWriter, r *http.Request, status int, detail string) {
 	kind, isCall := isGRPC(r)
 	if !isCall {
-		writeDocument(w, status, s.render(map[string]any{
+		writeDocument(w, new(newSetter(w.Header(), documentFields)), status, s.render(map[string]any{
 			"type": "about:blank", "title": http.StatusText(status), "status": status, "detail": detail,
 		}))
 		return
@@ -268,9 +269,10 @@ func (s Style) render(doc map[string]any) []byte {
 	return append(b, '\n')
 }
 
-func writeDocument(w http.ResponseWriter, status int, doc []byte) {
-	h, v := w.Header(), []string{"application/problem+json", strconv.Itoa(len(doc)), "no-store"}
-	h["Content-Type"], h["Content-Length"], h["Cache-Control"] = v[:1:1], v[1:2:2], v[2:]
+func writeDocument(w http.ResponseWriter, h *setter, status int, doc []byte) {
+	h.set("Content-Type", "application/problem+json")
+	h.set("Content-Length", strconv.Itoa(len(doc)))
+	h.set("Cache-Control", "no-store")
 	w.WriteHeader(status)
 	_, _ = w.Write(doc) // the client may be gone
 }

@@ -10,30 +10,51 @@ import (
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
+// setter sets headers whose value slices share one allocation.
+type setter struct {
+	header http.Header
+	values []string
+}
+
+// The usual numbers of headers.
+const quotaFields, denialFields, documentFields = 2, 3, 3
+
+func newSetter(h http.Header, fields int) setter { return setter{h, make([]string, 0, fields)} }
+
+func (s *setter) set(name, value string) {
+	values := append(s.values, value)
+	s.header[name], s.values = values[:1:1], values[1:]
+}
+
 // Tell sets the rate limit headers for b, the most restrictive limit of a request. If waiting
 // cannot help, it sets only the header that states the limit. Header names are in canonical form.
 func (c *Class) Tell(h http.Header, f Fields, b enforce.Binding) {
+	if f != Off {
+		c.tell(new(newSetter(h, quotaFields)), f, &b)
+	}
+}
+
+func (c *Class) tell(h *setter, f Fields, b *enforce.Binding) {
 	switch f {
 	case Off:
 	case Draft03:
-		triple(h, "Ratelimit-Limit", "Ratelimit-Remaining", "Ratelimit-Reset", &b)
+		triple(h, "Ratelimit-Limit", "Ratelimit-Remaining", "Ratelimit-Reset", b)
 	case X:
-		triple(h, "X-Ratelimit-Limit", "X-Ratelimit-Remaining", "X-Ratelimit-Reset", &b)
+		triple(h, "X-Ratelimit-Limit", "X-Ratelimit-Remaining", "X-Ratelimit-Reset", b)
 	default:
 		var buf [256]byte
-		policy := c.AppendPolicy(buf[:0], &b)
-		both := string(c.AppendState(policy, &b)) // one allocation for both header values
-		v := []string{both[:len(policy)], both[len(policy):]}
-		if h["Ratelimit-Policy"] = v[:1:1]; !b.Cause.Final() {
-			h["Ratelimit"] = v[1:]
+		policy := c.AppendPolicy(buf[:0], b)
+		both := string(c.AppendState(policy, b)) // one allocation for both header values
+		if h.set("Ratelimit-Policy", both[:len(policy)]); !b.Cause.Final() {
+			h.set("Ratelimit", both[len(policy):])
 		}
 	}
 }
 
-func triple(h http.Header, limit, remaining, reset string, b *enforce.Binding) {
-	if h[limit] = []string{strconv.FormatInt(quotaOf(b), 10)}; !b.Cause.Final() {
-		h[remaining] = []string{strconv.FormatInt(remainingOf(b), 10)}
-		h[reset] = []string{strconv.FormatInt(Seconds(b.Reset), 10)}
+func triple(h *setter, limit, remaining, reset string, b *enforce.Binding) {
+	if h.set(limit, strconv.FormatInt(quotaOf(b), 10)); !b.Cause.Final() {
+		h.set(remaining, strconv.FormatInt(remainingOf(b), 10))
+		h.set(reset, strconv.FormatInt(Seconds(b.Reset), 10))
 	}
 }
 
