@@ -18,7 +18,7 @@ type Server struct {
 }
 
 // NewServer returns a server for h with cfg's Name, Limits and TLS, and reads the TLS files. If h is
-// a [Gate], simple HTTP/1.1 requests take a fast path that bypasses net/http's server. Their context
+// a [Gate], simple HTTP/1 requests take a fast path that bypasses net/http's server. Their context
 // then ends with the connection, not with the response. A nil log discards messages.
 func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	if err := cfg.Limits.validate(); err != nil {

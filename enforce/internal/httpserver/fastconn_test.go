@@ -52,7 +52,7 @@ func TestSlowClientsMeetTheSameDeadlinesOnBothPaths(t *testing.T) {
 		"second head, handed over":    {get + "|" + start + "|Expect: a\r\n", pause + time.Minute},
 		"slow body":                   {start + "Host: a\r\nContent-Length: 1\r\n\r\n" + strings.Repeat("|", 20) + "a", 20*pause + time.Hour},
 		"slow response":               {"GET /slow HTTP/1.1\r\nHost: a\r\n\r\n|" + get, 3 * time.Hour},
-		"head during a slow response": {"GET /slow HTTP/1.1\r\nHost: a\r\n\r\nGET / HTTP/1.0\r\n|X: a\r\n", 2*time.Hour + time.Minute},
+		"head during a slow response": {"GET /slow HTTP/1.1\r\nHost: a\r\n\r\nGET / HTTP/1.2\r\n|X: a\r\n", 2*time.Hour + time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			pair := newServerPair(t, func(w http.ResponseWriter, r *http.Request) {

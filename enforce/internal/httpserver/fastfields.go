@@ -16,6 +16,7 @@ import (
 
 type responseField struct {
 	name   string
+	valid  bool // name is a token
 	values []string
 }
 
@@ -26,7 +27,7 @@ var framingFields = map[string]bool{"Content-Length": true, "Transfer-Encoding":
 
 // sendInterim sends a 1xx response. w.wire keeps any error for the final one.
 func (w *fastResponse) sendInterim(status int) {
-	_, _ = w.wire.Write(appendStatus(w.head[:0], status))
+	_, _ = w.wire.Write(w.statusLine(status))
 	_ = w.header.WriteSubset(w.wire, framingFields)
 	_, _ = w.wire.WriteString("\r\n")
 	_ = w.wire.Flush()
@@ -35,21 +36,36 @@ func (w *fastResponse) sendInterim(status int) {
 // startHead renders the status and the handler's headers, so that later changes do not affect them.
 func (w *fastResponse) startHead() {
 	w.implied = impliedFields{date: true, length: w.mayHaveBody(), contentType: true, close: w.last}
-	fields := w.fields[:0]
-	for name, values := range w.header {
-		if w.interpret(name, values) {
-			fields = append(fields, responseField{name, values})
+	w.sortFields()
+	head := w.statusLine(w.status)
+	for i := range w.fields {
+		f := &w.fields[i]
+		if w.interpret(f.name, f.values) && f.valid {
+			for _, v := range f.values {
+				head = appendField(head, f.name, v)
+			}
 		}
+		f.values = nil
 	}
-	slices.SortFunc(fields, func(a, b responseField) int { return strings.Compare(a.name, b.name) })
-	head := appendStatus(w.head[:0], w.status)
-	for _, f := range fields {
-		for _, v := range f.values {
-			head = appendField(head, f.name, v)
-		}
+	w.head = head
+}
+
+// sortFields sets b.fields to the headers, sorted by name. In a flood, the names are mostly those of
+// the previous response, which are sorted and validated already.
+func (b *responseBuffers) sortFields() {
+	same := len(b.fields) == len(b.header)
+	for i := 0; same && i < len(b.fields); i++ {
+		b.fields[i].values, same = b.header[b.fields[i].name]
 	}
-	clear(fields)
-	w.head, w.fields = head, fields
+	if same {
+		return
+	}
+	clear(b.fields)
+	b.fields = b.fields[:0]
+	for name, values := range b.header {
+		b.fields = append(b.fields, responseField{name, httpguts.ValidHeaderFieldName(name), values})
+	}
+	slices.SortFunc(b.fields, func(x, y responseField) int { return strings.Compare(x.name, y.name) })
 }
 
 // interpret records what one of the handler's headers means for the response, and reports whether it
@@ -72,7 +88,7 @@ func (w *fastResponse) interpret(name string, values []string) (send bool) {
 			w.length = n
 		}
 		w.implied.length = false
-		return w.mayHaveBody() && (w.length >= 0 || w.toHEAD)
+		return w.mayHaveBody() && !w.needsChunks()
 	case "Transfer-Encoding":
 		return false
 	case "Connection":
@@ -85,7 +101,6 @@ func (w *fastResponse) interpret(name string, values []string) (send bool) {
 		if strings.HasPrefix(name, http.TrailerPrefix) {
 			w.implied.length = false
 		}
-		return httpguts.ValidHeaderFieldName(name)
 	}
 	return true
 }
@@ -111,10 +126,10 @@ func (w *fastResponse) commitHead(start []byte) {
 	if w.implied.contentType && len(start) > 0 {
 		head = appendField(head, "Content-Type", http.DetectContentType(start))
 	}
-	if w.implied.close {
+	if w.implied.close && !w.http10 {
 		head = append(head, closeField...)
 	}
-	if w.chunked = w.length < 0 && w.mayHaveBody() && !w.toHEAD; w.chunked {
+	if w.chunked = w.needsChunks(); w.chunked {
 		head = append(head, "Transfer-Encoding: chunked\r\n"...)
 	}
 	w.head = append(head, "\r\n"...)
@@ -122,6 +137,11 @@ func (w *fastResponse) commitHead(start []byte) {
 	for piece := range slices.Chunk(w.head, wireBuffer) {
 		_, _ = w.wire.Write(piece)
 	}
+}
+
+// needsChunks is false in HTTP/1.0, where a body of unknown length ends with the connection.
+func (w *fastResponse) needsChunks() bool {
+	return w.length < 0 && w.mayHaveBody() && !w.toHEAD && !w.http10
 }
 
 // announce records the names in the lines of a Trailer header.
@@ -150,12 +170,17 @@ func (w *fastResponse) trailer() http.Header {
 	return t
 }
 
-func appendStatus(dst []byte, status int) []byte {
+// statusLine starts a head in the memory of w.head.
+func (w *fastResponse) statusLine(status int) []byte {
+	version := "HTTP/1.1 "
+	if w.http10 {
+		version = "HTTP/1.0 "
+	}
 	text := http.StatusText(status)
 	if text == "" {
 		text = fmt.Sprint("status code ", status)
 	}
-	dst = strconv.AppendInt(append(dst, "HTTP/1.1 "...), int64(status), 10)
+	dst := strconv.AppendInt(append(w.head[:0], version...), int64(status), 10)
 	return append(append(append(dst, ' '), text...), "\r\n"...)
 }
 

@@ -196,7 +196,7 @@ func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte
 }
 
 // plainHeads is the number of entries in heads that qualify for the fast path.
-const plainHeads = 15
+const plainHeads = 16
 
 var heads = []string{
 	"GET / HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -209,6 +209,7 @@ var heads = []string{
 	"CONNECT /x HTTP/1.1\r\nHost: a:80\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nX: \xff\t \r\n\r\n",
 	"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello",
+	"GET / HTTP/1.0\r\nHost: a\r\n\r\n",
 	"HEAD / HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n",
 	"\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -231,7 +232,7 @@ var heads = []string{
 	"CONNECT  HTTP/1.1\r\nHost: a:80\r\n\r\n",
 	"GET http://b/ HTTP/1.1\r\nHost: a\r\n\r\n",
 	"GET / HTTP/1.1\r\nHost: a\r\nConnection: x\r\nConnection: close\r\n\r\n",
-	"GET / HTTP/1.0\r\nHost: a\r\n\r\n",
+	"GET / HTTP/1.0\r\nHost: a\r\nConnection: keep-alive\r\n\r\n",
 	"GET / HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
 	"GET / HTTP/1.2\r\nHost: a\r\n\r\n",
 	"GET / HTTP/2.0\r\nHost: a\r\n\r\n",

@@ -70,10 +70,10 @@ const (
 
 // fastParser parses the simple requests of one connection. A request is simple if
 //
-//   - it is HTTP/1.1, its target is a path, and it has one valid Host;
+//   - it is HTTP/1.1 or 1.0, its target is a path, and it has one valid Host;
 //   - every line ends in CRLF, and every header is a token, a colon and a valid value;
 //   - it has no Transfer-Encoding, no Expect, and at most one Content-Length, of digits only;
-//   - it has no Connection header other than one "keep-alive" or "close";
+//   - it has no Connection header other than one "close", or in HTTP/1.1 "keep-alive";
 //   - it is within fastRequestMax and fastFieldsMax.
 //
 // Both framing and net/http accept every such request, and the result equals net/http's.
@@ -140,7 +140,11 @@ func (p *fastParser) parseHead(r *fastRequest, in []byte) (size int, _ parsed) {
 }
 
 func (p *fastParser) requestLine(r *fastRequest, line []byte) (ok bool) {
-	line, ok = bytes.CutSuffix(line, []byte(" HTTP/1.1"))
+	if line, ok = bytes.CutSuffix(line, []byte(" HTTP/1.1")); ok {
+		r.Proto, r.ProtoMajor, r.ProtoMinor = "HTTP/1.1", 1, 1
+	} else if line, ok = bytes.CutSuffix(line, []byte(" HTTP/1.0")); ok {
+		r.Proto, r.ProtoMajor, r.Close = "HTTP/1.0", 1, true
+	}
 	method, target, _ := bytes.Cut(line, []byte(" "))
 	if !ok || len(target) == 0 || target[0] != '/' {
 		return false
@@ -152,7 +156,6 @@ func (p *fastParser) requestLine(r *fastRequest, line []byte) (ok bool) {
 		p.target = string(target)
 	}
 	r.Method, r.RequestURI = p.method, p.target
-	r.Proto, r.ProtoMajor, r.ProtoMinor = "HTTP/1.1", 1, 1
 	if len(line) > rememberedBytes {
 		p.method, p.target = "", ""
 	}
@@ -237,7 +240,7 @@ func (r *fastRequest) add(i int, name, value string) (ok bool) {
 			return false
 		}
 	case "Connection":
-		if r.Close = isToken(value, "close"); earlier != nil || !r.Close && !isToken(value, "keep-alive") {
+		if r.Close = isToken(value, "close"); earlier != nil || !r.Close && (r.ProtoMinor == 0 || !isToken(value, "keep-alive")) {
 			return false
 		}
 	}

@@ -24,6 +24,7 @@ type fastResponse struct {
 	conn             *fastConn
 
 	toHEAD    bool  // the request's method is HEAD
+	http10    bool  // implies last
 	last      bool  // the connection is to be closed
 	status    int   // 0 until the final status is set
 	length    int64 // the Content-Length, or -1
@@ -51,7 +52,8 @@ var responsePool = sync.Pool{New: func() any {
 }}
 
 func (w *fastResponse) begin(c *fastConn, r *http.Request) {
-	*w = fastResponse{responseBuffers: responsePool.Get().(*responseBuffers), conn: c, toHEAD: r.Method == http.MethodHead, last: r.Close, length: -1}
+	*w = fastResponse{responseBuffers: responsePool.Get().(*responseBuffers), conn: c, length: -1}
+	w.toHEAD, w.http10, w.last = r.Method == http.MethodHead, r.ProtoMinor == 0, r.Close
 	w.body.Reset(bodyFramer{w})
 	w.wire.Reset(c)
 }

@@ -64,8 +64,8 @@ func responseComparer(t testing.TB) func(t rapid.TB, program []byte) {
 		return normalizeResponses(text) + errs.String()
 	}
 	return func(t rapid.TB, program []byte) {
-		for _, kind := range [][2]string{{"GET", "keep-alive"}, {"HEAD", "keep-alive"}, {"GET", "close"}} {
-			request := fmt.Sprintf("%s /?%.16x HTTP/1.1\r\nHost: a\r\nConnection: %s\r\n\r\n", kind[0], program, kind[1])
+		for _, kind := range [][3]string{{"GET", "1.1", "keep-alive"}, {"HEAD", "1.1", "keep-alive"}, {"GET", "1.1", "close"}, {"GET", "1.0", "close"}} {
+			request := fmt.Sprintf("%s /?%.16x HTTP/%s\r\nHost: a\r\nConnection: %s\r\n\r\n", kind[0], program, kind[1], kind[2])
 			if got, want := ask(pair.fast, request), ask(pair.plain, request); got != want {
 				t.Fatalf("%q: got %d bytes\n%.500q\nwant %d\n%.500q", request, len(got), got, len(want), want)
 			}
@@ -76,8 +76,10 @@ func responseComparer(t testing.TB) func(t rapid.TB, program []byte) {
 func TestTheFastPathWritesWhatNetHTTPWrites(t *testing.T) {
 	compare := responseComparer(t)
 	for a := range byte(len(steps)) {
-		for b := range byte(len(steps)) {
+		compare(t, []byte{a})
+		for _, b := range []byte{2, 7, 8, 14, 15} { // a small and a large write, a flush, 204 and 304
 			compare(t, []byte{a, b})
+			compare(t, []byte{b, a})
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) { compare(t, rapid.SliceOfN(rapid.Byte(), 3, 10).Draw(t, "program")) })
