@@ -279,7 +279,8 @@ func TestAnAbandonedBodyReachesNoRequest(t *testing.T) {
 			default:
 				go body.Close()
 			}
-			if _, err := io.ReadAll(body); err == nil || how == "cancel" && !errors.Is(err, context.Canceled) {
+			want := map[string]error{"cancel": context.Canceled, "close": http.ErrBodyReadAfterClose}[how]
+			if _, err := io.ReadAll(body); err == nil || want != nil && !errors.Is(err, want) {
 				t.Errorf("the body ended with %v", err)
 			}
 			p.wantClosed()
@@ -423,6 +424,30 @@ func TestASlowDialDelaysNoRequest(t *testing.T) {
 	close(proceed)
 	g.accept().wantClosed()
 	g.accept().wantClosed()
+}
+
+func TestABackendThatClosesEveryConnectionCausesNoEndlessDialing(t *testing.T) {
+	g := newRig(t, &http.Transport{})
+	dials := make(chan chan net.Conn, 8)
+	g.pool.dial = func(context.Context, string, string) (net.Conn, error) {
+		result := make(chan net.Conn)
+		dials <- result
+		return <-result, nil
+	}
+	closed := func() net.Conn {
+		near, far := socketPair()
+		far.Close()
+		return near
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	done, spare := g.send(request(ctx, "GET", "http://backend/")), <-dials
+	cancel()
+	g.wantError(done, context.Canceled)
+
+	done, own := g.start("GET"), <-dials
+	spare <- closed()
+	g.wantError(done, io.EOF)
+	own <- closed()
 }
 
 func TestOtherRequestsGoToTheFallback(t *testing.T) {

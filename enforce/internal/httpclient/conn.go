@@ -34,7 +34,7 @@ type conn struct {
 	in        *bufio.Reader // reads through conn.Read
 	pool      *pool
 	sendStep  func(fd uintptr) bool // the method checkAndWrite, allocated once
-	reused    bool                  // it has been in the pool
+	reused    bool                  // it has carried a request, or has been idle
 	broken    bool                  // a read or write has failed
 	idleSince time.Time
 
@@ -156,7 +156,7 @@ func (c *conn) release(reusable bool) {
 		c.socket.Close()
 		return
 	}
-	c.roundTrip = roundTrip{}
+	c.roundTrip, c.reused = roundTrip{}, true
 	c.pool.put(c)
 }
 

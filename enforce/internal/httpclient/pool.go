@@ -96,7 +96,7 @@ func (p *pool) deliverLocked(w *waiter, c *conn, err error) bool {
 
 // put takes over a connection on which no response is outstanding.
 func (p *pool) put(c *conn) {
-	c.reused, c.idleSince = true, time.Now()
+	c.idleSince = time.Now()
 	if !p.keep(c) {
 		c.socket.Close()
 	}
@@ -106,11 +106,14 @@ func (p *pool) keep(c *conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if first := p.waiters.Front(); first != nil {
+		// A new connection stays new here. Otherwise, at a backend that closes every connection at
+		// once, a request could discard its previous dial's result and dial again without end.
 		return p.deliverLocked(first.Value.(*waiter), c, nil)
 	}
 	if p.closing || len(p.idle) >= p.idleMax {
 		return false
 	}
+	c.reused = true
 	if p.idle = append(p.idle, c); p.sweeper == nil {
 		p.scheduleLocked()
 	}
