@@ -134,9 +134,11 @@ func onPath(fast bool, h http.HandlerFunc) http.Handler {
 // serverPair is one server with the fast path, and one that uses only net/http.
 type serverPair struct{ fast, plain *scripts }
 
+const pairHeaderBytes = 5000
+
 func newServerPair(t testing.TB, h http.HandlerFunc) serverPair {
 	start := func(fast bool) *scripts {
-		cfg := Config{HeaderBytes: 5000, HeaderTimeout: time.Minute, IdleTimeout: time.Hour, WriteStall: time.Minute}
+		cfg := Config{HeaderBytes: pairHeaderBytes, HeaderTimeout: time.Minute, IdleTimeout: time.Hour, WriteStall: time.Minute}
 		s, err := New(cfg, onPath(fast, h), slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
@@ -176,9 +178,10 @@ func normalizeResponses(text string) string {
 const badRequest = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request"
 
 // same asserts that the fast path and net/http send the same responses until the connection ends.
-// The one permitted difference is a final 400 for a framing error after a response. net/http closes
+// One permitted difference is a final 400 for a framing error after a response. net/http closes
 // silently instead if it cannot read four more bytes, which depends on how the input is split into
-// reads, and the fast path splits it differently.
+// reads, and the fast path splits it differently. The other is a 431 for a head that is more than
+// 4 KiB over the limit: net/http tolerates up to 4 KiB more if it has served the previous request.
 func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte) {
 	whole := bytes.Join(pieces, nil)
 	if bytes.HasPrefix(whole, []byte("PRI ")) {
@@ -186,6 +189,11 @@ func (tw serverPair) same(t interface{ Fatalf(string, ...any) }, pieces [][]byte
 	}
 	got, want := tw.fast.ask(pieces), tw.plain.ask(pieces)
 	if normalizeResponses(got) == normalizeResponses(want) {
+		return
+	}
+	if before, _, tooLarge := strings.Cut(got, "HTTP/1.1 431 "); tooLarge && before != "" &&
+		slices.ContainsFunc(bytes.SplitAfter(whole, []byte("\r\n\r\n")), func(head []byte) bool { return len(head) >= pairHeaderBytes+4096 }) &&
+		strings.HasPrefix(normalizeResponses(want), normalizeResponses(before)) {
 		return
 	}
 	gotBefore, wantBefore := strings.TrimSuffix(got, badRequest), strings.TrimSuffix(want, badRequest)
@@ -299,6 +307,7 @@ func FuzzFastPath(f *testing.F) {
 		f.Add([]byte(heads[1]+h+heads[0]), uint16(len(heads[1])+len(h)/2))
 		f.Add([]byte(h), uint16(0))
 	}
+	f.Add([]byte(heads[0]+"GET / HTTP/1.1\r\nHost: a\r\nX: "+strings.Repeat("x", 10_000)+"\r\n\r\n"), uint16(0))
 	tw := newServerPair(f, echoRequest)
 	f.Fuzz(func(t *testing.T, data []byte, cut uint16) {
 		at := min(int(cut), len(data))
