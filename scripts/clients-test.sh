@@ -8,7 +8,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 trap 'echo "clients-test: FAILED, see the error above" >&2' ERR
 
-biome check --error-on-warnings --indent-style space --line-width 120 clients/node/src testbed/clients/node
+biome check --error-on-warnings --indent-style space --line-width 120 clients/node/src testbed/clients/node testbed/sdks/*.mjs
 ruff check --quiet --no-cache --config clients/ruff.toml clients/python testbed/clients/python
 ruff format --quiet --no-cache --diff --config clients/ruff.toml clients/python testbed/clients/python
 mypy --strict --cache-dir bin/mypy-cache clients/python/subak

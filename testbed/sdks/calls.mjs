@@ -7,7 +7,7 @@ const { provider, calls } = JSON.parse(readFileSync(process.argv[2], "utf8"));
 
 const ask = {
   async openai(SDK, call, options, request) {
-    const chat = new SDK({ ...options, baseURL: call.url + "/v1" }).chat.completions;
+    const chat = new SDK({ ...options, baseURL: `${call.url}/v1` }).chat.completions;
     if (!call.stream) {
       return (await chat.create(request)).choices[0].message.content;
     }
@@ -33,11 +33,20 @@ async function make(call) {
   const counted = (...args) => {
     const answer = fetch(...args);
     if (++result.attempts === 1) {
-      answer.then((r) => r.status, (error) => error.cause?.code ?? error.name).then((first) => (result.first = String(first)));
+      answer
+        .then(
+          (r) => r.status,
+          (error) => error.cause?.code ?? error.name,
+        )
+        .then((first) => (result.first = String(first)));
     }
     return answer;
   };
-  const request = { model: "model-a", max_tokens: call.output, messages: [{ role: "user", content: "the ".repeat(call.prompt) }] };
+  const request = {
+    model: "model-a",
+    max_tokens: call.output,
+    messages: [{ role: "user", content: "the ".repeat(call.prompt) }],
+  };
   const began = performance.now();
   try {
     result.output = (await ask(SDK, call, { apiKey: call.key, fetch: counted }, request)).length / "the ".length;

@@ -2,6 +2,9 @@
 // use their default retries. The nodes run the configuration that subak init writes, in front of a
 // simulated provider account that enforces its limits.
 //
+// The scenarios of scenario_test.go turn retries off. They use stored objects, batches and paid
+// options at a mock provider (mock_test.go), and compare the bill with that provider's invoice.
+//
 // The tests need the build tag sdks. make sdk-test installs the SDKs and runs the tests; make
 // sdk-figures also checks the timing figures, which need an idle machine.
 package sdks

@@ -1,0 +1,54 @@
+// Lets a Go test call any method of the SDK that the first argument names, with retries off. It reads
+// one call per line from standard input, and prints one result per line; see bridge_test.go.
+import { createInterface } from "node:readline";
+
+const [module, basePath] = { openai: ["openai", "/v1"], anthropic: ["@anthropic-ai/sdk", ""] }[process.argv[2]];
+const { default: SDK } = await import(module);
+
+// Python's json.dumps writes JSON like this by default.
+const toASCII = (json) => json.replace(/[^ -~]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+function clientFor(call) {
+  const viaGateway = (url, init) => {
+    // The SDKs follow URLs in responses, and fetch a data URL to detect support for forms.
+    if (![`${call.url}/`, "data:"].some((prefix) => String(url).startsWith(prefix))) {
+      throw new Error(`the SDK would bypass the gateway, for ${url}`);
+    }
+    return fetch(url, call.escape ? { ...init, body: toASCII(init.body) } : init);
+  };
+  return new SDK({ baseURL: call.url + basePath, apiKey: call.key, maxRetries: 0, timeout: 60_000, fetch: viaGateway });
+}
+
+// Returns a download as text, a stream as its final message or else its events, and anything else unchanged.
+async function consume(value, cancel) {
+  if (value instanceof Response) {
+    return value.text();
+  }
+  if (!value?.[Symbol.asyncIterator]) {
+    return value;
+  }
+  const events = [];
+  for await (const event of value) {
+    events.push(event);
+    if (cancel && (event.delta || event.choices?.[0].delta.content)) {
+      return events; // leaving the loop aborts the request
+    }
+  }
+  return value.finalResponse?.() ?? value.finalChatCompletion?.() ?? value.finalMessage?.() ?? events;
+}
+
+async function make(call) {
+  const path = call.method.split(".");
+  const method = path.pop();
+  try {
+    const resource = path.reduce((parent, name) => parent[name], clientFor(call));
+    return { value: await consume(await resource[method](...(call.args ?? [])), call.cancel) };
+  } catch (error) {
+    return { status: error.status, error: `${error.constructor.name}: ${error.message} ${error.cause ?? ""}` };
+  }
+}
+
+const withFiles = (_, value) => (value?.uploadName ? new File([value.content], value.uploadName) : value);
+for await (const line of createInterface({ input: process.stdin })) {
+  console.log(JSON.stringify(await make(JSON.parse(line, withFiles))));
+}
