@@ -123,8 +123,8 @@ recorded-prices: ## price the responses in DIR from the table PRICES, and compar
 	$(GO) test -tags recorded -count 1 -run NoStatedUsage ./enforce/cost -cassettes "$(abspath $(DIR))" -prices "$(abspath $(PRICES))" -priced "$(abspath bin/priced.jsonl)"
 	LITELLM_LOCAL_MODEL_COST_MAP=True unshare --map-root-user --net "$(PYTHON)" scripts/compare-prices.py "$(PRICES)" bin/priced.jsonl
 
-bench-gateway: ## compare a gateway's latency and CPU with the program LITELLM; two minutes
-	@scripts/bench-gateway.sh "$(LITELLM)"
+bench-gateway: ## compare a gateway's latency and CPU with the program LITELLM, or with the OLDER build of subak; two minutes
+	@scripts/bench-gateway.sh $(if $(OLDER),"$(OLDER)" -older,"$(LITELLM)")
 
 quota-floods: setup ## nginx and HAProxy under ten times their limit: two minutes, on a quiet machine
 	@scripts/check.sh quota-floods $(GO) test -tags floods -count 1 -v -run Flood ./testbed/proxies

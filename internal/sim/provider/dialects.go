@@ -43,7 +43,7 @@ func (openAI) failure(status int, kind, message string) object {
 }
 
 func (o openAI) envelope(kind string, choices ...object) object {
-	return object{"id": "chatcmpl-1", "object": kind, "created": 1, "model": o.Model, "choices": append([]object{}, choices...)}
+	return object{"id": "chatcmpl-" + o.id, "object": kind, "created": 1, "model": o.Model, "choices": append([]object{}, choices...)}
 }
 
 func (openAI) withUsage(body object, c Call) object {
@@ -99,7 +99,7 @@ func (anthropic) failure(status int, _, message string) object {
 
 func (a anthropic) message(c Call, stop any, content ...object) object {
 	return object{
-		"id": "msg_1", "type": "message", "role": "assistant", "model": a.Model, "content": append([]object{}, content...),
+		"id": "msg_" + a.id, "type": "message", "role": "assistant", "model": a.Model, "content": append([]object{}, content...),
 		"stop_reason": stop, "stop_sequence": nil, "usage": object{"input_tokens": c.Prompt, "output_tokens": c.Output},
 	}
 }

@@ -3,6 +3,7 @@ package provider
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -43,6 +44,8 @@ type request struct {
 	StreamOptions       struct {
 		IncludeUsage bool `json:"include_usage"`
 	} `json:"stream_options"`
+
+	id string // the random part of the response's ID
 }
 
 // content is the number of tokens in a text or in a list of parts.
@@ -90,7 +93,7 @@ type object = map[string]any
 // ServeHTTP serves OpenAI's chat completions API and Anthropic's messages API, under any path
 // prefix.
 func (a *Account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var q request
+	q := request{id: rand.Text()}
 	malformed := json.NewDecoder(r.Body).Decode(&q)
 	c := q.call(r)
 	var d dialect = openAI{&q}

@@ -28,8 +28,8 @@ const (
 	startWait = 5 * time.Minute
 )
 
-// subakFile is a template that takes the admin, listener and provider addresses, and the path of
-// the API key file.
+// subakFile is a template that takes the admin, listener and provider addresses, the path of
+// the API key file, and further fields of auth.
 const subakFile = `cluster: {name: bench, single: true}
 node: {name: a}
 nodes: [{name: a}]
@@ -44,7 +44,7 @@ listeners:
   - name: gateway
     listen: %q
     backends: [{url: "http://%s", set_headers: {Authorization: "Bearer ${env:PROVIDER_KEY}"}}]
-    auth: {key_file: %q}
+    auth: {key_file: %q%s}
     budget: calls
     rules:
       - {match: {model: "gpt-4o*"}, budget: calls, charges: [{budget: tokens, measure: llm-tokens}]}
@@ -71,21 +71,21 @@ general_settings: {master_key: ` + teamKey + `}
 type harness struct {
 	rig      *rig.Rig
 	provider *httptest.Server
-	node     *rig.Node
 	targets  [3]target // indexed by ours, theirs and direct
 }
 
 type target struct {
 	name, url, key string
 	process        *rig.Process // nil for the provider
+	node           *rig.Node    // nil unless the target is Subak
 	served         int64
 }
 
-func (s *harness) open(ctx context.Context, subak, litellm string) (err error) {
+func (s *harness) open(ctx context.Context, subak string, other rival) (err error) {
 	account := provider.New(provider.Limits{})
 	account.Key = providerKey
 	s.provider = httptest.NewServer(account)
-	ports, err := rig.FreePorts("127.0.0.1", 3)
+	ports, err := rig.FreePorts("127.0.0.1", 2)
 	if err != nil {
 		return err
 	}
@@ -94,10 +94,10 @@ func (s *harness) open(ctx context.Context, subak, litellm string) (err error) {
 	}
 	s.targets = [...]target{
 		ours:   {name: "Subak", url: "http://" + ports[ours], key: teamKey},
-		theirs: {name: "LiteLLM", url: "http://" + ports[theirs], key: teamKey},
+		theirs: {name: other.name, url: "http://" + ports[theirs], key: teamKey},
 		direct: {name: "the provider", url: s.provider.URL, key: providerKey},
 	}
-	if err := errors.Join(s.startSubak(subak, ports[ours], ports[2]), s.startLiteLLM(litellm, ports[theirs])); err != nil {
+	if err := errors.Join(s.startSubak(ours, subak, ports[ours], ", isolate: true"), other.start(s, other.program, ports[theirs])); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, startWait)
@@ -113,20 +113,30 @@ func (s *harness) open(ctx context.Context, subak, litellm string) (err error) {
 	return nil
 }
 
-func (s *harness) startSubak(program, listen, admin string) error {
-	teams, err := s.rig.Write("teams.txt", "search "+teamKey+"\n")
+func (s *harness) startSubak(side int, program, listen, auth string) error {
+	t, name := &s.targets[side], fmt.Sprint("side", side)
+	admin, err := rig.FreePorts("127.0.0.1", 1)
 	if err != nil {
 		return err
 	}
-	if s.node, err = s.rig.Node("a", admin, time.Minute); err != nil {
+	teams, err := s.rig.Write(name+"-teams.txt", "search "+teamKey+"\n")
+	if err != nil {
 		return err
 	}
-	if err := s.node.Configure(fmt.Sprintf(subakFile, admin, listen, s.provider.Listener.Addr(), teams)); err != nil {
+	if t.node, err = s.rig.Node(name, admin[0], time.Minute); err != nil {
 		return err
 	}
-	err = s.node.Launch(rig.Launch{Path: program, Args: []string{"run", "--config", s.node.File}, Env: []string{"PROVIDER_KEY=" + providerKey}})
-	s.targets[ours].process = s.node.Process()
+	if err := t.node.Configure(fmt.Sprintf(subakFile, admin[0], listen, s.provider.Listener.Addr(), teams, auth)); err != nil {
+		return err
+	}
+	err = t.node.Launch(rig.Launch{Path: program, Args: []string{"run", "--config", t.node.File}, Env: []string{"PROVIDER_KEY=" + providerKey}})
+	t.process = t.node.Process()
 	return err
+}
+
+// startOlder starts an older Subak, which may not know auth.isolate.
+func (s *harness) startOlder(program, listen string) error {
+	return s.startSubak(theirs, program, listen, "")
 }
 
 func (s *harness) startLiteLLM(program, listen string) error {
@@ -155,7 +165,7 @@ func (s *harness) close() {
 // checkBill verifies that Subak has billed every call that was timed.
 func (s *harness) checkBill(ctx context.Context) error {
 	want := pricing.Sum{Micro: s.targets[ours].served * (prompt*inputPrice + output*outputPrice)}.String()
-	bill, err := s.node.Admin.Usage(ctx, "")
+	bill, err := s.targets[ours].node.Admin.Usage(ctx, "")
 	if err == nil && bill.USD != want {
 		return fmt.Errorf("the bill is $%s, and the calls have cost $%s", bill.USD, want)
 	}
@@ -163,7 +173,7 @@ func (s *harness) checkBill(ctx context.Context) error {
 }
 
 // batch makes a series of sequential calls and measures them.
-func (t *target) batch(ctx context.Context, stream bool) (r measure.Reading, err error) {
+func (t *target) batch(ctx context.Context, calls int, stream bool) (r measure.Reading, err error) {
 	began, before := time.Now(), t.cpu()
 	var times []float64
 	for range calls {
@@ -173,7 +183,7 @@ func (t *target) batch(ctx context.Context, stream bool) (r measure.Reading, err
 		}
 		times = append(times, float64(took))
 	}
-	return measure.Reading{Ops: calls, Elapsed: time.Since(began), CPU: t.cpu() - before, Mid: time.Duration(measure.Median(times))}, nil
+	return measure.Reading{Ops: int64(calls), Elapsed: time.Since(began), CPU: t.cpu() - before, Mid: time.Duration(measure.Median(times))}, nil
 }
 
 // cpu returns the CPU time of the target's process. It returns 0 if that cannot be read, which
