@@ -62,11 +62,10 @@ const (
 	spareTeams    = 200
 	secondKeyFile = "second.key"
 	// additions continues the file of subak init. A header selects each rule, so that other calls
-	// take the defaults. key_wait keeps a busy machine from looking like a failed peer.
+	// take the defaults.
 	additions = `    rules:
       - {match: {header: {X-Rule: allow}}, allow: true}
       - {match: {header: {X-Rule: body}}, charges: [{budget: sized, measure: llm-tokens, estimate: body, cost: 100}]}
-node: {key_wait: 1s}
 prices: {file: prices.json}
 key_limits:
   - {name: spend, per: {tenant: true}, limit: $1000/month, keys: {poor: $1/month}}
@@ -94,6 +93,9 @@ func newCluster(t *testing.T, sdk string) *cluster {
 		other := strings.NewReplacer(first.url, second.url, "env:"+strings.ToUpper(sdk)+"_API_KEY", "file:"+secondKeyFile).Replace(backend)
 		return strings.NewReplacer(backend, backend+", "+other, "budgets: [", "budgets: [{name: sized, limit: 1000M tokens/min}, ").Replace(file) + additions
 	})
+	for i := range c.admins { // a busy machine must not look like a failed peer
+		c.edit(fmt.Sprintf("n%d.yaml", i+1), strings.NewReplacer("node: {", "node: {key_wait: 1s, ").Replace)
+	}
 	c.rig.Write("prices.json", priceTable)
 	c.keys["poor"] = ""
 	for i := range spareTeams {
