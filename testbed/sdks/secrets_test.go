@@ -65,24 +65,24 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	g := newGateway(t, "openai", first+"/base", roomy)
 	g.rig.Write("second.key", fromFile+"\n")
 	g.edit(scaffold.SharedFile, func(file string) string {
-		file = strings.Replace(file, "{requests: refused}", "{requests: all}", 1)
+		file = strings.NewReplacer("{requests: refused}", "{requests: all}", "node: {", "node: {watch: true, ").Replace(file)
 		head, backends, _ := strings.Cut(file, "backends:")
 		return head + "backends:" + strings.Replace(backends, `}}]`, fmt.Sprintf(`}}, {url: %q, set_headers: {api-key: "${file:second.key}", X-Token: %s}}]`, second, literal), 1)
 	})
-	g.add("    debug: true\n    probe: {path: /health, interval: 1s}\nlog: {level: debug}\nusage: {names: true}\nnode: {watch: true}\n")
+	g.add("    rules: [{match: {path: /v1/echo/*}}]\n    debug: true\n    probe: {path: /health, interval: 1s}\nlog: {level: debug}\nusage: {names: true}\n")
 	g.start()
 
 	key := g.keys["search"]
 	for _, status := range []int{200, 1, 307, 400, 401, 429, 500} {
-		url := fmt.Sprintf("%s/v1/%d", g.listeners[0], status)
+		url := fmt.Sprintf("%s/v1/echo/%d", g.listeners[0], status)
 		for range 2 { // one for each backend
 			o.add("answers", do(http.MethodPost, url+"?key="+key, "", `{"model":"m","messages":[]}`).text)
 			o.add("answers", do(http.MethodGet, url, key, "").text+do(http.MethodTrace, url, key, "").text+do(http.MethodGet, url+"?key="+stranger, stranger, "").text)
 		}
 	}
 	g.await("the first backend's turn", func() bool { // a POST to an unknown path does not fail over
-		o.add("answers", do(http.MethodPost, g.listeners[0]+"/v1/500", key, `{"model":"m","messages":[]}`).text)
-		return o.has("first backend", "POST /base/v1/500")
+		o.add("answers", do(http.MethodPost, g.listeners[0]+"/v1/echo/500", key, `{"model":"m","messages":[]}`).text)
+		return o.has("first backend", "POST /base/v1/echo/500")
 	})
 	g.rig.Write("second.key", rotated+"\n")
 	g.await("probes with the rotated key", func() bool { return o.has("second backend", rotated) && o.has("first backend", "GET /health") })
@@ -105,7 +105,7 @@ func TestAKeyGoesToItsOwnBackendAndIntoNoOutput(t *testing.T) {
 	}
 	// The search for leaked secrets proves nothing unless these outputs were produced.
 	for from, text := range map[string]string{
-		"answers": "(redacted)", "first backend": "POST /base/v1/500", "n1.log": "malformed HTTP", "n1-refused.log": `"status":307`, "subak config print": "${file:second.key}", "subak status": "key first",
+		"answers": "(redacted)", "first backend": "POST /base/v1/echo/500", "n1.log": "malformed HTTP", "n1-refused.log": `"status":307`, "subak config print": "${file:second.key}", "subak status": "key first",
 	} {
 		if !o.has(from, text) {
 			t.Errorf("%s lacks %q", from, text)
