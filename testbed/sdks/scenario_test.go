@@ -254,7 +254,9 @@ func (c *cluster) billOf(name string) (b bill) {
 			b.usd += dollars(at[string](line, "usd"))
 			b.estimated += dollars(at[string](line, "estimated_usd"))
 			b.calls += at[float64](line, "calls")
-			b.unpriced += at[float64](line, "unpriced")
+			for _, reason := range at[list](line, "unpriced_reasons") {
+				b.unpriced += at[float64](reason, "calls")
+			}
 			b.lines += encode(line)
 		}
 	}
