@@ -119,6 +119,7 @@ func continueStoredResponses(m *team) {
 		m.do("responses.delete", idOf(response))
 	}
 	conversation := idOf(m.do("conversations.create"))
+	m.do("conversations.items.create", conversation, object{"items": list{user("Hello")}})
 	for turn := range 4 {
 		if got := at[string](m.must(api.alternate(turn, m.question(object{"conversation": conversation}))), "conversation.id"); got != conversation {
 			m.t.Errorf("a response in %s names %s", conversation, got)
