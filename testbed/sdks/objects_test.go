@@ -45,11 +45,11 @@ func touchOthersObjects(owner *team) {
 	// Each attempt uses the ID that the owner has received, and then the provider's.
 	both := func(id, prefix string) []string { return []string{id, m.mock.newestID(prefix)} }
 
-	refuseAll(append(m.accountWide, invoke("files.list"), invoke(m.batches+".list"), invoke("files.list", object{}, underRule("body")))...)
+	refuseAll(append(m.accountWide, invoke("files.list"), invoke(m.batches+".list"), invoke("files.list", object{}, underRule("allow")))...)
 	own, files := m.newFile("mine"), both(owner.newFile("private"), m.filePrefix)
 	for _, id := range files {
 		refuseAll(invoke(m.describeFile, id), invoke(m.downloadFile, id), api.create(m.questionAbout(id)), api.stream(m.questionAbout(own, id)),
-			m.submit(m.question(nil), m.questionAbout(id)), invoke("files.delete", id))
+			m.submit(m.question(nil), m.questionAbout(id)), api.create(m.questionAbout(id), underRule("allow")), invoke("files.delete", id))
 	}
 	batches := both(idOf(owner.must(owner.prepareBatch(owner.question(nil)))), m.batchPrefix)
 	m.mock.finishWork()
@@ -177,6 +177,9 @@ func rotateAndRestore(m *team) {
 	m.issueTeamKeys()
 	m.issueProviderKey()
 	m.reload()
+	for node := range allNodes { // nodes poll the teams' file
+		m.eventually(func() (bool, string) { return m.used(node, m.name) != nil, "the team's new key is unknown" })
+	}
 	check("with new keys for gossip, the teams and a deployment")
 
 	m.operate("snapshot", "save", "backup.snap")
