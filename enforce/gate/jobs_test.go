@@ -228,6 +228,10 @@ func TestAJobIsBilledOnceAtItsStatedUsage(t *testing.T) {
 		"batch with usage":    {byFile, []jobCall{{route: "GET /v1/batches/batch_1", response: doneBatch + batchUsage}, file}, jobTotals{5000, 0, 0, 5000, 1000}},
 		"batch in a list":     {byFile, []jobCall{{route: "GET /v1/batches", response: `{"data":[` + fileBatch + "," + doneBatch + batchUsage + "]}"}}, jobTotals{5000, 0, 0, 5000, 1000}},
 		"batch without usage": {byFile, []jobCall{{route: "GET /v1/batches/batch_1", response: doneBatch + "}"}, file}, jobTotals{5000, 0, 0, 5000, 1000}},
+		"batch with a model": {
+			jobCall{route: byFile.route, body: `{"input_file_id":"file-1","model":"wren"}`, response: fileBatch},
+			[]jobCall{{route: "GET /v1/batches/batch_1", response: doneBatch + batchUsage}}, jobTotals{5000, 0, 0, 5000, 1000},
+		},
 		"batch never fetched": {byFile, nil, jobTotals{0, 1, 1, 1_000_000, 0}},
 
 		"messages":                {inline, []jobCall{ended(2), half, results}, jobTotals{3000, 0, 0, 3000, 1000}},
@@ -247,6 +251,34 @@ func TestAJobIsBilledOnceAtItsStatedUsage(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAJobCannotBeFetchedWithoutSettlingIt(t *testing.T) {
+	for _, rules := range [][]gate.Rule{nil, {{Match: gate.Match{Path: "/v1/*"}, Allow: true}}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newJobCluster(t, jobOptions{rules: rules})
+			for _, route := range []string{"GET /v1/responses/resp_1", "GET /v1/files/file-2/content", "GET /v1/messages/batches/msgbatch_1/results"} {
+				c.send(0, jobCall{route: route, body: `{"model":"wren"}`, response: `{}`}, 400)
+				c.send(0, jobCall{route: route + "?text=a", response: `{}`}, 400)
+			}
+		})
+	}
+}
+
+func TestOmittingTheModelDoesNotMakeAVideoFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newJobCluster(t, jobOptions{})
+		for _, route := range []string{"POST /v1/videos", "POST /v1/videos/"} {
+			c.send(0, jobCall{route: route, body: `{"prompt":"a"}`, response: `{}`}, 403)
+		}
+	})
+}
+
+func TestEscapedKeysCannotHideTheCallsOfABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		body := strings.Replace(messageBatch, "params", `p\u0061rams`, 1)
+		newJobCluster(t, jobOptions{}).send(0, jobCall{route: "POST /v1/messages/batches", body: body, response: `{}`}, 403)
+	})
 }
 
 func TestAJobIsBilledOnceIfAnyNodeCrashes(t *testing.T) {

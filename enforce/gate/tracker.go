@@ -46,10 +46,14 @@ func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, char
 		if route.Action != jobs.None {
 			c.tracker, c.request.NoTokens = accounts.FetchJob(route), true
 		}
+	case route.Fetches() && accounts.Prices != nil && (measured || unmeasured):
+		// As an ordinary call, it would get the result at the price of a model of its choice.
+		c.problem = &proxy.Problem{Status: http.StatusBadRequest, Detail: "a request for a stored result must have no body, method override or prompt"}
+		return false
 	case route.Action == jobs.StartResponse && req != nil && req.Background:
 		job := c.startJob(accounts, charges)
 		c.tracker, c.background, missing = job, true, job.AddResponse(req)
-	case route.Action == jobs.StartBatch && (req == nil || req.Model == "" || req.Provider == llm.Azure):
+	case route.Action == jobs.StartBatch:
 		// Providers do not count batches against the rate limits that token budgets mirror.
 		job := c.startJob(accounts, charges)
 		c.tracker, c.request.NoTokens, missing = job, true, job.AddBatch(c.body.Bytes())

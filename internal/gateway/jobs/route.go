@@ -32,8 +32,10 @@ const (
 type Route struct {
 	Action Action
 	ID     string // the job or file that the path names, if any
-
 }
+
+// Fetches reports whether the response may state the usage of a job that an earlier request started.
+func (r Route) Fetches() bool { return r.Action == Poll || r.Action == Results || r.Action == Download }
 
 // RouteOf ignores the start of the path, which differs between providers, and may be part of the
 // backend's URL.
@@ -45,7 +47,7 @@ func RouteOf(method, path string) (r Route) {
 	switch get, post := method == http.MethodGet, method == http.MethodPost; {
 	case post && last == "responses":
 		r.Action = StartResponse
-	case post && last == "batches":
+	case post && last == "batches" && second != "completions" && second != "responses": // some servers route by prefix
 		r.Action = StartBatch
 	case method == http.MethodDelete && isCollection(second):
 		r.Action, r.ID = Delete, last

@@ -1,6 +1,11 @@
 package llm
 
-import "github.com/subak-io/subak/internal/base/jsonscan"
+import (
+	"bytes"
+	"errors"
+
+	"github.com/subak-io/subak/internal/base/jsonscan"
+)
 
 // BackgroundOutput is the assumed output of a background request without max_tokens. It is high
 // because background mode is used for long tasks.
@@ -22,6 +27,9 @@ func ReadBatch(body []byte, visit func(*Request) error) (err error) {
 				p.need(err == nil)
 			})
 		}
+		if p.failed && err == nil {
+			err = errors.New("each request of a batch must be a JSON object whose keys have no escapes")
+		}
 	})
 	return err
 }
@@ -32,7 +40,9 @@ func (p *parser) eachMember(key string, first byte, read func()) {
 		return
 	}
 	for more := p.open('}'); more; more = p.comma('}') {
-		if name, _ := p.key(); string(name) == key && p.next() == first {
+		name, _ := p.key()
+		p.need(bytes.IndexByte(name, '\\') < 0) // the provider might read an escaped name as key
+		if string(name) == key && p.next() == first {
 			read()
 		} else {
 			p.value(nil, 1)

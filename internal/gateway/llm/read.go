@@ -28,7 +28,7 @@ func Read(r *http.Request, body []byte) (Request, error) {
 	if err != nil {
 		return Request{}, err
 	}
-	req := Request{API: to.api, Provider: to.provider, Trains: to.api == Other && strings.HasSuffix(r.URL.Path, "/fine_tuning/jobs")}
+	req := Request{API: to.api, Provider: to.provider, Trains: to.api == Other && strings.HasSuffix(strings.TrimSuffix(r.URL.Path, "/"), "/fine_tuning/jobs")}
 	inQuery, err := queryModel(r.URL.RawQuery)
 	if err != nil {
 		return Request{}, err

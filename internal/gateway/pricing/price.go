@@ -78,6 +78,12 @@ func (p *Price) Charges(k Kind) bool {
 	return slices.ContainsFunc(p.rates, func(r rate) bool { return r.kind == k && r.Rate > 0 })
 }
 
+// Lists reports whether the model has a rate for exactly this kind and tier.
+func (p *Price) Lists(k Kind, tier Tier) bool {
+	_, found := p.find(k, tier, 0)
+	return found
+}
+
 // Free reports whether all rates are 0, which only the operator can configure.
 func (p *Price) Free() bool {
 	return !slices.ContainsFunc(p.rates, func(r rate) bool { return r.Rate > 0 })

@@ -18,7 +18,7 @@ type Mode struct {
 type Quote struct {
 	Tokens Tokens
 	Costs  Costs
-	// Inferred has the kinds whose rate in the call's mode is not in the price list.
+	// Inferred has the kinds whose rate in the call's mode is not in the price list, or is uncertain.
 	Inferred KindSet
 	// Unpriced names each option or kind that has no price at all, as in tier:turbo.
 	Unpriced []string
@@ -42,6 +42,8 @@ func (p *Price) Quote(t *Tokens, calls int64, m *Mode) Quote {
 	}
 	tier, multiplier, unknown := p.resolve(m)
 	q.Unpriced = unknown
+	// A sum does not show which of its prompts were above a threshold.
+	mayDiffer := calls > 1 && slices.ContainsFunc(p.rates, func(r rate) bool { return r.above > 0 && prompt > int64(r.above) })
 	for k := range Kinds {
 		if q.Tokens[k] <= 0 {
 			continue
@@ -50,7 +52,7 @@ func (p *Price) Quote(t *Tokens, calls int64, m *Mode) Quote {
 		var known bool
 		if k.IsToken() {
 			r, known = p.tokenRate(k, tier, prompt/calls)
-			if r = r.scaled(multiplier, unity); !known || unknown != nil {
+			if r = r.scaled(multiplier, unity); !known || unknown != nil || mayDiffer {
 				q.Inferred |= 1 << k
 			}
 			known = k != CacheWrite12Hours || p.Charges(k)

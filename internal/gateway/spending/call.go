@@ -52,6 +52,7 @@ func CallOf(list *pricing.List, price *pricing.Price, req *llm.Request, u *llm.U
 	}
 	if price != nil && !price.Free() {
 		c.Unpriced = strings.Fields(u.Unknown)
+		c.dropUnconfirmedDiscounts(u)
 		c.addDelegate(list, &u.Delegate)
 		c.addUnits(req, u)
 		c.addFees(req, u)
@@ -64,7 +65,9 @@ func CallOf(list *pricing.List, price *pricing.Price, req *llm.Request, u *llm.U
 func Estimate(price *pricing.Price, req *llm.Request) (forPrompt, forOutput int64) {
 	inference := *req
 	inference.Trains = false // the cost is unknown, but a key without money must still be refused
-	c := CallOf(nil, price, &inference, &llm.Usage{Input: max(req.Prompt, 1), Output: req.Output(cmp.Or(req.MaxOutput, defaultOutput)), Estimated: true})
+	u := llm.Usage{Input: max(req.Prompt, 1), Output: req.Output(cmp.Or(req.MaxOutput, defaultOutput)), Estimated: true}
+	u.Tier, u.Speed, u.Geo = req.Tier, req.Speed, req.Geo // assume that the provider grants the mode
+	c := CallOf(nil, price, &inference, &u)
 	q := c.quote()
 	return q.Costs.Of(^pricing.OutputKinds).CeilMicro(), q.Costs.Of(pricing.OutputKinds).CeilMicro()
 }
@@ -75,6 +78,32 @@ func modeOf(req *llm.Request, u *llm.Usage) pricing.Mode {
 	return pricing.Mode{
 		Tier: pricing.TierOf(cmp.Or(u.Tier, req.Tier)), Speed: cmp.Or(u.Speed, req.Speed), Geo: cmp.Or(u.Geo, req.Geo), Region: req.Region,
 		SearchSize: cmp.Or(u.SearchSize, req.SearchSize), Resolution: cmp.Or(resolutionOf(u.Size), req.Media.Resolution, resolutionOf(req.Media.Size)),
+	}
+}
+
+// dropUnconfirmedDiscounts removes the options that lower the price, but that only the request has.
+// Many servers ignore fields that they do not support, so a caller could otherwise choose its price.
+func (c *Call) dropUnconfirmedDiscounts(u *llm.Usage) {
+	isDiscount := func(option pricing.Mode) bool {
+		if option == (pricing.Mode{}) {
+			return false
+		}
+		with, without := c.Price.Quote(&c.Tokens, 1, &option), c.Price.Quote(&c.Tokens, 1, &pricing.Mode{})
+		a, b := with.Costs.Total(), without.Costs.Total()
+		return a.Micro < b.Micro || a.Micro == b.Micro && a.Pico < b.Pico
+	}
+	requested := c.Mode
+	if u.Tier == "" && c.Tier != pricing.Batch && isDiscount(pricing.Mode{Tier: c.Tier}) { // a caller cannot ask for Batch
+		c.Tier = pricing.Standard
+	}
+	if u.Speed == "" && isDiscount(pricing.Mode{Speed: c.Speed}) {
+		c.Speed = ""
+	}
+	if u.Geo == "" && isDiscount(pricing.Mode{Geo: c.Geo}) {
+		c.Geo = ""
+	}
+	if c.Mode != requested {
+		c.Estimated, c.Stated = true, c.Stated&^(pricing.PromptKinds|pricing.OutputKinds)
 	}
 }
 

@@ -69,19 +69,29 @@ func (b *Store) Record(now time.Time, j *Job) {
 			} else {
 				b.recent.add(now, &e.Line)
 			}
-			if j.Pending && own.pendingLines < maxPending {
+			if j.Pending && own.hasRoomForPending(l.Team) {
 				l = &Line{Key: l.Key}
 				own.pending[j.ID] = append(own.pending[j.ID], l)
 				own.pendingLines++
+				own.pendingByTeam[l.Team]++
 			}
 			l.Add(&e.Line)
 		}
 	})
 }
 
+// hasRoomForPending lets a team have no more pending lines than are still free, so that one which
+// never fetches its results cannot make the others pay both estimate and usage.
+func (d *monthTotals) hasRoomForPending(team string) bool {
+	return d.pendingByTeam[team] < maxPending-d.pendingLines
+}
+
 func (d *monthTotals) dropPending(id uint64) (found bool) {
 	lines, found := d.pending[id]
 	d.pendingLines -= len(lines)
+	for _, l := range lines {
+		d.pendingByTeam[l.Team]--
+	}
 	delete(d.pending, id)
 	return found
 }

@@ -19,6 +19,13 @@ const (
 	spokenPerSecond     = 15 // characters
 )
 
+// A model's plain price holds for videos of up to basicResolution lines. Larger ones may have their
+// own entry, whose name ends in highRes.
+const (
+	basicResolution = 720
+	highRes         = "-high-res"
+)
+
 // PriceOf returns the price for a request, or an error that is meant for the client. For some
 // models, the table has a separate entry for each size and quality.
 func PriceOf(list *pricing.List, req *llm.Request) (*pricing.Price, error) {
@@ -28,8 +35,8 @@ func PriceOf(list *pricing.List, req *llm.Request) (*pricing.Price, error) {
 	}
 	size := strings.Replace(cmp.Or(req.Media.Size, defaultImageSize), "x", "-x-", 1) + "/"
 	variant := cmp.Or(list.Variant(req.Model, cmp.Or(req.Media.Quality, "standard")+"/"+size, ""), list.Variant(req.Model, size, ""))
-	if width, height := sidesOf(req.Media.Size); variant == nil && min(width, height) > 720 {
-		variant = list.Variant(req.Model, "", "-high-res")
+	if width, height := sidesOf(req.Media.Size); variant == nil && min(width, height) > basicResolution {
+		variant = list.Variant(req.Model, "", highRes)
 	}
 	if variant == nil {
 		return price, err
@@ -67,7 +74,7 @@ func (c *Call) addUnits(req *llm.Request, u *llm.Usage) {
 	if p.Unit != 0 && (!p.ByTokens || u.Estimated && !u.InputStated && req.API == llm.Other) {
 		c.Tokens, c.Estimated = pricing.Tokens{}, false
 		stated, guessed := unitsOf(p, req, u)
-		if t[p.Unit] = stated; stated == 0 || p.ByTokens || !coversQuality(p, req.Media.Quality) {
+		if t[p.Unit] = stated; stated == 0 || p.ByTokens || !coversQuality(p, req.Media.Quality) || !coversResolution(p, c.Resolution) {
 			c.guess(p.Unit, cmp.Or(stated, guessed, 1))
 		}
 		return
@@ -84,6 +91,15 @@ func (c *Call) addUnits(req *llm.Request, u *llm.Usage) {
 // coversQuality reports whether a price is known to hold for the quality that a request asks for.
 func coversQuality(p *pricing.Price, quality string) bool {
 	return quality == "" || quality == "standard" || quality == "auto" || strings.Contains(p.Name, quality+"/")
+}
+
+// coversResolution is like coversQuality, for the resolution of a video.
+func coversResolution(p *pricing.Price, resolution string) bool {
+	if p.Unit != pricing.OutputSeconds || resolution == "" || strings.HasSuffix(p.Name, highRes) {
+		return true
+	}
+	lines, err := strconv.Atoi(strings.TrimSuffix(resolution, "p"))
+	return err == nil && lines <= basicResolution || p.Lists(p.Unit, pricing.Tier(resolution))
 }
 
 // unitsOf returns the amount that a call shows in the unit of its price, and a guess for the case

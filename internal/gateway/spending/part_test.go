@@ -138,6 +138,32 @@ func TestRegionsAndBatchesChangeTheRate(t *testing.T) {
 	}
 }
 
+func TestASumOfPromptsThatMayCrossAThresholdIsAnEstimate(t *testing.T) {
+	table, _ := pricing.ReadTable([]byte(`{"lark": {"input_cost_per_token": 0.001, "output_cost_per_token": 0, "input_cost_per_token_above_1k_tokens": 0.004}}`))
+	price := (&pricing.List{Table: table}).Lookup("lark")
+	for input, want := range map[int64]string{1000: "0.00", 2000: "2.00", 3000: "12.00"} {
+		c := Call{Price: price, Calls: 2, Tokens: pricing.Tokens{pricing.Input: input}}
+		if got := c.entryOf(&c).EstimatedCost; got.String() != want {
+			t.Errorf("%d tokens: $%v is estimated, want $%s", input, got, want)
+		}
+	}
+}
+
+func TestOneTeamsUnfetchedJobsLeaveRoomForThoseOfOthers(t *testing.T) {
+	now, b := inMarch(), newStore("a", "")
+	unfetched := Job{Pending: true}
+	unfetched.Add(call("support", 1))
+	for range maxPending {
+		unfetched.ID++
+		b.Record(now, &unfetched)
+	}
+	record(b, now, 0, true, 10)
+	record(b, now, 0, false, 1)
+	if _, lines := b.Team(now, "search"); lines[0].Cost().String() != "1.00" {
+		t.Errorf("a job of $1 is billed at $%v", lines[0].Cost())
+	}
+}
+
 func FuzzAnyExtensionCanBeSummed(f *testing.F) {
 	lines := []*Line{{Calls: 1, Tokens: pricing.Tokens{pricing.Images: 1}, Reasons: Notes{{"a", 1}}}}
 	d := monthTotals{jobs: jobs{map[uint64][]*Line{1: lines}, map[uint64]bool{2: true}}}

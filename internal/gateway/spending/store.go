@@ -45,7 +45,8 @@ type monthTotals struct {
 	order    []*Line
 	unlisted map[string]int // number of models without a price entry, by team; every team has an entry
 	jobs
-	pendingLines int
+	pendingLines  int
+	pendingByTeam map[string]int // adds up to pendingLines
 }
 
 // New returns an empty store.
@@ -53,7 +54,7 @@ func New(cfg Config) *Store {
 	return &Store{cfg: cfg, recent: recentNotes{last: map[recentNote]time.Time{}}, Store: parts.NewStore(parts.Config{
 		Node: cfg.Node, Dir: cfg.Dir, Format: partFormat, Random: cfg.Random,
 		New: func() parts.Content {
-			return &monthTotals{lines: lineSet{}, unlisted: map[string]int{}, jobs: newJobs()}
+			return &monthTotals{lines: lineSet{}, unlisted: map[string]int{}, jobs: newJobs(), pendingByTeam: map[string]int{}}
 		},
 		Valid: isValid,
 	})}
