@@ -37,5 +37,8 @@ func onlyStores(path string, body []byte) bool {
 // PaidWithoutModel reports whether a provider may charge for a request to this path that names no model,
 // and that therefore cannot have a price.
 func PaidWithoutModel(path string) bool {
+	if strings.HasSuffix(strings.TrimSuffix(path, "/"), "/videos") {
+		return false // the provider would use its default model, so omitting the name would avoid the price
+	}
 	return inCollection(path, "/vector_stores", "/containers", "/videos", "/fine_tuning/jobs")
 }
