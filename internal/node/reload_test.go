@@ -30,7 +30,7 @@ func (l *testNode) reload(text string) (said string) {
 	l.hangup <- os.Signal(syscall.SIGHUP)
 	eventually(l.t, l.name+" has reloaded", func() bool {
 		said = l.logged.String()[before:]
-		return strings.Contains(said, "reload: listeners") || strings.Contains(said, "nothing is changed")
+		return strings.Contains(said, "reload: listeners ") || strings.Contains(said, "nothing is changed")
 	})
 	return said
 }
