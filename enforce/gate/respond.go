@@ -72,7 +72,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 			c.tracker.End(x.Sent())
 		}
 	}()
-	res, problem := g.send(w, r, c, x) //nolint:bodyclose // Relay closes it
+	res, problem := g.send(w, r, c, x)
 	if to := x.Out().URL; to != r.URL {
 		c.backend = to.Host
 	}

@@ -11,7 +11,7 @@ func TestAGatewayWarnsUnlessItSaysWhetherItIsolates(t *testing.T) {
 node: {name: a}
 nodes: [{name: a}]
 budgets: [{name: tokens, limit: 100k tokens/min}]
-listeners: [{name: g, budget: tokens, listen: "127.0.0.1:8080", auth: {key_file: teams.txt` + field + `}, backends: [{url: "http://127.0.0.1:1"}], charges: [{budget: tokens, measure: llm-tokens}]}]`))
+listeners: [{name: g, budget: tokens, listen: "127.0.0.1:8080", auth: {key_file: teams.txt`+field+`}, backends: [{url: "http://127.0.0.1:1"}], charges: [{budget: tokens, measure: llm-tokens}]}]`))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 func TestABrokenTableLeavesThePreviousPricesInForce(t *testing.T) {
@@ -26,7 +27,7 @@ func TestABrokenTableLeavesThePreviousPricesInForce(t *testing.T) {
 		p.poll()
 	}
 	expect := func(when string, micro int64, problems int) {
-		if got, _ := p.Load().Lookup("m").Estimate(1, 0); got != micro || len(p.problems()) != problems {
+		if got := p.Load().Lookup("m").Standard(pricing.Input).Times(1).CeilMicro(); got != micro || len(p.problems()) != problems {
 			t.Errorf("%s: a token costs %d, with the problems %q", when, got, p.problems())
 		}
 	}

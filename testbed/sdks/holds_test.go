@@ -117,7 +117,6 @@ func TestAKilledNodeLeavesOnlyWhatItsCallsHadCost(t *testing.T) {
 	wg.Wait()
 }
 
-//nolint:bodyclose // the streams stay open until their node is killed or the test ends
 func killWithOpenStreams(t *testing.T, nodes int) {
 	backend := httptest.NewServer(http.HandlerFunc(endlessStream))
 	t.Cleanup(backend.Close)

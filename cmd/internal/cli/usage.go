@@ -172,7 +172,7 @@ func billPage(bill *api.Usage) *page {
 		p.line("")
 	}
 	if total.guessed > 0 {
-		p.line("The tokens of %s are estimates, since the response was truncated or did not state them.", count(int(total.guessed), "call", "calls"))
+		p.line("The tokens of %s are estimates, since the response was truncated or has not stated them.", count(int(total.guessed), "call", "calls"))
 	}
 	if total.pending > 0 {
 		p.line("Pending: %s in batches or in the background. The estimate is replaced when the team fetches the result.", count(int(total.pending), "call", "calls"))

@@ -134,7 +134,8 @@ type VariableCost struct {
 	estimates          *cost.Tariff
 	terms              Terms
 	outcomes           *Outcomes
-	rejectsUsageOption modelSet // models that reject stream_options
+	rejectsUsageOption modelSet    // models that reject stream_options
+	warned             atomic.Bool // a response without a cost has been logged
 }
 
 // VariableCost returns the state for a charge's terms, or nil if its cost is fixed. Equal terms

@@ -44,7 +44,9 @@ func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.O
 	one.ticket.Waive(now, paid-one.call.Spent)
 	counts := &one.variable.outcomes[outcome]
 	counts.Units.Add(one.call.Spent)
-	if counts.Requests.Add(1) == 1 && outcome == cost.Unreported && m.response != nil {
+	counts.Requests.Add(1)
+	reportsLater := m.llmRequest != nil && m.llmRequest.Background
+	if outcome == cost.Unreported && m.response != nil && !reportsLater && !one.variable.warned.Swap(true) {
 		m.log.Warn("a response did not report its cost and was charged an estimate; further cases are only counted",
 			"budget", one.variable.terms.Budget, "path", m.path, "status", m.response.StatusCode,
 			"fix", "check measure and fields; OpenAI's chat streams need ask_usage: true")

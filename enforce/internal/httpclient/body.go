@@ -39,7 +39,7 @@ func (b *streamedBody) Read(p []byte) (int, error) {
 	if err == nil {
 		return n, nil
 	}
-	complete := err == io.EOF
+	complete := err == io.EOF //nolint:errorlint // only a bare EOF means that the body is complete
 	if !complete {
 		err = cmp.Or(b.conn.interruption(), err)
 	}

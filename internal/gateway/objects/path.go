@@ -125,8 +125,9 @@ func (c *Call) checkRoute(method, path string, segments []string, stop int, patt
 	case !slices.ContainsFunc(patterns(), func(p string) bool { return spellsOut(p, stop, segments[stop]) }):
 		pattern := "/" + strings.Join(segments[:stop+1], "/")
 		if stop+1 < len(segments) {
-			pattern += "/*"
+			pattern += "/"
 		}
+		pattern += "*"
 		return c.Refuse(http.StatusForbidden, "%.20s %.200s is neither inference nor a call on a team's own object; "+
 			"the operator can open it to all teams with a rule that names the path, such as match: {path: %.200s}", method, path, pattern)
 	}
