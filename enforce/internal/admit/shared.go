@@ -139,13 +139,13 @@ type need struct {
 
 func (n *need) call() int64 { return n.cost + n.ahead }
 
-// need computes the ticket's requirements. It uses a default Advice until the core has provided
-// one.
+// need computes the ticket's requirements. Until the core has provided an Advice, it assumes that
+// the bucket cannot grow.
 func (t *Ticket) need(now int64) need {
 	w := &t.Limiter.deficits[t.Request.Class]
 	n := need{Advice: w.advice.Load(), cost: t.Request.Cost * bucket.Unit}
 	if n.Advice == nil {
-		n.Advice = &sharedbucket.Advice{Whole: bucket.MaxCost * bucket.Unit}
+		n.Advice = &sharedbucket.Advice{Whole: bucket.MaxCost * bucket.Unit, Most: t.Limiter.buckets.At(now).Size(t.Request.Class)}
 	}
 	// If the estimated cost exceeds the largest bucket that this node can obtain, the excess is not
 	// charged in advance. It becomes a debt when the cost is corrected.

@@ -42,3 +42,19 @@ func TestACallWaitsBrieflyOnlyIfSharedTokensCanArrive(t *testing.T) {
 		}
 	}
 }
+
+// A starting node fills its bucket one step before the core gives its first advice.
+func TestACallNeedsItsEntireEstimateBeforeTheFirstAdvice(t *testing.T) {
+	const now, rate = int64(time.Hour), 1000 * bucket.Unit
+	g := bucket.New(bucket.Config{Classes: 1, Burst: time.Second, Largest: 1000}, now)
+	g.SetSchedule(now, []bucket.Step{{Until: math.MaxInt64, Total: allocator.Rate(rate), Classes: []allocator.Rate{allocator.Rate(rate)}}})
+	l := New(g, make([]*tenant.Table, 1), nil, false)
+	l.SharedBuckets().SetRoom(now, &sharedbucket.Capacity{Own: 60 * rate, Parts: []int64{60 * rate}})
+	l.SharedBuckets().Deposit(now, 0, 30*rate)
+	for i, want := range []bool{true, false} {
+		ticket := Ticket{Limiter: l, Request: Request{Cost: 1000}, Extra: 19_000}
+		if ticket.Decide(now); ticket.OK() != want {
+			t.Errorf("call %d of 20,000 tokens from a bucket with 30,000: admitted %v", i+1, ticket.OK())
+		}
+	}
+}
