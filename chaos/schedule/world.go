@@ -226,7 +226,8 @@ func (w *world) cover(lender, borrower *process) {
 	}
 }
 
-// coverAll checks all loans of one lender.
+// coverAll checks that no running node uses more capacity borrowed from p than p has recorded as
+// lent to that node.
 func (w *world) coverAll(p *process) {
 	for q := range w.running {
 		if q != p {

@@ -7,7 +7,8 @@
 // Read these files under enforce/ in this order. The functions that they call elsewhere can be
 // understood from their names.
 //
-//  1. internal/httpserver/server.go accepts the connection, and net/http calls the handler.
+//  1. internal/httpserver/server.go accepts the connection. The handler is called by
+//     internal/httpserver/fastpath.go for a simple request, and otherwise by net/http.
 //  2. gate/serve.go is that handler. It matches and admits, and then forwards or refuses.
 //  3. internal/match/match.go parses client, host and path, and finds the matching rules.
 //  4. gate/backends.go has writeBill and pay (leading to step 5), and send (leading to step 10).
@@ -24,6 +25,8 @@
 //
 //   - Before step 3: authentication by team key (gate/auth.go), and limits on requests in flight
 //     (internal/proxy/concurrency.go, which also refuses CONNECT and loops).
+//   - Before step 3 and in step 12: the IDs of a team's objects at a model provider
+//     (gate/objects.go and gate/objects_response.go).
 //   - Before step 4: reading the body and its model (gate/body.go, then internal/proxy/body.go).
 //   - Before pay: a concurrency slot (internal/proxy/concurrency.go), and key limits (gate/keys.go,
 //     then package internal/keycheck). A refused request may wait and repeat these and steps 6 to 8

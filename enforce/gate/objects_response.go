@@ -21,8 +21,10 @@ const (
 
 var errUnreadable = &proxy.Problem{Status: http.StatusBadGateway, Detail: "the backend's response was cut off or cannot be read"}
 
-// tagResponse makes a response show tagged IDs. Call it after all that reads the provider's body. If
-// it returns a problem, it has closed the body.
+// tagResponse rewrites a successful response so that the IDs of stored objects, such as files, carry
+// a tag that names the team and the backend. It also filters lists of models. It may replace
+// res.Body, so first set up everything that must read the original body. If it
+// returns a problem, it has closed the body.
 func (c *call) tagResponse(x *proxy.Exchange, res *http.Response) *proxy.Problem {
 	switch o := c.objects; {
 	case o == nil:

@@ -124,7 +124,8 @@ func (w Reason) Words() string {
 	}[w]
 }
 
-// State is the factor that a node enforces, with the reason and the measurements behind it.
+// State holds the factor by which a node multiplies its share of the limit to relieve an overloaded
+// origin, with the reason and the measurements behind that factor.
 type State struct {
 	// Factor is between Settings.Min and One, or 0 while Reason is Paused.
 	Factor int64

@@ -305,7 +305,8 @@ func (w *World) Fail(checker, format string, args ...any) {
 	}
 }
 
-// CheckAdmissions checks the window bound on all requests admitted so far.
+// CheckAdmissions checks that, in every time window so far, each budget has admitted at most its
+// limit times the window's length, plus the allowed burst.
 func (w *World) CheckAdmissions() {
 	for _, s := range w.Budgets {
 		if s.bound == nil {
