@@ -9,9 +9,10 @@ trap 'rm -rf "$work"' EXIT
 trap 'echo "clients-test: FAILED, see the error above" >&2' ERR
 
 biome check --error-on-warnings --indent-style space --line-width 120 clients/node/src testbed/clients/node testbed/sdks/*.mjs
-ruff check --quiet --no-cache --config clients/ruff.toml clients/python testbed/clients/python
-ruff format --quiet --no-cache --diff --config clients/ruff.toml clients/python testbed/clients/python
+ruff check --quiet --no-cache --config clients/ruff.toml clients/python testbed/clients/python scripts/*.py
+ruff format --quiet --no-cache --diff --config clients/ruff.toml clients/python testbed/clients/python scripts/*.py
 mypy --strict --cache-dir bin/mypy-cache clients/python/subak
+mypy --strict --cache-dir bin/mypy-cache --ignore-missing-imports scripts/*.py # LiteLLM is not installed
 FORMATS=clients DIST=$work/dist scripts/package.sh "$1" # runs tsc
 
 cp -R testbed/clients/{node,python,node_modules,package.json,package-lock.json} "$work"

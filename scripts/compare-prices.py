@@ -8,16 +8,20 @@ import collections
 import json
 import sys
 import warnings
+from collections.abc import Iterable
+from typing import Any, TextIO
 
 import litellm
 from litellm.types.llms.openai import ResponsesAPIResponse
 
+Object = dict[str, Any]
 
-def merged(objects):
+
+def merged(objects: Iterable[Object | None]) -> Object:
     return {k: v for o in objects if o for k, v in o.items() if v is not None}
 
 
-def parse(path, events):
+def parse(path: str, events: list[Object]) -> tuple[Any, str | None] | None:
     """Return LiteLLM's response object and the service tier, or None for another API."""
     last = merged(events)
     if path.endswith("/responses"):
@@ -49,7 +53,7 @@ def parse(path, events):
     return litellm.ModelResponse(usage=usage), tier
 
 
-def compare(call):
+def compare(call: Object) -> str:
     if not call["price"]:
         return "model is not in the table"
     model = call["price"]["Name"]
@@ -67,12 +71,12 @@ def compare(call):
     return "different"
 
 
-def main(table, priced):
+def main(table: TextIO, priced: TextIO) -> None:
     warnings.simplefilter("ignore")
     litellm.suppress_debug_info = True
     litellm.model_cost.clear()
     litellm.model_cost.update({name: entry for name, entry in json.load(table).items() if isinstance(entry, dict)})
-    counts = collections.Counter()
+    counts: collections.Counter[str] = collections.Counter()
     for call in map(json.loads, priced):
         try:
             counts[compare(call)] += 1
