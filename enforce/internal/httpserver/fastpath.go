@@ -82,6 +82,9 @@ func (s *Server) serveFast(g *guarded, state *tls.ConnectionState) (handOver boo
 	c.parser.headMax = min(s.cfg.HeaderBytes, fastRequestMax)
 	defer context.AfterFunc(s.stopped, c.closeIfIdle)()
 	defer func() {
+		if cause := recover(); cause != nil { // as in net/http, a fault in the parser ends only this connection
+			s.http.ErrorLog.Printf("panic reading from %s: %v\n%s", g.RemoteAddr(), cause, debug.Stack())
+		}
 		if c.ctx != nil {
 			c.ctx.cancel()
 		}
