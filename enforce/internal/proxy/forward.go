@@ -58,6 +58,7 @@ type Exchange struct {
 	cancel      context.CancelCauseFunc // cancels the last attempt; set only if it may use HTTP/2
 	connections int                     // how many connections the transport has taken for this attempt
 	overHTTP1   bool                    // the proxy's own transport has taken an HTTP/1 connection
+	surplus     surplusGuard
 
 	mu    sync.Mutex // guards w against a late 1xx response
 	final bool       // the attempt is over, guarded by mu
@@ -83,7 +84,7 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	// may take several connections at once, so it gets the hook only if steering needs it to
 	// measure latency.
 	if p.pool.Transport == nil || p.cfg.Steering != nil {
-		x.trace.GotConn = x.gotConn
+		x.trace.GotConn, x.trace.GotFirstResponseByte = x.gotConn, x.surplus.onFirstByte
 	}
 	x.ctx = exchangeContext{r.Context(), x}
 	var ctx context.Context = &x.ctx

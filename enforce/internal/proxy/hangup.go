@@ -3,6 +3,7 @@ package proxy
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/httpserver"
@@ -19,7 +20,16 @@ type backendConn struct {
 	net.Conn
 	once    sync.Once
 	drained chan struct{} // closed when nothing more will be read
+
+	progress atomic.Int32 // of the current exchange, for surplusGuard
 }
+
+// The values of backendConn.progress.
+const (
+	beforeRequest  int32 = iota
+	requestWritten       // at least in part
+	responseRead         // at least in part
+)
 
 func newBackendConn(c net.Conn) *backendConn {
 	return &backendConn{Conn: c, drained: make(chan struct{})}
@@ -27,6 +37,9 @@ func newBackendConn(c net.Conn) *backendConn {
 
 func (c *backendConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.progress.CompareAndSwap(requestWritten, responseRead)
+	}
 	if err != nil {
 		c.endReading()
 	}
@@ -34,6 +47,7 @@ func (c *backendConn) Read(p []byte) (int, error) {
 }
 
 func (c *backendConn) Write(p []byte) (int, error) {
+	c.progress.CompareAndSwap(beforeRequest, requestWritten)
 	n, err := c.Conn.Write(p)
 	if err != nil {
 		select {

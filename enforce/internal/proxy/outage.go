@@ -129,6 +129,8 @@ func causeOf(err error) string {
 		return "no connection to it can be opened"
 	case unprocessed(err) > 0:
 		return "it turns requests away unprocessed"
+	case errors.Is(err, errSurplus):
+		return "it sends bytes after the end of a response"
 	case timedOut(err):
 		return "it does not answer in time"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), isA[*net.OpError](err),

@@ -86,6 +86,7 @@ func (x *Exchange) gotConn(info httptrace.GotConnInfo) {
 	}
 	c, secure := info.Conn.(*tls.Conn)
 	x.overHTTP1 = x.cancel == nil || x.backend.link.scheme != "h2c" && (!secure || c.ConnectionState().NegotiatedProtocol != "h2")
+	x.surplus.watch(info, x.overHTTP1)
 	// Cancel a resend by the transport only over HTTP/2. Over HTTP/1, a cancelled request may still
 	// be written.
 	if x.connections++; x.connections > 1 && !x.overHTTP1 {

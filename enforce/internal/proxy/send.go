@@ -123,7 +123,7 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 		x.enableReplay()
 		res, err = x.sendOnce(wire.transport)
 	}
-	if errors.Is(err, errStale) {
+	if res, err = x.surplus.check(x.out, res, err); errors.Is(err, errStale) {
 		res, err = wire.fresh.RoundTrip(x.out)
 	}
 	x.setFinal(true)
