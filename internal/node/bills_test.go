@@ -157,7 +157,7 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 	}
 
 	// Each call in flight reserves its estimated cost, a little more than $0.01, so 11 calls fit
-	// into the limit of $0.12.
+	// into the limit of $0.12. The others wait until those have spent the money.
 	var calls sync.WaitGroup
 	var refused atomic.Int64
 	for range 30 {
@@ -167,11 +167,16 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, "all parallel calls are decided", func() bool { return g.held.Load()+refused.Load() == 30 })
+	eventually(t, "11 calls are running and 19 are waiting", func() bool {
+		waiting, _ := metric(t, a, "budget_gate_requests_waiting")
+		return g.held.Load() == 11 && waiting == 19
+	})
 	g.price("2e-05")
 	eventually(t, "the new table is in force", func() bool { return strings.Contains(a.logged.String(), "prices.file has changed") })
 	close(g.release)
-	calls.Wait()
+	if calls.Wait(); refused.Load() != 19 {
+		t.Errorf("%d calls were refused, want 19", refused.Load())
+	}
 	g.mustCall(a, "search")
 
 	a.end()
