@@ -159,6 +159,9 @@ func endpoints(namespace, service string) (ips []netip.Addr) {
 	return ips
 }
 
+// clientOn bounds and reuses its connections, because each dial takes a thread. Otherwise a flood
+// that falls behind on a busy machine starts ever more dials, until the process runs out of threads.
 func clientOn(h *wan.Host) *http.Client {
-	return &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: h.DialContext}}
+	const conns = 16
+	return &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: h.DialContext, MaxConnsPerHost: conns, MaxIdleConnsPerHost: conns}}
 }
