@@ -289,10 +289,10 @@ adapt-test: ## three real nodes follow origins that throttle, slow down and lie:
 .PHONY: sdk-test sdk-figures
 sdk-test: ## the Node SDKs of OpenAI and Anthropic against the three nodes of subak init --job gateway; RUN=regexp for some
 	@SETUP_WITH=sdks scripts/setup.sh
-	@PATH="$(CURDIR)/bin/tools/bin:$$PATH" scripts/check.sh sdk-test $(GO) test -tags sdks -count=1 -timeout 30m -v -run '$(RUN)' ./testbed/sdks $(FLAGS)
+	@PATH="$(CURDIR)/bin/tools/bin:$$PATH" scripts/check.sh sdk-test $(GO) test -tags 'sdks $(TAGS)' -count=1 -timeout 30m -v -run '$(RUN)' ./testbed/sdks $(FLAGS)
 
 sdk-figures: ## run sdk-test and also check its delays and utilization; needs two free cores
-	@$(MAKE) --no-print-directory sdk-test FLAGS=-timing
+	@$(MAKE) --no-print-directory sdk-test TAGS=figures FLAGS=-timing
 
 .PHONY: clients-test
 clients-test: ## lint and build the Node.js and Python clients, and run them against real nodes and beside Redis; RUN=regexp for some
