@@ -40,7 +40,7 @@ func (g *surplusGuard) watch(info httptrace.GotConnInfo, overHTTP1 bool) {
 func (g *surplusGuard) onFirstByte() {
 	if c := g.conn.Load(); c != nil && c.progress.Load() != responseRead {
 		g.found.Store(true)
-		c.Close()
+		_ = c.Close()
 	}
 }
 
