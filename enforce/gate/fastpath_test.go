@@ -323,17 +323,17 @@ func readTwo(r *bufio.Reader) (codes [2]int) {
 	return codes
 }
 
-// keeper is a transport that keeps its requests, as a real one may beyond the response.
-type keeper chan *http.Request
+// retainingTransport keeps its requests, as a real one may beyond the response.
+type retainingTransport chan *http.Request
 
-func (k keeper) RoundTrip(r *http.Request) (*http.Response, error) {
+func (k retainingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	k <- r
 	return stub{}.RoundTrip(r)
 }
 
 func TestAConnectionMixesRefusedAndForwardedRequestsOnOnePath(t *testing.T) {
 	const rounds = 10
-	deps, kept := newFixture(t, 100, 0).deps(), make(keeper, rounds)
+	deps, kept := newFixture(t, 100, 0).deps(), make(retainingTransport, rounds)
 	deps.Transport = kept
 	g, err := gate.New(gate.Config{
 		Backends: to(mustURL("http://origin")), Default: gate.Target{Budget: "origin", Class: "high"},
