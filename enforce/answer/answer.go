@@ -21,7 +21,8 @@
 //
 // # Concurrency
 //
-// A Class is immutable. The package reads no clock and keeps no state.
+// A Class is immutable. The package reads no clock. Its only state is a cache of recent refusals
+// (cache.go).
 package answer
 
 import (
@@ -30,7 +31,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/subak-io/subak/enforce"
@@ -152,22 +152,15 @@ func Never(r enforce.Reason) bool {
 // Refuse writes a complete refusal. Headers that are already set on w are sent too.
 func (c *Class) Refuse(w http.ResponseWriter, r Refusal) {
 	b := r.binding()
-	h := newSetter(w.Header(), denialFields+documentFields)
-	c.deny(&h, r.Fields, &b, r.Jitter)
 	if kind, isCall := isGRPC(r.Request); isCall {
+		c.Deny(w.Header(), r)
 		w.Header().Set(PushbackField, Pushback(b.Cause.Final(), b.Reset+r.Jitter))
 		endCall(w, kind, grpcResourceExhausted, c.Detail(b, r.Jitter))
 		return
 	}
-	buf := documents.Get().(*[]byte)
-	*buf = c.AppendDocument((*buf)[:0], &b, r.Jitter)
-	writeDocument(w, &h, http.StatusTooManyRequests, *buf)
-	documents.Put(buf)
+	content := refusalContent{c, b, r.Jitter, r.Fields}
+	content.send(w)
 }
-
-// documents pools the buffers for problem documents, because bytes passed to a ResponseWriter
-// escape to the heap.
-var documents = sync.Pool{New: func() any { return new([]byte) }} //nolint:gochecknoglobals // keeps no state
 
 // Deny sets the headers of a refusal, without status and body.
 func (c *Class) Deny(h http.Header, r Refusal) {

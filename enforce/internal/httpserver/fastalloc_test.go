@@ -22,3 +22,12 @@ func TestARepeatedRequestThatIsReleasedAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations for a connection with %d requests", n, requests)
 	}
 }
+
+func TestARepeatedRefusalAllocatesNothing(t *testing.T) {
+	const requests = 1000
+	pair := newServerPair(t, refuseAsAsked)
+	pieces := slices.Repeat([][]byte{[]byte("GET /?0000000 HTTP/1.1\r\nHost: a\r\n\r\n")}, requests)
+	if n := testing.AllocsPerRun(3, func() { pair.fast.ask(pieces) }); n > requests/10 {
+		t.Errorf("%v allocations for %d refusals", n, requests)
+	}
+}

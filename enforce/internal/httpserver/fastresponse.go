@@ -73,6 +73,26 @@ func (w *fastResponse) WriteHeader(status int) {
 	}
 }
 
+// AppendHead appends the head that WriteHeader has rendered, for a later RepeatHead. It appends
+// nothing unless the head lacks only its Date, and keeps the connection open.
+func (w *fastResponse) AppendHead(dst []byte) []byte {
+	if w.implied != (impliedFields{date: true}) || w.length < 0 || w.committed || w.last {
+		return dst
+	}
+	return append(dst, w.head...)
+}
+
+// RepeatHead has the effect of setting the headers of an earlier response and calling WriteHeader.
+// status and length are those that the head states. It does nothing and returns false if the head
+// is empty, or does not suit this response.
+func (w *fastResponse) RepeatHead(head []byte, status, length int) bool {
+	if len(head) == 0 || w.status != 0 || w.last || len(w.header) > 0 {
+		return false
+	}
+	w.head, w.status, w.length, w.implied = append(w.head[:0], head...), status, int64(length), impliedFields{date: true}
+	return true
+}
+
 func (w *fastResponse) Write(p []byte) (int, error) {
 	if w.WriteHeader(http.StatusOK); len(p) == 0 {
 		return 0, nil
