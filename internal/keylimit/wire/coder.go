@@ -1,11 +1,8 @@
 package wire
 
 import (
-	"bytes"
 	"math"
 	"time"
-
-	"github.com/vmihailenco/msgpack/v5"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
@@ -21,36 +18,26 @@ const (
 // Coder either encodes or decodes fields. After an error it decodes zeros. It is not safe for
 // concurrent use.
 type Coder struct {
-	enc *msgpack.Encoder // nil when reading
-	out bytes.Buffer
-	dec *msgpack.Decoder
-	in  bytes.Reader
-	bad bool
+	writes bool
+	bytes  []byte // what was written, or is left to read
+	bad    bool
 }
 
 // NewWriter returns a coder that writes.
-func NewWriter() *Coder {
-	c := &Coder{}
-	c.enc = msgpack.NewEncoder(&c.out)
-	return c
-}
+func NewWriter() *Coder { return &Coder{writes: true} }
 
 // NewReader returns a coder that decodes the bytes passed to Load.
-func NewReader() *Coder {
-	c := &Coder{}
-	c.dec = msgpack.NewDecoder(&c.in)
-	return c
-}
+func NewReader() *Coder { return &Coder{} }
 
 // Load starts reading b.
-func (c *Coder) Load(b []byte) { c.in.Reset(b); c.bad = false }
+func (c *Coder) Load(b []byte) { c.bytes, c.bad = b, false }
 
 // OK reports whether all fields so far were complete and within their bounds.
 func (c *Coder) OK() bool { return !c.bad }
 
 // Next reads the kind of the next item, and reports whether there is one.
 func (c *Coder) Next() (k Kind, ok bool) {
-	if c.bad || c.in.Len() == 0 {
+	if c.bad || len(c.bytes) == 0 {
 		return 0, false
 	}
 	choice(c, &k, kinds)
@@ -65,23 +52,23 @@ func (c *Coder) Begin(k Kind) *Coder {
 
 // Take returns what was written since the last call. It is valid until the next write.
 func (c *Coder) Take() []byte {
-	b := c.out.Bytes()
-	c.out.Reset()
+	b := c.bytes
+	c.bytes = b[:0]
 	return b
 }
 
 func (c *Coder) fail() { c.bad = true }
 
 func (c *Coder) word(v *uint64) {
-	if c.enc != nil {
-		_ = c.enc.EncodeUint(*v) // writes to a bytes.Buffer cannot fail
+	if c.writes {
+		c.bytes = appendUint(c.bytes, *v)
 		return
 	}
-	n, err := c.dec.DecodeUint64()
-	if err != nil || c.bad {
+	n, size := parseUint(c.bytes)
+	if size == 0 || c.bad {
 		n, c.bad = 0, true
 	}
-	*v = n
+	*v, c.bytes = n, c.bytes[size:]
 }
 
 // bounded encodes or decodes a number from 0 to limit. Encoding clamps the value, and decoding
@@ -91,7 +78,7 @@ func (c *Coder) bounded(v *int64, limit int64) {
 	if c.word(&n); n > uint64(limit) {
 		n, c.bad = 0, true
 	}
-	if c.enc == nil {
+	if !c.writes {
 		*v = int64(n)
 	}
 }
@@ -99,7 +86,7 @@ func (c *Coder) bounded(v *int64, limit int64) {
 // Int encodes or decodes a number from 0 to limit.
 func (c *Coder) Int(v *int, limit int) {
 	n := int64(*v)
-	if c.bounded(&n, int64(limit)); c.enc == nil {
+	if c.bounded(&n, int64(limit)); !c.writes {
 		*v = int(n)
 	}
 }

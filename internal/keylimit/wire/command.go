@@ -154,7 +154,7 @@ func (c *Coder) ticket(t *count.Ticket) {
 // The caller then codes each element.
 func List[T any](c *Coder, list *[]T, limit int64) int {
 	n := int64(len(*list))
-	if c.bounded(&n, limit); c.enc == nil {
+	if c.bounded(&n, limit); !c.writes {
 		*list = make([]T, n)
 	}
 	return int(min(n, limit))
