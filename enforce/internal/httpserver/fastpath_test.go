@@ -315,3 +315,18 @@ func FuzzFastPath(f *testing.F) {
 		tw.same(t, slices.DeleteFunc(pieces, func(p []byte) bool { return len(p) == 0 }))
 	})
 }
+
+// panicsOnRead stands in for a fault in the code that reads a request.
+type panicsOnRead struct{ *script }
+
+func (panicsOnRead) Read([]byte) (int, error) { panic("a fault") }
+
+func TestAPanicWhileReadingEndsOnlyItsConnection(t *testing.T) {
+	pair := newServerPair(t, echoRequest)
+	faulty := panicsOnRead{&script{closed: make(chan struct{})}}
+	pair.fast.conns <- faulty
+	<-faulty.closed
+	if got := pair.fast.ask([][]byte{[]byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n")}); !strings.HasPrefix(got, "HTTP/1.1 200 ") {
+		t.Errorf("the next connection got %q", got)
+	}
+}
