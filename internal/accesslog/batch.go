@@ -55,6 +55,9 @@ func (b *batch) add(e *Entry) {
 	r.keyUnits, r.keyPeriod, r.blocked = e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked
 	for i, field := range e.texts() {
 		s := *field
+		if s == "" { // as most are
+			continue
+		}
 		if i > 0 && len(s) > keptMax {
 			s = s[:keptMax]
 		}
