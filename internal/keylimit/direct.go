@@ -91,6 +91,10 @@ type command struct {
 	replication.Call
 	charges []*Charge
 	result  *wire.Result // nil if the owner did not respond
+
+	// Most commands have one part, which then needs no allocations of its own.
+	firstPart   [1]wire.Part
+	firstCharge [1]*Charge
 }
 
 // accepts reports whether a part can join the command. The owner checks each part by itself, so a
@@ -100,7 +104,9 @@ func (m *command) accepts(key, id uint64) bool {
 }
 
 func newCommand(op wire.Op, key uint64) *command {
-	return &command{Call: replication.Call{Command: wire.Command{Op: op, Key: key}}}
+	m := &command{}
+	m.Op, m.Key, m.Parts, m.charges = op, key, m.firstPart[:0], m.firstCharge[:0]
+	return m
 }
 
 // commandsFor returns one command for each key among the selected charges.

@@ -34,6 +34,12 @@ func Release(w http.ResponseWriter) {
 	}
 }
 
+// OnFastPath reports whether w responds to a simple request, whose body has arrived completely.
+func OnFastPath(w http.ResponseWriter) bool {
+	_, ok := w.(*fastResponse)
+	return ok
+}
+
 // fastConn serves the simple requests of an HTTP/1 connection. It avoids the goroutine, contexts and
 // maps that net/http prepares for each request. Like net/http it works on top of guarded, which
 // detects disconnects, announces a shutdown and closes the connection.

@@ -110,6 +110,7 @@ func New(deps Deps) *Handler {
 // request is the state of one HTTP request.
 type request struct {
 	*Handler
+	unread  io.LimitedReader
 	body    bytes.Buffer
 	calls   []call
 	list    bool
@@ -175,7 +176,8 @@ func (q *request) serve(w http.ResponseWriter, r *http.Request, rt *route) (p *p
 	if p = checkForm(r, rt); p != nil {
 		return p
 	}
-	if _, err := q.body.ReadFrom(io.LimitReader(r.Body, maxBodyBytes+1)); err != nil {
+	q.unread = io.LimitedReader{R: r.Body, N: maxBodyBytes + 1}
+	if _, err := q.body.ReadFrom(&q.unread); err != nil {
 		return invalid("the body is incomplete; send all of it within %v", bodyTimeout)
 	} else if q.body.Len() > maxBodyBytes {
 		return tooLarge()
@@ -192,7 +194,7 @@ func (q *request) serve(w http.ResponseWriter, r *http.Request, rt *route) (p *p
 
 // setReadDeadline does nothing on the server's fast path, where the body has already arrived.
 func setReadDeadline(w http.ResponseWriter, after time.Duration) {
-	if c, ok := w.(interface{ SetReadDeadline(time.Time) error }); ok {
+	if c, ok := w.(interface{ SetReadDeadline(time.Time) error }); ok && !httpserver.OnFastPath(w) {
 		_ = c.SetReadDeadline(time.Now().Add(after)) // fails only on a closed connection
 	}
 }

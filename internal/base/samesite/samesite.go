@@ -50,10 +50,10 @@ func (g *Guard) AllowsHost(host string) bool {
 		name = h
 	}
 	name = canonical(name)
-	if _, err := netip.ParseAddr(name); err == nil {
+	if g.hosts[name] || strings.HasSuffix(name, ".localhost") {
 		return true
 	}
-	if g.hosts[name] || strings.HasSuffix(name, ".localhost") {
+	if _, err := netip.ParseAddr(name); err == nil {
 		return true
 	}
 	return g.dotless && name != "" && !strings.Contains(name, ".")

@@ -139,9 +139,14 @@ func (cm *commander) handleCommand(request pendingRequest) {
 	command := request.command
 	if to, _ := cm.executor(command.Key); to == cm.self || command.Forwarded {
 		cm.owner.handleCommand(request)
-		return
+	} else {
+		cm.relay(request)
 	}
-	cm.submit(&Call{Command: *command, relayed: true, Done: func(result *wire.Result) {
+}
+
+// relay sends a peer's command to the key's owner, and the result back to the peer.
+func (cm *commander) relay(request pendingRequest) {
+	cm.submit(&Call{Command: *request.command, relayed: true, Done: func(result *wire.Result) {
 		if result != nil {
 			cm.sendResult(&request, result)
 		}

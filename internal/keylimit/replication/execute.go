@@ -61,10 +61,11 @@ func (o *owner) needsRecall(m *wire.Command) *wire.Part {
 func counted(p *wire.Part) bool { return !p.Concurrent && !p.Rule.Strict }
 
 func (o *owner) execute(m *wire.Command) *wire.Result {
+	if m.Op == wire.Take || m.Op == wire.Check {
+		return o.decide(m)
+	}
 	result := &wire.Result{OK: true}
 	switch m.Op {
-	case wire.Take, wire.Check:
-		return o.decide(m)
 	case wire.Settle:
 		for i := range m.Parts {
 			result.OK = o.settle(&m.Parts[i], m.Forwarded) && result.OK
@@ -101,8 +102,9 @@ func (o *owner) execute(m *wire.Command) *wire.Result {
 // part refuses never makes another part refuse, or ban, a concurrent request.
 func (o *owner) decide(m *wire.Command) *wire.Result {
 	result, spent := &wire.Result{OK: true, Parts: make([]wire.PartResult, len(m.Parts))}, false
-	for i, p := range m.Parts {
-		state, exhausted := o.check(&p)
+	for i := range m.Parts {
+		p := &m.Parts[i]
+		state, exhausted := o.check(p)
 		if p.Rule.Strict && m.Op == wire.Take && !p.Reserves() { // its cost is in the count already
 			state = wire.PartResult{OK: true}
 		}
