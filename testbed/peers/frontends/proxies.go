@@ -54,7 +54,7 @@ func (b *Bench) proxyCases() (cases []measure.Case) {
 	} {
 		cases = append(cases, b.proxyCase(&t))
 	}
-	return append(cases, b.flood())
+	return append(cases, b.flood(), b.idle())
 }
 
 func (b *Bench) proxyCase(t *traffic) measure.Case {
