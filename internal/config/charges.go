@@ -2,10 +2,10 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/net/http/httpguts"
@@ -22,16 +22,23 @@ const (
 	minShedMemory = 64 << 20
 )
 
-// jsonKey matches one key of a dotted JSON path. A regexp for the entire path would compile to a
-// megabyte.
-var jsonKey = regexp.MustCompile(`^[\pL_@][\pL\d_@-]*$`)
-
+// isJSONPath uses no regexp, because one for letters of any script compiles to a large table.
 func isJSONPath(path string) bool {
 	const maxPathKeys, maxLetters = 16, 64
 	keys := strings.SplitN(path, ".", maxPathKeys+1)
 	return len(keys) <= maxPathKeys && !slices.ContainsFunc(keys, func(key string) bool {
-		return utf8.RuneCountInString(key) > maxLetters || !jsonKey.MatchString(key)
+		return utf8.RuneCountInString(key) > maxLetters || !isJSONKey(key)
 	})
+}
+
+func isJSONKey(key string) bool {
+	for i, r := range key {
+		mayStart, mayFollow := unicode.IsLetter(r) || r == '_' || r == '@', '0' <= r && r <= '9' || r == '-'
+		if !mayStart && (i == 0 || !mayFollow) {
+			return false
+		}
+	}
+	return key != ""
 }
 
 // Rule returns the charge's rule for estimating and measuring a request's cost.

@@ -79,7 +79,7 @@ func TestMistakesInChargesAreNamed(t *testing.T) {
 func TestAPathOfKeysIsBounded(t *testing.T) {
 	for path, want := range map[string]bool{
 		"usage.total_tokens": true, "@é-1": true, strings.Repeat("é", 64): true, strings.Repeat("a.", 15) + "a": true,
-		"": false, "a..b": false, "a.": false, "a.0": false, "a[0]": false, strings.Repeat("a", 65): false, strings.Repeat("a.", 16) + "a": false,
+		"": false, "a..b": false, "a.": false, "a.0": false, "-a": false, "a\xff": false, "a٣": false, "a[0]": false, strings.Repeat("a", 65): false, strings.Repeat("a.", 16) + "a": false,
 	} {
 		if got := isJSONPath(path); got != want {
 			t.Errorf("%q: %v, want %v", path, got, want)

@@ -15,7 +15,7 @@ var (
 	perWord     = regexp.MustCompile(`(?i)/|\s(?:per|an?|each|every)\s`)
 	shortRate   = regexp.MustCompile(`(?i)^(.*)([rqbt])p([smhd])$`) // rps, qpm, Mbps, TPM
 	requestWord = regexp.MustCompile(`(?i)(r|reqs?|requests?)$`)
-	periodWords = regexp.MustCompile(`^([1-9]\d{0,7})?\s*(\pL+)$`)
+	periodWords = regexp.MustCompile(`^([1-9]\d{0,7})?\s*(\D+)$`) // with \pL, the compiled pattern takes 120 kB
 
 	groupedDigits = regexp.MustCompile(`^\s*\d+(\.\d+\.|[\pZ_'’])\d`)
 )

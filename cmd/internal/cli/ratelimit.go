@@ -49,6 +49,7 @@ Replicas share their counts over port 7946, TCP and UDP. Subak adds these variab
 		Example: `  RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=ratelimit SUBAK_PEERS=ratelimit-peers subak ratelimit`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			freeOtherCommands(cmd)
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {
 				r, err := dropin.Open(ctx, p.env, p.getenv)
 				if err != nil {

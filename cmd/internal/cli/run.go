@@ -44,6 +44,7 @@ environment, which overrides the file. "subak config example" explains each fiel
 			if err != nil {
 				return p.systemd().ended(err)
 			}
+			freeOtherCommands(cmd)
 			opts := node.Options{Baseline: *baseline, Load: load, Files: names, BootstrapFile: bootstrapFile}
 			return untilSignal(cmd.Context(), func(ctx context.Context) error { return startNode(ctx, p, cfg, opts) })
 		},
@@ -54,6 +55,10 @@ environment, which overrides the file. "subak config example" explains each fiel
 	hideInShortHelp(cmd, "bootstrap-file")
 	return cmd
 }
+
+// freeOtherCommands lets the garbage collector free the other commands and their flags, which would
+// take a twentieth of an idle node's heap for as long as it runs.
+func freeOtherCommands(cmd *cobra.Command) { cmd.Root().ResetCommands() }
 
 // untilSignal runs f with a context that is canceled on SIGINT or SIGTERM. A second signal
 // terminates the process as usual.

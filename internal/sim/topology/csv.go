@@ -194,8 +194,10 @@ func isRemark(c int, rows []csvfile.Row) bool {
 	})
 }
 
+var nameShape = regexp.MustCompile(`^[A-Za-z0-9][\w.-]*$`)
+
 // validName reports whether a string is a valid node name.
-var validName = regexp.MustCompile(`^[A-Za-z0-9][\w.-]{0,63}$`).MatchString
+func validName(name string) bool { return len(name) <= 64 && nameShape.MatchString(name) }
 
 func (t *matrix) row(row csvfile.Row) {
 	line, record := row.Line, row.Cells
