@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/repeat"
 	"github.com/subak-io/subak/enforce/internal/tenant"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/gateway/sharedbucket"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Limiter enforces one budget on one node. The zero value is unusable.

@@ -48,7 +48,7 @@ func Mutants() []Mutant {
 	timed := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
 	churn, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
 	amounts := Adversary{Tests: "internal/core/allowance"}
-	sharedBucket := Adversary{Tests: "internal/gateway/sharedbucket"}
+	sharedBucket := Adversary{Tests: "internal/sharedbucket"}
 	keys := Adversary{Tests: "chaos/keylimits"}
 	return []Mutant{
 		{"unique-life", "every incarnation has the same number", search("all", "", 4000)},

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
-	"github.com/subak-io/subak/internal/gateway/sharedbucket"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Defaults for charges that count language model tokens.

@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/tenant"
-	"github.com/subak-io/subak/internal/gateway/sharedbucket"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 func TestACallWaitsBrieflyOnlyIfSharedTokensCanArrive(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/internal/gateway/sharedbucket"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Config is the part of a valid enforce.LimiterConfig that concerns buckets, with the defaults

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/gateway/sharedbucket"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // With a shared bucket (one token bucket divided among the nodes), a node's bucket size is a
-// capacity assigned to the node, instead of rate x burst. Package internal/gateway/sharedbucket
+// capacity assigned to the node, instead of rate x burst. Package internal/sharedbucket
 // keeps the sum of all nodes' capacities within the limit, and moves tokens between the nodes.
 
 // Shared reports whether the group is part of a shared bucket, and so is sized by an assigned

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/bucket"
-	"github.com/subak-io/subak/internal/gateway/sharedbucket"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // This file computes the reserve: the tokens that a request must leave in the class's bucket. A

@@ -6,8 +6,8 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/gateway/sharedbucket"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // sharedState connects a budget with a shared bucket to its account in package sharedbucket.

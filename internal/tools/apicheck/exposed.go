@@ -27,6 +27,7 @@ func currentPaths(s string) string {
 		"/enforce/internal/llm.", "/internal/gateway/llm.",
 		"/internal/calendar.", "/internal/base/calendar.",
 		"/internal/feedback.", "/internal/adapt.",
+		"/internal/gateway/sharedbucket.", "/internal/sharedbucket.",
 		"/internal/keys.", "/internal/keylimit.",
 		"/internal/keys/homes.", "/internal/keylimit/replication.",
 		"/internal/keys/", "/internal/keylimit/",
@@ -39,9 +40,9 @@ func currentPaths(s string) string {
 		"/internal/queue.Look", "/internal/gateway/queue.AttemptResult",
 		"/internal/queue.Room", "/internal/gateway/queue.Queue",
 		"/internal/queue.", "/internal/gateway/queue.",
-		"/internal/savings.Room", "/internal/gateway/sharedbucket.Capacity",
-		"/internal/savings.Want", "/internal/gateway/sharedbucket.TokenDemand",
-		"/internal/savings.", "/internal/gateway/sharedbucket.",
+		"/internal/savings.Room", "/internal/sharedbucket.Capacity",
+		"/internal/savings.Want", "/internal/sharedbucket.TokenDemand",
+		"/internal/savings.", "/internal/sharedbucket.",
 		"/internal/teams.", "/internal/gateway/teams.",
 	).Replace(s)
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/gateway/sharedbucket"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 var seeds = flag.Uint64("seeds", 4, "how many seeds the search for a broken bound tries")
