@@ -113,7 +113,9 @@ func convert[A, B any](in []A, to func(A) B) (out []B) {
 }
 
 func bucketSteps(steps []Step) []bucket.Step {
-	return convert(steps, func(st Step) bucket.Step { return bucket.Step(st) })
+	return convert(steps, func(st Step) bucket.Step {
+		return bucket.Step{Until: st.Until, Total: st.Total, Classes: st.Classes, Carvable: st.Carvable}
+	})
 }
 
 // MaxRate is the highest rate that a bucket supports, 10^11 units per second. Higher rates are

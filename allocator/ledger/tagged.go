@@ -18,6 +18,7 @@ const (
 	TagTurns
 	TagAdapt
 	TagBackends
+	TagBuckets
 
 	tagCount = 16
 )

@@ -169,7 +169,8 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 // charges come last if they apply, so that a rule's class determines the request's priority.
 func (g *Gate) chargesFor(c *call) (charges []charging.Charge) {
 	rules, unmatched := g.rules.Match(&c.request, make([]int, 0, 4)) // avoids a heap allocation
-	c.exempt, c.wait.limit = !unmatched, g.cfg.waitOf(rules, unmatched)
+	c.exempt = !unmatched
+	c.wait.set(g.cfg.waitOf(rules, unmatched))
 	if c.backends = &g.backendSets[len(g.rules)]; len(rules) > 0 {
 		c.backends = &g.backendSets[rules[0]]
 	}
@@ -296,7 +297,7 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 		g.biller.Check(&c.bill)
 		return http.StatusTooManyRequests
 	}
-	admitted := c.pay(g.biller, proxied)
+	admitted := g.payOrFetch(ctx, c, proxied)
 	if c.keyCheck.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}

@@ -2,18 +2,22 @@ package gate
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// A proxied request may wait for three reasons: its listener or rule sets Wait, the node has just
-// started and has no share of the budget yet, or tokens are being fetched from a peer. In each case
+// By default, a request waits only while its node fetches tokens from peers (payOrFetch).
+//
+// A proxied request may wait longer for three reasons: its listener or rule sets Wait, the node has
+// just started and has no share of the budget yet, or it calls a language model. In each case
 // the request calls admitOnce again whenever the wait queue wakes it. The refusals of these retries
 // are not counted in the statistics.
 //
@@ -29,10 +33,38 @@ var (
 // waitState is the state of a request that may wait in the queue.
 type waitState struct {
 	limit    time.Duration // the maximum wait that its rules allow
+	never    bool          // its rules also forbid the wait for fetched tokens
 	mayWait  bool          // a refusal is provisional, because the request may still wait
 	retrying bool          // an earlier attempt was refused
 	inFlight bool          // the request, which does not count as in flight while it is queued, counts as in flight again
 	took     time.Duration
+}
+
+// set applies the result of waitOf.
+func (s *waitState) set(limit time.Duration) { s.limit, s.never = max(limit, 0), limit < 0 }
+
+// checkFetchWait is the default wait of a forward-auth check for fetched tokens. The proxies'
+// documented configurations give up on a check after 300 ms, and then admit its request.
+const checkFetchWait = 200 * time.Millisecond
+
+// payOrFetch charges the request to its budgets. If they lack tokens that peers may have, it waits
+// for those, unless the request is going to wait in admitOrWait anyway.
+func (g *Gate) payOrFetch(ctx context.Context, c *call, proxied *http.Request) (admitted bool) {
+	if c.wait.never || c.wait.mayWait || c.wait.retrying || c.viaServeAsk || !c.bill.MayFetch() {
+		return c.pay(g.biller, proxied)
+	}
+	w := charging.FetchWait{Queue: g.deps.Room, Most: admit.FetchWaitMax, Waiting: &g.counters.waits.current}
+	if proxied == nil {
+		w.Most = min(cmp.Or(c.wait.limit, checkFetchWait), w.Most)
+	}
+	admitted = c.bill.PayOrFetch(ctx, &w, func() bool { return c.pay(g.biller, proxied) })
+	if c.wait.took = w.Took; admitted {
+		w.Ending = waitAdmitted
+	}
+	if w.Took > 0 {
+		g.counters.waits.ended[w.Ending].Add(1)
+	}
+	return admitted
 }
 
 // waitCounters holds the number of requests that are in the wait queue, and for each outcome the
@@ -50,11 +82,12 @@ var waitEndings = [...]string{ //nolint:gochecknoglobals // never changes
 
 const waitAdmitted = queue.Infeasible + 1
 
-// waitOf returns how long a request may wait: the minimum over its matching rules.
+// waitOf returns how long a request may wait: the minimum over its matching rules. The result is
+// negative if one of them disables waiting.
 func (c *Config) waitOf(rules []int, unmatched bool) time.Duration {
 	limit := c.Wait
 	for k, i := range rules {
-		if own := max(cmp.Or(c.Rules[i].Wait, c.Wait), 0); own < limit || k == 0 && !unmatched {
+		if own := cmp.Or(c.Rules[i].Wait, c.Wait); own < limit || k == 0 && !unmatched {
 			limit = own
 		}
 	}
@@ -62,7 +95,7 @@ func (c *Config) waitOf(rules []int, unmatched bool) time.Duration {
 }
 
 func (c *call) mayWait(waitQueue *queue.Queue) bool {
-	return c.wait.limit > 0 || waitQueue.Cold() || c.bill.HasSharedBucket()
+	return c.wait.limit > 0 || waitQueue.Cold() || c.bill.HoldsPeriod()
 }
 
 func (c *call) setMayWait(hopeful bool) {

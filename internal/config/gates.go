@@ -20,7 +20,7 @@ func (l *Listener) Gate() (gate.Config, error) {
 		Default: l.Default.target(), TLS: l.TLS.Files(), Limits: l.Limits.bounds(), Retry: l.Retry.choice(),
 		Tenant: l.Tenant.source(), Egress: l.Egress.target(),
 		Charges: gateCharges(l.Charges), Concurrency: l.Concurrency.bounds(), Shed: l.Shed.load(), RewriteHost: l.RewriteHost,
-		ProxyProtocolFrom: l.ProxyProtocolFrom, Wait: l.Wait,
+		ProxyProtocolFrom: l.ProxyProtocolFrom, Wait: gateWait(l.Wait),
 		Check: gate.Check{
 			Enabled: l.Check.Enabled, Path: l.Check.Path, RefusalStatus: l.Check.RefusalStatus, AdmittedFields: l.Check.AdmittedHeaders,
 		},
@@ -43,7 +43,7 @@ func (l *Listener) Gate() (gate.Config, error) {
 			},
 			Allow: r.Allow, Backends: backends, Charges: gateCharges(r.Charges),
 			Target: gate.Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost},
-			Tenant: r.Tenant.source(), Egress: r.Egress.target(), Wait: r.wait(),
+			Tenant: r.Tenant.source(), Egress: r.Egress.target(), Wait: gateWait(r.Wait),
 		})
 	}
 	return g, nil

@@ -92,8 +92,10 @@ type Listener struct {
 	// none. See docs/reference/costs.md.
 	Charges []Charge `yaml:"charges,omitempty"`
 	// Wait is how long a request may queue for its budgets and key limits before being refused; at
-	// most 1h. Keep it below the clients' timeout. Default 0s: no queueing.
-	Wait time.Duration `yaml:"wait,omitempty" default:"0s"`
+	// most 1h, or 1s with check. Keep it below the timeout of the clients, or of the proxy that
+	// sends checks. 0s refuses at once. Default none: a request waits only while its node fetches
+	// tokens from peers, for at most 1s, or 200ms in a check.
+	Wait *time.Duration `yaml:"wait,omitempty"`
 	// Concurrency limits in-flight requests per tenant and backend. Default none.
 	Concurrency *Concurrency `yaml:"concurrency,omitempty"`
 	// Shed drops requests while the process is overloaded, lowest-priority class first. Default
@@ -295,7 +297,7 @@ type ClassRule struct {
 	Tenant *TenantSource `yaml:"tenant,omitempty"`
 	// Charges replace the listener's charges for this rule. Default none.
 	Charges []Charge `yaml:"charges,omitempty"`
-	// Wait overrides the listener's wait for this rule; 0s disables queueing. Default none.
+	// Wait overrides the listener's wait for this rule; 0s refuses at once. Default none.
 	Wait *time.Duration `yaml:"wait,omitempty"`
 	// Backends receive this rule's requests. Default the listener's backends.
 	Backends []Backend `yaml:"backends,omitempty"`

@@ -74,6 +74,7 @@ func newAccounts(cfg *Config, node *local.Node, shares *share.Set, chunks *chunk
 	a.node.Attach(ledger.TagTenants, a.tenants.AppendPart)
 	a.node.Attach(ledger.TagTraffic, a.shares.AppendTraffic)
 	a.node.Attach(ledger.TagTurns, a.shares.AppendTurns)
+	a.node.Attach(ledger.TagBuckets, a.shares.AppendBuckets)
 	a.node.Attach(ledger.TagWindows, a.allowances.AppendPart)
 	return a
 }

@@ -139,6 +139,9 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clockMonitor{node, drift.New(cfg.EpsPPM)}}
 	c.quotas = newQuotaGuard(node, source, now+cfg.DelegatedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
+	if cfg.DelegatedBefore > 0 || cfg.Baseline != "" {
+		c.shares.SizeByRate(now)
+	}
 	c.agreement = newAgreementTracker(node, c.shares)
 	c.steering = steering.New(node, c.shares)
 	c.adapting = newAdaptiveBudgets(node, c.shares, func(id ledger.EpochID) *epoch.Record { return c.changes.Record(id) })

@@ -43,6 +43,35 @@ type Buckets interface {
 	Want(now int64, class int) TokenDemand
 	// Advise passes the state of the cluster to the admission decisions of a class.
 	Advise(class int, a Advice)
+	// Waiting returns the units of a class that wait for fetched tokens now, and those that have
+	// ever waited.
+	Waiting(class int) (now, total int64)
+	// AllowWaiting sets how many units of a class may wait for fetched tokens.
+	AllowWaiting(class int, limit WaitLimit)
+	// Arrive begins a request that waits as it would at a frontend. It is for simulators.
+	Arrive(now int64, a Arrival) Attempt
+}
+
+// WaitLimit is how many units of a class may wait for fetched tokens at once. The zero value lets
+// no request wait.
+type WaitLimit struct {
+	All    int64
+	Behind int64 // applies to the tenants of a fair class that have received far less than their share
+}
+
+// Arrival is a simulated request. Tenant is the hash of Name, or 0 for no tenant.
+type Arrival struct {
+	Class  int
+	Cost   int64
+	Tenant uint64
+	Name   string
+	NoWait bool
+}
+
+// Attempt is a simulated request that may wait for fetched tokens.
+type Attempt interface {
+	// Try decides the request. Call it again a few milliseconds later until done is true.
+	Try(now int64) (admitted, done bool)
 }
 
 // Capacity is a node's capacity in a shared bucket: the size of its local buckets.
@@ -50,7 +79,10 @@ type Capacity struct {
 	Own      int64              // the node's own capacity, minus the capacity that it has lent; may be negative
 	Parts    []int64            // by class: the class's part of the node's own capacity, regardless of its current rate
 	Borrowed []BorrowedCapacity // capacity borrowed from peers
-	MinSize  int64              // the minimum size of a bucket with a positive rate
+	MinSize  int64              // the minimum size of a bucket with a positive rate, if it holds a period
+	// Burst is 0 for a bucket that holds a period. Otherwise the bucket's size also includes
+	// 1/RateParts of the tokens that the node's current rate earns in this time.
+	Burst time.Duration
 }
 
 // BorrowedCapacity is bucket capacity borrowed from a peer. It expires at Until, even if the control loop is
@@ -62,7 +94,7 @@ func (r *Capacity) Equal(o *Capacity) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
-	return r.Own == o.Own && r.MinSize == o.MinSize && slices.Equal(r.Parts, o.Parts) && slices.Equal(r.Borrowed, o.Borrowed)
+	return r.Own == o.Own && r.Burst == o.Burst && r.MinSize == o.MinSize && slices.Equal(r.Parts, o.Parts) && slices.Equal(r.Borrowed, o.Borrowed)
 }
 
 // TokenDemand is the tokens that the refused requests of a class need in the bucket. The zero value means

@@ -64,9 +64,24 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 	d.lent = loan{capacity: request.InUse, until: now + withheldFor, since: request.Since}
 	a.resize(now)
 
+	grant := Message{Kind: Grant, Budget: a.Budget, Class: request.Class, ID: request.ID}
+	var withhold int64
+	if a.Burst == 0 {
+		grant.Tokens, grant.Capacity, withhold = a.grantForCall(now, d.name, class, request)
+	} else {
+		grant.Tokens, grant.Capacity, withhold = a.grantForBurst(now, class, request)
+	}
+	d.lent.capacity, d.lent.grant = d.lent.capacity+withhold, grant
+	a.resize(now)
+	send(d.name, grant)
+}
+
+// grantForCall withdraws the tokens for a request in a bucket that holds a period. It returns the
+// amounts of the grant, and the capacity that the node must withhold in addition to request.InUse.
+func (a *Account) grantForCall(now int64, from string, class int, request *Message) (granted, capacity, withhold int64) {
 	lendable := a.own - a.own/keptCapacityParts - a.lentCapacity(now)
 	renewed, more := min(request.InUse, max(lendable, 0)), int64(0)
-	oldest := request.Since != 0 && a.hasOldestClaim(now, request.Since, d.name)
+	oldest := request.Since != 0 && a.hasOldestClaim(now, request.Since, from)
 	if oldest {
 		more = min(request.Capacity, lendable-renewed)
 	}
@@ -81,11 +96,7 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 		c.earmark = min(c.earmark, max(tokens-a.keep(), 0))
 	}
 	more = max(min(more, a.size(now)-max(tokens, 0)), 0)
-
-	d.lent.capacity += max(more, saved)
-	d.lent.grant = Message{Kind: Grant, Budget: a.Budget, Class: request.Class, ID: request.ID, Tokens: spilled + saved, Capacity: renewed + more}
-	a.resize(now)
-	send(d.name, d.lent.grant)
+	return spilled + saved, renewed + more, max(more, saved)
 }
 
 // grantLimits returns the maximum number of tokens that a request may be granted, and the number

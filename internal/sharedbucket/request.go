@@ -79,9 +79,8 @@ type fetchPlan struct {
 	tokens, capacity int64
 }
 
-// sendRequests sends the requests that are due. If a request returns borrowed capacity, the node
-// stops using that capacity before it sends the request.
-func (a *Account) sendRequests(now int64, send func(to string, n Message)) {
+// requestForCalls sends the requests that are due in a bucket that holds a period.
+func (a *Account) requestForCalls(now int64, send func(to string, n Message)) {
 	o := a.planFetch(now)
 	var chosen []*peerState
 	for i := 0; o.tokens+o.capacity > 0 && i < len(a.Peers) && len(chosen) < fanoutMax; i++ {
@@ -107,12 +106,25 @@ func (a *Account) sendRequests(now int64, send func(to string, n Message)) {
 		default:
 			continue
 		}
-		back := min(surplus, d.inUse(now))
-		surplus, d.borrowed.Amount = surplus-back, d.inUse(now)-back
-		a.lastRequestID = max(now, a.lastRequestID+1)
-		n.Kind, n.Budget, n.ID, n.InUse, n.Since = Request, a.Budget, ID{a.Incarnation, a.lastRequestID}, d.borrowed.Amount, a.since
-		d.request, d.pending, d.offered, d.repeatAt, d.requestedAt = n, true, false, now, now
+		surplus -= a.beginRequest(now, d, n, surplus)
 	}
+	a.transmit(now, send)
+}
+
+// beginRequest makes n the pending request to a peer. The request also returns up to surplus of the
+// capacity borrowed from that peer; beginRequest returns that amount.
+func (a *Account) beginRequest(now int64, d *peerState, n Message, surplus int64) (returned int64) {
+	returned = min(surplus, d.inUse(now))
+	d.borrowed.Amount = d.inUse(now) - returned
+	a.lastRequestID = max(now, a.lastRequestID+1)
+	n.Kind, n.Budget, n.ID, n.InUse, n.Since = Request, a.Budget, ID{a.Incarnation, a.lastRequestID}, d.borrowed.Amount, a.since
+	d.request, d.pending, d.offered, d.repeatAt, d.requestedAt = n, true, false, now, now
+	return returned
+}
+
+// transmit sends the pending requests that are due. If a request returns borrowed capacity, the
+// node stops using that capacity before it sends the request.
+func (a *Account) transmit(now int64, send func(to string, n Message)) {
 	a.resize(now)
 	for _, d := range a.peerStates {
 		if d.pending && now >= d.repeatAt {
@@ -198,7 +210,10 @@ func (a *Account) handleGrant(now int64, from string, class int, grant *Message)
 		return
 	}
 	request := &d.request
-	d.pending, d.unresponsive, d.needsAck = false, false, grant.Tokens > 0 || grant.Capacity > request.InUse
+	d.pending, d.unresponsive, d.needsAck = false, false, grant.Tokens > 0 || grant.Capacity != request.InUse
+	if p := a.peer(from); p != nil && p.RoundTrip != nil {
+		p.observe(time.Duration(now - request.ID.At))
+	}
 	d.borrowed = BorrowedCapacity{Amount: min(grant.Capacity, request.InUse+request.Capacity), Until: request.ID.At + Term}
 	a.resize(now)
 	a.Buckets.Deposit(now, class, min(grant.Tokens, request.Tokens+request.Capacity))

@@ -45,7 +45,14 @@ type Config struct {
 	Incarnation uint64
 	Budget      string
 	Classes     []string
-	Period      time.Duration
+	// Burst is the depth of a bucket that holds one burst (burst.go). If it is 0, the bucket holds
+	// about one Period instead.
+	Burst, Period time.Duration
+	// New means that no peer can still use capacity that this node is about to own, because the
+	// budget is new in the cluster.
+	New bool
+	// LentWithRate is the rate that this node has lent to peers whose buckets follow their rate.
+	LentWithRate int64
 
 	PeriodLimit int64   // the configured limit for one period
 	ClusterRate int64   // the rate of all nodes together
@@ -61,6 +68,9 @@ type Config struct {
 type Peer struct {
 	Name string
 	Rate int64
+	// RoundTrip is the time that the peer has recently needed to respond to a request, or 0 if that
+	// is unknown. The accounts of all budgets update it.
+	RoundTrip *time.Duration
 }
 
 // Account manages one node's part of a shared bucket. The zero value has no capacity until
@@ -76,6 +86,7 @@ type Account struct {
 	peerStates   []*peerState
 	classes      []class
 	overflow     overflowBuffer
+	burst        burstState
 
 	steppedAt, lastRequestID int64
 	next                     int      // counts rounds of requests, so that peers and classes take turns
@@ -90,6 +101,7 @@ type Account struct {
 type class struct {
 	TokenDemand
 	earmark int64
+	need    Need // in a bucket that holds one burst
 }
 
 func (c *class) goal() int64 { return max(c.Short, c.Claim) }
@@ -100,6 +112,10 @@ func (a *Account) Configure(now int64, t Config) {
 	was, all := a.own, a.ClusterRate
 	if !slices.Equal(t.Classes, a.Classes) {
 		a.classes, a.overflow = make([]class, len(t.Classes)), overflowBuffer{}
+	}
+	if t.Burst != 0 {
+		a.configureBurst(now, t)
+		return
 	}
 	a.Config, a.own, a.parts = t, 0, make([]int64, len(t.Rates))
 	for k, rate := range t.Rates {
@@ -195,7 +211,7 @@ func (a *Account) size(now int64) int64 {
 
 // resize applies the current capacity to the buckets.
 func (a *Account) resize(now int64) {
-	r := Capacity{Own: a.own - a.withheld(now), Parts: a.parts, MinSize: a.MinSize}
+	r := Capacity{Own: a.own - a.withheld(now), Parts: a.parts, MinSize: a.MinSize, Burst: a.Burst}
 	for _, d := range a.peerStates {
 		if d.inUse(now) > 0 {
 			r.Borrowed = append(r.Borrowed, d.borrowed)
@@ -217,7 +233,7 @@ func (a *Account) Step(now int64, wallMillis uint64, used bool, send func(to str
 	a.resize(now)
 	short := a.readDeficits(now, wallMillis)
 	a.drainOverflow(now, send)
-	a.sendRequests(now, send)
+	a.requestForCalls(now, send)
 	a.advise(now)
 	a.updateYielding(now, short)
 	return short || len(a.overflow.batches) > 0 || slices.ContainsFunc(a.peerStates, func(d *peerState) bool { return d.pending })
@@ -322,8 +338,13 @@ func (a *Account) updateYielding(now int64, short bool) {
 // Loans respect class priorities and tenant fairness, whereas token grants do not.
 func (a *Account) Yielding() bool { return a.yielding }
 
-func (a *Account) isPeer(name string) bool {
-	return slices.ContainsFunc(a.Peers, func(p Peer) bool { return p.Name == name })
+func (a *Account) isPeer(name string) bool { return a.peer(name) != nil }
+
+func (a *Account) peer(name string) *Peer {
+	if i := slices.IndexFunc(a.Peers, func(p Peer) bool { return p.Name == name }); i >= 0 {
+		return &a.Peers[i]
+	}
+	return nil
 }
 
 // Receive handles a message from a peer about this budget.
@@ -336,7 +357,7 @@ func (a *Account) Receive(now int64, from string, n *Message, send func(to strin
 	case !a.isPeer(from):
 	case n.Kind == Request:
 		a.handleRequest(now, a.stateOf(from), class, n, send)
-	case n.Kind == Offer:
+	case n.Kind == Offer && a.Burst == 0:
 		d := a.stateOf(from)
 		d.offered, d.offeredClass, d.unresponsive, d.due = true, class, false, 0
 	}

@@ -40,7 +40,7 @@ func (t *Ticket) wait(now int64, staggered bool) time.Duration {
 		return max(left, time.Second)
 	}
 	t.refreshTenant(false) // after the wait, the request is not an early retry
-	if t.Limiter.HasSharedBucket() {
+	if t.Limiter.HoldsPeriod() {
 		n := t.need(now)
 		wait = max(t.sharedWait(v, &n), v.AllowanceWait(t.Request.Cost))
 	}

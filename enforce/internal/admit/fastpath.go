@@ -45,7 +45,7 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 		from, why = g.TakeSlow(c, now, class, cost)
 	}
 	if why != cause.None {
-		if g.Shared() && why != cause.Allowance {
+		if g.HoldsPeriod() && why != cause.Allowance {
 			l.deficits[class].record(now, cost*bucket.Unit)
 		}
 		why = l.attributeToOrigin(now, why)

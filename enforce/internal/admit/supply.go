@@ -14,8 +14,8 @@ func (t *Ticket) AppendSupplies(to []queue.Supply, now int64) []queue.Supply {
 	}
 	v := l.buckets.At(now)
 	switch advice := l.deficits[class].advice.Load(); {
-	case !l.HasSharedBucket():
-		to = v.AppendRateSupply(to, class, 0, cause.Class)
+	case !l.HoldsPeriod():
+		to = v.AppendRateSupply(to, class, l.buckets.Waiters(class).Fetchable(), cause.Class)
 	case advice == nil:
 	case advice.Dry: // the peers had no tokens within the last second
 		to = v.AppendRateSupply(to, class, advice.All, cause.Class)

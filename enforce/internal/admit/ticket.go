@@ -100,7 +100,7 @@ func (t *Ticket) check(now int64, earlier []Ticket) {
 		return
 	}
 	v := t.Limiter.buckets.At(now)
-	if t.Limiter.HasSharedBucket() {
+	if t.Limiter.HoldsPeriod() {
 		n := t.need(now)
 		from, _, why := t.sharedPayer(v, &n, spent)
 		t.from, t.why = int8(from), why
@@ -127,7 +127,7 @@ func (t *Ticket) take(now int64) {
 
 func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
 	buckets, class, cost := t.Limiter.buckets, t.Request.Class, t.Request.Cost
-	if buckets.Shared() {
+	if buckets.HoldsPeriod() {
 		return t.takeFromShared(now)
 	}
 	if t.mark.Repeat() && !t.tenant.Fair() {

@@ -45,14 +45,8 @@ type role struct {
 // depth returns the size, in micro-units, of a bucket with rate r. It applies to the buckets of
 // budgets, classes and tenants.
 func (sh shape) depth(r allocator.Rate, as role) uint64 {
-	requests := uint64(1)
-	switch {
-	case r <= 0 && !as.tenant:
+	if r <= 0 && !as.tenant {
 		return 0
-	case as.deep || as.sorts:
-		requests = DeepRequests
-	case as.lends || as.tenant:
-		requests = pairRequests
 	}
 	//mutant:scaled-burst set 5 * # at 1
 	hi, lo := bits.Mul64(uint64(r), uint64(sh.burst))
@@ -60,15 +54,36 @@ func (sh shape) depth(r allocator.Rate, as role) uint64 {
 	if hi < uint64(time.Second) {
 		burst, _ = bits.Div64(hi, lo, uint64(time.Second))
 	}
-	return min(max(burst, requests*uint64(sh.largest*Unit)), capMax)
+	return sh.atLeastMinimum(burst, as)
+}
+
+// atLeastMinimum raises a bucket's size to the minimum for its role.
+func (sh shape) atLeastMinimum(size uint64, as role) uint64 {
+	requests := uint64(1)
+	switch {
+	case as.deep || as.sorts:
+		requests = DeepRequests
+	case as.lends || as.tenant:
+		requests = pairRequests
+	}
+	return min(max(size, requests*uint64(sh.largest*Unit)), capMax)
 }
 
 // line returns the function that gives a bucket's total earned tokens (its credit) over time, for
 // the rate r and the starting point from.
 func (sh shape) line(r allocator.Rate, from point, as role) line {
+	ln := line{c0: from.credit, frac: from.frac, mult: slope(r), rate: r}
+	if r > 0 || as.tenant {
+		ln.resize(int64(sh.depth(r, role{tenant: as.tenant})), sh, as)
+	}
+	return ln
+}
+
+// resize sets the size of a bucket, or the minimum for its role if that is more.
+func (ln *line) resize(size int64, sh shape, as role) {
 	// A class that lends tokens to other classes always keeps half of its normal bucket size for
 	// itself. That amount does not grow when the bucket is enlarged (deep), because an idle class
 	// would then withhold tokens that a busy class needs.
-	shallow := sh.depth(r, role{lends: as.lends})
-	return line{c0: from.credit, frac: from.frac, mult: slope(r), cap: sh.depth(r, as), kept: shallow - shallow/2, rate: r}
+	shallow := sh.atLeastMinimum(uint64(size), role{lends: as.lends})
+	ln.cap, ln.kept = sh.atLeastMinimum(uint64(size), as), shallow-shallow/2
 }

@@ -39,6 +39,7 @@ type Group struct {
 	tenantRates    []*TenantRate  // by class; nil for a class without a per-tenant limit
 	lendsAfter     []atomic.Int64 // by class; see SuspendLending
 	corrections    []correction   // by class
+	waiters        []*Waiters     // by class; shared with a successor
 	deep           atomic.Bool
 	maxWait        atomic.Int64 // enforce.Leeway.Wait
 	successor      atomic.Pointer[succession]
@@ -85,6 +86,7 @@ func New(cfg Config, now int64) *Group {
 	g.stripes = make([]Stripe, cores<<g.shift)
 	for k := range g.lendsAfter {
 		g.lendsAfter[k].Store(math.MinInt64)
+		g.waiters = append(g.waiters, &Waiters{})
 	}
 	for k, c := range cfg.TenantRates {
 		g.tenantRates[k] = newTenantRate(c, k, g.shape, now)

@@ -15,6 +15,9 @@ type Step struct {
 	Total    allocator.Rate
 	Classes  []allocator.Rate
 	Carvable []allocator.Rate
+	// ended marks the step that [Clean] appends to a schedule. The node's right to its part of the
+	// budget has then expired, so its buckets store nothing, whatever their capacity.
+	ended bool
 }
 
 const (
@@ -127,7 +130,13 @@ func (g *Group) chain(from []point, t0 int64, steps []Step) *segment {
 		for b := range s.lines {
 			s.lines[b] = sh.line(st.rateOf(b), from[b], role{lends: g.lends != nil && (b > 0 || st.divided()), deep: deep})
 		}
-		s.sizeByCapacity(capacity)
+		switch {
+		case capacity == nil || st.ended:
+		case capacity.Burst == 0:
+			s.sizeForPeriod(capacity)
+		default:
+			s.sizeForBurst(capacity, sh, role{lends: g.lends != nil, deep: deep})
+		}
 		for k := range len(s.lines) - 1 {
 			s.lines[1+k].possibleLease = sh.leaseSize(s.lines, k)
 		}
@@ -207,7 +216,7 @@ func Clean(now int64, steps []Step, classes int) []Step {
 		last = st.Until
 	}
 	if last != math.MaxInt64 || len(out) == 0 {
-		out = append(out, Step{Until: math.MaxInt64, Classes: rates[:classes:classes]})
+		out = append(out, Step{Until: math.MaxInt64, Classes: rates[:classes:classes], ended: true})
 	}
 	return out
 }

@@ -12,9 +12,20 @@ import (
 // capacity assigned to the node, instead of rate x burst. Package internal/sharedbucket
 // keeps the sum of all nodes' capacities within the limit, and moves tokens between the nodes.
 
-// Shared reports whether the group is part of a shared bucket, and so is sized by an assigned
-// capacity.
-func (g *Group) Shared() bool { return g.capacity.Load() != nil }
+// HoldsPeriod reports whether the group is part of a shared bucket that holds about one period of
+// its limit, as for calls to a language model.
+func (g *Group) HoldsPeriod() bool {
+	r := g.capacity.Load()
+	return r != nil && r.Burst == 0
+}
+
+// KeepsBucket reports whether the group is part of a shared bucket that holds one burst. Its size
+// then does not shrink with its rate, so no rate may be delegated to a proxy with a bucket of its
+// own.
+func (g *Group) KeepsBucket() bool {
+	r := g.capacity.Load()
+	return r != nil && r.Burst != 0
+}
 
 // SetCapacity implements SetRoom of sharedbucket.Buckets.
 func (g *Group) SetCapacity(now int64, r *sharedbucket.Capacity) {
@@ -54,19 +65,46 @@ func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Capacity, t0 int64) []S
 	return steps
 }
 
-// sizeByCapacity sizes the buckets of a new segment from the node's shared-bucket capacity. A node
-// without a rate stores no tokens.
-func (s *segment) sizeByCapacity(r *sharedbucket.Capacity) {
-	if r == nil || s.lines[0].rate <= 0 {
-		return
-	}
-	var held, parts int64
+// borrowed returns the capacity of peers that is usable during the segment.
+func (s *segment) borrowed(r *sharedbucket.Capacity) (held int64) {
 	for _, h := range r.Borrowed {
 		//mutant:room-expires set true
 		if h.Until > s.t0 {
 			held += h.Amount
 		}
 	}
+	return held
+}
+
+// sizeForBurst resizes the buckets of a new segment for a shared bucket that holds one burst. Only
+// a part of the size follows the rate, so a node that has lent all of its rate keeps tokens for its
+// next burst of requests. The classes' sizes may add up to more than the budget's, which alone
+// enforces the bound.
+func (s *segment) sizeForBurst(r *sharedbucket.Capacity, sh shape, as role) {
+	held, budget := s.borrowed(r), &s.lines[0]
+	all := max(r.Own, 0) + held + sharedbucket.Amount(int64(budget.rate), r.Burst)/sharedbucket.RateParts
+	if all == 0 && budget.rate == 0 {
+		return
+	}
+	var classes uint64
+	for k, part := range r.Parts {
+		ln := &s.lines[1+k]
+		if size := max(part, sharedbucket.Amount(int64(ln.rate), r.Burst)); size > 0 || ln.rate > 0 {
+			ln.resize(min(size+held, all), sh, as)
+			classes++
+		}
+	}
+	as.lends = as.lends && classes > 1
+	budget.resize(all, sh, as)
+}
+
+// sizeForPeriod resizes the buckets of a new segment for a shared bucket that holds a period. A
+// node without a rate stores no tokens.
+func (s *segment) sizeForPeriod(r *sharedbucket.Capacity) {
+	if s.lines[0].rate <= 0 {
+		return
+	}
+	held, parts := s.borrowed(r), int64(0)
 	for _, part := range r.Parts {
 		parts += part
 	}
@@ -117,7 +155,12 @@ func (v View) draw(k int, micro, kept, budgetKept int64) bool {
 func (v View) Deposit(class int, micro int64) {
 	g := v.g
 	fits := min(micro, max(v.Cap(Budget)-v.Tokens(Budget), 0))
-	v.s.lines[1+class].force(&g.spent[1+class], v.dt(), -fits)
+	if g.HoldsPeriod() {
+		micro = fits
+	}
+	// The budget's bucket may be full of tokens that overflowed the classes' buckets. The class
+	// gets the deposit even so, because it could not spend any of those.
+	v.s.lines[1+class].force(&g.spent[1+class], v.dt(), -micro)
 	v.s.lines[0].force(&g.spent[0], v.dt(), -fits)
 	g.changes.Add(1)
 }
@@ -146,7 +189,7 @@ func (g *Group) ReturnAhead(k int, ahead int64) {
 // spill records the part of a refund that overflowed the budget's shared bucket, so that it can be
 // offered to peers. The bucket itself drops those tokens.
 func (g *Group) spill(class int, over int64) {
-	if over > 0 && class >= 0 && g.Shared() {
+	if over > 0 && class >= 0 && g.HoldsPeriod() {
 		if n := &g.corrections[class].spilled; n.Load() < math.MaxInt64/2 {
 			n.Add(over)
 		}

@@ -40,6 +40,7 @@ func (g *Group) Inherit(r Remains, from []int, steps []Step) {
 		if old >= 0 {
 			carry(1+k, r.left[1+old])
 			g.inheritCounts(k, r.of, old)
+			g.waiters[k] = r.of.waiters[old]
 			g.tenantRates[k].inherit(r.of.tenantRates[old])
 		}
 	}

@@ -101,7 +101,7 @@ func (v View) Check(class int, cost int64, earlier func(k int) int64) (from int,
 // RefusalCause returns the cause of a refusal by the bucket of class k or of [Budget].
 func (v View) RefusalCause(k int, cost int64) cause.Cause {
 	switch ln := &v.s.lines[1+k]; {
-	case ln.rate == 0:
+	case ln.rate == 0 && ln.cap == 0:
 		return cause.NoShare
 	case uint64(cost*Unit) > ln.cap:
 		return cause.TooLarge

@@ -28,11 +28,11 @@ func (bill *Bill) NoRepeat() {
 	}
 }
 
-// HasSharedBucket reports whether any budget of the bill has a shared bucket, and so can fetch
-// tokens from a peer.
-func (bill *Bill) HasSharedBucket() bool {
+// HoldsPeriod reports whether any budget of the bill has a shared bucket that holds a period. The
+// request may then wait for [Forecast].FetchWait, whatever its own setting.
+func (bill *Bill) HoldsPeriod() bool {
 	for i := range bill.charges {
-		if bill.charges[i].To.limiter.HasSharedBucket() {
+		if bill.charges[i].To.limiter.HoldsPeriod() {
 			return true
 		}
 	}

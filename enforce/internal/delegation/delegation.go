@@ -61,7 +61,7 @@ func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Hold) 
 	fresh := grant{class, proxy, dropExpired(slices.Clone(profile), now)}
 	for _, t := range c.changeTimes(now, fresh.profile) {
 		want, had := rateAt(fresh.profile, t), rateAt(old, t)
-		if want > had && (c.pinned || want > c.available(t, class, proxy)) {
+		if want > had && (c.pinned || c.buckets.KeepsBucket() || want > c.available(t, class, proxy)) {
 			return false
 		}
 	}
@@ -75,7 +75,9 @@ func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) al
 	if uint(class) >= uint(c.buckets.Classes()) || !c.buckets.Open(now) {
 		return 0
 	}
-	c.on.Store(true)
+	if c.on.Store(true); c.buckets.KeepsBucket() {
+		return 0 // until the node has reacted to Delegating
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	minimum := allocator.Rate(math.MaxInt64)

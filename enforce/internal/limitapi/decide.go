@@ -15,6 +15,7 @@ type attempt uint8
 
 const (
 	finalAttempt  attempt = iota // a refusal is counted
+	onlyAttempt                  // like finalAttempt, but the request may wait for tokens from peers
 	firstAttempt                 // of a request that may wait; it must not overtake the queue
 	queuedAttempt                // the request's turn has come
 )
@@ -22,9 +23,10 @@ const (
 // limit serves /v1/limit.
 func (q *request) limit(ctx context.Context) (p *problem) {
 	var wait time.Duration
-	spends := false
+	spends, noWait := false, false
 	for i := range q.calls {
 		c := &q.calls[i]
+		noWait = noWait || c.given&fieldWait != 0 && c.wait == 0
 		wait, q.ttl, spends = max(wait, c.wait), max(q.ttl, c.ttl), spends || c.cost > 0
 	}
 	switch q.ttl = cmp.Or(q.ttl, keylimit.DefaultHoldTTL); {
@@ -32,8 +34,10 @@ func (q *request) limit(ctx context.Context) (p *problem) {
 		p = q.look(ctx)
 	case wait > 0:
 		p = q.admitOrWait(ctx, wait)
-	default:
+	case noWait:
 		p = q.admit(ctx, finalAttempt)
+	default:
+		p = q.admit(ctx, onlyAttempt)
 	}
 	if p == nil {
 		q.respond()
@@ -61,9 +65,10 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 		return p
 	}
 	yields := kind == firstAttempt && !q.deps.Queue.Empty() && q.deps.Queue.Ahead(q.queueEntry().LaneKey)
-	q.bill.SetWaits(kind != finalAttempt)
+	retries := kind == firstAttempt || kind == queuedAttempt
+	q.bill.SetWaits(retries)
 	if c := q.check; c != nil {
-		c.HoldFor, c.HoldEstimates, c.WillRetry, c.ProbeOnly = q.ttl, true, kind != finalAttempt, yields
+		c.HoldFor, c.HoldEstimates, c.WillRetry, c.ProbeOnly = q.ttl, true, retries, yields
 	}
 	switch q.outcome, q.keyRefused = refused, !q.check.Pay(ctx); {
 	case q.keyRefused:
@@ -71,7 +76,7 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 	case yields:
 		q.biller.Check(&q.bill)
 	default:
-		_, paid := q.biller.Pay(&q.bill, nil)
+		paid := q.pay(ctx, kind == onlyAttempt)
 		if paid && q.limitSums(0) {
 			q.outcome = allowed
 		}

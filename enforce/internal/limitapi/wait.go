@@ -10,6 +10,25 @@ import (
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
+// fetchWait is how long a call without "wait" may wait for tokens from peers. The clients give up on
+// such a call after a second.
+const fetchWait = 500 * time.Millisecond
+
+// pay charges the request to its budgets. If fetches is set, it may wait for tokens from peers.
+func (q *request) pay(ctx context.Context, fetches bool) (paid bool) {
+	pay := func() bool {
+		_, admitted := q.biller.Pay(&q.bill, nil)
+		return admitted
+	}
+	if !fetches || !q.bill.MayFetch() {
+		return pay()
+	}
+	w := charging.FetchWait{Queue: q.deps.Queue, Most: fetchWait, Waiting: &q.waiting}
+	paid = q.bill.PayOrFetch(ctx, &w, pay)
+	q.waited = w.Took
+	return paid
+}
+
 // admitOrWait is admit for a request that may wait. Calls and proxied requests with the same limits
 // share one lane of the queue.
 func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *problem) {

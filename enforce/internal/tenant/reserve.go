@@ -68,7 +68,7 @@ func (f *Fair) baseReserve(size, need int64) (usual, minimum int64) {
 
 // required returns the micro-units that a bucket must contain for a request to pass.
 func (f *Fair) required(st *position, now, size, need int64) int64 {
-	if f.buckets.Shared() {
+	if f.buckets.HoldsPeriod() {
 		size = min(size, need+max(size/sharedReserveParts, sharedbucket.ReserveRequests*f.largest*bucket.Unit))
 	}
 	return need + max(f.reserve(st, size, need), f.front.hold.heldFrom(st, now))
@@ -77,7 +77,7 @@ func (f *Fair) required(st *position, now, size, need int64) int64 {
 // classWait returns the time until the class's bucket holds the request's cost plus its reserve.
 func (f *Fair) classWait(st *position, v bucket.View, cost int64) (wait time.Duration) {
 	size, need := v.Size(f.class), cost*bucket.Unit
-	if f.buckets.Shared() { // admit.Ticket estimates the wait instead, because a shared bucket also gets tokens from peers
+	if f.buckets.HoldsPeriod() { // admit.Ticket estimates the wait instead, because a shared bucket also gets tokens from peers
 		return 0
 	}
 	required := f.required(st, v.Now(), size, need)

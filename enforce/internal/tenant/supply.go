@@ -16,7 +16,7 @@ func (t *Tenant) AppendSupplies(to []queue.Supply, v bucket.View) []queue.Supply
 		return to
 	}
 	own := t.limit.At(v.Now())
-	if t.limit.Own() && !t.limit.Shared() {
+	if t.limit.Own() && !t.limit.HoldsPeriod() {
 		to = own.AppendRateSupply(to, 0, 0, cause.TenantLimit)
 	}
 	return own.AppendAllowanceSupplies(to, cause.TenantAllowance)

@@ -175,6 +175,15 @@ func ofLimit(why cause.Cause) cause.Cause {
 	return cause.TenantLimit
 }
 
+// LimitWaiters returns the requests that wait for tokens of the tenant's named limit, or nil if it
+// has none.
+func (t *Tenant) LimitWaiters() *bucket.Waiters {
+	if t.limit == nil || t.limit.HoldsPeriod() {
+		return nil
+	}
+	return t.limit.Waiters(0)
+}
+
 // Return undoes Take.
 func (t *Tenant) Return() {
 	if t.returnToBound(t.cost); t.limit != nil {

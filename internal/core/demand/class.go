@@ -24,6 +24,7 @@ type class struct {
 	cold              bool // requests are queued until the class first gets a share, so its real demand is not visible yet
 	refills           bool // the class's demand depends on its bucket level; see refill.go
 	full              bool // the class's bucket is full
+	bursts            bursts
 	stocked           bool // the bucket needs only the mean request rate; see stockedRequests
 
 	// When the class last had a request, a repeat, a refusal, and a refusal by a tenant's limit.
@@ -102,7 +103,8 @@ func (m *Meter) readQueue(now int64, l *enforce.Limiter, k int) (jumped bool) {
 // hasQueue reports whether requests are queued in any class.
 func (m *Meter) hasQueue(now int64, l *enforce.Limiter) bool {
 	for k := range m.classes {
-		if q := l.Awaited(now, k); q.Units > 0 || q.ByTenant || q.Cold {
+		waiting, _ := l.Savings().Waiting(k)
+		if q := l.Awaited(now, k); q.Units > 0 || q.ByTenant || q.Cold || waiting > 0 {
 			return true
 		}
 	}

@@ -41,6 +41,10 @@ type Meter struct {
 	// Starved is set by the caller. It means that the process is short of CPU; see
 	// [StarvationDetector].
 	Starved bool
+	// Supplies is set by the caller, by class, after each allocation.
+	Supplies []Supply
+	// Resupplied is set by the caller when the allocation or the stored tokens have changed.
+	Resupplied bool
 
 	cfg            Config
 	classes        []*class
@@ -56,12 +60,13 @@ func New(cfg Config, now int64) Meter {
 	k := cfg.Classes
 	m := Meter{
 		Demand: make([]allocator.Rate, k), Pressure: ledger.Pressure{Section: cfg.Section},
-		cfg: cfg, classes: make([]*class, k), recent: newRecent(k, now),
+		Supplies: make([]Supply, k),
+		cfg:      cfg, classes: make([]*class, k), recent: newRecent(k, now),
 		counts: make([]enforce.Counts, k), before: make([]enforce.Counts, k),
 		first: make([]allocator.Rate, k), second: make([]allocator.Rate, k),
 	}
 	for i := range m.classes {
-		m.classes[i] = &class{fresh: newGauge(cfg.Tick, cfg.Pace), readAt: now, refills: cfg.Pace.refills}
+		m.classes[i] = &class{fresh: newGauge(cfg.Tick, cfg.Pace), readAt: now, refills: cfg.Pace.refills, bursts: bursts{arrivals: arrivals{readAt: now}}}
 	}
 	return m
 }
@@ -109,7 +114,7 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 	m.counts, m.before = m.before, m.counts
 	l.Counts(m.counts)
 	m.recent.note(now, m.counts, m.cfg.Pace)
-	if m.Idle() && slices.Equal(m.counts, m.before) && !m.hasQueue(now, l) {
+	if m.Idle() && slices.Equal(m.counts, m.before) && !m.hasQueue(now, l) && !m.needsRefill(now, l) {
 		m.idle.to, m.idle.readings = now, m.idle.readings+1
 		return false, false
 	}
@@ -117,12 +122,17 @@ func (m *Meter) Read(now int64, l *enforce.Limiter, cluster []ledger.PressureAt,
 	refills := m.refillsAmong(cluster)
 	for k, c := range m.classes {
 		jump, claimed := m.readClass(now, l, k), c.claiming
+		if !m.cfg.Pace.HoldsPeriod {
+			measured := c.freshRate
+			began := m.readBursts(now, l, k)
+			jump = jump && c.freshRate == measured || began || c.freshRate > 2*m.Demand[k] && c.freshRate > m.Supplies[k].Spare
+		}
 		jump = m.readQueue(now, l, k) || jump
 		span := m.claimSpan(cluster, claimed)
 		c.claiming = span > 0 && within(now, c.refusedAt, span)
 		c.refills = m.cfg.Pace.refills || refills && within(now, c.offeredAt, refillWindow*m.cfg.Pace.interval)
 		jumped = m.readBucket(now, l, k, someRefuse(cluster)) || jumped || jump || c.claiming && !claimed && lending
-		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.debtRate != 0 || c.queueRate != 0 || c.repeat != nil
+		busy = busy || m.counts[k].Offered != m.before[k].Offered || c.freshRate != 0 || c.debtRate != 0 || c.queueRate != 0 || c.repeat != nil || c.bursts.need.Waiting > 0
 	}
 	return jumped, busy
 }
@@ -137,6 +147,11 @@ func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bo
 		m.split(alloc, pos)
 		m.refill(alloc, pos)
 		m.repay(alloc, pos)
+		for k, c := range m.classes {
+			if c.bursts.refill > 0 {
+				m.first[k] = max(m.first[k], c.freshRate+c.bursts.refill)
+			}
+		}
 		p = m.pressureAt(now)
 	}
 	m.idleIfSettled(now)

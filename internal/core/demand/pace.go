@@ -20,9 +20,9 @@ type Pace struct {
 	// node whose turn it is gets the entire rate.
 	Turn   time.Duration
 	Pooled bool
-	// Shared means that the buckets of all nodes act as one bucket that holds a period's worth of
-	// tokens; see package sharedbucket.
-	Shared bool
+	// HoldsPeriod means that the nodes' shared bucket holds a period's worth of tokens instead of
+	// Burst; see package sharedbucket.
+	HoldsPeriod bool
 	// The remaining fields are 0 unless the budget is slow, which means that a node earns only a
 	// few requests per second.
 	interval time.Duration  // between two readings of the slow estimate

@@ -28,16 +28,16 @@ func (p Pace) WithRefill() Pace {
 	return p
 }
 
-// WithSharedBucket returns the pace for a budget with a shared bucket. Even with a very low limit,
+// WithPeriodBucket returns the pace for a budget with a shared bucket. Even with a very low limit,
 // its nodes need not take turns to get the rate, because they can transfer tokens to each other.
-func (p Pace) WithSharedBucket() Pace {
-	p.Shared, p.refills, p.Turn, p.Pooled = true, true, 0, false
+func (p Pace) WithPeriodBucket() Pace {
+	p.HoldsPeriod, p.refills, p.Turn, p.Pooled = true, true, 0, false
 	return p
 }
 
 // Saved returns the capacity of all nodes' buckets together, as a duration of the limit's rate.
 func (p Pace) Saved() time.Duration {
-	if p.Shared {
+	if p.HoldsPeriod {
 		return sharedbucket.Depth(p.Period)
 	}
 	return p.Burst
@@ -81,7 +81,7 @@ func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int, shortage bool) 
 		full = full || q.Tokens >= m.cfg.Pace.enough
 	}
 	c.stocked = false
-	if m.cfg.Pace.refills && !m.cfg.Pace.Shared && shortage && !c.claiming {
+	if m.cfg.Pace.refills && !m.cfg.Pace.HoldsPeriod && shortage && !c.claiming {
 		full = full || q.Tokens >= enoughRequests*l.LargestCost()
 		c.stocked = q.Tokens >= stockedRequests*l.LargestCost()
 	}
@@ -106,7 +106,7 @@ func (m *Meter) refill(alloc *allocator.Allocator, pos int) {
 			m.first[k], m.second[k] = min(base, minRate), 0
 		case m.Eased, c.stocked:
 			m.first[k] = max(c.freshRate+c.freshRate/easedMargin, min(base, minRate))
-		case m.cfg.Pace.Shared && base == 0 && k == 0: // at a rate of zero, the bucket could not keep tokens received from a peer
+		case m.cfg.Pace.HoldsPeriod && base == 0 && k == 0: // at a rate of zero, the bucket could not keep tokens received from a peer
 			m.first[k] = max(m.first[k], minRate)
 		default:
 			m.first[k] = max(m.first[k], base)

@@ -38,6 +38,7 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 func (s *Set) Replace(now int64, budgets []*Budget) {
 	old := s.budgets
 	s.budgets = budgets
+	s.readSizing(now)
 	for _, b := range budgets {
 		if b.Limiter == nil {
 			b.Limiter = enforce.NewLimiter(b.shape, now)
@@ -86,7 +87,7 @@ func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace
 	// A budget with per-node caps gets no shared bucket, because transferred tokens could exceed a
 	// class's cap at one node.
 	if size.SharedBucket && size.Period > time.Second && doc.Burst == enforce.DefaultBurst && doc.Spec.Caps == nil {
-		pace = pace.WithSharedBucket()
+		pace = pace.WithPeriodBucket()
 	}
 	return largestCost, pace
 }

@@ -34,6 +34,8 @@ type Set struct {
 	// Sample.
 	SendMessage func(to string, note []byte)
 
+	sizing sizing
+
 	allStale bool
 	stale    []bool // by budget
 	aged     bool   // all schedules are due for a periodic refresh
@@ -125,9 +127,14 @@ type Sampled struct {
 func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 	pos := s.node.Pos
 	for _, b := range s.budgets {
-		r.Busy = s.stepShared(now, b) || r.Busy
+		if b.Pace().HoldsPeriod {
+			r.Busy = s.stepShared(now, b) || r.Busy
+		}
 		b.Starved = starved
 		jumped, busy := b.Read(now, b.Limiter, b.View.Pressures, pos >= 0 && b.Total[pos] < b.View.Ceilings[pos])
+		if !b.Pace().HoldsPeriod {
+			r.Busy = s.stepBurst(now, b) || r.Busy
+		}
 		if b.Idle() {
 			continue
 		}

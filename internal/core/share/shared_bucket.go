@@ -18,6 +18,13 @@ type sharedState struct {
 	stowed      []int64               // by class: the maximum initial fill; nil for no maximum
 	offered     int64                 // the limiter's count of offered units at the last step
 	counts      []enforce.Counts
+
+	isNew   bool // see sharedbucket.Config.New
+	classes []string
+	rates   []int64 // by class: this node's part of the rate own
+	own     allocator.Rate
+	needs   []sharedbucket.Need
+	peersAt int64 // when account.Peers was last updated
 }
 
 // Stowed holds the unspent bucket tokens that a stopping node passes to its next incarnation.
@@ -34,7 +41,7 @@ func (s *Set) Stow(now int64) Stowed {
 	e := s.node.Epoch
 	out := Stowed{Incarnation: s.node.Ledger.Incarnation(), Epoch: e.ID.String(), Tokens: map[string][]int64{}}
 	for _, b := range s.budgets {
-		if b.shared.account != nil && (!e.Auto || len(e.Roster) == 1) {
+		if b.shared.account != nil && b.Pace().HoldsPeriod && (!e.Auto || len(e.Roster) == 1) {
 			out.Tokens[b.Name] = b.shared.account.Checkpoint(now)
 		}
 	}
@@ -46,7 +53,7 @@ func (s *Set) Stow(now int64) Stowed {
 func (s *Set) Unstow(budgets []*Budget, left Stowed) {
 	for _, b := range budgets {
 		if tokens := left.Tokens[b.Name]; left.Epoch == s.node.Epoch.ID.String() && len(tokens) == b.Classes() {
-			b.shared.fills, b.shared.stowed = b.Pace().Shared, slices.Clone(tokens)
+			b.shared.fills, b.shared.stowed = b.Pace().HoldsPeriod, slices.Clone(tokens)
 		}
 	}
 }
@@ -62,13 +69,19 @@ func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 		// have moved to this node from a peer that has already filled that capacity with tokens,
 		// which would then be issued twice.
 		j.fills = j.fills && slices.Equal(b.Doc.Spec.Weights, old.Doc.Spec.Weights)
+		j.isNew = j.isNew && slices.Equal(b.Doc.Spec.Weights, old.Doc.Spec.Weights)
 		j.fills = j.fills && (j.stowed == nil || len(j.stowed) == b.Classes())
 	} else {
 		//mutant:full-once set true
 		j.fills = s.node.Founds && s.budgets == nil || s.node.Epoch.ID == rec.Epoch.Parent
+		j.isNew = j.fills || len(rec.Epoch.Roster) == 1
 	}
-	if j.fills = j.fills && b.Pace().Shared; b.Pace().Shared && j.account == nil {
+	if j.fills = j.fills && b.Pace().HoldsPeriod; j.account == nil {
 		j.account = &sharedbucket.Account{}
+	}
+	j.classes, j.rates, j.needs, j.peersAt = nil, nil, make([]sharedbucket.Need, b.Classes()), 0
+	for _, class := range b.Doc.Spec.Classes {
+		j.classes = append(j.classes, class.Name)
 	}
 	j.maxRuleCost, j.counts = max(s.node.File.SizeOf(rec.Doc, b.Doc).Largest, 1), make([]enforce.Counts, b.Classes())
 }
@@ -79,11 +92,8 @@ func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 // bucket.
 func (s *Set) sizeShared(now int64, b *Budget) {
 	j, pos := &b.shared, s.node.Pos
-	if !b.Pace().Shared {
-		if j.account != nil {
-			b.Limiter.Savings().SetRoom(now, nil)
-			j.account = nil
-		}
+	if !b.Pace().HoldsPeriod {
+		s.sizeBurst(now, b)
 		return
 	}
 	limit, period := b.Doc.Spec.Budget, b.Pace().Period
@@ -91,7 +101,7 @@ func (s *Set) sizeShared(now int64, b *Budget) {
 	t := sharedbucket.Config{
 		Buckets: b.Limiter.Savings(), Self: s.node.Name, Incarnation: s.node.Ledger.Incarnation(), Budget: b.Name, Period: period,
 		PeriodLimit: min(whole, enforce.MaxCost) * int64(allocator.Unit), ClusterRate: int64(b.scaledDown(limit)),
-		MinSize: j.maxRuleCost * int64(allocator.Unit), Peers: s.sharedPeers(now, b),
+		MinSize: j.maxRuleCost * int64(allocator.Unit), Classes: j.classes, Peers: s.sharedPeers(now, b),
 	}
 	if len(b.Divisions) > 0 {
 		t.Reserve = sharedbucket.ReserveRequests * b.LargestCost() * int64(allocator.Unit)
@@ -103,8 +113,8 @@ func (s *Set) sizeShared(now int64, b *Budget) {
 		b.Alloc.Split(rates, min(base, ceiling), pos, b.zero)
 		hasBase = ceiling >= base
 	}
-	for k, class := range b.Doc.Spec.Classes {
-		t.Classes, t.Rates = append(t.Classes, class.Name), append(t.Rates, int64(b.scaledDown(rates[k])))
+	for _, rate := range rates {
+		t.Rates = append(t.Rates, int64(b.scaledDown(rate)))
 	}
 	if j.account.Configure(now, t); j.fills && j.account.Fill(now, j.stowed) {
 		j.fills = !hasBase
@@ -117,8 +127,9 @@ func (s *Set) sharedPeers(now int64, b *Budget) (peers []sharedbucket.Peer) {
 		return nil
 	}
 	for pos, m := range s.node.Epoch.Roster {
-		if pos != s.node.Pos && led.Live(now, m.ID) && !led.Distrusted(m.ID) {
-			peers = append(peers, sharedbucket.Peer{Name: s.node.Dir.Name(m.ID), Rate: int64(b.scaledDown(s.node.Epoch.Budgets[b.Index].Base[pos]))})
+		if pos != s.node.Pos && led.Live(now, m.ID) && !led.Distrusted(m.ID) && (b.Pace().HoldsPeriod || s.keepsBucket(m.ID)) {
+			name, base := s.node.Dir.Name(m.ID), s.node.Epoch.Budgets[b.Index].Base[pos]
+			peers = append(peers, sharedbucket.Peer{Name: name, Rate: int64(b.scaledDown(base)), RoundTrip: s.roundTrip(name)})
 		}
 	}
 	return peers
@@ -128,9 +139,6 @@ func (s *Set) sharedPeers(now int64, b *Budget) (peers []sharedbucket.Peer) {
 // needed soon.
 func (s *Set) stepShared(now int64, b *Budget) (busy bool) {
 	j := &b.shared
-	if j.account == nil {
-		return false
-	}
 	b.Limiter.Counts(j.counts)
 	before := j.offered
 	j.offered = 0
@@ -151,7 +159,9 @@ func (s *Set) ReceiveMessage(now int64, from string, value []byte) {
 	n, ok := sharedbucket.Parse(value)
 	if !ok {
 		s.node.CountDrop("savings-malformed")
-	} else if b := Named(s.budgets, n.Budget); b != nil && b.shared.account != nil {
+	} else if b := Named(s.budgets, n.Budget); b != nil && b.shared.account.Buckets != nil {
+		s.refreshPeers(now, b)
+		b.Resupplied = true
 		b.shared.account.Receive(now, from, &n, s.sendMessage)
 	}
 }

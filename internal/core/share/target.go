@@ -11,6 +11,7 @@ import (
 // Settle recomputes the target rates of the budgets whose inputs have changed. It then has the
 // ledger lend, recall and release capacity to move towards those targets.
 func (s *Set) Settle(now int64) {
+	s.readSizing(now)
 	for i, b := range s.budgets {
 		// The first budget is always settled: its view shows whether the live nodes changed.
 		if s.node.Ledger.News(i) || i == 0 || s.aged && !s.atRest(now, b) {
@@ -131,7 +132,7 @@ func (s *Set) secondDemand(b *Budget, forTenants allocator.Rate) []allocator.Rat
 }
 
 func (s *Set) trade(now int64, b *Budget) allocator.Rate {
-	floor, pos := s.quotas.Floor(now, b), s.node.Pos
+	floor, pos := max(s.quotas.Floor(now, b), s.lendingFloor(now, b)), s.node.Pos
 	if pos < 0 {
 		return s.source.Trade(now, b)
 	}

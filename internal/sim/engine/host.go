@@ -41,6 +41,7 @@ type Host struct {
 	hasInput    bool            // a packet has been received since the core's last Turn
 	pendingLoad [][]int64       // nano-units of load not yet offered
 	fedAt       int64
+	lanes       []*lane        // requests that wait for fetched tokens
 	last        []ledger.Heard // newest gossip row delivered, by publisher
 
 	// The node's ledger state and config epochs as of the last call to Check.

@@ -43,13 +43,19 @@ func (h *Host) Decide(reading int64, b, class int, cost int64) bool {
 	if !x.Limiter.Decide(reading, class, cost).OK {
 		return false
 	}
+	w.admitted(b, class, cost)
+	return true
+}
+
+// admitted records an admission for the statistics and for the check of the window bound.
+func (w *World) admitted(b, class int, cost int64) {
+	s := w.Budgets[b]
 	s.Admitted[class] += cost
 	if s.bound != nil {
 		if err := s.bound.Add(bound.Admission{At: w.Now, Cost: cost}); err != nil {
 			panic(err)
 		}
 	}
-	return true
 }
 
 // Feed offers the requests that h.Load has generated since the previous call.

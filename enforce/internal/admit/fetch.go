@@ -1,0 +1,76 @@
+package admit
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/bucket"
+	"github.com/subak-io/subak/enforce/internal/cause"
+)
+
+// A request that finds no token may wait while its node fetches stored tokens from peers. A
+// frontend that can wait does this if [Limiter.MayFetch] is true:
+//
+//  1. It decides the request with [Ticket.Waits] set, so that a refusal is not counted yet.
+//  2. If the request is refused and [Ticket.CanFetch] is true, it calls [Ticket.BeginFetch], and
+//     decides again every few milliseconds, for at most FetchWaitMax.
+//  3. It calls [Fetch.End]. If the request is still refused, it decides once more without Waits.
+//
+// The node's control loop decides which classes may wait, from their demand; see package
+// internal/core/demand. A flood may not, so refusing it parks no goroutine and sends no message. A
+// bucket that holds a period has its own rules (period.go).
+
+// FetchWaitMax is how long a request may wait for fetched tokens.
+const FetchWaitMax = time.Second
+
+// MayFetch reports whether some refused requests of the class may wait for fetched tokens.
+func (l *Limiter) MayFetch(class int) bool {
+	return l.Has(class) && l.buckets.Waiters(class).Open(l.Fair(class))
+}
+
+// CanFetch reports whether a refused request may begin to wait for fetched tokens. A client that
+// ignores Retry-After gets only tokens that are at hand.
+func (t *Ticket) CanFetch() bool {
+	w := t.waiters()
+	return w != nil && !t.mark.Repeat() && w.Admits(t.Request.Cost, t.why != cause.TenantLimit && t.tenant.FarBehind())
+}
+
+// LacksTokens reports whether the request was refused only because a bucket had too few tokens.
+func (t *Ticket) LacksTokens() bool { return t.waiters() != nil }
+
+// waiters returns the waiters of the bucket that refused the ticket, or nil if tokens from peers
+// would not help.
+func (t *Ticket) waiters() *bucket.Waiters {
+	switch t.why {
+	case cause.Class, cause.Budget, cause.NoShare, cause.TooLarge, cause.FairShare, cause.Origin:
+		if t.valid() {
+			return t.Limiter.buckets.Waiters(t.Request.Class)
+		}
+	case cause.TenantLimit:
+		return t.tenant.LimitWaiters()
+	}
+	return nil
+}
+
+// Fetch is the registration of one waiting request. The zero value is no registration.
+type Fetch struct {
+	waiters *bucket.Waiters
+	units   int64
+}
+
+// BeginFetch makes the node fetch the tokens that a refused ticket lacks, until f.End is called. f
+// may hold an earlier registration of the same request.
+func (t *Ticket) BeginFetch(f *Fetch) {
+	if w := t.waiters(); w != nil && w != f.waiters {
+		f.End()
+		w.Join(t.Request.Cost)
+		*f = Fetch{w, t.Request.Cost}
+	}
+}
+
+// End ends the registration, if there is one.
+func (f *Fetch) End() {
+	if f.waiters != nil {
+		f.waiters.Leave(f.units)
+		f.waiters = nil
+	}
+}

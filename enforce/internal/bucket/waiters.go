@@ -1,0 +1,52 @@
+package bucket
+
+import (
+	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/sharedbucket"
+)
+
+// Waiters counts the requests of one class that wait for tokens from peers. Concurrent requests
+// may exceed its limits slightly, which affects only who waits, never how much is admitted.
+type Waiters struct {
+	waiting, total atomic.Int64 // units that wait now, and that have ever waited
+	all, behind    atomic.Int64 // the fields of sharedbucket.WaitLimit
+}
+
+// Waiters returns the waiters of a class.
+func (g *Group) Waiters(class int) *Waiters { return g.waiters[class] }
+
+// Allow sets how many units may wait at once.
+func (w *Waiters) Allow(limit sharedbucket.WaitLimit) {
+	if w.all.Load() != limit.All || w.behind.Load() != limit.Behind { // every request reads these
+		w.all.Store(limit.All)
+		w.behind.Store(limit.Behind)
+	}
+}
+
+// Open reports whether any request may wait. orBehind includes the tenants that have received far
+// less than their fair share.
+func (w *Waiters) Open(orBehind bool) bool {
+	return w.all.Load() > 0 || orBehind && w.behind.Load() > 0
+}
+
+// Admits reports whether a further request of that cost may wait.
+func (w *Waiters) Admits(cost int64, behind bool) bool {
+	units := w.waiting.Load() + cost
+	return units <= w.all.Load() || behind && units <= w.behind.Load()
+}
+
+// Fetchable returns an upper bound on the micro-units that waiting requests can get from peers.
+func (w *Waiters) Fetchable() int64 { return BoundCost(w.all.Load()) * Unit }
+
+// Join counts a request that begins to wait.
+func (w *Waiters) Join(cost int64) {
+	w.waiting.Add(cost)
+	w.total.Add(cost)
+}
+
+// Leave counts a request that has stopped waiting.
+func (w *Waiters) Leave(cost int64) { w.waiting.Add(-cost) }
+
+// Units returns the units that wait now, and those that have ever waited.
+func (w *Waiters) Units() (now, total int64) { return w.waiting.Load(), w.total.Load() }

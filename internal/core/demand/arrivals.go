@@ -1,0 +1,75 @@
+package demand
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/base/wide"
+)
+
+const (
+	// The arrivals of the last two seconds are counted in windows.
+	windows, window = 8, 250 * time.Millisecond
+	// Traffic is steady if the variance of those counts is at most steadyDispersion times their mean.
+	// The ratio is 1 for independent requests, and about 8 for pages of 20 requests.
+	steadyDispersion = 2.5
+	// horizon is about the time that a fetch takes. The requests of the next horizon are predicted
+	// from those of the last.
+	horizon = 100 * time.Millisecond
+)
+
+// arrivals tells the lasting traffic of a class from its bursts. Amounts are micro-units.
+type arrivals struct {
+	readAt     int64
+	latest     int64              // the arrivals, decayed with the time constant horizon
+	counts     [1 + windows]int64 // counts[0] is still being filled, until countedTo
+	countedTo  int64
+	largeUntil int64
+}
+
+// add records the arrivals since the last call, and returns the time since then.
+func (a *arrivals) add(now, arrived int64) time.Duration {
+	elapsed := max(now-a.readAt, 0)
+	a.readAt, a.latest = now, wide.MulDiv(a.latest, int64(horizon), int64(horizon)+elapsed, a.latest)+arrived
+	if now-a.countedTo > int64(windows*window) {
+		a.counts, a.countedTo = [1 + windows]int64{}, now+int64(window)
+	}
+	for ; now >= a.countedTo; a.countedTo += int64(window) {
+		copy(a.counts[1:], a.counts[:])
+		a.counts[0] = 0
+	}
+	a.counts[0] += arrived
+	return time.Duration(elapsed)
+}
+
+// lasting returns an upper bound on the rate of the lasting traffic. Traffic lasts if it is steady,
+// or if it is too large for stored tokens to absorb. request is the cost of one request, and
+// draining means that the class's bucket is less than half full.
+func (a *arrivals) lasting(request int64, large, draining bool) allocator.Rate {
+	if large { // until the windows contain only the new traffic
+		a.largeUntil = a.readAt + int64((1+windows)*window)
+	}
+	var rate int64
+	if a.readAt < a.largeUntil {
+		if draining {
+			return enforce.MaxRate
+		}
+		// More rate than the last moment's requests have needed would overflow the bucket.
+		rate = wide.MulDiv(a.latest, int64(time.Second)*6/5, int64(horizon), int64(enforce.MaxRate))
+	}
+	// The sums are exact for any count that matters, so rounding cannot differ between machines.
+	var sum, squares float64
+	for _, count := range a.counts[1:] {
+		n := float64(count / request)
+		sum, squares = sum+n, squares+float64(n*n)
+	}
+	if float64(windows*squares)-float64(sum*sum) <= steadyDispersion*windows*sum {
+		var all int64
+		for _, count := range a.counts[1:] {
+			all += count / windows
+		}
+		rate = max(rate, wide.MulDiv(all, 2*int64(time.Second), int64(window), int64(enforce.MaxRate)))
+	}
+	return allocator.Rate(rate)
+}

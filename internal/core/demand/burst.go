@@ -1,0 +1,183 @@
+package demand
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/sharedbucket"
+)
+
+// A web page is a burst of requests that is over before a loan could arrive. Stored tokens pay for
+// it: the node's own, and those that it fetches from peers. This file decides three things:
+//
+//   - A burst does not count as demand if others need the rate, because that rate would arrive too
+//     late and overflow a full bucket. arrivals.go tells bursts from lasting traffic.
+//   - A bucket that has lost tokens demands the rate to refill. So the cluster spends on bursts only
+//     as much rate as they have used.
+//   - A class may fetch tokens, and its requests may wait for them, while it is within its guarantee.
+
+const (
+	// pageRequests is the size of the largest burst that stored tokens should absorb.
+	pageRequests = 128
+	// A class is beyond its guarantee at a node once it has asked for toleratedPages such bursts
+	// more than the allocation gives it there.
+	toleratedPages = 3
+	// waitingMax is the number of requests of a class that may wait for fetched tokens at one node.
+	waitingMax = 1024
+	// In a large budget, the last two limits rise to 1/largeParts of the class's shared bucket.
+	largeParts = 8
+
+	// A bucket demands refillPercent of its base when it is empty, and less in proportion as it
+	// fills. Nobody can use a rate while it moves between nodes, so a quicker refill idles more of
+	// the limit during a flood. A bucket that stays less than half full for lowFor demands its base.
+	refillPercent, lowFor = 70, 2 * time.Second
+	// refillSteps is the resolution of that demand. The top 2/refillSteps of a bucket demand nothing.
+	refillSteps = 16
+)
+
+// Supply is what the allocation gives one class at this node.
+type Supply struct {
+	Base, Target allocator.Rate
+	Satisfied    bool           // Target covers the demand from which it was computed
+	Spare        allocator.Rate // the part of the budget that no other class or node demands
+	Reserve      allocator.Rate // of the class in the entire cluster
+	Fetches      bool           // some peer can give tokens to this node
+}
+
+// bursts is the state of one class for this file. Amounts are micro-units.
+type bursts struct {
+	arrivals arrivals
+	// seen and waited are the units that had arrived, and that had begun to wait, at the last reading.
+	seen, waited int64
+	// excess is the arrivals beyond the rate that the allocation gives the class at this node.
+	// waitExcess is the same for the requests that waited, and half of that rate.
+	excess, waitExcess int64
+	flooded            bool // the class is beyond its guarantee at this node
+
+	refill   allocator.Rate
+	lowSince int64 // since when the bucket has been less than half full; 0 if it is not
+	need     sharedbucket.Need
+}
+
+func micro(units int64) int64 { return min(max(units, 0), enforce.MaxCost/8) * int64(allocator.Unit) }
+
+// classBucket returns the tokens that all nodes together can store for a class. A class with little
+// or no reserve stores tokens too, from capacity that it borrows.
+func (m *Meter) classBucket(k int) int64 {
+	return sharedbucket.Amount(int64(max(m.Supplies[k].Reserve, m.cfg.Limit/largeParts)), m.cfg.Pace.Burst)
+}
+
+// readBursts updates the bursts of class k, and limits its demand to its lasting traffic. It reports
+// whether the class has just begun to need a refill.
+func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
+	c, s, buckets := m.classes[k], &m.Supplies[k], l.Savings()
+	b, request := &c.bursts, micro(l.LargestCost())
+	waiting, waited := buckets.Waiting(k)
+	// A waiting request is counted only when its wait ends, but it has arrived already.
+	seen := max(m.counts[k].Offered+waiting, b.seen)
+	arrived := micro(seen - b.seen)
+	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), b.arrivals.add(now, arrived))
+
+	page := min(m.classBucket(k), micro(pageRequests*l.LargestCost()))
+	tolerated := max(toleratedPages*page, m.classBucket(k)/largeParts)
+	b.excess = min(max(b.excess+arrived-earned, 0), tolerated+page)
+	b.waitExcess = min(max(b.waitExcess+micro(waited-b.waited)-earned/2, 0), tolerated+page)
+	b.seen, b.waited, b.flooded = seen, waited, b.excess > tolerated && !s.Satisfied
+
+	if !m.cfg.Pace.slow() {
+		tokens, size := buckets.Level(now, k)
+		lasting := b.arrivals.lasting(request, b.excess > page, tokens < size/2)
+		if c.freshRate = min(c.freshRate, max(lasting, s.Spare)); !m.Starved {
+			c.rateBeforeStarved = c.freshRate
+		}
+	}
+	b.need = sharedbucket.Need{Waiting: micro(waiting)}
+	if s.Fetches && !b.flooded {
+		b.need.Waiting = micro(max(waiting, l.Awaited(now, k).Units))
+		b.need.Expected = max(b.arrivals.latest-sharedbucket.Amount(buckets.Rate(now, k), horizon)-request, 0)
+	}
+	m.allowWaiting(l, k, b.waitExcess <= tolerated)
+	return m.readRefill(now, l, k)
+}
+
+// allowWaiting sets how many requests of class k may wait for fetched tokens: as many as the cluster
+// could store and earn for the class while they wait. behind lets the tenants that have received
+// far less than their share wait even in a flooded class.
+func (m *Meter) allowWaiting(l *enforce.Limiter, k int, behind bool) {
+	var limit sharedbucket.WaitLimit
+	if s := &m.Supplies[k]; s.Fetches {
+		stored := m.classBucket(k) / int64(allocator.Unit)
+		units := min(stored+int64(s.Reserve/allocator.Unit), max(waitingMax*l.LargestCost(), stored/largeParts))
+		if !m.classes[k].bursts.flooded {
+			limit.All = units
+		}
+		if behind {
+			limit.Behind = units
+		}
+	}
+	l.Savings().AllowWaiting(k, limit)
+}
+
+// readRefill computes the rate that class k demands to refill its bucket, and reports whether that
+// demand has just begun.
+func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
+	c, s := m.classes[k], &m.Supplies[k]
+	b, was := &c.bursts, c.bursts.refill
+	// While the node has its base anyway, a refill needs no demand, and so no gossip.
+	if b.flooded || c.refills || was == 0 && allocator.Rate(l.Savings().Rate(now, k)) >= s.Base {
+		b.refill, b.lowSince = 0, 0
+		return false
+	}
+	tokens, size := l.Savings().Level(now, k)
+	// Do not refill capacity that was borrowed for one burst, and will soon be returned.
+	size = min(size, max(sharedbucket.Amount(int64(max(s.Base, c.freshRate)), m.cfg.Pace.Burst), micro(l.LargestCost())))
+	if m.floodedBeside(k) { // the other class takes all but the half that is never lent
+		size -= size / 2
+	}
+	steps := wide.MulDiv(max(size-max(tokens, 0), 0), refillSteps, max(size, 1), refillSteps)
+	if steps <= refillSteps/2 {
+		b.lowSince = 0
+	} else if b.lowSince == 0 {
+		b.lowSince = now | 1
+	}
+	switch {
+	case steps < 2:
+		b.refill = 0
+	case b.lowSince != 0 && !within(now, b.lowSince, lowFor):
+		b.refill = s.Base
+	default:
+		b.refill = allocator.Rate(wide.MulDiv(int64(s.Base), (steps+1)*refillPercent, refillSteps*100, int64(s.Base)))
+	}
+	return was == 0 && b.refill > 0
+}
+
+// floodedBeside reports whether another class than k is beyond its guarantee at this node.
+func (m *Meter) floodedBeside(k int) bool {
+	for other, c := range m.classes {
+		if other != k && c.bursts.flooded {
+			return true
+		}
+	}
+	return false
+}
+
+// Need returns what class k needs from the shared bucket, as of the last Read.
+func (m *Meter) Need(k int) sharedbucket.Need { return m.classes[k].bursts.need }
+
+// needsRefill reports whether an idle meter must wake because a bucket lacks tokens, which it may
+// have granted to a peer. It also keeps the limits on waiting up to date.
+func (m *Meter) needsRefill(now int64, l *enforce.Limiter) (needs bool) {
+	if !m.Resupplied {
+		return false
+	}
+	m.Resupplied = false
+	for k, c := range m.classes {
+		m.allowWaiting(l, k, true)
+		if m.readRefill(now, l, k) {
+			c.bursts.refill, needs = 0, true // let the reading that follows report the jump
+		}
+	}
+	return needs
+}

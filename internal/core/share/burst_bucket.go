@@ -1,0 +1,199 @@
+package share
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/demand"
+	"github.com/subak-io/subak/internal/sharedbucket"
+)
+
+// A node keeps most of its token bucket when it lends its rate, and says so in its row. Two kinds of
+// node cannot do that, because they create a bucket for any rate that they borrow: older releases,
+// and nodes that delegate quotas to proxies. A loan to such a node takes its part of the lender's
+// bucket with it (rule "room-with-rate").
+
+// sizing is how this node sizes its buckets, and what it knows about the sizing of its peers.
+type sizing struct {
+	// byRate is set once the node has stopped announcing that it keeps its buckets. Its buckets
+	// follow its rate from byRateFrom on.
+	byRate     bool
+	byRateFrom int64
+	roundTrips map[string]*time.Duration
+
+	// As of the last Settle: the other members whose buckets follow their rate, and whether tokens can be
+	// fetched from any member.
+	peersByRate []ledger.NodeID
+	anyKeeps    bool
+}
+
+// SizeByRate makes the node's buckets follow its rate from the given time on.
+func (s *Set) SizeByRate(from int64) {
+	if !s.sizing.byRate {
+		s.sizing.byRate, s.sizing.byRateFrom, s.node.Urgent = true, from, true
+	}
+}
+
+// AppendBuckets appends to a row's extension field whether this node keeps its buckets.
+func (s *Set) AppendBuckets(_ int64, dst []byte) []byte {
+	if s.sizing.byRate {
+		return dst
+	}
+	return append(dst, 1)
+}
+
+func (s *Set) keepsBucket(id ledger.NodeID) bool {
+	_, part := s.node.PeerPart(id, ledger.TagBuckets)
+	return part != nil
+}
+
+// readSizing updates what the node knows about the sizing of its peers.
+func (s *Set) readSizing(now int64) {
+	z, kept := &s.sizing, s.sizing.anyKeeps
+	z.peersByRate, z.anyKeeps = z.peersByRate[:0], false
+	for _, m := range s.node.Epoch.Roster {
+		switch {
+		case m.ID == s.node.ID:
+		case !s.keepsBucket(m.ID):
+			z.peersByRate = append(z.peersByRate, m.ID)
+		case !z.byRate && !z.anyKeeps:
+			z.anyKeeps = s.node.Pos >= 0 && !s.node.Ledger.Frozen() && s.node.Ledger.Live(now, m.ID)
+		}
+	}
+	if z.anyKeeps != kept {
+		s.MarkAll()
+	}
+}
+
+func (s *Set) roundTrip(peer string) *time.Duration {
+	z := &s.sizing
+	if z.roundTrips == nil || len(z.roundTrips) > 2*len(s.node.Epoch.Roster) { // drop former members
+		z.roundTrips = map[string]*time.Duration{}
+	}
+	if z.roundTrips[peer] == nil {
+		z.roundTrips[peer] = new(time.Duration)
+	}
+	return z.roundTrips[peer]
+}
+
+// sizeBurst is sizeShared for a bucket that holds one burst.
+func (s *Set) sizeBurst(now int64, b *Budget) {
+	j, led := &b.shared, s.node.Ledger
+	if s.supply(b); s.sizing.byRate && now >= s.sizing.byRateFrom {
+		if j.account.Buckets != nil {
+			b.Limiter.Savings().SetRoom(now, nil)
+			j.account = &sharedbucket.Account{}
+		}
+		return
+	}
+	t := sharedbucket.Config{
+		Buckets: b.Limiter.Savings(), Self: s.node.Name, Incarnation: led.Incarnation(), Budget: b.Name, Classes: j.classes,
+		Burst: b.Pace().Burst, New: j.isNew, Peers: j.account.Peers,
+	}
+	var own allocator.Rate
+	if s.node.Pos >= 0 {
+		base := s.node.Base(b.Index)
+		own = min(base, led.Ceiling(now, b.Index)-led.Parts(now, b.Index).Taken)
+		j.isNew, own = j.isNew && own < base, b.Lowered(max(own, 0))
+	}
+	if j.rates == nil || own != j.own {
+		j.own, j.rates = own, s.splitByBase(b, own)
+	}
+	for _, id := range s.sizing.peersByRate {
+		t.LentWithRate += int64(b.scaledDown(led.Lent(now, b.Index, id)))
+	}
+	t.Rates = j.rates
+	j.account.Configure(now, t)
+}
+
+// splitByBase divides a rate among the classes, in proportion to their bases at this node.
+func (s *Set) splitByBase(b *Budget, rate allocator.Rate) []int64 {
+	rates := make([]int64, b.Classes())
+	for k := range rates {
+		if rate > 0 {
+			rates[k] = int64(scale(b.Alloc.Base(k, s.node.Pos), rate, s.node.Base(b.Index)))
+		}
+	}
+	return rates
+}
+
+// supply tells the budget's meter what the allocation gives each class at this node.
+func (s *Set) supply(b *Budget) {
+	b.Resupplied = true
+	pos, n := s.node.Pos, len(b.Total)
+	if pos < 0 || len(b.View.Demand) != len(b.Target) {
+		clear(b.Supplies)
+		return
+	}
+	var spare allocator.Rate
+	for _, ceiling := range b.View.Ceilings {
+		spare += b.scaledDown(ceiling)
+	}
+	for _, d := range b.View.Demand {
+		spare -= min(d, b.Doc.Spec.Budget)
+	}
+	for k := range b.Supplies {
+		asked, target := b.View.Demand[k*n+pos], b.ShedTargets()[k*n+pos]
+		b.Supplies[k] = demand.Supply{
+			Base: b.shedAlloc().BaseInForce(k, pos), Target: target, Satisfied: target >= asked,
+			Spare: max(spare+min(asked, b.Doc.Spec.Budget), 0), Reserve: b.scaledDown(b.Doc.Spec.Classes[k].Reservation),
+			Fetches: s.sizing.anyKeeps && !b.Paused() && !b.cappedAt(pos),
+		}
+	}
+}
+
+// cappedAt reports whether some class has a cap at a node. Fetched tokens could exceed that cap.
+func (b *Budget) cappedAt(pos int) bool {
+	for _, caps := range b.Doc.Spec.Caps {
+		if caps != nil && caps[pos] >= 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// refreshPeers updates the peers of a bucket that holds one burst, at most once in each tick.
+func (s *Set) refreshPeers(now int64, b *Budget) {
+	if j := &b.shared; !b.Pace().HoldsPeriod && (j.peersAt == 0 || now-j.peersAt >= s.node.Tick.Nanoseconds()) {
+		if j.peersAt, j.account.Peers = now, nil; !s.sizing.byRate {
+			j.account.Peers = s.sharedPeers(now, b)
+		}
+	}
+}
+
+// stepBurst is stepShared for a bucket that holds one burst. Call it after the meter has been read.
+func (s *Set) stepBurst(now int64, b *Budget) (busy bool) {
+	j := &b.shared
+	if j.account.Buckets == nil {
+		return false
+	}
+	if b.Limiter.Carving() {
+		// Peers keep the buckets of the rate that they have lent to this node. Those loans and this
+		// node's grants must end before a proxy may get a quota.
+		s.SizeByRate(now + 2*max(s.node.Term.Nanoseconds(), sharedbucket.Term))
+	}
+	if j.account.Settling() || s.sizing.byRate {
+		s.Mark(b.Index)
+	}
+	lacks := false
+	for k := range j.needs {
+		j.needs[k] = b.Need(k)
+		lacks = lacks || j.account.Lacks(now, k, j.needs[k])
+	}
+	if !lacks && j.account.Quiet() {
+		return false
+	}
+	s.refreshPeers(now, b)
+	b.Resupplied = true // capacity that was lent may have returned empty
+	return j.account.StepBurst(now, j.needs, s.sendMessage)
+}
+
+// lendingFloor returns the rate that the node must not lend, because some peer would get the
+// capacity with the rate while other peers are still using it.
+func (s *Set) lendingFloor(now int64, b *Budget) allocator.Rate {
+	if len(s.sizing.peersByRate) == 0 {
+		return 0
+	}
+	return allocator.Rate(b.shared.account.RateWithheld(now))
+}

@@ -1,0 +1,247 @@
+package sharedbucket
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/wide"
+)
+
+// This file has the policy of a bucket that holds one burst, which is every budget's default. Its
+// requests are small and come in bursts, such as the images of a web page.
+
+// RateParts divides a node's bucket in two. 1/RateParts of its size follows the node's current
+// rate, so that a node that has borrowed most of the budget has a bucket to match. The rest is the
+// node's own capacity, which follows its base, and only that part is lent or withheld.
+const RateParts = 4
+
+const (
+	// burstFanoutMax is the maximum number of peers that are asked for one class at once.
+	burstFanoutMax = 16
+	// assumedRoundTrip ranks a peer that has never responded: after near peers, before far ones.
+	assumedRoundTrip = 60 * time.Millisecond
+	// retainFor is how long after its last fetch a node may keep capacity that it has borrowed, so
+	// that regular bursts find a larger bucket.
+	retainFor = int64(5 * time.Second)
+	// reclaimFor is how long after its last fetch a node renews no capacity that it has lent.
+	reclaimFor = int64(time.Second)
+)
+
+// Need is what the requests of one class at this node need from the bucket. It is zero for a class
+// that is beyond its guarantee, which therefore fetches nothing.
+type Need struct {
+	Waiting int64 // the tokens for the requests that are waiting
+	// Expected is the tokens that requests are expected to take before a grant could arrive, beyond
+	// those that the node earns in that time.
+	Expected int64
+}
+
+// burstState is the part of an Account that only a bucket of one burst uses.
+type burstState struct {
+	entitled  lowWater
+	fetchedAt int64 // when a class last lacked tokens; 0 for never
+	pausedTo  int64 // only waiting requests cause a fetch before this time
+}
+
+// lowWater follows a value down at once, and up only after withheldFor. It is therefore never above
+// the lowest value of that period.
+type lowWater struct{ settled, next, nextAt int64 }
+
+func (w *lowWater) set(now, value int64) {
+	w.settled, w.next = min(w.settled, value), min(w.next, value)
+	//mutant:room-settles set true
+	if now >= w.nextAt {
+		w.settled = w.next
+	}
+	if w.next == w.settled && value > w.settled {
+		w.next, w.nextAt = value, now+withheldFor
+	}
+}
+
+// configureBurst sets the node's own capacity.
+//
+// Capacity that a node has just gained, by a restart or a change of members, may still hold tokens
+// that its former owner granted to peers. So the node uses it only after withheldFor, when those
+// grants have expired (rule "room-settles"). Meanwhile it has the part that follows its rate.
+func (a *Account) configureBurst(now int64, t Config) {
+	if t.Burst != a.Burst || !slices.Equal(t.Rates, a.Rates) {
+		a.parts = make([]int64, len(t.Rates))
+		for k, rate := range t.Rates {
+			a.parts[k] = Amount(rate, t.Burst)
+		}
+	}
+	a.Config = t
+	var whole int64
+	for _, part := range a.parts {
+		whole += part
+	}
+	if whole = ownPart(whole); t.New {
+		a.burst.entitled = lowWater{settled: whole, next: whole}
+	}
+	a.burst.entitled.set(now, whole)
+	//mutant:room-with-rate set a.burst.entitled.settled
+	a.own = max(a.burst.entitled.settled-ownPart(Amount(t.LentWithRate, t.Burst)), 0)
+	a.resize(now)
+}
+
+// ownPart returns the part of a bucket's size that does not follow the rate.
+func ownPart(size int64) int64 { return size / RateParts * (RateParts - 1) }
+
+// Settling reports whether the node has gained capacity that it may not use yet. The capacity takes
+// effect at a later Configure.
+func (a *Account) Settling() bool { return a.burst.entitled.next > a.burst.entitled.settled }
+
+// RateWithheld returns the rate whose capacity peers may be using. The node must not lend that rate
+// to a peer whose bucket follows its rate (rule "room-with-rate").
+func (a *Account) RateWithheld(now int64) int64 {
+	withheld := a.withheld(now)
+	if withheld == 0 || a.Burst == 0 {
+		return 0
+	}
+	return wide.MulDiv(withheld/(RateParts-1)*RateParts+RateParts, int64(time.Second), int64(a.Burst), amountMax) + 1
+}
+
+// Quiet reports whether the account has no exchange with any peer.
+func (a *Account) Quiet() bool { return len(a.peerStates) == 0 }
+
+// Lacks reports whether a class of a bucket that holds one burst has fewer tokens than it needs.
+func (a *Account) Lacks(now int64, class int, need Need) bool {
+	if need == (Need{}) {
+		return false
+	}
+	tokens, _ := a.Buckets.Level(now, class)
+	return need.Waiting > 0 || tokens < need.Expected
+}
+
+// StepBurst is Step for a bucket that holds one burst. needs has an entry for each class. It
+// reports whether the next step should come soon.
+func (a *Account) StepBurst(now int64, needs []Need, send func(to string, n Message)) (busy bool) {
+	a.peerStates = slices.DeleteFunc(a.peerStates, func(d *peerState) bool {
+		return d.expire(now) && !d.needsAck && now >= max(d.due, d.emptyUntil)
+	})
+	a.resize(now)
+	for k, need := range needs {
+		if a.classes[k].need = need; a.Lacks(now, k, need) {
+			busy, a.burst.fetchedAt = true, now
+			a.fetch(now, k)
+		}
+	}
+	surplus := a.unneededCapacity(now)
+	for _, d := range a.peerStates {
+		if !a.isPeer(d.name) {
+			d.borrowed = BorrowedCapacity{}
+		}
+		if !d.pending && (d.needsAck || d.inUse(now) > 0 && (surplus > 0 || now >= d.requestedAt+renewAfter)) {
+			surplus -= a.beginRequest(now, d, Message{Class: a.Classes[0], Urgency: NoShortage}, surplus)
+		}
+		busy = busy || d.pending
+	}
+	a.transmit(now, send)
+	return busy
+}
+
+// fetch requests the tokens that a class lacks from the nearest peers that may have some. It
+// borrows capacity for the tokens that do not fit into the class's bucket.
+func (a *Account) fetch(now int64, class int) {
+	need, urgency := a.classes[class].need, Brief
+	if need.Waiting == 0 {
+		if urgency = Sustained; now < a.burst.pausedTo {
+			return
+		}
+	}
+	tokens, size := a.Buckets.Level(now, class)
+	want, free := need.Waiting+need.Expected*3/2-tokens, size-tokens
+	if need.Waiting > 0 { // a fair class admits a request only if tokens remain for other tenants
+		want = max(want, need.Waiting, free)
+	}
+	for _, d := range a.peerStates {
+		if d.pending && d.request.Class == a.Classes[class] {
+			want, free = want-d.request.Tokens-d.request.Capacity, free-d.request.Tokens
+		}
+	}
+	if want <= 0 {
+		return
+	}
+	donors := a.donors(now, need.Waiting > 0)
+	if len(donors) == 0 {
+		a.burst.pausedTo = now + pollAfter
+	}
+	for _, p := range donors {
+		// Expect no more than half of the peer's bucket, so that one round is usually enough.
+		ask := min(want, max(Amount(p.Rate, a.Burst)/2, 1))
+		fits := min(ask, max(free, 0))
+		a.beginRequest(now, a.stateOf(p.Name), Message{Class: a.Classes[class], Urgency: urgency, Tokens: fits, Capacity: ask - fits}, 0)
+		if want, free = want-ask, free-fits; want == 0 {
+			return
+		}
+	}
+}
+
+// donors returns the peers that may be asked for tokens now, the nearest first. A peer that had too
+// few tokens is asked again sooner if requests are waiting.
+func (a *Account) donors(now int64, waiting bool) (donors []*Peer) {
+	for i := range a.Peers {
+		p := &a.Peers[(a.next+i)%len(a.Peers)]
+		if d := a.find(p.Name); p.Rate > 0 && (d == nil || !d.pending && now >= d.due && (waiting || now >= d.emptyUntil)) {
+			donors = append(donors, p)
+		}
+	}
+	slices.SortStableFunc(donors, func(p, q *Peer) int { return cmp.Compare(p.distance(), q.distance()) })
+	donors = donors[:min(len(donors), burstFanoutMax)]
+	a.next++
+	return donors
+}
+
+// distance returns the peer's round trip in steps of 10 ms, so that equally near peers take turns.
+func (p *Peer) distance() time.Duration {
+	if p.RoundTrip == nil {
+		return assumedRoundTrip
+	}
+	return cmp.Or(*p.RoundTrip, assumedRoundTrip).Truncate(10 * time.Millisecond)
+}
+
+// observe updates the peer's round trip. A slower response counts only in part, since it may
+// include a retransmission.
+func (p *Peer) observe(took time.Duration) {
+	if was := *p.RoundTrip; was != 0 && took > was {
+		took = was + (took-was)/4
+	}
+	*p.RoundTrip = max(took, 1)
+}
+
+// unneededCapacity returns how much borrowed capacity the node should return. It keeps what holds
+// tokens or is about to, and enough for a whole burst at its current rate. After retainFor without a
+// fetch it returns everything.
+func (a *Account) unneededCapacity(now int64) int64 {
+	if now-a.burst.fetchedAt > retainFor {
+		return amountMax
+	}
+	tokens, size := a.Buckets.Level(now, -1)
+	for _, d := range a.peerStates {
+		if d.pending {
+			tokens += d.request.Tokens
+		}
+	}
+	return max(size-max(tokens, Amount(a.Buckets.Rate(now, -1), a.Burst)), 0)
+}
+
+// grantForBurst withdraws the tokens for a request in a bucket that holds one burst. It returns the
+// amounts of the grant, and the capacity that the node must withhold in addition to request.InUse.
+func (a *Account) grantForBurst(now int64, class int, request *Message) (granted, capacity, withhold int64) {
+	unused := a.own - a.withheld(now)
+	if fetched := a.burst.fetchedAt; fetched == 0 || now-fetched > reclaimFor {
+		capacity = max(request.InUse+min(unused, 0), 0)
+	}
+	need := a.classes[class].need
+	if request.Urgency == NoShortage || need.Waiting > 0 {
+		return 0, capacity, 0
+	}
+	keep := need.Expected
+	if _, size := a.Buckets.Level(now, class); request.Urgency == Sustained {
+		keep = max(keep, size/4) // no request is waiting at the peer, so its need is no greater than ours
+	}
+	//mutant:room-own set request.Tokens+request.Capacity at 3
+	granted = a.Buckets.Withdraw(now, class, min(request.Tokens+request.Capacity, unused), keep)
+	return granted, capacity + max(granted-request.Tokens, 0), granted
+}
