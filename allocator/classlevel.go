@@ -23,10 +23,21 @@ func (a *Allocator) setQuotas() {
 		c := &a.classes[k]
 		c.lent, c.borrowed, c.quota = 0, 0, c.reserve
 	}
-	if a.spec.Mode == Paper {
+	switch a.spec.Mode {
+	case ClassFirst:
+		for k := range a.classes {
+			a.useOwn(k)
+		}
+		for k := range a.classes {
+			a.borrow(k)
+		}
+	case PoolFirst:
+		for k := range a.classes {
+			a.useOwn(k)
+			a.borrow(k)
+		}
+	case Paper:
 		a.lendInProportion()
-	} else {
-		a.lendByPriority()
 	}
 	a.preempt()
 	a.repay()
@@ -70,21 +81,16 @@ func (a *Allocator) lend(v, k int, x Rate) {
 	}
 }
 
-// lendByPriority implements mode PoolFirst. In priority order, each class covers its deficits from
-// its own unused base first, and then borrows from the other classes, lowest priority first.
-func (a *Allocator) lendByPriority() {
-	for k := range a.classes {
-		a.useOwn(k)
-		want := a.classes[k].want
-		for v := len(a.classes) - 1; v >= 0 && want > 0; v-- {
-			if v == k {
-				continue
-			}
-			from := &a.classes[v]
-			if x := min(want, from.spare, from.lendMax-from.lent); x > 0 {
-				a.lend(v, k, x)
-				want -= x
-			}
+// borrow covers what class k still wants from the spare capacity of the other classes, lowest
+// priority first. That includes capacity which a class needs itself, unless useOwn has already run
+// for that class.
+func (a *Allocator) borrow(k int) {
+	want := a.classes[k].want
+	for v := len(a.classes) - 1; v >= 0 && want > 0; v-- {
+		from := &a.classes[v]
+		if x := min(want, from.spare, from.lendMax-from.lent); v != k && x > 0 {
+			a.lend(v, k, x)
+			want -= x
 		}
 	}
 }

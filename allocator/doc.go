@@ -71,6 +71,9 @@
 //  8. The result is the same on every architecture and build.
 //  9. Under MaxMin, a cell gains nothing by overstating its demand.
 //  10. A cycle takes O(KN + K^2) for any demand, and allocates no memory.
+//  11. Except in mode PoolFirst, the cells of a class together get their demand
+//     up to the class's reservation. Only preemption and credits can take from
+//     that, and never the protected share.
 //
 // # Concurrency
 //

@@ -168,7 +168,7 @@ func TestWithoutPreemptionAClassKeepsWhatItMayNotLend(t *testing.T) {
 				asked += uint64(a.clampedDemand(k*a.n+i, d))
 			}
 			keeps := c.reserve - c.lendMax
-			if sc.spec.Mode == Paper {
+			if sc.spec.Mode != PoolFirst {
 				keeps = c.reserve // a class lends only the capacity that remains after its own demand is met
 			}
 			if got := total(a.row(out, k)); uint64(got) < min(asked, uint64(keeps)) {

@@ -25,7 +25,7 @@ type shape struct {
 }
 
 func everything(nodes, classes int) shape {
-	return shape{nodes, classes, []Mode{PoolFirst, Paper}, []Headroom{HeadroomByBase, HeadroomOwnerKeeps, HeadroomByDemand},
+	return shape{nodes, classes, allModes, []Headroom{HeadroomByBase, HeadroomOwnerKeeps, HeadroomByDemand},
 		[]Rule{Proportional, MaxMin}, true, true, true, true, true}
 }
 

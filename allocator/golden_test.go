@@ -65,16 +65,17 @@ func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 		maximum      int64
 		ceilings     bool
 		want         uint32
+		classFirst   uint32 // the hash of the same scenarios in mode ClassFirst
 	}{
-		{"small", 400, 6, 4, 1000, false, 0x6ee2edff},
-		{"wide", 12, 700, 3, 1 << 40, false, 0x7af0304f},
-		{"huge", 200, 25, 4, 1 << 60, false, 0x8a6502f7},
-		{"classes", 40, 30, 64, 1 << 45, true, 0xfdc0e3d0},
-		{"ceilings", 200, 40, 4, 1 << 36, true, 0x42c7968c},
+		{"small", 400, 6, 4, 1000, false, 0x6ee2edff, 0xab4a3c8a},
+		{"wide", 12, 700, 3, 1 << 40, false, 0x7af0304f, 0x5e27bd92},
+		{"huge", 200, 25, 4, 1 << 60, false, 0x8a6502f7, 0xb2467053},
+		{"classes", 40, 30, 64, 1 << 45, true, 0xfdc0e3d0, 0x98a41127},
+		{"ceilings", 200, 40, 4, 1 << 36, true, 0x42c7968c, 0x1e24042f},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := mixer(len(c.name))
-			hash := uint32(0)
+			var hash, classFirst uint32
 			for range c.runs {
 				sc := m.draw(int(1+m.below(c.nodes)), int(1+m.below(c.class)), c.maximum, c.ceilings)
 				a := sc.build(t)
@@ -82,9 +83,11 @@ func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 				split := make([]Rate, a.Classes())
 				a.Split(split, a.NodeBase(0), 0, out)
 				hash = hash*31 + Digest(out, a.base, split, []Rate{a.Parked()})
+				sc.spec.Mode = ClassFirst
+				classFirst = classFirst*31 + Digest(run(t, sc.build(t), sc.demand))
 			}
-			if hash != c.want {
-				t.Errorf("got %#08x, want %#08x", hash, c.want)
+			if hash != c.want || classFirst != c.classFirst {
+				t.Errorf("got %#08x and %#08x, want %#08x and %#08x", hash, classFirst, c.want, c.classFirst)
 			}
 		})
 	}

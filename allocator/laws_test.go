@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	bothModes    = []Mode{PoolFirst, Paper}
+	allModes     = []Mode{PoolFirst, Paper, ClassFirst}
 	allHeadrooms = []Headroom{HeadroomByBase, HeadroomOwnerKeeps, HeadroomByDemand}
 	bothRules    = []Rule{Proportional, MaxMin}
 )
@@ -18,11 +18,11 @@ var (
 // unlimited returns the shape of scenarios without limits, caps, floors, preemption or insurance.
 // Ceilings are allowed, since they only change the bases.
 func unlimited(nodes, classes int) shape {
-	return shape{maxNodes: nodes, maxClasses: classes, modes: bothModes, headrooms: allHeadrooms, rules: bothRules, ceilings: true}
+	return shape{maxNodes: nodes, maxClasses: classes, modes: allModes, headrooms: allHeadrooms, rules: bothRules, ceilings: true}
 }
 
 func TestAllocateEqualsTheSlowReference(t *testing.T) {
-	for _, mode := range bothModes {
+	for _, mode := range allModes {
 		for _, headroom := range allHeadrooms {
 			for _, rule := range bothRules {
 				t.Run(fmt.Sprintf("%v/%v/%v", mode, headroom, rule), func(t *testing.T) {

@@ -3,6 +3,7 @@ package allocator
 import (
 	"math"
 	"math/big"
+	"slices"
 )
 
 // This file is a second implementation of the allocation, written from the
@@ -52,10 +53,13 @@ func refAllocate(s Spec, ceilings, demand []Rate) (target []Rate, parked Rate) {
 	}
 	r.setUp()
 	r.clampDemand(demand)
-	if s.Mode == Paper {
+	switch s.Mode {
+	case Paper:
 		r.paper()
-	} else {
+	case PoolFirst:
 		r.poolFirst()
+	case ClassFirst:
+		r.classFirst()
 	}
 	r.preempt()
 	return r.place()
@@ -195,6 +199,29 @@ func (r *reference) poolFirst() {
 			want, spare[v], lendable[v] = sub(want, x), sub(spare[v], x), sub(lendable[v], x)
 			c.quota, r.classes[v].quota = plus(c.quota, x), sub(r.classes[v].quota, x)
 		}
+	}
+}
+
+// classFirst works on totals: the classes offer what is left after they have served themselves, the
+// highest classes receive the amount that is both offered and wanted, and the lowest give it.
+func (r *reference) classFirst() {
+	spare := r.spares()
+	var offer, want []*big.Int
+	for k := range r.classes {
+		want = append(want, r.selfServe(k, spare, append(want, nil)[0]))
+	}
+	for k, c := range r.classes {
+		offer = append(offer, bigMin(spare[k], c.lendMax))
+	}
+	toReceive := bigMin(bigSum(offer), bigSum(want))
+	toGive := toReceive
+	for k, c := range r.classes {
+		x := bigMin(want[k], toReceive)
+		c.quota, toReceive = plus(c.quota, x), sub(toReceive, x)
+	}
+	for k, c := range slices.Backward(r.classes) {
+		x := bigMin(offer[k], toGive)
+		c.quota, toGive = sub(c.quota, x), sub(toGive, x)
 	}
 }
 

@@ -11,14 +11,20 @@ import (
 type Mode uint8
 
 const (
-	// PoolFirst is the default. Every cell keeps as much of its own base as it needs. The unused
-	// base of all classes forms one pool, from which the classes draw in priority order: first
-	// their own unused base, then that of the lowest class upward. So a flood in a low class at one
-	// location cannot absorb capacity that a higher class needs elsewhere.
+	// PoolFirst guarantees each cell its own base, but does not guarantee a class its reservation.
+	// The unused base of all classes forms one pool, from which the classes draw in priority order:
+	// first their own unused base, then that of the lowest class upward. A higher class can
+	// therefore take base that a lower class needs at another location. PoolFirst is the zero value,
+	// but Subak's configuration defaults to [ClassFirst].
 	PoolFirst Mode = iota
 	// Paper first covers each class's deficits from its own spare capacity, and lends only the
 	// remainder, in proportion to what each class can lend and wants.
 	Paper
+	// ClassFirst first covers each class's deficits from its own spare capacity, so that a class is
+	// served up to its reservation wherever its demand arrives (law 11). It lends the remainder in
+	// priority order, starting with the spare capacity of the lowest class. With two classes and no
+	// insurance, the result is that of Paper.
+	ClassFirst
 )
 
 // Rule says how a class divides scarce capacity among its locations. Error messages call it the
@@ -128,7 +134,7 @@ func (s *Spec) Validate() error {
 	if carry != 0 || sum != uint64(s.Budget) {
 		add("reservations add up to %d, not to the budget %d", sum, s.Budget)
 	}
-	if s.Mode > Paper {
+	if s.Mode > ClassFirst {
 		add("unknown mode %d", s.Mode)
 	}
 	if s.Headroom > HeadroomByDemand {
@@ -198,7 +204,7 @@ func (s *Spec) validateRules() error {
 	for k := range s.Classes {
 		if c := &s.Classes[k]; c.Rule == MaxMin {
 			problems = append(problems, fmt.Errorf("class %d (%s): max-min sharing with mode paper and three or more classes "+
-				"(insurance counts as one) lets classmates gain from an inflated report: use mode pool-first or proportional sharing", k, c.Name))
+				"(insurance counts as one) lets classmates gain from an inflated report: use mode class-first or proportional sharing", k, c.Name))
 		}
 	}
 	return errors.Join(problems...)

@@ -34,7 +34,7 @@ func TestValidateNamesTheError(t *testing.T) {
 		{"borrow", func(s *Spec) { s.Classes[0].Borrow = -2 }, "borrow -2 ppm"},
 		{"protect", func(s *Spec) { s.Classes[1].Protect = -1 }, "class 1 (iron): protect -1 ppm"},
 		{"rule", func(s *Spec) { s.Classes[0].Rule = 9 }, "unknown level-1 rule 9"},
-		{"mode", func(s *Spec) { s.Mode = 2 }, "unknown mode 2"},
+		{"mode", func(s *Spec) { s.Mode = 3 }, "unknown mode 3"},
 		{"headroom", func(s *Spec) { s.Headroom = 3 }, "unknown headroom rule 3"},
 		{"insurance", func(s *Spec) { s.InsurancePPM = -1 }, "insurance -1 ppm"},
 		{"floors for one class", func(s *Spec) { s.Floors = [][]Rate{nil} }, "floors for 1 classes, there are 2"},
@@ -81,6 +81,7 @@ func TestMaxMinSharingIsRefusedWithThreeClassesInPaperMode(t *testing.T) {
 		{"two classes and insurance", Paper, twoClasses().Classes, 1, true},
 		{"three classes", Paper, three, 0, true},
 		{"three classes, pool first", PoolFirst, three, 0, false},
+		{"three classes, class first", ClassFirst, three, 0, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := twoClasses()

@@ -26,6 +26,9 @@ func (a *Allocator) Split(dst []Rate, share Rate, node int, target []Rate) {
 // whose target includes capacity borrowed from another class takes that class's unused tokens
 // instead. The lending class can thus reclaim its entire base immediately, without waiting for the
 // next allocation.
+//
+// A class that may not borrow cannot take such tokens, so it gets its entire target first, and a
+// class that may not lend keeps no base above its target. Mode PoolFirst makes neither exception.
 func (a *Allocator) SplitRevocable(dst []Rate, share Rate, node int, target []Rate) {
 	a.split(dst, share, node, target, true)
 }
@@ -40,12 +43,8 @@ func (a *Allocator) split(dst []Rate, share Rate, node int, target []Rate, keepB
 		dst[k] = min(target[c], a.base[c], share)
 		share -= dst[k]
 	}
-	for k := range dst {
-		if keepBase {
-			x := min(a.base[k*a.n+node]-dst[k], share)
-			dst[k] += x
-			share -= x
-		}
+	if keepBase {
+		share = a.keepBases(dst, share, node, target)
 	}
 	for k := range dst {
 		x := min(max(target[k*a.n+node]-dst[k], 0), share)
@@ -55,6 +54,28 @@ func (a *Allocator) split(dst []Rate, share Rate, node int, target []Rate, keepB
 	if share > 0 {
 		a.splitLeftover(dst, share, node)
 	}
+}
+
+// keepBases raises dst to the classes' bases as SplitRevocable describes, and returns the rest of
+// share.
+func (a *Allocator) keepBases(dst []Rate, share Rate, node int, target []Rate) Rate {
+	raise := func(k int, to Rate) {
+		x := min(max(to-dst[k], 0), share)
+		dst[k] += x
+		share -= x
+	}
+	pooled := a.spec.Mode == PoolFirst
+	for k := range dst {
+		if !pooled && a.spec.Classes[k].Borrow == 0 {
+			raise(k, target[k*a.n+node])
+		}
+	}
+	for k := range dst {
+		if pooled || a.spec.Classes[k].Lend != 0 {
+			raise(k, a.base[k*a.n+node])
+		}
+	}
+	return share
 }
 
 // splitLeftover adds share to dst in proportion to base, within caps.
