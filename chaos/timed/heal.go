@@ -118,13 +118,11 @@ func (w *world) checkRecovery() {
 	}
 }
 
-// reserved returns the rate guaranteed to class k of budget i, in units/s. Normally that is the sum
-// over the nodes of the class's demand, capped at its base share at each node. Budgets with odd
-// indexes use allocator.Paper, which guarantees the total demand up to the class's entire
-// reservation.
+// reserved returns the rate guaranteed to class k of budget i, in units/s: the class's demand at all
+// nodes, up to its reservation.
 func (w *world) reserved(i, k int) (units int64) {
 	var a *allocator.Allocator
-	var base, demand, withinBase allocator.Rate
+	var base, demand allocator.Rate
 	for _, h := range w.hosts {
 		b, n := h.Budget(w.Budgets[i].Name), h.Core.Position()
 		if b == nil || n < 0 {
@@ -136,15 +134,10 @@ func (w *world) reserved(i, k int) (units int64) {
 				return 0
 			}
 		}
-		d := allocator.Rate(h.Load[i][k]) * 1000
 		base += a.Base(k, n)
-		demand += d
-		withinBase += min(d, a.Base(k, n))
+		demand += allocator.Rate(h.Load[i][k]) * 1000
 	}
-	if i%2 == 1 {
-		withinBase = min(base, demand)
-	}
-	return int64(withinBase / allocator.Unit)
+	return int64(min(base, demand) / allocator.Unit)
 }
 
 // logShares logs the state of budget i at every node.

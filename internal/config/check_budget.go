@@ -106,7 +106,7 @@ func (k *checker) class(path string, b *Budget, i int) {
 	case class.Level1 == "":
 		class.Level1 = MaxMin
 	case class.Level1 == MaxMin && mixed:
-		k.Fault(path+".level1", "maxmin with mode paper and three classes or more (insurance counts as one) lets nodes gain by overstating their demand", "write proportional, or mode: pool-first")
+		k.Fault(path+".level1", "maxmin with mode paper and three classes or more (insurance counts as one) lets nodes gain by overstating their demand", "write proportional, or mode: class-first")
 	}
 }
 

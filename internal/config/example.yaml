@@ -179,9 +179,10 @@ budgets:
     burst: 1s
     # The usual cost of one limit.Try call in a Go program. Default 0: none.
     typical_cost: 0
-    # pool-first: unused capacity is one pool, taken by class priority. paper: each
-    # class balances among its nodes first. Default pool-first.
-    mode: pool-first
+    # class-first: each class balances among its nodes, then lends the rest by
+    # priority. paper: lends the rest in proportion to demand. pool-first: lends
+    # before balancing, so reserves are not guaranteed. Default class-first.
+    mode: class-first
     # Which nodes hold the capacity beyond total demand: by-base, owner-keeps or by-demand.
     # Default by-base.
     headroom: by-base

@@ -9,8 +9,8 @@ import (
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
-// Sizes returns the bucket sizing of each budget: its period, its adapt settings and the costs that
-// the file names.
+// Sizes returns the bucket sizing of each budget: its period, its adapt settings, its mode and the
+// costs that the file names.
 func (c *Config) Sizes() epoch.Sizes {
 	sizes := epoch.Sizes{}
 	maps.Copy(sizes, c.frontendCosts())
@@ -18,6 +18,9 @@ func (c *Config) Sizes() epoch.Sizes {
 		size := epoch.Size{Typical: b.TypicalCost, Adapt: b.Adapt.inEpoch()}
 		if b.Burst != enforce.DefaultBurst { // an explicit burst of 1s must not be scaled to the limit's period, so omit the period
 			size.Period = b.Limit.Period
+		}
+		if b.Mode != Paper {
+			size.Mode = string(b.Mode)
 		}
 		size = size.Raised(sizes[b.Name])
 		size.SharedBucket = size.SharedBucket && b.canShareBucket()

@@ -249,7 +249,7 @@ func TestEveryChoiceHasItsOwnMeaning(t *testing.T) {
 	means(t, map[Headers]gate.HeaderMode{"ietf": gate.HeadersIETF, "draft03": gate.HeadersDraft03, "x": gate.HeadersX, "off": gate.HeadersOff})
 	means(t, map[OnUnknown]gate.Unknown{ToDefault: gate.UnknownDefault, Deny: gate.UnknownDeny, Allow: gate.UnknownAllow})
 	means(t, map[RetryBy]gate.RetryBy{"request": gate.RetryByRequest, "address": gate.RetryByAddress, "off": gate.RetryOff})
-	means(t, map[Mode]allocator.Mode{PoolFirst: allocator.PoolFirst, Paper: allocator.Paper})
+	means(t, map[Mode]allocator.Mode{PoolFirst: allocator.PoolFirst, Paper: allocator.Paper, ClassFirst: allocator.ClassFirst})
 	means(t, map[Headroom]allocator.Headroom{ByBase: allocator.HeadroomByBase, OwnerKeeps: allocator.HeadroomOwnerKeeps, ByDemand: allocator.HeadroomByDemand})
 	means(t, map[Rule]allocator.Rule{Proportional: allocator.Proportional, MaxMin: allocator.MaxMin})
 }

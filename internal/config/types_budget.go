@@ -1,6 +1,10 @@
 package config
 
-import "time"
+import (
+	"time"
+
+	"github.com/subak-io/subak/internal/model/epoch"
+)
 
 // Budget is a rate limit that all nodes share.
 type Budget struct {
@@ -22,10 +26,11 @@ type Budget struct {
 	// TypicalCost is the usual cost of one limit.Try call in a Go program; small token buckets grow
 	// to fit it. A higher value in a node's own file wins. Default 0: none.
 	TypicalCost int64 `yaml:"typical_cost,omitempty" default:"0"`
-	// Mode decides how unused capacity is redistributed. With pool-first, classes draw from one
-	// pool by priority. With paper, each class first balances among its nodes, and then classes
-	// lend to each other. Default pool-first.
-	Mode Mode `yaml:"mode" default:"pool-first"`
+	// Mode decides how unused capacity is redistributed. With class-first, each class balances among
+	// its nodes, and then lends the rest by priority. With paper, it lends the rest in proportion to
+	// demand. With pool-first, a higher class may take a lower class's part of one node even if that
+	// class needs it at another, so reserves are not guaranteed. Default class-first.
+	Mode Mode `yaml:"mode" default:"class-first"`
 	// Headroom decides how capacity beyond total demand is spread over nodes: by weight (by-base),
 	// by demand (by-demand), or not at all (owner-keeps), which leaves busy nodes no slack. Default
 	// by-base.
@@ -63,12 +68,13 @@ type Mode string
 
 // The values of a budget's mode.
 const (
-	PoolFirst Mode = "pool-first"
-	Paper     Mode = "paper"
+	PoolFirst  Mode = epoch.PoolFirst
+	Paper      Mode = "paper"
+	ClassFirst Mode = epoch.ClassFirst
 )
 
 // Choices are in the order of allocator.Mode.
-func (Mode) Choices() []string { return []string{string(PoolFirst), string(Paper)} }
+func (Mode) Choices() []string { return []string{string(PoolFirst), string(Paper), string(ClassFirst)} }
 
 // Headroom selects which nodes hold the capacity that exceeds total demand.
 type Headroom string

@@ -166,6 +166,9 @@ func (c *Config) warnBudget(b *Budget, size epoch.Size, warnf func(string, ...an
 	if b.Shadow {
 		warnf("budget %s is in shadow mode: nothing is refused and the origin is not protected", b.Name)
 	}
+	if b.Mode == PoolFirst && len(b.Classes) > 1 {
+		warnf("budget %s: with mode pool-first, the classes after %s are not guaranteed their reserves: while a higher class is overloaded, they keep only each node's own part; remove the mode to guarantee them", b.Name, b.Classes[0].Name)
+	}
 	if size.SharedBucket || c.warnStoredTokens(b, size.Typical, warnf) {
 		return
 	}

@@ -65,7 +65,7 @@ func (j *checker) simulate(classes []int) (float64, error) {
 // the scenario does not set. It includes nodes that join later.
 func (j *checker) spec(limit float64) allocator.Spec {
 	spec := allocator.Spec{
-		Budget: micro(limit), Weights: j.r.Weights,
+		Budget: micro(limit), Weights: j.r.Weights, Mode: allocator.ClassFirst,
 		InsurancePPM: allocator.PPM(j.s.Budget.Insurance),
 	}
 	left := spec.Budget

@@ -73,7 +73,7 @@ func healthy() api.Status {
 			{Name: "sin", Address: "10.0.0.3:7946", Listed: true, Weight: 30, Gossip: "alive", Live: true, AgeMillis: 187, RTTMillis: 162, Digest: "0a", Agrees: true},
 		},
 		Budgets: []api.Budget{{
-			Name: "origin", Unit: "/s", Limit: 20000, BurstSeconds: 1, Mode: "pool-first",
+			Name: "origin", Unit: "/s", Limit: 20000, BurstSeconds: 1, Mode: "class-first",
 			Base: 6666.666667, Ceiling: 6666.666667, Share: 9120.5, Target: 9120.5, Borrow: 2453.833333,
 			SumDemand: 31204, SumShare: 20000, SumAdmitted: 19980, SumRefused: 11224,
 			Classes: []api.Class{

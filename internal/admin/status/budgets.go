@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/usage"
 )
 
@@ -25,18 +26,11 @@ func ownCell(table []allocator.Rate, position, class, nodes int) allocator.Rate 
 	return table[class*nodes+position]
 }
 
-func modeName(m allocator.Mode) string {
-	if m == allocator.Paper {
-		return "paper"
-	}
-	return "pool-first"
-}
-
 func (v *view) budgetStatus(b *core.Budget, withCells bool) api.Budget {
 	led := v.ledger.Budgets[b.Index]
 	s := api.Budget{
 		Name: b.Name, Unit: b.Doc.Unit, Limit: Units(b.Doc.Spec.Budget), BurstSeconds: b.Pace().Saved().Seconds(),
-		Mode: modeName(b.Doc.Spec.Mode), Shadow: b.Doc.Shadow, Base: Units(led.Base), Ceiling: Units(led.Ceiling),
+		Mode: epoch.ModeName(b.Spec.Mode), Shadow: b.Doc.Shadow, Base: Units(led.Base), Ceiling: Units(led.Ceiling),
 		Target: Units(ownCell(b.Total, v.Core.Position(), 0, 1)), Lent: Units(led.Lent), Borrow: Units(led.Borrowed),
 		SumShare: Units(v.enforced(b)), Idle: v.idle(b), Takeover: v.takeoverStatus(b), ShedTo: Units(b.ShedTo()),
 		PeriodSeconds: v.periods.Seconds(v.File, b), Refills: b.Refills(), Blocked: b.Doc.Blocks(), Adapt: v.adaptStatus(b),

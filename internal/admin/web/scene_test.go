@@ -79,7 +79,7 @@ func (s scene) budget(name string, index int, sec float64) api.Budget {
 	if s.limit > 1e6 {
 		unit = "B/s"
 	}
-	b := api.Budget{Name: name, Unit: unit, Limit: s.limit, BurstSeconds: 1, Mode: "pool-first", Shadow: index == 3}
+	b := api.Budget{Name: name, Unit: unit, Limit: s.limit, BurstSeconds: 1, Mode: "class-first", Shadow: index == 3}
 	var weights float64
 	for i := range s.nodes {
 		weights += float64(s.weight(i))

@@ -30,6 +30,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		if doc = ch.Document.Over(doc); doc.Sizes == nil {
 			doc = doc.WithSizes(c.Document().Sizes)
 		}
+		doc = doc.WithoutDefaultModes(c.sized(c.Document()).Sizes)
 	}
 	doc = doc.Without(func(name string) bool { return dead[name] != 0 })
 	if doc.Cluster != c.Document().Cluster {
@@ -42,11 +43,12 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if err != nil {
 		return p, err
 	}
-	p.Differences = epoch.Diff(c.sized(c.Document()), doc)
+	p.Differences = epoch.Diff(c.sized(c.Document()), doc.WithModes(c.node.File.Sizes))
 	same := c.hasContent(c.lineage.cur, doc, content) || c.hasContent(top, doc, content)
-	// If the cluster's configuration has no periods and costs yet, adding this node's counts as a
-	// change, because other nodes may be using different values from their own files.
-	if c.Document().Sizes == nil && len(doc.Sizes) > 0 && c.maySize(now) {
+	// If the cluster's configuration has no periods and costs yet, or lacks a mode, adding this node's
+	// counts as a change, because other nodes may be using different values from their own files.
+	sizes := c.Document().Sizes
+	if (sizes == nil && len(doc.Sizes) > 0 || same && doc.Sizes.AddsModeTo(sizes)) && c.maySize(now) {
 		p.Differences, same = append(p.Differences, firstSizes), false
 	}
 	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {

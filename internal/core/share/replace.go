@@ -68,12 +68,12 @@ func (s *Set) Retire(now int64) {
 }
 
 // Resized reports whether the budgets must be rebuilt because the node's configuration file gives
-// them different periods, costs or adapt settings.
+// them different periods, costs, adapt settings or modes.
 func (s *Set) Resized(present *epoch.Document) bool {
 	return slices.ContainsFunc(s.budgets, func(b *Budget) bool {
 		size := s.node.File.SizeOf(present, b.Doc)
 		cost, pace := s.sized(b.Doc, size)
-		return size.Adapt != b.Adapt || cost != b.shape.LargestCost || pace != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
+		return b.Doc.SpecWith(size).Mode != b.Spec.Mode || size.Adapt != b.Adapt || cost != b.shape.LargestCost || pace != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
 	})
 }
 
@@ -93,13 +93,14 @@ func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace
 
 func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budget, error) {
 	doc, file := &all.Budgets[index], s.node.File
-	alloc, err := allocator.New(doc.Spec)
+	spec := doc.SpecWith(file.SizeOf(all, doc))
+	alloc, err := allocator.New(spec)
 	if err != nil {
 		return nil, err
 	}
 	k, n := alloc.Classes(), alloc.Nodes()
 	b := &Budget{
-		Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Alloc: alloc, written: writtenOf(file, all, doc), Adapt: file.SizeOf(all, doc).Adapt,
+		Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Spec: spec, Alloc: alloc, written: writtenOf(file, all, doc), Adapt: file.SizeOf(all, doc).Adapt,
 		Target: make([]allocator.Rate, k*n), Total: make([]allocator.Rate, n),
 		static: make([]allocator.Rate, k), zero: make([]allocator.Rate, k*n),
 	}

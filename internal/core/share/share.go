@@ -54,6 +54,7 @@ type Budget struct {
 	Name    string
 	Index   int // in the epoch's order
 	Doc     *epoch.Budget
+	Spec    allocator.Spec // Doc.Spec with the mode in force at this node
 	Adapt   epoch.Adapt
 	Limiter *enforce.Limiter
 	Plane   *Plane

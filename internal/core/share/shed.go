@@ -91,7 +91,7 @@ func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.Vi
 	sh := &b.shed
 	if to := sh.wanted(); to != sh.to {
 		if sh.to, sh.alloc = to, nil; to > 0 {
-			sh.alloc, _ = allocator.New(lowerSpec(b.Doc.Spec, to)) // cannot fail, since the budget's own specification is valid
+			sh.alloc, _ = allocator.New(lowerSpec(b.Spec, to)) // cannot fail, since the budget's own specification is valid
 		}
 	}
 	if sh.alloc == nil {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/subak-io/subak/allocator/ledger"
 )
@@ -131,7 +132,7 @@ func unpack(id ledger.EpochID, body []byte) (*content, error) {
 		return nil, newerOr(plain, fmt.Errorf("epoch: format %d in a body of format %d", c.Format, body[0]))
 	}
 	again, err := json.Marshal(c)
-	if err != nil || !bytes.Equal(again, plain) {
+	if err != nil || !bytes.Equal(again, plain) || slices.ContainsFunc(c.Document.Budgets, hasUnstoredMode) {
 		return nil, errors.New("epoch: decode: not in canonical form")
 	}
 	if c.Version != id.Version {

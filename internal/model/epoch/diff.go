@@ -82,7 +82,11 @@ func Diff(old, fresh *Document) []Difference {
 		default:
 			c := comparison{subject: "budget " + a.Name, unit: b.Unit, out: out}
 			c.budget(a, b)
-			if old.Sizes != nil && fresh.Sizes != nil {
+			sized := old.Sizes != nil && fresh.Sizes != nil
+			if sized || (a.Spec.Mode == allocator.Paper) != (b.Spec.Mode == allocator.Paper) {
+				c.note("mode", ModeName(a.SpecWith(old.Sizes[a.Name]).Mode), ModeName(b.SpecWith(fresh.Sizes[b.Name]).Mode))
+			}
+			if sized {
 				c.size(old.Sizes[a.Name], fresh.Sizes[b.Name], a.Burst == enforce.DefaultBurst && b.Burst == a.Burst)
 				c.tenantSizes(old.Sizes, fresh.Sizes, b)
 			}
@@ -132,7 +136,6 @@ func (c *comparison) budget(a, b *Budget) {
 	c.note("revocable", yes(a.Revocable), yes(b.Revocable))
 	c.note("takeover", takeover(a.TakeoverPPM), takeover(b.TakeoverPPM))
 	c.note("shadow", yes(a.Shadow), yes(b.Shadow))
-	c.note("mode", modeName(a.Spec.Mode), modeName(b.Spec.Mode))
 	c.note("headroom", headroomName(a.Spec.Headroom), headroomName(b.Spec.Headroom))
 	c.note("insurance", share(a.Spec.InsurancePPM), share(b.Spec.InsurancePPM))
 	order := func(s *allocator.Spec) string {
@@ -217,13 +220,6 @@ func yes(b bool) string {
 		return "yes"
 	}
 	return "no"
-}
-
-func modeName(m allocator.Mode) string {
-	if m == allocator.Paper {
-		return "paper"
-	}
-	return "pool-first"
 }
 
 func ruleName(r allocator.Rule) string {

@@ -68,12 +68,13 @@ type Node struct {
 // Budget holds the settings of a budget that all nodes must agree on: the allocation, and the
 // burst, which affects how much can be admitted.
 type Budget struct {
-	Name      string         `json:"name"`
-	Unit      string         `json:"unit"`
-	Burst     time.Duration  `json:"burst_ns"`
-	Revocable bool           `json:"revocable"`
-	Shadow    bool           `json:"shadow"`
-	Spec      allocator.Spec `json:"spec"`
+	Name      string        `json:"name"`
+	Unit      string        `json:"unit"`
+	Burst     time.Duration `json:"burst_ns"`
+	Revocable bool          `json:"revocable"`
+	Shadow    bool          `json:"shadow"`
+	// Spec's Mode does not distinguish pool-first from class-first. Allocate by [Budget.SpecWith].
+	Spec allocator.Spec `json:"spec"`
 	// Tenants configures the tenants of some classes, in the classes' order.
 	Tenants []Tenants `json:"tenants,omitempty"`
 	// TakeoverPPM is the part of each node's base that peers may take over, in parts per million;
@@ -87,7 +88,8 @@ type Budget struct {
 }
 
 // Canonical sorts budgets by name and nodes by name, moving weights, floors and
-// caps of each budget along with their nodes. Empty bounds become nil.
+// caps of each budget along with their nodes. Empty bounds become nil, and
+// the mode ClassFirst gets its stored value.
 func (d *Document) Canonical() {
 	order := make([]int, len(d.Nodes))
 	for i := range order {
@@ -97,6 +99,9 @@ func (d *Document) Canonical() {
 	d.Nodes = permute(d.Nodes, order)
 	for b := range d.Budgets {
 		s := &d.Budgets[b].Spec
+		if hasUnstoredMode(d.Budgets[b]) {
+			s.Mode = allocator.PoolFirst
+		}
 		s.Weights = permute(s.Weights, order)
 		for k := range s.Floors {
 			s.Floors[k] = permute(s.Floors[k], order)

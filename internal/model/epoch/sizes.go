@@ -8,11 +8,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 )
 
 // Size holds the settings, other than rate and burst, that determine the size of a budget's
-// buckets.
+// buckets, and the budget's other settings that are stored in the epoch's extension.
 type Size struct {
 	// Period is the period in which the limit was written, such as a minute for 600/min; 0 for a
 	// second. If it is set, a stored burst of one second stands for the default burst, which grows
@@ -33,13 +34,16 @@ type Size struct {
 	SharedBucket bool `json:"joint,omitempty"`
 	// Adapt lowers the rate, and thus the bucket size, to what the origin can handle.
 	Adapt Adapt `json:"adapt,omitzero"`
+	// Mode is [ClassFirst] or [PoolFirst], or empty if it is not stated (see mode.go).
+	Mode string `json:"mode,omitempty"`
 }
 
 // Raised returns s with its typical and largest request costs raised to those of least, where they
-// are lower. The result uses a shared bucket if either does.
+// are lower. The result uses a shared bucket if either does, and the mode of least if s states none.
 func (s Size) Raised(least Size) Size {
 	s.Typical, s.Largest = max(s.Typical, least.Typical), max(s.Largest, least.Largest)
 	s.SharedBucket = s.SharedBucket || least.SharedBucket
+	s.Mode = cmp.Or(s.Mode, least.Mode)
 	return s
 }
 
@@ -91,6 +95,9 @@ func (d *Document) WithSizes(s Sizes) *Document {
 		if size.Largest == 1 {
 			size.Largest = 0
 		}
+		if b.Spec.Mode == allocator.Paper {
+			size.Mode = ""
+		}
 		if size != (Size{}) {
 			out.Sizes[b.Name] = size
 		}
@@ -124,7 +131,7 @@ type File struct {
 // FileOf returns the File for a document loaded from a node's own file. It sorts d canonically.
 func FileOf(d *Document) File {
 	content, _ := ContentOf(d) // on an encoding error the hash is 0, which matches no epoch
-	return File{content, d.Sizes}
+	return File{content, d.WithoutDefaultModes(nil).Sizes}
 }
 
 // SizeOf returns the Size that a node with this file uses for a budget of an epoch. The costs in

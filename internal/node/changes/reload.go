@@ -301,7 +301,7 @@ func (r *Reloader) Differs(t loop.Turn) []string {
 	}
 	if d := t.Core.Document(); r.compared.inForce != d || r.compared.file != r.doc {
 		r.compared = cachedDiff{inForce: d, file: r.doc}
-		for _, x := range epoch.Diff(d, r.doc.Over(d).WithSizes(r.doc.Sizes.Raised(d.Sizes))) {
+		for _, x := range epoch.Diff(d.WithModes(r.doc.Sizes), r.doc.Over(d).WithSizes(r.doc.Sizes.Raised(d.Sizes))) {
 			r.compared.words = append(r.compared.words, x.DescribeAgainstFile())
 		}
 	}

@@ -171,8 +171,8 @@ func (g *classAudit) start(r round) *engine.World {
 	}
 	s.Amend = func(d *epoch.Document) { d.Budgets[0] = g.document(r) }
 	sizes := g.cfg.Sizes()
-	for name, size := range sizes { // copy only the period and the typical cost; the engine sets the largest cost from MaxCost
-		sizes[name] = epoch.Size{Period: size.Period, Typical: size.Typical * g.batch}
+	for name, size := range sizes { // copy only the period, the typical cost and the mode; the engine sets the largest cost from MaxCost
+		sizes[name] = epoch.Size{Period: size.Period, Typical: size.Typical * g.batch, Mode: size.Mode}
 	}
 	w := engine.New(s)
 	for _, h := range w.Hosts {

@@ -68,7 +68,7 @@ func (s *Setup) Document() *epoch.Document {
 	}
 	for b, limit := range s.Limits {
 		rate := allocator.Rate(limit) * allocator.Unit
-		spec := allocator.Spec{Budget: rate, Weights: append([]int64(nil), s.Weights...), InsurancePPM: s.InsurancePPM}
+		spec := allocator.Spec{Budget: rate, Weights: append([]int64(nil), s.Weights...), Mode: allocator.ClassFirst, InsurancePPM: s.InsurancePPM}
 		if b%2 == 1 {
 			spec.Mode = allocator.Paper
 		}
@@ -80,7 +80,7 @@ func (s *Setup) Document() *epoch.Document {
 			}
 			left -= r
 			c := allocator.ClassSpec{Name: fmt.Sprintf("c%d", k), Reservation: r, Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole}
-			if k > 0 && spec.Mode == allocator.PoolFirst {
+			if k > 0 && spec.Mode != allocator.Paper {
 				c.Rule = allocator.MaxMin
 			}
 			spec.Classes = append(spec.Classes, c)

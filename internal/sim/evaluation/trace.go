@@ -70,7 +70,7 @@ func ContendedSpec(t topology.Topology, limit int64) *allocator.Spec {
 	budget := allocator.Rate(limit) * allocator.Unit
 	high := allocator.Rate(muldiv(budget, int64(contention.ReserveHighPPM), allocator.Whole))
 	return &allocator.Spec{
-		Budget: budget, Weights: t.Weights(),
+		Budget: budget, Weights: t.Weights(), Mode: allocator.ClassFirst,
 		Classes: []allocator.ClassSpec{
 			{Name: "confirmed", Reservation: high, Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole, Rule: allocator.Proportional},
 			{Name: "uncleared", Reservation: budget - high, Lend: allocator.Whole, Borrow: allocator.Unlimited, Protect: allocator.Whole, Rule: allocator.MaxMin},
