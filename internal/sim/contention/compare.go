@@ -13,10 +13,14 @@ import (
 //
 // minCycleForClaims and minInsuranceForClaims are the shortest demand cycle and the smallest
 // insurance at which two checks apply: that idle capacity stays within maxIdlePercent, and that
-// sharing serves the high class no worse than static shares. Without insurance, capacity that the
-// high class briefly leaves unused is lent to a flood and is missing when needed.
+// sharing serves the high class what is due to it (see [Row.due]). Without insurance, capacity that
+// the high class briefly leaves unused is lent to a flood and is missing when needed.
+//
+// minReserveUse is the part of its reserve that an overloaded class must get. The rest is at nodes
+// whose demand has just fallen.
 const (
 	maxIdlePercent        = 3.0
+	minReserveUse         = 0.97
 	minCycleForClaims     = 2 * time.Second
 	minInsuranceForClaims = 100_000 // ppm
 )
@@ -41,6 +45,8 @@ type Score struct {
 	// Insured is the maximum percentage of the budget that may be held idle as insurance (headroom)
 	// for the high class.
 	Insured float64 `json:"insured_percent"`
+	// Reserved is the high class's reserve, as a percentage of its demand.
+	Reserved float64 `json:"reserved_percent"`
 	// Over is the peak excess of the sum of enforced rates over the budget.
 	Over      float64 `json:"over_percent"`
 	Violation string  `json:"objection,omitempty"` // the first failed check
@@ -70,8 +76,16 @@ func scoreOf(c Simulation, r Result) Score {
 	}
 	budget := float64(c.Limit) * c.Cycle.Seconds() * float64(c.Cycles)
 	f.Insured = float64(c.InsurancePPM) / 10_000 * r.High.Offered / budget
+	if r.High.Offered > 0 {
+		f.Reserved = float64(ReserveHighPPM) / 10_000 * budget / r.High.Offered
+	}
 	return f
 }
+
+// due returns the percentage of the high class's demand that sharing must serve: as much as static
+// shares do, up to the class's reserve. Static shares can serve more than the reserve, because they
+// leave the low class's reserve at nodes where only the high class can use it.
+func (r Row) due() float64 { return min(r.Static.High, minReserveUse*r.Subak.Reserved) }
 
 // Claims compares the measured results with those expected of simulation c, and returns the outcome
 // of each check.
@@ -86,6 +100,6 @@ func (r Row) Claims(c Simulation) []report.Claim {
 		return claims
 	}
 	return append(claims,
-		report.AtLeast(about+"high class served beyond static shares, points", r.Subak.High-r.Static.High, 0),
+		report.AtLeast(about+"high class served beyond static shares or its reserve, points", r.Subak.High-r.due(), 0),
 		report.AtMost(about+"idle beyond the insurance, % of the budget", r.Subak.Idle-r.Subak.Insured, maxIdlePercent))
 }

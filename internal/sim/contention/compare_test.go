@@ -51,7 +51,7 @@ func TestCompareRejectsInvalidSettings(t *testing.T) {
 }
 
 func TestEachFaultBreaksAClaim(t *testing.T) {
-	fine := Row{Scenario: "S1", Subak: Score{High: 90, Idle: 8, Insured: 6}, Static: Score{High: 80, Idle: 30}}
+	fine := Row{Scenario: "S1", Subak: Score{High: 90, Reserved: 91, Idle: 8, Insured: 6}, Static: Score{High: 80, Idle: 30}}
 	full := Simulation{Cycle: minCycleForClaims, InsurancePPM: minInsuranceForClaims}
 	if got := broken(fine, full); got != "" {
 		t.Errorf("nothing wrong: %s", got)
@@ -66,6 +66,7 @@ func TestEachFaultBreaksAClaim(t *testing.T) {
 		{"no invariant is violated", true, func(r *Row) { r.Subak.Violation = "budget at 1s" }},
 		{"no invariant is violated", true, func(r *Row) { r.Static.Violation = "budget at 1s" }},
 		{"high class served", false, func(r *Row) { r.Subak.High = 79.9 }},
+		{"high class served", false, func(r *Row) { r.Subak.High, r.Static.High = 88, 99 }},
 		{"idle beyond", false, func(r *Row) { r.Subak.Idle = 9.1 }},
 	} {
 		bad := fine

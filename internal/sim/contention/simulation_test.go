@@ -36,12 +36,12 @@ func TestSharingServesMoreThanBasesAloneAndTheBudgetHolds(t *testing.T) {
 		shared := mustRun(t, c)
 		c.Static = true
 		alone := mustRun(t, c)
-		if got, least := shared.High.Percent(), alone.High.Percent(); got < least {
-			t.Errorf("%s: %.1f %% of the high class served, %.1f %% by bases alone", name, got, least)
+		if r := (Row{Subak: scoreOf(c, shared), Static: scoreOf(c, alone)}); r.Subak.High < r.due() {
+			t.Errorf("%s: %.1f %% of the high class served, %.1f %% are due", name, r.Subak.High, r.due())
 		}
 		// Without sharing, the flooded place cannot use the capacity that the other places leave
 		// idle.
-		if name == "S4" && (shared.High.Percent() < alone.High.Percent()+5 || shared.Used < 1.1*alone.Used) {
+		if name == "S4" && (shared.Low.Percent() < alone.Low.Percent()+5 || shared.Used < 1.1*alone.Used) {
 			t.Errorf("S4: sharing %+v, bases alone %+v: no gain", shared, alone)
 		}
 		if f := shared.Used / shared.Contended; f < 0.88 || f > 1.02 {
@@ -80,8 +80,10 @@ func TestOfferedLoadMatchesTheTrace(t *testing.T) {
 	}
 }
 
+// Insurance takes nothing from a reserve that is in use, so it needs a scenario in which the flood
+// pauses.
 func TestInsuranceServesMoreOfTheHighClassAndLeavesMoreIdle(t *testing.T) {
-	c := short("S2")
+	c := short("S5")
 	insured := mustRun(t, c)
 	c.InsurancePPM = 0
 	bare := mustRun(t, c)

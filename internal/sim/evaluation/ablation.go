@@ -6,17 +6,18 @@ import (
 	"github.com/subak-io/subak/allocator"
 )
 
-// Ablations returns Subak's allocation rule (pool-first, insurance 10 %, revocable), followed by
+// Ablations returns Subak's allocation rule (class-first, insurance 10 %, revocable), followed by
 // variants that each change one setting.
 func Ablations() []Method {
 	var all []Method
 	vary := func(name, title, text string, change func(*allocator.Spec)) {
 		all = append(all, product(name, title, text, change, nil))
 	}
-	vary("product", "the product's rule", "pool-first, insurance 10 %, revocable", nil)
+	vary("product", "the product's rule", "class-first, insurance 10 %, revocable", nil)
 	plain := product("not-revocable", "nothing revocable", "a location's classes do not use each other's unused part", nil, nil)
 	plain.Revocable = false
 	all = append(all, plain)
+	vary("mode-pool-first", "mode pool-first", "a higher class may take base that a lower class needs at another location", func(s *allocator.Spec) { s.Mode = allocator.PoolFirst })
 	vary("no-insurance", "no insurance", "the first class has nothing in reserve", func(s *allocator.Spec) { s.InsurancePPM = 0 })
 	for _, h := range []struct {
 		name string
@@ -75,7 +76,7 @@ func product(name, title, text string, change func(*allocator.Spec), by estimato
 	return Method{
 		Name: name, Title: title, Description: text, Revocable: true, guardPPM: allocator.Whole, estimate: by,
 		change: func(s *allocator.Spec) {
-			poolFirst(10)(s)
+			classFirst(10)(s)
 			if change != nil {
 				change(s)
 			}

@@ -50,14 +50,17 @@ func Methods() []Method {
 			}
 		}},
 		{Name: "paper", Title: "paper", Description: "the two levels of the source paper: within a class first, then borrowing", change: paper},
-		{Name: "pool-first", Title: "pool-first", Description: "all unused base is one pool, taken by class priority", change: poolFirst(0)},
-		{Name: "insurance10", Title: "pool-first, insurance 10 %", Description: "pool-first, with 10 % of headroom for the first class", change: poolFirst(10)},
-		{Name: "insurance20", Title: "pool-first, insurance 20 %", Description: "pool-first, with 20 % of headroom for the first class", change: poolFirst(20)},
-		{Name: Product, Title: "+ insurance 10 %, revocable", Description: "insurance10, and a location's classes use each other's unused part at once", change: poolFirst(10),
+		{Name: "class-first", Title: "class-first", Description: "the default: within a class first, then borrowing by class priority", change: classFirst(0)},
+		{Name: "insurance10", Title: "class-first, insurance 10 %", Description: "class-first, with 10 % of headroom for the first class", change: classFirst(10)},
+		{Name: "insurance20", Title: "class-first, insurance 20 %", Description: "class-first, with 20 % of headroom for the first class", change: classFirst(20)},
+		{Name: Product, Title: "+ insurance 10 %, revocable", Description: "insurance10, and a location's classes use each other's unused part at once", change: classFirst(10),
 			Revocable: true, guardPPM: allocator.Whole},
-		{Name: "revocable", Title: "+ insurance 20 %, revocable", Description: "insurance20, and a location's classes use each other's unused part at once", change: poolFirst(20),
+		{Name: "revocable", Title: "+ insurance 20 %, revocable", Description: "insurance20, and a location's classes use each other's unused part at once", change: classFirst(20),
 			Revocable: true, guardPPM: allocator.Whole},
 		protecting(75), protecting(50), protecting(25),
+		{Name: "pool-first", Title: "pool-first", Description: "all unused base is one pool, taken by class priority; reservations are not guaranteed", change: poolFirst(0)},
+		{Name: "pool-revocable", Title: "pool-first, insurance 20 %, revocable", Description: "pool-first, with the insurance and the lending of revocable", change: poolFirst(20),
+			Revocable: true, guardPPM: allocator.Whole},
 		{Name: "maxmin", Title: "max-min over cells", Description: "max-min fairness over all locations and classes, ignoring priority", rule: maxmin},
 		{Name: "lp1", Title: "single-class LP", Description: "each class maximizes its throughput within its own reservation", rule: perClass},
 		{Name: "lp2", Title: "two-class LP, centre", Description: "maximum total throughput, serving the same fraction of every demand", rule: byDemand},
@@ -88,13 +91,21 @@ func Find(names []string) ([]Method, error) {
 // paper selects the allocation mode of the paper on which Subak is based, without insurance or
 // preemption.
 func paper(s *allocator.Spec) {
-	poolFirst(0)(s)
-	s.Mode = allocator.Paper
+	inMode(allocator.Paper, 0)(s)
+}
+
+func classFirst(insurancePercent int64) func(*allocator.Spec) {
+	return inMode(allocator.ClassFirst, insurancePercent)
 }
 
 func poolFirst(insurancePercent int64) func(*allocator.Spec) {
+	return inMode(allocator.PoolFirst, insurancePercent)
+}
+
+// inMode sets the mode and the insurance, and turns preemption off.
+func inMode(mode allocator.Mode, insurancePercent int64) func(*allocator.Spec) {
 	return func(s *allocator.Spec) {
-		s.Mode, s.InsurancePPM = allocator.PoolFirst, insurancePercent*allocator.Whole/100
+		s.Mode, s.InsurancePPM = mode, insurancePercent*allocator.Whole/100
 		for k := range s.Classes {
 			s.Classes[k].Preempts = false
 		}
@@ -109,7 +120,7 @@ func protecting(percent int64) Method {
 		Name: fmt.Sprintf("protect%d", percent), Title: fmt.Sprintf("+ insurance 20 %%, revocable, protect %d %%", percent),
 		Description: fmt.Sprintf("revocable, and a higher class may take all but %d %% of a lower one's reservation", percent),
 		change: func(s *allocator.Spec) {
-			poolFirst(20)(s)
+			classFirst(20)(s)
 			for k := range s.Classes {
 				s.Classes[k].Preempts, s.Classes[k].Protect = true, ppm
 			}

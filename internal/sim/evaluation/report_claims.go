@@ -37,7 +37,7 @@ func reference() map[string]float64 {
 // The highest percentages of the first class's demand that an earlier prototype served (see
 // reference).
 const (
-	referenceKept      = 85.8 // without taking from a lower class's reservation
+	referencePooled    = 85.8 // in mode pool-first, without preemption
 	referencePreempted = 94.3 // with preemption, which lowered the legitimate demand served by seven percentage points
 )
 
@@ -121,14 +121,22 @@ func (j claimChecker) borrowing() {
 
 // product checks the gains of Subak's extensions over the paper's rule.
 func (j claimChecker) product() {
-	paper, pool := j.mean("paper", 1, high), j.mean("pool-first", 1, high)
-	j.claim("pool-first serves the first class better than the paper's rule", pool > paper, "%.1f against %.1f %%", pool, paper)
+	paper, standard, pool := j.mean("paper", 1, high), j.mean("class-first", 1, high), j.mean("pool-first", 1, high)
+	j.claim("class-first, the default, is the paper's rule when there are two classes", standard == paper, "%.1f against %.1f %%", standard, paper)
 
-	best, kept, plain := j.mean("revocable", 1, high), j.mean("revocable", 1, legit), j.mean("insurance10", 1, legit)
-	j.claim(fmt.Sprintf("reservations untouched, lag 1: over %.1f %% of the first class, legitimate part no worse", referenceKept),
-		best > referenceKept && kept > plain-0.5, "%.1f %% (bound %.1f), legitimate %.1f against %.1f %%", best, j.mean("pool-first", 0, high), kept, plain)
+	best, kept, plain := j.mean("revocable", 1, high), j.mean("revocable", 1, legit), j.mean("paper", 1, legit)
+	j.claim("reservations kept, lag 1: insurance and revocable lending serve the first class better than the paper's rule, legitimate part no worse",
+		best > paper && kept > plain-0.5, "%.1f against %.1f %%, legitimate %.1f against %.1f %%", best, paper, kept, plain)
 
-	best, kept, plain = j.mean("protect50", 1, high), j.mean("protect50", 1, legit), j.mean("pool-first", 1, legit)
+	second := func(l *Line) float64 { return l.Classes[len(l.Classes)-1].Mean }
+	j.claim("pool-first serves the first class better than the paper's rule, from the reservation of the second", pool > paper,
+		"%.1f against %.1f %%, second class %.1f against %.1f %%", pool, paper, j.mean("pool-first", 1, second), j.mean("paper", 1, second))
+
+	best, kept, plain = j.mean("pool-revocable", 1, high), j.mean("pool-revocable", 1, legit), j.mean("pool-first", 1, legit)
+	j.claim(fmt.Sprintf("pool-first, only each location's base kept, lag 1: over %.1f %% of the first class, legitimate part no worse", referencePooled),
+		best > referencePooled && kept > plain-0.5, "%.1f %% (bound %.1f), legitimate %.1f against %.1f %%", best, j.mean("pool-first", 0, high), kept, plain)
+
+	best, kept, plain = j.mean("protect50", 1, high), j.mean("protect50", 1, legit), j.mean("class-first", 1, legit)
 	j.claim(fmt.Sprintf("with preemption, lag 1: over %.1f %%, costing the legitimate part at most seven points", referencePreempted),
 		best > referencePreempted && plain-kept <= 7, "%.1f %%, legitimate %.1f down to %.1f %%", best, plain, kept)
 }

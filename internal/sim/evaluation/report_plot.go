@@ -28,7 +28,7 @@ func (r *Report) shown() []Name {
 		return r.Methods
 	}
 	var some []Name
-	for _, want := range []string{"static", "paper", "pool-first", "insurance10", "revocable", "protect50", "lp2", "oracle"} {
+	for _, want := range []string{"static", "class-first", "pool-first", "insurance10", "revocable", "protect50", "lp2", "oracle"} {
 		for _, m := range r.Methods {
 			if m.Name == want {
 				some = append(some, m)

@@ -101,7 +101,7 @@ func findClaim(t *testing.T, r *Report, text string) Claim {
 // uniformReport returns a made-up report of S1 to S8 in which every method has the same results.
 func uniformReport() *Report {
 	r := &Report{Settings: Settings{Lags: []int{1, 0}}}
-	for _, m := range []string{"paper", "no-borrowing", "lp1", "lp2", "pool-first", "insurance10", "revocable", "protect50"} {
+	for _, m := range []string{"paper", "no-borrowing", "lp1", "lp2", "class-first", "pool-first", "pool-revocable", "revocable", "protect50"} {
 		r.Methods = append(r.Methods, Name{m, m})
 	}
 	for _, name := range contention.Names() {
@@ -129,12 +129,14 @@ func TestEveryClaimCanFail(t *testing.T) {
 			r.Find(name, "paper", 1).Classes[0].Mean = want
 			r.Find(name, "no-borrowing", 1).Classes[0].Mean = want
 			r.Find(name, "lp1", 1).Classes[0].Mean = want
+			r.Find(name, "class-first", 1).Classes[0].Mean = want
+			r.Find(name, "class-first", 1).Legit.Mean, r.Find(name, "paper", 1).Legit.Mean = 56, 56
 		}
 		r.Find("S6", "no-borrowing", 1).Classes[0].Mean -= 1.5
 		r.set("lp2", 1, 50, 50)
 		r.set("pool-first", 1, 85, 56)
-		r.set("insurance10", 1, 86, 55)
-		r.set("revocable", 1, 86, 57)
+		r.set("pool-revocable", 1, 86, 57)
+		r.set("revocable", 1, 82, 57)
 		r.set("protect50", 1, 95, 50)
 		for _, c := range r.Cases {
 			r.Protocol = append(r.Protocol, ProtocolRow{Case: c.Name, High: Figures{Mean: 80}, Ideal: Figures{Mean: 81}, PeakPPM: 1_000_000})
@@ -143,7 +145,7 @@ func TestEveryClaimCanFail(t *testing.T) {
 	}
 	r := good()
 	r.CheckClaims(nil)
-	if len(r.Claims) != 13 || r.Broken() != 0 {
+	if len(r.Claims) != 15 || r.Broken() != 0 {
 		t.Fatalf("%d of %d claims broken: %+v", r.Broken(), len(r.Claims), r.Claims)
 	}
 	for _, c := range []struct {
@@ -159,8 +161,11 @@ func TestEveryClaimCanFail(t *testing.T) {
 		{"under bursts", func(r *Report) { r.Find("S6", "no-borrowing", 1).Classes[0].Mean += 1 }},
 		{"stationary", func(r *Report) { r.Find("S2", "no-borrowing", 1).Classes[0].Mean += 1 }},
 		{"pool-first serves", func(r *Report) { r.set("pool-first", 1, 70, 56) }},
-		{"reservations untouched", func(r *Report) { r.set("revocable", 1, 85.8, 57) }},
-		{"reservations untouched", func(r *Report) { r.set("revocable", 1, 90, 54.4) }},
+		{"the default", func(r *Report) { r.Find("S2", "class-first", 1).Classes[0].Mean += 0.1 }},
+		{"reservations kept", func(r *Report) { r.set("revocable", 1, 80, 57) }},
+		{"reservations kept", func(r *Report) { r.set("revocable", 1, 90, 55.4) }},
+		{"base kept", func(r *Report) { r.set("pool-revocable", 1, 85.8, 57) }},
+		{"base kept", func(r *Report) { r.set("pool-revocable", 1, 90, 55.4) }},
 		{"with preemption", func(r *Report) { r.set("protect50", 1, 95, 48.9) }},
 		{"lag-1 ideal", func(r *Report) {
 			for i := range r.Protocol {
@@ -221,7 +226,7 @@ func TestThePageHoldsEveryFigureAndNeedsNothingElse(t *testing.T) {
 }
 
 func TestClaimsWithoutResultsAreOmitted(t *testing.T) {
-	for method, want := range map[string]int{"paper": 3, "lp2": 10, "no-borrowing": 9, "pool-first": 8} {
+	for method, want := range map[string]int{"paper": 3, "lp2": 12, "no-borrowing": 11, "pool-first": 11, "class-first": 11} {
 		r := uniformReport()
 		r.Lines = slices.DeleteFunc(r.Lines, func(l Line) bool { return l.Method == method })
 		if r.CheckClaims(nil); len(r.Claims) != want {
