@@ -106,9 +106,9 @@ func TestAClassIsPaidBackFromWhatIsNotProtected(t *testing.T) {
 
 // Class c2 is idle, and c1 pauses for 10 s out of every 40 s. Without credits (compensation for
 // capacity that a class left unused earlier), c0 gets all spare capacity because of its priority,
-// including the base share of c1 at nodes 0 and 1.
+// and c1 gets its reservation of 200/s while it sends.
 func TestSpareCapacityGoesToTheClassWithMoreCredits(t *testing.T) {
-	for span, want := range map[time.Duration]float64{0: 75, 5 * time.Minute: 295} {
+	for span, want := range map[time.Duration]float64{0: 150, 5 * time.Minute: 295} {
 		w := classWorld(t, 3, allocator.Whole, span)
 		w.sendClass(0, everySecond, 0, 1)
 		w.sendClass(1, func(s int64) bool { return s%40 >= 10 }, 2, 3)

@@ -58,7 +58,7 @@ func TestATraceIsSimulatedWithTheGivenAndTheChangedBudget(t *testing.T) {
 	}
 	want := map[string]float64{
 		// A static split serves only the node's base; Subak adds the unused base of all classes.
-		"as-is static": 30, "as-is configured": 80,
+		"as-is static": 30, "as-is configured": 60,
 		"what-if static": 60, "what-if configured": 100,
 	}
 	for _, x := range r.Results {
@@ -82,7 +82,7 @@ func TestTwoBudgetsAreComparedOverOneTrace(t *testing.T) {
 	args := func(against string) []string {
 		return []string{"sim", "run", "--trace", filepath.Join(dir, "my.csv"), "--budget", filepath.Join(dir, "my.yaml"), "--against", filepath.Join(dir, against), "--method", "configured", "--lag", "1"}
 	}
-	if got := subak(t, nil, args("other.yaml")...); got.code != exitOK || !strings.Contains(got.out, "what if: the other budget") || !strings.Contains(got.out, "80.0     40.0   -40.0") {
+	if got := subak(t, nil, args("other.yaml")...); got.code != exitOK || !strings.Contains(got.out, "what if: the other budget") || !strings.Contains(got.out, "60.0     30.0   -30.0") {
 		t.Errorf("code %d:\n%s%s", got.code, got.out, got.err)
 	}
 	if got := subak(t, nil, args("strange.yaml")...); got.code != exitBroken || !strings.Contains(got.err, "--against: it has other nodes or classes (ams, lhr; high, low)") {

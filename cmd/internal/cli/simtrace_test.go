@@ -20,8 +20,8 @@ func simulateTrace(t *testing.T, trace, budget string, flags ...string) string {
 func TestATraceGivesFiveLinesAndTablesOnRequest(t *testing.T) {
 	const want = `limit 100/s over 2 nodes, mean of 2 time steps; what if: limit 200/s
   CLASS  ASKED FOR  SERVED BY A FIXED SPLIT  SERVED BY SUBAK       WHAT IF
-  high       100/s              30/s  30.0%      80/s  80.0%  100/s 100.0%
-  low         90/s              20/s  22.2%      20/s  22.2%   90/s 100.0%
+  high       100/s              30/s  30.0%      60/s  60.0%  100/s 100.0%
+  low         90/s              20/s  22.2%      40/s  44.4%   90/s 100.0%
 Shares follow demand one time step late. Add --tables to compare all methods.
 `
 	if got := simulateTrace(t, simTrace, simBudget, "--set-limit", "200/s"); got != want {

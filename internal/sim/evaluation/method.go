@@ -61,6 +61,7 @@ func Methods() []Method {
 		{Name: "pool-first", Title: "pool-first", Description: "all unused base is one pool, taken by class priority; reservations are not guaranteed", change: poolFirst(0)},
 		{Name: "pool-revocable", Title: "pool-first, insurance 20 %, revocable", Description: "pool-first, with the insurance and the lending of revocable", change: poolFirst(20),
 			Revocable: true, guardPPM: allocator.Whole},
+		poolProtecting(),
 		{Name: "maxmin", Title: "max-min over cells", Description: "max-min fairness over all locations and classes, ignoring priority", rule: maxmin},
 		{Name: "lp1", Title: "single-class LP", Description: "each class maximizes its throughput within its own reservation", rule: perClass},
 		{Name: "lp2", Title: "two-class LP, centre", Description: "maximum total throughput, serving the same fraction of every demand", rule: byDemand},
@@ -127,4 +128,16 @@ func protecting(percent int64) Method {
 		},
 		Revocable: true, guardPPM: ppm,
 	}
+}
+
+// poolProtecting returns the method protect50 in mode pool-first.
+func poolProtecting() Method {
+	m := protecting(50)
+	protect := m.change
+	m.Name, m.Title, m.Description = "pool-protect50", "pool-first, insurance 20 %, revocable, protect 50 %", "protect50, in mode pool-first"
+	m.change = func(s *allocator.Spec) {
+		protect(s)
+		s.Mode = allocator.PoolFirst
+	}
+	return m
 }

@@ -34,10 +34,10 @@ func reference() map[string]float64 {
 	return map[string]float64{"S1": 89.8, "S2": 86.1, "S3": 80.9, "S4": 93.2, "S5": 66.8, "S6": 77.2, "S7": 85.0, "S8": 68.4}
 }
 
-// The highest percentages of the first class's demand that an earlier prototype served (see
-// reference).
+// The highest percentages of the first class's demand that an earlier prototype served in mode
+// pool-first (see reference).
 const (
-	referencePooled    = 85.8 // in mode pool-first, without preemption
+	referencePooled    = 85.8 // without preemption
 	referencePreempted = 94.3 // with preemption, which lowered the legitimate demand served by seven percentage points
 )
 
@@ -136,8 +136,8 @@ func (j claimChecker) product() {
 	j.claim(fmt.Sprintf("pool-first, only each location's base kept, lag 1: over %.1f %% of the first class, legitimate part no worse", referencePooled),
 		best > referencePooled && kept > plain-0.5, "%.1f %% (bound %.1f), legitimate %.1f against %.1f %%", best, j.mean("pool-first", 0, high), kept, plain)
 
-	best, kept, plain = j.mean("protect50", 1, high), j.mean("protect50", 1, legit), j.mean("class-first", 1, legit)
-	j.claim(fmt.Sprintf("with preemption, lag 1: over %.1f %%, costing the legitimate part at most seven points", referencePreempted),
+	best, kept, plain = j.mean("pool-protect50", 1, high), j.mean("pool-protect50", 1, legit), j.mean("pool-first", 1, legit)
+	j.claim(fmt.Sprintf("pool-first with preemption, lag 1: over %.1f %%, costing the legitimate part at most seven points", referencePreempted),
 		best > referencePreempted && plain-kept <= 7, "%.1f %%, legitimate %.1f down to %.1f %%", best, plain, kept)
 }
 

@@ -101,7 +101,7 @@ func findClaim(t *testing.T, r *Report, text string) Claim {
 // uniformReport returns a made-up report of S1 to S8 in which every method has the same results.
 func uniformReport() *Report {
 	r := &Report{Settings: Settings{Lags: []int{1, 0}}}
-	for _, m := range []string{"paper", "no-borrowing", "lp1", "lp2", "class-first", "pool-first", "pool-revocable", "revocable", "protect50"} {
+	for _, m := range []string{"paper", "no-borrowing", "lp1", "lp2", "class-first", "pool-first", "pool-revocable", "revocable", "pool-protect50"} {
 		r.Methods = append(r.Methods, Name{m, m})
 	}
 	for _, name := range contention.Names() {
@@ -137,7 +137,7 @@ func TestEveryClaimCanFail(t *testing.T) {
 		r.set("pool-first", 1, 85, 56)
 		r.set("pool-revocable", 1, 86, 57)
 		r.set("revocable", 1, 82, 57)
-		r.set("protect50", 1, 95, 50)
+		r.set("pool-protect50", 1, 95, 50)
 		for _, c := range r.Cases {
 			r.Protocol = append(r.Protocol, ProtocolRow{Case: c.Name, High: Figures{Mean: 80}, Ideal: Figures{Mean: 81}, PeakPPM: 1_000_000})
 		}
@@ -166,7 +166,7 @@ func TestEveryClaimCanFail(t *testing.T) {
 		{"reservations kept", func(r *Report) { r.set("revocable", 1, 90, 55.4) }},
 		{"base kept", func(r *Report) { r.set("pool-revocable", 1, 85.8, 57) }},
 		{"base kept", func(r *Report) { r.set("pool-revocable", 1, 90, 55.4) }},
-		{"with preemption", func(r *Report) { r.set("protect50", 1, 95, 48.9) }},
+		{"with preemption", func(r *Report) { r.set("pool-protect50", 1, 95, 48.9) }},
 		{"lag-1 ideal", func(r *Report) {
 			for i := range r.Protocol {
 				r.Protocol[i].High.Mean = 78.9
@@ -226,7 +226,7 @@ func TestThePageHoldsEveryFigureAndNeedsNothingElse(t *testing.T) {
 }
 
 func TestClaimsWithoutResultsAreOmitted(t *testing.T) {
-	for method, want := range map[string]int{"paper": 3, "lp2": 12, "no-borrowing": 11, "pool-first": 11, "class-first": 11} {
+	for method, want := range map[string]int{"paper": 3, "lp2": 12, "no-borrowing": 11, "pool-first": 10, "class-first": 12} {
 		r := uniformReport()
 		r.Lines = slices.DeleteFunc(r.Lines, func(l Line) bool { return l.Method == method })
 		if r.CheckClaims(nil); len(r.Claims) != want {
