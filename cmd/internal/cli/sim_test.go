@@ -57,7 +57,7 @@ func TestATraceIsSimulatedWithTheGivenAndTheChangedBudget(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := map[string]float64{
-		// A static split serves only the node's base; Subak adds the unused base of all classes.
+		// A static split serves only the node's base; Subak adds the class's unused base at the other node.
 		"as-is static": 30, "as-is configured": 60,
 		"what-if static": 60, "what-if configured": 100,
 	}

@@ -26,8 +26,8 @@ import (
 // Change is an operator's request to change the configuration.
 type Change struct {
 	// Document is the desired configuration, with its lists in any order; nil keeps the current
-	// one. If Document has no Sizes (the budgets' periods, costs, adapt settings and modes), the current
-	// ones are kept.
+	// one. If Document has no Sizes (the budgets' periods, costs, adapt settings and modes), the
+	// current ones are kept.
 	Document *epoch.Document
 	// Forget declares nodes dead up to an incarnation (rule "force-one-life"); 0 means the highest
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
