@@ -82,7 +82,7 @@ func (w *cluster) configure(n *node, own int64) {
 	}
 	for _, peer := range w.nodes {
 		if peer != n {
-			t.Peers = append(t.Peers, sharedbucket.Peer{peer.name, base})
+			t.Peers = append(t.Peers, sharedbucket.Peer{Name: peer.name, Rate: base})
 		}
 	}
 	n.account.Configure(w.now, t)

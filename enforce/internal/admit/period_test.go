@@ -21,8 +21,8 @@ func TestACallWaitsBrieflyOnlyIfSharedTokensCanArrive(t *testing.T) {
 		why           cause.Cause
 		coming, retry time.Duration
 	}{
-		{"peers may have them", 8000, false, false, cause.Class, fetchWaitMax, 9 * time.Second},
-		{"they are about to be earned", 1000, true, false, cause.Class, fetchWaitMax, time.Second},
+		{"peers may have them", 8000, false, false, cause.Class, callWaitMax, 9 * time.Second},
+		{"they are about to be earned", 1000, true, false, cause.Class, callWaitMax, time.Second},
 		{"nobody has them", 8000, true, false, cause.Class, 0, 9 * time.Second},
 		{"a lasting overload", 1000, true, true, cause.Class, 0, time.Second},
 		{"the wait is at most a period", 170_000, true, true, cause.Class, 0, time.Minute},
