@@ -233,7 +233,7 @@ func TestQuotasFallWithTheFactor(t *testing.T) {
 	proxy, h := &envoys{h: w.hosts[0], rng: w.rng, promised: map[promise][]enforce.Hold{}, greedy: true}, w.hosts[0]
 	w.during, w.lenient = proxy.assign, true // the engine's checker does not account for quotas
 	w.capacity = 2 * adaptLimit
-	w.run(3 * time.Second)
+	w.run(9 * time.Second) // a quota service that is added to a running node starts after two terms
 	before := proxy.spending("origin")
 	w.capacity = 200
 	w.run(10 * time.Second)

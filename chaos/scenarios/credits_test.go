@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -157,7 +158,7 @@ func TestRowsAndEpochsHaveCreditsOnlyIfTheyAreConfigured(t *testing.T) {
 		w.count(6)
 		c := w.Hosts[1].Core
 		doc, _ := json.Marshal(w.Setup.Document())
-		if row := c.Ledger().PeerRow(c.Epoch().Roster[0].ID); len(row.Tagged) > 0 != (span > 0) || strings.Contains(string(doc), "credits") != (span > 0) {
+		if row := c.Ledger().PeerRow(c.Epoch().Roster[0].ID); (row.Tagged.Part(ledger.TagCredits) != nil) != (span > 0) || strings.Contains(string(doc), "credits") != (span > 0) {
 			t.Errorf("credits of %v: parts %x, document %s", span, row.Tagged, doc)
 		}
 	}

@@ -249,27 +249,27 @@ func TestExplainAccountsForRepeats(t *testing.T) {
 }
 
 // The busy node spends its entire share on new requests, and its early retries get no capacity. A
-// refusal at another node can reclaim only capacity that retries use, so it must not lower the busy
-// node's share.
-func TestARefusalClaimsNothingFromNewRequestsElsewhere(t *testing.T) {
+// burst at another node, and the refusal that ends it, cost the busy node about what a central
+// limiter would take from it: the tokens that the burst spent.
+func TestABurstTakesOnlyItsTokensFromNewRequestsElsewhere(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 5, func() *epoch.Document { return oneClass(testDocument(900, 1, 1, 1)) })
 	w.start()
 	busy, quiet := w.hosts[0], w.hosts[1]
-	busy.send(850, enforce.Request{})
+	fresh := busy.send(850, enforce.Request{})
 	busy.send(200, enforce.Request{Client: 7})
 	quiet.send(100, enforce.Request{})
-	w.run(3 * time.Second)
-	before := busy.share()
-	w.during = func() {
-		if busy.share() < before*95/100 {
-			t.Fatalf("the busy node's share fell from %d to %d", before, busy.share())
-		}
+	w.run(10 * time.Second)
+	served := func() int {
+		fresh.served = 0
+		w.run(8 * time.Second)
+		return fresh.served
 	}
-	// Cause one refusal. It adds little demand, so only the refusal itself can trigger a reaction.
-	l := quiet.Core.Budgets()[0].Limiter
-	for l.Decide(quiet.Reading(), 0, 1).OK {
-		continue
+	before, burst := served(), 0
+	for l := quiet.Core.Budgets()[0].Limiter; l.Decide(quiet.Reading(), 0, 1).OK; {
+		burst++
 	}
-	w.run(2 * time.Second)
+	if lost := before - served(); burst < 100 || lost > burst*3/2 {
+		t.Errorf("a burst of %d requests cost the busy node %d", burst, lost)
+	}
 }

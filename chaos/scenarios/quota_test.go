@@ -155,6 +155,9 @@ func (p *population) shorts() (n int64) {
 	return n
 }
 
+// delegates configures a node as one with a quota service.
+func delegates(c *core.Config) { c.Delegates = true }
+
 func twoBudgets() *epoch.Document {
 	d := testDocument(10_000, 55, 40, 45, 80)
 	b := testDocument(3000, 55, 40, 45, 80).Budgets[0]
@@ -256,6 +259,7 @@ func TestAnIdleNodeUsesItsBaseWhenTheQuotasOfItsPreviousIncarnationExpire(t *tes
 func TestALoanThatEnvoysSpendIsGivenBackWhenTheyAreDone(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 440, twoBudgets)
+	w.alter = delegates
 	p := populate(w, 1)
 	for _, e := range p.all {
 		e.greedy = true
@@ -281,6 +285,7 @@ func TestALoanThatEnvoysSpendIsGivenBackWhenTheyAreDone(t *testing.T) {
 func TestTheKillSwitchWaitsForEnvoysAndNoLonger(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 441, twoBudgets)
+	w.alter = delegates
 	p := populate(w, 1)
 	for _, e := range p.all {
 		e.greedy = true
@@ -341,6 +346,7 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetOverChangesOfIt(t *testing.T) {
 func TestANodeWithEnvoysLendsTheRestSteadily(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 461, twoBudgets)
+	w.alter = delegates
 	p := populate(w, 1)
 	for _, e := range p.all {
 		e.greedy = true

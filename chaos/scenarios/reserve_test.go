@@ -52,11 +52,11 @@ func reserveWorld(t *testing.T, s reserveSettings) *world {
 }
 
 // floodBesideReserve sends 300/s of the first class to n0 and 35/s of the second class to n1. It
-// returns the rates that are served once the loans have settled.
+// returns the rates that are served once the loans have settled and the buckets have refilled.
 func (w *world) floodBesideReserve() (first, second float64) {
 	const seconds = 10
 	flood, quiet := w.hosts[0].send(300, enforce.Request{Class: 0}), w.hosts[1].send(35, enforce.Request{Class: 1})
-	w.run(5 * time.Second)
+	w.run(12 * time.Second)
 	flood.served, quiet.served = 0, 0
 	w.run(seconds * time.Second)
 	flood.stopped, quiet.stopped = true, true
@@ -126,6 +126,7 @@ func TestNodesThatDisagreeOnTheModeServeEachClassWhatBothModesGiveIt(t *testing.
 			w.alter = func(c *core.Config) {
 				if slices.Contains(old, c.Self) {
 					c.File = epoch.File{Sizes: explicitPoolFirst.document(t).Sizes}
+					c.Delegates = true // its buckets follow its rate, as in an earlier release
 				}
 			}
 			w.start()

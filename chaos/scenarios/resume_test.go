@@ -16,6 +16,7 @@ func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 	for _, alone := range []bool{false, true} {
 		t.Run(fmt.Sprint("cut off: ", alone), func(t *testing.T) {
 			w := newWorld(t, 462, twoBudgets)
+			w.alter = delegates
 			p := populate(w, 1)
 			for _, e := range p.all {
 				e.greedy = true
@@ -57,6 +58,7 @@ func TestALenderRenewsItsOwnQuotasWhileItsOldLoanRunsOut(t *testing.T) {
 func TestAResumedQuotaCanBeRenewedBeforeItsDemandIsMeasured(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 460, twoBudgets)
+	w.alter = delegates
 	w.start()
 	h := w.hosts[0]
 	h.load[0], w.hosts[1].load[0] = 20_000, 20_000

@@ -147,7 +147,7 @@ func TestFiveTenantsOverFiveNodesGetAFifthEach(t *testing.T) {
 		w := newTenantWorld(t, 5, 1000, nil)
 		w.repeats = repeats
 		w.sendUnevenly(200)
-		w.count(12)
+		w.count(30)
 		w.expect(60, 0.01, map[string]float64{"a": 200, "b": 200, "c": 200, "d": 200, "e": 200})
 	}
 }
@@ -157,7 +157,7 @@ func TestWeightsCountOverAllNodes(t *testing.T) {
 		d.Budgets[0].Tenants[0].Fair.Named = []epoch.NamedTenant{{Name: "a", Weight: 2000}, {Name: "b", Weight: 4000}, {Name: "d", Weight: 2000}}
 	})
 	w.sendUnevenly(200)
-	w.count(12)
+	w.count(30)
 	w.expect(60, 0.01, map[string]float64{"a": 200, "b": 400, "c": 100, "d": 200, "e": 100})
 }
 
@@ -174,7 +174,7 @@ func TestTenPlacesGainNothing(t *testing.T) {
 			w.send(fmt.Sprint(i), 400, i)
 		}
 		run(w)
-		w.count(12)
+		w.count(30)
 		sum := w.count(20)
 		gain, others := w.got["x"]/20/200, (sum-w.got["x"])/20/800
 		if t.Logf("%s: gain %.3f, the others get %.3f of their parts", name, gain, others); gain > 1.05 || others < 0.95 {

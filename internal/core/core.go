@@ -69,6 +69,9 @@ type Config struct {
 	// DelegatedBefore is how long Envoys may still spend the quotas that this node's previous
 	// incarnation delegated. The node does not use its base share during that time.
 	DelegatedBefore time.Duration
+	// Delegates means that the node is configured to delegate quotas to proxies. Without it, the
+	// first quota is delayed by two terms.
+	Delegates bool
 	// Baseline replaces the loan protocol with a simpler one, for comparisons (baseline.go). It
 	// must be empty unless the build has the tag baseline.
 	Baseline string
@@ -78,6 +81,8 @@ type Config struct {
 	// CoarseClock is passed to the limiters.
 	CoarseClock bool
 	Usage       Usage
+	// Wake, if set, is called on any goroutine to request an early Turn. It must not block.
+	Wake func()
 	// CountDrop counts unusable packets and failed actions by reason.
 	CountDrop func(reason string)
 	// Installed, if set, is called on the core's goroutine after the budgets have been replaced.
@@ -139,7 +144,8 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clockMonitor{node, drift.New(cfg.EpsPPM)}}
 	c.quotas = newQuotaGuard(node, source, now+cfg.DelegatedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
-	if cfg.DelegatedBefore > 0 || cfg.Baseline != "" {
+	c.shares.Wakeup.Wake = cfg.Wake
+	if cfg.Delegates || cfg.DelegatedBefore > 0 || cfg.Baseline != "" {
 		c.shares.SizeByRate(now)
 	}
 	c.agreement = newAgreementTracker(node, c.shares)

@@ -50,9 +50,10 @@ func (t *timing) takeTick(now int64) bool {
 }
 
 func (t *timing) sampleIfDue(now int64, tick, leaving bool) (jumped bool) {
-	if now >= t.sampleDue || tick && t.sampleGap(now) > sampleEvery { // an idle node samples at the tick, to save a wake-up
+	if t.shares.Wakeup.Triggered() || now >= t.sampleDue || tick && t.sampleGap(now) > sampleEvery { // an idle node samples at the tick, to save a wake-up
 		jumped = t.sample(now, leaving)
 		t.sampleDue = now + t.sampleGap(now)
+		t.shares.Wakeup.Arm(t.sampleGap(now) > sampleEvery)
 	}
 	return jumped
 }

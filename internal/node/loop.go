@@ -34,9 +34,18 @@ func (n *Node) runLoop(ctx context.Context) error {
 		case call := <-n.calls:
 			call(n.turn())
 			hasInput = true
+		case <-n.wake:
 		case <-timer.C:
 		}
 		timer.Reset(n.runDueWork(&at, hasInput))
+	}
+}
+
+// wakeLoop makes the main loop run its due work at once. Any goroutine may call it.
+func (n *Node) wakeLoop() {
+	select {
+	case n.wake <- struct{}{}:
+	default:
 	}
 }
 

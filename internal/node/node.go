@@ -128,6 +128,7 @@ type Node struct {
 	clock   *clock.Boot
 	reg     *prometheus.Registry
 	calls   loop.Calls
+	wake    chan struct{} // see wakeLoop
 
 	state        *state.Dir // nil without a data directory
 	gossip       *gossip.Gossip

@@ -2,6 +2,7 @@ package sharedbucket
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -28,6 +29,8 @@ type Buckets interface {
 	// Level returns the tokens and the size of a class's bucket, or of the budget's for class -1.
 	// Tokens are negative in debt.
 	Level(now int64, class int) (tokens, size int64)
+	// Spendable returns the tokens that a class could spend now, including those of other classes.
+	Spendable(now int64, class int) int64
 	// Rate returns the micro-units that a class earns per second.
 	Rate(now int64, class int) int64
 	// Withdraw removes up to maximum tokens for a class, leaves at least floor, and returns the
@@ -56,8 +59,32 @@ type Buckets interface {
 // no request wait.
 type WaitLimit struct {
 	All    int64
-	Behind int64 // applies to the tenants of a fair class that have received far less than their share
+	Behind int64   // applies to the tenants of a fair class that have received far less than their share
+	Wakeup *Wakeup // is triggered when a request begins to wait; may be nil
 }
+
+// Wakeup lets a waiting request wake the control loop of an idle node, which otherwise reads its
+// meters only ten times a second.
+type Wakeup struct {
+	Wake      func() // must not block; may be nil
+	armed     atomic.Bool
+	triggered atomic.Bool
+}
+
+// Arm sets whether the next Trigger has an effect.
+func (a *Wakeup) Arm(on bool) { a.armed.Store(on) }
+
+// Trigger wakes the control loop if the wakeup is armed. a may be nil.
+func (a *Wakeup) Trigger() {
+	if a != nil && a.armed.Load() && a.armed.CompareAndSwap(true, false) {
+		if a.triggered.Store(true); a.Wake != nil {
+			a.Wake()
+		}
+	}
+}
+
+// Triggered reports whether the wakeup has been triggered since the last call.
+func (a *Wakeup) Triggered() bool { return a.triggered.Load() && a.triggered.Swap(false) }
 
 // Arrival is a simulated request. Tenant is the hash of Name, or 0 for no tenant.
 type Arrival struct {

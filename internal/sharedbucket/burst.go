@@ -110,8 +110,7 @@ func (a *Account) Lacks(now int64, class int, need Need) bool {
 	if need == (Need{}) {
 		return false
 	}
-	tokens, _ := a.Buckets.Level(now, class)
-	return need.Waiting > 0 || tokens < need.Expected
+	return need.Waiting > 0 || a.Buckets.Spendable(now, class) < need.Expected
 }
 
 // StepBurst is Step for a bucket that holds one burst. needs has an entry for each class. It

@@ -36,6 +36,11 @@ func (s *SharedBuckets) Level(now int64, class int) (tokens, size int64) {
 	return min(v.Tokens(class), v.Tokens(bucket.Budget)), v.Size(class)
 }
 
+// Spendable implements sharedbucket.Buckets.
+func (s *SharedBuckets) Spendable(now int64, class int) int64 {
+	return s.buckets.At(now).Spendable(class)
+}
+
 // Want implements sharedbucket.Buckets.
 func (s *SharedBuckets) Want(now int64, class int) (out sharedbucket.TokenDemand) {
 	w := &s.deficits[class]

@@ -72,18 +72,16 @@ func (sh shape) atLeastMinimum(size uint64, as role) uint64 {
 // line returns the function that gives a bucket's total earned tokens (its credit) over time, for
 // the rate r and the starting point from.
 func (sh shape) line(r allocator.Rate, from point, as role) line {
-	ln := line{c0: from.credit, frac: from.frac, mult: slope(r), rate: r}
-	if r > 0 || as.tenant {
-		ln.resize(int64(sh.depth(r, role{tenant: as.tenant})), sh, as)
-	}
-	return ln
+	shallow := sh.depth(r, role{lends: as.lends})
+	return line{c0: from.credit, frac: from.frac, mult: slope(r), cap: sh.depth(r, as), kept: keptOf(shallow), rate: r}
 }
 
 // resize sets the size of a bucket, or the minimum for its role if that is more.
 func (ln *line) resize(size int64, sh shape, as role) {
-	// A class that lends tokens to other classes always keeps half of its normal bucket size for
-	// itself. That amount does not grow when the bucket is enlarged (deep), because an idle class
-	// would then withhold tokens that a busy class needs.
-	shallow := sh.atLeastMinimum(uint64(size), role{lends: as.lends})
-	ln.cap, ln.kept = sh.atLeastMinimum(uint64(size), as), shallow-shallow/2
+	ln.cap, ln.kept = sh.atLeastMinimum(uint64(size), as), keptOf(sh.atLeastMinimum(uint64(size), role{lends: as.lends}))
 }
+
+// keptOf returns the tokens that a class keeps for itself when it lends to other classes: half of
+// its normal bucket size. That amount does not grow when the bucket is enlarged (deep), because an
+// idle class would then withhold tokens that a busy class needs.
+func keptOf(shallow uint64) uint64 { return shallow - shallow/2 }

@@ -122,6 +122,16 @@ func (s *segment) sizeForPeriod(r *sharedbucket.Capacity) {
 // Cap returns the size of the bucket of class k, or of [Budget].
 func (v View) Cap(k int) int64 { return int64(v.s.lines[1+k].cap) }
 
+// Spendable implements Spendable of sharedbucket.Buckets.
+func (v View) Spendable(class int) int64 {
+	tokens := max(v.Tokens(class), 0)
+	v.lender(class, func(k int, kept int64) bool {
+		tokens += max(v.Tokens(k)-kept, 0)
+		return false
+	})
+	return min(tokens, v.Tokens(Budget))
+}
+
 // Withdraw implements Withdraw of sharedbucket.Buckets. If the class has too few tokens, the rest
 // comes from the classes that may lend to it.
 func (v View) Withdraw(class int, maximum, floor int64) (taken int64) {

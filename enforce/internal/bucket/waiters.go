@@ -11,6 +11,7 @@ import (
 type Waiters struct {
 	waiting, total atomic.Int64 // units that wait now, and that have ever waited
 	all, behind    atomic.Int64 // the fields of sharedbucket.WaitLimit
+	wakeup         atomic.Pointer[sharedbucket.Wakeup]
 }
 
 // Waiters returns the waiters of a class.
@@ -18,7 +19,8 @@ func (g *Group) Waiters(class int) *Waiters { return g.waiters[class] }
 
 // Allow sets how many units may wait at once.
 func (w *Waiters) Allow(limit sharedbucket.WaitLimit) {
-	if w.all.Load() != limit.All || w.behind.Load() != limit.Behind { // every request reads these
+	if w.all.Load() != limit.All || w.behind.Load() != limit.Behind || w.wakeup.Load() != limit.Wakeup { // every request reads these
+		w.wakeup.Store(limit.Wakeup)
 		w.all.Store(limit.All)
 		w.behind.Store(limit.Behind)
 	}
@@ -43,6 +45,7 @@ func (w *Waiters) Fetchable() int64 { return BoundCost(w.all.Load()) * Unit }
 func (w *Waiters) Join(cost int64) {
 	w.waiting.Add(cost)
 	w.total.Add(cost)
+	w.wakeup.Load().Trigger()
 }
 
 // Leave counts a request that has stopped waiting.

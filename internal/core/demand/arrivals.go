@@ -33,7 +33,7 @@ func (a *arrivals) add(now, arrived int64) time.Duration {
 	elapsed := max(now-a.readAt, 0)
 	a.readAt, a.latest = now, wide.MulDiv(a.latest, int64(horizon), int64(horizon)+elapsed, a.latest)+arrived
 	if now-a.countedTo > int64(windows*window) {
-		a.counts, a.countedTo = [1 + windows]int64{}, now+int64(window)
+		a.counts, a.countedTo = [1 + windows]int64{}, now-now%int64(window)
 	}
 	for ; now >= a.countedTo; a.countedTo += int64(window) {
 		copy(a.counts[1:], a.counts[:])

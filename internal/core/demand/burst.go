@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/sharedbucket"
@@ -56,6 +57,9 @@ type bursts struct {
 	excess, waitExcess int64
 	flooded            bool // the class is beyond its guarantee at this node
 
+	// drained is set if the bucket is empty because of a flood or a restart. It then takes no rate
+	// from other nodes until a request within the guarantee, here or at a peer, shows a need.
+	drained  bool
 	refill   allocator.Rate
 	lowSince int64 // since when the bucket has been less than half full; 0 if it is not
 	need     sharedbucket.Need
@@ -85,10 +89,12 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	b.excess = min(max(b.excess+arrived-earned, 0), tolerated+page)
 	b.waitExcess = min(max(b.waitExcess+micro(waited-b.waited)-earned/2, 0), tolerated+page)
 	b.seen, b.waited, b.flooded = seen, waited, b.excess > tolerated && !s.Satisfied
+	large := b.excess > page
+	b.drained = b.flooded || b.drained && (arrived == 0 || large)
 
-	if !m.cfg.Pace.slow() {
+	if s.Fetches && s.Base > 0 && !m.cfg.Pace.slow() {
 		tokens, size := buckets.Level(now, k)
-		lasting := b.arrivals.lasting(request, b.excess > page, tokens < size/2)
+		lasting := b.arrivals.lasting(request, large, tokens < size/2)
 		if c.freshRate = min(c.freshRate, max(lasting, s.Spare)); !m.Starved {
 			c.rateBeforeStarved = c.freshRate
 		}
@@ -96,7 +102,10 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	b.need = sharedbucket.Need{Waiting: micro(waiting)}
 	if s.Fetches && !b.flooded {
 		b.need.Waiting = micro(max(waiting, l.Awaited(now, k).Units))
-		b.need.Expected = max(b.arrivals.latest-sharedbucket.Amount(buckets.Rate(now, k), horizon)-request, 0)
+		// Do not fetch ahead for what may be the start of a flood.
+		if rate := max(buckets.Rate(now, k), int64(s.Target)); !large || arrived <= earned && !b.drained {
+			b.need.Expected = max(b.arrivals.latest-sharedbucket.Amount(rate, horizon)-request, 0)
+		}
 	}
 	m.allowWaiting(l, k, b.waitExcess <= tolerated)
 	return m.readRefill(now, l, k)
@@ -106,7 +115,7 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 // could store and earn for the class while they wait. behind lets the tenants that have received
 // far less than their share wait even in a flooded class.
 func (m *Meter) allowWaiting(l *enforce.Limiter, k int, behind bool) {
-	var limit sharedbucket.WaitLimit
+	limit := sharedbucket.WaitLimit{Wakeup: m.cfg.Wakeup}
 	if s := &m.Supplies[k]; s.Fetches {
 		stored := m.classBucket(k) / int64(allocator.Unit)
 		units := min(stored+int64(s.Reserve/allocator.Unit), max(waitingMax*l.LargestCost(), stored/largeParts))
@@ -120,13 +129,13 @@ func (m *Meter) allowWaiting(l *enforce.Limiter, k int, behind bool) {
 	l.Savings().AllowWaiting(k, limit)
 }
 
-// readRefill computes the rate that class k demands to refill its bucket, and reports whether that
-// demand has just begun.
+// readRefill computes the rate that class k demands to refill its bucket, and reports whether a
+// large demand has just begun.
 func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	c, s := m.classes[k], &m.Supplies[k]
 	b, was := &c.bursts, c.bursts.refill
 	// While the node has its base anyway, a refill needs no demand, and so no gossip.
-	if b.flooded || c.refills || was == 0 && allocator.Rate(l.Savings().Rate(now, k)) >= s.Base {
+	if b.drained || !s.Fetches || c.refills || was == 0 && allocator.Rate(l.Savings().Rate(now, k)) >= s.Base {
 		b.refill, b.lowSince = 0, 0
 		return false
 	}
@@ -135,8 +144,12 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	size = min(size, max(sharedbucket.Amount(int64(max(s.Base, c.freshRate)), m.cfg.Pace.Burst), micro(l.LargestCost())))
 	if m.floodedBeside(k) { // the other class takes all but the half that is never lent
 		size -= size / 2
+		b.drained = tokens >= size-size/8
 	}
-	steps := wide.MulDiv(max(size-max(tokens, 0), 0), refillSteps, max(size, 1), refillSteps)
+	// A class may be spending the tokens of another, so that its own bucket stays empty. More rate
+	// would then only overflow the budget's bucket.
+	all, allSize := l.Savings().Level(now, -1)
+	steps := wide.MulDiv(max(min(size-max(tokens, 0), allSize-all), 0), refillSteps, max(size, 1), refillSteps)
 	if steps <= refillSteps/2 {
 		b.lowSince = 0
 	} else if b.lowSince == 0 {
@@ -146,11 +159,12 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	case steps < 2:
 		b.refill = 0
 	case b.lowSince != 0 && !within(now, b.lowSince, lowFor):
-		b.refill = s.Base
+		b.refill = max(s.Base-c.freshRate, 0) // above its base, the class is not getting its present demand either
 	default:
 		b.refill = allocator.Rate(wide.MulDiv(int64(s.Base), (steps+1)*refillPercent, refillSteps*100, int64(s.Base)))
 	}
-	return was == 0 && b.refill > 0
+	b.refill -= b.refill % ledger.DemandGrain
+	return was == 0 && steps >= refillSteps/4
 }
 
 // floodedBeside reports whether another class than k is beyond its guarantee at this node.
@@ -161,6 +175,13 @@ func (m *Meter) floodedBeside(k int) bool {
 		}
 	}
 	return false
+}
+
+// PeerAsked records that a peer has asked for tokens, so that all buckets are worth refilling.
+func (m *Meter) PeerAsked() {
+	for _, c := range m.classes {
+		c.bursts.drained = c.bursts.flooded
+	}
 }
 
 // Need returns what class k needs from the shared bucket, as of the last Read.
@@ -175,7 +196,7 @@ func (m *Meter) needsRefill(now int64, l *enforce.Limiter) (needs bool) {
 	m.Resupplied = false
 	for k, c := range m.classes {
 		m.allowWaiting(l, k, true)
-		if m.readRefill(now, l, k) {
+		if m.readRefill(now, l, k); c.bursts.refill > 0 {
 			c.bursts.refill, needs = 0, true // let the reading that follows report the jump
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Config describes the budget that a Meter measures.
@@ -25,6 +26,7 @@ type Config struct {
 	Tenants []enforce.TenantConfig // by class; may be nil
 	Pace    Pace
 	Tick    time.Duration
+	Wakeup  *sharedbucket.Wakeup // may be nil
 }
 
 // Meter measures the demand for one budget at one node. Call Read to take a reading, and then,
@@ -66,7 +68,7 @@ func New(cfg Config, now int64) Meter {
 		first: make([]allocator.Rate, k), second: make([]allocator.Rate, k),
 	}
 	for i := range m.classes {
-		m.classes[i] = &class{fresh: newGauge(cfg.Tick, cfg.Pace), readAt: now, refills: cfg.Pace.refills, bursts: bursts{arrivals: arrivals{readAt: now}}}
+		m.classes[i] = &class{fresh: newGauge(cfg.Tick, cfg.Pace), readAt: now, refills: cfg.Pace.refills, bursts: bursts{drained: true, arrivals: arrivals{readAt: now}}}
 	}
 	return m
 }
@@ -147,11 +149,6 @@ func (m *Meter) Claim(now int64, alloc *allocator.Allocator, pos int, leaving bo
 		m.split(alloc, pos)
 		m.refill(alloc, pos)
 		m.repay(alloc, pos)
-		for k, c := range m.classes {
-			if c.bursts.refill > 0 {
-				m.first[k] = max(m.first[k], c.freshRate+c.bursts.refill)
-			}
-		}
 		p = m.pressureAt(now)
 	}
 	m.idleIfSettled(now)
@@ -176,7 +173,7 @@ func (m *Meter) split(alloc *allocator.Allocator, pos int) {
 		if pos >= 0 {
 			base = alloc.BaseInForce(k, pos)
 		}
-		m.first[k] = max(c.freshRate, min(c.freshRate+c.repeatRate, base))
+		m.first[k] = max(c.freshRate+c.bursts.refill, min(c.freshRate+c.repeatRate, base))
 		if c.claiming {
 			m.first[k] = max(m.first[k], base)
 		}

@@ -35,6 +35,7 @@ func (m *Meter) wake() {
 		for _, c := range m.classes {
 			c.readAt = r.to - (r.to-r.from)/r.readings*ago
 			c.fresh.update(c.readAt, 0)
+			c.bursts.arrivals.add(c.readAt, 0)
 		}
 	}
 }

@@ -117,7 +117,7 @@ func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budg
 	}
 	b.shapeLimits(Named(s.budgets, b.Name))
 	b.Meter = demand.New(demand.Config{
-		Section: index, Classes: k, Limit: doc.Spec.Budget, Tenants: b.shape.Tenants, Pace: pace, Tick: s.node.Tick,
+		Section: index, Classes: k, Limit: doc.Spec.Budget, Tenants: b.shape.Tenants, Pace: pace, Tick: s.node.Tick, Wakeup: &s.Wakeup,
 	}, now)
 	return b, b.shape.Validate()
 }

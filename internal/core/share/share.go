@@ -21,6 +21,7 @@ import (
 	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Set holds the budgets of one node.
@@ -34,6 +35,8 @@ type Set struct {
 	// Sample.
 	SendMessage func(to string, note []byte)
 
+	// Wakeup is triggered by requests that begin to wait for tokens from peers.
+	Wakeup sharedbucket.Wakeup
 	sizing sizing
 
 	allStale bool

@@ -161,7 +161,9 @@ func (s *Set) ReceiveMessage(now int64, from string, value []byte) {
 		s.node.CountDrop("savings-malformed")
 	} else if b := Named(s.budgets, n.Budget); b != nil && b.shared.account.Buckets != nil {
 		s.refreshPeers(now, b)
-		b.Resupplied = true
+		if b.Resupplied = true; n.Kind == sharedbucket.Request && n.Urgency != sharedbucket.NoShortage {
+			b.PeerAsked()
+		}
 		b.shared.account.Receive(now, from, &n, s.sendMessage)
 	}
 }

@@ -102,6 +102,7 @@ func (h *Host) Begin(dir *ledger.Directory, e *ledger.Epoch, doc *epoch.Document
 		File:           epoch.File{Sizes: w.sizes},
 		CountDrop:      func(reason string) { h.Logf("drops: %s", reason) },
 	}
+	cfg.Wake = func() { w.queue.add(event{at: w.Now, kind: timerWakeup, to: int16(h.ID), gen: h.wakeGen}) }
 	cfg.Installed = func([]*core.Budget) { w.recordEpoch(h.Core.Epoch(), h.Core.Document()) }
 	var above uint64
 	var err error
