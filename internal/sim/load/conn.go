@@ -2,6 +2,7 @@ package load
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ type conn struct {
 	addr    string
 	head    []byte // request up to the variable headers
 	clients bool
+	stamped bool
 	timeout time.Duration
 	buf     []byte
 	reader  *bufio.Reader
@@ -70,9 +72,10 @@ func newConn(s Stream, timeout time.Duration) (*conn, error) {
 	if u.Port() == "" {
 		addr = net.JoinHostPort(u.Hostname(), "80")
 	}
-	head := fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: subak-load\r\n", u.RequestURI(), u.Host)
+	head := bytes.NewBuffer(fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: subak-load\r\n", u.RequestURI(), u.Host))
+	_ = s.Header.Write(head) // writing to a buffer cannot fail
 	return &conn{
-		dial: s.Dial, addr: addr, head: head, clients: s.Clients > 0, timeout: timeout,
+		dial: s.Dial, addr: addr, head: head.Bytes(), clients: s.Clients > 0, stamped: len(s.Visits) == 0, timeout: timeout,
 		reader: bufio.NewReaderSize(nil, 4<<10), retired: make(chan struct{}, 1),
 	}, nil
 }
@@ -144,9 +147,12 @@ func (c *conn) render(client uint32) []byte {
 		b = netip.AddrFrom4([4]byte{10, byte(client >> 16), byte(client >> 8), byte(client)}).AppendTo(b)
 		b = append(b, "\r\n"...)
 	}
-	b = append(b, StampHeader+": "...)
-	b = strconv.AppendInt(b, Monotonic(), 10)
-	b = append(b, "\r\n\r\n"...)
+	if c.stamped {
+		b = append(b, StampHeader+": "...)
+		b = strconv.AppendInt(b, Monotonic(), 10)
+		b = append(b, "\r\n"...)
+	}
+	b = append(b, "\r\n"...)
 	c.buf = b
 	return b
 }
@@ -217,19 +223,9 @@ func kindOf(err error) string {
 // the response until the body ends, the connection breaks or ctx ends; the end of ctx is not an
 // error. It returns the status (0 without a response) and the body's length.
 func Endless(ctx context.Context, dial Dialer, target string) (status int, bytes int64, err error) {
-	transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
-	if err != nil {
-		return 0, 0, fmt.Errorf("load: %w", err)
+	t, err := Download(ctx, dial, target, nil)
+	if errors.Is(err, io.EOF) {
+		err = nil
 	}
-	resp, err := transport.RoundTrip(req)
-	if err == nil {
-		status = resp.StatusCode
-		bytes, err = io.Copy(io.Discard, resp.Body)
-		_ = resp.Body.Close() // the copy above has already reported any error
-	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, io.EOF) {
-		return status, bytes, fmt.Errorf("load: endless request: %w", err)
-	}
-	return status, bytes, nil
+	return t.Status, t.Bytes, err
 }

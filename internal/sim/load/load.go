@@ -14,7 +14,11 @@
 // and are not errors, since real clients would have gone elsewhere.
 //
 // An arrival belongs to the phase of its intended time, regardless of when its response arrives.
-// Memory is bounded by streams x phases and the length of the run.
+// Memory is bounded by streams x phases, the length of the run and the number of visits.
+//
+// A stream can send the pages of visitors instead of single requests ([Stream.Visits]), and
+// [Report.Pages] counts those that arrived whole. [Report.Replay] gives the same arrivals to a
+// reference limiter. [Download] reads a large response.
 //
 // Times are time.Duration, and rates are requests/s. Only Run starts goroutines, and all have ended
 // when it returns. Report may be called at any time from any goroutine.
@@ -26,11 +30,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/clock"
+	"github.com/subak-io/subak/internal/sim/visitors"
 )
 
 // Phase is one part of a run.
@@ -44,6 +51,8 @@ type Stream struct {
 	Name string
 	// URL is requested with GET, and must use plain http. Its path selects the class.
 	URL string
+	// Header is added to every request.
+	Header http.Header
 	// Clients is the number of distinct clients that the requests come from, up to 2^24. Each
 	// request carries a random client's address in X-Forwarded-For, as if it came through a proxy.
 	// With 0 the header is omitted, so all requests come from one client.
@@ -57,8 +66,13 @@ type Stream struct {
 	// of length Every. No requests are offered after the last entry of Rates.
 	Rates []float64
 	Every time.Duration
-	// Conns is the number of connections (default 16), and so the maximum number of requests in
-	// flight. Each costs a socket and about 10 kB.
+	// Visits are page loads, which the stream sends instead of Rates; see [VisitsAt]. Each request
+	// of a page is sent at its offset, and all come from one client. A visit that would not end
+	// within the run is dropped. The requests have no [StampHeader], because a node may make them
+	// wait before it admits them, and that time is not transit.
+	Visits []visitors.Visit
+	// Conns is the number of connections (default 16, or 256 with Visits), and so the maximum number
+	// of requests in flight. Each costs a socket and about 10 kB.
 	Conns int
 	// Dial opens this stream's connections (default: net.Dialer).
 	Dial Dialer
@@ -114,14 +128,19 @@ type stream struct {
 // New prepares a run.
 func New(cfg Config) (*Generator, error) {
 	cfg.setDefaults()
-	g := &Generator{cfg: cfg, started: make(chan struct{})}
+	g := &Generator{cfg: cfg, started: make(chan struct{}), ends: phaseEnds(cfg.Phases)}
 	var end time.Duration
-	for _, p := range cfg.Phases {
-		end += p.Length
-		g.ends = append(g.ends, end)
+	if len(g.ends) > 0 {
+		end = g.ends[len(g.ends)-1]
 	}
 	for i, s := range cfg.Streams {
-		if s.Every == 0 && len(s.Rates) != len(cfg.Phases) {
+		switch {
+		case len(s.Visits) > 0:
+			if slices.ContainsFunc(s.Rates, func(rate float64) bool { return rate > 0 }) {
+				return nil, fmt.Errorf("load: stream %q has both rates and visits", s.Name)
+			}
+			s.Rates, s.Conns = nil, cmp.Or(s.Conns, pageConns)
+		case s.Every == 0 && s.Rates != nil && len(s.Rates) != len(cfg.Phases):
 			return nil, fmt.Errorf("load: stream %q: %d rates for %d phases", s.Name, len(s.Rates), len(cfg.Phases))
 		}
 		st := &stream{
@@ -131,6 +150,7 @@ func New(cfg Config) (*Generator, error) {
 			queue:      make(chan arrival, cfg.Queue),
 			sum:        newTally(s.Name, len(cfg.Phases), end, cfg.Bin),
 		}
+		st.sum.sum.Pages = st.plan.planVisits(s.Visits)
 		s.Conns = cmp.Or(s.Conns, 16)
 		if s.Dial == nil {
 			s.Dial = (&net.Dialer{}).DialContext
@@ -145,6 +165,15 @@ func New(cfg Config) (*Generator, error) {
 		g.streams = append(g.streams, st)
 	}
 	return g, nil
+}
+
+func phaseEnds(phases []Phase) (ends []time.Duration) {
+	var end time.Duration
+	for _, p := range phases {
+		end += p.Length
+		ends = append(ends, end)
+	}
+	return ends
 }
 
 // Run generates the load, and returns when every request has completed or failed. Cancelling ctx

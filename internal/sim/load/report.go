@@ -26,6 +26,8 @@ type StreamReport struct {
 	Refused  []uint32 `json:"refused_series,omitempty"`
 	Away     []uint32 `json:"away_series,omitempty"`
 	Failed   []uint32 `json:"failed_series"`
+	// Pages has the record of each visit.
+	Pages []PageLoad `json:"pages,omitempty"`
 }
 
 // Cell holds the counts of one stream in one phase.
@@ -131,22 +133,24 @@ func (s *StreamReport) series() []*[]uint32 {
 	return []*[]uint32{&s.Offered, &s.Admitted, &s.Refused, &s.Away, &s.Failed}
 }
 
-// count increments counter, and the bin of series in which the arrival was due.
-func (t *tally) count(a arrival, counter *uint64, series []uint32) {
+// count increments counter, and the bin of series in which the arrival was due. The outcome is
+// empty if the arrival has not ended.
+func (t *tally) count(a arrival, counter *uint64, series []uint32, outcome Outcome) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	*counter++
+	a.end(outcome, 0)
 	series[a.at/t.bin]++
 }
 
-func (t *tally) offered(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Offered, t.sum.Offered) }
-func (t *tally) overflow(a arrival) { t.count(a, &t.sum.Cells[a.phase].Overflow, t.sum.Failed) }
-func (t *tally) notSent(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Away, t.sum.Away) }
+func (t *tally) offered(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Offered, t.sum.Offered, "") }
+func (t *tally) overflow(a arrival) { t.count(a, &t.sum.Cells[a.phase].Overflow, t.sum.Failed, Failed) }
+func (t *tally) notSent(a arrival)  { t.count(a, &t.sum.Cells[a.phase].Away, t.sum.Away, Away) }
 
 func (t *tally) completed(a arrival, late bool, took time.Duration, status int, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	c, series := &t.sum.Cells[a.phase], t.sum.Failed
+	c, series, outcome := &t.sum.Cells[a.phase], t.sum.Failed, Failed
 	if late {
 		c.Late++
 	}
@@ -157,14 +161,15 @@ func (t *tally) completed(a arrival, late bool, took time.Duration, status int, 
 		c.Admitted++
 		c.AdmittedTime += took
 		t.admitted[a.phase].Add(took)
-		series = t.sum.Admitted
+		series, outcome = t.sum.Admitted, Admitted
 	case status == 429:
 		c.Refused++
 		t.refused[a.phase].Add(took)
-		series = t.sum.Refused
+		series, outcome = t.sum.Refused, Refused
 	default:
 		c.Errors[fmt.Sprintf("status %dxx", status/100)]++
 	}
+	a.end(outcome, took)
 	series[a.at/t.bin]++
 }
 
@@ -175,7 +180,7 @@ func (t *tally) snapshot() StreamReport {
 	for _, s := range r.series() {
 		*s = slices.Clone(*s)
 	}
-	r.Cells = slices.Clone(r.Cells)
+	r.Cells, r.Pages = slices.Clone(r.Cells), clonePages(r.Pages)
 	for i := range r.Cells {
 		c := &r.Cells[i]
 		c.Errors, c.AdmittedLatency, c.RefusedLatency = maps.Clone(c.Errors), t.admitted[i].Latency(), t.refused[i].Latency()

@@ -22,6 +22,7 @@ type arrival struct {
 	at     time.Duration // since the start of the run
 	phase  int
 	client uint32
+	record *Request // nil unless the request is part of a page
 }
 
 // schedule yields the arrivals of one stream in order of time. The same seed gives the same
@@ -42,6 +43,7 @@ type schedule struct {
 	interval int                     // index of the interval that contains at
 	at       float64                 // seconds since the start
 	first    bool
+	planned  []arrival // the remaining requests of visits, in order of time
 }
 
 func newSchedule(seed uint64, stream int, s Stream, ends []time.Duration) *schedule {
@@ -59,6 +61,10 @@ func newSchedule(seed uint64, stream int, s Stream, ends []time.Duration) *sched
 
 // next returns the next arrival; ok is false after the last phase.
 func (s *schedule) next() (a arrival, ok bool) {
+	if len(s.planned) > 0 {
+		a, s.planned = s.planned[0], s.planned[1:]
+		return a, true
+	}
 	hazard := s.gap()
 	for s.interval < len(s.rates) {
 		until := s.end(s.interval)

@@ -151,6 +151,9 @@ const EndlessSuffix = "/endless"
 
 const endlessEvery = 250 * time.Millisecond
 
+// BytesParameter is the query parameter that sets the length of the response's body, for downloads.
+const BytesParameter = "bytes"
+
 // ServeHTTP records the arrival and responds with 200, or with 429 if the request is throttled.
 func (o *Origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if admitted := o.record(r); !admitted {
@@ -162,7 +165,21 @@ func (o *Origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		endless(w, r)
 		return
 	}
+	if n, err := strconv.ParseInt(r.URL.Query().Get(BytesParameter), 10, 64); err == nil && n >= 0 {
+		download(w, n)
+		return
+	}
 	_, _ = w.Write([]byte("ok\n")) // the arrival counts even if the client has disconnected
+}
+
+// download writes a body of n bytes as fast as the client reads it.
+func download(w http.ResponseWriter, n int64) {
+	w.Header().Set("Content-Length", strconv.FormatInt(n, 10))
+	for piece := make([]byte, min(n, 64<<10)); n > 0; n -= int64(len(piece)) {
+		if _, err := w.Write(piece[:min(n, int64(len(piece)))]); err != nil {
+			return
+		}
+	}
 }
 
 func endless(w http.ResponseWriter, r *http.Request) {
