@@ -54,7 +54,8 @@ type conn struct {
 	addr    string
 	head    []byte // request up to the variable headers
 	clients bool
-	stamped bool
+	visitor bool      // sends the requests of pages
+	used    time.Time // when the last request ended
 	timeout time.Duration
 	buf     []byte
 	reader  *bufio.Reader
@@ -75,7 +76,7 @@ func newConn(s Stream, timeout time.Duration) (*conn, error) {
 	head := bytes.NewBuffer(fmt.Appendf(nil, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: subak-load\r\n", u.RequestURI(), u.Host))
 	_ = s.Header.Write(head) // writing to a buffer cannot fail
 	return &conn{
-		dial: s.Dial, addr: addr, head: head.Bytes(), clients: s.Clients > 0, stamped: len(s.Visits) == 0, timeout: timeout,
+		dial: s.Dial, addr: addr, head: head.Bytes(), clients: s.Clients > 0, visitor: len(s.Visits) > 0, timeout: timeout,
 		reader: bufio.NewReaderSize(nil, 4<<10), retired: make(chan struct{}, 1),
 	}, nil
 }
@@ -107,6 +108,9 @@ func (c *conn) await(queue <-chan arrival) (a arrival, ok bool) {
 
 // do sends one request and returns the status of its response.
 func (c *conn) do(ctx context.Context, client uint32) (int, error) {
+	if c.visitor && time.Since(c.used) > visitorIdleMax {
+		c.drop()
+	}
 	if err := c.connect(ctx); err != nil {
 		return 0, err
 	}
@@ -114,6 +118,7 @@ func (c *conn) do(ctx context.Context, client uint32) (int, error) {
 	if err != nil || !keep {
 		c.drop()
 	}
+	c.used = time.Now()
 	return status, err
 }
 
@@ -147,7 +152,7 @@ func (c *conn) render(client uint32) []byte {
 		b = netip.AddrFrom4([4]byte{10, byte(client >> 16), byte(client >> 8), byte(client)}).AppendTo(b)
 		b = append(b, "\r\n"...)
 	}
-	if c.stamped {
+	if !c.visitor {
 		b = append(b, StampHeader+": "...)
 		b = strconv.AppendInt(b, Monotonic(), 10)
 		b = append(b, "\r\n"...)

@@ -2,6 +2,7 @@ package load
 
 import (
 	"cmp"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -12,9 +13,29 @@ import (
 // of a page concurrently, several pages may overlap, and a node may make their requests wait.
 const pageConns = 256
 
+// visitorIdleMax is how long a connection of a stream of visits may be idle and still be used. The node
+// may have restarted or closed it since, and a browser would not fail a request for that reason.
+const visitorIdleMax = time.Second
+
 // VisitsAt returns the visits at one node, for that node's [Stream.Visits].
 func VisitsAt(all []visitors.Visit, node int) []visitors.Visit {
 	return slices.DeleteFunc(slices.Clone(all), func(v visitors.Visit) bool { return v.Node != node })
+}
+
+// DrawVisits returns visits of typical pages for one stream. In each phase they arrive at random, and
+// their requests add up to that phase's rate in requests/s, on average.
+func DrawVisits(seed uint64, stream int, phases []Phase, rates []float64) (all []visitors.Visit) {
+	seeds := rand.NewPCG(seed, uint64(stream)+1)
+	var begin time.Duration
+	for i, ph := range phases {
+		traffic := visitors.Traffic{Pages: visitors.Typical(), Rate: rates[i], Nodes: []int{1}}
+		for _, v := range traffic.Visits(seeds.Uint64(), ph.Length) {
+			v.At += begin
+			all = append(all, v)
+		}
+		begin += ph.Length
+	}
+	return all
 }
 
 // PageLoad is the record of one visit: its requests, in the order in which they were due.

@@ -64,6 +64,19 @@ func TestTheRequestsOfAPageAreSentAtTheirOffsetsWithoutWaitingForResponses(t *te
 	}
 }
 
+func TestAVisitorDoesNotUseAConnectionThatWasIdleForLong(t *testing.T) {
+	visits := []visitors.Visit{{Page: visitors.Page{0}}, {At: 3 * time.Second, Page: visitors.Page{0}}}
+	r := inBubble(t, Config{Phases: []Phase{{"one", 4 * time.Second}}, Streams: []Stream{{URL: "http://node/", Visits: visits, Conns: 1}}},
+		func(w http.ResponseWriter, _ *http.Request) { // responds, and closes the connection without notice
+			c, _, _ := http.NewResponseController(w).Hijack()
+			fmt.Fprint(c, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+			c.Close()
+		})
+	if got := r.Pages(nil); got.Whole != 2 {
+		t.Errorf("got %s, want both", got)
+	}
+}
+
 func TestAStreamCannotHaveBothRatesAndVisits(t *testing.T) {
 	s := Stream{Rates: []float64{1}, Visits: []visitors.Visit{{Page: visitors.Page{0}}}}
 	if _, err := New(Config{Phases: []Phase{{"one", time.Second}}, Streams: []Stream{s}}); err == nil {
