@@ -18,7 +18,8 @@ func (p *program) demoCommand() *cobra.Command {
 		Long: `Start five nodes, a load generator and an unprotected test service (the origin) on
 this machine. The demo takes about a minute and runs through normal load, a flood, a
 flash crowd, a crash, a restart and a throttling origin. It then prints what was served.
-The exit code is 1 if the origin ever received more than the budget allows.
+The exit code is 1 if the origin ever received more than the budget allows, or if clearly
+fewer of the visitors' pages arrived whole than one central limiter would have served.
 
 Without --limit, the demo measures this machine and sizes the budget to fit. If the
 machine is still too busy for a reliable result, the demo reruns with half the load.

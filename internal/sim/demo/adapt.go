@@ -69,7 +69,7 @@ func arrivedIn(ph origin.PhaseReport) (sum uint64) {
 
 // throttleReferences adjusts the results of the two reference limiters (requests served, by class)
 // for an origin that accepts only throttleAbove requests in total. Under the static split every
-// class loses the same fraction. The ideal limiter serves classes by priority.
+// class loses the same fraction. The central limiter serves classes by priority.
 func throttleReferences(static, ideal []float64, throttleAbove float64) {
 	if sent := floats.Sum(static); sent > throttleAbove {
 		floats.Scale(throttleAbove/sent, static)

@@ -1,11 +1,18 @@
 package demo
 
 import (
-	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 )
+
+func TestAThrottlingOriginLimitsWhatTheReferencesServe(t *testing.T) {
+	static, central := []float64{300, 700}, []float64{300, 700}
+	if throttleReferences(static, central, 500); !slices.Equal(static, []float64{150, 350}) || !slices.Equal(central, []float64{300, 200}) {
+		t.Errorf("got static %v and central %v, want half of each class, and the first class first", static, central)
+	}
+}
 
 func TestAdaptationIsReportedButDoesNotAffectTheVerdict(t *testing.T) {
 	p := fullScript(1000, 1)
@@ -28,7 +35,7 @@ func TestAdaptationIsReportedButDoesNotAffectTheVerdict(t *testing.T) {
 			t.Errorf("want %q and a verdict:\n%s\n%s", want, table(&r), r.Verdict)
 		}
 	}
-	if c := r.Phases[last].Classes[confirmed]; c.Ideal != 100 || math.Abs(c.Static-100*500.0/584) > 1 { // a static split sends 584/s
+	if c := r.Phases[last].Classes[confirmed]; c.Ideal != 100 || c.Static < 99 { // a static split sends only 384/s
 		t.Errorf("of confirmed, the references serve %+v", c)
 	}
 	if before := script(1000, 1); p.setup("").Adapt == "" || before.setup("").Adapt != "" {

@@ -44,8 +44,8 @@ var changeWindows = []time.Duration{100 * time.Millisecond, time.Second}
 // later.
 func changesPlan(limit int64, scale float64) plan {
 	p := script(limit, scale)
-	p.phases = nil
-	p.insurance = 0
+	p.phases, p.pages = nil, false
+	p.burst = 500 * time.Millisecond // shorter than the default, which makes the bound a stricter test
 	p.first = len(p.nodes)
 	p.nodes = append(p.nodes, nodePlan{"jnb", 40, "127.0.0.6"})
 	return p

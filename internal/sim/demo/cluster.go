@@ -86,7 +86,7 @@ func (c *cluster) startOrigin(ctx context.Context) (data string, err error) {
 // setup returns the plan's cluster configuration, without the binary.
 func (p *plan) setup(origin string) rig.ClusterConfig {
 	cfg := rig.ClusterConfig{
-		Name: "demo", Origin: origin, Limit: p.limit, Burst: p.burst, Insurance: 10_000 * p.insurance,
+		Name: "demo", Origin: origin, Limit: p.limit, Burst: p.burst,
 		Tick: p.tick, Term: p.term, Profile: "local",
 	}
 	if p.adapts() {

@@ -1,13 +1,16 @@
 package demo
 
 import (
+	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/sim/load"
 	"github.com/subak-io/subak/internal/sim/rig"
 )
 
@@ -37,7 +40,7 @@ func parse(t *testing.T, i int) *config.Config {
 func TestEveryNodeGetsAConfigurationThatIsValid(t *testing.T) {
 	for i, n := range script(1000, 1).nodes {
 		c := parse(t, i)
-		if c.Node.Name != n.name || len(c.Nodes) != 5 || c.Gossip.Profile != "local" || c.Budgets[0].Insurance != 100_000 ||
+		if c.Node.Name != n.name || len(c.Nodes) != 5 || c.Gossip.Profile != "local" || c.Budgets[0].Insurance != 0 ||
 			!strings.HasPrefix(c.Gossip.Listen.String(), n.host+":") || !strings.HasPrefix(c.Admin.Listen.String(), n.host+":") ||
 			len(c.Gossip.Seeds) != 5 || !strings.HasPrefix(c.Listeners[0].Listen.String(), n.host+":") || c.Listeners[0].TrustedHops != 1 {
 			t.Errorf("%s: %+v", n.name, c)
@@ -48,12 +51,12 @@ func TestEveryNodeGetsAConfigurationThatIsValid(t *testing.T) {
 	}
 }
 
-// idealAllocator returns the allocator that the demo's configuration defines, without insurance.
+// idealAllocator returns the allocator that the demo's configuration defines, in the paper's mode.
 func idealAllocator(t *testing.T) (*allocator.Allocator, []string) {
 	t.Helper()
 	c := parse(t, 0)
 	spec := c.Specs()[0]
-	spec.InsurancePPM = 0 // a limiter with perfect information needs no headroom
+	spec.Mode = allocator.Paper
 	a, err := allocator.New(spec)
 	if err != nil {
 		t.Fatal(err)
@@ -65,11 +68,10 @@ func idealAllocator(t *testing.T) (*allocator.Allocator, []string) {
 	return a, order
 }
 
-func TestTheIdealServesWhatTheAllocatorWouldAtNoLag(t *testing.T) {
+func TestTheCentralLimiterServesWhatTheAllocatorWouldAtNoLag(t *testing.T) {
 	a, order := idealAllocator(t)
 	rapid.Check(t, func(t *rapid.T) {
 		p := script(1000, 1)
-		p.burst = 1 // one nanosecond, so that no tokens carry over between bins
 		offered := newCells(2, 5)
 		demand := make([]allocator.Rate, 10)
 		for k := range offered {
@@ -93,8 +95,26 @@ func TestTheIdealServesWhatTheAllocatorWouldAtNoLag(t *testing.T) {
 				want[k] += float64(min(target[k*5+i], demand[k*5+i])) / float64(allocator.Unit)
 			}
 		}
-		if got := newReferences(&p).ideal(offered, 1); !near(got, want) {
-			t.Fatalf("offered %v: ideal %v, the allocator %v", offered, got, want)
+		if got := centralRates(offered); math.Abs(got[0]-want[0]) > 5 || math.Abs(got[1]-want[1]) > 5 {
+			t.Fatalf("offered %v: the central limiter serves %v, the allocator %v", offered, got, want)
 		}
 	})
+}
+
+// centralRates returns the requests/s by class that the central limiter serves of a steady load. The
+// burst is so short that it adds at most 4/s.
+func centralRates(offered [][]float64) []float64 {
+	const seconds = 5
+	admit := load.Central([]float64{600, 400}, 20*time.Millisecond, 1)
+	served, due := make([]float64, len(offered)), make([]float64, len(offered))
+	for ms := range time.Duration(1000 * seconds) {
+		for k := range offered {
+			for due[k] += sum(offered[k]) / 1000; due[k] >= 1; due[k]-- {
+				if admit(k, ms*time.Millisecond) {
+					served[k] += 1.0 / seconds
+				}
+			}
+		}
+	}
+	return served
 }

@@ -34,7 +34,7 @@ type Options struct {
 	Out io.Writer
 	// Err receives the progress when JSON is set (default: discarded).
 	Err io.Writer
-	// Limit is the budget in requests/s. The demo offers 2.5 times the limit, and the run is void
+	// Limit is the budget in requests/s. The demo offers twice the limit, and the run is void
 	// (inconclusive) if the machine cannot keep up. By default the limit is scaled to the machine,
 	// and a void run is repeated.
 	Limit int64
@@ -139,7 +139,7 @@ func (c *cluster) loadForEver(ctx context.Context) error {
 	p := c.plan
 	p.phases = p.phases[:3]
 	for seed := c.opt.Seed + 1; ctx.Err() == nil; seed++ {
-		g, err := load.New(load.Config{Seed: seed, Phases: p.loadPhases(), Streams: p.streams(c.proxies())})
+		g, err := load.New(load.Config{Seed: seed, Phases: p.loadPhases(), Streams: p.streams(c.proxies(), seed)})
 		if err != nil {
 			return err
 		}

@@ -21,6 +21,7 @@ type Result struct {
 	Seed         uint64        `json:"seed"`
 	Nodes        []NodeResult  `json:"nodes"`
 	Phases       []PhaseResult `json:"phases"`
+	Pages        PageCounts    `json:"pages"`
 	Offered      uint64        `json:"offered"`
 	Admitted     uint64        `json:"admitted"` // got a 2xx response
 	Arrived      uint64        `json:"arrived"`  // at the origin
@@ -42,7 +43,9 @@ type Result struct {
 }
 
 // OK reports whether the run passed and should exit with status 0.
-func (r *Result) OK() bool { return len(r.Broken) == 0 && len(r.Void) == 0 && len(r.Phases) > 0 }
+func (r *Result) OK() bool {
+	return len(r.Broken) == 0 && len(r.Void) == 0 && len(r.Phases) > 0 && !r.Pages.tooFew()
+}
 
 // NodeResult is one node of the cluster.
 type NodeResult struct {
@@ -57,6 +60,7 @@ type PhaseResult struct {
 	Title   string         `json:"title"`
 	Seconds float64        `json:"seconds"`
 	Classes []ClassResult  `json:"classes"`
+	Pages   PageCounts     `json:"pages"` // that began in the phase
 	Windows []WindowResult `json:"windows"`
 	Slower  uint64         `json:"slower"` // arrivals whose transit time exceeded Result.Spread
 	Transit load.Latency   `json:"transit"`
@@ -94,7 +98,7 @@ type ClassResult struct {
 	Errors   map[string]uint64 `json:"errors,omitempty"`
 	Served   float64           `json:"served_percent"`
 	Static   float64           `json:"static_percent"`
-	Ideal    float64           `json:"ideal_percent"`
+	Ideal    float64           `json:"ideal_percent"`   // of the central limiter
 	P99      time.Duration     `json:"admitted_p99_ns"` // the highest p99 latency of any node
 }
 
@@ -136,15 +140,17 @@ func conclude(p *plan, e evidence) Result {
 		}
 		r.Nodes = append(r.Nodes, NodeResult{n.name, n.weight, base})
 	}
-	static, ideal := runReferences(p, e.load)
+	refs := replay(p, &e.load)
+	r.Pages = countPages(p, &e, &refs, 0, p.length())
 	var begin time.Duration
 	for i, ph := range p.phases {
-		pr := PhaseResult{Name: ph.name, Title: ph.title, Seconds: ph.length.Seconds()}
+		pr := PhaseResult{Name: ph.name, Title: ph.title, Seconds: ph.length.Seconds(), Pages: countPages(p, &e, &refs, begin, begin+ph.length)}
+		static, ideal := admittedByClass(p, &refs.static, i), admittedByClass(p, &refs.central, i)
 		if ph.throttleAbove > 0 {
-			throttleReferences(static[i], ideal[i], float64(ph.throttleAbove)*pr.Seconds)
+			throttleReferences(static, ideal, float64(ph.throttleAbove)*pr.Seconds)
 		}
 		for k := range p.classes {
-			pr.Classes = append(pr.Classes, classResult(p, e.load, i, k, static[i][k], ideal[i][k]))
+			pr.Classes = append(pr.Classes, classResult(p, e.load, i, k, static[k], ideal[k]))
 		}
 		addObserved(&pr, p, e, i)
 		r.Phases = append(r.Phases, pr)
@@ -159,35 +165,11 @@ func conclude(p *plan, e evidence) Result {
 	return r
 }
 
-// runReferences feeds the offered load to the two reference limiters, and returns the requests that
-// each would have served, indexed by [phase][class].
-func runReferences(p *plan, l load.Report) (static, ideal [][]float64) {
-	refs := newReferences(p)
-	static, ideal = newCells(len(p.phases), len(p.classes)), newCells(len(p.phases), len(p.classes))
-	bins := 0
-	for _, s := range l.Streams {
-		bins = max(bins, len(s.Offered))
+func admittedByClass(p *plan, l *load.Report, phase int) (admitted []float64) {
+	for k := range p.classes {
+		admitted = append(admitted, float64(l.Sum(k*len(p.nodes), (k+1)*len(p.nodes), phase).Admitted))
 	}
-	phase, end := 0, p.phases[0].length
-	for b := range bins {
-		for middle := l.Bin*time.Duration(b) + l.Bin/2; middle >= end && phase < len(p.phases)-1; {
-			phase++
-			end += p.phases[phase].length
-		}
-		offered := newCells(len(p.classes), len(p.nodes))
-		for k := range p.classes {
-			for i := range p.nodes {
-				s := l.Streams[k*len(p.nodes)+i]
-				offered[k][i] = float64(s.Offered[b] - s.Failed[b])
-			}
-		}
-		st, id := refs.step(offered, l.Bin.Seconds())
-		for k := range p.classes {
-			static[phase][k] += st[k]
-			ideal[phase][k] += id[k]
-		}
-	}
-	return static, ideal
+	return admitted
 }
 
 func classResult(p *plan, l load.Report, phase, k int, static, ideal float64) ClassResult {
@@ -265,21 +247,14 @@ func verdict(r *Result) string {
 		return fmt.Sprintf("no verdict: %s%s", r.Void[0], more(len(r.Void)-1))
 	}
 	fullest, in := r.fullest()
-	var first classSum
-	for _, ph := range r.Phases {
-		if ph.Throttling == nil { // skip the phase in which the origin itself refuses requests
-			first.add(ph.Classes[0])
-		}
-	}
-	return fmt.Sprintf("budget kept: %s/s over %d nodes; the fullest window (%s, %s) had %s of %s allowed requests; %s served: %.1f %% of all offered (static split %.1f %%, ideal %.1f %%)",
-		comma(int(r.Limit)), len(r.Nodes), fullest.Window, in, comma(fullest.Prompt), comma(fullest.Bound),
-		r.Phases[0].Classes[0].Name, percent(float64(first.admitted), first.offered), percent(first.static, first.offered), percent(first.ideal, first.offered))
+	return fmt.Sprintf("budget kept: %s/s over %d nodes; the fullest window (%s, %s) had %s of %s allowed requests\n%s",
+		comma(int(r.Limit)), len(r.Nodes), fullest.Window, in, comma(fullest.Prompt), comma(fullest.Bound), r.Pages.verdict())
 }
 
 // classSum adds up results of classes, in requests.
 type classSum struct {
 	offered, admitted, lost uint64
-	static, ideal           float64
+	ideal                   float64
 	errors                  map[string]uint64
 }
 
@@ -291,7 +266,6 @@ func (s *classSum) add(classes ...ClassResult) {
 		s.offered += c.Offered
 		s.admitted += c.Admitted
 		s.lost += c.Lost
-		s.static += c.Static / 100 * float64(c.Offered)
 		s.ideal += c.Ideal / 100 * float64(c.Offered)
 		for kind, n := range c.Errors {
 			s.errors[kind] += n

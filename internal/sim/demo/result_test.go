@@ -22,16 +22,17 @@ func goodEvidence(p *plan) evidence {
 	bins := int(p.length() / e.load.Bin)
 	for k := range p.classes {
 		for i := range p.nodes {
-			s := load.StreamReport{Offered: make([]uint32, bins), Failed: make([]uint32, bins)}
+			s := load.StreamReport{Offered: make([]uint32, bins), Admitted: make([]uint32, bins), Refused: make([]uint32, bins)}
 			var begin time.Duration
 			for ph, plan := range p.phases {
 				s.Cells = append(s.Cells, goodCell(plan, ph, k, i))
 				c := &s.Cells[ph]
-				each := uint64(plan.length / e.load.Bin)
+				each, decided := uint64(plan.length/e.load.Bin), c.Offered-c.Failed()
 				for b := range each {
-					at := int(begin/e.load.Bin) + int(b)
-					s.Offered[at] = uint32(c.Offered*(b+1)/each - c.Offered*b/each)
-					s.Failed[at] = uint32(c.Failed()*(b+1)/each - c.Failed()*b/each)
+					s.Admitted[int(begin/e.load.Bin)+int(b)] = uint32(decided*(b+1)/each - decided*b/each)
+				}
+				if k == confirmed {
+					s.Pages = append(s.Pages, goodPages(c, begin, plan.length)...)
 				}
 				begin += plan.length
 			}
@@ -46,30 +47,47 @@ func goodEvidence(p *plan) evidence {
 			for _, s := range e.load.Streams {
 				arrivals += s.Cells[ph-1].Admitted
 			}
-			e.watched = append(e.watched, Polled{Polls: 20, PollsFull: 19, SharesSteady: 1000, SharesPeak: 1120, Counters: WindowResult{time.Second, 1400, 1400, 1510}})
+			e.watched = append(e.watched, Polled{Polls: 20, PollsFull: 19, SharesSteady: 1000, SharesPeak: 1120, Counters: WindowResult{time.Second, 1400, 1400, 2010}})
 		}
 		e.origin.Phases = append(e.origin.Phases, origin.PhaseReport{Arrivals: []uint64{arrivals, 0}, Peaks: []int{151, 1361, 10_341}})
 		e.checked.Peaks = append(e.checked.Peaks, []int{150, 1360, 10_340})
 		e.checked.Slower = append(e.checked.Slower, 7)
 	}
-	e.checked.Bound = bound.Report{Level: 480, LevelMax: 514, LevelOK: true}
+	e.checked.Bound = bound.Report{Level: 480, LevelMax: 1014, LevelOK: true}
 	return e
 }
 
-// goodCell returns load counts in which 95 % of the class confirmed and a third of the class
+// pageSize is the number of requests of each page in the evidence.
+const pageSize = 10
+
+// goodPages returns evenly spaced page loads that add up to the counts of c.
+func goodPages(c *load.Cell, begin, length time.Duration) (pages []load.PageLoad) {
+	outcome := load.Admitted
+	if c.Failed() > 0 {
+		outcome = load.Failed
+	}
+	n := time.Duration(c.Offered / pageSize)
+	for j := range n {
+		pages = append(pages, slices.Repeat(load.PageLoad{{At: begin + length*j/n, Took: 3 * time.Millisecond, Outcome: outcome}}, pageSize))
+	}
+	return pages
+}
+
+// goodCell returns load counts in which the class confirmed and two fifths of a flood of the class
 // uncleared are admitted. All requests to a killed node fail.
 func goodCell(plan phasePlan, ph, k, i int) load.Cell {
 	c := load.Cell{Errors: map[string]uint64{}}
 	c.Offered = uint64(plan.rates[k][i] * plan.length.Seconds())
+	if k == confirmed {
+		c.Offered -= c.Offered % pageSize
+	}
 	switch {
 	case plan.kill == i:
 		c.Errors["connection refused"] = c.Offered
-	case ph == 0:
+	case ph == 0, k == confirmed:
 		c.Admitted = c.Offered
-	case k == confirmed:
-		c.Admitted = c.Offered * 95 / 100
 	default:
-		c.Admitted = c.Offered / 3
+		c.Admitted = c.Offered * 2 / 5
 	}
 	c.Refused = c.Offered - c.Admitted - c.Failed()
 	c.AdmittedLatency.P99 = 3 * time.Millisecond
@@ -79,8 +97,8 @@ func goodCell(plan phasePlan, ph, k, i int) load.Cell {
 func TestAGoodRunIsKeptAndReadsWell(t *testing.T) {
 	p := script(1000, 1)
 	r := conclude(&p, goodEvidence(&p))
-	if len(r.Broken)+len(r.Void) > 0 {
-		t.Errorf("broken %q, void %q", r.Broken, r.Void)
+	if !r.OK() {
+		t.Errorf("broken %q, void %q, pages %+v", r.Broken, r.Void, r.Pages)
 	}
 	text := table(&r) + "\n" + r.Verdict + "\n"
 	for _, line := range strings.Split(table(&r), "\n") {
@@ -115,17 +133,17 @@ func TestEachFailureInTheEvidenceIsReported(t *testing.T) {
 		spoil        func(p *plan, e *evidence)
 		broken, void string // substring of the only expected entry in Broken or Void
 	}{
-		{"too many in a window", func(_ *plan, e *evidence) { e.checked.Peaks[2][1] = 1515 },
-			"flood: 1,515 requests reached the origin within 1s, the bound is 1,514", ""},
-		{"exactly the bound", func(_ *plan, e *evidence) { e.checked.Peaks[2][1] = 1514 }, "", ""},
-		{"too many only with the slow ones", func(_ *plan, e *evidence) { e.origin.Phases[2].Peaks[1] = 1515 }, "", ""},
+		{"too many in a window", func(_ *plan, e *evidence) { e.checked.Peaks[2][1] = 2015 },
+			"flood: 2,015 requests reached the origin within 1s, the bound is 2,014", ""},
+		{"exactly the bound", func(_ *plan, e *evidence) { e.checked.Peaks[2][1] = 2014 }, "", ""},
+		{"too many only with the slow ones", func(_ *plan, e *evidence) { e.origin.Phases[2].Peaks[1] = 2015 }, "", ""},
 		{"too many in some other window", func(_ *plan, e *evidence) { e.checked.Bound.LevelOK = false },
 			"480 requests above limit * window", ""},
-		{"too many by the counters", func(_ *plan, e *evidence) { e.watched[4].Counters.Peak = 1511 },
-			"back: the nodes counted 1,511 admissions", ""},
+		{"too many by the counters", func(_ *plan, e *evidence) { e.watched[4].Counters.Peak = 2011 },
+			"back: the nodes counted 2,011 admissions", ""},
 		{"no flood", func(p *plan, e *evidence) {
 			c := &e.load.Streams[len(p.nodes)*uncleared+floodAt].Cells[1]
-			c.Offered, c.Refused, c.Admitted = 9000, 2000, 7000
+			c.Offered, c.Refused, c.Admitted = 10_550, 2000, 8550
 		}, "", "flood: only"},
 		{"most refused for nothing", func(_ *plan, e *evidence) {
 			for i := range e.load.Streams {
@@ -137,7 +155,7 @@ func TestEachFailureInTheEvidenceIsReported(t *testing.T) {
 		{"requests lost", func(_ *plan, e *evidence) {
 			c := &e.load.Streams[2].Cells[0]
 			c.Errors["timeout"], c.Admitted = c.Admitted, 0
-		}, "", "calm: 831 requests got lost with all nodes up (831 timeout)"},
+		}, "", "calm: 350 requests got lost with all nodes up (350 timeout)"},
 		{"the killed node was not missed", func(_ *plan, e *evidence) {
 			for i := range e.load.Streams {
 				c := &e.load.Streams[i].Cells[3]
@@ -199,10 +217,41 @@ func TestTheReferencesAreComputedPerPhase(t *testing.T) {
 			t.Errorf("calm: %s: static %.1f, ideal %.1f, want all served", c.Name, c.Static, c.Ideal)
 		}
 	}
-	// For the class confirmed, the node sin has a base share of 84/s and is offered 549/s. The
-	// static split therefore serves 84/s at sin, plus the entire demand at the other nodes.
-	if c := crowd.Classes[confirmed]; c.Static < 43 || c.Static > 47 || c.Ideal < 88 || c.Ideal > 92 {
-		t.Errorf("crowd: confirmed static %.1f, ideal %.1f; by hand 45 and 90", c.Static, c.Ideal)
+	// For the class confirmed, the node sin has a base share of 84/s and is offered 171/s. In 14 s the
+	// static split serves that base and one burst at sin, plus the 129/s at the other nodes.
+	if c := crowd.Classes[confirmed]; c.Static < 71 || c.Static > 75 || c.Ideal != 100 {
+		t.Errorf("crowd: confirmed static %.1f, ideal %.1f; by hand 73 and 100", c.Static, c.Ideal)
+	}
+}
+
+func TestTheDemoFailsIfClearlyFewerPagesArriveWholeThanAtTheCentralLimiter(t *testing.T) {
+	const killed, ready, throttled = 36 * time.Second, 50 * time.Second, time.Minute
+	for _, c := range []struct {
+		name     string
+		node     int
+		from, to time.Duration // one request is spoiled in each page that begins in between
+		outcome  load.Outcome
+		ok, same bool // same: the pages are left out
+	}{
+		{"a few refusals", crowdAt, 22 * time.Second, 24 * time.Second, load.Refused, true, false},
+		{"many refusals", crowdAt, 22 * time.Second, 30 * time.Second, load.Refused, false, false},
+		{"failures at a running node", crowdAt, killed, ready, load.Failed, false, false},
+		{"failures at the killed node", deadAt, killed, ready, load.Failed, true, true},
+		{"refusals at the killed node once it is ready", deadAt, ready, 52 * time.Second, load.Refused, true, false},
+		{"refusals by the origin", crowdAt, throttled, 2 * throttled, load.Refused, true, true},
+	} {
+		p := fullScript(1000, 1)
+		e := goodEvidence(&p)
+		e.backAt = ready
+		for _, page := range e.load.Streams[c.node].Pages {
+			if c.from <= page.Start() && page.Start() < c.to {
+				page[0].Outcome = c.outcome
+			}
+		}
+		r := conclude(&p, e)
+		if r.OK() != c.ok || strings.Contains(r.Verdict, "\npages BROKEN: ") == c.ok || (r.Pages.Whole == r.Pages.Central) != c.same {
+			t.Errorf("%s: got OK %t with the verdict %q", c.name, r.OK(), r.Verdict)
+		}
 	}
 }
 

@@ -43,7 +43,7 @@ func (c *cluster) runScript(ctx context.Context) (evidence, error) {
 
 // prepare returns the load generator for a plan, and resets the origin's recorded arrivals.
 func (c *cluster) prepare(ctx context.Context, p plan, windows []time.Duration) (*load.Generator, error) {
-	g, err := load.New(load.Config{Seed: c.opt.Seed, Phases: p.loadPhases(), Streams: p.streams(c.proxies()), Late: lateAfter, Bin: seriesBin})
+	g, err := load.New(load.Config{Seed: c.opt.Seed, Phases: p.loadPhases(), Streams: p.streams(c.proxies(), c.opt.Seed), Late: lateAfter, Bin: seriesBin})
 	return g, cmp.Or(err, c.origin.Reset(ctx, origin.Config{Classes: p.classNames(), Windows: windows}))
 }
 

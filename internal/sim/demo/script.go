@@ -41,16 +41,15 @@ type phasePlan struct {
 
 // plan describes the cluster and the phases of a run. It contains no network ports.
 type plan struct {
-	limit int64         // requests/s over all nodes
-	burst time.Duration // bucket size, as time at the bucket's rate
-	// insurance is headroom for the first class, in percent of its demand.
-	insurance int64
-	term      time.Duration // duration of a loan (capacity lease)
-	tick      time.Duration
-	nodes     []nodePlan
-	first     int // how many nodes the cluster begins with; 0 for all
-	classes   []classPlan
-	phases    []phasePlan
+	limit   int64         // requests/s over all nodes
+	burst   time.Duration // bucket size, as time at the bucket's rate
+	pages   bool          // the first class's requests are the pages of visitors
+	term    time.Duration // duration of a loan (capacity lease)
+	tick    time.Duration
+	nodes   []nodePlan
+	first   int // how many nodes the cluster begins with; 0 for all
+	classes []classPlan
+	phases  []phasePlan
 }
 
 // seriesBin is the bin width of the time series of offered requests. Every phase lasts a whole
@@ -65,46 +64,60 @@ const (
 	deadAt  = 1 // fra, a quarter of the weight
 )
 
-// script returns the demo's plan. The high class (confirmed) and the low class (uncleared) always
-// offer 35 % and 20 % of the limit, split over the nodes by weight. The flood adds 150 % of the
-// limit in the low class at one node, and the flash crowd adds 50 % in the high class at another.
-// Then the second largest node is killed for one phase and restarted. scale multiplies the length
-// of every phase.
+// script returns the demo's plan. Visitors load pages in the high class (confirmed) at 15 % of the
+// limit, and the low class (uncleared) offers 20 % in single requests. Both are split over the nodes
+// by weight. The flood adds 150 % of the limit in the low class at one node, and the flash crowd
+// doubles the visitors, with all new ones at another node. Then the second largest node is killed for
+// one phase and restarted. scale multiplies the length of every phase.
 //
-// The burst is 0.5 s instead of the default 1 s. A shorter burst makes the bound a stricter test,
-// but a node that uses its whole share refuses more often. Insurance of 10 % gives the high class
-// some headroom at nodes where the flood would leave none.
+// The budget has the default settings.
 func script(limit int64, scale float64) plan {
 	p := plan{
-		limit: limit, burst: 500 * time.Millisecond, insurance: 10, term: 2 * time.Second, tick: 200 * time.Millisecond,
+		limit: limit, burst: time.Second, term: 2 * time.Second, tick: 200 * time.Millisecond, pages: true,
 		classes: []classPlan{{"confirmed", 60}, {"uncleared", 40}},
 		nodes: []nodePlan{
 			{"ams", 55, "127.0.0.1"}, {"fra", 80, "127.0.0.2"}, {"iad", 95, "127.0.0.3"},
 			{"gru", 45, "127.0.0.4"}, {"sin", 45, "127.0.0.5"},
 		},
 	}
-	const flood, crowd = 1.5, 0.5
-	var weights []int64
-	for _, n := range p.nodes {
-		weights = append(weights, n.weight)
-	}
+	const visitors, others, flood, crowd = 0.15, 0.2, 1.5, 0.15
 	add := func(name, title string, seconds, flood, crowd float64) *phasePlan {
 		length := time.Duration(seconds * scale * float64(time.Second)).Round(seriesBin)
 		ph := phasePlan{name: name, title: title, length: length, kill: -1, start: -1, flood: flood > 0}
-		high, low := load.Surge(limit, weights, flood, crowd)
-		ph.rates = [][]float64{high, low}
+		ph.rates = p.byWeight(visitors, others)
+		ph.rates[uncleared][floodAt] += flood * float64(limit)
+		ph.rates[confirmed][crowdAt] += crowd * float64(limit)
 		p.phases = append(p.phases, ph)
 		return &p.phases[len(p.phases)-1]
 	}
-	add("calm", "every node below its own share", 8, 0, 0)
+	add("calm", "visitors load pages, in the class confirmed", 8, 0, 0)
 	add("flood", "a flood of uncleared at "+p.nodes[floodAt].name, 14, flood, 0)
-	add("crowd", "and a flash crowd of confirmed at "+p.nodes[crowdAt].name, 14, flood, crowd)
+	add("crowd", "and a flash crowd of visitors at "+p.nodes[crowdAt].name, 14, flood, crowd)
 	dead := p.nodes[deadAt].name
 	kill := add("kill", "kill -9 of "+dead+", flood and crowd go on", 10, flood, crowd)
 	kill.kill, kill.down = deadAt, true
 	back := add("back", dead+" starts again", 14, flood, crowd)
 	back.start, back.down = deadAt, true
 	return p
+}
+
+// byWeight returns the rates [class][node] at which each class offers the given fraction of the limit.
+func (p *plan) byWeight(fractions ...float64) [][]float64 {
+	rates := newCells(len(fractions), len(p.nodes))
+	for k, fraction := range fractions {
+		for i, n := range p.nodes {
+			rates[k][i] = fraction * float64(p.limit*n.weight) / float64(p.weights())
+		}
+	}
+	return rates
+}
+
+func newCells(classes, nodes int) [][]float64 {
+	c := make([][]float64, classes)
+	for k := range c {
+		c[k] = make([]float64, nodes)
+	}
+	return c
 }
 
 // initialNodes returns the number of nodes that the cluster starts with.
@@ -140,14 +153,18 @@ func (p *plan) bound(w, spread time.Duration) int {
 }
 
 // streams returns one stream per class and node, at index class*nodes + node.
-func (p *plan) streams(addresses []string) []load.Stream {
+func (p *plan) streams(addresses []string, seed uint64) []load.Stream {
 	var all []load.Stream
 	for k, c := range p.classes {
 		for i, n := range p.nodes {
 			s := load.NewClassStream(n.name, c.name, addresses[i])
-			s.Conns = 24
 			for _, ph := range p.phases {
 				s.Rates = append(s.Rates, ph.rates[k][i])
+			}
+			if p.pages && k == confirmed {
+				s.Visits, s.Rates = load.DrawVisits(seed, i, p.loadPhases(), s.Rates), nil
+			} else {
+				s.Conns = 24
 			}
 			all = append(all, s)
 		}

@@ -25,11 +25,11 @@ func TestTheScriptHasTheExpectedPhasesAndLength(t *testing.T) {
 		confirmed, uncleared float64
 		kill, start          int
 	}{
-		{"calm", 350, 200, -1, -1},
-		{"flood", 350, 1700, -1, -1},
-		{"crowd", 850, 1700, -1, -1},
-		{"kill", 850, 1700, 1, -1},
-		{"back", 850, 1700, -1, 1},
+		{"calm", 150, 200, -1, -1},
+		{"flood", 150, 1700, -1, -1},
+		{"crowd", 300, 1700, -1, -1},
+		{"kill", 300, 1700, 1, -1},
+		{"back", 300, 1700, -1, 1},
 	}
 	for i, w := range want {
 		ph := p.phases[i]
@@ -44,6 +44,23 @@ func TestTheScriptHasTheExpectedPhasesAndLength(t *testing.T) {
 			if d, b := p.phases[0].rates[k][i], p.base(k, i); d > 0.9*b {
 				t.Errorf("calm: %s at %s offers %.0f of its base of %.0f", p.classes[k].name, p.nodes[i].name, d, b)
 			}
+		}
+	}
+}
+
+func TestTheVisitorsOfferTheRatesOfTheScript(t *testing.T) {
+	p := script(1000, 20)
+	streams := p.streams(make([]string, len(p.nodes)), 1)
+	for i, n := range p.nodes {
+		got, want := 0.0, 0.0
+		for _, v := range streams[i].Visits {
+			got += float64(len(v.Page))
+		}
+		for _, ph := range p.phases {
+			want += ph.rates[confirmed][i] * ph.length.Seconds()
+		}
+		if math.Abs(got/want-1) > 0.15 {
+			t.Errorf("%s: got %.0f requests, want about %.0f", n.name, got, want)
 		}
 	}
 }
@@ -63,13 +80,13 @@ func TestTheBasesAddUpToTheLimit(t *testing.T) {
 
 func TestTheBoundIsTheDocumentedOne(t *testing.T) {
 	p := script(1000, 1)
-	// The bound of a 1 s window is 1000/s * (1 s + 0.5 s of burst), plus one request for each of
+	// The bound of a 1 s window is 1000/s * (1 s + 1 s of burst), plus one request for each of
 	// the 10 token buckets. The second case adds 5 ms of variation in transit time.
-	if got := p.bound(time.Second, 0); got != 1510 {
-		t.Errorf("bound of 1 s = %d, want 1510", got)
+	if got := p.bound(time.Second, 0); got != 2010 {
+		t.Errorf("bound of 1 s = %d, want 2010", got)
 	}
-	if got := p.bound(100*time.Millisecond, 5*time.Millisecond); got != 615 {
-		t.Errorf("bound of 100 ms = %d, want 615", got)
+	if got := p.bound(100*time.Millisecond, 5*time.Millisecond); got != 1115 {
+		t.Errorf("bound of 100 ms = %d, want 1115", got)
 	}
 }
 
@@ -81,7 +98,7 @@ func TestTheScriptIsALoadTheGeneratorTakes(t *testing.T) {
 				t.Errorf("scale %g: phase %s of %v", scale, ph.name, ph.length)
 			}
 		}
-		cfg := load.Config{Phases: p.loadPhases(), Streams: p.streams([]string{"127.0.0.1:1", "127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1", "127.0.0.5:1"})}
+		cfg := load.Config{Phases: p.loadPhases(), Streams: p.streams([]string{"127.0.0.1:1", "127.0.0.2:1", "127.0.0.3:1", "127.0.0.4:1", "127.0.0.5:1"}, 1)}
 		if _, err := load.New(cfg); err != nil {
 			t.Error(err)
 		}

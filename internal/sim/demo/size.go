@@ -19,7 +19,7 @@ const (
 
 const (
 	// peakOfferedPercent is the load of the busiest phase, in percent of the limit.
-	peakOfferedPercent = 255
+	peakOfferedPercent = 200
 	// usablePercent is the percentage of the machine's measured capacity that the demo plans to
 	// use. The rest is a margin for the user's other programs, whose load may rise after the
 	// measurement.

@@ -8,7 +8,7 @@ import (
 
 func TestTheLimitScalesWithMachineCapacity(t *testing.T) {
 	p := script(maxLimit, 1)
-	for capacity, want := range map[int64]int64{0: minLimit, 10_000: minLimit, 20_000: 500, 35_000: 900, 36_000: maxLimit, 1e6: maxLimit} {
+	for capacity, want := range map[int64]int64{0: minLimit, 10_000: minLimit, 20_000: 600, 30_000: 900, 31_000: maxLimit, 1e6: maxLimit} {
 		if got := fittingLimit(&p, capacity); got != want {
 			t.Errorf("at %d bare requests/s the limit is %d, want %d", capacity, got, want)
 		}

@@ -11,7 +11,8 @@ import (
 // table is the result as text, at most 100 columns wide.
 func table(r *Result) string {
 	tenths := func(percent float64) string { return fmt.Sprintf("%.1f %%", percent) }
-	served := report.Table{{"phase", "class", "offered", "admitted", "refused", "lost", "served", "static", "ideal"}}
+	served := report.Table{{"phase", "class", "offered", "admitted", "refused", "lost", "served", "static", "central"}}
+	pages := report.Table{{"phase", "pages", "whole", "static", "central", "p95"}}
 	peaks := report.Table{nil}
 	var all classSum
 	var slower uint64
@@ -23,6 +24,9 @@ func table(r *Result) string {
 			served.Add(name, c.Name, count(c.Offered), count(c.Admitted), count(c.Refused), count(c.Lost), tenths(c.Served), tenths(c.Static), tenths(c.Ideal))
 			name = ""
 		}
+		if c := ph.Pages; c.Loaded > 0 {
+			pages.Add(ph.Name, comma(c.Loaded), comma(c.Whole), comma(c.Static), comma(c.Central), short(c.P95))
+		}
 		head, row := []string{"phase"}, []string{ph.Name}
 		for _, w := range ph.Windows {
 			head, row = append(head, w.Window.String()), append(row, w.peakOverBound())
@@ -31,21 +35,28 @@ func table(r *Result) string {
 		peaks.Add(append(row, perSecond(ph.SharesSteady), tenths(100*ph.Counters.used()))...)
 	}
 	text := fmt.Sprintf(`
+Requests:
 %s
 lost      requests that no node decided: %s
 served    the part of the offered requests that was admitted
 static    what a fixed split of the limit over the nodes would have served
-ideal     what one central limiter would have served, knowing every request in advance
+central   what one limiter with the whole budget would have served, without making requests wait
+
+Pages of the visitors, each a burst of 8 to 80 requests of the class confirmed at one node:
+%s
+pages     without those at the killed node until it was ready, or while the origin throttled
+whole     the pages of which every request was served; static and central count the same
+p95       the response time of the served requests, including any wait for tokens
 
 Most requests at the origin in any window / the bound for that window:
 %s
 bound     %s/s * (window + %s burst + %s spread) + %d
-spread    the p99.9 of the time from client to origin; %s slower requests are left out
+spread    the p99.9 of uncleared's time from client to origin; %s slower requests are left out
 shares    the highest sum of the nodes' shares that lasted three polls (--json has single polls too)
 counters  how close the nodes' own counts of admissions came to the bound
 
 No window of any length had more than %s requests above limit * window; %s are allowed.
-`, served.Text("", 1), lostKinds(all), peaks.Text(""),
+`, served.Text("", 1), lostKinds(all), pages.Text(""), peaks.Text(""),
 		comma(int(r.Limit)), time.Duration(r.BurstSeconds*float64(time.Second)), short(r.Spread), r.Extra,
 		count(slower), comma(int(r.Level)), comma(int(r.LevelMax)))
 	if r.BackAfter > 0 {

@@ -10,7 +10,7 @@ import (
 // (inconclusive).
 const (
 	minFlood         = 1.2  // minimum requests decided during a flood, as a multiple of the limit
-	minAdmitted      = 0.8  // requests admitted relative to the ideal limiter, with all nodes up
+	minAdmitted      = 0.8  // requests admitted relative to the central limiter, with all nodes up
 	maxLate          = 0.10 // fraction of requests sent later than lateAfter
 	lateAfter        = 100 * time.Millisecond
 	maxSpread        = time.Second // a larger variation in transit time would loosen the bound of a 10 s window by over 10 %

@@ -76,7 +76,7 @@ func TestCountersGoOnOverARestart(t *testing.T) {
 
 func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 	w := testWatcher(1)
-	// With a limit of 1000/s, a burst of 500 ms and 10 token buckets, 1,510 requests may be
+	// With a limit of 1000/s, a burst of 1 s and 10 token buckets, 2,010 requests may be
 	// admitted between the begin of one poll and the end of another 1 s later.
 	at := func(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 	for _, p := range []struct {
@@ -89,9 +89,9 @@ func TestTheFullestWindowBetweenPollsIsFound(t *testing.T) {
 	}
 	phases, _, _ := w.summary()
 	n := phases[0].Counters
-	// The fullest window lasts from 1 s to 1.51 s. It has 1,220 admissions, and its bound is 1,020.
-	if n.Peak != 1220 || n.Window != 510*time.Millisecond || n.Bound != 1020 {
-		t.Errorf("fullest %+v, want 1220 of 1020 in 510ms", n)
+	// The fullest window lasts from 1 s to 1.51 s. It has 1,220 admissions, and its bound is 1,520.
+	if n.Peak != 1220 || n.Window != 510*time.Millisecond || n.Bound != 1520 {
+		t.Errorf("fullest %+v, want 1220 of 1520 in 510ms", n)
 	}
 }
 
