@@ -59,7 +59,7 @@ package-test: ## the deb from install to purge, under systemd in a clean Debian 
 release: ## test the tag VERSION=vX.Y.Z, then write its packages, chart and notes to bin/release
 	@scripts/release.sh '$(VERSION)'
 
-demo: build ## run five nodes under a flood for a minute, and check that the budget holds
+demo: build ## run five nodes under a flood for a minute, and check that the budget holds and pages arrive whole
 	@$(BIN) demo
 
 # Tests have small heaps, so that by default collections would take a quarter of their time.
@@ -273,6 +273,10 @@ bench-snapshot: ## time and memory of a snapshot's restore and save at three nod
 .PHONY: recovery-test
 recovery-test: released ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
+
+.PHONY: pages-test
+pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: four minutes; RUN=regexp for some, PAGES=file for recorded pages
+	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))'
 
 .PHONY: joint-test
 joint-test: ## check that three real nodes act as one shared bucket at a model provider; four minutes

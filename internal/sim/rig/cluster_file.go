@@ -20,7 +20,11 @@ func (c *Cluster) File(i int, state string) string {
 	var b strings.Builder
 	f := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	n := c.Node(i)
-	f("cluster: {name: %s, state: %s, data_dir: %q}", c.cfg.Name, state, c.Nodes[i].DataDir)
+	single := ""
+	if len(c.Nodes) == 1 {
+		single = ", single: true"
+	}
+	f("cluster: {name: %s, state: %s, data_dir: %q%s}", c.cfg.Name, state, c.Nodes[i].DataDir, single)
 	f("node: {name: %s}", n.Name)
 	f("gossip:")
 	f("  listen: %q", n.Gossip)

@@ -1,0 +1,175 @@
+//go:build pages
+
+package pages
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"sync"
+	"testing"
+	"time"
+
+	"go.uber.org/goleak"
+
+	"github.com/subak-io/subak/internal/sim/origin"
+	"github.com/subak-io/subak/internal/sim/rig"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.Cleanup(rig.BuildSubak())) }
+
+const (
+	burst     = time.Second // the default
+	readyWait = time.Minute
+	// spreadMax caps the tolerance for transit time in the check of the bound. Slower requests are
+	// left out of that check.
+	spreadMax = 250 * time.Millisecond
+)
+
+// Settings for a budget with two classes, and for a listener that takes the class from the path.
+const (
+	twoClasses = "classes: [{name: first, reserve: 60%}, {name: second, reserve: 40%}]"
+	byPath     = `default: {budget: origin, class: second}, rules: [{match: {path: "/first/*"}, budget: origin, class: first}]`
+)
+
+// setup describes a cluster. Every setting that it does not name has its default.
+type setup struct {
+	nodes int
+	limit int64 // requests/s of the budget "origin"
+	// budget and listener are further settings of that budget and of the one listener, and bytes is a
+	// second budget. All are YAML in flow style.
+	budget, listener, bytes string
+	// nginx puts nginx in front of each node, which then only decides.
+	nginx bool
+	// content, if set, responds at the origin, after the arrival is recorded.
+	content http.Handler
+}
+
+// site is a running cluster and its origin.
+type site struct {
+	setup
+	name    string
+	rig     *rig.Rig
+	cluster *rig.Cluster
+	origin  *origin.Origin
+	fronts  []string // where each node's clients connect
+	logs    []string // the log file of each nginx
+}
+
+// start starts the cluster and one node with the whole budget, and waits until both are ready. When
+// the test ends, it checks the bound at both origins.
+func (s setup) start(t *testing.T) (cluster, one *site) {
+	t.Helper()
+	single := s
+	single.nodes = 1
+	cluster, one = s.launch(t, fmt.Sprintf("%d nodes", s.nodes)), single.launch(t, "one node")
+	ctx, cancel := context.WithTimeout(t.Context(), readyWait)
+	defer cancel()
+	for _, site := range []*site{one, cluster} {
+		must(t, site.cluster.AwaitReady(ctx, nil, nil))
+		t.Cleanup(func() { site.checkBound(t) })
+	}
+	return cluster, one
+}
+
+func (s setup) launch(t *testing.T, name string) *site {
+	t.Helper()
+	out := &site{setup: s, name: name}
+	var err error
+	out.origin, err = origin.New(origin.Config{})
+	must(t, err)
+	server := httptest.NewServer(http.HandlerFunc(out.serveOrigin))
+	t.Cleanup(server.Close)
+	out.rig, err = rig.New("pages-")
+	must(t, err)
+	t.Cleanup(func() { out.rig.Close(0) })
+	cfg := rig.ClusterConfig{Binary: rig.Subak(), Policy: func(n rig.ClusterNode) string { return s.policy(n.Proxy, server.URL) }}
+	for i := range s.nodes {
+		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: fmt.Sprint("n", i)})
+	}
+	out.cluster, err = rig.NewCluster(out.rig, cfg)
+	must(t, err)
+	for i := range s.nodes {
+		must(t, out.cluster.Start(i))
+		front := out.cluster.Node(i).Proxy
+		if s.nginx {
+			front = out.startNginx(t, front, server.URL)
+		}
+		out.fronts = append(out.fronts, front)
+	}
+	return out
+}
+
+// policy returns a node's budgets and listener. The listener trusts X-Forwarded-For, in which the load
+// generator names its clients.
+func (s setup) policy(listen, originURL string) string {
+	role := fmt.Sprintf("backends: [{url: %q}]", originURL)
+	if s.nginx {
+		role = "check: {enabled: true, path: /v1/check, refusal_status: 403}, trusted_peers: [127.0.0.1/32]"
+	}
+	return fmt.Sprintf("budgets: [{name: origin, limit: %d/s, %s}, %s]\nlisteners: [{name: edge, listen: %q, trusted_hops: 1, %s, %s}]\n",
+		s.limit, s.budget, s.bytes, listen, role, s.listener)
+}
+
+func (s *site) serveOrigin(w http.ResponseWriter, r *http.Request) {
+	if s.content == nil {
+		s.origin.ServeHTTP(w, r)
+		return
+	}
+	s.origin.ServeHTTP(httptest.NewRecorder(), r)
+	s.content.ServeHTTP(w, r)
+}
+
+// front returns the address for a node's clients. A site of one node gets the clients of all nodes.
+func (s *site) front(node int) string { return s.fronts[node%len(s.fronts)] }
+
+func (s *site) checkBound(t *testing.T) {
+	if err := s.cluster.Crashed(); err != nil {
+		t.Errorf("%s: %v", s.name, err)
+	}
+	seen := s.origin.Report()
+	// Each node has a bucket for each of at most two classes, and a bucket holds at least one request.
+	got, err := s.origin.Check(origin.Expectation{Limit: s.limit, Burst: burst, Slots: int64(2 * s.nodes), Spread: min(seen.Transit.P999, spreadMax)})
+	if err != nil || seen.Arrived() == 0 || !got.Bound.OK() {
+		t.Errorf("%s: the origin must get some requests, and no more than the bound (%v):\n%s", s.name, err, got.Bound)
+		return
+	}
+	t.Logf("%s: bound kept: at most %d requests above limit * window, and %d are allowed; %d of %d were too slow to check",
+		s.name, got.Bound.Level, got.Bound.LevelMax, got.Slower[0], seen.Arrived())
+}
+
+// atBoth calls f for the cluster and for the one node at the same time.
+func atBoth[T any](cluster, one *site, f func(*site) T) (got, reference T) {
+	var wg sync.WaitGroup
+	wg.Go(func() { got = f(cluster) })
+	wg.Go(func() { reference = f(one) })
+	wg.Wait()
+	return got, reference
+}
+
+// program finds a program by one of its names, or skips the test. With CI=true, a missing program
+// fails the test instead.
+func program(t *testing.T, names ...string) string {
+	t.Helper()
+	for _, name := range names {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	text := "no " + names[0] + " on the path; scripts/setup.sh installs it on Debian"
+	if os.Getenv("CI") == "true" {
+		t.Fatal(text)
+	}
+	t.Skip(text)
+	return ""
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
