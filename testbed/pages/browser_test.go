@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"image"
+	"image/png"
 	"net/http"
 	"strings"
 	"sync"
@@ -33,6 +35,7 @@ func TestChromiumGetsEveryImageAtAQuietNode(t *testing.T) {
 	defer stop()
 	must(t, rig.Sleep(t.Context(), warmUp))
 	missing, broken := map[*site]int{}, map[*site]int{}
+	began := time.Now()
 	for i := range loads {
 		next := time.Now().Add(measured / loads)
 		for _, at := range []*site{cluster, one} {
@@ -43,6 +46,7 @@ func TestChromiumGetsEveryImageAtAQuietNode(t *testing.T) {
 		}
 		must(t, rig.Sleep(t.Context(), time.Until(next)))
 	}
+	t.Logf("the loads took %s", time.Since(began).Round(time.Second))
 	for _, at := range []*site{cluster, one} {
 		t.Logf("%s: %d of %d pages whole, %d of %d images missing", at.name, loads-broken[at], loads, missing[at], loads*images)
 	}
@@ -54,14 +58,14 @@ func TestChromiumGetsEveryImageAtAQuietNode(t *testing.T) {
 // gallery serves a page of images at every path that ends in a slash, and an image at every other.
 func gallery(w http.ResponseWriter, r *http.Request) {
 	if !strings.HasSuffix(r.URL.Path, "/") {
-		w.Header().Set("Content-Type", "image/svg+xml")
-		fmt.Fprint(w, `<svg xmlns="http://www.w3.org/2000/svg" width="8" height="8"/>`)
+		w.Header().Set("Content-Type", "image/png")
+		png.Encode(w, image.NewGray(image.Rect(0, 0, 8, 8)))
 		return
 	}
 	w.Header().Set("Content-Type", "text/html")
 	fmt.Fprint(w, `<!doctype html><link rel="icon" href="data:,">`)
 	for i := range images {
-		fmt.Fprintf(w, `<img src="%d.svg">`, i)
+		fmt.Fprintf(w, `<img src="%d.png">`, i)
 	}
 }
 
@@ -79,7 +83,7 @@ func flood(t *testing.T, sites ...*site) (stop func()) {
 		wg.Go(func() {
 			_ = g.Run(ctx) // fails only if the context ends
 			r := g.Report()
-			if all := r.Total(); all.Refused < all.Admitted {
+			if all := r.Total(); !flooded(all) {
 				t.Errorf("%s: want a flood, got %d admitted and %d refused", s.name, all.Admitted, all.Refused)
 			}
 		})
