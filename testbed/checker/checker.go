@@ -83,6 +83,7 @@ var rules = map[scenario.ExpectationKind]rule{
 	scenario.BoundKept:      boundKept,
 	scenario.BoundBroken:    boundBroken,
 	scenario.Served:         single(served),
+	scenario.PagesWhole:     single(pagesWhole),
 	scenario.Simulated:      single(simulated),
 	scenario.Idle:           single(idle),
 	scenario.Silence:        single(silence),

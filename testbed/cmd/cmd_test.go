@@ -29,18 +29,18 @@ func scenarios(t *testing.T) []scenario.Scenario {
 	return all
 }
 
-func TestWithoutNamesTheListIsEverythingButContentionAndAdapt(t *testing.T) {
+func TestWithoutNamesTheListIsEverythingButTheComparisons(t *testing.T) {
 	all := scenarios(t)
 	list, err := choice{}.pick(all)
 	if err != nil || len(list) < 20 {
 		t.Fatalf("%d scenarios (%v)", len(list), err)
 	}
 	for _, s := range list {
-		if s.Group == "contention" || s.Group == "adapt" {
+		if s.Group == "contention" || s.Group == "adapt" || s.Group == "visitors" {
 			t.Errorf("%s is of group %s and was not asked for", s.Name, s.Group)
 		}
 	}
-	if got, want := len(list), len(all)-16-1; got != want {
+	if got, want := len(list), len(all)-16-1-1; got != want {
 		t.Errorf("the list has %d scenarios, want %d with those of takeover and steering", got, want)
 	}
 	ci, err := choice{ci: true}.pick(all)

@@ -201,6 +201,9 @@ func (r *session) newLoad() error {
 			if r.spec.Trace != nil || r.even(class) { // the simulator also spaces a trace's requests evenly
 				s.Arrivals = load.Uniform
 			}
+			if class == r.spec.Visitors {
+				s.Visits, s.Rates, s.Conns = load.DrawVisits(r.seed, i, cfg.Phases, s.Rates), nil, 0
+			}
 			cfg.Streams = append(cfg.Streams, s)
 		}
 	}

@@ -39,6 +39,7 @@ func (c *validator) check() {
 	c.cluster()
 	c.backends()
 	c.keys()
+	c.visitors()
 	c.load()
 	seen := map[string]bool{}
 	for i := range c.s.Faults {
@@ -170,6 +171,20 @@ func (c *validator) cluster() {
 	}
 	within(c, "links.loss", c.s.Links.Loss, 0, config.Whole, "write a percentage")
 	within(c, "links.jitter", c.s.Links.Jitter, 0, 10*time.Second, "write such as 20ms")
+}
+
+func (c *validator) visitors() {
+	s := c.s
+	switch {
+	case s.Visitors == "":
+		if slices.ContainsFunc(s.Expectations, func(e Expectation) bool { return e.Kind == PagesWhole }) {
+			c.Fault("visitors", "is missing, but a claim is about pages", "name the class that loads pages")
+		}
+	case s.Trace != nil:
+		c.Fault("visitors", "stands beside a trace", "remove one of the two")
+	default:
+		c.known("visitors", "class", s.Visitors, c.classes)
+	}
 }
 
 func (c *validator) load() {

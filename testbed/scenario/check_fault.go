@@ -188,6 +188,7 @@ var expectationKinds = map[ExpectationKind]kindFields{
 	KeysAtHand:     {needs: []string{"least"}},
 	BoundBroken:    {needs: []string{"least"}},
 	Served:         {needs: []string{"least"}, allows: []string{"class", "nodes", "phase"}},
+	PagesWhole:     {needs: []string{"least"}, allows: []string{"phase"}},
 	Simulated:      {needs: []string{"class", "most"}},
 	Used:           {needs: []string{"fault"}, allows: []string{"least"}, about: []FaultKind{Partition, Isolate}},
 	OwnBase:        {needs: []string{"fault", "nodes"}, about: []FaultKind{Partition, Isolate, OneWay}},

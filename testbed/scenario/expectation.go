@@ -50,6 +50,10 @@ const (
 	// Served expects that running nodes admitted at least the percentage Least of the requests
 	// offered to them. Class, Nodes and Phase select the requests.
 	Served ExpectationKind = "served"
+	// PagesWhole expects that the visitors get at least the percentage Least of the whole pages
+	// that one central limiter would serve from the same arrivals, at the initial limit. Phase
+	// selects the pages by their start.
+	PagesWhole ExpectationKind = "pages-whole"
 	// Simulated expects that real nodes admit nearly as many of Class's requests as an offline run
 	// of the allocator on the same demand trace. The offline run allocates each cycle from the
 	// previous cycle's demand. The real nodes may be up to Most percentage points lower.

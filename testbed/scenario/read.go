@@ -103,9 +103,12 @@ func (s *Scenario) fill() {
 }
 
 // ByDefault reports whether the scenario runs when none is named on the command line. The default
-// list must fit in 25 minutes, so it excludes two groups: "contention", which compares with the
-// simulator, and "adapt", which compares adaptive and fixed limits.
-func (s *Scenario) ByDefault() bool { return s.Group != "contention" && s.Group != "adapt" }
+// list must fit in 25 minutes, so it excludes three groups: "contention", which compares with the
+// simulator, "adapt", which compares adaptive and fixed limits, and "visitors", which compares with a
+// central limiter.
+func (s *Scenario) ByDefault() bool {
+	return !slices.Contains([]string{"contention", "adapt", "visitors"}, s.Group)
+}
 
 // Lists reports whether the scenario has the variant.
 func (s *Scenario) Lists(v evidence.Variant) bool {

@@ -68,6 +68,9 @@ type Scenario struct {
 	// Links adds jitter and loss to every link between nodes for the entire run.
 	Links Rule `yaml:"links"`
 
+	// Visitors names a class whose load is sent as pages: bursts of 8 to 80 requests at one node,
+	// which add up to the load's rate. Default none.
+	Visitors string `yaml:"visitors"`
 	// Load is offered during the entire run.
 	Load []Load `yaml:"load"`
 	// Phases divide the run. Required unless there is a Trace.
