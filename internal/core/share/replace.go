@@ -38,6 +38,7 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 func (s *Set) Replace(now int64, budgets []*Budget) {
 	old := s.budgets
 	s.budgets = budgets
+	s.readSizing(now)
 	for _, b := range budgets {
 		if b.Limiter == nil {
 			b.Limiter = enforce.NewLimiter(b.shape, now)
@@ -68,12 +69,12 @@ func (s *Set) Retire(now int64) {
 }
 
 // Resized reports whether the budgets must be rebuilt because the node's configuration file gives
-// them different periods, costs or adapt settings.
+// them different periods, costs, adapt settings or modes.
 func (s *Set) Resized(present *epoch.Document) bool {
 	return slices.ContainsFunc(s.budgets, func(b *Budget) bool {
 		size := s.node.File.SizeOf(present, b.Doc)
 		cost, pace := s.sized(b.Doc, size)
-		return size.Adapt != b.Adapt || cost != b.shape.LargestCost || pace != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
+		return b.Doc.SpecWith(size).Mode != b.Spec.Mode || size.Adapt != b.Adapt || cost != b.shape.LargestCost || pace != b.Pace() || b.rewritten(s.node.File, present, s.node.Pos)
 	})
 }
 
@@ -86,20 +87,21 @@ func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace
 	// A budget with per-node caps gets no shared bucket, because transferred tokens could exceed a
 	// class's cap at one node.
 	if size.SharedBucket && size.Period > time.Second && doc.Burst == enforce.DefaultBurst && doc.Spec.Caps == nil {
-		pace = pace.WithSharedBucket()
+		pace = pace.WithPeriodBucket()
 	}
 	return largestCost, pace
 }
 
 func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budget, error) {
 	doc, file := &all.Budgets[index], s.node.File
-	alloc, err := allocator.New(doc.Spec)
+	spec := doc.SpecWith(file.SizeOf(all, doc))
+	alloc, err := allocator.New(spec)
 	if err != nil {
 		return nil, err
 	}
 	k, n := alloc.Classes(), alloc.Nodes()
 	b := &Budget{
-		Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Alloc: alloc, written: writtenOf(file, all, doc), Adapt: file.SizeOf(all, doc).Adapt,
+		Name: doc.Name, Index: index, InTurn: -1, Doc: doc, Spec: spec, Alloc: alloc, written: writtenOf(file, all, doc), Adapt: file.SizeOf(all, doc).Adapt,
 		Target: make([]allocator.Rate, k*n), Total: make([]allocator.Rate, n),
 		static: make([]allocator.Rate, k), zero: make([]allocator.Rate, k*n),
 	}
