@@ -156,6 +156,10 @@ func TestEachFailureInTheEvidenceIsReported(t *testing.T) {
 			c := &e.load.Streams[2].Cells[0]
 			c.Errors["timeout"], c.Admitted = c.Admitted, 0
 		}, "", "calm: 350 requests got lost with all nodes up (350 timeout)"},
+		{"requests lost to the kill that follows", func(_ *plan, e *evidence) {
+			c := &e.load.Streams[deadAt].Cells[2]
+			c.Errors["connection lost"], c.Admitted = c.Admitted, 0
+		}, "", ""},
 		{"the killed node was not missed", func(_ *plan, e *evidence) {
 			for i := range e.load.Streams {
 				c := &e.load.Streams[i].Cells[3]

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/subak-io/subak/internal/sim/load"
 )
 
 // Thresholds for a meaningful demo run. A run that misses one of them is reported as void
@@ -23,7 +25,7 @@ func voidReasons(r *Result, p *plan, e evidence) []string {
 	var why []string
 	because := func(format string, args ...any) { why = append(why, fmt.Sprintf(format, args...)) }
 	for i, ph := range r.Phases {
-		voidPhase(p.phases[i], ph, float64(r.Limit), because)
+		voidPhase(p.phases[i], ph, float64(r.Limit), lostToNextKill(p, &e.load, i), because)
 	}
 	why = append(why, tooBusy(r.Late+r.Overflow, r.Offered, r.Spread)...)
 	if r.Arrived < r.Admitted {
@@ -38,7 +40,18 @@ func voidReasons(r *Result, p *plan, e evidence) []string {
 	return why
 }
 
-func voidPhase(plan phasePlan, ph PhaseResult, limit float64, because func(string, ...any)) {
+// lostToNextKill returns the requests of a phase that failed at the node that is killed when the phase
+// ends. A whole page may be waiting there for tokens.
+func lostToNextKill(p *plan, l *load.Report, phase int) (n uint64) {
+	if next := phase + 1; next < len(p.phases) && p.phases[next].kill >= 0 {
+		for k := range p.classes {
+			n += l.Streams[k*len(p.nodes)+p.phases[next].kill].Cells[phase].Failed()
+		}
+	}
+	return n
+}
+
+func voidPhase(plan phasePlan, ph PhaseResult, limit float64, excused uint64, because func(string, ...any)) {
 	var sum classSum
 	sum.add(ph.Classes...)
 	offered, admitted, lost, ideal := sum.offered, sum.admitted, sum.lost, sum.ideal
@@ -57,7 +70,7 @@ func voidPhase(plan phasePlan, ph PhaseResult, limit float64, because func(strin
 	case plan.down, plan.throttleAbove > 0:
 	case float64(admitted) < minAdmitted*ideal:
 		because("%s: only %s of some %s requests were admitted", ph.Name, comma(int(admitted)), comma(int(ideal)))
-	case float64(lost) > maxLost*float64(offered):
+	case float64(lost-excused) > maxLost*float64(offered):
 		because("%s: %s requests got lost with all nodes up (%s)", ph.Name, comma(int(lost)), kinds(sum.errors))
 	}
 }
