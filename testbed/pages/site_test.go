@@ -24,8 +24,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m, goleak.Cleanup(rig.BuildS
 const (
 	burst     = time.Second // the default
 	readyWait = time.Minute
-	// spreadMax caps the tolerance for transit time in the check of the bound. Slower requests are
-	// left out of that check.
+	// spreadMax caps the tolerance for transit time in the check of the bound. Slower requests count
+	// only in the total of the run.
 	spreadMax = 250 * time.Millisecond
 )
 
@@ -70,6 +70,9 @@ func (s setup) start(t *testing.T) (cluster, one *site) {
 	defer cancel()
 	for _, site := range []*site{one, cluster} {
 		must(t, site.cluster.AwaitReady(ctx, nil, nil))
+	}
+	for _, site := range []*site{one, cluster} {
+		must(t, site.origin.Reset(origin.Config{}))
 		t.Cleanup(func() { site.checkBound(t) })
 	}
 	return cluster, one
@@ -132,12 +135,18 @@ func (s *site) checkBound(t *testing.T) {
 	}
 	seen := s.origin.Report()
 	// Each node has a bucket for each of at most two classes, and a bucket holds at least one request.
-	got, err := s.origin.Check(origin.Expectation{Limit: s.limit, Burst: burst, Slots: int64(2 * s.nodes), Spread: min(seen.Transit.P999, spreadMax)})
+	slots := int64(2 * s.nodes)
+	got, err := s.origin.Check(origin.Expectation{Limit: s.limit, Burst: burst, Slots: slots, Spread: min(seen.Transit.P999, spreadMax)})
 	if err != nil || seen.Arrived() == 0 || !got.Bound.OK() {
 		t.Errorf("%s: the origin must get some requests, and no more than the bound (%v):\n%s", s.name, err, got.Bound)
 		return
 	}
-	t.Logf("%s: bound kept: at most %d requests above limit * window, and %d are allowed; %d of %d were too slow to check",
+	// A request that waited for tokens looks slow, so the check above leaves it out. This one does not.
+	if most := uint64(float64(s.limit)*(seen.Elapsed+burst).Seconds()) + uint64(slots); seen.Arrived() > most {
+		t.Errorf("%s: the origin got %d requests in %s, and the bound is %d", s.name, seen.Arrived(), seen.Elapsed, most)
+		return
+	}
+	t.Logf("%s: bound kept: at most %d requests above limit * window, and %d are allowed; %d of %d count only in the total",
 		s.name, got.Bound.Level, got.Bound.LevelMax, got.Slower[0], seen.Arrived())
 }
 
