@@ -215,8 +215,13 @@ func TestUsageThatMayBeIncompleteSaysWhy(t *testing.T) {
 			nodes[0].driver.Accept(nil)
 		},
 		"node.key_table was full": func(w *world, nodes []fullNode) {
-			for i := range 2 * w.shards {
-				nodes[0].send(fmt.Sprint(i), 1)
+			// More keys than all tables hold together overflow a table however the keys are hashed,
+			// and even if no count is replicated before the tables grow.
+			for i := range len(nodes)*w.shards + 1 {
+				nodes[0].send(fmt.Sprint("new-", i), 1)
+			}
+			if countsDropped(nodes) == 0 {
+				w.t.Fatal("no table has dropped a count")
 			}
 			w.shards *= 10
 			w.join(nodes...)
@@ -230,13 +235,23 @@ func TestUsageThatMayBeIncompleteSaysWhy(t *testing.T) {
 			}
 		},
 	} {
-		inWorld(t, func(w *world) {
-			w.shards = 50
-			nodes := w.lateInJanuary(10, false)
-			sendAsCustomers(nodes)
-			nodes[0].expectUsage("this", `idle "quoted"`, "0 0?")
-			fault(w, nodes)
-			nodes[0].expectUsage("this", "idle", "0?", why)
+		t.Run(why, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.shards = 50
+				nodes := w.lateInJanuary(10, false)
+				sendAsCustomers(nodes)
+				nodes[0].expectUsage("this", `idle "quoted"`, "0 0?")
+				fault(w, nodes)
+				nodes[0].expectUsage("this", "idle", "0?", why)
+			})
 		})
 	}
+}
+
+func countsDropped(nodes []fullNode) (dropped int64) {
+	for _, n := range nodes {
+		s, _ := n.Status()
+		dropped += s.Evicted + s.Uncounted
+	}
+	return dropped
 }
