@@ -19,7 +19,7 @@ type Plan struct {
 	// MonthEndsIn is the time from the start of the run to the end of the calendar month. It
 	// applies only to a [Cluster] that controls its clock.
 	MonthEndsIn time.Duration
-	// Mixed runs some nodes on the last release, which has neither prices nor bills.
+	// Mixed runs some nodes on a release, and uses neither prices nor bills.
 	Mixed bool
 	Steps []Step
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,26 +23,30 @@ var campaignSeed = flag.Uint64("campaign-seed", 0, "the seed of the campaign on 
 
 func TestCampaignOnRealProcesses(t *testing.T) {
 	t.Parallel()
-	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 1), false))
+	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 1), false), "")
 }
 
-func TestCampaignBesideTheLastRelease(t *testing.T) {
+func TestCampaignBesideEachReleaseWithKeyLimits(t *testing.T) {
+	const firstWithKeyLimits = 2 // the index of v0.3.0 in .ci/released
 	t.Parallel()
-	runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2), true))
+	dirs, err := exec.CommandContext(t.Context(), "../../scripts/released.sh").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range strings.Split(strings.TrimSpace(string(dirs)), "\n")[firstWithKeyLimits:] {
+		t.Run(filepath.Base(dir)[:7], func(t *testing.T) {
+			t.Parallel()
+			runCampaign(t, nodes.GenerateShort(cmp.Or(*campaignSeed, 2), true), filepath.Join(dir, "subak"))
+		})
+	}
 }
 
-func runCampaign(t *testing.T, plan *nodes.Plan) {
+func runCampaign(t *testing.T, plan *nodes.Plan, release string) {
 	t.Log(plan)
-	c := &processes{Fleet: fleet.New(t, ""), t: t, transport: &http.Transport{MaxIdleConnsPerHost: 8}, released: map[int]bool{}}
+	c := &processes{Fleet: fleet.New(t, ""), t: t, transport: &http.Transport{MaxIdleConnsPerHost: 8}, release: release, released: map[int]bool{}}
 	t.Cleanup(c.transport.CloseIdleConnections)
 	for machine := range plan.Nodes {
 		c.nodes = append(c.nodes, c.Node(history.Name(machine)))
-	}
-	if plan.Mixed {
-		dirs, err := exec.CommandContext(t.Context(), "../../scripts/released.sh").Output()
-		c.check(err)
-		lines := strings.Split(strings.TrimSpace(string(dirs)), "\n")
-		c.release = lines[len(lines)-1] + "/subak"
 	}
 	pauses := c.WatchPauses()
 	h, err := nodes.Run(plan, c)
@@ -64,7 +69,7 @@ type processes struct {
 	t         *testing.T
 	nodes     []*fleet.Node
 	transport *http.Transport
-	release   string       // the binary of the last release, or "" to run only the current build
+	release   string       // the binary of a release, or "" to run only the current build
 	released  map[int]bool // for each machine, whether its last process ran the release
 }
 
