@@ -130,7 +130,11 @@ func filesOfInit(t *testing.T, old release) (dirs []string) {
 	if _, err := os.Stat(packageDir(old.source, "internal/admin/scaffold", "internal/starter")); err != nil {
 		return nil
 	}
-	for _, job := range []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway"} {
+	jobs := []string{"limit", "per-client", "per-key", "fair", "nginx", "haproxy", "caddy", "traefik", "envoy", "gateway"}
+	if old.version >= v040 {
+		jobs = append(jobs, "api")
+	}
+	for _, job := range jobs {
 		dir := filepath.Join(t.TempDir(), job)
 		must(t, os.Mkdir(dir, 0o700))
 		cmd := exec.Command(old.binary, "init", "--yes", "--job", job)

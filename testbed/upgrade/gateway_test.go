@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
-	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -41,6 +40,8 @@ type gateway struct {
 	*fleet.Fleet
 	t      *testing.T
 	served int64 // number of calls served for the team search
+	// restored is set once the state has come from a snapshot, after which the bill is incomplete.
+	restored bool
 }
 
 func teamKey(team string) string { return "sk-team-" + team + "-7Kq2mZ9xW4vB8nR3tY6pL1cD5" }
@@ -116,7 +117,7 @@ func (g *gateway) checkState() {
 	for _, limit := range keyLimits {
 		want = append(want, fmt.Sprintf("%s: %d %% used", limit, g.served))
 	}
-	want = append(want, fmt.Sprintf("bill: $%d.00, complete: true", g.served), fmt.Sprintf("search: %d calls", g.served))
+	want = append(want, fmt.Sprintf("bill: $%d.00, complete: %v", g.served, !g.restored), fmt.Sprintf("search: %d calls", g.served))
 	for _, n := range g.Running() {
 		var got []string
 		eventually(func() bool { got = g.stateAt(n); return slices.Equal(got, want) })
@@ -149,6 +150,9 @@ func (g *gateway) stateAt(n *fleet.Node) (lines []string) {
 	}
 	bill, err := n.Admin.Usage(t.Context(), "")
 	must(t, err)
+	if g.restored {
+		bill.Gaps = nil
+	}
 	lines = append(lines, fmt.Sprintf("bill: $%s, complete: %v%s", bill.USD, bill.Complete, strings.Join(bill.Gaps, "; ")))
 	for _, l := range bill.Lines {
 		lines = append(lines, fmt.Sprintf("%s: %d calls", l.Team, l.Calls))
@@ -161,9 +165,8 @@ func (g *gateway) stateAt(n *fleet.Node) (lines []string) {
 func TestUpgradeKeepsKeyCountsOverridesAndBillsOnDisk(t *testing.T) {
 	since(t, v030, func(t *testing.T, old release) {
 		g := newGateway(t, listed)
-		file := g.Config
 		for i, binary := range []string{old.binary, present, old.binary} {
-			g.Config = strings.Replace(file, "gossip: {", fmt.Sprintf("gossip: {keys: [%q], ", rig.NewKey()), 1)
+			g.changeGossipKey()
 			o := fleet.Options{Disk: true, Binary: binary}
 			if i == 0 {
 				o.Flags = first

@@ -26,10 +26,14 @@ const (
 	v010 = iota
 	v020
 	v030
+	v040
 )
 
 // release is a released commit, unpacked and built.
-type release struct{ source, binary string }
+type release struct {
+	version        int // such as v030
+	source, binary string
+}
 
 // since runs a subtest for the given release and for each later one, all in parallel.
 func since(t *testing.T, first int, test func(*testing.T, release)) {
@@ -40,10 +44,10 @@ func since(t *testing.T, first int, test func(*testing.T, release)) {
 // already have.
 func between(t *testing.T, first, last int, test func(*testing.T, release)) {
 	t.Parallel()
-	for _, dir := range releases(t)[first : last+1] {
+	for i, dir := range releases(t)[first : last+1] {
 		t.Run(filepath.Base(dir)[:7], func(t *testing.T) {
 			t.Parallel()
-			test(t, release{filepath.Join(dir, "src"), filepath.Join(dir, "subak")})
+			test(t, release{first + i, filepath.Join(dir, "src"), filepath.Join(dir, "subak")})
 		})
 	}
 }

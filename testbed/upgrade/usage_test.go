@@ -7,6 +7,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
@@ -20,18 +21,23 @@ func awaitClusterUsage(t *testing.T, f *fleet.Fleet, n *fleet.Node, admitted tal
 		if err != nil || all.Tenants == nil {
 			return false
 		}
-		used := tally{}
-		for _, l := range all.Tenants.Lines {
-			if l.Total.Used != 0 {
-				used[l.Name] += int(l.Total.Used)
-			}
-		}
+		used := usedByName(all.Tenants)
 		if now := fmt.Sprint(used, all.Tenants.Gaps); now != last {
 			last = now
 			t.Logf("%s reports %s", n.Name, now)
 		}
 		return all.Tenants.Complete && maps.Equal(used, admitted)
 	})
+}
+
+func usedByName(usage *api.TenantUsage) tally {
+	used := tally{}
+	for _, l := range usage.Lines {
+		if l.Total.Used != 0 {
+			used[l.Name] += int(l.Total.Used)
+		}
+	}
+	return used
 }
 
 // Without disks, the usage totals are handed to the next node at each step, in every combination of

@@ -1,0 +1,166 @@
+//go:build release
+
+package upgrade
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/model/api"
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+// These tests check the holds and bans that v0.4.0 introduced, and version 2 of the epoch, which
+// their key limits need.
+
+const (
+	limitAPIFile = listed + `
+node: {key_wait: 1s}
+gossip: {tick: 100ms, term: 1s}
+budgets: [{name: origin, limit: 3000/s}]
+limit_api: {listen: "$LISTENER"}
+`
+	// holdLimits has every field and form that needs version 2 of the epoch.
+	holdLimits = `
+key_limits:
+  - {name: export, concurrent: %d}
+  - {name: words, limit: 1000/hour}
+  - name: login
+    per: {header: X-Key}
+    match: [{path: /login}, {path: /token, without_header: [Cookie]}]
+    limit: 2/hour
+    count_status: [401]
+    ban: 2h
+`
+)
+
+func newLimitAPI(t *testing.T, binary string) *gateway {
+	g := &gateway{Fleet: fleet.New(t, limitAPIFile+fmt.Sprintf(holdLimits, 1)), t: t}
+	g.startListed(binary, first...)
+	return g
+}
+
+// send returns the status code and the body of the response from a node's listener.
+func send(t *testing.T, n *fleet.Node, route, key, body string) (int, string) {
+	t.Helper()
+	method, path, _ := strings.Cut(route, " ")
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.Listener+path, strings.NewReader(body))
+	must(t, err)
+	if req.Header.Set("Content-Type", "application/json"); key != "" {
+		req.Header.Set("Authorization", "Bearer "+key)
+	}
+	resp, err := (&http.Client{Timeout: patience}).Do(req)
+	must(t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	must(t, err)
+	return resp.StatusCode, string(text)
+}
+
+// decision is a response of the limit API.
+type decision struct {
+	Allowed, Open bool
+	Used          int
+	Cause, Hold   string
+}
+
+// decide posts to a route of the limit API. The format is that of the fields of a JSON object.
+func decide(t *testing.T, n *fleet.Node, route, format string, args ...any) (d decision) {
+	t.Helper()
+	code, body := send(t, n, "POST /v1/"+route, "", "{"+fmt.Sprintf(format, args...)+"}")
+	if code != http.StatusOK {
+		t.Fatalf("%s, version %s, responds to %s with %d %s", n.Name, n.Status().Version, route, code, body)
+	}
+	must(t, json.Unmarshal([]byte(body), &d))
+	return d
+}
+
+// A program may take a hold before a deploy and settle it afterwards.
+func TestUpgradeSettlesTheHoldsOfTheOtherVersion(t *testing.T) {
+	since(t, v040, func(t *testing.T, old release) {
+		g := newLimitAPI(t, old.binary)
+		ams, fra, sin := g.Node("ams"), g.Node("fra"), g.Node("sin")
+		for round, binary := range []string{present, old.binary} {
+			const export, words = `"name": "export", "key": "k%d", "ttl": "1h"`, `"name": "words", "key": "k%d", "cost": %d, "ttl": "1h", "estimate": %v`
+			slot, estimate := decide(t, ams, "limit", export, round), decide(t, ams, "limit", words, round, 500, true)
+			byNetwork(g, binary)
+
+			if d := decide(t, fra, "limit", export, round); d.Cause != "concurrent" {
+				t.Errorf("%s: beside the held slot, a call gets %+v", binary, d)
+			}
+			if !decide(t, fra, "renew", `"hold": %q, "ttl": "1h"`, slot.Hold).Open || !decide(t, sin, "settle", `"hold": %q`, slot.Hold).Open {
+				t.Errorf("%s does not find the hold of a slot", binary)
+			}
+			if d := decide(t, fra, "limit", export, round); !d.Allowed {
+				t.Errorf("%s: after the slot was freed, a call gets %+v", binary, d)
+			}
+			for _, want := range []bool{true, false} {
+				if got := decide(t, sin, "settle", `"hold": %q, "cost": 70`, estimate.Hold).Open; got != want {
+					t.Errorf("%s: the hold of an estimate is open: %v, want %v", binary, got, want)
+				}
+			}
+			if d := decide(t, fra, "limit", words, round, 0, false); d.Used != 70 {
+				t.Errorf("%s: the settled key has used %d, want 70", binary, d.Used)
+			}
+		}
+	})
+}
+
+// The nodes' files keep one slot for each key, so the nodes know of more slots only from the epoch.
+func TestUpgradeKeepsVersion2OfTheEpochAndBans(t *testing.T) {
+	since(t, v040, func(t *testing.T, old release) {
+		for name, by := range map[string]transfer{"disks": byDisks, "network": byNetwork} {
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				g := newLimitAPI(t, old.binary)
+				for round, binary := range []string{present, old.binary} {
+					slots, key := round+2, fmt.Sprint("k", round)
+					want := g.changeSlots(slots)
+					g.ban(key)
+					by(g, binary)
+					for _, n := range g.Running() {
+						if got := n.Status().Epoch; got != want {
+							t.Errorf("%s has the epoch %+v, want %+v", binary, got, want)
+						}
+						if d := decide(t, n, "limit", `"name": "login", "key": %q`, key); d.Cause != "banned" {
+							t.Errorf("%s: a banned key gets %+v", binary, d)
+						}
+					}
+					for i := range slots + 1 {
+						if d := decide(t, g.Running()[i%nodes], "limit", `"name": "export", "key": %q`, key); d.Allowed != (i < slots) {
+							t.Errorf("%s: with %d slots, call %d gets %+v", binary, slots, i+1, d)
+						}
+					}
+				}
+			})
+		}
+	})
+}
+
+// changeSlots changes the limit export, and returns the new epoch once it is in force at all nodes.
+func (g *gateway) changeSlots(slots int) (epoch api.Epoch) {
+	ams := g.Node("ams")
+	before := ams.Status().Epoch.Version
+	_, err := ams.Admin.Change(g.t.Context(), api.ChangeRequest{File: fmt.Sprintf(holdLimits, slots), Revert: true})
+	must(g.t, err)
+	for _, n := range g.Running() {
+		g.Await(n.Name+" has the change", func() bool { epoch = n.Status().Epoch; return epoch.Version > before && epoch.Active })
+	}
+	return epoch
+}
+
+// ban fails the two logins that a key is allowed, and tries a third.
+func (g *gateway) ban(key string) {
+	ams := g.Node("ams")
+	login := func() decision { return decide(g.t, ams, "limit", `"name": "login", "key": %q`, key) }
+	for range 2 {
+		decide(g.t, ams, "settle", `"hold": %q, "status": 401`, login().Hold)
+	}
+	if d := login(); d.Allowed {
+		g.t.Fatalf("a third login gets %+v", d)
+	}
+}
