@@ -295,7 +295,7 @@ sdk-figures: ## run sdk-test and also check its delays and utilization; needs tw
 	@$(MAKE) --no-print-directory sdk-test TAGS=figures FLAGS=-timing
 
 .PHONY: clients-test
-clients-test: ## lint and build the Node.js and Python clients, and run them against real nodes and beside Redis; RUN=regexp for some
+clients-test: released ## lint and build the Node.js and Python clients, and run them and those of each release against real nodes and beside Redis; RUN=regexp for some
 	@SETUP_WITH=clients scripts/setup.sh
 	@scripts/clients-test.sh '$(VERSION)' -run '$(RUN)'
 
