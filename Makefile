@@ -24,7 +24,7 @@ export GOFLAGS     += -trimpath
 .PHONY: help setup build demo demo-short changes test test-long race baseline fuzz-smoke bench golden lint fmt sim demo-changes demo-tokens sim-timed \
     sim-smoke mutants explore figures scale evaluation evaluation-check bench-peers bench-peers-smoke bench-gateway recorded recorded-prices quota-floods testbed testbed-ci testbed-check contention docker ci clean
 
-EVERYDAY = build demo test lint fmt reference ci sim mutants bench-peers install clean
+EVERYDAY = build demo test lint fmt reference ci ci-full sim mutants bench-peers install clean
 
 help: ## list the everyday targets
 	@for target in $(EVERYDAY); do sed -n "s/^$$target:.*## /$$target\t/p" $(MAKEFILE_LIST); done | $(COLUMNS_OF_HELP)
@@ -63,13 +63,13 @@ demo: build ## run five nodes under a flood for a minute, and check that the bud
 	@$(BIN) demo
 
 # Tests have small heaps, so that by default collections would take a quarter of their time.
-test test-long race bench-once: export GOGC := 400
+test test-long test-repeat race bench-once: export GOGC := 400
 # Run more packages than there are cores, since many tests mostly wait. make lint runs vet.
 GO_TEST = $(GO) test -shuffle=on -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + $(if $(RACE),1,2)))
 # All packages, the slowest first, so that no core is idle at the end.
 SLOW_FIRST = ./testbed/scaling ./testbed/proxies ./internal/admin/web ./testbed/... ./...
 
-test: setup ## run all tests, with short random searches; RACE=1 adds the race detector, as in CI
+test: setup ## run all tests, with short random searches; RACE=1 adds the race detector
 ifdef RACE
 	@$(MAKE) --no-print-directory race
 	@scripts/check.sh test-pure $(GO_TEST) -short $(NOT_LONG) $$($(GO) list ./... | grep -E $(IS_PURE))
@@ -78,7 +78,14 @@ else
 	@scripts/check.sh test $(GO_TEST) -short $(SLOW_FIRST)
 endif
 
-# CI runs a test once: under the race detector if it can, and a search at full length.
+.PHONY: test-race test-repeat
+test-race:
+	@$(MAKE) --no-print-directory test RACE=1
+
+test-repeat: setup ## find tests that fail at random: TIMES=20 shuffled runs of the short tests; PACKAGES=./a/... RUN=regexp JOBS=n
+	@RUN='$(RUN)' scripts/test-repeat.sh $(or $(TIMES),20) $(or $(JOBS),1) $(or $(PACKAGES),./...)
+
+# With RACE=1 and test-long, a test runs once: under the race detector if it can, and a search at full length.
 NAMES    = git ls-files '*_test.go' ':!testbed/peers' | $(GO) run internal/tools/testnames/main.go $(1)
 NOT_LONG = -skip "$$($(call NAMES,long) | cut -d' ' -f2)"
 
@@ -153,14 +160,14 @@ sim-takeover: bin/sim ## both campaigns with takeover and planned stops: SEEDS=n
 sim-mixed: bin/sim ## run the fault campaign that combines features; SEEDS=n, from the seed FIRST
 	@bin/sim --adversary mixed --first $(or $(FIRST),1) --seeds $(SEEDS)
 
-sim-mixed-smoke: bin/sim ## the part of sim-mixed that CI runs
+sim-mixed-smoke: bin/sim ## the part of sim-mixed that ci-full runs
 	@bin/sim --adversary mixed --seeds 3000
 
 .PHONY: sim-keys sim-keys-smoke
 sim-keys: ## the campaign against strict key limits: SEEDS=n runs from the seed FIRST
 	@scripts/check.sh $@ $(GO) test -count 1 -timeout 0 -v -run NoFault ./chaos/keylimits -first $(or $(FIRST),1) -seeds $(SEEDS)
 
-sim-keys-smoke: ## the part of sim-keys that CI runs
+sim-keys-smoke: ## the part of sim-keys that ci-full runs
 	@$(MAKE) --no-print-directory sim-keys FIRST=101 SEEDS=2000
 
 .PHONY: sim-nodes sim-nodes-smoke
@@ -168,17 +175,28 @@ sim-nodes: ## the campaign of whole nodes with their files: SEEDS=n runs from th
 	@$(GO) test -c -o bin/nodes.test ./chaos/nodes
 	@scripts/sim-nodes.sh bin/nodes.test $(or $(FROM),1) $(if $(filter file,$(origin SEEDS)),500,$(SEEDS)) $(or $(JOBS),$$(nproc)) $(ARGS)
 
-sim-nodes-smoke: ## a slice of it, as in CI
+sim-nodes-smoke: ## a slice of it, as in ci-full
 	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=100
 
-sim-smoke: bin/sim ## the part of sim and sim-timed that CI runs
+sim-smoke: bin/sim ## the part of sim and sim-timed that ci-full runs
 	@bin/sim --seeds 36000
 	@bin/sim --adversary timed --seeds 140
 
 .PHONY: sim-takeover-smoke
-sim-takeover-smoke: bin/sim ## a slice of sim-takeover, as in CI
+sim-takeover-smoke: bin/sim ## a slice of sim-takeover, as in ci-full
 	@bin/sim --takeover --seeds 10000
 	@bin/sim --takeover --adversary timed --faults 12 --seeds 40
+
+# The first seeds of each of the targets that end in -smoke.
+.PHONY: sim-slices
+sim-slices: bin/sim ## a slice of each simulated campaign, as in make ci
+	@bin/sim --seeds 8000
+	@bin/sim --adversary timed --seeds 30
+	@bin/sim --takeover --seeds 2500
+	@bin/sim --takeover --adversary timed --faults 12 --seeds 10
+	@bin/sim --adversary mixed --seeds 750
+	@$(MAKE) --no-print-directory sim-keys FIRST=101 SEEDS=500
+	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=25
 
 mutants: ## disable each protocol rule in turn, and check that a test or simulator notices
 	@$(GO) run ./chaos/mutants
@@ -228,7 +246,7 @@ testbed-report: bin/testbed ## run the testbed and update docs/internals/reports
 	    cp $(REPORTS)/testbed/testbed-*.svg docs/internals/reports/; \
 	    exit $${status:-0}
 
-testbed-ci: bin/testbed ## the five scenarios that CI runs
+testbed-ci: bin/testbed ## the five scenarios that ci-full runs
 	@bin/testbed run --ci --out $(REPORTS)/testbed-ci
 
 .PHONY: relay-choice
@@ -243,7 +261,7 @@ contention: bin/testbed ## the eight contention scenarios on real processes besi
 
 # The settings of make build, so that these tests use its cache.
 RELEASE_TEST = GOFLAGS="-trimpath $$($(GO) env GOFLAGS)" scripts/check.sh $@ $(GO) test -tags release -count=1 -parallel 4 -v
-.PHONY: released api-check upgrade-test install-test
+.PHONY: released api-check upgrade-test upgrade-last install-test
 
 released:
 	@scripts/released.sh >/dev/null
@@ -254,6 +272,10 @@ api-check: released build ## every release's Go API, flags, routes, configuratio
 
 upgrade-test: released build ## upgrade a cluster of each release under load, with all that it stored, and roll it back
 	@$(RELEASE_TEST) ./testbed/upgrade -run Upgrade
+
+# Each test has a subtest for each release, named after the first seven digits of its commit.
+upgrade-last: released build ## the part of upgrade-test that uses the last release
+	@$(RELEASE_TEST) ./testbed/upgrade -run "Upgrade/$$(tail -n 1 .ci/released | cut -c1-7)"
 
 install-test: released ## go install, go get and compat/ from a local git URL, run as one cluster
 	@$(RELEASE_TEST) ./testbed/install
@@ -273,6 +295,10 @@ bench-snapshot: ## time and memory of a snapshot's restore and save at three nod
 .PHONY: recovery-test
 recovery-test: released ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
+
+.PHONY: recovery-slice
+recovery-slice: ## one run of the campaign on real processes, as in make ci
+	@$(MAKE) --no-print-directory recovery-test RUN=TestCampaignOnRealProcesses
 
 .PHONY: joint-test
 joint-test: ## check that three real nodes act as one shared bucket at a model provider; four minutes
@@ -309,7 +335,7 @@ costs-afterwards: ## gateways that report costs afterwards, against one real nod
 
 # Without -stay it checks the limit and the rosters, but not the utilization, which needs an idle machine.
 .PHONY: scale-smoke
-scale-smoke: ## 3 to 20 to 2 real nodes under load, as in CI
+scale-smoke: ## 3 to 20 to 2 real nodes under load, as in ci-full
 	@scripts/check.sh scale-smoke $(GO) test -count=1 -v ./testbed/scaling -nodes 20 -limit 150
 
 chart-test: build ## the Helm chart against a real API server, its pods as processes; as root
@@ -335,13 +361,20 @@ reference: ## regenerate the reference pages, the JSON Schema and the OpenAPI de
 fmt: ## format the Go sources
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
-# Steps marked "beside:" only compute, and run in the background at low priority. The fuzzer reports
-# a long delay as a hang, so it starts when the foreground steps mostly wait for real processes.
-CI_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
-    test test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test demo-short demo-changes testbed-ci docker
+# Steps marked "beside:" only compute, and run in the background at low priority.
+CI_STEPS = setup build bin/sim lint beside:sim-slices test api-check upgrade-last recovery-slice clients-test demo
 
-ci: ## run everything that CI runs, and print the time of each step
-	@RACE=1 MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
+ci: ## the checks for every change, in at most 30 minutes on two cores; prints the time of each step
+	@MAKE='$(MAKE)' scripts/steps.sh $(CI_STEPS)
+
+# Each step of CI_STEPS is here too, or is a part of a step that is. The fuzzer reports a long delay
+# as a hang, so it starts when the foreground steps mostly wait for real processes.
+CI_FULL_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
+    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test demo demo-short demo-changes testbed-ci docker
+
+.PHONY: ci-full
+ci-full: ## the checks for a release: those of make ci, the race detector, all releases, longer campaigns, packages and containers
+	@STEPS_NAME=$@ MAKE='$(MAKE)' scripts/steps.sh $(CI_FULL_STEPS)
 
 # Each of these keeps about one core busy, and none depends on timing.
 .PHONY: in-pairs
