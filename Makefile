@@ -96,7 +96,7 @@ test-long: setup ## run the random searches at full length
 # detector. They are the longest tests, and the detector would make them ten times slower. The one
 # exception is the ledger's explorer, whose workers share no ledger.
 PURE  = allocator allocator/ledger(/.*)? allocator/steer gossip/wire enforce/(drf|glob|wide)
-PURE += chaos chaos/(adapt|churn|figures|keylimits|mixed|nodes/history|scenarios|schedule|timed) testbed/(checker|render|scenario)
+PURE += chaos chaos/(adapt|churn|figures|keylimits|mixed|nodes/history|scenarios|schedule|serving|timed) testbed/(checker|render|scenario)
 PURE += internal/sim/(bound|contention|engine|service|topology|visitors) internal/admin/(scaffold|snippet) internal/cluster/lineage
 PURE += internal/base/(calendar|csvfile|glob|promseries|textfile|wide|yamlfile) internal/model/epoch
 PURE += internal/keylimit/(count|replication|table|wire) internal/ratelimit/tree

@@ -25,6 +25,7 @@ type seen struct {
 	Poisoned             int64 `must:"poisoned packets"`
 	Refused              int64 `must:"packets refused"`
 	EdgeUsed             int64 `must:"instants around the end of a lease"`
+	ServedAfterWait      int64 `must:"requests of pages served after a wait"`
 	Edited               int64 `may:"edits"`
 	EditRefused          int64 `may:"edits refused"`
 	Forced               int64 `may:"nodes forced out"`

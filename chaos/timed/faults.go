@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/visitors"
 )
 
 // maxBurst is the maximum size of a burst, in units.
@@ -89,11 +90,31 @@ func (w *world) applyInstantFault(h *host, f Fault) {
 					h.Offer(b, k, min(f.Arg, maxBurst))
 				}
 			}
+			w.visit(h, f.Arg)
 		}
 	case Edit:
 		w.edit(h, f.Arg)
 	case Heal:
 		w.heal(f)
+	}
+}
+
+// visit sends a page to a host whose buckets a burst has just emptied, so that the node fetches tokens
+// from its peers during whatever faults are active. arg selects the page, its budget and its class.
+func (w *world) visit(h *host, arg int64) {
+	pages := visitors.Typical()
+	r := engine.Request{Budget: int(arg) % len(h.Load), Class: int(arg/8) % w.Setup.Classes, Cost: w.Setup.MaxCost}
+	for _, offset := range pages[int(arg/64)%len(pages)] {
+		w.At(w.Now+int64(offset), visits, func() {
+			if w.Now < w.recoveryEnd { // a recovery period gets no extra requests
+				return
+			}
+			h.Serve(r, func(served bool, wait time.Duration) {
+				if served && wait > 0 {
+					w.seen.ServedAfterWait++
+				}
+			})
+		})
 	}
 }
 

@@ -28,6 +28,7 @@ const (
 	ends                           // a fault ends
 	poisons                        // a corrupted packet arrives
 	probes                         // the recovery after a Heal is checked
+	visits                         // a request of a page arrives
 )
 
 // world is one run of the engine under a schedule of faults.

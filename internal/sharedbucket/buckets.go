@@ -60,6 +60,7 @@ type Buckets interface {
 type WaitLimit struct {
 	All    int64
 	Behind int64   // applies to the tenants of a fair class that have received far less than their share
+	Batch  int64   // how many units such a tenant may receive at once and still count as behind
 	Wakeup *Wakeup // is triggered when a request begins to wait; may be nil
 }
 

@@ -66,6 +66,7 @@ func (s *SharedBuckets) Waiting(class int) (now, total int64) {
 // AllowWaiting implements sharedbucket.Buckets.
 func (s *SharedBuckets) AllowWaiting(class int, limit sharedbucket.WaitLimit) {
 	s.buckets.Waiters(class).Allow(limit)
+	s.tenants[class].Fair().SetBatch(limit.Batch)
 }
 
 // Arrive implements sharedbucket.Buckets.

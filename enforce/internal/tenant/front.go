@@ -44,6 +44,7 @@ type front struct {
 	speed    atomic.Int64  // how far virtual time advanced in a recent round
 	stride   atomic.Int64  // the largest recent advance by one request of a most-served tenant
 	perUnit  atomic.Int64  // the tag advance per unit of cost for the tenant that last moved the front
+	batch    atomic.Int64  // the minimum window, in large requests; see SetBatch
 	rounds   atomic.Uint32
 	peak     atomic.Int64 // the recent peak of the units per round needed by all tenants other than the most-served one
 	trim     atomic.Int64 // feedback correction to the reserve, in micro-units; see trim.go
@@ -77,7 +78,19 @@ func newFront(now int64) *front {
 // arrivals loses nothing. large is the tag advance of a maximum-cost request of the tenant.
 func (v *front) window(at uint64, large int64) int64 {
 	speed := min(max(v.speed.Load(), int64(at-v.atRound.Load())), leadMax)
-	return speed + speed/windowMarginParts + windowStrides*max(v.stride.Load(), large) + windowRequests*large
+	return max(speed+speed/windowMarginParts+windowStrides*max(v.stride.Load(), large)+windowRequests*large, v.batch.Load()*large)
+}
+
+// SetBatch lets a tenant that has been idle go first with at least that many units. A
+// tenant's share of the entire cluster may arrive at one node at once, as a web page does, while the
+// front advances only by this node's part of that share. f may be nil.
+func (f *Fair) SetBatch(units int64) {
+	if f == nil {
+		return
+	}
+	if requests := min(units/f.largest, scaleMax/stepMax); f.front.batch.Load() != requests {
+		f.front.batch.Store(requests)
+	}
 }
 
 // push advances the front (the class's virtual time) after the admission of a tenant whose tag was

@@ -1,6 +1,7 @@
 package demand
 
 import (
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -43,33 +44,44 @@ func (a *arrivals) add(now, arrived int64) time.Duration {
 	return time.Duration(elapsed)
 }
 
-// lasting returns an upper bound on the rate of the lasting traffic. Traffic lasts if it is steady,
-// or if it is too large for stored tokens to absorb. request is the cost of one request, and
-// draining means that the class's bucket is less than half full.
-func (a *arrivals) lasting(request int64, large, draining bool) allocator.Rate {
+// lasting returns the rate of the traffic that has lasted through all windows. If the traffic is
+// steady, that is its mean, and otherwise the rate of the quietest window. request is the cost of
+// one request.
+func (a *arrivals) lasting(request int64) (rate allocator.Rate, steady bool) {
+	// The sums are exact for any count that matters, so rounding cannot differ between machines.
+	var sum, squares float64
+	var mean int64
+	for _, count := range a.counts[1:] {
+		n := float64(count / request)
+		sum, squares, mean = sum+n, squares+float64(n*n), mean+count/windows
+	}
+	if steady = float64(windows*squares)-float64(sum*sum) <= steadyDispersion*windows*sum; steady {
+		return perSecond(mean, window), true
+	}
+	return perSecond(slices.Min(a.counts[1:]), window), false
+}
+
+// demandMax returns the most that the class should demand if others need the rate. That is the rate
+// of its lasting traffic, unless the traffic is too large for stored tokens to absorb. draining means
+// that the class's bucket is less than half full.
+func (a *arrivals) demandMax(request int64, large, draining bool) allocator.Rate {
+	rate, steady := a.lasting(request)
+	if steady { // leave steady traffic to the estimator, which is less noisy
+		rate *= 2
+	}
 	if large { // until the windows contain only the new traffic
 		a.largeUntil = a.readAt + int64((1+windows)*window)
 	}
-	var rate int64
-	if a.readAt < a.largeUntil {
-		if draining {
-			return enforce.MaxRate
-		}
-		// More rate than the last moment's requests have needed would overflow the bucket.
-		rate = wide.MulDiv(a.latest, int64(time.Second)*6/5, int64(horizon), int64(enforce.MaxRate))
+	switch {
+	case a.readAt >= a.largeUntil:
+		return rate
+	case draining:
+		return enforce.MaxRate
 	}
-	// The sums are exact for any count that matters, so rounding cannot differ between machines.
-	var sum, squares float64
-	for _, count := range a.counts[1:] {
-		n := float64(count / request)
-		sum, squares = sum+n, squares+float64(n*n)
-	}
-	if float64(windows*squares)-float64(sum*sum) <= steadyDispersion*windows*sum {
-		var all int64
-		for _, count := range a.counts[1:] {
-			all += count / windows
-		}
-		rate = max(rate, wide.MulDiv(all, 2*int64(time.Second), int64(window), int64(enforce.MaxRate)))
-	}
-	return allocator.Rate(rate)
+	// Much more rate than the last moment's requests have needed would overflow the bucket.
+	return max(rate, perSecond(a.latest, horizon)/5*6)
+}
+
+func perSecond(amount int64, span time.Duration) allocator.Rate {
+	return allocator.Rate(wide.MulDiv(amount, int64(time.Second), int64(span), int64(enforce.MaxRate)))
 }

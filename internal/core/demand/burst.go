@@ -44,6 +44,7 @@ type Supply struct {
 	Satisfied    bool           // Target covers the demand from which it was computed
 	Spare        allocator.Rate // the part of the budget that no other class or node demands
 	Reserve      allocator.Rate // of the class in the entire cluster
+	Level        allocator.Rate // in an overloaded fair class, the share of a tenant in the entire cluster
 	Fetches      bool           // some peer can give tokens to this node
 }
 
@@ -73,6 +74,30 @@ func (m *Meter) classBucket(k int) int64 {
 	return sharedbucket.Amount(int64(max(m.Supplies[k].Reserve, m.cfg.Limit/largeParts)), m.cfg.Pace.Burst)
 }
 
+// page returns the largest burst of class k that stored tokens should absorb, and the excess over its
+// rate up to which the class counts as within its guarantee.
+func (m *Meter) page(l *enforce.Limiter, k int) (page, tolerated int64) {
+	page = min(m.classBucket(k), micro(pageRequests*l.LargestCost()))
+	return page, max(toleratedPages*page, m.classBucket(k)/largeParts)
+}
+
+// readFlood decides whether class k is beyond its guarantee at this node. That is so while the
+// allocation does not cover its demand, from the time at which its traffic has either lasted above
+// its rate or exceeded it by more than the tolerated bursts.
+func (m *Meter) readFlood(l *enforce.Limiter, k int) {
+	b, s, request := &m.classes[k].bursts, &m.Supplies[k], micro(l.LargestCost())
+	if s.Satisfied {
+		if b.flooded {
+			b.flooded, b.excess = false, 0
+		}
+		return
+	}
+	_, tolerated := m.page(l, k)
+	lasting, _ := b.arrivals.lasting(request)
+	rate := max(s.Base, s.Target, perSecond(request, window)) // fewer requests show nothing
+	b.flooded = b.flooded || b.excess > tolerated || lasting > rate+rate/8
+}
+
 // readBursts updates the bursts of class k, and limits its demand to its lasting traffic. It reports
 // whether the class has just begun to need a refill.
 func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
@@ -84,18 +109,18 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	arrived := micro(seen - b.seen)
 	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), b.arrivals.add(now, arrived))
 
-	page := min(m.classBucket(k), micro(pageRequests*l.LargestCost()))
-	tolerated := max(toleratedPages*page, m.classBucket(k)/largeParts)
+	page, tolerated := m.page(l, k)
 	b.excess = min(max(b.excess+arrived-earned, 0), tolerated+page)
 	b.waitExcess = min(max(b.waitExcess+micro(waited-b.waited)-earned/2, 0), tolerated+page)
-	b.seen, b.waited, b.flooded = seen, waited, b.excess > tolerated && !s.Satisfied
-	large := b.excess > page
+	b.seen, b.waited = seen, waited
+	m.readFlood(l, k)
+	large := b.excess > page || b.flooded
 	b.drained = b.flooded || b.drained && (arrived == 0 || large)
 
 	if s.Fetches && s.Base > 0 && !m.cfg.Pace.slow() {
 		tokens, size := buckets.Level(now, k)
-		lasting := b.arrivals.lasting(request, large, tokens < size/2)
-		if c.freshRate = min(c.freshRate, max(lasting, s.Spare)); !m.Starved {
+		most := b.arrivals.demandMax(request, large, tokens < size/2 || b.flooded)
+		if c.freshRate = min(c.freshRate, max(most, s.Spare)); !m.Starved {
 			c.rateBeforeStarved = c.freshRate
 		}
 	}
@@ -125,6 +150,7 @@ func (m *Meter) allowWaiting(l *enforce.Limiter, k int, behind bool) {
 		if behind {
 			limit.Behind = units
 		}
+		limit.Batch = min(sharedbucket.Amount(int64(s.Level), m.cfg.Pace.Burst)/int64(allocator.Unit), pageRequests*l.LargestCost())
 	}
 	l.Savings().AllowWaiting(k, limit)
 }
@@ -146,10 +172,13 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		size -= size / 2
 		b.drained = tokens >= size-size/8
 	}
-	// A class may be spending the tokens of another, so that its own bucket stays empty. More rate
-	// would then only overflow the budget's bucket.
-	all, allSize := l.Savings().Level(now, -1)
-	steps := wide.MulDiv(max(min(size-max(tokens, 0), allSize-all), 0), refillSteps, max(size, 1), refillSteps)
+	lacks := size - max(tokens, 0)
+	// Lasting traffic may be spending the tokens of another class, so that its own bucket stays
+	// empty. More rate would then only overflow the budget's bucket.
+	if all, allSize := l.Savings().Level(now, -1); c.freshRate > 0 {
+		lacks = min(lacks, allSize-all)
+	}
+	steps := wide.MulDiv(max(lacks, 0), refillSteps, max(size, 1), refillSteps)
 	if steps <= refillSteps/2 {
 		b.lowSince = 0
 	} else if b.lowSince == 0 {

@@ -140,6 +140,9 @@ func (s *Set) supply(b *Budget) {
 			Spare: max(spare+min(asked, b.Doc.Spec.Budget), 0), Reserve: b.scaledDown(b.Doc.Spec.Classes[k].Reservation),
 			Fetches: s.sizing.anyKeeps && !b.Paused() && !b.cappedAt(pos),
 		}
+		if len(b.Divisions) > 0 && b.Divisions[k] != nil {
+			b.Supplies[k].Level = b.Divisions[k].Level
+		}
 	}
 }
 

@@ -23,6 +23,7 @@ type Budget struct {
 	sum    allocator.Rate
 	Peak   int64 // highest sum of shares, in ppm of Limit
 	bound  *bound.Checker
+	stores storeCheck
 
 	Admitted []int64 // by class, units
 	Offered  []int64
@@ -99,6 +100,7 @@ func (h *Host) Check() {
 			s.shares[h.ID] = now
 		}
 		w.checkBudget(s)
+		w.checkStores(h, s)
 		if h.Up {
 			w.checkAgreement(h, i)
 			w.checkTargetSum(h, i)

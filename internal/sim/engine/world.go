@@ -16,6 +16,7 @@
 //
 //   - budget: the shares of all live nodes add up to at most the limit of the newest config epoch
 //     that was ever activated.
+//   - buckets: the token buckets of all live nodes hold at most the limit times the burst (stores.go).
 //   - shares: no share rises between two events.
 //   - cover: no node uses more of a loan (capacity lease) than the lender has recorded.
 //   - agreement: nodes with the same view compute the same target shares.

@@ -1,0 +1,162 @@
+package serving
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/service"
+	"github.com/subak-io/subak/internal/sim/visitors"
+)
+
+// site describes a cluster whose visitors send 30 % of its limit, spread over the nodes by Zipf's law.
+type site struct {
+	delay  [][]int64
+	limit  int64
+	pages  []visitors.Page
+	floods string // "none", "one" or "all" of the nodes
+	// By default, the flood has the lower of two classes. Otherwise there is one class, and the flood
+	// is at a node without visitors or, with fair, belongs to another tenant.
+	oneClass, fair bool
+}
+
+func nearby(nodes int) [][]int64 {
+	return engine.Matrix(nodes, func(int, int) int64 { return int64(time.Millisecond) })
+}
+
+func (s site) trial(seed uint64, span time.Duration) service.Trial {
+	t := service.Trial{Setup: engine.DefaultSetup(seed, s.limit, s.delay), Span: span}
+	nodes, visitor, flood := visitors.Zipf(len(s.delay)), engine.Request{Cost: 1}, engine.Request{Class: 1, Cost: 1}
+	flooded := len(nodes) / 2
+	switch {
+	case s.fair:
+		t.Setup.Classes, flood.Class, flood.Tenant, visitor.Tenant = 1, 0, "flood", "visitors"
+		t.Setup.Amend = func(d *epoch.Document) {
+			d.Budgets[0].Tenants = []epoch.Tenants{{Class: "c0", Keys: 1024, Fair: &epoch.Fair{}}}
+		}
+	case s.oneClass:
+		t.Setup.Classes, flood.Class, nodes[flooded] = 1, 0, 0
+	}
+	traffic := visitors.Traffic{Pages: s.pages, Rate: 0.3 * float64(s.limit), Nodes: nodes}
+	t.Groups = []service.Group{{Request: visitor, Visits: traffic.Visits(seed, span)}}
+	for i := range nodes {
+		if s.floods == "all" {
+			t.Streams = append(t.Streams, service.Stream{Request: flood, Node: i, Rate: 5 * float64(s.limit) / float64(len(nodes))})
+		} else if s.floods == "one" && i == flooded {
+			t.Streams = append(t.Streams, service.Stream{Request: flood, Node: i, Rate: 3 * float64(s.limit)})
+		}
+	}
+	return t
+}
+
+// outcome is the sum of the results of several seeds.
+type outcome struct {
+	visitors, flood visitors.Tally
+	usedPercent     float64
+}
+
+func (s site) run(t *testing.T, runs uint64, run func(service.Trial) (service.Result, error)) (o outcome) {
+	t.Helper()
+	for seed := range runs {
+		r, err := run(s.trial(1+seed, 30*time.Second))
+		if err != nil {
+			t.Fatalf("seed %d: %v", 1+seed, err)
+		}
+		o.visitors.Add(&r.Groups[0])
+		for i := range r.Streams {
+			o.flood.Add(&r.Streams[i])
+		}
+		o.usedPercent += 100 * r.Used / float64(runs)
+	}
+	return o
+}
+
+// compare runs the site on its cluster and on one node, and returns both outcomes.
+func (s site) compare(t *testing.T, runs uint64) (cluster, central outcome) {
+	t.Helper()
+	cluster, central = s.run(t, runs, service.Trial.Run), s.run(t, runs, service.Trial.RunCentral)
+	t.Logf("cluster: %s, %.1f %% of the limit used", &cluster.visitors, cluster.usedPercent)
+	t.Logf("central: %s, %.1f %% of the limit used", &central.visitors, central.usedPercent)
+	return cluster, central
+}
+
+func TestVisitorsInTwentyTwoCitiesAreServedDuringAFlood(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		limit  int64
+		served float64
+		wait   time.Duration
+	}{{100, 97, 800 * time.Millisecond}, {1000, 99.5, 50 * time.Millisecond}} {
+		for _, floods := range []string{"none", "one", "all"} {
+			t.Run(fmt.Sprint(c.limit, "/", floods), func(t *testing.T) {
+				t.Parallel()
+				s := site{delay: engine.CityDelays(22), limit: c.limit, pages: []visitors.Page{visitors.Even(20, 500*time.Millisecond)}, floods: floods}
+				got, _ := s.compare(t, seeds(3))
+				if got.visitors.ServedPercent() < c.served || got.visitors.Wait(95) >= c.wait {
+					t.Errorf("want %v %% served, with a p95 wait under %s", c.served, c.wait)
+				}
+				if floods != "none" && got.usedPercent < 90 {
+					t.Error("want 90 % of the limit used")
+				}
+				if wait := got.flood.Wait(99); wait > 0 {
+					t.Errorf("the flood's requests wait: p99 %s", wait)
+				}
+			})
+		}
+	}
+}
+
+func TestPagesArriveWholeAsAtOneNode(t *testing.T) {
+	t.Parallel()
+	for name, s := range map[string]site{
+		"no flood":                         {floods: "none"},
+		"a lower class floods one node":    {floods: "one"},
+		"a lower class floods all nodes":   {floods: "all"},
+		"the only class floods one node":   {floods: "one", oneClass: true},
+		"another tenant floods one node":   {floods: "one", fair: true},
+		"another tenant floods every node": {floods: "all", fair: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s.delay, s.limit, s.pages = nearby(7), 200, visitors.Typical()
+			got, central := s.compare(t, seeds(9))
+			// One node gives the only class no protection from its own flood.
+			if want := min(98, central.visitors.WholePercent()); s.oneClass && got.visitors.WholePercent() < 95 || got.visitors.WholePercent() < want {
+				t.Errorf("want %.0f %% of the pages whole", want)
+			}
+			if s.floods != "none" && got.usedPercent < 90 {
+				t.Error("want 90 % of the limit used")
+			}
+		})
+	}
+}
+
+// A cluster that starts during a flood has stored no tokens anywhere.
+func TestPagesArriveAtAClusterThatStartedDuringAFlood(t *testing.T) {
+	t.Parallel()
+	s := site{delay: nearby(7), limit: 200, pages: visitors.Typical(), floods: "none"}
+	got := s.run(t, seeds(6), func(trial service.Trial) (service.Result, error) {
+		trial.Prepare = func(w *engine.World) { w.Hosts[3].Load[0][1] = 600_000 }
+		return trial.Run()
+	})
+	if t.Log(&got.visitors); got.visitors.WholePercent() < 95 {
+		t.Error("want 95 % of the pages whole")
+	}
+}
+
+// Old nodes and those with quotas size their buckets by their rate. The engine checks after every
+// event that all buckets together hold at most one burst.
+func TestRuleRoomWithRate_ALoanToAnOlderNodeTakesItsBucketAlong(t *testing.T) {
+	t.Parallel()
+	s := site{delay: nearby(5), limit: 1000, pages: visitors.Typical(), floods: "one"}
+	trial := s.trial(1, 10*time.Second)
+	trial.Prepare = func(w *engine.World) {
+		w.Hosts[trial.Streams[0].Node].Configure = func(c *core.Config) { c.Delegates = true }
+	}
+	if _, err := trial.Run(); err != nil {
+		t.Errorf(`checker "buckets" objects at a peak of 1000000 ppm: %v`, err)
+	}
+}
