@@ -3,6 +3,7 @@ package allocator
 import (
 	"fmt"
 	"math"
+	"math/bits"
 )
 
 // Split divides share, the total rate that a node may currently enforce, among its classes. While
@@ -27,8 +28,9 @@ func (a *Allocator) Split(dst []Rate, share Rate, node int, target []Rate) {
 // instead. The lending class can thus reclaim its entire base immediately, without waiting for the
 // next allocation.
 //
-// A class that may not borrow cannot take such tokens, so it gets its entire target first, and a
-// class that may not lend keeps no base above its target. Mode PoolFirst makes neither exception.
+// All classes compete for such tokens, so a class first gets the part of its target that comes from
+// its own reservation at other nodes. A class that may not lend keeps no base above its target. Mode
+// PoolFirst makes neither exception.
 func (a *Allocator) SplitRevocable(dst []Rate, share Rate, node int, target []Rate) {
 	a.split(dst, share, node, target, true)
 }
@@ -66,8 +68,8 @@ func (a *Allocator) keepBases(dst []Rate, share Rate, node int, target []Rate) R
 	}
 	pooled := a.spec.Mode == PoolFirst
 	for k := range dst {
-		if !pooled && a.spec.Classes[k].Borrow == 0 {
-			raise(k, target[k*a.n+node])
+		if !pooled && target[k*a.n+node] > a.base[k*a.n+node] {
+			raise(k, a.ownPart(k, node, target))
 		}
 	}
 	for k := range dst {
@@ -76,6 +78,20 @@ func (a *Allocator) keepBases(dst []Rate, share Rate, node int, target []Rate) R
 		}
 	}
 	return share
+}
+
+// ownPart returns how much of a target above a cell's base the class's own reservation covers, with
+// that base. The unused bases of the class cover the same fraction of every cell's excess.
+func (a *Allocator) ownPart(k, node int, target []Rate) Rate {
+	base, own := a.row(a.base, k), a.row(target, k)
+	met, excess, _ := needs(own, base)
+	unused := a.classes[a.classIndex[k]].reserve - met
+	if unused >= excess {
+		return own[node]
+	}
+	hi, lo := bits.Mul64(uint64(own[node]-base[node]), uint64(max(unused, 0)))
+	part, _ := bits.Div64(hi, lo, uint64(excess))
+	return base[node] + Rate(part)
 }
 
 // splitLeftover adds share to dst in proportion to base, within caps.

@@ -166,7 +166,7 @@ func TestDemandBelowTheLimitIsServed(t *testing.T) {
 // A tenant of a fair class that asks for less than an equal share is served.
 func TestATenantWithinItsShareIsServedWhateverTheOthersSend(t *testing.T) {
 	eachSeed(t, 18, func(t *testing.T, seed uint64) {
-		s := newRandomSite(t, 300+seed, 1, "tenants: {fair: {}}")
+		s := newRandomSite(t, 300+seed, 1, "tenants: {fair: true}")
 		others := 1 + s.random.IntN(3)
 		from, to := s.spread(engine.Request{Tenant: "modest"}, s.limit/float64(1+others)*(0.1+0.6*s.random.Float64()))
 		for i := range others {

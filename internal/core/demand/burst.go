@@ -43,16 +43,17 @@ type Supply struct {
 	Base, Target allocator.Rate
 	Satisfied    bool           // Target covers the demand from which it was computed
 	Spare        allocator.Rate // the part of the budget that no other class or node demands
-	Reserve      allocator.Rate // of the class in the entire cluster
-	Level        allocator.Rate // in an overloaded fair class, the share of a tenant in the entire cluster
-	Fetches      bool           // some peer can give tokens to this node
+	// Leftover is this node's part of the class's reserve, without what busier nodes need of it.
+	Leftover allocator.Rate
+	Reserve  allocator.Rate // of the class in the entire cluster
+	Level    allocator.Rate // in an overloaded fair class, the share of a tenant in the entire cluster
+	Fetches  bool           // some peer can give tokens to this node
 }
 
 // bursts is the state of one class for this file. Amounts are micro-units.
 type bursts struct {
 	arrivals arrivals
-	// seen and waited are the units that had arrived, and that had begun to wait, at the last reading.
-	seen, waited int64
+	waited   int64 // the units that had begun to wait, at the last reading
 	// excess is the arrivals beyond the rate that the allocation gives the class at this node.
 	// waitExcess is the same for the requests that waited, and half of that rate.
 	excess, waitExcess int64
@@ -104,15 +105,13 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c, s, buckets := m.classes[k], &m.Supplies[k], l.Savings()
 	b, request := &c.bursts, micro(l.LargestCost())
 	waiting, waited := buckets.Waiting(k)
-	// A waiting request is counted only when its wait ends, but it has arrived already.
-	seen := max(m.counts[k].Offered+waiting, b.seen)
-	arrived := micro(seen - b.seen)
+	arrived := micro(c.arrived)
 	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), b.arrivals.add(now, arrived))
 
 	page, tolerated := m.page(l, k)
 	b.excess = min(max(b.excess+arrived-earned, 0), tolerated+page)
 	b.waitExcess = min(max(b.waitExcess+micro(waited-b.waited)-earned/2, 0), tolerated+page)
-	b.seen, b.waited = seen, waited
+	b.waited = waited
 	m.readFlood(l, k)
 	large := b.excess > page || b.flooded
 	b.drained = b.flooded || b.drained && (arrived == 0 || large)
@@ -185,12 +184,15 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		b.lowSince = now | 1
 	}
 	switch {
-	case steps < 2:
+	case steps < 2, c.freshRate > max(s.Base, s.Target): // the class is not even getting the rate of its requests
 		b.refill = 0
 	case b.lowSince != 0 && !within(now, b.lowSince, lowFor):
-		b.refill = max(s.Base-c.freshRate, 0) // above its base, the class is not getting its present demand either
+		b.refill = max(s.Base-c.freshRate, 0)
 	default:
 		b.refill = allocator.Rate(wide.MulDiv(int64(s.Base), (steps+1)*refillPercent, refillSteps*100, int64(s.Base)))
+	}
+	if !within(now, c.offeredAt, lowFor) { // the tokens went to peers, whose own demand comes first
+		b.refill = min(b.refill, s.Leftover)
 	}
 	b.refill -= b.refill % ledger.DemandGrain
 	return was == 0 && steps >= refillSteps/4

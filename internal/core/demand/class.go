@@ -20,10 +20,12 @@ type class struct {
 	queueRate         allocator.Rate // the rate that would serve the class's queued requests soon
 	repeats           int64          // the limiter's count of repeats at the last reading
 	readAt            int64
-	claiming          bool // the class demands its entire base because it refused a request
-	cold              bool // requests are queued until the class first gets a share, so its real demand is not visible yet
-	refills           bool // the class's demand depends on its bucket level; see refill.go
-	full              bool // the class's bucket is full
+	arrived           int64 // the units that arrived between the last two readings
+	uncounted         int64 // the units that have arrived, but that the limiter has not counted yet
+	claiming          bool  // the class demands its entire base because it refused a request
+	cold              bool  // requests are queued until the class first gets a share, so its real demand is not visible yet
+	refills           bool  // the class's demand depends on its bucket level; see refill.go
+	full              bool  // the class's bucket is full
 	bursts            bursts
 	stocked           bool // the bucket needs only the mean request rate; see stockedRequests
 
@@ -42,9 +44,14 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	if c.fresh.pace != m.cfg.Pace {
 		c.fresh.setPace(m.cfg.Pace)
 	}
-	c.freshRate, jumped = c.fresh.update(now, is.Offered-was.Offered)
+	// A request that waits for tokens from peers is counted only when its wait ends, but it has
+	// arrived already.
+	waiting, _ := l.Savings().Waiting(k)
+	c.arrived = max(is.Offered-was.Offered+waiting-c.uncounted, 0)
+	c.uncounted += c.arrived - (is.Offered - was.Offered)
+	c.freshRate, jumped = c.fresh.update(now, c.arrived)
 	c.debtRate = allocator.Rate(min(l.Debt(now, k), int64(m.cfg.Limit/allocator.Unit)+1)) * allocator.Unit
-	if is.Offered > was.Offered {
+	if c.arrived > 0 {
 		c.offeredAt = now
 	}
 	if !m.Starved || !within(now, c.offeredAt, starvedFor) {

@@ -138,12 +138,32 @@ func (s *Set) supply(b *Budget) {
 		b.Supplies[k] = demand.Supply{
 			Base: b.shedAlloc().BaseInForce(k, pos), Target: target, Satisfied: target >= asked,
 			Spare: max(spare+min(asked, b.Doc.Spec.Budget), 0), Reserve: b.scaledDown(b.Doc.Spec.Classes[k].Reservation),
-			Fetches: s.sizing.anyKeeps && !b.Paused() && !b.cappedAt(pos),
+			Leftover: b.leftover(k, pos), Fetches: s.sizing.anyKeeps && !b.Paused() && !b.cappedAt(pos),
 		}
 		if len(b.Divisions) > 0 && b.Divisions[k] != nil {
 			b.Supplies[k].Level = b.Divisions[k].Level
 		}
 	}
+}
+
+// leftover returns how much of its base a class could demand at a quiet node, if all quiet nodes did
+// so, without taking rate from nodes where the class demands more than its base. That is the entire
+// base if those nodes are served anyway, or if they ask for more than the class's reserve.
+func (b *Budget) leftover(k, pos int) allocator.Rate {
+	alloc, targets, n := b.shedAlloc(), b.ShedTargets(), len(b.Total)
+	var quiet, excess, unserved allocator.Rate
+	for i, demand := range b.View.Demand[k*n : k*n+n] {
+		if base := alloc.BaseInForce(k, i); demand > base {
+			excess, unserved = excess+min(demand-base, 2*b.Spec.Budget), unserved+min(max(demand-targets[k*n+i], 0), b.Spec.Budget)
+		} else {
+			quiet += base
+		}
+	}
+	base := alloc.BaseInForce(k, pos)
+	if unserved == 0 || excess > quiet+quiet/8 {
+		return base
+	}
+	return scale(base, max(quiet-excess, 0), max(quiet, 1))
 }
 
 // cappedAt reports whether some class has a cap at a node. Fetched tokens could exceed that cap.
