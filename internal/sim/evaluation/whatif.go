@@ -54,6 +54,9 @@ func (b *WhatIfBudget) budget() *config.Budget { return &b.cfg.Budgets[b.at] }
 // Spec returns the budget as the allocator's specification.
 func (b *WhatIfBudget) Spec() *allocator.Spec { return &b.cfg.Specs()[b.at] }
 
+// Config returns the configuration that the budget is part of, and the budget's index in it.
+func (b *WhatIfBudget) Config() (cfg *config.Config, index int) { return b.cfg, b.at }
+
 // Limit is the budget's limit as written.
 func (b *WhatIfBudget) Limit() string { return b.budget().Limit.String() }
 

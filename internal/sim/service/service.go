@@ -33,6 +33,8 @@ type Trial struct {
 	Streams []Stream
 	// Prepare may change a world before its nodes start, for example to inject faults. It may be nil.
 	Prepare func(*engine.World)
+
+	prepareBoth func(*engine.World) // like Prepare, but also for the central node
 }
 
 // Group is a set of visitors whose requests have the same class, cost and tenant.
@@ -77,6 +79,9 @@ func (t Trial) RunCentral() (Result, error) {
 
 func (t Trial) run(s engine.Setup, nodeOf func(int) int) (Result, error) {
 	w := engine.New(s)
+	if t.prepareBoth != nil {
+		t.prepareBoth(w)
+	}
 	if t.Prepare != nil {
 		t.Prepare(w)
 	}
