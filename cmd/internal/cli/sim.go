@@ -26,7 +26,7 @@ func (p *program) simCommand() *cobra.Command {
 		Long: `Compare ways of sharing a budget on the eight built-in contention scenarios, on a
 scenario file, or on a trace of your traffic. The simulator does not contact a cluster.`,
 	}
-	cmd.AddCommand(p.simScenariosCommand(), p.simMethodsCommand(), p.simRunCommand(), p.simAblateCommand(), p.simSteerCommand())
+	cmd.AddCommand(p.simScenariosCommand(), p.simMethodsCommand(), p.simRunCommand(), p.simPagesCommand(), p.simAblateCommand(), p.simSteerCommand())
 	return cmd
 }
 
