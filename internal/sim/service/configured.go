@@ -37,7 +37,6 @@ func Configured(cfg *config.Config, budget int, delay [][]int64, seed uint64) Tr
 	s.Burst = b.Burst + size.Period
 	s.RequestInterval = time.Second // the hosts have no steady load to offer
 	return Trial{Setup: s, prepareBoth: func(w *engine.World) {
-		allowCaps(w)
 		// A first epoch has no sizes, so the nodes take the mode and the period from their files.
 		sizes := d.WithoutDefaultModes(nil).Sizes
 		for _, h := range w.Hosts {
@@ -100,18 +99,4 @@ func (t Trial) watched(ctx context.Context, progress func(done, all int)) Trial 
 		report()
 	}
 	return t
-}
-
-// allowCaps turns off the engine's check that the targets add up to the limit, which does not hold
-// for a budget with a maximum rate at a node.
-func allowCaps(w *engine.World) {
-	var check func(*engine.Host)
-	check = func(h *engine.Host) {
-		w.CustomCheck = nil
-		if h.Check(); w.Violation != nil && w.Violation.Checker == "exact" {
-			w.Violation = nil
-		}
-		w.CustomCheck = check
-	}
-	w.CustomCheck = check
 }
