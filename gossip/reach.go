@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -153,7 +154,8 @@ func (g *Gossip) Reach(ctx context.Context) (Reach, error) {
 	defer context.AfterFunc(g.ctx, cancel)()
 	r := Reach{Advertised: g.Addr(), Seeds: g.reach.reachSeeds(ctx)}
 	r.Peers = g.reach.reachPeers(ctx)
-	return r, ctx.Err()
+	// AfterFunc cancels ctx on another goroutine, which may run after Close has ended the pings.
+	return r, cmp.Or(ctx.Err(), g.ctx.Err())
 }
 
 // background runs f on a goroutine that Close waits for. It returns false, without running f, once

@@ -129,6 +129,19 @@ func TestReachRunsOneAtATimeAndEndsWithTheNode(t *testing.T) {
 	})
 }
 
+// Without seeds and peers Reach waits for nothing, so it must itself notice that the node is closed.
+func TestReachOfAClosedNodeFailsWithoutSeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 14)
+		n := c.start(0, func(cfg *Config) { cfg.Seeds = nil })
+		synctest.Wait() // until Run has started
+		c.stop()
+		if r, err := n.Reach(t.Context()); err == nil {
+			t.Errorf("got %+v, want an error", r)
+		}
+	})
+}
+
 // In the network test, a node connects back to a peer on request. That must not make the node
 // usable as a port scanner: it connects only to a member of the cluster, at that member's announced
 // address, and at a limited rate.
