@@ -211,7 +211,10 @@ func TestATenantIsBoundedInsideItsClass(t *testing.T) {
 			admitted++
 			return false
 		}
-		return class.Allow()
+		// The class's bucket starts empty, so keeping this token could leave none for the other tenant.
+		r := class.Reserve(1)
+		defer r.Cancel()
+		return r.OK()
 	})
 	if admitted > 3 {
 		t.Errorf("%d admitted at 0.1/s", admitted)
