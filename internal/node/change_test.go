@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
@@ -21,7 +22,8 @@ func (l *testNode) client() *api.Client {
 	l.t.Helper()
 	if l.adminClient == nil {
 		var err error
-		if l.adminClient, err = api.NewClient(api.ClientConfig{Address: l.node.web.Addr()}); err != nil {
+		// The timeout only keeps a broken build from hanging. A busy machine can exceed the default.
+		if l.adminClient, err = api.NewClient(api.ClientConfig{Address: l.node.web.Addr(), Timeout: time.Minute}); err != nil {
 			l.t.Fatal(err)
 		}
 		l.t.Cleanup(l.adminClient.Close)

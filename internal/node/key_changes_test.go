@@ -69,7 +69,7 @@ func TestAClusterWithOnlyKeyLimitsTakesChangesReloadsAndTrials(t *testing.T) {
 	c = begin(t, setup{name: "c", seed: setups[2].seed, existing: true})
 	awaitKeyLimit(t, "8/min", c)
 	for _, l := range []*testNode{a, b} {
-		if log := l.logged.String(); strings.Contains(log, "level=ERROR") {
+		if hasError(l.logged.String()) {
 			t.Errorf("%s logged an error", l.name)
 		}
 	}
