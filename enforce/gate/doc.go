@@ -37,7 +37,8 @@
 //   - In step 6: several tickets, of which all or none are charged (internal/admit/all.go).
 //   - After step 7: in a fair class, the capacity that a tenant must leave for other tenants
 //     (internal/tenant/reserve.go).
-//   - In step 8: a bucket that all nodes share (internal/admit/shared.go).
+//   - In step 8: a bucket that holds a period, for a language model (internal/admit/period.go).
+//   - After step 8: a wait for tokens from peers (internal/charging/fetch.go).
 //   - In step 10: failover for calls to a language model and for backends with budgets
 //     (internal/proxy/failover.go).
 //   - In step 12: pacing of the response by an egress budget (internal/charging/egress.go).

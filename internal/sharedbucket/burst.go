@@ -80,7 +80,7 @@ func (a *Account) configureBurst(now int64, t Config) {
 		a.burst.entitled = lowWater{settled: whole, next: whole}
 	}
 	a.burst.entitled.set(now, whole)
-	//mutant:room-with-rate set a.burst.entitled.settled
+	//mutant:room-with-rate set $0.burst.entitled.settled
 	a.own = max(a.burst.entitled.settled-ownPart(Amount(t.LentWithRate, t.Burst)), 0)
 	a.resize(now)
 }
@@ -240,7 +240,8 @@ func (a *Account) grantForBurst(now int64, class int, request *Message) (granted
 	if _, size := a.Buckets.Level(now, class); request.Urgency == Sustained {
 		keep = max(keep, size/4) // no request is waiting at the peer, so its need is no greater than ours
 	}
-	//mutant:room-own set request.Tokens+request.Capacity at 3
+	// Grant no more than the node can withhold from its own capacity (rule "room-own").
+	//mutant:room-own set $3.Tokens+$3.Capacity at 3
 	granted = a.Buckets.Withdraw(now, class, min(request.Tokens+request.Capacity, unused), keep)
 	return granted, capacity + max(granted-request.Tokens, 0), granted
 }

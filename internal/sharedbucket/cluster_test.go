@@ -31,7 +31,8 @@ type cluster struct {
 	messages []packet
 	// deliver returns one delay for each copy of a message that is to arrive.
 	deliver func(from, to *node, n sharedbucket.Message) []int64
-	spent   int64 // micro-units
+	spent   int64         // micro-units
+	burst   time.Duration // 0 if the bucket holds a period
 }
 
 type node struct {
@@ -41,6 +42,8 @@ type node struct {
 	stalled int64 // the node's control loop is paused until this time
 	limiter *enforce.Limiter
 	account *sharedbucket.Account
+	own     int64 // the rate that was last configured
+	waiting int64 // in a bucket of one burst: the tokens that requests wait for
 }
 
 type packet struct {
@@ -80,6 +83,7 @@ func (w *cluster) configure(n *node, own int64) {
 		Buckets: n.limiter.Savings(), Self: n.name, Incarnation: n.life, Budget: "tokens", Classes: []string{"default"}, Period: period,
 		PeriodLimit: sharedbucket.Amount(all, period), ClusterRate: all * n.factor / 100, Rates: []int64{own * n.factor / 100}, MinSize: unit,
 	}
+	t.Burst, n.own = w.burst, own
 	for _, peer := range w.nodes {
 		if peer != n {
 			t.Peers = append(t.Peers, sharedbucket.Peer{Name: peer.name, Rate: base})
@@ -97,7 +101,14 @@ func (w *cluster) sender(from *node) func(string, sharedbucket.Message) {
 	}
 }
 
-func (w *cluster) turn(n *node) { n.account.Step(w.now, uint64(w.now/1e6), false, w.sender(n)) }
+func (w *cluster) turn(n *node) {
+	if w.burst == 0 {
+		n.account.Step(w.now, uint64(w.now/1e6), false, w.sender(n))
+		return
+	}
+	w.configure(n, n.own)
+	n.account.StepBurst(w.now, []sharedbucket.Need{{Waiting: n.waiting}}, w.sender(n))
+}
 
 // run advances the simulation by d. It calls the function each, unless that is nil, after every
 // step.

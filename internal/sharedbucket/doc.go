@@ -1,20 +1,22 @@
 // Package sharedbucket makes the token buckets that all nodes have for one budget act as a single
-// bucket that holds about one period, like the bucket of a language model provider. Package core
-// runs an [Account] for each such budget and carries its messages. Package enforce implements
-// [Buckets].
+// bucket. Package core runs an [Account] for each budget and carries its messages. Package enforce
+// implements [Buckets].
 //
 // # Model
 //
-// Each node owns a part of the shared bucket's capacity, equal to its own rate times [Depth], and
-// stores tokens in it. A node whose calls lack tokens sends a Request to its peers (request.go).
-// Each peer withdraws stored tokens from its bucket and returns them in a Grant (grant.go). For a
-// call that is larger than its own capacity, the node also borrows capacity for one [Term] at a
-// time. Rates move between nodes by loans, as in any budget; this package moves only stored tokens
-// and capacity.
+// Each node owns a part of the shared bucket's capacity, in proportion to its base, and stores tokens
+// in it. A node that lacks tokens sends a Request to its peers (request.go). Each peer withdraws stored
+// tokens from its bucket and returns them in a Grant (grant.go). For tokens that do not fit into its
+// own capacity, the node also borrows capacity for one [Term] at a time. Rates move between nodes by
+// loans; this package moves only stored tokens and capacity.
+//
+// Two policies decide what to ask for and what to give. By default the bucket holds one burst, for
+// bursts of small requests such as a web page (burst.go). For calls to a language model it holds
+// about one period ([Depth]), like the provider's own bucket, and one call may need most of it.
 //
 // message.go has the wire format, and buckets.go the interface to package enforce. There, and in
 // rule names, capacity is called "room". docs/internals/protocol.md states the rules, and
-// docs/reference/shared-buckets.md the resulting behaviour.
+// docs/reference/bursts.md and shared-buckets.md the resulting behaviour.
 //
 // # Invariants
 //
@@ -27,7 +29,7 @@
 //   - Messages may be lost, delayed, duplicated or reordered. That can lose tokens, but never
 //     creates any.
 //
-// # Example
+// # Example of a bucket that holds a period
 //
 // Nodes A, B and C share 180,000 tokens per minute, or 1,000 per second each. The depth is 57 s, so
 // each owns a capacity of 57,000. B and C are idle and full. A is empty, and refuses a call of

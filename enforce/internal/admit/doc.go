@@ -24,8 +24,9 @@
 //   - after.go: Retry-After, quotas, refunds and corrections.
 //   - binding.go: the choice of the limit that is reported to the client.
 //
-// all.go runs the same steps for several tickets. shared.go replaces check and take for a shared
-// bucket. completed.go charges costs that are reported without a prior admission. fastpath.go is
+// all.go runs the same steps for several tickets. fetch.go lets a request wait for tokens from
+// peers, and shared.go connects the limiter to that exchange. period.go replaces check and take for a
+// bucket that holds a period. completed.go charges costs that are reported without a prior admission. fastpath.go is
 // for speed only: it decides the common cases without a ticket, with the same results.
 //
 // # Where a limit that needs another node belongs

@@ -47,7 +47,8 @@
 //   - A bucket starts empty, because a restarted node must not add a second burst to the one that
 //     its previous incarnation may just have granted. Only [Group.Transfer] and [View.Deposit] add
 //     tokens.
-//   - A bucket whose rate is 0 stores no tokens.
+//   - A bucket whose rate is 0 stores no tokens, unless it has capacity in a shared bucket of one
+//     burst. After the end of its schedule, no bucket stores any.
 //   - A refused request takes no tokens.
 //   - In any window of w seconds the admitted cost is at most rate*w + rate*burst, plus one request
 //     where rate*burst is below one request. In a deep bucket, rate*burst counts as at least

@@ -3,7 +3,8 @@
 // tenants that need more, recent refusals). Package share calls it, and turns those figures into
 // targets and loans.
 //
-// demand.go has the [Meter], and class.go the estimates of one class. pace.go and refill.go handle
+// demand.go has the [Meter], and class.go the estimates of one class. burst.go and arrivals.go
+// handle bursts such as web pages. pace.go and refill.go handle
 // budgets with low rates. idle.go saves work for budgets without traffic. stall.go and starved.go
 // compensate for a process that is short of CPU. docs/reference/demand.md explains the model.
 package demand

@@ -7,8 +7,8 @@
 //	Install  base and loans -> limiter's schedule     (install.go)
 //
 // Other files adjust the targets: for tenants (curve.go), for overloaded origins (shed.go), for
-// nodes that return after a takeover (takeover.go), and for very low limits (turns.go,
-// shared_bucket.go). stale.go skips unchanged budgets, plane.go has the watchdog's fallback, and
+// nodes that return after a takeover (takeover.go), and for very low limits (turns.go).
+// shared_bucket.go and burst_bucket.go size the buckets and exchange their tokens. stale.go skips unchanged budgets, plane.go has the watchdog's fallback, and
 // replace.go rebuilds the budgets for a new config epoch.
 //
 // There are two hooks: [Source] for the comparison builds, and [Quotas] for Envoy.
