@@ -123,8 +123,13 @@ func TestPagesArriveWholeAsAtOneNode(t *testing.T) {
 			t.Parallel()
 			s.delay, s.limit, s.pages = nearby(7), 200, visitors.Typical()
 			got, central := s.compare(t, seeds(9))
-			// One node gives the only class no protection from its own flood.
-			if want := min(98, central.visitors.WholePercent()); s.oneClass && got.visitors.WholePercent() < 95 || got.visitors.WholePercent() < want {
+			want := 97.0
+			// All visitors are one tenant, whose largest bursts one node refuses too. Which of those
+			// pages break is a matter of chance.
+			if s.fair {
+				want = min(want, central.visitors.WholePercent()-5)
+			}
+			if got.visitors.WholePercent() < want {
 				t.Errorf("want %.0f %% of the pages whole", want)
 			}
 			if s.floods != "none" && got.usedPercent < 90 {

@@ -190,7 +190,7 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response, others []int) bool {
 	next := call{
 		request: c.request, body: c.body, bodyRead: true, backends: c.backends, matchedRule: true, exempt: true,
-		choice: charging.Choice{Charges: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0), never: c.wait.never},
+		choice: charging.Choice{Charges: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0), never: c.wait.never || c.wait.took > 0},
 	}
 	next.bill.NoRepeat()
 	g.biller.SetBackend(&next.bill, &next.request, c.backends.charges[others[0]])

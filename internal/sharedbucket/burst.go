@@ -71,12 +71,17 @@ func (a *Account) configureBurst(now int64, t Config) {
 			a.parts[k] = Amount(rate, t.Burst)
 		}
 	}
-	a.Config = t
 	var whole int64
 	for _, part := range a.parts {
-		whole += part
+		whole = min(whole+part, amountMax)
 	}
-	if whole = ownPart(whole); t.New {
+	// Capacity that was borrowed from a larger bucket may not exist any more.
+	if whole = ownPart(whole); t.Burst != a.Burst || whole < a.burst.entitled.settled || len(t.Peers) == 0 {
+		for _, d := range a.peerStates {
+			d.pending, d.needsAck, d.borrowed = false, false, BorrowedCapacity{}
+		}
+	}
+	if a.Config = t; t.New {
 		a.burst.entitled = lowWater{settled: whole, next: whole}
 	}
 	a.burst.entitled.set(now, whole)
@@ -100,6 +105,16 @@ func (a *Account) RateWithheld(now int64) int64 {
 		return 0
 	}
 	return wide.MulDiv(withheld/(RateParts-1)*RateParts+RateParts, int64(time.Second), int64(a.Burst), amountMax) + 1
+}
+
+// GrantsEnd returns the time by which all present grants have expired, or 0 if there are none.
+func (a *Account) GrantsEnd(now int64) (end int64) {
+	for _, d := range a.peerStates {
+		if d.lent.withheld(now) > 0 {
+			end = max(end, d.lent.until)
+		}
+	}
+	return end
 }
 
 // Quiet reports whether the account has no exchange with any peer.
@@ -129,7 +144,7 @@ func (a *Account) StepBurst(now int64, needs []Need, send func(to string, n Mess
 	surplus := a.unneededCapacity(now)
 	for _, d := range a.peerStates {
 		if !a.isPeer(d.name) {
-			d.borrowed = BorrowedCapacity{}
+			d.pending, d.needsAck, d.borrowed = false, false, BorrowedCapacity{}
 		}
 		if !d.pending && (d.needsAck || d.inUse(now) > 0 && (surplus > 0 || now >= d.requestedAt+renewAfter)) {
 			surplus -= a.beginRequest(now, d, Message{Class: a.Classes[0], Urgency: NoShortage}, surplus)

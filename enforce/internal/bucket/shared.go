@@ -89,7 +89,7 @@ func (s *segment) sizeForBurst(r *sharedbucket.Capacity, sh shape, as role) {
 	var classes uint64
 	for k, part := range r.Parts {
 		ln := &s.lines[1+k]
-		if size := max(part, sharedbucket.Amount(int64(ln.rate), r.Burst)); size > 0 || ln.rate > 0 {
+		if size := max(part, sharedbucket.Amount(int64(ln.rate), r.Burst)); size+held > 0 || ln.rate > 0 {
 			ln.resize(min(size+held, all), sh, as)
 			classes++
 		}

@@ -34,7 +34,8 @@ func (bill *Bill) MayFetch() bool {
 }
 
 // PayOrFetch calls pay, which must pay the bill. If that fails only for lack of tokens that peers
-// may have, it waits for them and calls pay again. Only the last outcome is counted.
+// may have, it waits for them and calls pay again. Only the last outcome is counted, and none if
+// the client has left.
 //
 // The request keeps what it holds meanwhile, such as the charges to its keys. So a request that a
 // key limit refuses never gets here, and costs no second decision.
@@ -44,7 +45,7 @@ func (bill *Bill) PayOrFetch(ctx context.Context, w *FetchWait, pay func() (admi
 		admitted = bill.fetchTokens(ctx, w, pay)
 	}
 	bill.SetWaits(false)
-	return admitted || pay()
+	return admitted || w.Ending != queue.Canceled && pay()
 }
 
 // awaitsTokens reports whether every ticket that was refused may wait for tokens from peers. begun

@@ -20,10 +20,11 @@ type sizing struct {
 	// follow its rate from byRateFrom on.
 	byRate     bool
 	byRateFrom int64
+	leaving    bool
 	roundTrips map[string]*time.Duration
 
-	// As of the last Settle: the other members whose buckets follow their rate, and whether tokens can be
-	// fetched from any member.
+	// As of the last Settle: the other members whose buckets follow their rate, and whether this node
+	// exchanges tokens with any member.
 	peersByRate []ledger.NodeID
 	anyKeeps    bool
 }
@@ -61,9 +62,25 @@ func (s *Set) readSizing(now int64) {
 			z.anyKeeps = s.node.Pos >= 0 && !s.node.Ledger.Frozen() && s.node.Ledger.Live(now, m.ID)
 		}
 	}
+	// A change of the configuration may move this node's base to a peer that does not wait for
+	// capacity to settle. So may a stop, by a handover or a rollback.
+	if z.leaving || len(z.peersByRate) > 0 && s.node.Ledger.Active() != s.node.Epoch.ID {
+		z.anyKeeps = false
+	}
 	if z.anyKeeps != kept {
 		s.MarkAll()
 	}
+}
+
+// grantsEnd returns the time by which this node's grants have expired, if some peer would not wait for
+// that before it uses this node's base. Otherwise it returns 0.
+func (s *Set) grantsEnd(now int64) (end int64) {
+	for _, b := range s.budgets {
+		if len(s.sizing.peersByRate) > 0 && !b.Pace().HoldsPeriod {
+			end = max(end, b.shared.account.GrantsEnd(now))
+		}
+	}
+	return end
 }
 
 func (s *Set) roundTrip(peer string) *time.Duration {
@@ -89,13 +106,22 @@ func (s *Set) sizeBurst(now int64, b *Budget) {
 	}
 	t := sharedbucket.Config{
 		Buckets: b.Limiter.Savings(), Self: s.node.Name, Incarnation: led.Incarnation(), Budget: b.Name, Classes: j.classes,
-		Burst: b.Pace().Burst, New: j.isNew, Peers: j.account.Peers,
+		Burst: b.Pace().Burst, New: j.isNew,
+	}
+	if s.exchanges(b) {
+		t.Peers = j.account.Peers
 	}
 	var own allocator.Rate
 	if s.node.Pos >= 0 {
-		base := s.node.Base(b.Index)
-		own = min(base, led.Ceiling(now, b.Index)-led.Parts(now, b.Index).Taken)
-		j.isNew, own = j.isNew && own < base, b.Lowered(max(own, 0))
+		base, parts := s.node.Base(b.Index), led.Parts(now, b.Index)
+		own = min(base, led.Ceiling(now, b.Index)-parts.Taken)
+		j.isNew = j.isNew && own < base
+		// While this node is paused, peers may take over the soft part of its base. A peer whose buckets
+		// follow its rate would then create a second bucket for that part.
+		if len(s.sizing.peersByRate) > 0 && parts.Soft > 0 {
+			own = min(own, parts.Hard)
+		}
+		own = b.Lowered(max(own, 0))
 	}
 	if j.rates == nil || own != j.own {
 		j.own, j.rates = own, s.splitByBase(b, own)
@@ -138,7 +164,7 @@ func (s *Set) supply(b *Budget) {
 		b.Supplies[k] = demand.Supply{
 			Base: b.shedAlloc().BaseInForce(k, pos), Target: target, Satisfied: target >= asked,
 			Spare: max(spare+min(asked, b.Doc.Spec.Budget), 0), Reserve: b.scaledDown(b.Doc.Spec.Classes[k].Reservation),
-			Leftover: b.leftover(k, pos), Fetches: s.sizing.anyKeeps && !b.Paused() && !b.cappedAt(pos),
+			Leftover: b.leftover(k, pos), Fetches: s.exchanges(b) && !b.cappedAt(pos),
 		}
 		if len(b.Divisions) > 0 && b.Divisions[k] != nil {
 			b.Supplies[k].Level = b.Divisions[k].Level
@@ -176,12 +202,17 @@ func (b *Budget) cappedAt(pos int) bool {
 	return false
 }
 
+// exchanges reports whether the node may request and grant tokens of a bucket that holds one burst.
+func (s *Set) exchanges(b *Budget) bool { return s.sizing.anyKeeps && !b.Paused() }
+
 // refreshPeers updates the peers of a bucket that holds one burst, at most once in each tick.
 func (s *Set) refreshPeers(now int64, b *Budget) {
-	if j := &b.shared; !b.Pace().HoldsPeriod && (j.peersAt == 0 || now-j.peersAt >= s.node.Tick.Nanoseconds()) {
-		if j.peersAt, j.account.Peers = now, nil; !s.sizing.byRate {
-			j.account.Peers = s.sharedPeers(now, b)
-		}
+	switch j := &b.shared; {
+	case b.Pace().HoldsPeriod:
+	case !s.exchanges(b):
+		j.account.Peers = nil
+	case j.account.Peers == nil || now-j.peersAt >= s.node.Tick.Nanoseconds():
+		j.peersAt, j.account.Peers = now, s.sharedPeers(now, b)
 	}
 }
 

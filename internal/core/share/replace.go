@@ -39,6 +39,7 @@ func (s *Set) Replace(now int64, budgets []*Budget) {
 	old := s.budgets
 	s.budgets = budgets
 	s.readSizing(now)
+	s.node.Ledger.DeferAck(s.grantsEnd(now))
 	for _, b := range budgets {
 		if b.Limiter == nil {
 			b.Limiter = enforce.NewLimiter(b.shape, now)

@@ -130,6 +130,9 @@ type Sampled struct {
 // Sample reads the meters and gives the demand to the ledger.
 func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 	pos := s.node.Pos
+	if s.sizing.leaving = leaving; leaving {
+		s.node.Ledger.DeferHandover(s.grantsEnd(now))
+	}
 	for _, b := range s.budgets {
 		if b.Pace().HoldsPeriod {
 			r.Busy = s.stepShared(now, b) || r.Busy

@@ -79,7 +79,7 @@ func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 	if j.fills = j.fills && b.Pace().HoldsPeriod; j.account == nil {
 		j.account = &sharedbucket.Account{}
 	}
-	j.classes, j.rates, j.needs, j.peersAt = nil, nil, make([]sharedbucket.Need, b.Classes()), 0
+	j.classes, j.rates, j.needs = nil, nil, make([]sharedbucket.Need, b.Classes())
 	for _, class := range b.Doc.Spec.Classes {
 		j.classes = append(j.classes, class.Name)
 	}
