@@ -31,7 +31,7 @@ func (l *Limiter) MayFetch(class int) bool {
 // ignores Retry-After gets only tokens that are at hand.
 func (t *Ticket) CanFetch() bool {
 	w := t.waiters()
-	return w != nil && !t.mark.Repeat() && w.Admits(t.Request.Cost, t.why != cause.TenantLimit && t.tenant.FarBehind())
+	return w != nil && !t.mark.Repeat() && w.Admits(t.Request.Cost, !t.why.OfTenant() && t.tenant.FarBehind())
 }
 
 // LacksTokens reports whether the request was refused only because a bucket had too few tokens.
@@ -45,7 +45,7 @@ func (t *Ticket) waiters() *bucket.Waiters {
 		if t.valid() {
 			return t.Limiter.buckets.Waiters(t.Request.Class)
 		}
-	case cause.TenantLimit:
+	case cause.TenantLimit, cause.TooLargeForTenant:
 		return t.tenant.LimitWaiters()
 	}
 	return nil
@@ -53,6 +53,10 @@ func (t *Ticket) waiters() *bucket.Waiters {
 
 // Fetch is the registration of one waiting request. The zero value is no registration.
 type Fetch struct {
+	// Offered means that the request was counted as demand when it arrived, as by [Ticket.Offer].
+	// It must not change during a registration.
+	Offered bool
+
 	waiters *bucket.Waiters
 	units   int64
 }
@@ -62,15 +66,19 @@ type Fetch struct {
 func (t *Ticket) BeginFetch(f *Fetch) {
 	if w := t.waiters(); w != nil && w != f.waiters {
 		f.End()
-		w.Join(t.Request.Cost)
-		*f = Fetch{w, t.Request.Cost}
+		if f.waiters, f.units = w, t.Request.Cost; f.Offered {
+			w.AddOffered(f.units)
+		}
+		w.Join(f.units)
 	}
 }
 
 // End ends the registration, if there is one.
 func (f *Fetch) End() {
 	if f.waiters != nil {
-		f.waiters.Leave(f.units)
+		if f.waiters.Leave(f.units); f.Offered {
+			f.waiters.AddOffered(-f.units)
+		}
 		f.waiters = nil
 	}
 }

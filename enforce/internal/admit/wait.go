@@ -99,6 +99,8 @@ type Queue struct {
 	// ByTenant means that requests wait for their tenant's own limit. Cold means that they wait for
 	// the node's first share.
 	ByTenant, Cold bool
+	// Offered is the total cost of the requests that wait for fetched tokens with [Fetch.Offered].
+	Offered int64
 }
 
 // Awaited returns the queue state that was recently passed to ReportWaiting.
@@ -107,6 +109,7 @@ func (l *Limiter) Awaited(now int64, class int) (q Queue) {
 		return q
 	}
 	w := &l.waited[class]
+	q.Offered = l.buckets.Waiters(class).Offered()
 	recent := func(at *atomic.Int64) bool { return at.Load() != 0 && now-at.Load() < awaitedFor }
 	if q.ByTenant, q.Cold = recent(&w.tenantLimitedAt), recent(&w.coldAt); recent(&w.reportedAt) {
 		q.Units = w.backlog.Load()

@@ -10,6 +10,7 @@ import (
 // may exceed its limits slightly, which affects only who waits, never how much is admitted.
 type Waiters struct {
 	waiting, total atomic.Int64 // units that wait now, and that have ever waited
+	offered        atomic.Int64 // the part of waiting that has been counted as demand already
 	all, behind    atomic.Int64 // the fields of sharedbucket.WaitLimit
 	wakeup         atomic.Pointer[sharedbucket.Wakeup]
 }
@@ -50,6 +51,12 @@ func (w *Waiters) Join(cost int64) {
 
 // Leave counts a request that has stopped waiting.
 func (w *Waiters) Leave(cost int64) { w.waiting.Add(-cost) }
+
+// AddOffered changes the waiting units that have been counted as demand already.
+func (w *Waiters) AddOffered(units int64) { w.offered.Add(units) }
+
+// Offered returns the waiting units that have been counted as demand already.
+func (w *Waiters) Offered() int64 { return w.offered.Load() }
 
 // Units returns the units that wait now, and those that have ever waited.
 func (w *Waiters) Units() (now, total int64) { return w.waiting.Load(), w.total.Load() }

@@ -79,8 +79,9 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c, s, buckets := m.classes[k], &m.Supplies[k], l.Savings()
 	b, request := &c.bursts, micro(l.LargestCost())
 	waiting, waited := buckets.Waiting(k)
-	// A waiting request is counted only when its wait ends, but it has arrived already.
-	seen := max(m.counts[k].Offered+waiting, b.seen)
+	// A request that waits at a frontend is counted only when its wait ends, but it has arrived
+	// already. One that waits in the Go library was counted on arrival.
+	seen := max(m.counts[k].Offered+waiting-l.Awaited(now, k).Offered, b.seen)
 	arrived := micro(seen - b.seen)
 	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), b.arrivals.add(now, arrived))
 
