@@ -63,6 +63,16 @@ func (t *Ticket) Quota(now int64) bucket.Quota {
 	return t.tenant.Quota(v, v.Quota(r.Class))
 }
 
+// SmallestBucket returns the size, in units, of the smallest bucket that the request is charged to,
+// or 0 if the node has none of those buckets yet.
+func (t *Ticket) SmallestBucket(now int64) int64 {
+	if !t.valid() {
+		return 0
+	}
+	t.refreshTenant(false)
+	return t.tenant.SmallestBucket(now, t.Limiter.buckets.At(now).Size(t.Request.Class)) / bucket.Unit
+}
+
 // Restore gives a new ticket the outcome of an earlier decision on the same request, so that it
 // can be adjusted or refunded.
 func (t *Ticket) Restore(why cause.Cause, from int) { t.why, t.from = why, int8(from) }

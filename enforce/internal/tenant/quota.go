@@ -36,6 +36,24 @@ func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
 	return q
 }
 
+// SmallestBucket returns the least of size and the sizes of the tenant's own buckets, in
+// micro-units. It ignores sizes of 0, which mean that the node has no share yet.
+func (t *Tenant) SmallestBucket(now, size int64) int64 {
+	var limit, bound int64
+	if t.limit != nil {
+		limit = t.limit.At(now).Size(0)
+	}
+	if t.bounded {
+		bound = int64(t.terms(now, t.cost).Cap)
+	}
+	for _, own := range [...]int64{limit, bound} {
+		if size == 0 || own > 0 && own < size {
+			size = own
+		}
+	}
+	return size
+}
+
 func (t *Tenant) boundQuota(v bucket.View, maximum int64) bucket.Quota {
 	c := t.table.tenantRate.Terms(v, t.cost)
 	return t.table.tenantRate.Quota(v, c.Cap, t.table.bounds.Level(t.key, c), maximum)
