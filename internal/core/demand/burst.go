@@ -79,14 +79,20 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c, s, buckets := m.classes[k], &m.Supplies[k], l.Savings()
 	b, request := &c.bursts, micro(l.LargestCost())
 	waiting, waited := buckets.Waiting(k)
+	queue := l.Awaited(now, k)
 	// A request that waits at a frontend is counted only when its wait ends, but it has arrived
 	// already. One that waits in the Go library was counted on arrival.
-	seen := max(m.counts[k].Offered+waiting-l.Awaited(now, k).Offered, b.seen)
+	seen := max(m.counts[k].Offered+waiting-queue.Offered, b.seen)
 	arrived := micro(seen - b.seen)
 	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), b.arrivals.add(now, arrived))
 
 	page := min(m.classBucket(k), micro(pageRequests*l.LargestCost()))
 	tolerated := max(toleratedPages*page, m.classBucket(k)/largeParts)
+	// A download sends only as much as the node admits. Its excess must not drain while it is queued,
+	// or it would fetch the peers' tokens again and again.
+	if b.excess > tolerated && queue.Units > 0 {
+		b.excess += earned
+	}
 	b.excess = min(max(b.excess+arrived-earned, 0), tolerated+page)
 	b.waitExcess = min(max(b.waitExcess+micro(waited-b.waited)-earned/2, 0), tolerated+page)
 	b.seen, b.waited, b.flooded = seen, waited, b.excess > tolerated && !s.Satisfied
@@ -102,7 +108,7 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	}
 	b.need = sharedbucket.Need{Waiting: micro(waiting)}
 	if s.Fetches && !b.flooded {
-		b.need.Waiting = micro(max(waiting, l.Awaited(now, k).Units))
+		b.need.Waiting = micro(max(waiting, queue.Units))
 		// Do not fetch ahead for what may be the start of a flood.
 		if rate := max(buckets.Rate(now, k), int64(s.Target)); !large || arrived <= earned && !b.drained {
 			b.need.Expected = max(b.arrivals.latest-sharedbucket.Amount(rate, horizon)-request, 0)
