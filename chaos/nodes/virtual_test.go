@@ -56,6 +56,7 @@ type port struct {
 type process struct {
 	*endpoint
 	pod       string
+	node      *node.Node // set when Start returns
 	terminate context.CancelFunc
 	reload    chan os.Signal
 	done      chan struct{}
@@ -124,7 +125,11 @@ func (v *virtual) Start(machine int, text string) {
 	v.mu.Unlock()
 	started := make(chan struct{})
 	options := node.Options{
-		Log: slog.New(v.log).With("process", p.pod), Reload: p.reload, Started: func(*node.Node) { close(started) },
+		Log: slog.New(v.log).With("process", p.pod), Reload: p.reload,
+		Started: func(n *node.Node) {
+			p.node = n
+			close(started)
+		},
 		Load: func() (*config.Config, error) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
@@ -261,7 +266,7 @@ func (v *virtual) pods() (names []string) {
 }
 
 // direct is an HTTP transport that passes one process's requests straight to a handler, without a
-// connection.
+// connection. A handler whose bodies are too large to buffer also implements http.RoundTripper.
 type direct struct {
 	from    *endpoint
 	handler http.Handler
@@ -270,6 +275,9 @@ type direct struct {
 func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 	if !d.from.awaitAwake(r.Context()) {
 		return nil, syscall.ECONNRESET
+	}
+	if streaming, ok := d.handler.(http.RoundTripper); ok {
+		return streaming.RoundTrip(r)
 	}
 	w := httptest.NewRecorder()
 	if d.handler.ServeHTTP(w, r); r.Body != nil {

@@ -62,6 +62,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.tracker != nil {
 		c.tracker.Begin(r.Context(), c.request.Header, c.keyCheck)
 	}
+	pacer := g.biller.Pacer(&c.bill, &c.request) // reads the tenant before the proxy edits the headers
 	x := c.backends.proxy.Prepare(w, r, &c.request, c.options(r))
 	defer x.End()
 	defer func() { // a closure, because failover may replace c.measurement and c.watch
@@ -92,7 +93,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 			g.addTeamHeaders(h, r, c)
 		}
 		g.explain(h, c)
-		problem = x.Relay(c.bill.Pacer())
+		problem = x.Relay(pacer)
 	} else if !x.Connected() {
 		holds.onUnsent(problem)
 	}

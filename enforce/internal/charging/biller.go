@@ -30,6 +30,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // Config describes a biller.
@@ -56,6 +57,7 @@ type sharedState struct {
 	hash          func(string) uint64
 	seed          maphash.Seed // secret, so that a client cannot craft a hash collision with another client
 	waits         atomic.Int64
+	egress        queue.Queue                 // of response pieces; separate from the node's queue, so that they evict no request
 	decisions     map[[2]string]*cause.Counts // by budget and class
 	outcomes      map[string]*Outcomes        // by budget
 	variableCosts map[string]*VariableCost    // keyed by the %#v form of their Terms
@@ -100,8 +102,7 @@ type Class struct {
 	Decisions    *cause.Counts
 
 	limiter        *admit.Limiter
-	index, classes int    // the class's index in the limiter, and the limiter's number of classes
-	pacer          *pacer // paces the responses whose bytes are charged to this class
+	index, classes int // the class's index in the limiter, and the limiter's number of classes
 }
 
 // Class returns the named class, creating it on first use. index is its index in the limiter.
@@ -115,7 +116,6 @@ func (b *Biller) Class(budget, name string, limiter *enforce.Limiter, index int)
 		Budget: budget, Name: name, Responses: b.cfg.Style.NewClass(budget, name),
 		limiter: admit.Of(limiter), index: index, classes: limiter.Classes(), Decisions: entry(b.decisions, [2]string{budget, name}),
 	}
-	c.pacer = newPacer(c.limiter, index, b.now, &b.waits)
 	b.classes = append(b.classes, c)
 	return c
 }

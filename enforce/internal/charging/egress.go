@@ -1,44 +1,64 @@
 package charging
 
 import (
+	"cmp"
 	"context"
+	"hash/maphash"
+	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/base/wide"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
-// Each piece of a response body is charged to the egress budget before it is sent, so the limit
-// holds for responses of any size. Bodies and tunnel traffic towards the client count; headers,
-// chunk framing and TLS overhead do not.
+// Each piece of a response body is charged to the egress budget and to the request's tenant before
+// it is sent, so the limits hold for responses of any size. Bodies and tunnel traffic towards the
+// client count; headers, chunk framing and TLS overhead do not.
 //
-// Pieces that cannot be paid yet wait in a FIFO queue, up to the stall timeout. A waiting piece
-// counts once as refused and once as admitted, so a saturated class reports up to twice its traffic
-// as demand. Without that excess demand, the class's share of the budget could never grow.
+// A piece that cannot be paid yet waits in a queue, up to the stall timeout, and is counted once,
+// when its wait ends. Meanwhile the bytes that its response is expected to send next count as
+// demand, so that the node borrows rate and fetches tokens for them.
+// docs/internals/adr/0019-egress.md gives the reasons.
 
 const (
-	// A piece is at most 1/pieceShare of the token bucket, so that concurrent streams are
-	// interleaved.
-	pieceShare = 8
-	// recheckEvery limits how long the first waiter sleeps, because the node's share of the budget
+	// A piece is 1/pieceParts of the smallest bucket that pays for it, so that concurrent responses
+	// are interleaved. In a small bucket it is smallPiece bytes, or 1/smallPieceParts of the bucket
+	// if that is less.
+	pieceParts                  = 8
+	smallPiece, smallPieceParts = 1024, 4
+	// recheckEvery limits how long a waiting piece sleeps, because the node's share of the budget
 	// may grow meanwhile.
 	recheckEvery = 50 * time.Millisecond
+	// recentSpan is the period over which a response's recent bytes are counted.
+	recentSpan = int64(time.Second)
 )
 
-var errEgress = &proxy.Cut{Counts: proxy.CutByEgress, Why: "timed out waiting for the egress budget"}
+var (
+	errEgress        = &proxy.Cut{Counts: proxy.CutByEgress, Why: "timed out waiting for the egress budget"}
+	errEgressRefused = &proxy.Cut{Counts: proxy.CutByEgress, Why: "the tenant is blocked in the egress budget, or its class was removed"}
+)
 
-// Pacer returns the pacer that charges the response bytes, or nil if no egress budget applies.
-func (bill *Bill) Pacer() proxy.Pacer {
+// Pacer returns the pacer that charges the response bytes of the request f, or nil if no egress
+// budget applies.
+func (b *Biller) Pacer(bill *Bill, f *match.Request) proxy.Pacer {
 	var all proxy.Pacer
 	for i, c := range bill.charges {
-		switch {
-		case c.Egress == nil || slices.ContainsFunc(bill.charges[:i], func(e Charge) bool { return e.Egress == c.Egress }):
-		case all == nil:
-			all = c.Egress.pacer
-		default:
-			all = bothPacers{all, c.Egress.pacer}
+		if c.Egress == nil || slices.ContainsFunc(bill.charges[:i], func(e Charge) bool { return e.Egress == c.Egress }) {
+			continue
+		}
+		var r admit.Request
+		if c.Egress.limiter.Tenants(c.Egress.index) != nil {
+			b.identifyTenant(f, &Charge{To: c.Egress, Tenant: c.Tenant}, &r)
+		}
+		if p := b.newPacer(c.Egress, r); all == nil {
+			all = p
+		} else {
+			all = bothPacers{all, p}
 		}
 	}
 	return all
@@ -47,97 +67,144 @@ func (bill *Bill) Pacer() proxy.Pacer {
 // bothPacers combines two pacers: the first chooses the size of each piece, and the second is
 // charged the same amount.
 type bothPacers struct {
-	proxy.Pacer
+	first  proxy.Pacer
 	second *pacer
 }
 
 func (p bothPacers) Take(ctx context.Context, n int, stall time.Duration) (int, error) {
-	n, err := p.Pacer.Take(ctx, n, stall)
+	n, err := p.first.Take(ctx, n, stall)
 	for remaining, paid := n, 0; remaining > 0 && err == nil; remaining -= paid {
 		paid, err = p.second.Take(ctx, remaining, stall)
 	}
 	return n, err
 }
 
-// pacer charges response bodies to one class of a byte budget, and delays them while the budget is
-// exhausted.
+// pacer charges one response body to a class of a byte budget, and delays it while the class or the
+// tenant has no tokens. It has one owner.
 type pacer struct {
-	limiter *admit.Limiter
-	class   int
-	now     func() int64
-	waits   *atomic.Int64
-	waiting atomic.Int64  // pieces that are queued, or about to be
-	first   chan struct{} // semaphore, taken by the first waiter
+	shared *sharedState
+	lane   queue.LaneKey
+	ticket admit.Ticket // of the current piece
+	fetch  admit.Fetch
+
+	// recent is the bytes sent, decayed with the time constant recentSpan, as of sentAt.
+	recent, sentAt int64
 }
 
-func newPacer(limiter *admit.Limiter, class int, now func() int64, waits *atomic.Int64) *pacer {
-	return &pacer{limiter: limiter, class: class, now: now, waits: waits, first: make(chan struct{}, 1)}
+// newPacer returns a pacer for one response. r identifies its tenant, if the class has tenants.
+func (s *sharedState) newPacer(to *Class, r admit.Request) *pacer {
+	r.Class = to.index
+	return &pacer{
+		shared: s, ticket: admit.Ticket{Limiter: to.limiter, Request: r, Waits: true},
+		lane: queue.LaneKey{Pool: maphash.Comparable(queueSeed, [2]string{to.Budget, to.Name}), Tenant: r.Tenant, Keys: r.Flow},
+	}
 }
 
-func (p *pacer) Piece(n int) int {
-	limiter, class := p.limiter.Latest(p.class)
-	bucket := limiter.Quota(p.now(), class).Cap
-	return int(min(int64(n), max(1, bucket/pieceShare)))
-}
-
+// Take implements proxy.Pacer.
 func (p *pacer) Take(ctx context.Context, n int, stall time.Duration) (int, error) {
-	offered := p.waiting.Load() == 0
-	if offered {
-		if got := p.try(n); got > 0 {
-			return got, nil
+	waiting := &p.shared.egress
+	if !waiting.Empty() && waiting.Ahead(p.lane) || !p.pay(n) {
+		if err := p.await(ctx, n, stall); err != nil {
+			return 0, err
 		}
 	}
-	p.waiting.Add(1)
-	defer p.waiting.Add(-1)
-	p.waits.Add(1)
-	var over <-chan time.Time
-	if stall > 0 {
-		over = time.After(stall)
+	now, paid := p.shared.now(), p.ticket.Request.Cost
+	p.recent, p.sentAt = p.recentAt(now)+paid, now
+	return int(paid), nil
+}
+
+// pay tries to pay for a piece of up to n bytes.
+func (p *pacer) pay(n int) bool {
+	now := p.shared.now()
+	p.cut(now, n)
+	return p.ticket.Decide(now)
+}
+
+// cut prepares the ticket for a piece of up to n bytes. It uses the latest limiter, because a
+// download may outlive the limiter that it started with.
+func (p *pacer) cut(now int64, n int) {
+	t := &p.ticket
+	t.Limiter, t.Request.Class = t.Limiter.Latest(t.Request.Class)
+	t.Request.Cost = int64(n)
+	t.Request.Cost = min(int64(n), pieceFor(t.SmallestBucket(now)))
+}
+
+// pieceFor returns the size of a piece for a bucket of the given size. A size of 0 means that the
+// node has no share yet.
+func pieceFor(bucket int64) int64 {
+	if bucket == 0 {
+		return smallPiece
+	}
+	return max(bucket/pieceParts, min(bucket/smallPieceParts, smallPiece), 1)
+}
+
+// await waits until a piece of up to n bytes is paid.
+func (p *pacer) await(ctx context.Context, n int, stall time.Duration) error {
+	p.shared.waits.Add(1)
+	defer p.fetch.End()
+	p.cut(p.shared.now(), n)
+	call := queue.Call{LaneKey: p.lane, Class: max(p.ticket.Request.Class, 0), Cost: p.ticket.Request.Cost}
+	began, ending := time.Now(), queue.Full
+	for ending == queue.Full {
+		call.Most = cmp.Or(stall, math.MaxInt64/2) - time.Since(began)
+		ending, _ = p.shared.egress.Wait(ctx, call, func(depth queue.Depth) queue.AttemptResult { return p.attempt(n, depth, time.Since(began)) })
+		if ending == queue.Full { // a response that has begun cannot be refused, so it waits outside the queue
+			ending = awaitSpace(ctx, call.Most)
+		}
+	}
+	switch {
+	case ending == queue.Canceled:
+		return proxy.ErrClient
+	case ending == queue.Done && p.ticket.OK():
+		return nil
+	}
+	p.ticket.Waits = false // so that the piece counts as refused
+	defer func() { p.ticket.Waits = true }()
+	switch {
+	case p.pay(n):
+		return nil
+	case ending == queue.Done:
+		return errEgressRefused
+	}
+	return errEgress
+}
+
+// awaitSpace sleeps before a piece tries to enter a full queue again. It returns queue.Full if the
+// piece may go on waiting.
+func awaitSpace(ctx context.Context, left time.Duration) queue.EndReason {
+	if left <= 0 {
+		return queue.TimedOut
 	}
 	select {
-	case p.first <- struct{}{}:
-		defer func() { <-p.first }()
-		return p.await(ctx, n, offered, over)
-	case <-over:
-		return 0, errEgress
+	case <-time.After(min(recheckEvery, left)):
+		return queue.Full
 	case <-ctx.Done():
-		return 0, proxy.ErrClient
+		return queue.Canceled
 	}
 }
 
-// await implements Take for the waiter at the head of the queue, which is the only one that tries
-// to pay. offered is set if the piece was already refused and counted once.
-func (p *pacer) await(ctx context.Context, n int, offered bool, over <-chan time.Time) (int, error) {
-	for ; ; offered = true {
-		t := p.ticket(n)
-		wait := t.RetryAfter(p.now())
-		if wait == 0 || !offered {
-			if got := p.try(n); got > 0 {
-				return got, nil
-			}
-		}
-		select {
-		case <-time.After(min(max(wait, time.Millisecond), recheckEvery)):
-		case <-over:
-			return 0, errEgress
-		case <-ctx.Done():
-			return 0, proxy.ErrClient
-		}
+// attempt tries to pay for a queued piece whose turn has come, and otherwise reports the queued
+// responses as demand.
+func (p *pacer) attempt(n int, depth queue.Depth, waited time.Duration) queue.AttemptResult {
+	t := &p.ticket
+	if p.pay(n) || t.Cause() == cause.Blocked || t.Cause() == cause.UnknownClass {
+		return queue.AttemptResult{Done: true}
 	}
+	now := p.shared.now()
+	rest := min(max(t.RetryAfter(now), time.Millisecond), recheckEvery)
+	if waited >= admit.FetchWaitMax {
+		p.fetch.End()
+	} else if t.CanFetch() {
+		t.BeginFetch(&p.fetch)
+		rest = min(rest, MinPollInterval)
+	}
+	// The proxy holds only n bytes of the body. The response is expected to go on for as many bytes
+	// as it has sent recently, and so is each of the other queued responses.
+	pieces := int((int64(n) + p.recentAt(now)) / t.Request.Cost)
+	t.ReportWaiting(now, rest, depth.InLane*pieces, depth.InPool*pieces)
+	return queue.AttemptResult{Shared: !t.Cause().OfTenant(), Fair: t.Limiter.Fair(t.Request.Class), RetryAfter: rest}
 }
 
-// try pays for a piece of up to n bytes and returns its length, or returns 0 if the bucket lacks
-// the tokens.
-func (p *pacer) try(n int) int {
-	if t := p.ticket(n); t.Decide(p.now()) {
-		return int(t.Request.Cost)
-	}
-	return 0
-}
-
-// ticket returns an admission ticket for a piece of up to n bytes. It uses the latest limiter,
-// because a download may outlive the limiter that it started with.
-func (p *pacer) ticket(n int) admit.Ticket {
-	limiter, class := p.limiter.Latest(p.class)
-	return admit.Ticket{Limiter: limiter, Request: admit.Request{Class: class, Cost: int64(p.Piece(n))}}
+func (p *pacer) recentAt(now int64) int64 {
+	return wide.MulDiv(p.recent, recentSpan, recentSpan+max(now-p.sentAt, 0), p.recent)
 }

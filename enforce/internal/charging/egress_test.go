@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // bufferBytes is the largest piece that the proxy passes to a pacer.
@@ -27,8 +28,15 @@ func paced(rate int64) (*pacer, *enforce.Limiter) {
 	now := func() int64 { return int64(time.Since(begin)) }
 	lim := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, now())
 	setRate(lim, now(), rate)
-	return newPacer(admit.Of(lim), 0, now, new(atomic.Int64)), lim
+	return New(now, nil).newPacer(&Class{limiter: admit.Of(lim)}, admit.Request{}), lim
 }
+
+// another returns a pacer for another response of p's class.
+func (p *pacer) another(lim *enforce.Limiter) *pacer {
+	return p.shared.newPacer(&Class{limiter: admit.Of(lim)}, admit.Request{})
+}
+
+func (p *pacer) now() int64 { return p.shared.now() }
 
 func setRate(lim *enforce.Limiter, now, rate int64) {
 	r := allocator.Rate(rate) * allocator.Unit
@@ -67,6 +75,7 @@ func TestPacedStreamsUseTheirBudgetFullyWithoutExceedingIt(t *testing.T) {
 			for range streams {
 				go func() {
 					var log []sent
+					p := p.another(lim)
 					for {
 						n, err := p.Take(ctx, bufferBytes, 0)
 						if err != nil {
@@ -98,8 +107,8 @@ func TestPacedStreamsUseTheirBudgetFullyWithoutExceedingIt(t *testing.T) {
 			}
 			counts := make([]enforce.Counts, 1)
 			lim.Counts(counts)
-			if c := counts[0]; c.Admitted != total || c.Offered <= total || c.Offered > 2*total+int64(8*bufferBytes) {
-				rt.Fatalf("counts %+v for %d bytes: demand must be above, and at most twice that", c, total)
+			if c := counts[0]; c.Admitted != total || c.Offered != total || c.Refused != 0 {
+				rt.Fatalf("counts %+v for %d bytes: want each byte counted once, as admitted", c, total)
 			}
 		})
 	})
@@ -125,8 +134,8 @@ func TestAStreamWithinItsBudgetNeitherWaitsNorInflatesDemand(t *testing.T) {
 		}
 		counts := make([]enforce.Counts, 1)
 		lim.Counts(counts)
-		if c := counts[0]; c.Offered != 500_000 || c.Refused != 0 || p.waits.Load() != 0 {
-			t.Errorf("counts %+v, %d waits", c, p.waits.Load())
+		if c := counts[0]; c.Offered != 500_000 || c.Refused != 0 || p.shared.waits.Load() != 0 {
+			t.Errorf("counts %+v, %d waits", c, p.shared.waits.Load())
 		}
 	})
 }
@@ -137,6 +146,10 @@ func TestAWaitForEgressEndsWithTheStallLimitTheClientOrAShare(t *testing.T) {
 		begin := time.Now()
 		if _, err := p.Take(t.Context(), 100, 3*time.Second); !errors.Is(err, errEgress) || time.Since(begin) != 3*time.Second {
 			t.Errorf("%v after %v", err, time.Since(begin))
+		}
+		counts := make([]enforce.Counts, 1)
+		if lim.Counts(counts); counts[0].Refused != 100 {
+			t.Errorf("counts %+v, want the piece refused once", counts[0])
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
@@ -151,15 +164,47 @@ func TestAWaitForEgressEndsWithTheStallLimitTheClientOrAShare(t *testing.T) {
 	})
 }
 
-func TestPiecesAreAPartOfTheBucketAndOneByteAtLeast(t *testing.T) {
+func TestPiecesAreAPartOfTheBucketButNotNeedlesslySmall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, lim := paced(8000)
-		for rate, want := range map[int64]int{8000: 1000, 4: 1, 0: 1, 1 << 40: bufferBytes} {
+		for rate, want := range map[int64]int64{80_000: 10_000, 5000: 1024, 400: 100, 3: 1, 0: 1024, 1 << 40: bufferBytes} {
 			setRate(lim, p.now(), rate)
-			if got := p.Piece(bufferBytes); got != want {
-				t.Errorf("at %d/s: %d, want %d", rate, got, want)
+			if p.cut(p.now(), bufferBytes); p.ticket.Request.Cost != want {
+				t.Errorf("at %d/s: %d, want %d", rate, p.ticket.Request.Cost, want)
 			}
 		}
+	})
+}
+
+func TestTheBytesOfAllWaitingResponsesAreDemand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, lim := paced(0)
+		var responses sync.WaitGroup
+		for range 3 {
+			responses.Go(func() { p.another(lim).Take(t.Context(), bufferBytes, time.Second) })
+		}
+		time.Sleep(100 * time.Millisecond)
+		if got := lim.Awaited(p.now(), 0).Units; got != 3*bufferBytes {
+			t.Errorf("%d bytes are demand, want %d", got, 3*bufferBytes)
+		}
+		responses.Wait()
+	})
+}
+
+func TestAFullQueueCutsNoResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, lim := paced(0)
+		var responses sync.WaitGroup
+		for range queue.MaxWaiters + 10 {
+			responses.Go(func() {
+				if n, err := p.another(lim).Take(t.Context(), 10, 0); n != 10 || err != nil {
+					t.Error(n, err)
+				}
+			})
+		}
+		time.Sleep(200 * time.Millisecond)
+		setRate(lim, p.now(), 1_000_000)
+		responses.Wait()
 	})
 }
 
@@ -171,8 +216,8 @@ func TestAStreamContinuesWithTheSuccessorOfItsLimiter(t *testing.T) {
 		next := lim.Succeed(p.now(), enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, steps)
 		n, err := p.Take(t.Context(), 5000, time.Minute)
 		counts := make([]enforce.Counts, 2)
-		if next.Counts(counts); n != 1000 || err != nil || counts[1].Admitted != 1000 {
-			t.Errorf("%d bytes, %v, counts %+v; want 1000 bytes from the second class", n, err, counts)
+		if next.Counts(counts); n != 1024 || err != nil || counts[1].Admitted != 1024 {
+			t.Errorf("%d bytes, %v, counts %+v; want 1024 bytes from the second class", n, err, counts)
 		}
 	})
 }

@@ -28,8 +28,6 @@ func (x *Exchange) Head() http.Header {
 
 // Pacer charges the bytes of a response to an egress budget before they are sent.
 type Pacer interface {
-	// Piece returns how many of n bytes to charge and send at once; at least 1.
-	Piece(n int) int
 	// Take charges up to n bytes, and returns how many it charged. It waits for capacity for at
 	// most stall, or until ctx ends if stall is 0. If the wait ends without capacity, it returns a
 	// *Cut.
@@ -179,11 +177,7 @@ func (o *responseWriter) copy(from io.Reader, buffers *sync.Pool) (readErr, writ
 	}
 	defer buffers.Put(buf)
 	for {
-		size := bufferBytes
-		if o.pacer != nil {
-			size = o.pacer.Piece(size)
-		}
-		n, err := from.Read(buf[:size])
+		n, err := from.Read(buf[:])
 		if n > 0 {
 			if err := o.write(buf[:n]); err != nil {
 				return nil, err
@@ -212,12 +206,12 @@ func (o *responseWriter) write(p []byte) error {
 			return ErrClient
 		}
 		o.idle.touch()
+		if o.stream && o.control.Flush() != nil {
+			return ErrClient
+		}
+		o.deadline(false)
 		p = p[n:]
 	}
-	if o.stream && o.control.Flush() != nil {
-		return ErrClient
-	}
-	o.deadline(false)
 	return nil
 }
 
