@@ -49,7 +49,8 @@ func (c *Config) chargePaths() (all []chargePath) {
 				all = append(all, w)
 			}
 			if egress != nil {
-				all = append(all, chargePath{Target: *egress, egress: true})
+				w.Target, w.egress = *egress, true
+				all = append(all, w)
 			}
 		}
 		if l.OnUnknown == ToDefault {

@@ -1,0 +1,26 @@
+package config
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTheTenantsOfAByteBudgetAreThoseOfItsListener(t *testing.T) {
+	const (
+		paced  = "backends: [{url: 'http://b'}], egress: {budget: out}"
+		header = ", tenant: {header: X-Tenant}"
+	)
+	for name, c := range map[string]struct{ tenants, listener, want string }{
+		"each":                  {"{each: 1MB/s}", paced + header, ""},
+		"named":                 {"{fair: true, named: [{name: acme, limit: 1MB/s}]}", paced + header, ""},
+		"fair by address":       {"{fair: true}", paced, ""},
+		"each without a tenant": {"{each: 1MB/s}", paced, "no frontend of this node identifies the tenant"},
+	} {
+		cfg, err := loadListener(t, "limit: 50/s}, {name: out, limit: 10MB/s, tenants: "+c.tenants, c.listener)
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+		} else if got := strings.Join(cfg.Warnings(), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
