@@ -68,8 +68,11 @@ func (c *Class) Wait(ctx context.Context) error { return c.WaitN(ctx, 1) }
 // WaitN is Wait for work of cost n. Callers are served in order. While any wait, Allow and
 // Reserve of this class refuse, but Decide and the node's listeners can still take tokens.
 //
-// It fails at once with [ErrDeadline] if the current share cannot supply the tokens before
-// the context's deadline, with [ErrCrowded] if the queue is full, and with [ErrCost],
+// If this node lacks the tokens, it fetches stored tokens from its peers for up to a second, unless
+// the class is beyond its guarantee.
+//
+// Otherwise WaitN fails at once with [ErrDeadline] if the current share cannot supply the tokens
+// before the context's deadline, with [ErrCrowded] if the queue is full, and with [ErrCost],
 // [ErrBlocked], [ErrUnknown] or [ErrClosed] if waiting cannot help. A waiting caller counts as
 // demand once.
 func (c *Class) WaitN(ctx context.Context, n int64) error { return wait(ctx, c, n) }

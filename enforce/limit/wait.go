@@ -18,13 +18,13 @@ import (
 
 // Errors that Wait can return, in addition to the context's error.
 var (
-	// ErrDeadline means that the current share cannot supply the tokens before the
-	// context's deadline. It wraps context.DeadlineExceeded.
+	// ErrDeadline means that the current share cannot supply the tokens before the context's
+	// deadline, and that the node could not fetch them from peers. It wraps context.DeadlineExceeded.
 	ErrDeadline = fmt.Errorf("limit: the wait would exceed the deadline: %w", context.DeadlineExceeded)
 	// ErrCrowded means that Config.Waiters callers are already waiting.
 	ErrCrowded = errors.New("limit: too many callers are waiting")
-	// ErrCost means that the cost is below 1 or above the current size of this node's
-	// bucket.
+	// ErrCost means that the cost is below 1, or that it is above the current size of this node's
+	// bucket and the node could not fetch the rest from peers.
 	ErrCost = errors.New("limit: the cost is below 1 or exceeds this node's burst")
 	// ErrBlocked means that the tenant is configured as blocked.
 	ErrBlocked = errors.New("limit: the tenant is blocked")
@@ -37,6 +37,8 @@ const (
 	// pollMax is the first waiter's maximum sleep, because the node's share can rise without
 	// notice.
 	pollMax = 100 * time.Millisecond
+	// pollFetch replaces pollMax while the node fetches tokens from peers.
+	pollFetch = 5 * time.Millisecond
 )
 
 // handle is implemented by Class and Tenant.
@@ -127,6 +129,10 @@ type waiter struct {
 	counted bool          // the work has been counted as demand
 	turn    chan struct{} // closed when the waiter reaches the head of the queue
 	place   *list.Element // guarded by the queue's mu
+
+	fetch      admit.Fetch
+	fetchUntil time.Time // when fetch must end; zero if there is none
+	offeredAt  time.Time // of the last attempt to count the work
 }
 
 // busy reports whether any caller is waiting. l may be nil.
@@ -146,55 +152,131 @@ func wait(ctx context.Context, t handle, n int64) error {
 	} else {
 		var ticket admit.Ticket
 		b, _ := decide(&ticket, t, n)
-		if err := b.permanentError(&ticket); ticket.OK() || err != nil {
+		if err := b.permanentError(&ticket); ticket.OK() || err != nil && (b.err != nil || !ticket.CanFetch()) {
 			return err
 		}
 		counted = !ticket.Cause().OfTenant()
 	}
-	w := &waiter{cost: n, counted: counted, turn: make(chan struct{})}
+	w := &waiter{cost: n, counted: counted, turn: make(chan struct{}), fetch: admit.Fetch{Offered: true}}
 	l := t.queue()
 	ahead, err := l.join(w)
 	if err != nil {
 		return err
 	}
 	defer l.leave(w)
-	if end, ok := ctx.Deadline(); ok && time.Until(end) < estimateWait(t, n, ahead) {
+	defer w.endFetch()
+	// This node's rate says nothing about how soon the peers' tokens will arrive.
+	if !w.fetchOnArrival(t, ahead) && missesDeadline(ctx, t, n, ahead) {
 		return ErrDeadline
 	}
-	select {
-	case <-w.turn:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := w.awaitTurn(ctx); err != nil {
+		return err
 	}
 	return w.take(ctx, t)
 }
 
-// take polls for tokens. Only the first waiter calls it.
-func (w *waiter) take(ctx context.Context, t handle) error {
+func missesDeadline(ctx context.Context, t handle, n, ahead int64) bool {
+	end, ok := ctx.Deadline()
+	return ok && time.Until(end) < estimateWait(t, n, ahead)
+}
+
+// fetchOnArrival begins a fetch if the node lacks the tokens for this caller and those ahead of it,
+// and reports whether it did.
+func (w *waiter) fetchOnArrival(t handle, ahead int64) bool {
+	var ticket admit.Ticket
+	ticketOf(&ticket, t, min(ahead+w.cost, enforce.MaxCost))
+	ticket.Check(t.readClock(), nil)
+	ticket.Request.Cost = w.cost // the callers ahead have registered their own costs
+	return w.beginFetch(&ticket)
+}
+
+// beginFetch makes the node fetch the tokens that a ticket lacks, if it may.
+func (w *waiter) beginFetch(ticket *admit.Ticket) bool {
+	if !ticket.CanFetch() {
+		return false
+	}
+	ticket.BeginFetch(&w.fetch)
+	w.fetchUntil = time.Now().Add(admit.FetchWaitMax)
+	return true
+}
+
+func (w *waiter) fetching() bool { return !w.fetchUntil.IsZero() }
+
+func (w *waiter) endFetch() {
+	w.fetch.End()
+	w.fetchUntil = time.Time{}
+}
+
+// awaitTurn blocks until the caller is the first in the queue.
+func (w *waiter) awaitTurn(ctx context.Context) error {
+	var fetchOver <-chan time.Time
+	if w.fetching() {
+		fetchOver = time.After(time.Until(w.fetchUntil))
+	}
 	for {
-		if ok, err := w.try(t); ok || err != nil {
-			return err
-		}
 		select {
-		case <-time.After(min(max(estimateWait(t, w.cost, 0), pollMin), pollMax)):
+		case <-w.turn:
+			return nil
+		case <-fetchOver:
+			w.endFetch()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// try makes one attempt to take tokens. Work is charged only after it has been counted as demand.
-func (w *waiter) try(t handle) (ok bool, err error) {
-	var ticket admit.Ticket
-	b := ticketOf(&ticket, t, w.cost)
-	if w.counted = w.counted || ticket.Offer(t.readClock()); !w.counted {
-		if ticket.Check(t.readClock(), nil); !ticket.OK() && ticket.Cause() == cause.Blocked {
-			return false, ErrBlocked
+// take polls for tokens. Only the first waiter calls it.
+func (w *waiter) take(ctx context.Context, t handle) error {
+	fetched := false // a fetch has lasted for FetchWaitMax, and did not bring enough tokens
+	for {
+		var ticket admit.Ticket
+		ok, err := w.try(&ticket, t)
+		if ok || err != nil && !errors.Is(err, ErrCost) {
+			return err
 		}
+		if w.fetching() && !time.Now().Before(w.fetchUntil) {
+			if w.endFetch(); err == nil && missesDeadline(ctx, t, w.cost, 0) {
+				return ErrDeadline
+			}
+			fetched = true
+		}
+		poll := pollMax
+		switch {
+		case err != nil && fetched:
+			return err
+		case w.fetching() || w.beginFetch(&ticket):
+			ticket.BeginFetch(&w.fetch) // another bucket may be the one that lacks tokens now
+			poll = pollFetch
+		case err != nil:
+			return err
+		}
+		select {
+		case <-time.After(min(max(estimateWait(t, w.cost, 0), pollMin), poll)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// try makes one attempt to take tokens, and leaves the cause of a refusal in ticket. Work is charged
+// only after it has been counted as demand.
+func (w *waiter) try(ticket *admit.Ticket, t handle) (ok bool, err error) {
+	b := ticketOf(ticket, t, w.cost)
+	if !w.counted {
+		// Each Offer that a tenant's limit refuses is demand on that limit, so make no more of them
+		// while polling for a fetch than otherwise.
+		ticket.Check(t.readClock(), nil)
+		if !ticket.Cause().OfTenant() || !w.fetching() || time.Since(w.offeredAt) >= pollMax {
+			offered := admit.Ticket{Limiter: ticket.Limiter, Request: ticket.Request}
+			w.counted, w.offeredAt = offered.Offer(t.readClock()), time.Now()
+		}
+	}
+	if w.counted {
+		ticket.Again(t.readClock())
+	} else if !ticket.Cause().Final() || ticket.OK() {
 		return false, b.err
 	}
-	ok = ticket.Again(t.readClock())
-	return ok, b.permanentError(&ticket)
+	return ticket.OK(), b.permanentError(ticket)
 }
 
 // join appends a caller to the queue, and returns the total cost of the callers ahead of it.

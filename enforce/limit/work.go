@@ -7,6 +7,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
 // Use is the expected cost of a piece of work in one class.
@@ -64,12 +65,16 @@ func Try(call Call, uses ...Use) *Work {
 
 // Await calls [Try] until it succeeds, and sleeps for the suggested delay between attempts. Callers
 // are not served in order. Await fails with the context's error, or with [ErrCost], [ErrBlocked],
-// [ErrUnknown] or [ErrClosed] if waiting cannot help.
+// [ErrUnknown] or [ErrClosed] if waiting cannot help. After the first refusal, the node fetches
+// tokens from its peers as for [Class.WaitN].
 func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
-	for ctx.Err() == nil {
+	for first := true; ctx.Err() == nil; first = false {
 		w := Try(call, uses...)
 		if w.ok {
 			return w, nil
+		}
+		if first && w.awaitFetch(ctx) {
+			continue
 		}
 		if w.err != nil {
 			return nil, w.err
@@ -80,6 +85,38 @@ func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
 		}
 	}
 	return nil, ctx.Err()
+}
+
+// awaitFetch makes the node fetch the tokens that refused work lacks, and waits until they have
+// arrived, for at most admit.FetchWaitMax. It takes no tokens. It returns false at once if a fetch
+// is not allowed or cannot help.
+func (w *Work) awaitFetch(ctx context.Context) bool {
+	fetches := make([]admit.Fetch, len(w.tickets))
+	for i := range w.tickets {
+		if t := &w.tickets[i]; !t.OK() && t.Cause() != cause.Sibling && !t.CanFetch() {
+			return false
+		}
+		fetches[i].Offered = true
+		defer fetches[i].End()
+	}
+	for end, lacks := time.Now().Add(admit.FetchWaitMax), true; lacks && time.Now().Before(end); {
+		for i := range w.tickets {
+			w.tickets[i].BeginFetch(&fetches[i])
+		}
+		select {
+		case <-time.After(pollFetch):
+		case <-ctx.Done():
+			return true
+		}
+		lacks = false
+		for i, u := range w.uses {
+			t, b := &w.tickets[i], u.Class.target.Load()
+			t.Limiter, t.Request.Class = b.admitter, b.class
+			t.Check(u.Class.now(), w.tickets[:i])
+			lacks = lacks || b.err == nil && t.LacksTokens()
+		}
+	}
+	return true
 }
 
 // OK reports whether the work may be done.

@@ -1,0 +1,67 @@
+package nodes
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/enforce/limit"
+)
+
+// withLibrary runs three idle nodes with full buckets, and returns the handle of the first node.
+// Together they store 90 tokens, and 30 for the tenant "named".
+func withLibrary(t *testing.T, test func(*testing.T, *limit.Class)) {
+	t.Parallel()
+	withAPICluster(t, listedRoster, func(c apiCluster) {
+		c.startReady(c.file("budgets: [{name: calls, limit: 90/s, classes: [{name: all, reserve: 100%}], tenants: {fair: true, named: [{name: named, limit: 30/s}]}}]\n"))
+		time.Sleep(10 * time.Second)
+		class, err := c.processes[0].node.Class("calls", "all")
+		c.check(err)
+		test(c.t, class)
+	})
+}
+
+func TestWaitGetsTheTokensThatPeersHaveStored(t *testing.T) {
+	for name, tc := range map[string]struct {
+		callers int
+		wait    func(context.Context, *limit.Class) error
+	}{
+		"a burst":                     {60, func(ctx context.Context, c *limit.Class) error { return c.Wait(ctx) }},
+		"more than the bucket":        {1, func(ctx context.Context, c *limit.Class) error { return c.WaitN(ctx, 50) }},
+		"a tenant's burst":            {26, func(ctx context.Context, c *limit.Class) error { return c.For("named").Wait(ctx) }},
+		"more than a tenant's bucket": {1, func(ctx context.Context, c *limit.Class) error { return c.For("named").WaitN(ctx, 18) }},
+		"Await": {1, func(ctx context.Context, c *limit.Class) error {
+			_, err := limit.Await(ctx, limit.Call{}, limit.Use{Class: c, Estimate: 50})
+			return err
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLibrary(t, func(t *testing.T, class *limit.Class) {
+				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+				defer cancel()
+				began, errs := time.Now(), make([]error, tc.callers)
+				var callers sync.WaitGroup
+				for i := range errs {
+					callers.Go(func() { errs[i] = tc.wait(ctx, class) })
+				}
+				callers.Wait()
+				if t.Log("took", time.Since(began)); errors.Join(errs...) != nil {
+					t.Error(errors.Join(errs...))
+				}
+			})
+		})
+	}
+}
+
+func TestWaitFailsIfPeersLackTheTokensToo(t *testing.T) {
+	withLibrary(t, func(t *testing.T, class *limit.Class) {
+		for cost, within := range map[int64]time.Duration{1000: 0, 150: 1100 * time.Millisecond} {
+			began := time.Now()
+			if err := class.WaitN(t.Context(), cost); !errors.Is(err, limit.ErrCost) || time.Since(began) > within {
+				t.Errorf("a cost of %d: %v after %v, want ErrCost within %v", cost, err, time.Since(began), within)
+			}
+		}
+	})
+}
