@@ -86,7 +86,9 @@ func (m *Meter) page(l *enforce.Limiter, k int) (page, tolerated int64) {
 // its rate or exceeded it by more than the tolerated bursts.
 func (m *Meter) readFlood(l *enforce.Limiter, k int) {
 	b, s, request := &m.classes[k].bursts, &m.Supplies[k], micro(l.LargestCost())
-	if s.Satisfied {
+	// The demand of a queue is capped at the limit, so a long download can seem satisfied. It would
+	// then fetch the tokens of idle peers again and again, and lose its rate to their refills.
+	if s.Satisfied && m.classes[k].queueRate <= s.Target {
 		if b.flooded {
 			b.flooded, b.excess = false, 0
 		}
@@ -112,11 +114,6 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), b.arrivals.add(now, arrived))
 
 	page, tolerated := m.page(l, k)
-	// A download sends only as much as the node admits. Its excess must not drain while it is queued,
-	// or it would fetch the peers' tokens again and again.
-	if b.excess > tolerated && queue.Units > 0 {
-		b.excess += earned
-	}
 	b.excess = min(max(b.excess+arrived-earned, 0), tolerated+page)
 	b.waitExcess = min(max(b.waitExcess+micro(waited-b.waited)-earned/2, 0), tolerated+page)
 	b.seen, b.waited = seen, waited
