@@ -87,7 +87,9 @@ func (m *Meter) page(l *enforce.Limiter, k int) (page, tolerated int64) {
 // its rate or exceeded it by more than the tolerated bursts.
 func (m *Meter) readFlood(l *enforce.Limiter, k int) {
 	b, s, request := &m.classes[k].bursts, &m.Supplies[k], micro(l.LargestCost())
-	if s.Satisfied {
+	// The demand of a queue is capped at the limit, so a long download can seem satisfied. It would
+	// then fetch the tokens of idle peers again and again, and lose its rate to their refills.
+	if s.Satisfied && m.classes[k].queueRate <= s.Target {
 		if b.flooded {
 			b.flooded, b.excess = false, 0
 		}

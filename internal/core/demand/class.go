@@ -45,8 +45,9 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 		c.fresh.setPace(m.cfg.Pace)
 	}
 	// A request that waits for tokens from peers is counted only when its wait ends, but it has
-	// arrived already.
+	// arrived already. One that waits in the Go library was counted on arrival.
 	waiting, _ := l.Savings().Waiting(k)
+	waiting -= l.Awaited(now, k).Offered
 	c.arrived = max(is.Offered-was.Offered+waiting-c.uncounted, 0)
 	c.uncounted += c.arrived - (is.Offered - was.Offered)
 	c.freshRate, jumped = c.fresh.update(now, c.arrived)
