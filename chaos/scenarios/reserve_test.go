@@ -115,8 +115,9 @@ func TestALowerClassGetsItsReserveAtOneNodeWhileAHigherClassFloodsAnother(t *tes
 
 // A node of an earlier release allocates by pool-first, and never records that in an epoch.
 // Class-first gives the classes 65/s and 35/s, and pool-first 92/s and 8/s. The 27/s on which the
-// nodes disagree may stay unused. The world checks the sum of the shares after every event.
-func TestNodesThatDisagreeOnTheModeServeEachClassWhatBothModesGiveIt(t *testing.T) {
+// nodes disagree may stay unused, and upgraded nodes may give the second class tokens of its reserve.
+// The world checks the sum of the shares after every event.
+func TestNodesThatDisagreeOnTheModeLeaveOnlyTheDisputedRateUnused(t *testing.T) {
 	t.Parallel()
 	for _, old := range sample([][]string{{"n0"}, {"n1"}, {"n0", "n1"}, {"n2", "n3", "n4"}, {"n0", "n2", "n3", "n4"}, {"n1", "n2", "n3", "n4"}, {"n0", "n2"}, {"n1", "n2"}}) {
 		t.Run(fmt.Sprint(old), func(t *testing.T) {
@@ -130,8 +131,8 @@ func TestNodesThatDisagreeOnTheModeServeEachClassWhatBothModesGiveIt(t *testing.
 				}
 			}
 			w.start()
-			if first, second := w.floodBesideReserve(); first < 64.5 || second < 7.8 {
-				t.Errorf("the classes got %.1f/s and %.1f/s, want at least 65/s and 8/s", first, second)
+			if first, second := w.floodBesideReserve(); first < 59.5 || second < 7.8 || first+second < 72.5 {
+				t.Errorf("the classes got %.1f/s and %.1f/s, want at least 60/s and 8/s, and 73/s together", first, second)
 			}
 			w.alter = nil
 			for _, h := range w.hosts {

@@ -2,6 +2,7 @@ package serving
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -116,7 +117,9 @@ func TestAClassWithinItsReserveIsServedWhateverTheOthersSend(t *testing.T) {
 	eachSeed(t, 36, func(t *testing.T, seed uint64) {
 		s := newRandomSite(t, seed, 2+int(seed%3), "")
 		modest := s.random.IntN(len(s.reserves))
-		from, to := s.spread(engine.Request{Class: modest}, s.reserves[modest]*(0.1+0.7*s.random.Float64()))
+		// Requests arrive at random, so stay two standard deviations below the reserve.
+		reserve := s.reserves[modest]
+		from, to := s.spread(engine.Request{Class: modest}, min(reserve*(0.1+0.7*s.random.Float64()), reserve-2*math.Sqrt(reserve)))
 		for k := range s.reserves {
 			if k != modest {
 				s.spread(engine.Request{Class: k}, s.limit*(1+s.random.Float64()))

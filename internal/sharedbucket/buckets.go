@@ -109,7 +109,7 @@ type Capacity struct {
 	Borrowed []BorrowedCapacity // capacity borrowed from peers
 	MinSize  int64              // the minimum size of a bucket with a positive rate, if it holds a period
 	// Burst is 0 for a bucket that holds a period. Otherwise the bucket's size also includes
-	// 1/RateParts of the tokens that the node's current rate earns in this time.
+	// the tokens that the node's current rate earns in the [RateDepth] of this time.
 	Burst time.Duration
 }
 

@@ -11,10 +11,17 @@ import (
 // This file has the policy of a bucket that holds one burst, which is every budget's default. Its
 // requests are small and come in bursts, such as the images of a web page.
 
-// RateParts divides a node's bucket in two. 1/RateParts of its size follows the node's current
-// rate, so that a node that has borrowed most of the budget has a bucket to match. The rest is the
-// node's own capacity, which follows its base, and only that part is lent or withheld.
-const RateParts = 4
+// RateDepth returns the part of a burst for which a node's bucket follows its current rate, so that a
+// node that has borrowed most of the budget has a bucket to match. The rest is the node's own
+// capacity, which follows its base, and only that part is lent or withheld.
+//
+// The result is a quarter of the burst, but enough to bridge the gaps in a busy node's traffic. A
+// burst that is shorter than a distant round trip therefore leaves nothing to share.
+func RateDepth(burst time.Duration) time.Duration {
+	return max(burst/4, min(burst, 250*time.Millisecond))
+}
+
+func ownDepth(burst time.Duration) time.Duration { return burst - RateDepth(burst) }
 
 const (
 	// burstFanoutMax is the maximum number of peers that are asked for one class at once.
@@ -71,12 +78,13 @@ func (a *Account) configureBurst(now int64, t Config) {
 			a.parts[k] = Amount(rate, t.Burst)
 		}
 	}
-	var whole int64
-	for _, part := range a.parts {
-		whole = min(whole+part, amountMax)
+	var rate int64
+	for _, part := range t.Rates {
+		rate += part
 	}
+	whole := Amount(rate, ownDepth(t.Burst))
 	// Capacity that was borrowed from a larger bucket may not exist any more.
-	if whole = ownPart(whole); t.Burst != a.Burst || whole < a.burst.entitled.settled || len(t.Peers) == 0 {
+	if t.Burst != a.Burst || whole < a.burst.entitled.settled || len(t.Peers) == 0 {
 		for _, d := range a.peerStates {
 			d.pending, d.needsAck, d.borrowed = false, false, BorrowedCapacity{}
 		}
@@ -86,12 +94,9 @@ func (a *Account) configureBurst(now int64, t Config) {
 	}
 	a.burst.entitled.set(now, whole)
 	//mutant:room-with-rate set $0.burst.entitled.settled
-	a.own = max(a.burst.entitled.settled-ownPart(Amount(t.LentWithRate, t.Burst)), 0)
+	a.own = max(a.burst.entitled.settled-Amount(t.LentWithRate, ownDepth(t.Burst)), 0)
 	a.resize(now)
 }
-
-// ownPart returns the part of a bucket's size that does not follow the rate.
-func ownPart(size int64) int64 { return size / RateParts * (RateParts - 1) }
 
 // Settling reports whether the node has gained capacity that it may not use yet. The capacity takes
 // effect at a later Configure.
@@ -101,10 +106,10 @@ func (a *Account) Settling() bool { return a.burst.entitled.next > a.burst.entit
 // to a peer whose bucket follows its rate (rule "room-with-rate").
 func (a *Account) RateWithheld(now int64) int64 {
 	withheld := a.withheld(now)
-	if withheld == 0 || a.Burst == 0 {
+	if withheld == 0 || ownDepth(a.Burst) == 0 {
 		return 0
 	}
-	return wide.MulDiv(withheld/(RateParts-1)*RateParts+RateParts, int64(time.Second), int64(a.Burst), amountMax) + 1
+	return wide.MulDiv(withheld, int64(time.Second), int64(ownDepth(a.Burst)), amountMax) + 1
 }
 
 // GrantsEnd returns the time by which all present grants have expired, or 0 if there are none.

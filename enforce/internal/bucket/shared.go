@@ -82,7 +82,7 @@ func (s *segment) borrowed(r *sharedbucket.Capacity) (held int64) {
 // enforces the bound.
 func (s *segment) sizeForBurst(r *sharedbucket.Capacity, sh shape, as role) {
 	held, budget := s.borrowed(r), &s.lines[0]
-	all := max(r.Own, 0) + held + sharedbucket.Amount(int64(budget.rate), r.Burst)/sharedbucket.RateParts
+	all := max(r.Own, 0) + held + sharedbucket.Amount(int64(budget.rate), sharedbucket.RateDepth(r.Burst))
 	if all == 0 && budget.rate == 0 {
 		return
 	}

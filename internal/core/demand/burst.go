@@ -25,6 +25,9 @@ const (
 	// A class is beyond its guarantee at a node once it has asked for toleratedPages such bursts
 	// more than the allocation gives it there.
 	toleratedPages = 3
+	// batchRequests is the largest burst with which a tenant of a fair class goes first at one node. A
+	// higher value lets a tenant gain by moving from node to node.
+	batchRequests = 80
 	// waitingMax is the number of requests of a class that may wait for fetched tokens at one node.
 	waitingMax = 1024
 	// In a large budget, the last two limits rise to 1/largeParts of the class's shared bucket.
@@ -89,13 +92,13 @@ func (m *Meter) readFlood(l *enforce.Limiter, k int) {
 	b, s, request := &m.classes[k].bursts, &m.Supplies[k], micro(l.LargestCost())
 	// The demand of a queue is capped at the limit, so a long download can seem satisfied. It would
 	// then fetch the tokens of idle peers again and again, and lose its rate to their refills.
+	page, tolerated := m.page(l, k)
 	if s.Satisfied && m.classes[k].queueRate <= s.Target {
 		if b.flooded {
-			b.flooded, b.excess = false, 0
+			b.flooded, b.excess = false, min(b.excess, page)
 		}
 		return
 	}
-	_, tolerated := m.page(l, k)
 	lasting, _ := b.arrivals.lasting(request)
 	rate := max(s.Base, s.Target, perSecond(request, window)) // fewer requests show nothing
 	b.flooded = b.flooded || b.excess > tolerated || lasting > rate+rate/8
@@ -129,7 +132,7 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	if s.Fetches && !b.flooded {
 		b.need.Waiting = micro(max(waiting, l.Awaited(now, k).Units))
 		// Do not fetch ahead for what may be the start of a flood.
-		if rate := max(buckets.Rate(now, k), int64(s.Target)); !large || arrived <= earned && !b.drained {
+		if rate := max(buckets.Rate(now, k), int64(s.Target)); !b.drained && (!large || arrived <= earned) {
 			b.need.Expected = max(b.arrivals.latest-sharedbucket.Amount(rate, horizon)-request, 0)
 		}
 	}
@@ -151,7 +154,7 @@ func (m *Meter) allowWaiting(l *enforce.Limiter, k int, behind bool) {
 		if behind {
 			limit.Behind = units
 		}
-		limit.Batch = min(sharedbucket.Amount(int64(s.Level), m.cfg.Pace.Burst)/int64(allocator.Unit), pageRequests*l.LargestCost())
+		limit.Batch = min(sharedbucket.Amount(int64(s.Level), m.cfg.Pace.Burst)/int64(allocator.Unit), batchRequests*l.LargestCost())
 	}
 	l.Savings().AllowWaiting(k, limit)
 }

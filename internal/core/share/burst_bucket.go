@@ -97,7 +97,7 @@ func (s *Set) roundTrip(peer string) *time.Duration {
 // sizeBurst is sizeShared for a bucket that holds one burst.
 func (s *Set) sizeBurst(now int64, b *Budget) {
 	j, led := &b.shared, s.node.Ledger
-	if s.supply(b); s.sizing.byRate && now >= s.sizing.byRateFrom {
+	if s.supply(b); b.hasShortBurst() || s.sizing.byRate && now >= s.sizing.byRateFrom {
 		if j.account.Buckets != nil {
 			b.Limiter.Savings().SetRoom(now, nil)
 			j.account = &sharedbucket.Account{}
@@ -203,7 +203,14 @@ func (b *Budget) cappedAt(pos int) bool {
 }
 
 // exchanges reports whether the node may request and grant tokens of a bucket that holds one burst.
-func (s *Set) exchanges(b *Budget) bool { return s.sizing.anyKeeps && !b.Paused() }
+func (s *Set) exchanges(b *Budget) bool {
+	return s.sizing.anyKeeps && !b.Paused() && !b.hasShortBurst()
+}
+
+// hasShortBurst reports whether the budget's buckets follow their rate entirely, at every node.
+func (b *Budget) hasShortBurst() bool {
+	return sharedbucket.RateDepth(b.Pace().Burst) == b.Pace().Burst
+}
 
 // refreshPeers updates the peers of a bucket that holds one burst, at most once in each tick.
 func (s *Set) refreshPeers(now int64, b *Budget) {
