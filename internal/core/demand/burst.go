@@ -64,10 +64,11 @@ type bursts struct {
 
 	// drained is set if the bucket is empty because of a flood or a restart. It then takes no rate
 	// from other nodes until a request within the guarantee, here or at a peer, shows a need.
-	drained  bool
-	refill   allocator.Rate
-	lowSince int64 // since when the bucket has been less than half full; 0 if it is not
-	need     sharedbucket.Need
+	drained    bool
+	refill     allocator.Rate
+	lowSince   int64 // since when the bucket has been less than half full; 0 if it is not
+	borrowedAt int64 // when the class last spent tokens of another class; 0 for never
+	need       sharedbucket.Need
 }
 
 func micro(units int64) int64 { return min(max(units, 0), enforce.MaxCost/8) * int64(allocator.Unit) }
@@ -111,12 +112,14 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	b, request := &c.bursts, micro(l.LargestCost())
 	waiting, waited := buckets.Waiting(k)
 	arrived := micro(c.arrived)
-	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), b.arrivals.add(now, arrived))
+	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), min(b.arrivals.add(now, arrived), horizon))
 
 	page, tolerated := m.page(l, k)
 	b.excess = min(max(b.excess+arrived-earned, 0), tolerated+page)
 	b.waitExcess = min(max(b.waitExcess+micro(waited-b.waited)-earned/2, 0), tolerated+page)
-	b.waited = waited
+	if b.waited = waited; m.counts[k].Borrowed != m.before[k].Borrowed {
+		b.borrowedAt = now
+	}
 	m.readFlood(l, k)
 	large := b.excess > page || b.flooded
 	b.drained = b.flooded || b.drained && (arrived == 0 || large)
@@ -128,7 +131,8 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 			c.rateBeforeStarved = c.freshRate
 		}
 	}
-	b.need = sharedbucket.Need{Waiting: micro(waiting)}
+	// In a flooded class only tenants that are behind wait, and they get the node's own tokens first.
+	b.need = sharedbucket.Need{Waiting: max(micro(waiting)-sharedbucket.Amount(buckets.Rate(now, k), horizon), 0)}
 	if s.Fetches && !b.flooded {
 		b.need.Waiting = micro(max(waiting, l.Awaited(now, k).Units))
 		// Do not fetch ahead for what may be the start of a flood.
@@ -172,7 +176,7 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	tokens, size := l.Savings().Level(now, k)
 	// Do not refill capacity that was borrowed for one burst, and will soon be returned.
 	size = min(size, max(sharedbucket.Amount(int64(max(s.Base, c.freshRate)), m.cfg.Pace.Burst), micro(l.LargestCost())))
-	if m.floodedBeside(k) { // the other class takes all but the half that is never lent
+	if m.borrowedFrom(now, k) { // the other class takes all but the half that is never lent
 		size -= size / 2
 		b.drained = tokens >= size-size/8
 	}
@@ -203,10 +207,10 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	return was == 0 && steps >= refillSteps/4
 }
 
-// floodedBeside reports whether another class than k is beyond its guarantee at this node.
-func (m *Meter) floodedBeside(k int) bool {
+// borrowedFrom reports whether another class than k is taking tokens of other classes at this node.
+func (m *Meter) borrowedFrom(now int64, k int) bool {
 	for other, c := range m.classes {
-		if other != k && c.bursts.flooded {
+		if other != k && (c.bursts.flooded || c.freshRate > 0 && within(now, c.bursts.borrowedAt, lowFor)) {
 			return true
 		}
 	}
