@@ -15,10 +15,23 @@ import (
 
 // threeSites has six nodes, a limit of 1200/s and three backends of 500/s at 60 % load.
 func threeSites(t *testing.T, edit func(int, *steering.Listener)) *steeredWorld {
-	w := newSteeredWorld(t, 6, 1200, []float64{500, 500, 500}, edit)
+	return seededThreeSites(t, 1, edit)
+}
+
+func seededThreeSites(t *testing.T, seed uint64, edit func(int, *steering.Listener)) *steeredWorld {
+	w := newSeededSteeredWorld(t, seed, 6, 1200, []float64{500, 500, 500}, edit)
 	w.offer(150, 150, 150, 150, 150, 150)
 	w.run(6)
 	return w
+}
+
+// meanOverSeeds averages a figure that depends too much on the arrivals for one run to judge it.
+func meanOverSeeds(figure func(seed uint64) float64) (mean float64) {
+	const runs = 7
+	for seed := range uint64(runs) {
+		mean += figure(1+seed) / runs
+	}
+	return mean
 }
 
 func TestSteeringBeatsFixedSplitsInAFlashCrowd(t *testing.T) {
@@ -40,7 +53,8 @@ func TestSteeringBeatsFixedSplitsInAFlashCrowd(t *testing.T) {
 			w := threeSites(t, edit)
 			got := crowd(w, nil)
 			w.within("latency", got.latency, 0, min(0.7*static.latency, 0.2*nearest.latency))
-			w.within("highest load", slices.Max(got.load), 350, 450)
+			highest := meanOverSeeds(func(seed uint64) float64 { return slices.Max(crowd(seededThreeSites(t, seed, edit), nil).load) })
+			w.within("highest load", highest, 350, 450)
 			w.within("requests without backend capacity", got.noCapacity, 0, 0)
 			w.wantAlarms(0)
 		})
@@ -115,12 +129,16 @@ func TestHalfOfABackendLost(t *testing.T) {
 	})
 	for name, reports := range map[string]bool{"silently": false, "with load reports": true} {
 		t.Run(name, func(t *testing.T) {
-			w := threeSites(t, nil)
-			w.sites[0].reports = reports
-			w.run(1)
-			w.sites[0].capacity = 250
-			w.run(1)
-			w.within("load in the next two seconds", w.run(2).load[0], 50, 250)
+			var w *steeredWorld
+			load := meanOverSeeds(func(seed uint64) float64 {
+				w = seededThreeSites(t, seed, nil)
+				w.sites[0].reports = reports
+				w.run(1)
+				w.sites[0].capacity = 250
+				w.run(1)
+				return w.run(2).load[0]
+			})
+			w.within("load in the next two seconds", load, 50, 250)
 			if !reports {
 				w.wantAlarms(1, api.AlarmBackend)
 			}

@@ -52,7 +52,11 @@ type traffic struct {
 const siteGap = 0.080 // round-trip time between neighboring sites, in seconds
 
 func newSteeredWorld(t testing.TB, nodes int, limit int64, capacities []float64, edit func(i int, l *steering.Listener)) *steeredWorld {
-	w := &steeredWorld{t: t, rand: rand.New(rand.NewPCG(1, 2)), offered: make([][2]float64, nodes)}
+	return newSeededSteeredWorld(t, 1, nodes, limit, capacities, edit)
+}
+
+func newSeededSteeredWorld(t testing.TB, seed uint64, nodes int, limit int64, capacities []float64, edit func(i int, l *steering.Listener)) *steeredWorld {
+	w := &steeredWorld{t: t, rand: rand.New(rand.NewPCG(seed, 2)), offered: make([][2]float64, nodes)}
 	var names []string
 	var backends []steering.Backend
 	for j, c := range capacities {

@@ -120,8 +120,9 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	if b.waited = waited; m.counts[k].Borrowed != m.before[k].Borrowed {
 		b.borrowedAt = now
 	}
+	large := b.excess > page
 	m.readFlood(l, k)
-	large := b.excess > page || b.flooded
+	large = large || b.flooded
 	b.drained = b.flooded || b.drained && (arrived == 0 || large)
 
 	if s.Fetches && s.Base > 0 && !m.cfg.Pace.slow() {
@@ -168,8 +169,9 @@ func (m *Meter) allowWaiting(l *enforce.Limiter, k int, behind bool) {
 func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	c, s := m.classes[k], &m.Supplies[k]
 	b, was := &c.bursts, c.bursts.refill
-	// While the node has its base anyway, a refill needs no demand, and so no gossip.
-	if b.drained || !s.Fetches || c.refills || was == 0 && allocator.Rate(l.Savings().Rate(now, k)) >= s.Base {
+	// While the node has that rate to spare anyway, a refill needs no demand, and so no gossip.
+	spare := allocator.Rate(l.Savings().Rate(now, k)) - c.freshRate
+	if b.drained || !s.Fetches || c.refills || was == 0 && spare >= s.Base/100*refillPercent {
 		b.refill, b.lowSince = 0, 0
 		return false
 	}
@@ -201,7 +203,7 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		b.refill = allocator.Rate(wide.MulDiv(int64(s.Base), (steps+1)*refillPercent, refillSteps*100, int64(s.Base)))
 	}
 	if !within(now, c.offeredAt, lowFor) { // the tokens went to peers, whose own demand comes first
-		b.refill = min(b.refill, s.Leftover)
+		b.refill = min(b.refill, max(s.Leftover, s.Spare))
 	}
 	b.refill -= b.refill % ledger.DemandGrain
 	return was == 0 && steps >= refillSteps/4

@@ -173,23 +173,25 @@ func (s *Set) supply(b *Budget) {
 }
 
 // leftover returns how much of its base a class could demand at a quiet node, if all quiet nodes did
-// so, without taking rate from nodes where the class demands more than its base. That is the entire
-// base if those nodes are served anyway, or if they ask for more than the class's reserve.
+// so, without taking reserve from nodes where the class demands more than its base. If those nodes
+// ask for clearly more than the reserve, they cannot be served anyway, and the result is the base.
 func (b *Budget) leftover(k, pos int) allocator.Rate {
-	alloc, targets, n := b.shedAlloc(), b.ShedTargets(), len(b.Total)
-	var quiet, excess, unserved allocator.Rate
+	alloc, n := b.shedAlloc(), len(b.Total)
+	var quiet, excess allocator.Rate
 	for i, demand := range b.View.Demand[k*n : k*n+n] {
-		if base := alloc.BaseInForce(k, i); demand > base {
-			excess, unserved = excess+min(demand-base, 2*b.Spec.Budget), unserved+min(max(demand-targets[k*n+i], 0), b.Spec.Budget)
-		} else {
+		switch base := alloc.BaseInForce(k, i); {
+		case demand >= b.Spec.Budget: // some demands are capped there
+			return alloc.BaseInForce(k, pos)
+		case demand > base:
+			excess += demand - base
+		default:
 			quiet += base
 		}
 	}
-	base := alloc.BaseInForce(k, pos)
-	if unserved == 0 || excess > quiet+quiet/8 {
-		return base
+	if excess > quiet+quiet/8 {
+		return alloc.BaseInForce(k, pos)
 	}
-	return scale(base, max(quiet-excess, 0), max(quiet, 1))
+	return scale(alloc.BaseInForce(k, pos), max(quiet-excess, 0), max(quiet, 1))
 }
 
 // cappedAt reports whether some class has a cap at a node. Fetched tokens could exceed that cap.
