@@ -95,7 +95,7 @@ func everySecond(int64) bool { return true }
 // Class c1 pauses for 10 s out of every 40 s. With credits, it regains the unused capacity from the
 // unprotected part of c0's reservation.
 func TestAClassIsPaidBackFromWhatIsNotProtected(t *testing.T) {
-	for span, want := range map[time.Duration]float64{0: 225, 5 * time.Minute: 295} {
+	for span, want := range map[time.Duration]float64{0: 225, 5 * time.Minute: 300} {
 		w := classWorld(t, 2, allocator.Whole/2, span)
 		w.sendClass(0, everySecond, 0, 1, 2, 3)
 		w.sendClass(1, func(s int64) bool { return s%40 >= 10 }, 0, 1, 2, 3)

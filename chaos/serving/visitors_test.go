@@ -23,6 +23,9 @@ type site struct {
 	oneClass, fair bool
 }
 
+// fairVisitors is the number of tenants among the visitors of a fair class.
+const fairVisitors = 10
+
 func nearby(nodes int) [][]int64 {
 	return engine.Matrix(nodes, func(int, int) int64 { return int64(time.Millisecond) })
 }
@@ -33,7 +36,7 @@ func (s site) trial(seed uint64, span time.Duration) service.Trial {
 	flooded := len(nodes) / 2
 	switch {
 	case s.fair:
-		t.Setup.Classes, flood.Class, flood.Tenant, visitor.Tenant = 1, 0, "flood", "visitors"
+		t.Setup.Classes, flood.Class, flood.Tenant = 1, 0, "flood"
 		t.Setup.Amend = func(d *epoch.Document) {
 			d.Budgets[0].Tenants = []epoch.Tenants{{Class: "c0", Keys: 1024, Fair: &epoch.Fair{}}}
 		}
@@ -41,7 +44,12 @@ func (s site) trial(seed uint64, span time.Duration) service.Trial {
 		t.Setup.Classes, flood.Class, nodes[flooded] = 1, 0, 0
 	}
 	traffic := visitors.Traffic{Pages: s.pages, Rate: 0.3 * float64(s.limit), Nodes: nodes}
-	t.Groups = []service.Group{{Request: visitor, Visits: traffic.Visits(seed, span)}}
+	for i, v := range traffic.Visits(seed, span) {
+		if s.fair {
+			visitor.Tenant = fmt.Sprint("visitor", i%fairVisitors)
+		}
+		t.Groups = append(t.Groups, service.Group{Request: visitor, Visits: []visitors.Visit{v}})
+	}
 	for i := range nodes {
 		if s.floods == "all" {
 			t.Streams = append(t.Streams, service.Stream{Request: flood, Node: i, Rate: 5 * float64(s.limit) / float64(len(nodes))})
@@ -65,7 +73,7 @@ func (s site) run(t *testing.T, runs uint64, run func(service.Trial) (service.Re
 		if err != nil {
 			t.Fatalf("seed %d: %v", 1+seed, err)
 		}
-		o.visitors.Add(&r.Groups[0])
+		o.visitors.Add(sumOf(r.Groups))
 		for i := range r.Streams {
 			o.flood.Add(&r.Streams[i])
 		}
@@ -123,13 +131,7 @@ func TestPagesArriveWholeAsAtOneNode(t *testing.T) {
 			t.Parallel()
 			s.delay, s.limit, s.pages = nearby(7), 200, visitors.Typical()
 			got, central := s.compare(t, seeds(9))
-			want := 97.0
-			// All visitors are one tenant, whose largest bursts one node refuses too. Which of those
-			// pages break is a matter of chance.
-			if s.fair {
-				want = min(want, central.visitors.WholePercent()-5)
-			}
-			if got.visitors.WholePercent() < want {
+			if want := max(97, central.visitors.WholePercent()-1); got.visitors.WholePercent() < want {
 				t.Errorf("want %.0f %% of the pages whole", want)
 			}
 			if s.floods != "none" && got.usedPercent < 90 {
