@@ -104,7 +104,6 @@ func TestARaisedLimitLeavesTheRateAsItIs(t *testing.T) {
 	w := newAdaptWorld(t, nil)
 	defer w.staysUnder(600)()
 	h := w.hosts[0]
-	w.until(time.Minute, "no probe is under way", func() bool { return h.Budget("origin").ShedTo() <= 420*allocator.Unit })
 	p := h.apply(core.Change{Document: h.edit(limited(4*adaptLimit, 6, 4))})
 	w.until(5*time.Second, "the change is active", w.everywhere(p.Epoch))
 	w.run(3 * time.Second)

@@ -1,0 +1,125 @@
+package nodes
+
+import (
+	"fmt"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// withFullBuckets runs three idle nodes that have stored 30 tokens each. fields are added to their
+// listener.
+func withFullBuckets(t *testing.T, fields string, test func(apiCluster)) {
+	t.Parallel()
+	withAPICluster(t, listedRoster, func(c apiCluster) {
+		backend := c.ServeBackend(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		for machine := range 3 {
+			c.Start(machine, c.file(apiSection(machine)+fmt.Sprintf(`budgets: [{name: origin, limit: 90/s}]
+listeners:
+  - {name: web, listen: "$LISTENER", budget: origin, backends: [{url: %q}], check: {enabled: true}, trusted_peers: [127.0.0.0/8], retry_by: off, %s}
+key_limits: [{name: user, per: {header: User}, limit: 100000/hour}]
+`, backend, fields)))
+		}
+		time.Sleep(15 * time.Second)
+		test(c)
+	})
+}
+
+func (c apiCluster) proxied() bool { return c.post("http://"+c.Listener(0), "").status == http.StatusOK }
+
+func (c apiCluster) checked() bool {
+	r, _ := http.NewRequest(http.MethodGet, "http://"+c.Listener(0)+"/v1/check", nil)
+	r.Header = http.Header{"X-Original-Method": {"GET"}, "X-Original-Uri": {"/"}, "User": {"alice"}}
+	res, err := c.transport.RoundTrip(r)
+	c.check(err)
+	defer res.Body.Close()
+	return res.StatusCode < 300
+}
+
+// burst sends n requests at once, and returns how many were served and how long the last one took.
+func burst(n int, served func() bool) (int, time.Duration) {
+	var callers sync.WaitGroup
+	var count atomic.Int64
+	began := time.Now()
+	for range n {
+		callers.Go(func() {
+			if served() {
+				count.Add(1)
+			}
+		})
+	}
+	callers.Wait()
+	return int(count.Load()), time.Since(began)
+}
+
+func TestABurstAtOneNodeGetsTheTokensOfAllNodes(t *testing.T) {
+	called := func(body string) func(apiCluster) bool {
+		return func(c apiCluster) bool { return c.call(0, "limit", body).Allowed }
+	}
+	for name, tc := range map[string]struct {
+		fields string
+		send   func(apiCluster) bool
+		waits  bool
+	}{
+		"proxy":                    {"", apiCluster.proxied, true},
+		"proxy without waiting":    {"wait: 0s", apiCluster.proxied, false},
+		"rule without waiting":     {"rules: [{match: {path: /}, budget: origin, wait: 0s}]", apiCluster.proxied, false},
+		"check":                    {"", apiCluster.checked, true},
+		"check without waiting":    {"wait: 0s", apiCluster.checked, false},
+		"API call":                 {"", called(`{"budget":"origin"}`), true},
+		"API call without waiting": {"", called(`{"budget":"origin","wait":"0s"}`), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFullBuckets(t, tc.fields, func(c apiCluster) {
+				served, took := burst(70, func() bool { return tc.send(c) })
+				if tc.waits && served != 70 || !tc.waits && served > 35 || took > 100*time.Millisecond {
+					t.Errorf("%d of 70 were served in %s", served, took)
+				}
+			})
+		})
+	}
+}
+
+// A check must end before the proxy gives up on it, because the proxy then admits the request.
+func TestARequestWaitsNoLongerThanItsFrontendAllows(t *testing.T) {
+	for name, tc := range map[string]struct {
+		fields string
+		send   func(apiCluster) bool
+		want   time.Duration
+	}{
+		"proxy":           {"", apiCluster.proxied, time.Second},
+		"check":           {"", apiCluster.checked, 200 * time.Millisecond},
+		"check with wait": {"wait: 600ms", apiCluster.checked, 600 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFullBuckets(t, tc.fields, func(c apiCluster) {
+				served, took := burst(250, func() bool { return tc.send(c) })
+				if took < tc.want || took > tc.want+50*time.Millisecond || served > 90+int(90*took.Seconds()) {
+					t.Errorf("%d of 250 were served in %s, want a wait of %s", served, took, tc.want)
+				}
+				// The requests that waited in vain have been refunded to their key.
+				time.Sleep(time.Second)
+				c.expect("the key's count", c.call(0, "limit", `{"name":"user","key":"alice","cost":0}`).Used, served)
+			})
+		})
+	}
+}
+
+func TestAFloodIsRefusedWithoutWaiting(t *testing.T) {
+	withFullBuckets(t, "", func(c apiCluster) {
+		var flood sync.WaitGroup
+		var slow atomic.Int64
+		for i := range 3000 {
+			time.Sleep(2 * time.Millisecond)
+			flood.Go(func() {
+				if began := time.Now(); !c.proxied() && i > 1000 && time.Since(began) > 20*time.Millisecond {
+					slow.Add(1)
+				}
+			})
+		}
+		flood.Wait()
+		c.expect("refusals that waited after two seconds of the flood", slow.Load(), int64(0))
+	})
+}
