@@ -51,7 +51,11 @@ func TestTheBudgetStaysInUseFromThreeToThirtyToTwo(t *testing.T) {
 			uses("growing", 95, func() { w.expect(t, "30 nodes", 15*time.Second, w.settled) })
 			uses("30 nodes", 98, stay)
 			w.stop(w.Hosts[:28]...)
-			uses("shrinking", 80, func() { w.expect(t, "2 nodes", 3*time.Second, w.settled) })
+			uses("shrinking", 80, func() {
+				end := w.Now + int64(time.Second) // so that settling sooner does not make the same loss a larger part
+				w.expect(t, "2 nodes", 3*time.Second, w.settled)
+				w.RunUntil(end)
+			})
 			uses("2 nodes", 98, stay)
 		})
 	}

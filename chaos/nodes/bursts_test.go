@@ -27,7 +27,9 @@ key_limits: [{name: user, per: {header: User}, limit: 100000/hour}]
 	})
 }
 
-func (c apiCluster) proxied() bool { return c.post("http://"+c.Listener(0), "").status == http.StatusOK }
+func (c apiCluster) proxied() bool {
+	return c.post("http://"+c.Listener(0), "").status == http.StatusOK
+}
 
 func (c apiCluster) checked() bool {
 	r, _ := http.NewRequest(http.MethodGet, "http://"+c.Listener(0)+"/v1/check", nil)
@@ -122,4 +124,27 @@ func TestAFloodIsRefusedWithoutWaiting(t *testing.T) {
 		flood.Wait()
 		c.expect("refusals that waited after two seconds of the flood", slow.Load(), int64(0))
 	})
+}
+
+// Waiting would only slow such clients down to the limit. One node would refuse them.
+func TestClientsThatSendOneRequestAtATimeAreRefusedAboveTheLimit(t *testing.T) {
+	for clients, within := range map[int]time.Duration{1: time.Second, 4: time.Second, 40: 4 * time.Second} {
+		t.Run(fmt.Sprint(clients), func(t *testing.T) {
+			withFullBuckets(t, "", func(c apiCluster) {
+				end := time.Now().Add(within)
+				refused, took := burst(clients, func() bool {
+					for time.Now().Before(end) {
+						if !c.proxied() {
+							return true
+						}
+						time.Sleep(time.Millisecond)
+					}
+					return false
+				})
+				if t.Log("took", took); refused == 0 {
+					t.Errorf("no request was refused within %s", within)
+				}
+			})
+		})
+	}
 }

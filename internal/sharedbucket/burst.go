@@ -82,7 +82,7 @@ func (a *Account) configureBurst(now int64, t Config) {
 	for _, part := range t.Rates {
 		rate += part
 	}
-	whole := Amount(rate, ownDepth(t.Burst))
+	whole := Amount(t.Entitled, ownDepth(t.Burst))
 	// Capacity that was borrowed from a larger bucket may not exist any more.
 	if t.Burst != a.Burst || whole < a.burst.entitled.settled || len(t.Peers) == 0 {
 		for _, d := range a.peerStates {
@@ -95,6 +95,7 @@ func (a *Account) configureBurst(now int64, t Config) {
 	a.burst.entitled.set(now, whole)
 	//mutant:room-with-rate set $0.burst.entitled.settled
 	a.own = max(a.burst.entitled.settled-Amount(t.LentWithRate, ownDepth(t.Burst)), 0)
+	a.own = min(a.own, Amount(rate, ownDepth(t.Burst)))
 	a.resize(now)
 }
 

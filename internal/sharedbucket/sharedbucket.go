@@ -51,6 +51,9 @@ type Config struct {
 	// New means that no peer can still use capacity that this node is about to own, because the
 	// budget is new in the cluster.
 	New bool
+	// Entitled is the part of its base that the node may use. The sum of Rates is lower while the
+	// origin is overloaded.
+	Entitled int64
 	// LentWithRate is the rate that this node has lent to peers whose buckets follow their rate.
 	LentWithRate int64
 

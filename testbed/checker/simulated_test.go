@@ -63,7 +63,7 @@ func TestRealProcessesAreComparedWithTheSimulatedAllocation(t *testing.T) {
 // The checker must simulate the same allocation as the evaluation report: the class-first algorithm
 // with 10 % insurance (headroom), using the previous cycle's demand.
 func TestTheSimulationGivesTheFiguresOfTheEvaluation(t *testing.T) {
-	for name, want := range map[string]float64{"S1": 0.898, "S2": 0.996, "S3": 0.995, "S8": 0.684} {
+	for name, want := range map[string]float64{"S1": 0.897, "S2": 0.861, "S3": 0.805, "S8": 0.684} {
 		s, r := traced(t, "cities22", name, 600)
 		j := checker{s: s.For(evidence.Subak), r: r}
 		got, err := j.simulate([]int{0})

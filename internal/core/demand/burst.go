@@ -33,6 +33,10 @@ const (
 	// In a large budget, the last two limits rise to 1/largeParts of the class's shared bucket.
 	largeParts = 8
 
+	// A class stops waiting once it has waited for pacedFor at the pace of its entire supply. While at
+	// most fewWaiting requests wait, that time counts fewWaitingFactor times.
+	pacedFor, fewWaiting, fewWaitingFactor = 3 * time.Second, 6, 6
+
 	// A bucket demands refillPercent of its base when it is empty, and less in proportion as it
 	// fills. Nobody can use a rate while it moves between nodes, so a quicker refill idles more of
 	// the limit during a flood. A bucket that stays less than half full for lowFor demands its base.
@@ -61,6 +65,9 @@ type bursts struct {
 	// waitExcess is the same for the requests that waited, and half of that rate.
 	excess, waitExcess int64
 	flooded            bool // the class is beyond its guarantee at this node
+
+	paced   time.Duration // see readPacing
+	pacedAt int64         // when paced last changed
 
 	// drained is set if the bucket is empty because of a flood or a restart. It then takes no rate
 	// from other nodes until a request within the guarantee, here or at a peer, shows a need.
@@ -105,6 +112,30 @@ func (m *Meter) readFlood(l *enforce.Limiter, k int) {
 	b.flooded = b.flooded || b.excess > tolerated || lasting > rate+rate/8
 }
 
+// readPacing detects clients that send their next request only after a response. Waiting slows them to
+// the rate that the class can get, so their demand never shows a flood. A central limiter would refuse
+// them once its bucket is empty. So the class stops waiting too, until its refusals have ended.
+func (m *Meter) readPacing(now int64, l *enforce.Limiter, k int, elapsed time.Duration) {
+	c, s := m.classes[k], &m.Supplies[k]
+	b := &c.bursts
+	waiting, waited := l.Savings().Waiting(k)
+	atFullRate := perSecond(b.arrivals.latest, horizon) >= max(s.Reserve, s.Spare)/3*2
+	switch {
+	case b.paced >= pacedFor:
+		if !within(now, max(c.refusedAt, b.pacedAt), time.Second) {
+			b.paced = 0
+		}
+		return
+	case waiting == 0 && waited == b.waited || !atFullRate:
+		b.paced = max(b.paced-fewWaitingFactor*elapsed, 0)
+	case waiting <= fewWaiting*l.LargestCost():
+		b.paced += fewWaitingFactor * elapsed
+	default:
+		b.paced += elapsed
+	}
+	b.pacedAt = now
+}
+
 // readBursts updates the bursts of class k, and limits its demand to its lasting traffic. It reports
 // whether the class has just begun to need a refill.
 func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
@@ -112,7 +143,9 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	b, request := &c.bursts, micro(l.LargestCost())
 	waiting, waited := buckets.Waiting(k)
 	arrived := micro(c.arrived)
-	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), min(b.arrivals.add(now, arrived), horizon))
+	elapsed := min(b.arrivals.add(now, arrived), horizon)
+	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), elapsed)
+	m.readPacing(now, l, k, elapsed)
 
 	page, tolerated := m.page(l, k)
 	b.excess = min(max(b.excess+arrived-earned, 0), tolerated+page)
@@ -128,6 +161,9 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	if s.Fetches && s.Base > 0 && !m.cfg.Pace.slow() {
 		tokens, size := buckets.Level(now, k)
 		most := b.arrivals.demandMax(request, large, tokens < size/2 || b.flooded)
+		if c.freshRate > max(most, s.Spare) {
+			m.burstAt = now
+		}
 		if c.freshRate = min(c.freshRate, max(most, s.Spare)); !m.Starved {
 			c.rateBeforeStarved = c.freshRate
 		}
@@ -153,7 +189,7 @@ func (m *Meter) allowWaiting(l *enforce.Limiter, k int, behind bool) {
 	if s := &m.Supplies[k]; s.Fetches {
 		stored := m.classBucket(k) / int64(allocator.Unit)
 		units := min(stored+int64(s.Reserve/allocator.Unit), max(waitingMax*l.LargestCost(), stored/largeParts))
-		if !m.classes[k].bursts.flooded {
+		if b := &m.classes[k].bursts; !b.flooded && b.paced < pacedFor {
 			limit.All = units
 		}
 		if behind {
@@ -177,7 +213,11 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	}
 	tokens, size := l.Savings().Level(now, k)
 	// Do not refill capacity that was borrowed for one burst, and will soon be returned.
-	size = min(size, max(sharedbucket.Amount(int64(max(s.Base, c.freshRate)), m.cfg.Pace.Burst), micro(l.LargestCost())))
+	goal := sharedbucket.Amount(int64(max(s.Base, c.freshRate)), m.cfg.Pace.Burst)
+	if c.freshRate == 0 { // nothing else would give a small bucket the tokens for one request
+		goal = max(goal, micro(l.LargestCost()))
+	}
+	size = min(size, goal)
 	if m.borrowedFrom(now, k) { // the other class takes all but the half that is never lent
 		size -= size / 2
 		b.drained = tokens >= size-size/8
@@ -205,7 +245,9 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	if !within(now, c.offeredAt, lowFor) { // the tokens went to peers, whose own demand comes first
 		b.refill = min(b.refill, max(s.Leftover, s.Spare))
 	}
-	b.refill -= b.refill % ledger.DemandGrain
+	if b.refill -= b.refill % ledger.DemandGrain; b.refill > 0 {
+		m.burstAt = now
+	}
 	return was == 0 && steps >= refillSteps/4
 }
 
@@ -218,6 +260,10 @@ func (m *Meter) borrowedFrom(now int64, k int) bool {
 	}
 	return false
 }
+
+// HasBursts reports whether the node's demand has recently differed from its traffic, because it left
+// out a burst or included a refill.
+func (m *Meter) HasBursts(now int64) bool { return within(now, m.burstAt, windows*window) }
 
 // PeerAsked records that a peer has asked for tokens, so that all buckets are worth refilling.
 func (m *Meter) PeerAsked() {

@@ -55,6 +55,7 @@ type Meter struct {
 	recent         recent
 	idle           idleRun
 	stalls         stalls
+	burstAt        int64            // see HasBursts
 	first, second  []allocator.Rate // scratch buffers for Claim
 }
 

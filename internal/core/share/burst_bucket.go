@@ -121,13 +121,13 @@ func (s *Set) sizeBurst(now int64, b *Budget) {
 		if len(s.sizing.peersByRate) > 0 && parts.Soft > 0 {
 			own = min(own, parts.Hard)
 		}
-		own = b.Lowered(max(own, 0))
+		t.Entitled, own = int64(max(own, 0)), max(min(own, b.Lowered(base)), 0)
 	}
 	if j.rates == nil || own != j.own {
 		j.own, j.rates = own, s.splitByBase(b, own)
 	}
 	for _, id := range s.sizing.peersByRate {
-		t.LentWithRate += int64(b.scaledDown(led.Lent(now, b.Index, id)))
+		t.LentWithRate += int64(led.Lent(now, b.Index, id))
 	}
 	t.Rates = j.rates
 	j.account.Configure(now, t)

@@ -10,7 +10,7 @@ import (
 )
 
 // The traffic that operators see for a peer is normally estimated from the peer's demand. That
-// estimate is wrong for budgets whose demand depends on the bucket level, so gossip rows carry the
+// estimate is wrong for budgets whose demand depends on the bucket level, as it does during bursts, so gossip rows carry the
 // measured traffic of those budgets, for display only.
 //
 // The row's extension field has three varints per class: an index for the budget and class, the
@@ -27,7 +27,7 @@ func trafficPlace(b *Budget, class int) uint64 {
 func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
 	end := len(dst) + trafficMax
 	for _, b := range s.budgets {
-		if !b.Refills() {
+		if !b.Refills() && !b.HasBursts(now) {
 			continue
 		}
 		for k := 0; k < b.Classes() && len(dst) < end; k++ {
