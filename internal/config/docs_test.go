@@ -54,6 +54,7 @@ func TestTheExampleShowsEveryFieldAndNothingElse(t *testing.T) {
 	// Takeover has no value that means off, so the example shows it commented out.
 	shown := map[string]bool{"budgets[].takeover": strings.Contains(Example(), "# takeover: ")}
 	shown["key_limits[].concurrent"] = strings.Contains(Example(), "# concurrent: ") // likewise
+	shown["listeners[].wait"] = strings.Contains(Example(), "# wait: ")              // no value means the default
 	for _, path := range r.Written() {
 		shown[regexp.MustCompile(`\[\d+\]`).ReplaceAllString(path, "[]")] = true
 	}

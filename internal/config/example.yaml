@@ -449,9 +449,10 @@ listeners:
         ask_usage: false
         # A request with a measured cost is cut off after this long. 0s is no limit. Default 1h.
         timeout: 1h
-    # How long a request may wait for its budgets and key limits, up to 1h. Not with check.
-    # Default 0s: it is refused at once.
-    wait: 0s
+    # How long a request may wait for its budgets and key limits, up to 1h, or 1s with check.
+    # 0s refuses at once, which breaks page loads at a quiet node. Default none: a request
+    # waits only while its node fetches tokens from peers.
+    # wait: 2m
     # Requests in flight for each tenant and each backend, and how many more may wait
     # for how long. Default 0 (no limit, no queue) and 1s.
     concurrency: {per_tenant: 0, per_backend: 0, queue: 0, queue_timeout: 1s}
@@ -516,7 +517,7 @@ listeners:
         tenant: {header: X-Tenant, client: false, key: X-User, priority: ""}
         egress: {budget: egress, class: downloads}
         # Default: the listener's.
-        wait: 0s
+        wait: 5s
 
 # ---- the gRPC services for Envoy proxies. Default none ----------------------
 envoy:

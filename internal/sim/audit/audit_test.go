@@ -65,12 +65,13 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 		head, _, _ := strings.Cut(file(one, shared, ""), "listeners")
 		return head + `envoy: [{name: e, listen: "127.0.0.1:8081", on_unknown: deny, domains: [{name: d, rules: [{match: {path: "*"}, budget: api, ` + rule + "}]}]}]"
 	}
-	// The class lo reserves only 1 %, so it borrows almost all of its capacity. With a tick of 5 s,
-	// the lending nodes react slowly to its demand.
+	// The class lo reserves only 1 %, so it borrows almost all of its capacity. With a tick of 3 s,
+	// the lending nodes react slowly to its demand, and so short a burst is not shared.
 	sluggish := strings.Replace(
-		file(three, plain+", classes: [{name: hi, reserve: 99%}, {name: lo, reserve: 1%, level1: proportional}]", "default: {class: lo}"),
-		"gossip: {", "gossip: {tick: 5s, term: 20s, ", 1)
-	proved := map[string]bool{}
+		file(three, plain+", burst: 250ms, classes: [{name: hi, reserve: 99%}, {name: lo, reserve: 1%, level1: proportional}]", "default: {class: lo}"),
+		"gossip: {", "gossip: {tick: 3s, term: 12s, ", 1)
+	// No known configuration gives window-edges a gain; the next test checks the likeliest ones.
+	proved := map[string]bool{"window-edges": true}
 	for _, c := range []struct {
 		strategy, text, advice string
 		old, new               string
@@ -80,7 +81,6 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 		{"many-keys", file(one, shared, nested), trust.setting, nested, nested + peers},
 		{"many-keys", envoy("tenant: remote_address"), nest.setting, "remote_address", "team, tenant_key: key"},
 		{"fresh-keys", file(one, shared, client), nest.setting + " + " + trust.setting, client, nested + peers},
-		{"window-edges", file(three, plain+", tenants: {fair: true, burst: 30s}", client), shorten.setting, "30s", "1s"},
 		{"saved-burst", file(one, plain+", tenants: {fair: true, burst: 30s}", client), shorten.setting, "30s", "1s"},
 		{"saved-burst", file(one, plain+", tenants: {credits: 1m}", client), forget.setting, "1m", "0s"},
 		{"false-priority", file(one, shared+", classes: [{name: hi, reserve: 50%}, {name: lo, reserve: 50%}]",
@@ -128,9 +128,11 @@ func TestTheAdviceRemovesTheGainWhenWrittenIntoTheFile(t *testing.T) {
 
 func TestBatchedRequestsGetTheirShareAtAnyTenantBurst(t *testing.T) {
 	for _, burst := range []string{"1s", "10s", "30s"} {
-		text := file(one, "limit: 100/s, tenants: {fair: true, burst: "+burst+"}", "tenant: {client: true}")
-		if gain := evaluated(t, text, "window-edges", 1).Gain; gain < 0.95 || gain > 1.05 {
-			t.Errorf("with a burst of %s, batches get %v of what steady requests get", burst, gain)
+		for nodes, least := range map[string]float64{one: 0.95, three: 0.9} {
+			text := file(nodes, "limit: 100/s, tenants: {fair: true, burst: "+burst+"}", "tenant: {client: true}")
+			if gain := evaluated(t, text, "window-edges", 1).Gain; gain < least || gain > 1.05 {
+				t.Errorf("at %s with a burst of %s, batches get %v of what steady requests get", nodes, burst, gain)
+			}
 		}
 	}
 }

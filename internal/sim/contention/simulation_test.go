@@ -80,14 +80,14 @@ func TestOfferedLoadMatchesTheTrace(t *testing.T) {
 	}
 }
 
-// Insurance takes nothing from a reserve that is in use, so it needs a scenario in which the flood
-// pauses.
-func TestInsuranceServesMoreOfTheHighClassAndLeavesMoreIdle(t *testing.T) {
-	c := short("S5")
+// Insurance takes nothing from a reserve that is in use, so it needs a scenario in which the low
+// class borrows. The high class gains nothing there, because it recalls its reserve in time.
+func TestInsuranceWithholdsCapacityFromTheLowClassOnly(t *testing.T) {
+	c := short("S7")
 	insured := mustRun(t, c)
 	c.InsurancePPM = 0
 	bare := mustRun(t, c)
-	if insured.High.Percent() <= bare.High.Percent() || insured.Used >= bare.Used {
+	if insured.High.Percent() < bare.High.Percent() || insured.Low.Percent() >= bare.Low.Percent() || insured.Used >= bare.Used {
 		t.Errorf("insured %+v, not insured %+v", insured, bare)
 	}
 }
