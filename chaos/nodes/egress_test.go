@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -101,7 +102,7 @@ func (c egressCluster) get(machine int, path, tenant string, size int64, to *rec
 	}
 	defer res.Body.Close()
 	if n, err := io.Copy(to, res.Body); n != size {
-		return fmt.Errorf("%s with %d of %d bytes: %v", res.Status, n, size, err)
+		return errors.Join(fmt.Errorf("%s with %d of %d bytes", res.Status, n, size), err)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
@@ -68,15 +67,13 @@ func Place(nodes []string, top topology.Topology) (delay [][]int64, guessed []st
 	return engine.Matrix(len(nodes), func(i, j int) int64 { return int64(cmp.Or(top.OneWay[at[i]][at[j]], samePlace)) }), guessed
 }
 
-// Compare runs the trial on its cluster and on one node, in parallel. progress may be nil; it
+// Compare runs the trial on its cluster and then on one node. progress may be nil; it
 // receives the seconds of the span that the cluster has completed.
 func (t Trial) Compare(ctx context.Context, progress func(done, all int)) (cluster, central Result, err error) {
-	var errCentral error
-	var wg sync.WaitGroup
-	wg.Go(func() { central, errCentral = t.watched(ctx, nil).RunCentral() })
-	cluster, err = t.watched(ctx, progress).Run()
-	wg.Wait()
-	return cluster, central, cmp.Or(ctx.Err(), err, errCentral)
+	if cluster, err = t.watched(ctx, progress).Run(); err == nil {
+		central, err = t.watched(ctx, nil).RunCentral()
+	}
+	return cluster, central, cmp.Or(ctx.Err(), err)
 }
 
 // watched returns a trial that reports its progress and stops when ctx ends.
