@@ -166,16 +166,25 @@ func TestDemandBelowTheLimitIsServed(t *testing.T) {
 	})
 }
 
-// A tenant of a fair class that asks for less than an equal share is served.
+// A tenant of a fair class that asks for less than an equal share is served, and the others get equal
+// shares, wherever their requests arrive.
 func TestATenantWithinItsShareIsServedWhateverTheOthersSend(t *testing.T) {
 	eachSeed(t, 18, func(t *testing.T, seed uint64) {
 		s := newRandomSite(t, 300+seed, 1, "tenants: {fair: true}")
 		others := 1 + s.random.IntN(3)
 		from, to := s.spread(engine.Request{Tenant: "modest"}, s.limit/float64(1+others)*(0.1+0.6*s.random.Float64()))
+		var heavy [][2]int
 		for i := range others {
-			s.spread(engine.Request{Tenant: fmt.Sprint("heavy", i)}, s.limit*(1+s.random.Float64()))
+			from, to := s.spread(engine.Request{Tenant: fmt.Sprint("heavy", i)}, s.limit*(1+s.random.Float64()))
+			heavy = append(heavy, [2]int{from, to})
 		}
 		r := s.run(t)
+		share := float64(sumOf(r.Streams[to:]).Served) / float64(others)
+		for i, in := range heavy {
+			if got := float64(sumOf(r.Streams[in[0]:in[1]]).Served); math.Abs(got-share) > share/10 {
+				t.Errorf("heavy%d got %.0f requests, want %.0f within 10 %%", i, got, share)
+			}
+		}
 		if got := sumOf(r.Streams[from:to]); got.ServedPercent() < 97 {
 			t.Errorf("%s, want 97 %% served", got)
 		}
