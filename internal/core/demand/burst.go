@@ -108,11 +108,8 @@ func (m *Meter) readFlood(l *enforce.Limiter, k int) {
 		return
 	}
 	lasting, _ := b.arrivals.lasting(request)
+	// Compare with the target, not the base: fair shares and preemption can leave a node less than that.
 	rate := max(s.Target, perSecond(request, window)) // fewer requests show nothing
-	// An overloaded fair class is divided by its tenants, so a node has no claim to its base.
-	if s.Level == 0 {
-		rate = max(rate, s.Base)
-	}
 	b.flooded = b.flooded || b.excess > tolerated || lasting > rate+rate/8
 }
 
