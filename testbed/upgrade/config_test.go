@@ -39,6 +39,18 @@ func leaves(t *testing.T, text string) (all []string) {
 	return all
 }
 
+// withNewDefaultMode returns the values that the current tree must print for a file, given those of a
+// release. The default mode is the only difference allowed: the earlier one broke the guarantee of
+// reserves. A file that names that mode keeps it.
+func withNewDefaultMode(config string, values []string) []string {
+	if !strings.Contains(config, "mode: pool-first") {
+		for i, v := range values {
+			values[i] = strings.Replace(v, `.budgets[].mode="pool-first"`, `.budgets[].mode="class-first"`, 1)
+		}
+	}
+	return values
+}
+
 func TestAPIKeepsTheMeaningOfConfigurationFiles(t *testing.T) { since(t, v010, keepsConfiguration) }
 
 // The example configuration sets every field, and the short one leaves the fields at their
@@ -59,7 +71,7 @@ func keepsMeaning(t *testing.T, old release, config string) {
 	must(t, os.WriteFile(file, []byte(config), 0o600))
 	run(t, present, "config", "check", file)
 	args := []string{"config", "print", "--json", file}
-	kept(t, "configuration values", leaves(t, run(t, old.binary, args...)), leaves(t, run(t, present, args...)))
+	kept(t, "configuration values", withNewDefaultMode(config, leaves(t, run(t, old.binary, args...))), leaves(t, run(t, present, args...)))
 }
 
 // Most users' configuration files are derived from those that a release's manual shows or its subak
@@ -84,7 +96,7 @@ func TestAPIKeepsTheMeaningOfTheFilesThatReleasesTaught(t *testing.T) {
 			if err != nil {
 				t.Fatalf("this tree refuses (%v):\n%s", err, read(t, filepath.Join(dir, "subak.yaml")))
 			}
-			kept(t, "values of "+filepath.Base(dir), leaves(t, before), leaves(t, after))
+			kept(t, "values of "+filepath.Base(dir), withNewDefaultMode(read(t, filepath.Join(dir, "subak.yaml")), leaves(t, before)), leaves(t, after))
 			compared++
 		}
 		if t.Logf("compared %d files", compared); compared < 2 {
