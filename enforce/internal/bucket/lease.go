@@ -144,6 +144,11 @@ func (g *Group) endLeases(now int64) *segment {
 		if !g.seg.CompareAndSwap(s, ending) {
 			continue
 		}
+		// Discard the overflow first. In the full-size buckets, it would replace the tokens that
+		// the leases have paid.
+		for b := range s.lines {
+			take(&g.spent[b].used, &s.lines[b], max(now-s.t0, 0), 0, 0)
+		}
 		for i := range g.stripes {
 			left, of := g.stripes[i].end()
 			switch {

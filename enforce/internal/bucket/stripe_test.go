@@ -688,3 +688,19 @@ func TestARefundInvalidatesTheCachedRefusal(t *testing.T) {
 		}
 	}
 }
+
+func TestEndingLeasesDoesNotRestoreTokensThatTheyPaid(t *testing.T) {
+	g := newGroup(Config{Classes: 1, Cores: 2}, 0)
+	g.set(0, sharesOf(100))
+	now := 2 * sec
+	g.leaseNow(now, 0)
+	for core := range 2 {
+		g.decideOn(g.StripeOf(core, 0), now, 0, 1)
+	}
+	now += 2 * sec // the bucket overflows
+	g.decideOn(g.StripeOf(0, 0), now, 0, 5)
+	s := g.endLeases(now)
+	if got, want := g.tokens(s, 0, now-s.t0), (100_000-5)*Unit; got != want {
+		t.Errorf("the bucket holds %d micro-units, want %d", got, want)
+	}
+}
