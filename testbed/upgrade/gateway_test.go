@@ -133,6 +133,9 @@ func (g *gateway) checkState() {
 func (g *gateway) stateAt(n *fleet.Node) (lines []string) {
 	t := g.t
 	overrides, err := n.Admin.Overrides(t.Context(), "")
+	if err != nil && strings.Contains(err.Error(), "still fetching the overrides") {
+		return []string{err.Error()} // the documented state of a node that has just joined
+	}
 	must(t, err)
 	for _, o := range overrides.Overrides {
 		lines = append(lines, fmt.Sprintf("%s: %s, %s%s", o.Name, o.Limit, o.Note, o.Void))
