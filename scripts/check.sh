@@ -21,6 +21,12 @@ ok=$(grep -c '^ok ' "$log")
 bad=$(grep -c '^FAIL\s' "$log")
 skips=$(grep -cE '^\s*--- SKIP' "$log")
 if [[ $rc -ne 0 ]]; then
+    # Repeat the failures last, because a CI system may show only the end of the output. With -v, a
+    # test's messages come before its verdict, and otherwise after it.
+    echo "$name: the failures, in short:"
+    grep -vE '^\s*(=== |--- PASS|-test\.shuffle)|^(ok |PASS$|FAIL$)' "$log" |
+        grep -E "$([[ $2 == test && $3 == -v ]] && echo -B3 || echo -A3)" --no-group-separator '^\s*--- FAIL|^panic: ' | cut -c1-300 | head -14
+    grep '^FAIL\s' "$log" | head -4
     echo "$name: FAILED, $bad packages failed, $ok ok, $((SECONDS - start)) s"
     exit 1
 fi
