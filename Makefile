@@ -64,6 +64,9 @@ demo: build ## run five nodes under a flood for a minute, and check that the bud
 
 # Tests have small heaps, so that by default collections would take a quarter of their time.
 test test-long test-repeat race bench-once: export GOGC := 400
+# make test repeats the same cases of each property, so that its verdict depends only on the code.
+# make test-long and make test-repeat search new ones.
+test: export RAPID_SEED ?= 1
 # Run more packages than there are cores, since many tests mostly wait. make lint runs vet.
 GO_TEST = $(GO) test -shuffle=on -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + $(if $(RACE),1,2)))
 # All packages, the slowest first, so that no core is idle at the end.

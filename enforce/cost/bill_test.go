@@ -57,7 +57,7 @@ func TestOvershootIsBoundedByTheEstimateErrorsInFlight(t *testing.T) {
 		at, cost int64
 	}
 	wasOver := false
-	rapid.Check(t, func(t *rapid.T) {
+	property := func(t *rapid.T) {
 		rule := Rule{Cost: rapid.Int64Range(1, perSecond).Draw(t, "cost"), Max: maxCost, Measure: Bytes, Estimate: Estimate(rapid.IntRange(0, 2).Draw(t, "estimate"))}
 		l, tariff, seats := limiter(perSecond, rule.Cost), NewTariff(rule), rapid.IntRange(1, 4).Draw(t, "in flight")
 		var all, open []request
@@ -86,7 +86,12 @@ func TestOvershootIsBoundedByTheEstimateErrorsInFlight(t *testing.T) {
 				}
 			}
 		}
-	})
+	}
+	rapid.Check(t, property)
+	// A short random search may never come near the bound, so fixed seeds check that the generator can.
+	for seed := range 40 {
+		rapid.Custom(func(t *rapid.T) bool { property(t); return true }).Example(seed)
+	}
 	if !wasOver {
 		t.Error("no window came near the bound")
 	}

@@ -218,7 +218,7 @@ func (w *modelRun) check(t *rapid.T) {
 // when a step of the schedule expires.
 func TestLeasesNeitherCreateTokensNorHideThemFromOtherCores(t *testing.T) {
 	begun, late := 0, int64(0)
-	rapid.Check(t, func(t *rapid.T) {
+	property := func(t *rapid.T) {
 		const cores, classes, maximum = 4, 2, 100_000
 		w := &modelRun{buckets: make([]between, 1+classes), now: rapid.Int64Range(0, 1e15).Draw(t, "boot")}
 		w.g = newGroup(Config{Classes: classes, Cores: cores, Coarse: rapid.Bool().Draw(t, "coarse")}, w.now)
@@ -295,7 +295,12 @@ func TestLeasesNeitherCreateTokensNorHideThemFromOtherCores(t *testing.T) {
 				}
 			},
 		})
-	})
+	}
+	rapid.Check(t, property)
+	// A short random search may never pay too late, so fixed seeds check that the generator can.
+	for seed := range 40 {
+		rapid.Custom(func(t *rapid.T) bool { property(t); return true }).Example(seed)
+	}
 	if begun == 0 || late == 0 {
 		t.Fatalf("%d leases, %d units paid too late: the test does not test", begun, late)
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestFastPathCountsLikeTheSlowPath(t *testing.T) {
 	taken := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property := func(t *rapid.T) {
 		tag := func() uint64 { return 2 }
 		quick, long, r, now := New(100, true, tag), New(100, true, tag), someRule(t), second
 		byCalendar := rapid.Bool().Draw(t, "calendar")
@@ -30,7 +30,12 @@ func TestFastPathCountsLikeTheSlowPath(t *testing.T) {
 				t.Fatalf("the shards are %v, want %v", quick.Find(1), long.Find(1))
 			}
 		}
-	})
+	}
+	rapid.Check(t, property)
+	// A short random search may never take the fast path, so fixed seeds check that the generator can.
+	for seed := range 100 {
+		rapid.Custom(func(t *rapid.T) bool { property(t); return true }).Example(seed)
+	}
 	if taken == 0 {
 		t.Error("nothing went the quick way")
 	}
