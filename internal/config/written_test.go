@@ -64,3 +64,26 @@ func TestALaterFileThatReplacesAListIsWarnedOf(t *testing.T) {
 		t.Errorf("got %q, %v", c.Warnings(), err)
 	}
 }
+
+// A file for one site usually sets a few fields of a section that a common file has filled.
+func TestALaterFileKeepsTheOtherFieldsOfEverySection(t *testing.T) {
+	tokens := write(t, "0123456789abcdef0123456789abcdef\n")
+	common := write(t, fmt.Sprintf(withListener, "limit: 5/s", "backends: [{url: 'http://b'}]")+fmt.Sprintf(`
+limit_api: {token_file: %q, tls: {cert_file: c.pem, key_file: k.pem}}
+prices: {file: prices.json, default: {input: 1, output: 2}, models: {a: {input: 1, cached_input: 0.5, output: 2}, b: {like: a}}}
+`, tokens))
+	site := write(t, "limit_api: {listen: '127.0.0.1:7901'}\nprices: {default: {input: 3}, models: {a: {output: 4}, c: {like: a}}}")
+	r, c := read([]string{common, site}, nil, nil)
+	if !r.OK() {
+		t.Fatal(r.Faults())
+	}
+	if a := c.LimitAPI; a.TokenFile != tokens || a.TLS.CertFile != "c.pem" || a.Listen.String() != "127.0.0.1:7901" {
+		t.Errorf("limit_api is %+v", a)
+	}
+	if p := c.Prices; p.File != "prices.json" || p.Default.Output == nil || p.Default.Input.Rate != 3_000_000 || len(p.Models) != 3 {
+		t.Errorf("prices is %+v", p)
+	}
+	if a := c.Prices.Models["a"]; a.CachedInput == nil || a.Output.Rate != 4_000_000 {
+		t.Errorf("the price of model a is %+v", a)
+	}
+}

@@ -58,8 +58,11 @@ func (d *decoder) value(path string, n ast.Node, v reflect.Value) {
 	case IsLeaf(v.Type()):
 		d.leaf(path, n, v)
 	case v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Struct:
-		v.Set(reflect.New(v.Type().Elem()))
-		if SetDefaults(v.Elem()); !d.decodeSwitch(path, n, v) {
+		if v.IsNil() { // otherwise an earlier file wrote the section, and its other fields stay
+			v.Set(reflect.New(v.Type().Elem()))
+			SetDefaults(v.Elem())
+		}
+		if !d.decodeSwitch(path, n, v) {
 			d.structure(path, n, v.Elem())
 		}
 	case v.Kind() == reflect.Struct:
@@ -74,8 +77,7 @@ func (d *decoder) value(path string, n ast.Node, v reflect.Value) {
 }
 
 // decodeSwitch handles a section that may be written as just true or false (see [OrSwitch]), and
-// reports whether n has that form. On entry, v points to a struct with the section's defaults;
-// false sets v to nil.
+// reports whether n has that form. On entry, v points to the section; false sets v to nil.
 func (d *decoder) decodeSwitch(path string, n ast.Node, v reflect.Value) bool {
 	if _, ok := v.Interface().(OrSwitch); !ok {
 		return false
@@ -211,15 +213,20 @@ func start(n ast.Node) *token.Token {
 	return n.GetToken()
 }
 
-// table decodes a mapping with arbitrary keys into a Go map.
+// table decodes a mapping with arbitrary keys into a Go map, over the entries of earlier files.
 func (d *decoder) table(path string, n ast.Node, v reflect.Value) {
-	v.Set(reflect.MakeMap(v.Type()))
+	if v.IsNil() {
+		v.Set(reflect.MakeMap(v.Type()))
+	}
 	d.mapping(path, n, func(key string, at Origin, child ast.Node) {
 		if opening.MatchString(key) {
 			d.Unreadable(at, Join(path, key), "has a reference in its name", "write the name here: only values are replaced")
 			return
 		}
 		item := reflect.New(v.Type().Elem()).Elem()
+		if earlier := v.MapIndex(reflect.ValueOf(key)); earlier.IsValid() {
+			item.Set(earlier)
+		}
 		d.value(Join(path, key), child, item)
 		v.SetMapIndex(reflect.ValueOf(key), item)
 	})
