@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -184,5 +185,48 @@ func TestShortTurnsWasteLittleOfTheRate(t *testing.T) {
 		if w.sendInTurn(60, 250*time.Millisecond, 0, 1, 2, 3, 4); len(w.passed) < 57 {
 			t.Errorf("%d/min: %d passed, want 95 %% of 60", limit, len(w.passed))
 		}
+	}
+}
+
+// A node has space for only 16 tickets in its gossip row.
+func TestEveryScarceBudgetGetsTurnsWhenANodeQueuesForMany(t *testing.T) {
+	t.Parallel()
+	const budgets = 20
+	sizes := epoch.Sizes{}
+	w := newWorld(t, 5, func() *epoch.Document {
+		d := testDocument(10, 1, 1, 1)
+		d.Budgets[0].Spec.Budget /= 60
+		d.Budgets = slices.Repeat(oneClass(d).Budgets, budgets)
+		for i := range d.Budgets {
+			d.Budgets[i].Name = fmt.Sprintf("b%02d", i)
+			sizes[d.Budgets[i].Name] = epoch.Size{Period: time.Minute}
+		}
+		return d
+	})
+	w.alter = func(c *core.Config) { c.File.Sizes = sizes.Raised(c.File.Sizes) }
+	w.Setup.Tick = 100 * time.Millisecond
+	w.Setup.Term = 15 * w.Setup.Tick
+	for _, h := range w.hosts {
+		h.Start(true)
+	}
+	w.servedIn(w.Setup.Term+2*w.Setup.Tick, nil)
+	var passed [budgets][2]int
+	for range 1200 { // two minutes, in which each limit allows 20 requests
+		for n, h := range w.hosts[:2] {
+			for i, b := range h.Core.Budgets() {
+				if (n == 0 || i >= 16) && b.Limiter.Decide(h.Reading(), 0, 1).OK {
+					passed[i][n]++
+				}
+			}
+		}
+		w.servedIn(w.Setup.Tick, nil)
+	}
+	for i, at := range passed {
+		if at[0] < 5 || at[0]+at[1] < 14 || at[0]+at[1] > 21 {
+			t.Errorf("budget %d passed %v at its two nodes, want most of 20, and at least 5 at the first", i, at)
+		}
+	}
+	if w.hosts[0].drops[share.TurnsFull] == 0 || w.hosts[1].drops[share.TurnsFull] != 0 {
+		t.Errorf("only the first node should report the bound: %v and %v", w.hosts[0].drops, w.hosts[1].drops)
 	}
 }

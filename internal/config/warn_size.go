@@ -10,6 +10,9 @@ const (
 	maxNodeClasses = 100_000
 )
 
+// maxGossipNodes is the size of the peer table in package gossip.
+const maxGossipNodes = 2048
+
 // warnSize warns if the number of nodes times budgets or classes is too large, even though each
 // number is valid.
 func (c *Config) warnSize(warnf func(string, ...any)) {
@@ -18,6 +21,9 @@ func (c *Config) warnSize(warnf func(string, ...any)) {
 	if c.Nodes.Auto() {
 		nodes, fix = c.Membership.MaxNodes, "lower membership.max_nodes, or "+fix
 		of = fmt.Sprintf("up to %d nodes", nodes)
+	}
+	if nodes > maxGossipNodes {
+		warnf("%s: a node keeps track of at most %d peers, and the others stay unreachable for it; use several clusters", of, maxGossipNodes)
 	}
 	budgets, classes := 0, 0
 	for i := range c.Budgets {

@@ -83,6 +83,8 @@ type Deps struct {
 	RecentlyReady func() (ok bool, reason string)
 	// OnCut is called when a proxy's usage report is implausible and is not accepted in full.
 	OnCut func(quota.Cut)
+	// OnQuotasFull is called when a proxy gets no quota because the node has too many proxies or buckets.
+	OnQuotasFull func(problem string)
 	// DrainMax overrides node.drain unless it is 0.
 	DrainMax time.Duration
 	// Listen and Backends, if set, replace the system's network for the HTTP listeners.

@@ -123,7 +123,8 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 		Live: n.cfg.LiveFor(), EpsPPM: int64(n.cfg.Protocol.Eps), Guard: n.cfg.Protocol.Guard,
 		Bootstrap: s.Bootstrap, Durable: n.state != nil, Stored: s.Stored, Stowed: stowed, KeepsBase: n.cfg.Membership.WithoutMajority == config.Regroup,
 		NewIncarnation: newIncarnation, Wake: n.wakeLoop, Baseline: n.opts.Baseline, DelegatedBefore: frontend.DelegatedBefore(n.cfg),
-		File: epoch.FileOf(n.loadedConfig.Document()), CoarseClock: n.cfg.Node.CoarseClock, CountDrop: n.drops.Count, Installed: n.installed, Usage: usage,
+		File: epoch.FileOf(n.loadedConfig.Document()), CoarseClock: n.cfg.Node.CoarseClock, CountDrop: func(reason string) { n.drops.Count(reason); n.incidents.Dropped(reason) },
+		Installed: n.installed, Usage: usage,
 	}, out, s.Directory, s.Record.Epoch, s.Record.Doc, n.clock.Now())
 	if err != nil {
 		return err

@@ -38,7 +38,8 @@ type Config struct {
 	// again with its next request. 0 means 5 min.
 	Idle time.Duration
 	// Streams, Buckets and AllBuckets bound the number of streams, of buckets per stream and of
-	// buckets in total; 0 means 1024, 1024 and 16384. A bucket takes about 1 kB plus its id.
+	// buckets in total; 0 means 1024, 1024 plus 4 for each class in use, and 16384 plus 64 for each
+	// class in use. A bucket takes about 1 kB plus its id.
 	Streams, Buckets, AllBuckets int
 }
 
@@ -49,7 +50,7 @@ func (c Config) withDefaults() Config {
 	c.TTL = cmp.Or(c.TTL, 2*time.Second)
 	c.Transit = cmp.Or(c.Transit, 250*time.Millisecond)
 	c.Idle = cmp.Or(c.Idle, 5*time.Minute)
-	c.Streams, c.Buckets, c.AllBuckets = cmp.Or(c.Streams, 1024), cmp.Or(c.Buckets, 1024), cmp.Or(c.AllBuckets, 1<<14)
+	c.Streams = cmp.Or(c.Streams, 1024)
 	return c
 }
 
@@ -114,4 +115,7 @@ type Deps struct {
 	// no assignment. Neither function may call the service.
 	Limit func(budget string) allocator.Rate
 	OnCut func(Cut)
+	// OnFull, if set, is called when a proxy or one of its buckets gets no quota because of a bound
+	// of Config. It must not call the service.
+	OnFull func(problem string)
 }

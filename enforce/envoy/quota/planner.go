@@ -37,6 +37,7 @@ type planner struct {
 	counters     counters
 	limit        func(budget string) allocator.Rate // as in Deps
 	onCut        func(Cut)
+	onFull       func(problem string)
 	out          []action // actions collected during one planning round
 }
 
@@ -47,7 +48,9 @@ type stream struct {
 	envoy      string // the Envoy's address and name
 	returned   bool   // the Envoy admitted requests before this stream opened, so it may still have assignments
 	returnedAt int64
+	polledAt   int64 // of a polling proxy
 	subs       map[string]*sub
+	full       string // why a bucket of the latest message was refused; empty if none was
 }
 
 // counters holds the service's metrics.
@@ -89,8 +92,11 @@ func newPlanner(cfg Config, limits enforce.Limits) *planner {
 // open registers the stream of a newly connected Envoy. It returns false if there are too many
 // streams, or if the planner has stopped.
 func (p *planner) open(id int64, domain, envoy string) bool {
-	if p.stopped || len(p.streams) >= p.cfg.Streams {
+	if p.stopped {
 		p.counters.refused++
+		return false
+	}
+	if !p.hasSpaceForStream(len(p.streams)) {
 		return false
 	}
 	p.streams[id] = &stream{id: id, domain: domain, envoy: envoy, subs: map[string]*sub{}}
@@ -143,8 +149,7 @@ func (p *planner) report(now, id int64, u *pb.RateLimitQuotaUsageReports_BucketQ
 	}
 	s := st.subs[key]
 	if s == nil {
-		if len(st.subs) >= p.cfg.Buckets || p.buckets >= p.cfg.AllBuckets {
-			p.counters.refused++
+		if !p.hasSpaceForBucket(st) {
 			return
 		}
 		s = &sub{stream: st, id: u.BucketId, key: key, pairs: pairs, at: now}

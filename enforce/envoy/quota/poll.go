@@ -30,6 +30,7 @@ type pollRequest struct {
 	Holder  string      `json:"holder"`
 	Got     int64       `json:"got"`
 	Last    bool        `json:"last"` // the proxy is stopping, and admits no more requests
+	More    bool        `json:"more"` // a poll for the proxy's other buckets follows at once
 	Buckets []bucketUse `json:"buckets"`
 }
 
@@ -58,6 +59,7 @@ type pollResponse struct {
 	Number  int64         `json:"answer"`
 	Again   float64       `json:"again"`
 	Buckets []bucketQuota `json:"buckets"`
+	Full    string        `json:"full,omitempty"` // why buckets of existing classes are missing
 }
 
 type bucketQuota struct {
@@ -156,19 +158,23 @@ func (s *Service) handlePoll(q *pollRequest) (pollResponse, error) {
 	if !ok {
 		return pollResponse{}, fmt.Errorf("the node already serves %d proxies", p.cfg.Streams)
 	}
+	full := p.proxies[q.Holder].full // a planning round evicts a proxy that has no buckets
 	for i := range q.Buckets {
 		s.countTenants(&q.Buckets[i])
 	}
 	if now < s.deps.AnswerFrom {
 		return pollResponse{}, errors.New("the node has just started, and waits until earlier quotas have run out")
 	}
-	if now-s.plannedAt >= planGap || slices.ContainsFunc(subs, func(x *sub) bool { return x.reserved == 0 }) {
+	due := now-s.plannedAt >= planGap || slices.ContainsFunc(subs, func(x *sub) bool { return x.reserved == 0 })
+	if due && !q.More { // a round covers all buckets, so one is enough for all batches of a proxy
 		s.turnLocked(now)
 	}
 	if s.unsaved {
 		return pollResponse{}, errors.New("the node cannot save its quotas; see its log")
 	}
-	return p.respondToPoll(now, subs), nil
+	response := p.respondToPoll(now, subs)
+	response.Full = full
+	return response, nil
 }
 
 // countTenants adds a bucket's per-tenant counts to the node's usage statistics.

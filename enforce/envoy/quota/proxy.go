@@ -56,13 +56,13 @@ type issuedQuota struct {
 func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) {
 	st := p.proxies[q.Holder]
 	if st == nil {
-		if len(p.proxies) >= p.cfg.Streams {
-			p.counters.refused++
+		if !p.hasSpaceForStream(len(p.proxies)) {
 			return nil, false
 		}
 		st = &stream{subs: map[string]*sub{}}
 		p.proxies[q.Holder] = st
 	}
+	st.polledAt, st.full = now, ""
 	for i := range q.Buckets {
 		b := &q.Buckets[i]
 		s := p.subscribe(now, st, b)
@@ -92,8 +92,7 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 	if s := st.subs[key]; s != nil {
 		return s
 	}
-	if len(st.subs) >= p.cfg.Buckets || p.buckets >= p.cfg.AllBuckets {
-		p.counters.refused++
+	if !p.hasSpaceForBucket(st) {
 		return nil
 	}
 	x := p.poolOf(&envoy.Target{Budget: b.Budget, Class: b.Class})

@@ -269,3 +269,36 @@ func TestTheNodesEstimateFollowsAProxysDemandWithinASecond(t *testing.T) {
 		}
 	}
 }
+
+// everyBudget has a budget of every name.
+type everyBudget struct{ l *enforce.Limiter }
+
+func (e everyBudget) Limiter(string, string) (*enforce.Limiter, int, bool) { return e.l, 0, true }
+
+func TestTheBoundsOnBucketsFollowTheClassesAndSayWhenTheyAreReached(t *testing.T) {
+	_, l := single(t, Config{}, 1000)
+	var problems []string
+	s, err := New(Config{Name: "test", Matcher: matcher(t, 1)}, Deps{
+		Limits: everyBudget{l}, Now: func() int64 { return sec }, OnFull: func(problem string) { problems = append(problems, problem) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	classes, costs := make([]bucketUse, 1100), make([]bucketUse, 6000)
+	for i := range classes {
+		classes[i] = bucketUse{Budget: fmt.Sprint(i), Cost: 1}
+	}
+	for proxy := range 16 {
+		if subs, _ := s.planner.receivePoll(sec, &pollRequest{Holder: fmt.Sprint(proxy), Buckets: classes}); len(subs) != len(classes) || problems != nil {
+			t.Fatalf("proxy %d has %d of %d buckets: %q", proxy, len(subs), len(classes), problems)
+		}
+	}
+	for i := range costs {
+		costs[i] = bucketUse{Budget: "0", Cost: int64(i + 1)}
+	}
+	s.plannedAt = sec
+	a, err := s.handlePoll(&pollRequest{Holder: "greedy", Buckets: costs})
+	if want := "5424 buckets for one proxy"; err != nil || len(a.Buckets) != 5424 || !strings.Contains(a.Full, want) || len(problems) != 1 || problems[0] != a.Full {
+		t.Errorf("%d buckets, %q, %q, %v; want %q once", len(a.Buckets), a.Full, problems, err, want)
+	}
+}

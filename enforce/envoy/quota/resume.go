@@ -138,14 +138,14 @@ func (p *planner) orphan(now int64, s *sub) {
 	if s.held(now) > 0 {
 		x.until = s.holds[len(s.holds)-1].Until
 	}
-	p.orphans.add(x, p.cfg.AllBuckets)
+	p.orphans.add(x, p.allBucketsMax())
 }
 
 // inherit loads the assignments that the node persisted before it restarted, so that their Envoys
 // can resume them. at is the time when they were persisted.
 func (p *planner) inherit(former []Assignment, at int64) {
 	for _, a := range former {
-		p.orphans.add(orphan{Assignment: a, sentAt: at - renewMax, until: at + persistInterval + p.t.reservedFor(int64(a.TTL))}, p.cfg.AllBuckets)
+		p.orphans.add(orphan{Assignment: a, sentAt: at - renewMax, until: at + persistInterval + p.t.reservedFor(int64(a.TTL))}, p.allBucketsMax())
 	}
 }
 

@@ -121,6 +121,9 @@ func (s *Service) report(id int64, m *pb.RateLimitQuotaUsageReports) {
 // take passes usage reports to the planner. s.mu must be held.
 func (s *Service) take(id int64, m *pb.RateLimitQuotaUsageReports) {
 	now := s.deps.Now()
+	if st := s.planner.streams[id]; st != nil {
+		st.full = ""
+	}
 	for i, u := range m.GetBucketQuotaUsages() {
 		if i < reportsEach {
 			s.planner.report(now, id, u)

@@ -68,8 +68,8 @@ func (s *sub) held(now int64) allocator.Rate {
 
 // silent reports whether the data plane has stopped reporting the bucket.
 func (s *sub) silent(now int64) bool {
-	if s.poll != nil {
-		return now-s.poll.polledAt > proxySilent
+	if s.poll != nil { // a proxy may poll for its buckets in batches
+		return now-s.stream.polledAt > proxySilent || now-s.poll.polledAt > proxyTTL
 	}
 	return s.meter.silent(now)
 }

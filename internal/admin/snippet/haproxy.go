@@ -26,6 +26,33 @@ const (
 
 func (b *bucket) id() int64 { return int64(b.Number) * ticketSpacing }
 
+// BucketTableSize returns the size of the stick table of buckets, in units of 1,024 entries.
+func (p *plan) BucketTableSize() int { return 4 + len(p.Buckets)/1024 }
+
+// HAProxySettings returns the arguments of the setenv lines that pass the node and the buckets to the
+// Lua module. It divides the buckets among several variables, because HAProxy's master process
+// cannot reload with a variable of more than 128 kB.
+func (p *plan) HAProxySettings() (lines []string) {
+	const perVariable = 400
+	lists := make([]string, max(1, (len(p.Buckets)+perVariable-1)/perVariable))
+	for i, b := range p.Buckets {
+		fields := b.Lua()
+		if b.HasTenants() {
+			fields += fmt.Sprintf(", table = %q", b.Table())
+		}
+		lists[i/perVariable] += "{ " + fields + " }, "
+	}
+	parts := ""
+	if len(lists) > 1 {
+		parts = fmt.Sprintf(", parts = %d", len(lists))
+	}
+	lines = []string{fmt.Sprintf("SUBAK_QUOTAS '{ %s%s, buckets = { %s} }'", p.Node(), parts, lists[0])}
+	for i, list := range lists[1:] {
+		lines = append(lines, fmt.Sprintf("SUBAK_QUOTAS_%d '{ %s}'", i+2, list))
+	}
+	return lines
+}
+
 // Word quotes an argument for HAProxy.
 func (*plan) Word(text string) string { return haproxyQuote(text) }
 

@@ -122,6 +122,12 @@ func luaHeaders(headers [][2]string) (lines []string) {
 	return lines
 }
 
+// BucketMegabytes returns the size of the nginx shared memory zone that the buckets need.
+func (p *plan) BucketMegabytes() int {
+	const perMegabyte = 400 // a bucket has four entries of up to 512 bytes
+	return 1 + len(p.Buckets)/perMegabyte
+}
+
 // TenantMegabytes returns the size of the nginx shared memory zone that the tenant limits need.
 func (p *plan) TenantMegabytes() int {
 	const perMegabyte = 4000 // entries of 256 bytes

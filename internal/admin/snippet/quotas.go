@@ -54,6 +54,8 @@ const (
 	// A tenant name longer than nameMax bytes is truncated to nameKept bytes and suffixed with a
 	// hash of the full name. lua/common.lua has the same constants.
 	nameMax, nameKept = 128, 64
+	// bucketsMax is the number of buckets that a node accepts in one poll.
+	bucketsMax = 1 << 14
 )
 
 func (b *bucket) name() string { return b.budget + "/" + b.class }
@@ -85,6 +87,9 @@ func (w *writer) quotas() (*plan, error) {
 		w.addRoute(p, config.ClassRule{Budget: l.Default.Budget, Class: l.Default.Class, Cost: 1})
 	} else {
 		p.routes = append(p.routes, route{deny: l.OnUnknown == config.Deny})
+	}
+	if len(p.Buckets) > bucketsMax {
+		return nil, fmt.Errorf("the rules need %d buckets, one for each class and cost, but a proxy gets quotas for at most %d; use fewer, or use forward-auth", len(p.Buckets), bucketsMax)
 	}
 	for _, b := range p.Buckets {
 		for _, o := range append(p.otherCosts(b), b) {

@@ -8,8 +8,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce/envoy/quota"
 	"github.com/subak-io/subak/internal/base/fdlimit"
+	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -20,6 +22,9 @@ const reportAlarmDuration = 5 * time.Minute
 // descriptorAlarmDuration is how long the file descriptor alarm stays active after a shortage. A
 // process at its limit frees descriptors intermittently, and the alarm should not clear each time.
 const descriptorAlarmDuration = 30 * time.Second
+
+// boundAlarmDuration is how long the alarm stays active after the node last reached a fixed bound.
+const boundAlarmDuration = 30 * time.Second
 
 const maxIncidents = 16
 
@@ -55,7 +60,7 @@ func (m *Incidents) note(kind api.AlarmKind, about, words string, lasts time.Dur
 func (m *Incidents) Alarms(now int64) (list []api.Alarm) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, kind := range []api.AlarmKind{api.AlarmReport, api.AlarmDescriptors} {
+	for _, kind := range []api.AlarmKind{api.AlarmReport, api.AlarmDescriptors, api.AlarmBound} {
 		var words []string
 		for _, x := range m.list {
 			if x.kind == kind && now < x.until {
@@ -80,6 +85,24 @@ func (m *Incidents) Shortage() {
 	m.note(api.AlarmDescriptors, "", fmt.Sprintf(
 		"out of file descriptors (the limit is %d): new client connections are closed, and new backend connections may fail. "+
 			"Raise the limit (LimitNOFILE= in systemd, --ulimit nofile= in Docker), or set limits.connections on the listeners", fdlimit.Limit()), descriptorAlarmDuration)
+}
+
+// QuotasFull records that a proxy or one of its buckets got no quota.
+func (m *Incidents) QuotasFull(problem string) {
+	m.note(api.AlarmBound, "quotas", problem+", and further ones get no quota; fix: use fewer costs or bucket ids, or divide the proxies among more nodes", boundAlarmDuration)
+}
+
+// Dropped records an action that the protocol core could not complete, if the reason is one of its
+// fixed bounds.
+func (m *Incidents) Dropped(reason string) {
+	const fix = "; fix: use key limits for some of them, or divide the budgets among several clusters"
+	switch reason {
+	case share.TurnsFull:
+		m.note(api.AlarmBound, reason, fmt.Sprintf("this node waits for tokens in more than %d budgets with very low limits, so its turns come later"+fix, share.TicketsMax), boundAlarmDuration)
+	case share.PressuresFull:
+		m.note(api.AlarmBound, reason, fmt.Sprintf("more than %d budgets have early retries, tenants at their limit or refusals at a low rate, and peers learn that only for %[1]d, "+
+			"so capacity may stay unused"+fix, ledger.MaxPressures), boundAlarmDuration)
+	}
 }
 
 // Drops counts, by reason, the packets that the protocol core dropped and the actions that it could

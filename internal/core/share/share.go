@@ -39,6 +39,8 @@ type Set struct {
 	Wakeup sharedbucket.Wakeup
 	sizing sizing
 
+	nextTicket int // the budget at which takeTurns begins
+
 	allStale bool
 	stale    []bool // by budget
 	aged     bool   // all schedules are due for a periodic refresh
@@ -127,9 +129,15 @@ type Sampled struct {
 	Jumped  bool // the next row will differ enough to be sent immediately
 }
 
+// The reasons that a Set counts when its gossip row has no space for a budget's ticket or pressure.
+const (
+	TurnsFull     = "turns-full"
+	PressuresFull = "pressures-full"
+)
+
 // Sample reads the meters and gives the demand to the ledger.
 func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
-	pos := s.node.Pos
+	pos, pressures := s.node.Pos, 0
 	if s.sizing.leaving = leaving; leaving {
 		s.node.Ledger.DeferHandover(s.grantsEnd(now))
 	}
@@ -150,7 +158,12 @@ func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 			r.Changed = true
 			s.Mark(b.Index)
 		}
-		s.report(b)
+		if s.report(b); !b.Pressure.None() {
+			pressures++
+		}
+	}
+	if pressures > ledger.MaxPressures {
+		s.node.CountDrop(PressuresFull)
 	}
 	if s.takeTurns(now, leaving) {
 		r.Changed, r.Jumped = true, true

@@ -30,9 +30,10 @@ const (
 	// increments, so each node's number of turns is proportional to its weight.
 	turnSteps = 16
 	ticketMax = 1 << 48
-	// ticketsMax limits the number of budgets in which a node can queue for its turn at the same
-	// time, because each ticket takes space in the node's gossip row.
-	ticketsMax = 16
+	// TicketsMax limits the number of budgets in which a node can queue for its turn at the same
+	// time, because each ticket takes space in the node's gossip row. Further budgets get the
+	// tickets in rotation.
+	TicketsMax = 16
 	// keepAlive is the tiny rate that a node gets while another node has the budget's entire rate,
 	// because a bucket with a rate of 0 would lose its tokens. Nodes get no such rate if it would
 	// add up to more than 1/keepAliveWithin of the limit.
@@ -98,7 +99,10 @@ func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 			tickets++
 		}
 	}
-	for _, b := range s.budgets {
+	// Begin at the budget that first went without a ticket last time, so that it gets the next free one.
+	start, denied := s.nextTicket, false
+	for i := range s.budgets {
+		b := s.budgets[(start+i)%len(s.budgets)]
 		t := &b.turn
 		if b.Pace().Turn == 0 || s.node.Pos < 0 {
 			*t = turn{}
@@ -111,10 +115,19 @@ func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 		before := *t
 		t.queue = b.peerQueue
 		s.passFirstRequest(now, b)
-		s.drawTicket(now, b, !leaving && !s.node.Ledger.Frozen() && (t.ticket != 0 || tickets < ticketsMax))
-		if t.ticket != 0 && before.ticket == 0 {
-			tickets++
+		s.endTicket(now, b, !leaving && !s.node.Ledger.Frozen())
+		switch {
+		case !t.wants || t.ticket != 0:
+		case tickets < TicketsMax: // a ticket that has just ended still counts, so its budget cannot keep the space
+			s.drawTicket(b)
+			if before.ticket == 0 {
+				tickets++
+			}
+		case before.ticket == 0 && !denied:
+			s.nextTicket, denied = b.Index, true
+			s.node.CountDrop(TurnsFull)
 		}
+		s.joinQueue(now, t)
 		if t.queue != before.queue {
 			b.due = true
 			s.Mark(b.Index)
@@ -180,9 +193,9 @@ func (s *Set) passFirstRequest(now int64, b *Budget) {
 	}
 }
 
-// drawTicket keeps, renews or gives up this node's ticket, which is its position in the queue for a
-// turn at the budget's rate.
-func (s *Set) drawTicket(now int64, b *Budget, may bool) {
+// endTicket gives up this node's ticket, which is its position in the queue for a turn at the
+// budget's rate, if the turn is over or no longer wanted.
+func (s *Set) endTicket(now int64, b *Budget, may bool) {
 	t := &b.turn
 	requested, admitted := b.Decided()
 	// This node's turn at the entire rate ends when its bucket has the tokens for one request, or
@@ -194,12 +207,17 @@ func (s *Set) drawTicket(now int64, b *Budget, may bool) {
 		t.ticket, t.last, t.since = 0, t.ticket, 0
 	}
 	t.requested, t.admitted = requested, admitted
-	if t.wants && t.ticket == 0 {
-		step := turnSteps * uint64(b.Doc.Spec.Budget) / uint64(max(s.node.Base(b.Index), 1))
-		// Take a higher ticket than the node whose turn it is, so that its turn is not cut short.
-		// Exceed that ticket by at most one step, so that this node waits at most one round.
-		t.ticket = min(max(t.last+step, t.queue.ticket+1), t.queue.ticket+step, ticketMax)
-	}
+}
+
+// drawTicket takes a higher ticket than the node whose turn it is, so that its turn is not cut
+// short. It exceeds that ticket by at most one step, so that this node waits at most one round.
+func (s *Set) drawTicket(b *Budget) {
+	t, step := &b.turn, turnSteps*uint64(b.Doc.Spec.Budget)/uint64(max(s.node.Base(b.Index), 1))
+	t.ticket = min(max(t.last+step, t.queue.ticket+1), t.queue.ticket+step, ticketMax)
+}
+
+// joinQueue adds this node's ticket to those of its peers, and notes when its turn began.
+func (s *Set) joinQueue(now int64, t *turn) {
 	if t.ticket != 0 {
 		t.queue.add(s.ownIncarnation(), t.ticket)
 	}
@@ -251,7 +269,7 @@ func (s *Set) AppendTurns(now int64, dst []byte) []byte {
 	handovers := 0
 	for _, b := range s.budgets {
 		var to incarnation
-		if first := &b.turn.first; first.to != (incarnation{}) && now < first.until && handovers < ticketsMax/4 {
+		if first := &b.turn.first; first.to != (incarnation{}) && now < first.until && handovers < TicketsMax/4 {
 			to = first.to
 			handovers++
 		}

@@ -20,6 +20,7 @@ const (
 	AlarmStaleState    AlarmKind = "memory" // the persisted state was an outdated copy
 
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
+	AlarmBound       AlarmKind = "bound"       // a fixed bound of the node leaves requests within their limit unserved
 
 	AlarmUnbooked AlarmKind = "unbooked" // a gateway reports costs after the response, but costs_afterwards is not set
 	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit are not connected, so each may allow the entire limit

@@ -8,6 +8,7 @@ local min, max, floor = math.min, math.max, math.floor
 
 local AGAIN = 0.25 -- seconds between quota requests, unless the node sets another interval
 local TIMEOUT = 1 -- seconds, for a request to the node
+local RESPONSE_MAX = 8388608 -- bytes; enough for the 16,384 buckets that a request may have
 local UNLIMITED = 1e9 -- tokens
 local NAME_MAX, NAME_KEPT = 128, 64 -- bytes of a tenant's name, and of a longer one before its hash
 
@@ -97,6 +98,7 @@ end
 -- Lua patterns are enough to parse the JSON response: its objects are flat and its names have no escapes.
 local function decode(body, sent)
 	local answer = { number = number_in(body, "answer"), again = min(max(number_in(body, "again"), 0.02), 0.5), quotas = {} }
+	answer.full = body:match '"full":"(.-)"'
 	for object in (body:match '"buckets":(%b[])' or error("the answer has no buckets", 0)):gmatch "%b{}" do
 		local cost = max(1, number_in(object, "cost"))
 		local quota = {
@@ -126,7 +128,7 @@ local function post(socket, path, kind, keys, body)
 		if name then headers[name] = value end
 		length = length or tonumber(line:lower():match "^content%-length: *(%d+)" or "")
 	until line == ""
-	return tonumber(status or ""), headers, length and length > 0 and must(socket:receive(min(length, 1048576))) or ""
+	return tonumber(status or ""), headers, length and length > 0 and must(socket:receive(min(length, RESPONSE_MAX))) or ""
 end
 
 local function unexpected(status, body)
@@ -136,8 +138,8 @@ end
 
 -- exchange reports usage to the node and returns the new quotas.
 local function exchange(socket, question, keys)
-	local status, _, body = post(socket, "/v1/quota", "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,"buckets":[%s]}'):format(
-		question.holder, question.got, tostring(question.last or false), table.concat(question.buckets, ",")))
+	local status, _, body = post(socket, "/v1/quota", "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,%s"buckets":[%s]}'):format(
+		question.holder, question.got, tostring(question.last or false), question.more and '"more":true,' or "", table.concat(question.buckets, ",")))
 	return status == 200 and decode(body, question.sent) or unexpected(status, body)
 end
 
@@ -148,7 +150,7 @@ local function reporter(settings, log)
 		local problem = not ok and tostring(answer) or nil
 		for _, bucket in ipairs(ok and settings.buckets or {}) do
 			if not answer.quotas[key_of(bucket)] then
-				problem = ("it has no class %s/%s; run subak snippet again"):format(bucket.budget, bucket.class)
+				problem = answer.full or ("it has no class %s/%s; run subak snippet again"):format(bucket.budget, bucket.class)
 			end
 		end
 		if problem == before then return end

@@ -3,6 +3,10 @@
 -- list as tokens are earned. If the task stalls, the tickets run out.
 
 local settings = assert(load("return " .. assert(os.getenv "SUBAK_QUOTAS", "SUBAK_QUOTAS is not set; see subak snippet haproxy")))()
+for part = 2, settings.parts or 1 do -- a variable has space for only some hundred buckets
+	local more = assert(load("return " .. assert(os.getenv("SUBAK_QUOTAS_" .. part))))()
+	table.move(more, 1, #more, #settings.buckets + 1, settings.buckets)
+end
 local keys = assert(load("return " .. (os.getenv "SUBAK_KEYS" or "nil")))()
 
 -- HAProxy names a list by the file that it was read from, and these two begin empty.
@@ -11,6 +15,10 @@ local SPACING = 10000000000 -- between the ticket numbers of two buckets
 local WRAP = 1 << 32 -- HAProxy's counters wrap around at this value
 local STARTED = "9999999999" -- in TICKETS once requests no longer wait for a first quota
 local TICK = 0.01 -- also the resolution of the clock
+-- Buckets in one poll. HAProxy's Lua socket stalls until its timeout whenever a response fills its
+-- buffer of 16 kB, and a bucket's quota takes up to 240 bytes.
+local BATCH = 60
+local IDLE_REFILLS = 100 -- idle buckets that are refilled in one tick; further ones take turns
 local RELOAD_MAX = 30 -- seconds in which the tables of the old process may arrive
 local WAIT_MAX, WAITING_MAX = 1, 1000 -- seconds and requests, during a reload
 
@@ -21,8 +29,12 @@ uptime:setvbuf "no"
 local holder = random_name()
 
 local function clock()
-	uptime:seek "set"
-	return tonumber(uptime:read(24):match "^%S+")
+	local text
+	repeat -- HAProxy may run another task between the two calls, which then reads to the end
+		uptime:seek "set"
+		text = uptime:read(64)
+	until text
+	return tonumber(text:match "^%S+")
 end
 
 local function sleep(seconds) core.msleep(floor(seconds * 1000)) end
@@ -83,7 +95,8 @@ local function refill(bucket)
 	end
 	-- Another thread may have drawn a valid ticket and not yet have looked it up.
 	bucket.behind = requests <= bucket.offered and min(bucket.behind + requests, 10000) or 0
-	bucket.offered = max(0, floor(state.tokens))
+	local offered = max(0, floor(state.tokens))
+	bucket.offered, bucket.idle = offered, requests == 0 and offered == bucket.offered
 	offer(bucket, drawn + 1 - bucket.behind, bucket.behind + bucket.offered)
 	bucket.unclaimed = bucket.offered
 	if quota then bucket.next = nil end
@@ -143,18 +156,31 @@ local function enforce(quota_of)
 end
 
 local socket
-local got = 0
+local got = {} -- by batch: the number of the latest response that is in force
 
-local function ask(last)
-	if last then enforce(function() return { rate = 0, burst = 0, till = math.huge } end) end
-	local question = { holder = holder, got = got, last = last, sent = clock(), buckets = {} }
-	for i, bucket in ipairs(settings.buckets) do question.buckets[i] = report_of(bucket, question.sent, last) end
+-- ask_for polls for one batch of buckets, beginning at the index first.
+local function ask_for(first, last)
+	local question = { holder = holder, got = got[first] or 0, last = last, sent = clock(), buckets = {} }
+	question.more = first + BATCH <= #settings.buckets
+	for i = first, min(first + BATCH - 1, #settings.buckets) do
+		table.insert(question.buckets, report_of(settings.buckets[i], question.sent, last))
+	end
 	if not socket then
 		socket = core.tcp()
 		socket:settimeout(TIMEOUT)
 		must(socket:connect(settings.host .. ":" .. settings.port))
 	end
-	local answer = exchange(socket, question, keys)
+	return exchange(socket, question, keys)
+end
+
+local function ask(last)
+	if last then enforce(function() return { rate = 0, burst = 0, till = math.huge } end) end
+	local answer, numbers = { quotas = {}, again = math.huge }, {}
+	for first = 1, max(#settings.buckets, 1), BATCH do
+		local part = ask_for(first, last)
+		numbers[first], answer.again, answer.full = part.number, min(answer.again, part.again), answer.full or part.full
+		for key, quota in pairs(part.quotas) do answer.quotas[key] = quota end
+	end
 	enforce(function(bucket)
 		local quota = answer.quotas[key_of(bucket)]
 		if quota then -- allow for the coarse clock
@@ -162,7 +188,7 @@ local function ask(last)
 		end
 		return quota
 	end)
-	got = answer.number
+	got = numbers
 	return answer
 end
 
@@ -186,13 +212,20 @@ local function keep_asking()
 		end
 		if last then return end
 		report(ok, answer)
-		if got == 0 then enforce(function() return { rate = 0, burst = 0, till = 0 } end) end
+		if not got[1] then enforce(function() return { rate = 0, burst = 0, till = 0 } end) end
 		sleep(ok and answer.again or AGAIN)
 	end
 end
 
+-- can_wait reports whether a bucket's refill may be left out. Its tickets stay valid meanwhile.
+local function can_wait(bucket, now)
+	local state = bucket.state
+	return bucket.idle and not bucket.next and (now + 2 * TICK < state.till or state.at >= state.till)
+end
+
 local function keep_refilling()
 	local starting, problem = clock() + WAIT_MAX, nil
+	local turns, turn = (#settings.buckets + IDLE_REFILLS - 1) // IDLE_REFILLS, 0
 	core.add_acl(TICKETS, "0:" .. WRAP) -- requests that no limit applies to
 	for _, bucket in ipairs(settings.buckets) do
 		begin(bucket.state, clock())
@@ -200,11 +233,15 @@ local function keep_refilling()
 		if bucket.each then set_wait(bucket, -bucket.id, math.ceil(bucket.cost / bucket.each)) end
 	end
 	while true do
-		for _, bucket in ipairs(settings.buckets) do
-			local ok, why = pcall(refill, bucket) -- an error would end the task
-			if not ok and why ~= problem then
-				problem = why
-				core.Alert("subak: " .. tostring(why))
+		local now = clock()
+		turn = turn + 1
+		for i, bucket in ipairs(settings.buckets) do
+			if (i + turn) % turns == 0 or not can_wait(bucket, now) then
+				local ok, why = pcall(refill, bucket) -- an error would end the task
+				if not ok and why ~= problem then
+					problem = why
+					core.Alert("subak: " .. tostring(why))
+				end
 			end
 		end
 		if starting and clock() >= starting then
