@@ -10,9 +10,9 @@ import type {
   LimitOptions,
   Outcome,
 } from "./calls.js";
-import { RefusedError, UnavailableError } from "./errors.js";
+import { ExhaustedError, RefusedError, UnavailableError } from "./errors.js";
 import { Transport, type TransportOptions } from "./transport.js";
-import { type Answer, decision, decode, encode } from "./wire.js";
+import { type Answer, decision, decode } from "./wire.js";
 
 const defaultTtlMs = 30_000;
 const warningIntervalMs = 10_000;
@@ -106,7 +106,7 @@ export class Subak {
     }
   }
 
-  /** Closes the idle connections. They do not keep a process alive, so this is optional. */
+  /** Closes the idle connections and ends probes. Neither keeps a process alive, so this is optional. */
   close(): void {
     this.#transport.close();
   }
@@ -142,13 +142,19 @@ export class Subak {
     return decision(await this.#postOrFailOpen(route, call, waitMs));
   }
 
-  #postOrFailOpen(route: string, call: object, waitMs: number): Promise<Answer | undefined> {
-    const answer = this.#post(route, call, waitMs);
-    return this.#failOpen ? answer.catch((error) => this.#reportOutage(error)) : answer;
+  async #postOrFailOpen(route: string, call: object, waitMs: number): Promise<Answer | undefined> {
+    try {
+      return await this.#post(route, call, waitMs);
+    } catch (error) {
+      if (!this.#failOpen || error instanceof ExhaustedError) {
+        throw error;
+      }
+      return this.#reportOutage(error);
+    }
   }
 
   async #post(route: string, call: object, waitMs = 0): Promise<Answer> {
-    const { status, body } = await this.#transport.post(`/v1/${route}`, encode(call), waitMs > 0 ? Number(waitMs) : 0);
+    const { status, body } = await this.#transport.post(route, call, waitMs > 0 ? Number(waitMs) : 0);
     return decode(status, body);
   }
 

@@ -21,6 +21,9 @@ export class UnavailableError extends SubakError {
   readonly statusCode = 503;
 }
 
+/** This process lacks the resources to reach a node. That is no outage, so the client never fails open. */
+export class ExhaustedError extends UnavailableError {}
+
 /** The limit refused a hold. */
 export class RefusedError extends SubakError {
   readonly statusCode = 429;

@@ -23,9 +23,13 @@ export interface Answer extends WireUsage {
   error?: string;
 }
 
-/** Encodes a call or a list of calls. Unknown options are sent too, so that the node rejects them. */
-export function encode(call: object): string {
-  const fields = (one: object) => Object.fromEntries(Object.entries(one).map(field));
+/**
+ * Encodes a call or a list of calls. Unknown options are sent too, so that the node rejects them.
+ * `waitMs` replaces the wait of the calls that have one.
+ */
+export function encode(call: object, waitMs?: number): string {
+  const shorten = (one: { waitMs?: number }) => (waitMs !== undefined && one.waitMs ? { ...one, waitMs } : one);
+  const fields = (one: object) => Object.fromEntries(Object.entries(shorten(one)).map(field));
   const body = JSON.stringify(Array.isArray(call) ? call.map(fields) : fields(call));
   // A node closes the connection during an oversized call. That would look like an outage, and
   // anyone who can choose a key could make the client fail open.

@@ -72,9 +72,8 @@ class AsyncSubak(BaseClient):
                 await asyncio.shield(self.settle(taken.hold, cost=hold.cost, status=hold.status))
 
     async def aclose(self) -> None:
-        """Closes the idle connections of the running event loop."""
-        for node in self._nodes:
-            await node.aclose()
+        """Closes the idle connections of the running event loop, and ends probes."""
+        self._transport.close(asyncio.get_running_loop())
 
     async def __aenter__(self) -> Self:
         return self
@@ -102,10 +101,4 @@ class AsyncSubak(BaseClient):
             return None
 
     async def _post(self, route: str, calls: _wire.Calls) -> _wire.Fields:
-        body = _wire.encode(calls)
-        failures: list[str] = []
-        for node in self._preferred_nodes():
-            with self._attempt(node, failures):
-                async with asyncio.timeout(self._timeout + _wire.wait(calls)):
-                    return _wire.decode(*await node.apost(f"/v1/{route}", body))
-        raise UnavailableError(f"no Subak node is available: {'; '.join(failures)}")
+        return _wire.decode(*await self._transport.apost(route, calls))

@@ -1,4 +1,4 @@
-"""What both clients share: their settings, the order in which they try nodes, and their handling of outages."""
+"""What both clients share: their settings and their handling of outages."""
 
 import logging
 import math
@@ -8,13 +8,13 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Literal
 
-from ._errors import UnavailableError
-from ._http import FAILURES, Node
+from ._errors import ExhaustedError, UnavailableError
+from ._node import Node
+from ._transport import Transport
 
 DEFAULT_TTL = 30.0
 RENEWALS_PER_TTL = 3  # so that one renewal may fail
 
-_AVOID_SECONDS = 5  # how long a node that has failed is tried only after the others
 _WARNING_INTERVAL_SECONDS = 10
 
 
@@ -35,7 +35,7 @@ class BaseClient:
             nodes: Addresses in order of preference: "host:port", "https://host:port" or "unix:/path".
             fail: If no node is available, "open" allows the call and "closed" raises UnavailableError.
             token: The token in the nodes' limit_api.token_file.
-            timeout: How long each node has to respond, beyond the call's wait.
+            timeout: How long a node may be silent, beyond the call's wait.
             tls: Makes TLS the default for nodes.
             on_error: Receives the errors that are not raised. The default logs a warning, at most every 10 s.
         """
@@ -48,29 +48,11 @@ class BaseClient:
         token = (token or "").strip()
         if not (token.isascii() and token.isprintable()):
             raise ValueError("token must be one line of ASCII text")
-        self._nodes = [Node(a.strip(), token, tls) for a in (nodes.split(",") if isinstance(nodes, str) else nodes)]
-        self._avoid_until = dict.fromkeys(self._nodes, 0.0)
+        addresses = nodes.split(",") if isinstance(nodes, str) else nodes
+        self._transport = Transport([Node(a.strip(), token, tls, timeout) for a in addresses], timeout)
         self._fail_open = fail == "open"
-        self._timeout = timeout
         self._on_error = on_error or self._warn
         self._next_warning = -math.inf
-
-    def _preferred_nodes(self) -> list[Node]:
-        now = time.monotonic()
-        return sorted(self._nodes, key=lambda node: self._avoid_until[node] > now)
-
-    @contextmanager
-    def _attempt(self, node: Node, failures: list[str]) -> Iterator[None]:
-        """Surrounds a call to one node. If the node fails, it appends the cause to failures and raises nothing."""
-        if self._avoid_until[node]:  # only this call finds out whether the node is back
-            self._avoid_until[node] = time.monotonic() + _AVOID_SECONDS
-        try:
-            yield
-        except FAILURES as error:
-            self._avoid_until[node] = time.monotonic() + _AVOID_SECONDS
-            failures.append(f"{node.address}: {'timed out' if isinstance(error, TimeoutError) else error}")
-        else:
-            self._avoid_until[node] = 0
 
     @contextmanager
     def _reporting(self, kind: type[Exception]) -> Iterator[None]:
@@ -81,7 +63,7 @@ class BaseClient:
             self._on_error(error)
 
     def _report_or_raise(self, error: UnavailableError) -> None:
-        if not self._fail_open:
+        if not self._fail_open or isinstance(error, ExhaustedError):
             raise error
         self._on_error(error)
 

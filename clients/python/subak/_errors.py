@@ -17,6 +17,10 @@ class UnavailableError(SubakError):
     """No node could decide the call."""
 
 
+class ExhaustedError(UnavailableError):
+    """This process lacks the resources to reach a node. That is no outage, so the client never fails open."""
+
+
 class RefusedError(SubakError):
     """The limit refused a hold."""
 

@@ -1,53 +1,67 @@
-"""Pooled HTTP connections to one node, for threads and for asyncio.
-
-There are no locks, because a fork could copy one that another thread holds. Each use of a pool is
-one atomic operation on a deque or a dict.
-"""
+"""HTTP connections to one address, for threads and for asyncio."""
 
 import asyncio
+import errno
+import ipaddress
 import os
 import re
+import selectors
 import socket
 import ssl
 import time
-from collections import deque
-from contextlib import suppress
-from typing import Generic, TypeAlias, TypeVar
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 import h11
+
+from ._resources import close_released, is_shortage, new_socket
+from ._timeout import Timeout
 
 Response: TypeAlias = tuple[int, bytes]
 
 FAILURES = (OSError, h11.RemoteProtocolError)
-"""The errors after which another node is tried. They include timeouts and TLS errors."""
+"""The errors of an exchange. They include timeouts and TLS errors."""
 
-_CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError, h11.RemoteProtocolError)
+CLOSED = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError, h11.RemoteProtocolError)
+"""The errors of a connection that the node has closed."""
+
+_Headers: TypeAlias = Sequence[tuple[str, str]]
+_Target: TypeAlias = tuple[socket.AddressFamily, Any]  # a family, and a socket address of that family
+_T = TypeVar("_T")
+
 _ADDRESS = re.compile(r"(?:(https?)://)?((?:\[([\da-fA-F:.]+)\]|([\w.-]+)):(\d+))/?", re.ASCII)
 _MAX_IDLE_SECONDS = 30  # firewalls drop old connections without notice
-_MAX_IDLE_CONNECTIONS = 64
 _READ_BYTES = 16 << 10
 
 
-class _Connection:
+class Request(NamedTuple):
+    path: str
+    body: bytes
+    wait: float
+
+
+class Connection:
     """The HTTP state of a connection, without its input and output."""
 
-    def __init__(self) -> None:
+    def __init__(self, headers: _Headers) -> None:
         self._http = h11.Connection(h11.CLIENT)
-        self._pid = os.getpid()
+        self._headers = headers
         self._used = time.monotonic()
         self._status = 0
         self._body = b""
 
     def usable(self) -> bool:
-        # A child process would read responses that are meant for its parent.
-        fresh = time.monotonic() - self._used < _MAX_IDLE_SECONDS
-        return fresh and self._pid == os.getpid() and self._http.our_state is h11.IDLE
+        return time.monotonic() - self._used < _MAX_IDLE_SECONDS and self._http.our_state is h11.IDLE
 
     def close(self) -> None:
         raise NotImplementedError
 
-    def _encode(self, request: h11.Request, body: bytes) -> bytes:
-        return b"".join(self._http.send(event) or b"" for event in (request, h11.Data(body), h11.EndOfMessage()))
+    def _encode(self, request: Request) -> bytes:
+        headers = [*self._headers, ("content-length", str(len(request.body)))]
+        head = h11.Request(method="POST", target=request.path, headers=headers)
+        return b"".join(self._http.send(event) or b"" for event in (head, h11.Data(request.body), h11.EndOfMessage()))
 
     def _receive(self, data: bytes) -> Response | None:
         """Returns the response once it is complete."""
@@ -66,32 +80,35 @@ class _Connection:
         return None
 
 
-class _SyncConnection(_Connection):
-    def __init__(self, sock: socket.socket) -> None:
-        super().__init__()
+class SyncConnection(Connection):
+    def __init__(self, headers: _Headers, sock: socket.socket) -> None:
+        super().__init__(headers)
         self._socket = sock
 
-    def exchange(self, request: h11.Request, body: bytes, deadline: float) -> Response:
-        self._socket.settimeout(_until(deadline))
-        self._socket.sendall(self._encode(request, body))
-        while not (response := self._receive(self._socket.recv(_READ_BYTES))):
-            self._socket.settimeout(_until(deadline))
-        return response
+    def exchange(self, request: Request, timeout: Timeout) -> Response:
+        sock, unsent = self._socket, self._encode(request)
+        while unsent:
+            unsent = unsent[_in_steps(sock, timeout, sock.send, unsent) :]
+        timeout.restart(request.wait)
+        while True:
+            if response := self._receive(_in_steps(sock, timeout, sock.recv, _READ_BYTES)):
+                return response
 
     def close(self) -> None:
         self._socket.close()
 
 
-class _AsyncConnection(_Connection):
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        super().__init__()
+class AsyncConnection(Connection):
+    def __init__(self, headers: _Headers, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        super().__init__(headers)
         self._reader, self._writer = reader, writer
 
     def usable(self) -> bool:
         return super().usable() and not self._writer.is_closing()
 
-    async def exchange(self, request: h11.Request, body: bytes) -> Response:
-        self._writer.write(self._encode(request, body))
+    async def exchange(self, request: Request, on_sent: Callable[[float], None]) -> Response:
+        self._writer.write(self._encode(request))
+        on_sent(request.wait)
         while True:
             if response := self._receive(await self._reader.read(_READ_BYTES)):
                 return response
@@ -100,120 +117,104 @@ class _AsyncConnection(_Connection):
         self._writer.transport.abort()
 
 
-_C = TypeVar("_C", bound=_Connection)
-
-
-class _Pool(Generic[_C]):
-    def __init__(self) -> None:
-        self._idle: deque[_C] = deque()
-
-    def take(self) -> _C | None:
-        with suppress(IndexError):
-            while not (connection := self._idle.pop()).usable():
-                connection.close()
-            return connection
-        return None
-
-    def release(self, connection: _C) -> None:
-        """Keeps the connection, unless its call was interrupted and a response may still arrive."""
-        if connection.usable() and len(self._idle) < _MAX_IDLE_CONNECTIONS:
-            self._idle.append(connection)
-        else:
-            connection.close()
-
-    def close(self) -> None:
-        while connection := self.take():
-            connection.close()
-
-
-class Node:
-    """One address. If the node has closed a pooled connection, a call is sent again on another."""
+class Endpoint:
+    """Opens connections to one address."""
 
     def __init__(self, address: str, token: str | None, tls: ssl.SSLContext | None) -> None:
-        self.address = address
-        self._path = self._tls = None
+        self._tls = self._host = None
+        self._fixed: list[_Target] = []  # empty if the host is a name
         if address.startswith("unix:"):
-            self._path, authority = address.removeprefix("unix:"), "localhost"
+            self._fixed, authority = [(socket.AF_UNIX, address.removeprefix("unix:"))], "localhost"
         elif (parts := _ADDRESS.fullmatch(address)) and int(parts[5]) <= 65535:
             scheme, authority, self._host, self._port = parts[1], parts[2], parts[3] or parts[4], int(parts[5])
             if scheme == "https" or (tls and not scheme):
                 self._tls = tls or ssl.create_default_context()
+            with suppress(ValueError):
+                family = socket.AF_INET6 if ipaddress.ip_address(self._host).version == 6 else socket.AF_INET
+                self._fixed = [(family, (self._host, self._port))]
         else:
             raise ValueError(f"{address!r} is not a node's address; write host:port, https://host:port or unix:/path")
         self._headers = [("host", authority), ("content-type", "application/json")]
         if token:
             self._headers.append(("authorization", f"Bearer {token}"))
-        self._pool = _Pool[_SyncConnection]()
-        self._loop_pools: dict[asyncio.AbstractEventLoop, _Pool[_AsyncConnection]] = {}
 
-    def post(self, path: str, body: bytes, timeout: float) -> Response:
-        deadline = time.monotonic() + timeout
-        while True:
-            pooled = self._pool.take()
-            connection = pooled or _SyncConnection(self._connect(deadline))
+    def connect(self, timeout: Timeout) -> SyncConnection:
+        errors: list[tuple[socket.AddressFamily, OSError]] = []
+        for family, address in self._fixed or self._resolve():
             try:
-                return connection.exchange(self._request(path, body), body, deadline)
-            except _CLOSED:
-                if not pooled:
-                    raise
-            finally:
-                self._pool.release(connection)
+                with ExitStack() as on_error:
+                    sock = on_error.enter_context(_nonblocking_socket(family))
+                    _connect(sock, address, timeout)
+                    if self._tls:
+                        sock = self._tls.wrap_socket(sock, server_hostname=self._host, do_handshake_on_connect=False)
+                        _in_steps(on_error.enter_context(sock), timeout, sock.do_handshake)
+                    on_error.pop_all()
+                    return SyncConnection(self._headers, sock)
+            except OSError as error:
+                errors.append((family, error))
+                timeout.restart(0)  # the next address gets its own time
+        raise _decisive(errors)
 
-    async def apost(self, path: str, body: bytes) -> Response:
-        pool = self._loop_pool()
-        while True:
-            pooled = pool.take()
-            connection = pooled or _AsyncConnection(*await self._aconnect())
-            try:
-                return await connection.exchange(self._request(path, body), body)
-            except _CLOSED:
-                if not pooled:
-                    raise
-            finally:
-                pool.release(connection)
-
-    def close(self) -> None:
-        self._pool.close()
-
-    async def aclose(self) -> None:
-        self._loop_pool().close()
-
-    def _request(self, path: str, body: bytes) -> h11.Request:
-        return h11.Request(method="POST", target=path, headers=[*self._headers, ("content-length", str(len(body)))])
-
-    def _connect(self, deadline: float) -> socket.socket:
-        if self._path is None:
-            sock = socket.create_connection((self._host, self._port), _until(deadline))
-        else:
-            sock = socket.socket(socket.AF_UNIX)
-        try:
-            sock.settimeout(_until(deadline))
-            if self._path is None:
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            else:
-                sock.connect(self._path)
-            return self._tls.wrap_socket(sock, server_hostname=self._host) if self._tls else sock
-        except BaseException:
-            sock.close()
-            raise
-
-    async def _aconnect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        if self._path is None:
-            return await asyncio.open_connection(self._host, self._port, ssl=self._tls)
-        return await asyncio.open_unix_connection(self._path)
-
-    def _loop_pool(self) -> _Pool[_AsyncConnection]:
-        """Returns the pool of the running event loop, since a stream works only in the loop that opened it."""
+    async def aconnect(self) -> AsyncConnection:
         loop = asyncio.get_running_loop()
-        if loop not in self._loop_pools:
-            for other in self._loop_pools.copy():
-                if other.is_closed():
-                    self._loop_pools.pop(other, None)
-            self._loop_pools[loop] = _Pool()
-        return self._loop_pools[loop]
+        errors: list[tuple[socket.AddressFamily, OSError]] = []
+        for family, address in self._fixed or await self._aresolve():
+            try:
+                with ExitStack() as on_error:
+                    sock = on_error.enter_context(_nonblocking_socket(family))
+                    await loop.sock_connect(sock, address)
+                    on_error.pop_all()  # the stream owns the socket
+                open_streams = asyncio.open_connection if self._host else asyncio.open_unix_connection
+                streams = await open_streams(sock=sock, ssl=self._tls, server_hostname=self._tls and self._host)
+                return AsyncConnection(self._headers, *streams)
+            except OSError as error:
+                errors.append((family, error))
+        raise _decisive(errors)
+
+    def _resolve(self) -> list[_Target]:
+        close_released()
+        return [(found[0], found[4]) for found in socket.getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM)]
+
+    async def _aresolve(self) -> list[_Target]:
+        """Uses a thread of its own, because the application may have filled the loop's executor."""
+        executor = ThreadPoolExecutor(1)
+        try:
+            return await asyncio.get_running_loop().run_in_executor(executor, self._resolve)
+        finally:
+            executor.shutdown(wait=False)
 
 
-def _until(deadline: float) -> float:
-    if (left := deadline - time.monotonic()) <= 0:
-        raise TimeoutError
-    return left
+def _nonblocking_socket(family: socket.AddressFamily) -> socket.socket:
+    sock = new_socket(family)
+    sock.setblocking(False)
+    if family in (socket.AF_INET, socket.AF_INET6):
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return sock
+
+
+def _connect(sock: socket.socket, address: Any, timeout: Timeout) -> None:
+    code = sock.connect_ex(address)
+    if code == errno.EINPROGRESS or code == getattr(errno, "WSAEWOULDBLOCK", None):
+        # The default selector would need a descriptor of its own.
+        with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+            selector.register(sock, selectors.EVENT_WRITE)
+            while not selector.select(timeout.advance()):
+                pass
+        code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+    if code:
+        raise OSError(code, os.strerror(code))
+
+
+def _in_steps(sock: socket.socket, timeout: Timeout, operation: Callable[..., _T], *args: object) -> _T:
+    while True:
+        sock.settimeout(timeout.advance())
+        with suppress(TimeoutError):
+            return operation(*args)
+
+
+def _decisive(errors: Sequence[tuple[socket.AddressFamily, OSError]]) -> OSError:
+    """Selects among the errors of a host's addresses. After a shortage, the node may well be available."""
+    # With IPv4, EADDRNOTAVAIL means that no port is free. With IPv6, it usually means that IPv6 is disabled.
+    usable = [e for family, e in errors if (family, e.errno) != (socket.AF_INET6, errno.EADDRNOTAVAIL)]
+    default = OSError("this host has no IPv6 address")
+    return max(usable, key=lambda e: (is_shortage(e), isinstance(e, TimeoutError | ssl.SSLError)), default=default)

@@ -72,9 +72,8 @@ class Subak(BaseClient):
                 self.settle(taken.hold, cost=hold.cost, status=hold.status)
 
     def close(self) -> None:
-        """Closes the idle connections."""
-        for node in self._nodes:
-            node.close()
+        """Closes the idle connections, and ends probes."""
+        self._transport.close(None)
 
     def __enter__(self) -> Self:
         return self
@@ -101,9 +100,4 @@ class Subak(BaseClient):
             return None
 
     def _post(self, route: str, calls: _wire.Calls) -> _wire.Fields:
-        body = _wire.encode(calls)
-        failures: list[str] = []
-        for node in self._preferred_nodes():
-            with self._attempt(node, failures):
-                return _wire.decode(*node.post(f"/v1/{route}", body, self._timeout + _wire.wait(calls)))
-        raise UnavailableError(f"no Subak node is available: {'; '.join(failures)}")
+        return _wire.decode(*self._transport.post(route, calls))

@@ -14,9 +14,13 @@ Calls: TypeAlias = Fields | Sequence[Fields]
 MAX_BODY_BYTES = 64 << 10
 
 
-def encode(calls: Calls) -> bytes:
-    """Encodes a call or a list of calls. Unknown options are sent too, so that the node rejects them."""
-    body = json.dumps(_fields(calls) if isinstance(calls, Mapping) else [_fields(call) for call in calls]).encode()
+def encode(calls: Calls, wait: float | None = None) -> bytes:
+    """Encodes a call or a list of calls. Unknown options are sent too, so that the node rejects them.
+
+    wait replaces the wait of the calls that have one.
+    """
+    fields = _fields(calls, wait) if isinstance(calls, Mapping) else [_fields(call, wait) for call in calls]
+    body = json.dumps(fields).encode()
     # A node closes the connection during an oversized call. That would look like an outage, and
     # anyone who can choose a key could make the client fail open.
     if len(body) > MAX_BODY_BYTES:
@@ -24,8 +28,10 @@ def encode(calls: Calls) -> bytes:
     return body
 
 
-def _fields(call: Fields) -> Fields:
+def _fields(call: Fields, wait: float | None) -> Fields:
     fields = {name.removesuffix("_"): value for name, value in call.items() if value is not None}
+    if wait is not None and fields.get("wait"):
+        fields["wait"] = wait
     for name in fields.keys() & {"ttl", "wait"}:
         seconds = fields[name]
         if not isinstance(seconds, int | float) or not 0 <= seconds < math.inf:
@@ -42,9 +48,7 @@ def wait(calls: Calls) -> float:
 
 
 def decode(status: int, body: bytes) -> Fields:
-    """Decodes a response. A 5xx raises ConnectionError, because another node may be able to decide."""
-    if status >= 500:
-        raise ConnectionError(f"{status} {body[:300].decode(errors='replace').strip()}")
+    """Decodes a response with a status below 500."""
     try:
         answer: Fields = json.loads(body)
     except ValueError:

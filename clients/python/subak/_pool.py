@@ -1,0 +1,95 @@
+import asyncio
+import threading
+import time
+from collections import OrderedDict, defaultdict, deque
+from contextlib import suppress
+from typing import Generic, TypeAlias, TypeVar
+
+from ._http import Connection
+from ._resources import release_descriptor
+
+Turn: TypeAlias = threading.Event | asyncio.Event
+"""A call's place in a pool. It is set while the call may use a connection."""
+
+_C = TypeVar("_C", bound=Connection)
+_SHORTAGE_RETRY_SECONDS = 0.01
+
+
+class Pool(Generic[_C]):
+    """Keeps connections, and lets a bounded number of calls use them at once. The others wait in order.
+
+    A pool belongs to the threads of one process, or to one event loop.
+    """
+
+    def __init__(self, size: int) -> None:
+        self._size = size
+        self._idle: defaultdict[str, deque[_C]] = defaultdict(deque)  # by address
+        self._lock = threading.RLock()  # guards _active and _waiting; a finalizer may settle a hold at any time
+        self._active: set[Turn] = set()
+        self._waiting: OrderedDict[Turn, None] = OrderedDict()
+        self._starved_since: float | None = None  # since when the pool has been unable to open its only connection
+
+    def enter(self, turn: Turn, *, urgent: bool = False) -> None:
+        with self._lock:
+            turn.clear()
+            if not self._waiting and len(self._active) < self._size:
+                self._start(turn)
+            else:
+                self._enqueue(turn, urgent)
+
+    def leave(self, turn: Turn) -> None:
+        """Ends a turn or the wait for it. It starts up to two calls, so that the pool grows again after a shortage."""
+        with self._lock:
+            self._waiting.pop(turn, None)
+            if turn in self._active:
+                self._active.remove(turn)
+                for _ in range(min(2, len(self._waiting), self._size - len(self._active))):
+                    self._start(self._waiting.popitem(last=False)[0])
+
+    def postpone(self, turn: Turn, patience: float) -> float | None:
+        """Arranges another attempt for a call that could not open a connection, preferably on that of another call.
+
+        The call must sleep for the returned time, and wait for its turn. None means that the pool has had no connection
+        for the time patience.
+        """
+        with self._lock:
+            if len(self._active) > 1:
+                self._active.remove(turn)
+                turn.clear()
+                self._enqueue(turn, urgent=True)
+                return 0
+        if release_descriptor():
+            return 0
+        since = self._starved_since = self._starved_since or time.monotonic()
+        return _SHORTAGE_RETRY_SECONDS if time.monotonic() - since < patience else None
+
+    def end_shortage(self) -> None:
+        """Records that an attempt had the resources that it needed."""
+        self._starved_since = None
+
+    def take(self, address: str) -> _C | None:
+        with suppress(IndexError):
+            while not (connection := self._idle[address].pop()).usable():
+                connection.close()
+            return connection
+        return None
+
+    def release(self, address: str, connection: _C) -> None:
+        """Keeps the connection, unless its call was interrupted and a response may still arrive."""
+        if connection.usable():
+            self._idle[address].append(connection)
+        else:
+            connection.close()
+
+    def close_idle(self) -> None:
+        for address in self._idle.copy():
+            while connection := self.take(address):
+                connection.close()
+
+    def _start(self, turn: Turn) -> None:
+        self._active.add(turn)
+        turn.set()
+
+    def _enqueue(self, turn: Turn, urgent: bool) -> None:
+        self._waiting[turn] = None
+        self._waiting.move_to_end(turn, last=not urgent)
