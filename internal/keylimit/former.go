@@ -178,7 +178,7 @@ func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 		//mutant:later-across-secrets set false
 		later := stamp > latest || stamp == latest && o.Allowed == nil && other.Allowed != nil
 		if later {
-			latest, o.Allowed, o.Unit, found = stamp, other.Allowed, other.Unit, true
+			latest, o.Allowed, o.Unit, o.Ends, found = stamp, other.Allowed, other.Unit, other.Ends, true
 		}
 		misplaced = misplaced || later || other.Allowed != nil
 	}

@@ -71,6 +71,7 @@ type Overrides interface {
 type Override struct {
 	Allowed *policy.Allowed
 	Unit    string // the unit of Allowed
+	Ends    int64  // when Allowed expires, in Unix milliseconds, or 0 for never
 	Reset   uint64
 }
 
@@ -185,6 +186,24 @@ func (e *Entry) AllowedFor(key Key, plan string) (allowed *policy.Allowed, reset
 		allowed = e.Configured(key, plan)
 	}
 	return allowed, reset
+}
+
+// BlockLeft returns the time until an operator's block of a key ends. It is 0 if the key has no
+// such block, or if the key would still be blocked afterwards.
+func (e *Entry) BlockLeft(key Key, plan string) time.Duration {
+	var o Override
+	switch {
+	case e.env.Overrides == nil:
+	case key.all == nil:
+		o, _ = e.env.Overrides.Find(key.ID)
+	default:
+		o, _ = e.overrideUnderAll(key)
+	}
+	if o.Ends == 0 || !o.Allowed.Blocked || e.Configured(key, plan).Blocked {
+		return 0
+	}
+	// An override stays in force for a moment after its end, until the node removes it.
+	return max(time.Millisecond, time.UnixMilli(o.Ends).Sub(e.env.Wall()))
 }
 
 // Configured is AllowedFor without the override.

@@ -21,6 +21,8 @@ type apiReply struct {
 	status  int
 	Allowed bool
 	Cause   string
+	ResetMs int64 `json:"reset_ms"`
+	RetryMs int64 `json:"retry_after_ms"`
 }
 
 func postJSON(t *testing.T, url, token, body string) (reply apiReply) {
@@ -79,6 +81,25 @@ func TestCallersCannotLiftAnOperatorsBlockAndNoLogHasTheirKey(t *testing.T) {
 	}
 	if strings.Contains(string(text)+a.logged.String(), "sk-4f9a") {
 		t.Errorf("a log has the key:\n%s", text)
+	}
+}
+
+func TestABlockedCallerIsToldWhenTheBlockEnds(t *testing.T) {
+	t.Parallel()
+	const call, day, slack = `{"name":"own","key":"k","limit":"5/min"}`, 86_400_000, 600_000
+	a := beginText(t, setup{name: "a"}, singleWith("", "limit_api: {listen: '127.0.0.1:0'}"))
+	eventually(t, "a call is allowed", func() bool { return a.callAPI("limit", call).Allowed })
+	block := "http://" + a.node.web.Addr() + "/v1/keys/block"
+
+	postJSON(t, block, "", `{"name":"own","key":"k","seconds":86400}`)
+	for _, route := range []string{"limit", "reset"} {
+		if got := a.callAPI(route, call); got.Cause != "blocked" || got.RetryMs > day || got.RetryMs < day-slack || got.ResetMs != got.RetryMs {
+			t.Errorf("%s during a block of a day: %+v", route, got)
+		}
+	}
+	postJSON(t, block, "", `{"name":"own","key":"k"}`)
+	if got := a.callAPI("limit", call); got.Cause != "blocked" || got.RetryMs != -1 || got.ResetMs != 0 {
+		t.Errorf("during a block without an end: %+v", got)
 	}
 }
 

@@ -106,7 +106,7 @@ func limitAnswerSchemas() object {
 		"limit":     described("integer", "The units in a period, or -1 for no limit."),
 		"used":      described("integer", "The units used, including this call."),
 		"remaining": described("integer", "The units left, or -1 if unlimited or unknown."),
-		"reset_ms":  described("integer", "The time until the count is 0 again."),
+		"reset_ms":  described("integer", "The time until the count is 0 again, or until an operator's block ends."),
 	}
 	verdict := object{
 		"allowed":        described("boolean", "Whether the work may go ahead."),

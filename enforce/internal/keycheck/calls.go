@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/match"
@@ -106,6 +107,12 @@ func (h *Check) EachFor(call int, visit func(keyapi.Result, *keylimit.Charge)) {
 func (h *Check) KeyOf(call int) (*keylimit.Entry, keylimit.Key) {
 	it := h.firstItemOf(call)
 	return it.Entry, it.key
+}
+
+// BlockLeft returns the time until the block of a call's key ends, or 0 if it has no end.
+func (h *Check) BlockLeft(call int) time.Duration {
+	it := h.firstItemOf(call)
+	return it.Entry.BlockLeft(it.key, it.plan)
 }
 
 func (h *Check) firstItemOf(call int) *item {

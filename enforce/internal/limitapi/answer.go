@@ -127,6 +127,11 @@ func (q *request) keyAnswer(number int) answer {
 			result.amount = a
 		}
 	})
+	if result.cause == cause.Blocked {
+		if left := milliseconds(q.check.BlockLeft(number)); left > 0 {
+			result.resetMs, result.retryMs = left, left
+		}
+	}
 	if hold, taken := q.check.HoldOf(number); taken {
 		result.hold = q.limits.EncodeHold(hold)
 	}

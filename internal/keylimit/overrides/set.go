@@ -240,7 +240,7 @@ func appendActive(list []activeOverride, h *storedRecord, limit int) []activeOve
 	if last := &list[len(list)-1]; h.Kind == Reset {
 		last.Reset = h.Number()
 	} else {
-		last.Allowed, last.Unit = &h.Allowed, h.Unit
+		last.Allowed, last.Unit, last.Ends = &h.Allowed, h.Unit, h.Ends
 	}
 	return list
 }
