@@ -89,6 +89,12 @@ func startNode(t *testing.T, fields string) *fleet.Node {
 // startServer runs a command with a free port as its last argument, and returns the address once it
 // accepts connections.
 func startServer(t *testing.T, env []string, command ...string) string {
+	address, _ := startProcess(t, env, command...)
+	return address
+}
+
+// startProcess is startServer for a test that also needs the process.
+func startProcess(t *testing.T, env []string, command ...string) (string, *rig.Process) {
 	free, err := rig.FreePorts("127.0.0.1", 1)
 	check(t, err)
 	_, port, _ := net.SplitHostPort(free[0])
@@ -103,7 +109,12 @@ func startServer(t *testing.T, env []string, command ...string) string {
 		c, err := net.Dial("tcp", free[0])
 		return err == nil && c.Close() == nil
 	}))
-	return free[0]
+	return free[0], p
+}
+
+// startRedis returns the URL of a new Redis.
+func startRedis(t *testing.T) string {
+	return "redis://" + startServer(t, nil, "redis-server", "--bind", "127.0.0.1", "--save", "", "--port")
 }
 
 // run runs a command, and logs its output.

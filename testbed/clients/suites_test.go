@@ -43,7 +43,7 @@ func TestTheClientsPassTheirSuites(t *testing.T) {
 // CLUSTER=1 spreads the operations over three nodes. That needs an idle machine, because a single
 // pause of a node can change a count.
 func TestTheStoresAnswerAsTheirRedisStoresDo(t *testing.T) {
-	env := []string{"REDIS=redis://" + startServer(t, nil, "redis-server", "--bind", "127.0.0.1", "--save", "", "--port")}
+	env := []string{"REDIS=" + startRedis(t)}
 	if os.Getenv("CLUSTER") == "" {
 		env = append(env, "NODES="+startNode(t, `listen: "$LISTENER"`).Listener)
 	} else {

@@ -1,7 +1,7 @@
 import type { ClientRateLimitInfo, Options, Store } from "express-rate-limit";
 import type { CountOptions, Decision } from "./calls.js";
 import { Subak, type SubakOptions } from "./client.js";
-import { count, counter } from "./counter.js";
+import { acceptedKey, count, counter, timeLeft } from "./counter.js";
 
 export type SubakStoreOptions = (SubakOptions | { client: Subak }) & {
   /** Separates the counts of limiters. The default is "rl:". */
@@ -16,6 +16,7 @@ export class SubakStore implements Store {
   readonly #name: string;
   readonly #client: Subak;
   #counter: CountOptions = {};
+  #windowMs = 0;
 
   constructor({ prefix = "rl:", name = "express-rate-limit", ...options }: SubakStoreOptions) {
     this.prefix = prefix;
@@ -26,27 +27,33 @@ export class SubakStore implements Store {
   init({ limit, windowMs }: Pick<Options, "limit" | "windowMs">): void {
     // A store is not given the result of a limit that is a function of the request.
     this.#counter = counter(typeof limit === "number" ? limit : Number.POSITIVE_INFINITY, windowMs);
+    this.#windowMs = windowMs;
   }
 
   async increment(key: string): Promise<ClientRateLimitInfo> {
-    const decision = await this.#client.limit(this.#name, this.prefix + key, this.#counter);
-    return info({ ...decision, used: Math.max(1, decision.used) }); // the library rejects 0, the count when failing open
+    const decision = await this.#client.limit(this.#name, this.#key(key), this.#counter);
+    // The library rejects 0, the count when failing open.
+    return this.#info({ ...decision, used: Math.max(1, decision.used) });
   }
 
   async get(key: string): Promise<ClientRateLimitInfo | undefined> {
-    const decision = await this.#client.limit(this.#name, this.prefix + key, { ...this.#counter, cost: 0 });
-    return decision.resetMs > 0 ? info(decision) : undefined;
+    const decision = await this.#client.limit(this.#name, this.#key(key), { ...this.#counter, cost: 0 });
+    return decision.resetMs > 0 || count(decision) > 0 ? this.#info(decision) : undefined;
   }
 
   async decrement(key: string): Promise<void> {
-    await this.#client.refund(this.#name, this.prefix + key, this.#counter);
+    await this.#client.refund(this.#name, this.#key(key), this.#counter);
   }
 
   async resetKey(key: string): Promise<void> {
-    await this.#client.reset(this.#name, this.prefix + key, this.#counter);
+    await this.#client.reset(this.#name, this.#key(key), this.#counter);
   }
-}
 
-function info(decision: Decision): ClientRateLimitInfo {
-  return { totalHits: count(decision), resetTime: new Date(Date.now() + decision.resetMs) };
+  #key(key: string): string {
+    return acceptedKey(this.prefix + key);
+  }
+
+  #info(decision: Decision): ClientRateLimitInfo {
+    return { totalHits: count(decision), resetTime: new Date(Date.now() + timeLeft(decision, this.#windowMs)) };
+  }
 }

@@ -8,10 +8,12 @@ With the prefix async+, they select the storage for limits.aio. Both storages su
 fixed-window and moving-window.
 """
 
+import hashlib
+import re
 import ssl
 import time
 from typing import Any
-from urllib.parse import parse_qsl, unquote, urlsplit
+from urllib.parse import parse_qsl, unquote
 
 import limits.aio.storage
 import limits.storage
@@ -26,6 +28,13 @@ __all__ = ["AsyncSubakStorage", "SubakStorage"]
 _SCHEMES = ["subak", "subaks", "subak+unix"]
 _ASYNC_SCHEMES = [f"async+{scheme}" for scheme in _SCHEMES]
 _OPTIONS = {"ca_file", "fail", "key_prefix", "name", "on_error", "timeout", "tls", "token"}
+_MAX_KEY_BYTES = 4096
+_MAX_QUANTITY = 10**12
+# A token from "subak keygen" may contain slashes, at which urlsplit would end the list of nodes.
+_URI = re.compile(r"(?P<scheme>[^:]*)://(?:(?P<user>[^?#]*)@)?(?P<nodes>[^/?#]*)(?P<path>[^?#]*)\??(?P<query>[^#]*)")
+_UNIX_URI = re.compile(
+    r"(?P<scheme>[^:]*):(?://(?:(?P<user>[^/?#][^?#]*?)@)?[^/?#]*)?(?P<path>[^?#]*)\??(?P<query>[^#]*)"
+)
 _NO_RESET = "Subak stores only hashes of keys and cannot reset them all; clear single keys, or change key_prefix"
 
 
@@ -35,7 +44,7 @@ class SubakStorage(limits.storage.Storage, limits.storage.MovingWindowSupport):
     def __init__(self, uri: str, wrap_exceptions: bool = False, **options: Any) -> None:
         super().__init__(uri, wrap_exceptions=wrap_exceptions)
         self._name, self._prefix, settings = _parse(uri, options)
-        self.client = Subak(**settings)
+        self.client = self.storage = Subak(**settings)  # "flask limiter config" prints the storage
 
     @property
     def base_exceptions(self) -> type[Exception]:
@@ -49,7 +58,7 @@ class SubakStorage(limits.storage.Storage, limits.storage.MovingWindowSupport):
 
     def get_expiry(self, key: str) -> float:
         decision = self._charge(key, _fixed(key), 0)
-        return time.time() + decision.reset
+        return time.time() + _time_left(decision, _period(key))
 
     def acquire_entry(self, key: str, limit: int, expiry: int, amount: int = 1) -> bool:
         if amount > limit:
@@ -62,7 +71,7 @@ class SubakStorage(limits.storage.Storage, limits.storage.MovingWindowSupport):
 
     def clear(self, key: str) -> None:
         for count in _fixed(key), _sliding(key):  # the key does not show its strategy
-            self.client.reset(self._name, self._prefix + key, **count)
+            self.client.reset(self._name, _accepted(self._prefix + key), **count)
 
     def check(self) -> bool:
         try:
@@ -75,7 +84,7 @@ class SubakStorage(limits.storage.Storage, limits.storage.MovingWindowSupport):
         raise NotImplementedError(_NO_RESET)
 
     def _charge(self, key: str, count: CountOptions, cost: int) -> Decision:
-        return self.client.limit(self._name, self._prefix + key, cost=cost, **count)
+        return self.client.limit(self._name, _accepted(self._prefix + key), cost=cost, **count)
 
 
 class AsyncSubakStorage(limits.aio.storage.Storage, limits.aio.storage.MovingWindowSupport):
@@ -84,7 +93,7 @@ class AsyncSubakStorage(limits.aio.storage.Storage, limits.aio.storage.MovingWin
     def __init__(self, uri: str, wrap_exceptions: bool = False, **options: Any) -> None:
         super().__init__(uri, wrap_exceptions=wrap_exceptions)
         self._name, self._prefix, settings = _parse(uri, options)
-        self.client = AsyncSubak(**settings)
+        self.client = self.storage = AsyncSubak(**settings)
 
     @property
     def base_exceptions(self) -> type[Exception]:
@@ -98,7 +107,7 @@ class AsyncSubakStorage(limits.aio.storage.Storage, limits.aio.storage.MovingWin
 
     async def get_expiry(self, key: str) -> float:
         decision = await self._charge(key, _fixed(key), 0)
-        return time.time() + decision.reset
+        return time.time() + _time_left(decision, _period(key))
 
     async def acquire_entry(self, key: str, limit: int, expiry: int, amount: int = 1) -> bool:
         if amount > limit:
@@ -111,7 +120,7 @@ class AsyncSubakStorage(limits.aio.storage.Storage, limits.aio.storage.MovingWin
 
     async def clear(self, key: str) -> None:
         for count in _fixed(key), _sliding(key):  # the key does not show its strategy
-            await self.client.reset(self._name, self._prefix + key, **count)
+            await self.client.reset(self._name, _accepted(self._prefix + key), **count)
 
     async def check(self) -> bool:
         try:
@@ -124,39 +133,54 @@ class AsyncSubakStorage(limits.aio.storage.Storage, limits.aio.storage.MovingWin
         raise NotImplementedError(_NO_RESET)
 
     async def _charge(self, key: str, count: CountOptions, cost: int) -> Decision:
-        return await self.client.limit(self._name, self._prefix + key, cost=cost, **count)
+        return await self.client.limit(self._name, _accepted(self._prefix + key), cost=cost, **count)
 
 
 def _parse(uri: str, options: dict[str, Any]) -> tuple[str, str, dict[str, Any]]:
     """Returns the limit's name, the prefix of its keys, and the arguments of the client."""
-    parts = urlsplit(uri)
-    settings: dict[str, Any] = dict(parse_qsl(parts.query)) | options
+    unix = uri.partition(":")[0].lower().endswith("+unix")
+    if not (parts := (_UNIX_URI if unix else _URI).match(uri.strip())):
+        raise ConfigurationError("write the storage URI as subak://host:7900?fail=open")
+    query = re.sub(r"(?<![^&])token=[^&]*", lambda token: token[0].replace("+", "%2B"), parts["query"])  # not a space
+    settings: dict[str, Any] = dict(parse_qsl(query)) | options
     if unknown := settings.keys() - _OPTIONS:
         raise ConfigurationError(f"unknown storage option {min(unknown)}; use {', '.join(sorted(_OPTIONS))}")
     if "fail" not in settings:
         raise ConfigurationError("add ?fail=open or ?fail=closed to the storage URI, for when no node is available")
-    user, _, settings["nodes"] = parts.netloc.rpartition("@")
-    if parts.scheme.endswith("+unix"):
-        settings["nodes"] = [f"unix:{unquote(parts.path)}"]
-    elif parts.path.strip("/"):
+    settings["nodes"] = [f"unix:{unquote(parts['path'])}"] if unix else parts["nodes"]
+    if not unix and parts["path"].strip("/"):
         raise ConfigurationError("Subak has no database numbers; remove the URI's path, and set key_prefix instead")
-    if user:
+    if user := parts["user"]:
         settings.setdefault("token", unquote(user.split(":", 1)[-1]))
     if "timeout" in settings:
         settings["timeout"] = float(settings["timeout"])
-    if parts.scheme.endswith("subaks") or "ca_file" in settings:
+    if parts["scheme"].lower().endswith("subaks") or "ca_file" in settings:
         settings.setdefault("tls", ssl.create_default_context(cafile=settings.pop("ca_file", None)))
     return settings.pop("name", "limits"), settings.pop("key_prefix", "LIMITS") + ":", settings
 
 
-def _amount(key: str) -> str:
-    """Reads the amount from the end of a key such as LIMITER/alice/5/15/minute. Most methods get only the key."""
+def _accepted(key: str) -> str:
+    """Redis takes any text as a key, and a user may choose it. A key that a node would reject becomes its hash."""
+    text = key.encode(errors="surrogatepass")
+    return f"sha256:{hashlib.sha256(text).hexdigest()}" if len(text) > _MAX_KEY_BYTES else key
+
+
+def _limit(key: str) -> tuple[int, int]:
+    """Reads the quantity and the period from a key such as LIMITER/alice/5/15/minute. Most methods get only the key."""
     try:
         _, quantity, multiple, unit = key.rsplit("/", 3)
-        # A quantity of 0 would refuse without counting.
-        return f"{max(1, int(quantity))}/{int(multiple) * GRANULARITIES[unit].GRANULARITY.seconds}s"
+        return int(quantity), int(multiple) * GRANULARITIES[unit].GRANULARITY.seconds
     except (KeyError, ValueError):
         raise ValueError("the key does not end with its limit; create it with RateLimitItem.key_for") from None
+
+
+def _period(key: str) -> int:
+    return _limit(key)[1]
+
+
+def _amount(key: str) -> str:
+    quantity, period = _limit(key)
+    return f"{min(max(1, quantity), _MAX_QUANTITY)}/{period}s"  # a quantity of 0 would refuse without counting
 
 
 def _fixed(key: str) -> CountOptions:
@@ -172,10 +196,17 @@ def _count(decision: Decision) -> int:
     return 1 << 46 if decision.cause == "blocked" else decision.used
 
 
+def _time_left(decision: Decision, period: int) -> float:
+    """A block without an end has no time left, which would be sent as "Retry-After: 0". It gets a whole period."""
+    return period if decision.cause == "blocked" and not decision.reset else decision.reset
+
+
 def _moving_window(decision: Decision, expiry: int) -> tuple[float, int]:
     """Returns the time of the oldest entry, and the number of entries.
 
     A node reports the oldest entry only for a full window, as the time to retry. Otherwise the newest stands in for it.
     """
+    if decision.cause == "blocked":
+        return time.time() + _time_left(decision, expiry) - expiry, _count(decision)
     left = decision.reset if decision.allowed else min(decision.retry_after, decision.reset)
     return time.time() + (left - expiry if decision.used else 0), _count(decision)
