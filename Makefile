@@ -324,10 +324,14 @@ sdk-test: ## the Node SDKs of OpenAI and Anthropic against the three nodes of su
 sdk-figures: ## run sdk-test and also check its delays and utilization; needs two free cores
 	@$(MAKE) --no-print-directory sdk-test TAGS=figures FLAGS=-timing
 
-.PHONY: clients-test
+.PHONY: clients-test clients-burst
 clients-test: released ## lint and build the Node.js and Python clients, and run them and those of each release against real nodes and beside Redis; RUN=regexp for some
 	@SETUP_WITH=clients scripts/setup.sh
 	@scripts/clients-test.sh '$(VERSION)' -run '$(RUN)'
+
+clients-burst: ## compare the clients' stores with Redis at up to 10,000 simultaneous calls, with the default timeout; needs an idle machine
+	@SETUP_WITH=clients scripts/setup.sh
+	@FULL=1 scripts/clients-test.sh '$(VERSION)' -parallel 1 -run 'TestCurrentClients|TestCurrentApplications'
 
 .PHONY: side-by-side costs-afterwards
 BY_HAND = scripts/check.sh $@ $(GO) test -tags sidebyside -timeout 30m -count=1 -v ./testbed/sidebyside
@@ -374,7 +378,7 @@ ci: ## the checks for every change, in at most 30 minutes on two cores; prints t
 # Each step of CI_STEPS is here too, or is a part of a step that is. The fuzzer reports a long delay
 # as a hang, so it starts when the foreground steps mostly wait for real processes.
 CI_FULL_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
-    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test pages-test demo demo-short demo-changes testbed-ci docker
+    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test clients-burst pages-test demo demo-short demo-changes testbed-ci docker
 
 .PHONY: ci-full
 ci-full: ## the checks for a release: those of make ci, the race detector, all releases, longer campaigns, packages and containers

@@ -11,7 +11,7 @@
 #
 # Quiet, safe to run again, never prompts. Exit status 0 unless apt or npm failed.
 # SETUP_SKIP="chromium qemu" leaves those out. SETUP_WITH="docker" adds the dependencies of
-# that group, which are too large to install by default.
+# that group, which are too large to install by default. SETUP_ONLY="clients" installs only that group.
 set -eu
 cd "$(dirname "$0")/.."
 tools=bin/tools
@@ -66,12 +66,13 @@ skipped() {
 	return 1
 }
 
-# wanted GROUP: succeeds if the group is empty (always wanted) or listed in SETUP_WITH.
+# wanted GROUP: succeeds if the group is listed in SETUP_ONLY. Without SETUP_ONLY, it succeeds if the
+# group is empty or listed in SETUP_WITH.
 wanted() {
-	case " ${SETUP_WITH:-} " in
+	case " ${SETUP_ONLY:-${SETUP_WITH:-}} " in
 	*" $1 "*) return 0 ;;
 	esac
-	[ -z "$1" ]
+	[ -z "$1${SETUP_ONLY:-}" ]
 }
 
 can_install() {

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 PATH=$PWD/bin/client-tools/bin:$PATH
 
 if ! command -v npm >/dev/null || ! python3 -c 'import flit_core' 2>/dev/null; then
-    echo "the clients need npm, and Python with flit_core; run SETUP_WITH=clients make setup, or leave clients out of FORMATS" >&2
+    echo "the clients need npm, and Python with flit_core; run SETUP_ONLY=clients make setup, or leave clients out of FORMATS" >&2
     exit 1
 fi
 [[ -d clients/node/node_modules ]] || npm ci --prefix clients/node --ignore-scripts --no-audit --no-fund --loglevel error
