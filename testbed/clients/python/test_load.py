@@ -31,14 +31,16 @@ URI = f"subak://{NODES}?fail=open&timeout={TIMEOUT}"
 
 
 def in_threads(size: int, call: Callable[[], object]) -> list[object]:
-    start = threading.Barrier(size)
+    threads = min(size, 1000)  # ten times as many spend minutes waiting for the interpreter, also with Redis
+    start = threading.Barrier(threads)
 
-    def together(_: int) -> object:
-        start.wait()
+    def together(number: int) -> object:
+        if number < threads:
+            start.wait()
         return call()
 
-    with ThreadPoolExecutor(size) as threads:
-        return list(threads.map(together, range(size)))
+    with ThreadPoolExecutor(threads) as executor:
+        return list(executor.map(together, range(size)))
 
 
 async def in_tasks(size: int, call: Callable[[], Awaitable[object]]) -> list[object]:
