@@ -51,7 +51,8 @@ func (g *Gate) readObjects(w http.ResponseWriter, r *http.Request, c *call) bool
 		return true
 	}
 	c.objects = &objects.Call{Policy: g.objects, Keys: cmp.Or(g.deps.Keys.TagKeys(), noTagKeys), Team: c.request.Team}
-	if !c.passes(g.readTarget(r, c)) || !g.readBodyIDs(w, r, c) || !c.passes(c.objects.Ready()) {
+	if !c.passes(g.readTarget(r, c)) || !c.passes(c.objects.ReadHeader(c.request.Header)) ||
+		!g.readBodyIDs(w, r, c) || !c.passes(c.objects.Ready()) {
 		return false
 	}
 	h := c.request.Header

@@ -214,3 +214,13 @@ func TestIsolationOfStreamsSessionsAndLargeBodies(t *testing.T) {
 		}
 	}
 }
+
+func TestATeamActsOnlyForASharedUserProfile(t *testing.T) {
+	o := newObjectGateway(t, gate.Config{Isolate: true, Backends: to(storeNamed(t, "a")), Rules: []gate.Rule{
+		{Match: gate.Match{Path: "/v1/user_profiles/uprof_shared"}, Allow: true},
+	}})
+	const header = "Anthropic-User-Profile-Id: "
+	wantStatus(t, send(t, "POST", o.url, "/v1/messages", asSearch, header+"uprof_shared"), 200)
+	wantStatus(t, send(t, "POST", o.url, "/v1/messages", asSearch, header+"uprof_other"), 404)
+	wantStatus(t, send(t, "POST", o.url, "/v1/messages/batches", asSearch, header+"uprof_shared", header+"uprof_other"), 404)
+}

@@ -1,6 +1,8 @@
 package objects
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"net/http"
 	"strings"
@@ -29,6 +31,9 @@ func (p *Policy) Share(pattern string) {
 		p.shared = map[string]bool{}
 	}
 	p.shared[lastSegment(pattern)] = true
+	if i := strings.Index(pattern, "/projects/"); i >= 0 { // Vertex names a resource by its whole path
+		p.shared[pattern[i+1:]] = true
+	}
 }
 
 func lastSegment(path string) string { return path[strings.LastIndexByte(path, '/')+1:] }
@@ -58,8 +63,8 @@ type Refusal struct {
 	Detail string
 }
 
-// Call is the state of one request. Call ReadPath, ReadQuery and ReadBody in that order, and Tag for
-// the response.
+// Call is the state of one request. Call ReadPath, ReadQuery, ReadHeader and ReadBody in that order,
+// and Tag for the response.
 type Call struct {
 	*Policy
 	Keys *Keys
@@ -106,8 +111,37 @@ func (c *Call) Ready() *Refusal {
 	return nil
 }
 
-// read checks the value of a field, and returns it without its tag.
+// ReadHeader checks the IDs in a request's header, and removes their tags.
+func (c *Call) ReadHeader(h http.Header) (refusal *Refusal) {
+	profiles := h["Anthropic-User-Profile-Id"]
+	for i := 0; i < len(profiles) && refusal == nil; i++ {
+		profiles[i], refusal = c.read(profiles[i], field{required, kindOther})
+	}
+	return refusal
+}
+
+// aliasLength is the length of the name that the provider gets in place of a session's.
+const aliasLength = 32
+
+// alias returns a name for a session that no other team's names lead to. It needs no secret, and so
+// never changes. It must be shorter than the name, because bodies are edited in place.
+func (c *Call) alias(name string) (string, *Refusal) {
+	if !c.Isolate || len(name) <= aliasLength {
+		return name, c.refuseSessionName()
+	}
+	sum := sha256.Sum256([]byte(c.Team + "\x00" + name))
+	return hex.EncodeToString(sum[:aliasLength/2]), nil
+}
+
+func (c *Call) refuseSessionName() *Refusal {
+	return c.Refuse(http.StatusBadRequest, "the ID of a session must be a string of more than %d characters, such as a UUID", aliasLength)
+}
+
+// read checks the value of a field, and returns it as the provider must get it.
 func (c *Call) read(text string, f field) (string, *Refusal) {
+	if f.role == sessionName {
+		return c.alias(text)
+	}
 	if !f.namesObject(text) {
 		return text, nil
 	}

@@ -5,7 +5,8 @@
 // a MAC, and is checked and removed on the way back. The two directions err on opposite sides:
 //
 //   - A request is searched at any depth for the names of fields that hold IDs, because an ID that
-//     is missed would reach the provider unchecked.
+//     is missed would reach the provider unchecked. Only the positions at which the providers
+//     accept a client's own data are left out.
 //   - A response is tagged only at listed positions, because a tag on text that a client or a model
 //     chose would hand over someone else's object. At each of those positions, the provider has
 //     either created the ID, or repeats a field that is checked in requests.
@@ -15,7 +16,8 @@
 //   - tag.go: the format of a tag, and its keys
 //   - routes.go, path.go: the routes that teams may use, and how an operator opens others
 //   - call.go: the state of one request, and the decision about each ID
-//   - fields.go, json.go, body.go, session.go: finding the IDs in a request
+//   - fields.go, scopes.go, public.go: which values of a request are IDs
+//   - json.go, body.go, session.go: finding those values
 //   - positions.go, response.go, models.go: tagging a response
 //
 // The package reads no clock and does no I/O of its own.

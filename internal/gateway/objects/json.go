@@ -81,6 +81,9 @@ func (r *jsonReader) value(f field, in scope, depth int) bool {
 	if r.at++; r.take(']') {
 		return true
 	}
+	if in == inResult {
+		in = inResultBlock
+	}
 	for r.value(f, in, depth+1) {
 		if !r.take(',') {
 			return r.take(']')
@@ -145,8 +148,11 @@ func (r *jsonReader) literal(f field) bool {
 			r.call.stores, r.call.declines = r.call.stores || word[0] == 't', word[0] == 'f'
 		}
 	default:
-		if f.role == required { // a server may convert a number to a string
+		switch f.role { // a server may convert a number to a string
+		case required:
 			_, r.refusal = r.call.read(string(word), f)
+		case sessionName:
+			r.refusal = r.call.refuseSessionName()
 		}
 	}
 	return r.refusal == nil

@@ -111,19 +111,25 @@ var references = []string{
 
 func TestEachReferenceNeedsTheTeamsOwnTag(t *testing.T) {
 	for _, request := range references {
-		if got, status := newCall().run(own(request)); got != bare(request) {
-			t.Errorf("%s\nis forwarded as %s (%d)", request, got, status)
-		}
-		for _, id := range marked.FindAllString(request, -1) {
-			for _, wrong := range []string{bare(id), tagged("b", isolated, id), tagged("a", 0, id), bare(id) + anyTag.FindString(own("<other>"))} {
-				changed := own(strings.Replace(request, id, wrong, 1))
-				if _, status := newCall().run(changed); status != 404 {
-					t.Errorf("%s gets %d", changed, status)
-				}
-				lenient := Call{Policy: &Policy{}, Keys: &Keys{}}
-				if got, _ := lenient.run(changed); got != bare(request) {
-					t.Errorf("without isolation, %s\nis forwarded as %s", changed, got)
-				}
+		checkReferences(t, request)
+	}
+}
+
+// checkReferences checks that each <ID> in a request passes with the team's tag, and with no other.
+func checkReferences(t *testing.T, request string) {
+	t.Helper()
+	if got, status := newCall().run(own(request)); got != bare(request) {
+		t.Errorf("%s\nis forwarded as %s (%d)", request, got, status)
+	}
+	for _, id := range marked.FindAllString(request, -1) {
+		for _, wrong := range []string{bare(id), tagged("b", isolated, id), tagged("a", 0, id), bare(id) + anyTag.FindString(own("<other>"))} {
+			changed := own(strings.Replace(request, id, wrong, 1))
+			if _, status := newCall().run(changed); status != 404 {
+				t.Errorf("%s gets %d", changed, status)
+			}
+			lenient := Call{Policy: &Policy{}, Keys: &Keys{}}
+			if got, _ := lenient.run(changed); got != bare(request) {
+				t.Errorf("without isolation, %s\nis forwarded as %s", changed, got)
 			}
 		}
 	}
@@ -212,11 +218,17 @@ var responses = [][2]string{
 
 func TestOnlyTheProvidersIDsAreTagged(t *testing.T) {
 	for _, pair := range responses {
-		c := newCall()
-		c.run(own(pair[0]))
-		if got := c.respond(t, bare(pair[1])); got != own(pair[1]) {
-			t.Errorf("%s:\n got %s\nwant %s", pair[0], got, own(pair[1]))
-		}
+		checkTags(t, pair[0], pair[1])
+	}
+}
+
+// checkTags checks that each <ID> in a response gets the team's tag, and that nothing else changes.
+func checkTags(t *testing.T, request, response string) {
+	t.Helper()
+	c := newCall()
+	c.run(own(request))
+	if got := c.respond(t, bare(response)); got != own(response) {
+		t.Errorf("%s:\n got %s\nwant %s", request, got, own(response))
 	}
 }
 
@@ -234,6 +246,8 @@ func TestNoRepeatedPositionEscapesTheCheck(t *testing.T) {
 	visit(layoutOf.items.members["data"], `{"input":[@]}`)
 	visit(layoutOf.response.members["response"].members["tools"], `{"tools":[@]}`)
 	visit(layoutOf.chat.members["container"], `{"container":@}`)
+	visit(layoutOf.response.members["interaction"], `@`)
+	visit(layoutOf.response.members["prompt_cache_options"], `{"prompt_cache_options":@}`)
 }
 
 func TestABatchFromUploadToResults(t *testing.T) {

@@ -61,15 +61,19 @@ var layoutOf = func() layouts {
 	tools := object(members{"vector_store_ids": other, "container": container, "environment": environment, "input_image_mask": withFile})
 	item := members{
 		"id": id(kindItem), "approval_request_id": id(kindItem), "container_id": other, "file_id": file,
-		"content": part, "output": withFile, "results": withFile, "environment": environment, "tools": tools,
+		"content": part, "output": part, "results": withFile, "environment": environment, "tools": tools,
 	}
 	response := members{
-		"id": other, "previous_response_id": other, "previous_interaction_id": other,
-		"model": repeated, "conversation": withID, "output": object(item), "tools": tools,
+		"id": other, "previous_response_id": other, "model": repeated, "conversation": withID, "output": object(item), "tools": tools,
+		"input_transformations": object(members{"id": repeated}), "prompt_cache_options": object(members{"comparison_response_id": other}),
+	}
+	interaction := members{
+		"id": other, "previous_interaction_id": other, "cached_content": id(kindCache), "environment_id": other,
+		"environment": {holds: anID, members: members{"environment_id": other}},
 	}
 	event := members{
 		"response": object(response), "response_id": other, "item": object(item), "item_id": id(kindItem),
-		"part": part, "annotation": annotation, "interaction": object(members{"id": other}), "interaction_id": other,
+		"part": part, "annotation": annotation, "interaction": object(interaction), "interaction_id": other,
 	}
 
 	stored := members{
@@ -88,7 +92,7 @@ var layoutOf = func() layouts {
 	})
 	cache := members{"name": id(kindCache)}
 	return layouts{
-		chat: chat, response: object(response, event), items: oneOrList(item), stored: oneOrList(stored, completion),
+		chat: chat, response: object(response, interaction, event), items: oneOrList(item), stored: oneOrList(stored, completion),
 		results: results, cache: object(cache, members{"cachedContents": object(cache)}),
 	}
 }()

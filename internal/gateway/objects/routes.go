@@ -16,6 +16,8 @@ const (
 	kindSkill
 	kindModel
 	kindCache // Gemini's cached content
+	kindAgent
+	kindVoice
 )
 
 const cachePrefix = "cachedContents/"
