@@ -25,6 +25,7 @@ var (
 	noTagKeys = new(objects.Keys)
 
 	errBackendGone = &proxy.Problem{Status: http.StatusNotFound, Detail: "the request names an object at a backend that this gateway no longer has"}
+	errUseHTTP     = &proxy.Problem{Status: http.StatusUpgradeRequired, Detail: "this gateway does not serve the Responses API over a WebSocket; use HTTP"}
 )
 
 // objectPolicy returns nil unless the listener is a gateway. One that issues no tags still removes
@@ -89,7 +90,7 @@ func (g *Gate) readTarget(r *http.Request, c *call) *objects.Refusal {
 		}
 		return patterns
 	})
-	if no = cmp.Or(g.checkProtocol(r, o, no != nil), no); no != nil {
+	if no = cmp.Or(g.checkProtocol(r, o), no); no != nil {
 		return no
 	}
 	if path != f.Path {
@@ -102,18 +103,22 @@ func (g *Gate) readTarget(r *http.Request, c *call) *objects.Refusal {
 }
 
 // checkProtocol refuses the requests that mean more than their method, target and body say.
-func (g *Gate) checkProtocol(r *http.Request, o *objects.Call, closed bool) *objects.Refusal {
-	if !g.cfg.Isolate {
+func (g *Gate) checkProtocol(r *http.Request, o *objects.Call) *objects.Refusal {
+	if !g.cfg.Isolate || methodoverride.Of(r.Header, r.URL.RawQuery) == nil && !proxy.IsCall(r) {
 		return nil
 	}
-	upgrades := slices.ContainsFunc(r.Header["Upgrade"], func(offer string) bool { return strings.Contains(strings.ToLower(offer), "websocket") })
-	switch {
-	case methodoverride.Of(r.Header, r.URL.RawQuery) != nil || proxy.IsCall(r):
-		return o.Refuse(http.StatusBadRequest, "a method override or a streaming gRPC call cannot be checked")
-	case upgrades && closed && strings.HasSuffix(r.URL.Path, "/responses"):
-		return o.Refuse(http.StatusUpgradeRequired, "the Responses API is not served over a WebSocket; use HTTP")
+	return o.Refuse(http.StatusBadRequest, "a method override or a streaming gRPC call cannot be checked")
+}
+
+// withFallback replaces a 403 for the Responses API over a WebSocket by a 426, at which clients such as
+// Codex CLI use HTTP at once. Such a session is closed under isolation, and names no model that a price
+// or a rule could match.
+func (c *call) withFallback(r *http.Request, p *proxy.Problem) *proxy.Problem {
+	if c.objects == nil || p.Status != http.StatusForbidden || !strings.HasSuffix(r.URL.Path, "/responses") ||
+		!slices.ContainsFunc(r.Header["Upgrade"], func(offer string) bool { return strings.Contains(strings.ToLower(offer), "websocket") }) {
+		return p
 	}
-	return nil
+	return errUseHTTP
 }
 
 func (g *Gate) readBodyIDs(w http.ResponseWriter, r *http.Request, c *call) bool {

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"path"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
@@ -223,4 +225,26 @@ func TestATeamActsOnlyForASharedUserProfile(t *testing.T) {
 	wantStatus(t, send(t, "POST", o.url, "/v1/messages", asSearch, header+"uprof_shared"), 200)
 	wantStatus(t, send(t, "POST", o.url, "/v1/messages", asSearch, header+"uprof_other"), 404)
 	wantStatus(t, send(t, "POST", o.url, "/v1/messages/batches", asSearch, header+"uprof_shared", header+"uprof_other"), 404)
+}
+
+func TestARefusedResponsesWebSocketMakesTheClientUseHTTP(t *testing.T) {
+	for name, configure := range map[string]func(*gate.Config){
+		"isolation":                     func(cfg *gate.Config) { cfg.Isolate = true },
+		"no price for an unnamed model": nil,
+		"rules only for models": func(cfg *gate.Config) {
+			cfg.Rules = []gate.Rule{{Match: gate.Match{Model: "lark"}, Target: cfg.Default, Charges: cfg.Charges}}
+			cfg.Default, cfg.Charges, cfg.OnUnknown = gate.Target{}, nil, gate.UnknownDeny
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newJobCluster(t, jobOptions{configure: configure})
+			for path, want := range map[string]int{"/v1/responses": 426, "/v1/other": 403} {
+				r, res := httptest.NewRequest("GET", path, nil), httptest.NewRecorder()
+				r.Header = http.Header{"Authorization": {"Bearer sk-search-K8D3VZ6HP2J9YF4A"}, "Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
+				if c.gates[0].ServeHTTP(res, r); res.Code != want {
+					t.Errorf("%s: %s gets %d %s, want %d", name, path, res.Code, res.Body, want)
+				}
+			}
+		})
+	}
 }

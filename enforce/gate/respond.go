@@ -186,7 +186,7 @@ func (g *Gate) rejectProxied(w http.ResponseWriter, r *http.Request, c *call, p 
 	if !c.bodyRead {
 		g.limitDrain(w, r)
 	}
-	g.writeProblem(w, r, p)
+	g.writeProblem(w, r, c.withFallback(r, p))
 }
 
 // writeProblem sends an error response other than a rate limit refusal.

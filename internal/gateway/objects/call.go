@@ -173,7 +173,7 @@ func (c *Call) check(r *ref) *Refusal {
 	case !r.own:
 		fix := "create it again through the gateway, or ask the operator to share it with a rule whose path ends in the ID"
 		if r.kind == kindItem {
-			fix = "send the item's content without its id"
+			fix = "send the item with its content"
 		}
 		return c.Refuse(http.StatusNotFound, "your team has no object %.200q; use the ID exactly as the gateway returned it; "+
 			"if the object is from elsewhere, or older than the isolation, %s", r.id+r.suffix, fix)

@@ -17,7 +17,7 @@
 //   - routes.go, path.go: the routes that teams may use, and how an operator opens others
 //   - call.go: the state of one request, and the decision about each ID
 //   - fields.go, scopes.go, public.go: which values of a request are IDs
-//   - json.go, body.go, session.go: finding those values
+//   - json.go, item.go, body.go, session.go: finding those values
 //   - positions.go, response.go, models.go: tagging a response
 //
 // The package reads no clock and does no I/O of its own.

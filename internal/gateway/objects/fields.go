@@ -113,10 +113,14 @@ func (c *Call) topField(key []byte) (field, scope) {
 	case "parameters":
 		return field{}, inOutput
 	case "id", "requestid": // some servers let the client choose the ID of the new object
-		if c.route.action != infer && c.route.action != chat {
+		switch c.route.action {
+		case infer, chat:
+			c.choosesID = true
+		case search:
+			return field{role: sessionName}, inOther
+		default:
 			return field{required, kindOther}, inOther
 		}
-		c.choosesID = true
 	case "name":
 		if c.route.kind == kindCache {
 			return field{required, kindCache}, inOther

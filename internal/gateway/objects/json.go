@@ -96,6 +96,9 @@ func (r *jsonReader) object(in scope, depth int) bool {
 	if r.at++; r.take('}') {
 		return true
 	}
+	if in == inItem && r.call.Isolate {
+		return r.item(depth)
+	}
 	for r.peek() == '"' && r.member(in, depth) {
 		if !r.take(',') {
 			return r.take('}')

@@ -313,6 +313,7 @@ func FuzzRequest(f *testing.F) {
 		f.Add(own(words[1]), own(words[2]))
 		f.Add(bare(words[1]), bare(words[2]))
 	}
+	f.Add("/v1/responses", `{"input":[{"id":"a","role":"user","id":"b"}]}`)
 	f.Fuzz(func(t *testing.T, target, body string) {
 		newCall().run("POST " + target + " " + body)
 		(&Call{Policy: &Policy{}, Keys: testKeys}).run("GET " + target + " " + body)

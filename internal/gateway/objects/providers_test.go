@@ -93,6 +93,7 @@ func TestTeamsThatChooseTheSameSessionNameGetDifferentSessions(t *testing.T) {
 	const name = "0199aaaa-bbbb-7ccc-8ddd-eeeeeeeeeeee"
 	for _, request := range []string{
 		interaction + `{"agent_config":{"session_id":"NAME"}}`,
+		`POST /v1/alpha/search {"id":"NAME","model":"m","commands":{"click":[{"ref_id":"turn0search0","id":3}]}}`,
 	} {
 		as := func(team, name string) string {
 			c := newCall()

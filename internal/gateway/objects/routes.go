@@ -32,6 +32,7 @@ const (
 	respond           // inference that is stored unless the request declines
 	interact          // like respond, but the IDs of items are only labels
 	session           // inference over a WebSocket
+	search            // inference that keeps its results under an ID that the client chooses
 	manage            // creates, reads, changes or deletes an object, and responds with JSON
 	upload            // like manage, with a form that names no objects and may be very large
 	download          // responds with content that a client or a model wrote
@@ -63,6 +64,7 @@ var routes = func() *routeNode {
 	t.add("POST", infer, kindOther, `completions embeddings moderations decisions rerank fim/completions
 		audio/speech audio/transcriptions audio/translations images/generations images/edits images/variations
 		responses/input_tokens`)
+	t.add("POST", search, kindOther, "alpha/search") // Codex CLI's web search
 	t.add("GET", session, kindOther, "realtime realtime/translations")
 	t.add("GET", listModels, kindModel, "models")
 	t.add("GET", infer, kindModel, "models/{model}")
