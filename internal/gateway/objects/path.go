@@ -14,6 +14,9 @@ const segmentsMax = 24
 // tags. path is as the client sent it. patterns returns the path patterns of the operator's rules
 // that match the request; it is called only for an unknown route.
 func (c *Call) ReadPath(method, path string, patterns func() []string) (string, *Refusal) {
+	if strings.HasPrefix(path, "//ws/") { // Google's SDK appends /ws/ to a URL that ends in a slash
+		path = path[1:]
+	}
 	segments := make([]string, 0, segmentsMax)
 	for s := range strings.SplitSeq(strings.TrimSuffix(strings.TrimPrefix(path, "/"), "/"), "/") {
 		if len(segments) == segmentsMax || !plainSegment(s) {

@@ -45,13 +45,14 @@ var layoutOf = func() layouts {
 	container := &position{holds: anID, members: members{"id": other, "file_ids": file, "skills": skills}}
 
 	// Chat completions, Anthropic's messages, and their events. Code execution puts files two levels
-	// below a block.
-	block := object(members{"file_id": file, "content": object(members{"content": withFile})})
+	// below a block. The citations in a tool's result may come from a client's own MCP server.
+	result := object(members{"content": withFile, "citations": object(members{"file_id": repeated})})
+	block := object(members{"file_id": file, "citations": withFile, "content": result})
 	withAudio := object(members{"audio": withID})
-	message := members{"id": other, "model": repeated, "container": container, "content": block}
+	message := members{"id": other, "model": repeated, "container": container, "content": block, "incomplete_content": block}
 	completion := members{"choices": object(members{"message": withAudio, "delta": withAudio})}
 	chat := object(message, completion, members{
-		"message": object(message), "content_block": block, "delta": object(members{"container": container}),
+		"message": object(message), "content_block": block, "delta": object(members{"container": container, "citation": withFile}),
 	})
 
 	// The Responses API.

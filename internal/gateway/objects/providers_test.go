@@ -110,3 +110,30 @@ func TestTeamsThatChooseTheSameSessionNameGetDifferentSessions(t *testing.T) {
 		}
 	}
 }
+
+func TestACitedFileHasItsTag(t *testing.T) {
+	const (
+		request = `POST /v1/messages {"messages":[{"content":[{"source":{"file_id":"<file_1>"},"citations":{"enabled":true}}]}]}`
+		block   = `{"type":"text","citations":[{"type":"page_location","file_id":"<file_1>"}]}`
+	)
+	checkTags(t, request, `{"content":[`+block+`,{"content":[`+block+`,{"citations":[{"file_id":"file_2"}]}]}],"incomplete_content":[`+block+`]}`)
+	checkTags(t, request, `data: {"content_block":`+block+"}\n\n"+`data: {"delta":{"citation":{"file_id":"<file_1>"}}}`+"\n\n")
+	checkTags(t, `GET /v1/messages/batches/<msgbatch_1>/results`, `{"result":{"message":{"content":[`+block+`]}}}`)
+}
+
+func TestALiveSessionOpensAtThePathsOfGooglesSDK(t *testing.T) {
+	for _, path := range []string{
+		"/ws/google.ai.generativelanguage.v1.GenerativeService.BidiGenerateContent",
+		"/ws/google.ai.generativelanguage.v1beta.GenerativeService.BidiGenerateContent",
+		"/ws/google.cloud.aiplatform.v1.LlmBidiService/BidiGenerateContent",
+	} {
+		if got, status := newCall().run("GET /" + path); got != "GET "+path {
+			t.Errorf("/%s is forwarded as %s (%d)", path, got, status)
+		}
+	}
+	for _, path := range []string{"//v1/models", "//ws/../v1/files", "///ws/google.cloud.aiplatform.v1.LlmBidiService/BidiGenerateContent"} {
+		if _, status := newCall().run("GET " + path); status != 403 {
+			t.Errorf("%s gets %d", path, status)
+		}
+	}
+}

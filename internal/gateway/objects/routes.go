@@ -124,6 +124,7 @@ var routes = func() *routeNode {
 	t.add("GET PATCH DELETE", manage, kindCache, "cachedContents/{cache}")
 	t.add("GET", listAll, kindCache, "cachedContents")
 	t.add("GET", session, kindOther, `ws/google.ai.generativelanguage.v1beta.GenerativeService.BidiGenerateContent
+		ws/google.ai.generativelanguage.v1.GenerativeService.BidiGenerateContent
 		ws/google.ai.generativelanguage.v1alpha.GenerativeService.BidiGenerateContent
 		ws/google.cloud.aiplatform.v1.LlmBidiService/BidiGenerateContent
 		ws/google.cloud.aiplatform.v1beta1.LlmBidiService/BidiGenerateContent`)
