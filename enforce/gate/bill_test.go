@@ -93,15 +93,20 @@ func TestTheBillHasWhatACallShowsAndMarksTheRest(t *testing.T) {
 	const (
 		responses, messages, chat = "/v1/responses", "/v1/messages", "/v1/chat/completions"
 
-		lark, wren = `{"model":"lark"}`, `{"model":"wren"}`
-		counts     = `"input_tokens":100,"output_tokens":100`
-		usage      = `"usage":{` + counts + `}`
-		metadata   = `"usageMetadata":{"promptTokenCount":100,"candidatesTokenCount":100}`
-		search     = `{"action":{"type":"search","sources":[{"type":"url"}]},"status":"completed","type":"web_search_call"}`
-		added      = `{"type":"response.output_item.added","item":` + search + `}`
-		done       = `{"item":` + search + `,"type":"response.output_item.done"}`
-		grounded   = `{"candidates":[{"groundingMetadata":{"webSearchQueries":["a","","b"]}}],` + metadata + `}`
-		imageUsage = `{"input_tokens":100,"input_tokens_details":{"image_tokens":50,"text_tokens":50},"output_tokens":100}`
+		interactions = "/v1beta/interactions"
+
+		lark, wren, tern = `{"model":"lark"}`, `{"model":"wren"}`, `{"model":"tern"}`
+		counts           = `"input_tokens":100,"output_tokens":100`
+		usage            = `"usage":{` + counts + `}`
+		metadata         = `"usageMetadata":{"promptTokenCount":100,"candidatesTokenCount":100}`
+		search           = `{"action":{"type":"search","sources":[{"type":"url"}]},"status":"completed","type":"web_search_call"}`
+		added            = `{"type":"response.output_item.added","item":` + search + `}`
+		done             = `{"item":` + search + `,"type":"response.output_item.done"}`
+		grounded         = `{"candidates":[{"groundingMetadata":{"webSearchQueries":["a","","b"]}}],` + metadata + `}`
+		totals           = `"total_input_tokens":100,"total_output_tokens":100,"initial_input_tokens":100`
+		searched         = `"usage":{` + totals + `,"total_tool_use_tokens":500,"grounding_tool_count":[{"count":3,"type":"google_search"}]}`
+		searchStep       = `{"arguments":{"queries":["a","b"]},"type":"google_search_call"}`
+		imageUsage       = `{"input_tokens":100,"input_tokens_details":{"image_tokens":50,"text_tokens":50},"output_tokens":100}`
 	)
 	events := func(all ...string) string { return "data: " + strings.Join(all, "\n\ndata: ") + "\n\n" }
 	form := func(model, name, value string) string {
@@ -140,7 +145,17 @@ func TestTheBillHasWhatACallShowsAndMarksTheRest(t *testing.T) {
 		{"search results", "/v1/models/lark:generateContent", `{}`, strings.Replace(grounded, `"prompt`, `"toolUsePromptTokenCount":500,"prompt`, 1), "1.30"},
 		{"cache read without a price", messages, `{"model":"owl"}`, `{"usage":{` + counts + `,"cache_read_input_tokens":100}}`, "4.00 estimated 1.00"},
 		{"maps", "/v1/models/tern:generateContent", `{}`, `{"candidates":[{"groundingMetadata":{"groundingChunks":[{"maps":{"uri":"a"}}]}}],` + metadata + `}`, "2.30"},
-		{"file search", responses, `{"model":"tern"}`, `{"output":[{"type":"file_search_call"},{"type":"function_call"}],` + usage + `}`, "0.3025"},
+		{"interaction's searches by query", interactions, tern, `{"steps":[` + searchStep + `],` + searched + `}`, "3.30"},
+		{"interaction's searches by prompt", interactions, lark, `{` + searched + `}`, "1.30"},
+		{"interaction's searches in a stream", interactions, tern, events(`{"delta":`+searchStep+`}`, `{"event_type":"step.stop",`+searched+`}`,
+			`{"event_type":"interaction.completed","interaction":{`+searched+`}}`), "3.30"},
+		{"interaction's searches only in steps", interactions, tern, `{"steps":[` + searchStep + `,{"type":"function_call","arguments":{"queries":["c"]}}],"usage":{` + totals + `}}`, "2.30"},
+		{"interaction's searches only in events", interactions, tern, events(`{"delta":`+searchStep+`}`, `{"delta":`+searchStep+`}`,
+			`{"event_type":"interaction.completed","interaction":{"usage":{`+totals+`}}}`), "4.30"},
+		{"interaction's searches beside another tool", interactions, tern, `{"steps":[{"type":"url_context_call"}],` + searched + `}`, "3.80"},
+		{"interaction's other grounding", interactions, tern, `{"usage":{` + totals + `,"grounding_tool_count":[{"type":"google_maps","count":2},{"type":"retrieval","count":1}]}}`, "4.30 tool:retrieval"},
+		{"agent", interactions, `{"agent":"lark"}`, `{"usage":{` + totals + `}}`, "0.30"},
+		{"file search", responses, tern, `{"output":[{"type":"file_search_call"},{"type":"function_call"}],` + usage + `}`, "0.3025"},
 		{"code interpreter", responses, lark, `{"output":[{"type":"code_interpreter_call"},{"type":"code_interpreter_call"}],` + usage + `}`, "0.33 estimated 0.03"},
 		{"unknown tool and counter", responses, lark, `{"output":[{"type":"oracle_call"}],"usage":{` + counts + `,"gpu_hours":2,"moon_hours":0,"queue_time":1}}`, "0.30 tool:oracle usage:gpu_hours"},
 		{"fee and unknown field", chat, `{"model":"kite"}`, `{` + usage + `}`, "0.80 moon_cost_per_phase"},

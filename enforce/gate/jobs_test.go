@@ -253,6 +253,60 @@ func TestAJobIsBilledOnceAtItsStatedUsage(t *testing.T) {
 	}
 }
 
+func TestABackgroundInteractionIsBilledLikeABackgroundResponse(t *testing.T) {
+	const (
+		path  = "/v1beta/interactions"
+		usage = `,"usage":{"total_input_tokens":100,"total_output_tokens":80000,"total_thought_tokens":11900,"total_tokens":92000}`
+	)
+	state := func(status, more string) string {
+		return `{"id":"v1_a","object":"interaction","status":"` + status + `"` + more + `}`
+	}
+	event := func(name, state string) string {
+		return `data: {"event_type":"interaction.` + name + `","interaction":` + state + "}\n\n"
+	}
+	start := func(response string) jobCall {
+		return jobCall{route: "POST " + path, body: `{"model":"lark","background":true}`, response: response}
+	}
+	poll := func(status, more string) jobCall {
+		return jobCall{route: "GET " + path + "/v1_a", response: state(status, more)}
+	}
+	begun, done := start(state("in_progress", "")), poll("completed", usage)
+	short := poll("completed", `,"usage":{"total_input_tokens":100,"total_output_tokens":900}`)
+	created, completed := event("created", begun.response), event("completed", done.response)
+	stated, estimated := jobTotals{920_000, 0, 0, 920_000, 92_000}, jobTotals{160_000, 1, 0, 160_000, 16_000}
+	for name, row := range map[string]struct {
+		start jobCall
+		then  []jobCall
+		want  jobTotals
+	}{
+		"polled":             {begun, []jobCall{poll("in_progress", `,"usage":{"total_input_tokens":5}`), done}, stated},
+		"of an agent":        {jobCall{route: begun.route, body: `{"agent":"lark","background":true}`, response: begun.response}, []jobCall{done}, stated},
+		"calls a function":   {begun, []jobCall{poll("requires_action", usage)}, stated},
+		"exceeds its budget": {begun, []jobCall{poll("budget_exceeded", usage)}, stated},
+		"streamed":           {start(created + completed), []jobCall{done}, stated},
+		"resumed":            {start(created), []jobCall{{route: done.route + "?stream=true&last_event_id=1", response: completed}}, stated},
+		"cancelled":          {begun, []jobCall{{route: "POST " + path + "/v1_a/cancel", response: state("cancelled", usage)}}, stated},
+		"cancelled without usage": {
+			begun, []jobCall{poll("cancelled", `,"usage":{"total_input_tokens":0},"steps":[{"content":[{"text":"a"}]}]`)}, estimated,
+		},
+		"failed": {begun, []jobCall{poll("failed", "")}, jobTotals{}},
+		"ordinary": {
+			jobCall{route: begun.route, body: `{"model":"lark"}`, response: short.response}, []jobCall{short}, jobTotals{10_000, 0, 0, 10_000, 1000},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newJobCluster(t, jobOptions{})
+				c.send(0, row.start, 200)
+				for _, call := range row.then {
+					c.sendEverywhere(call)
+				}
+				c.expect(2, row.want)
+			})
+		})
+	}
+}
+
 func TestAJobCannotBeFetchedWithoutSettlingIt(t *testing.T) {
 	for _, rules := range [][]gate.Rule{nil, {{Match: gate.Match{Path: "/v1/*"}, Allow: true}}} {
 		synctest.Test(t, func(t *testing.T) {

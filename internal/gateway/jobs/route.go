@@ -1,5 +1,6 @@
 // Package jobs parses the requests and responses of work whose usage a provider states only later:
-// OpenAI's background responses and batches, and Anthropic's message batches.
+// OpenAI's background responses and batches, Anthropic's message batches, and Gemini's background
+// interactions, which count as responses.
 //
 // [RouteOf] finds what a request does with a job. [NewStateReader] finds the state of jobs in a
 // response, and a [ResultReader] the usage in a batch's results.
@@ -45,7 +46,7 @@ func RouteOf(method, path string) (r Route) {
 	path, second := cutLast(path)
 	_, third := cutLast(path)
 	switch get, post := method == http.MethodGet, method == http.MethodPost; {
-	case post && last == "responses":
+	case post && (last == "responses" || last == "interactions"):
 		r.Action = StartResponse
 	case post && last == "batches" && second != "completions" && second != "responses": // some servers route by prefix
 		r.Action = StartBatch
@@ -65,7 +66,9 @@ func RouteOf(method, path string) (r Route) {
 	return r
 }
 
-func isCollection(segment string) bool { return segment == "responses" || segment == "batches" }
+func isCollection(segment string) bool {
+	return segment == "responses" || segment == "interactions" || segment == "batches"
+}
 
 func cutLast(path string) (dir, last string) {
 	i := strings.LastIndexByte(path, '/')

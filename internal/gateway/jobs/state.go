@@ -24,14 +24,14 @@ type State struct {
 // NewStateReader returns a writer for the body of a successful response. It calls visit at the end of
 // each job in the body, which is one job, a list of jobs, or a stream of events.
 func NewStateReader(route Route, h http.Header, visit func(*State)) jsonscan.Writer {
-	root := ""
+	roots := []string{""}
 	if jsonscan.IsStream(h) {
-		root = ".response"
+		roots = []string{".response", ".interaction"}
 	} else if route.Action == Poll && route.ID == "" {
-		root = ".data"
+		roots = []string{".data"}
 	}
 	var f stateFields
-	r := &nestedReader{roots: []string{root}, onValue: f.read, onEnd: func(response *llm.ResponseReader) {
+	r := &nestedReader{roots: roots, onValue: f.read, onEnd: func(response *llm.ResponseReader) {
 		visit(f.state(response))
 		f = stateFields{}
 	}}
@@ -59,7 +59,7 @@ func (f *stateFields) read(path, head []byte) {
 	case ".request_counts.completed", ".request_counts.succeeded":
 		f.succeeded = jsonscan.Amount(head)
 		f.hasCount = true
-	case ".usage.input_tokens":
+	case ".usage.input_tokens", ".usage.total_input_tokens":
 		f.hasUsage = true
 	}
 }
@@ -68,6 +68,7 @@ func (f *stateFields) state(response *llm.ResponseReader) *State {
 	s := &State{ID: f.id, Tally: response.Reported(), Calls: max(f.succeeded, 0)}
 	switch f.status {
 	case "completed", "incomplete", "failed", "cancelled", "expired", "ended":
+	case "requires_action", "requires_continuation", "budget_exceeded": // further work is a new interaction
 	case "": // the server has no jobs, and may have done the work at once
 		s.Final = response.HasUsage()
 		return s

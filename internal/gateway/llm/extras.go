@@ -58,6 +58,7 @@ type extrasReader struct {
 	completesItem               bool // the current document completes one item
 	showsItem                   bool // the current document has one item, which may be incomplete
 	item                        outputItem
+	toolUse                     toolUse
 	otherTools                  bool  // Gemini used a tool whose results are billed as input
 	searchResults               int64 // Anthropic's result blocks; its stream states the searches only at the end
 
@@ -73,6 +74,9 @@ const (
 	fileSearch
 	imageToolCall
 	groundingQuery
+	mapQuery
+	statedQuery // an interaction's usage states these two
+	statedMapQuery
 	webSource
 	mapSource
 	image
@@ -144,7 +148,7 @@ func (x *extrasReader) found(path, value []byte, k kind) {
 	case ".data.b64_json", ".predictions.bytesBase64Encoded", ".predictions.gcsUri", ".images", ".images.url", ".artifacts.base64":
 		x.inDocument[image]++
 	default:
-		if !x.foundTool(path, value) && !x.foundDelegate(path, value) && isUnknownCounter(path, value) {
+		if !x.foundTool(path, value) && !x.foundDelegate(path, value) && !x.foundInInteraction(path, value) && isUnknownCounter(path, value) {
 			x.unknown("usage:" + string(path[bytes.IndexByte(path[1:], '.')+2:]))
 		}
 	}
@@ -233,7 +237,7 @@ func isUnknownCounter(path, value []byte) bool {
 		return false
 	}
 	switch string(path[bytes.LastIndexByte(path, '.')+1:]) {
-	case "text_tokens", "tokenCount", "tokens", "inputTokens", "totalTokens", "reasoning_tokens", "prompt_cache_miss_tokens",
+	case "text_tokens", "tokenCount", "tokens", "inputTokens", "totalTokens", "reasoning_tokens", "prompt_cache_miss_tokens", "initial_input_tokens",
 		"ephemeral_5m_input_tokens", "ttl_30m_tokens", "accepted_prediction_tokens", "rejected_prediction_tokens":
 		return false // parts or sums of known counts
 	case "web_fetch_requests", "tool_search_requests", "num_server_side_tools_used", "tool_calls_requested", "tool_calls_executed", "request_count":
@@ -262,6 +266,12 @@ func (x *extrasReader) closed(path []byte) {
 			}
 		}
 		x.step = stepCounts{}
+	case ".steps", ".outputs", ".step":
+		x.endToolUse(&x.inDocument, groundingQuery, mapQuery)
+	case ".delta":
+		x.endToolUse(&x.summed, groundingQuery, mapQuery)
+	case ".usage.grounding_tool_count", ".interaction.usage.grounding_tool_count":
+		x.endToolUse(&x.inDocument, statedQuery, statedMapQuery)
 	case "":
 		x.endDocument()
 	}
@@ -316,7 +326,8 @@ func (x *extrasReader) count(what int) int64 { return max(x.summed[what], x.high
 // it lists. toolTokens is the input that came from all of Gemini's tools together.
 func (x *extrasReader) addTo(u *Usage, toolTokens int64) {
 	u.Extras = x.Extras
-	queries := x.count(groundingQuery)
+	queries := cmp.Or(x.count(statedQuery), x.count(groundingQuery))
+	u.MapSearches = cmp.Or(x.count(statedMapQuery), x.count(mapQuery))
 	if x.count(mapSource) > 0 {
 		if u.MapSearches = 1; x.count(webSource) == 0 { // Gemini lists the queries to Maps as web searches
 			u.MapSearches, queries = max(queries, 1), 0

@@ -188,6 +188,8 @@ func (r *requestParser) members(at scope) error {
 		f := fieldOf(at, key)
 		if f == unread && r.req.API == Other {
 			f = mediaFieldOf(at, string(key))
+		} else if r.req.API == Gemini && at == atTop && string(key) == "agent" { // an interaction has one in place of a model
+			f = fModel
 		}
 		switch {
 		case r.failed:

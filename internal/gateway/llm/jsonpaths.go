@@ -161,6 +161,7 @@ func kindOf(path []byte) kind {
 		".choices.delta.tool_calls.function.arguments", ".choices.delta.function_call.arguments",
 		".choices.message.content", ".choices.message.tool_calls.function.arguments", ".choices.text",
 		".delta", ".output.content.text", ".delta.text", ".delta.thinking", ".delta.partial_json", ".content.text", ".completion",
+		".steps.content.text", ".outputs.text",
 		".candidates.content.parts.text", ".candidates.content.parts.functionCall.name", ".serverContent.modelTurn.parts.text", ".serverContent.modelTurn.parts.inlineData.mimeType",
 		".delta.reasoningContent.text", ".delta.toolUse.input", ".contentBlockDelta.delta.text", ".generation", ".outputText",
 		".message.content", ".message.thinking", ".response", ".thinking", ".content",
