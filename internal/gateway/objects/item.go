@@ -18,7 +18,7 @@ func (r *jsonReader) item(depth int) bool {
 			return false
 		}
 		start, member := r.at, r.data[r.at:]
-		isID := bytes.HasPrefix(member, []byte(`"id"`)) && bytes.HasPrefix(valueOf(member), []byte(`"`))
+		isID := begins(member, `"id"`) && begins(valueOf(member), `"`)
 		hasContent = hasContent || isContent(member)
 		kept := r.member(inItem, depth)
 		if !kept && (!isID || r.refusal == nil || r.refusal.Status != http.StatusNotFound) {
@@ -44,16 +44,20 @@ func (r *jsonReader) item(depth int) bool {
 	return r.refusal == nil && r.take('}')
 }
 
+func begins(b []byte, text string) bool { return len(b) >= len(text) && string(b[:len(text)]) == text }
+
 // valueOf returns the text from the value of the member at the start of b.
 func valueOf(b []byte) []byte {
-	_, value, _ := bytes.Cut(b, []byte(":"))
-	return bytes.TrimLeft(value, " \t\r\n")
+	b = b[bytes.IndexByte(b, ':')+1:]
+	for len(b) > 0 && b[0] <= ' ' {
+		b = b[1:]
+	}
+	return b
 }
 
 // isContent reports whether the member at the start of b makes an item more than a reference.
 func isContent(b []byte) bool {
-	begins := func(b []byte, text string) bool { return bytes.HasPrefix(b, []byte(text)) }
-	if begins(b, `"id"`) || begins(b, `"type"`) || begins(b, `"status"`) {
+	if begins(b, `"type"`) || begins(b, `"id"`) || begins(b, `"status"`) {
 		return false
 	}
 	value := valueOf(b)
