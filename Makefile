@@ -317,7 +317,7 @@ adapt-test: ## three real nodes follow origins that throttle, slow down and lie:
 	@scripts/check.sh adapt-test $(GO) test -tags adapting -count=1 -timeout 20m -v ./testbed/upstream -scenes '$(RUN)'
 
 .PHONY: sdk-test sdk-figures
-sdk-test: ## the Node SDKs of OpenAI and Anthropic against the three nodes of subak init --job gateway; RUN=regexp for some
+sdk-test: ## the providers' Node SDKs, Codex CLI and Claude Code against the three nodes of subak init --job gateway; RUN=regexp for some
 	@SETUP_WITH=sdks scripts/setup.sh
 	@PATH="$(CURDIR)/bin/tools/bin:$$PATH" scripts/check.sh sdk-test $(GO) test -tags 'sdks $(TAGS)' -count=1 -timeout 30m -v -run '$(RUN)' ./testbed/sdks $(FLAGS)
 

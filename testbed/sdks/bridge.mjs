@@ -2,13 +2,37 @@
 // one call per line from standard input, and prints one result per line; see bridge_test.go.
 import { createInterface } from "node:readline";
 
-const [module, basePath] = { openai: ["openai", "/v1"], anthropic: ["@anthropic-ai/sdk", ""] }[process.argv[2]];
-const { default: SDK } = await import(module);
+const modules = { openai: ["openai", "/v1"], anthropic: ["@anthropic-ai/sdk", ""], gemini: ["@google/genai"] };
+const [module, basePath] = modules[process.argv[2]];
+const { default: SDK, GoogleGenAI } = await import(module);
 
 // Python's json.dumps writes JSON like this by default.
 const toASCII = (json) => json.replace(/[^ -~]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
 
+// Opens a live session, sends one turn, and returns the server's reply.
+function talk(client, model, turns) {
+  return new Promise((resolve, reject) => {
+    const onmessage = (message) => {
+      if (message.serverContent) {
+        opening.then((session) => session.close());
+        resolve(message);
+      }
+    };
+    const fail = (event) => reject(new Error(event.message ?? `closed with ${event.code}`));
+    const opening = client.live.connect({ model, callbacks: { onmessage, onerror: fail, onclose: fail } });
+    opening.then((session) => session.sendClientContent({ turns }), reject);
+  });
+}
+
+function geminiFor(call) {
+  const client = new GoogleGenAI({ apiKey: call.key, httpOptions: { baseUrl: call.url } });
+  return { interactions: client.interactions, talk: (...args) => talk(client, ...args) };
+}
+
 function clientFor(call) {
+  if (GoogleGenAI) {
+    return geminiFor(call);
+  }
   const viaGateway = (url, init) => {
     // The SDKs follow URLs in responses, and fetch a data URL to detect support for forms.
     if (![`${call.url}/`, "data:"].some((prefix) => String(url).startsWith(prefix))) {

@@ -51,6 +51,9 @@ func (a completionAPI) alternate(i int, body object) invocation {
 }
 
 func dialectOf(sdk string) dialect {
+	if sdk == "gemini" {
+		return dialect{routes: geminiRoutes()}
+	}
 	if sdk == "anthropic" {
 		return dialect{
 			routes:     anthropicRoutes(),

@@ -4,7 +4,9 @@
 //
 // The scenarios of scenario_test.go turn retries off. They use stored objects, batches and paid
 // options at a mock provider (mock_test.go), and compare the bill with that provider's invoice.
+// Google's SDK (gemini_test.go), and Codex CLI and Claude Code (agents_test.go), use the same mock.
 //
-// The tests need the build tag sdks. make sdk-test installs the SDKs and runs the tests; make
-// sdk-figures also checks the timing figures, which need an idle machine.
+// The tests run in a network namespace that has only loopback. They need the build tag sdks.
+// make sdk-test installs the SDKs and runs the tests; make sdk-figures also checks the timing figures,
+// which need an idle machine.
 package sdks

@@ -25,6 +25,7 @@ import (
 	"github.com/subak-io/subak/internal/sim/provider"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/wan"
 )
 
 var timing = flag.Bool("timing", false, "also check the figures that need an idle machine")
@@ -40,6 +41,11 @@ var loopback = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 
 func TestMain(m *testing.M) {
 	exit := rig.BuildSubak()
+	// The agents are programs that may contact their makers, so the tests have no network but loopback.
+	if err := wan.Isolate(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		exit(1)
+	}
 	exit(m.Run())
 }
 

@@ -34,12 +34,19 @@ func (d *deployment) completeMessage(body object, w work, tier string) object {
 	if d.mode == silent {
 		usage = nil
 	}
+	text := object{"type": "text", "text": w.text()}
+	if file := at[string](body, "messages.1.content.0.source.file_id"); file != "" {
+		text["citations"] = list{object{"type": "char_location", "file_id": file, "document_index": 0, "cited_text": word}}
+	}
 	return d.store("msg_", object{
-		"type": "message", "role": "assistant", "model": body["model"], "stop_reason": "end_turn", "content": list{object{"type": "text", "text": w.text()}}, "usage": usage,
+		"type": "message", "role": "assistant", "model": body["model"], "stop_reason": "end_turn", "content": list{text}, "usage": usage,
 	})
 }
 
 func (d *deployment) message(q request) any {
+	if offersTool(q.body, "Read") {
+		return d.directClaudeCode(q.body)
+	}
 	w := d.generate(q.body, "standard")
 	message := d.completeMessage(q.body, w, "standard")
 	if q.body["stream"] != true {

@@ -10,7 +10,7 @@ import (
 	"sync"
 )
 
-// priceTable has invented models and prices, in LiteLLM's format.
+// priceTable has invented prices, in LiteLLM's format.
 //
 //go:embed testdata/prices.json
 var priceTable string

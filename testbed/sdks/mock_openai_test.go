@@ -19,6 +19,7 @@ func openAIRoutes() map[string]handler {
 	routes := map[string]handler{
 		"POST /v1/chat/completions":     (*deployment).chat,
 		"POST /v1/responses":            (*deployment).respond,
+		"POST /v1/alpha/search":         func(*deployment, request) any { return object{"output": searchResult, "encrypted_output": "sealed"} },
 		"POST /v1/batches":              (*deployment).startFileBatch,
 		"POST /v1/audio/speech":         (*deployment).speak,
 		"POST /v1/audio/transcriptions": (*deployment).transcribe,
@@ -98,6 +99,9 @@ func (d *deployment) completeResponse(response object, w work) object {
 }
 
 func (d *deployment) respond(q request) any {
+	if q.body["model"] == codexModel {
+		return d.directCodex(q.body)
+	}
 	response := d.queueResponse(q.body)
 	finish := func() { d.completeResponse(response, d.generate(q.body, tierOf(q.body))) }
 	if q.body["background"] == true {

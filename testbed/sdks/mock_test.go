@@ -32,6 +32,7 @@ type records struct {
 	requests int
 	faults   int    // requests that failed because of a deployment's mode
 	served   [2]int // completions by deployment
+	lastBody string
 }
 
 // deployment has its own key, stored objects and prompt cache.
@@ -62,7 +63,7 @@ type request struct {
 	body object
 }
 
-// A handler returns an object, a download as a string, a stream or a failure.
+// A handler returns an object, a download as a string, a stream, a failure or a WebSocket's handler.
 type handler func(*deployment, request) any
 
 type stream struct{ preamble, text, end, overload string }
@@ -169,15 +170,17 @@ func (d *deployment) serve(w http.ResponseWriter, r *http.Request, h handler) {
 		fmt.Fprint(w, result)
 	case stream:
 		result.send(w, r, mode)
+	case http.Handler:
+		result.ServeHTTP(w, r)
 	}
 }
 
 func (d *deployment) handle(header http.Header, q request, h handler) any {
-	d.requests++
+	d.requests, d.lastBody = d.requests+1, encode(q.body)
 	if d.mode == revoked || d.mode == outOfCredit || d.mode == overloaded {
 		d.faults++
 	}
-	switch key := header.Get("X-Api-Key") + strings.TrimPrefix(header.Get("Authorization"), "Bearer "); {
+	switch key := header.Get("X-Api-Key") + header.Get("X-Goog-Api-Key") + strings.TrimPrefix(header.Get("Authorization"), "Bearer "); {
 	case key != d.key || d.mode == revoked:
 		return failure{http.StatusUnauthorized, "authentication_error", "invalid API key"}
 	case d.mode == outOfCredit && header.Get("Anthropic-Version") != "":
@@ -185,7 +188,9 @@ func (d *deployment) handle(header http.Header, q request, h handler) any {
 	case d.mode == outOfCredit:
 		return failure{http.StatusPaymentRequired, "billing_error", "Insufficient balance"}
 	}
-	if id := d.unknownID(object{"id": q.id, "body": q.body}); id != "" {
+	fields := with(q.body)
+	delete(fields, "id") // the client's name for a session of searches
+	if id := d.unknownID(object{"id": q.id, "body": fields}); id != "" {
 		return notFound(id)
 	}
 	return h(d, q)
@@ -238,8 +243,8 @@ func eachString(name string, value any, visit func(name, text string)) {
 func (d *deployment) unknownID(value any) (unknown string) {
 	eachString("", value, func(name, id string) {
 		switch name {
-		case "id", "file_id", "input_file_id", "previous_response_id", "conversation":
-			if id != "" && d.objects[id] == nil {
+		case "id", "file_id", "input_file_id", "previous_response_id", "conversation", "environment", "environment_id":
+			if id != "" && id != "remote" && !strings.HasPrefix(id, "toolu_") && d.objects[id] == nil {
 				unknown = id
 			}
 		}

@@ -46,6 +46,7 @@ func touchOthersObjects(owner *team) {
 	both := func(id, prefix string) []string { return []string{id, m.mock.newestID(prefix)} }
 
 	refuseAll(append(m.accountWide, invoke("files.list"), invoke(m.batches+".list"), invoke("files.list", object{}, underRule("allow")))...)
+	var spentByOther float64
 	own, files := m.newFile("mine"), both(owner.newFile("private"), m.filePrefix)
 	for _, id := range files {
 		refuseAll(invoke(m.describeFile, id), invoke(m.downloadFile, id), api.create(m.questionAbout(id)), api.stream(m.questionAbout(own, id)),
@@ -64,10 +65,16 @@ func touchOthersObjects(owner *team) {
 			refuseAll(invoke("files.content", id), batchFromFile(id))
 		}
 		response := owner.must(api.stream(owner.question(nil)))
+		responses, before := both(idOf(response), "resp_"), m.invoice()
 		for _, id := range both(at[string](response, "output.0.id"), "msg_") {
 			refuseAll(api.create(api.body(object{"type": "item_reference", "id": id})), api.create(api.body(object{"id": id})))
+			m.must(api.create(api.body(object{"id": id, "role": "assistant", "content": "mine"})))
+			if sent := m.mock.seen().lastBody; strings.Contains(sent, "msg_") {
+				m.t.Errorf("the provider has received %s", sent)
+			}
 		}
-		for _, id := range both(idOf(response), "resp_") {
+		spentByOther = m.invoice() - before
+		for _, id := range responses {
 			refuseAll(invoke("responses.retrieve", id), invoke("responses.inputItems.list", id), invoke("responses.cancel", id),
 				api.create(m.question(object{"previous_response_id": id})), invoke("responses.delete", id))
 		}
@@ -79,6 +86,7 @@ func touchOthersObjects(owner *team) {
 	if owner.do(m.downloadFile, files[0]) != "private" || owner.countResults(batches[0]) != 1 || m.do(m.downloadFile, own) != "mine" {
 		m.t.Error("the objects have changed")
 	}
+	owner.began.invoice += spentByOther
 	owner.paysTheInvoice()
 }
 
@@ -125,6 +133,26 @@ func continueStoredResponses(m *team) {
 			m.t.Errorf("a response in %s names %s", conversation, got)
 		}
 	}
+	m.paysTheInvoice()
+}
+
+func shortenIDs(m *team) {
+	api, items := m.apis[0], list{user(m.prompt(10))}
+	for turn := range 4 {
+		item := at[object](m.must(api.alternate(turn, with(api.body(items...), m.stateless))), "output.0")
+		item["id"] = []string{idOf(item)[:64], fmt.Sprint("msg_hash", turn)}[turn%2]
+		items = append(items, item, user("go on"))
+	}
+	m.paysTheInvoice()
+}
+
+func followCitation(m *team) {
+	api, question := m.apis[0], m.questionAbout(m.newFile("cited"))
+	content := at[list](m.must(api.create(question)), "content")
+	if got := m.do(m.downloadFile, at[string](content, "0.citations.0.file_id")); got != "cited" {
+		m.t.Errorf("the cited file has %q", got)
+	}
+	m.must(api.create(api.body(append(at[list](question, "messages"), object{"role": "assistant", "content": content}, user("go on"))...)))
 	m.paysTheInvoice()
 }
 

@@ -34,6 +34,10 @@ func TestTeamsAtTwoDeployments(t *testing.T) {
 			{useOwnFiles, "", "a team uses its files at every node"},
 			{touchOthersObjects, "", "requests for the objects of others never reach the provider"},
 			{followUp, "openai", "a follow-up goes where the object is"},
+			{shortenIDs, "openai", "a client may shorten the IDs of items"},
+			{followCitation, "anthropic", "a cited file can be fetched"},
+			{runCodex, "openai", "Codex CLI finishes a tool loop"},
+			{runClaudeCode, "anthropic", "Claude Code finishes a tool loop"},
 			{converse, "", "a conversation stays with its prompt cache"},
 			{pollInBackground, "openai", "a background response is billed once"},
 			{chooseDearerModes, "", "dearer modes cost their price"},
@@ -93,6 +97,9 @@ func newCluster(t *testing.T, sdk string) *cluster {
 		other := strings.NewReplacer(first.url, second.url, "env:"+strings.ToUpper(sdk)+"_API_KEY", "file:"+secondKeyFile).Replace(backend)
 		return strings.NewReplacer(backend, backend+", "+other, "budgets: [", "budgets: [{name: sized, limit: 1000M tokens/min}, ").Replace(file) + additions
 	})
+	if sdk == "gemini" { // a live session names its model only after it has been admitted
+		c.edit(scaffold.SharedFile, strings.NewReplacer("prices.json}", "prices.json, default: {like: model-gemini}}").Replace)
+	}
 	for i := range c.admins { // a busy machine must not look like a failed peer
 		c.edit(fmt.Sprintf("n%d.yaml", i+1), strings.NewReplacer("node: {", "node: {key_wait: 1s, ").Replace)
 	}
