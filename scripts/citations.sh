@@ -39,9 +39,9 @@ broken_links() {
 }
 
 # Other text names a page from the top of the repository. The links that the generator of the
-# reference writes are checked in its pages.
+# reference writes are checked in its pages. A lock file names the files of other packages.
 missing_pages() {
-    { git grep -nIoE '[A-Za-z0-9_./:-]*[A-Za-z0-9]\.md\b(#[a-z0-9_-]+)?' -- ':!*.md' ':!*_test.go' ':!cmd/internal/reference'
+    { git grep -nIoE '[A-Za-z0-9_./:-]*[A-Za-z0-9]\.md\b(#[a-z0-9_-]+)?' -- ':!*.md' ':!*_test.go' ':!*/package-lock.json' ':!cmd/internal/reference'
       git grep -nIoP '(?<![\w./])docs/[\w./-]+\.md\b(#[a-z0-9_-]+)?' -- '*.md' '*_test.go'; } |
         while IFS=: read -r file line cited; do
             [[ $cited == *://* || ${cited##*/} =~ ^($generated)$ ]] || check "$file:$line" "$cited"
