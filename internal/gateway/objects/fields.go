@@ -132,7 +132,7 @@ func (c *Call) topField(key []byte) (field, scope) {
 // anyField is fieldOf for the keys that mean the same at any depth.
 func anyField(key []byte) (field, scope) {
 	switch string(key) {
-	case "role", "type", "text", "customid", "userid", "callid", "toolcallid", "tooluseid", "videoid", "streamid", "continuationid":
+	case "role", "type", "text", "name", "customid", "userid", "callid", "toolcallid", "tooluseid", "videoid", "streamid", "continuationid":
 		return field{}, inOther
 	case "labels", "attributes", "filters", "headers", "env", "configs", "customconfig", "customconfigs", "error", "documents",
 		"arguments", "args", "parsed", "parsedarguments", "parsedoutput", "json", "inputexamples", "chattemplatekwargs",

@@ -127,12 +127,20 @@ func (r *jsonReader) member(in scope, depth int) bool {
 // textMember returns the length of the key and colon at the start of b, if a string under that key
 // is never an ID, or else 0. It is a shortcut for the keys that make up most of a conversation.
 func textMember(b []byte) int {
-	switch {
-	case len(b) < 10:
-	case string(b[:7]) == `"role":`, string(b[:7]) == `"type":`, string(b[:7]) == `"text":`:
+	if len(b) < 12 {
+		return 0
+	}
+	switch string(b[:7]) {
+	case `"role":`, `"type":`, `"text":`:
 		return 7
-	case string(b[:10]) == `"content":`:
+	}
+	switch {
+	case b[1] == 'c' && (string(b[:10]) == `"content":` || string(b[:10]) == `"call_id":`):
 		return 10
+	case b[1] == 'o' && string(b[:9]) == `"output":`:
+		return 9
+	case b[1] == 'a' && string(b[:12]) == `"arguments":`:
+		return 12
 	}
 	return 0
 }

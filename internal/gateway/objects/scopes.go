@@ -60,8 +60,10 @@ func scopedField(in scope, key []byte) (_ field, _ scope, ok bool) {
 			return field{role: batchURL}, inOther, true
 		}
 		return field{}, inRequest, is("body") || is("params")
+	case inResultBlock, inSearch, inOutput, inAgent, inSandbox, inSandboxEnv:
+		return googleField(in, key)
 	}
-	return googleField(in, key)
+	return field{}, inOther, false
 }
 
 // googleField is scopedField for the scopes that only Gemini and Vertex have.
