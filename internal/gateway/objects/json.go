@@ -81,6 +81,9 @@ func (r *jsonReader) value(f field, in scope, depth int) bool {
 	if r.at++; r.take(']') {
 		return true
 	}
+	if in == inResult {
+		in = inResultBlock
+	}
 	for r.value(f, in, depth+1) {
 		if !r.take(',') {
 			return r.take(']')
@@ -92,6 +95,9 @@ func (r *jsonReader) value(f field, in scope, depth int) bool {
 func (r *jsonReader) object(in scope, depth int) bool {
 	if r.at++; r.take('}') {
 		return true
+	}
+	if in == inItem && r.call.Isolate {
+		return r.item(depth)
 	}
 	for r.peek() == '"' && r.member(in, depth) {
 		if !r.take(',') {
@@ -121,12 +127,20 @@ func (r *jsonReader) member(in scope, depth int) bool {
 // textMember returns the length of the key and colon at the start of b, if a string under that key
 // is never an ID, or else 0. It is a shortcut for the keys that make up most of a conversation.
 func textMember(b []byte) int {
-	switch {
-	case len(b) < 10:
-	case string(b[:7]) == `"role":`, string(b[:7]) == `"type":`, string(b[:7]) == `"text":`:
+	if len(b) < 12 {
+		return 0
+	}
+	switch string(b[:7]) {
+	case `"role":`, `"type":`, `"text":`:
 		return 7
-	case string(b[:10]) == `"content":`:
+	}
+	switch {
+	case b[1] == 'c' && (string(b[:10]) == `"content":` || string(b[:10]) == `"call_id":`):
 		return 10
+	case b[1] == 'o' && string(b[:9]) == `"output":`:
+		return 9
+	case b[1] == 'a' && string(b[:12]) == `"arguments":`:
+		return 12
 	}
 	return 0
 }
@@ -145,8 +159,11 @@ func (r *jsonReader) literal(f field) bool {
 			r.call.stores, r.call.declines = r.call.stores || word[0] == 't', word[0] == 'f'
 		}
 	default:
-		if f.role == required { // a server may convert a number to a string
+		switch f.role { // a server may convert a number to a string
+		case required:
 			_, r.refusal = r.call.read(string(word), f)
+		case sessionName:
+			r.refusal = r.call.refuseSessionName()
 		}
 	}
 	return r.refusal == nil

@@ -45,13 +45,14 @@ var layoutOf = func() layouts {
 	container := &position{holds: anID, members: members{"id": other, "file_ids": file, "skills": skills}}
 
 	// Chat completions, Anthropic's messages, and their events. Code execution puts files two levels
-	// below a block.
-	block := object(members{"file_id": file, "content": object(members{"content": withFile})})
+	// below a block. The citations in a tool's result may come from a client's own MCP server.
+	result := object(members{"content": withFile, "citations": object(members{"file_id": repeated})})
+	block := object(members{"file_id": file, "citations": withFile, "content": result})
 	withAudio := object(members{"audio": withID})
-	message := members{"id": other, "model": repeated, "container": container, "content": block}
+	message := members{"id": other, "model": repeated, "container": container, "content": block, "incomplete_content": block}
 	completion := members{"choices": object(members{"message": withAudio, "delta": withAudio})}
 	chat := object(message, completion, members{
-		"message": object(message), "content_block": block, "delta": object(members{"container": container}),
+		"message": object(message), "content_block": block, "delta": object(members{"container": container, "citation": withFile}),
 	})
 
 	// The Responses API.
@@ -61,15 +62,19 @@ var layoutOf = func() layouts {
 	tools := object(members{"vector_store_ids": other, "container": container, "environment": environment, "input_image_mask": withFile})
 	item := members{
 		"id": id(kindItem), "approval_request_id": id(kindItem), "container_id": other, "file_id": file,
-		"content": part, "output": withFile, "results": withFile, "environment": environment, "tools": tools,
+		"content": part, "output": part, "results": withFile, "environment": environment, "tools": tools,
 	}
 	response := members{
-		"id": other, "previous_response_id": other, "previous_interaction_id": other,
-		"model": repeated, "conversation": withID, "output": object(item), "tools": tools,
+		"id": other, "previous_response_id": other, "model": repeated, "conversation": withID, "output": object(item), "tools": tools,
+		"input_transformations": object(members{"id": repeated}), "prompt_cache_options": object(members{"comparison_response_id": other}),
+	}
+	interaction := members{
+		"id": other, "previous_interaction_id": other, "cached_content": id(kindCache), "environment_id": other,
+		"environment": {holds: anID, members: members{"environment_id": other}},
 	}
 	event := members{
 		"response": object(response), "response_id": other, "item": object(item), "item_id": id(kindItem),
-		"part": part, "annotation": annotation, "interaction": object(members{"id": other}), "interaction_id": other,
+		"part": part, "annotation": annotation, "interaction": object(interaction), "interaction_id": other,
 	}
 
 	stored := members{
@@ -88,7 +93,7 @@ var layoutOf = func() layouts {
 	})
 	cache := members{"name": id(kindCache)}
 	return layouts{
-		chat: chat, response: object(response, event), items: oneOrList(item), stored: oneOrList(stored, completion),
+		chat: chat, response: object(response, interaction, event), items: oneOrList(item), stored: oneOrList(stored, completion),
 		results: results, cache: object(cache, members{"cachedContents": object(cache)}),
 	}
 }()

@@ -16,6 +16,8 @@ const (
 	kindSkill
 	kindModel
 	kindCache // Gemini's cached content
+	kindAgent
+	kindVoice
 )
 
 const cachePrefix = "cachedContents/"
@@ -30,6 +32,7 @@ const (
 	respond           // inference that is stored unless the request declines
 	interact          // like respond, but the IDs of items are only labels
 	session           // inference over a WebSocket
+	search            // inference that keeps its results under an ID that the client chooses
 	manage            // creates, reads, changes or deletes an object, and responds with JSON
 	upload            // like manage, with a form that names no objects and may be very large
 	download          // responds with content that a client or a model wrote
@@ -61,6 +64,7 @@ var routes = func() *routeNode {
 	t.add("POST", infer, kindOther, `completions embeddings moderations decisions rerank fim/completions
 		audio/speech audio/transcriptions audio/translations images/generations images/edits images/variations
 		responses/input_tokens`)
+	t.add("POST", search, kindOther, "alpha/search") // Codex CLI's web search
 	t.add("GET", session, kindOther, "realtime realtime/translations")
 	t.add("GET", listModels, kindModel, "models")
 	t.add("GET", infer, kindModel, "models/{model}")
@@ -120,6 +124,7 @@ var routes = func() *routeNode {
 	t.add("GET PATCH DELETE", manage, kindCache, "cachedContents/{cache}")
 	t.add("GET", listAll, kindCache, "cachedContents")
 	t.add("GET", session, kindOther, `ws/google.ai.generativelanguage.v1beta.GenerativeService.BidiGenerateContent
+		ws/google.ai.generativelanguage.v1.GenerativeService.BidiGenerateContent
 		ws/google.ai.generativelanguage.v1alpha.GenerativeService.BidiGenerateContent
 		ws/google.cloud.aiplatform.v1.LlmBidiService/BidiGenerateContent
 		ws/google.cloud.aiplatform.v1beta1.LlmBidiService/BidiGenerateContent`)
