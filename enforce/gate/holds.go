@@ -1,10 +1,12 @@
 package gate
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
@@ -16,17 +18,44 @@ import (
 // its last byte. A client that sends one request at a time is therefore never refused because of its
 // previous request.
 //
-// If a backend may have received the request but its status is unknown, as after a hang-up or a
-// timeout, the request stays charged.
+// If a backend may have received the request but its status is unknown, as after a timeout, the
+// request stays charged, but leads to no ban.
 type proxiedHolds struct {
 	open keyapi.OpenHolds // nil if the request has no holds
 	rpc  *http.Response   // a gRPC response whose status follows in the trailers
+
+	// Both are nil unless outliveClient was called.
+	responded context.CancelFunc
+	cancel    func()
+}
+
+// hangUpGrace is how long the backend may still respond after the client has hung up.
+const hangUpGrace = 5 * time.Second
+
+// outliveClient returns the context for the backend request. After a hang-up, it lasts until the
+// response arrives, or for hangUpGrace. A browser cancels all its requests when the user leaves a
+// page, and without their statuses they would use up the key's limit.
+func (h *proxiedHolds) outliveClient(client context.Context) context.Context {
+	backend, cancel := context.WithCancel(context.WithoutCancel(client))
+	awaiting, responded := context.WithCancel(backend)
+	stop := context.AfterFunc(client, func() {
+		select {
+		case <-awaiting.Done():
+		case <-time.After(hangUpGrace):
+		}
+		cancel()
+	})
+	h.responded, h.cancel = responded, func() { stop(); cancel() }
+	return backend
 }
 
 // onResponse is called with the backend's final response, after any failover.
 func (h *proxiedHolds) onResponse(r *http.Request, res *http.Response) {
 	if h.open == nil {
 		return
+	}
+	if h.responded != nil {
+		defer h.responded()
 	}
 	httpserver.DetectHangUp(r.Context()) // or an abandoned, idle stream would keep its slot for over a minute
 	switch {
@@ -59,6 +88,9 @@ func (h *proxiedHolds) onUnsent(problem *proxy.Problem) {
 func (h *proxiedHolds) end() {
 	if h.open == nil {
 		return
+	}
+	if h.cancel != nil {
+		h.cancel()
 	}
 	if h.rpc != nil {
 		h.open.SetStatus(statusOfRPC(h.rpc.Trailer))

@@ -209,7 +209,7 @@ func TestAHoldIsSettledBeforeTheClientSeesWhatEndsIt(t *testing.T) {
 func TestOnlyFailedLoginsLeadToABan(t *testing.T) {
 	l := loginLimit(5)
 	l.Ban = 2 * time.Minute
-	withHoldCluster(t, gate.Config{}, l, func(c *holdCluster) {
+	withHoldCluster(t, gate.Config{Wait: -1}, l, func(c *holdCluster) {
 		c.expect("takes=1s", outcomes{"200": 5, "held": 35})
 		c.expect("takes=1s&status=401", outcomes{"401": 5, "held": 35})
 		c.expect("", outcomes{"banned": 3})
@@ -217,6 +217,83 @@ func TestOnlyFailedLoginsLeadToABan(t *testing.T) {
 		c.expect("", outcomes{"banned": 3})
 		time.Sleep(15 * time.Second)
 		c.expect("", outcomes{"200": 3})
+	})
+}
+
+// banningLimit allows five failed logins a minute.
+func banningLimit() policy.Limit {
+	l := loginLimit(5)
+	l.Ban = time.Hour
+	return l
+}
+
+func TestRequestsWithoutAStatusUseUpTheLimitButStartNoBan(t *testing.T) {
+	for query, status := range map[string]string{"takes=1h": "502", "silent": "504", "grpc-head=4": "200"} {
+		t.Run(query, func(t *testing.T) {
+			withHoldCluster(t, gate.Config{}, banningLimit(), func(c *holdCluster) {
+				c.expect("status=401", outcomes{"401": 1})
+				c.expect(query, outcomes{status: 4})
+				c.expect(query, outcomes{"key-limit": 9})
+				time.Sleep(time.Minute)
+				c.expect("", outcomes{"200": 3})
+				c.expect("status=401", outcomes{"401": 5})
+				c.expect("", outcomes{"banned": 3})
+			})
+		})
+	}
+}
+
+func TestAbandonedRequestsAreSettledByTheStatusThatFollows(t *testing.T) {
+	withHoldCluster(t, gate.Config{}, banningLimit(), func(c *holdCluster) {
+		for _, tt := range []struct{ status, next string }{{"200", "200"}, {"504", "200"}, {"401", "banned"}} {
+			var clients sync.WaitGroup
+			for node := range 5 {
+				clients.Go(func() { c.outcome(node, "takes=42s&status="+tt.status) }) // each hangs up two seconds earlier
+			}
+			clients.Wait()
+			c.expect("", outcomes{tt.next: 1})
+			time.Sleep(20 * time.Second) // until the next window
+		}
+	})
+}
+
+func TestAPageBehindALoginArrivesWhole(t *testing.T) {
+	withHoldCluster(t, gate.Config{}, banningLimit(), func(c *holdCluster) {
+		c.expect("takes=1s", outcomes{"200": 20})
+		var browsers sync.WaitGroup
+		for range 8 { // new requests must not overtake those that wait
+			browsers.Go(func() {
+				for range 60 {
+					c.expect("takes=107ms", outcomes{"200": 1})
+				}
+			})
+		}
+		browsers.Wait()
+		c.expect("takes=6s", outcomes{"200": 5, "held": 2})
+		var refused int64
+		for _, m := range c.members {
+			refused += m.Limits().Entries[0].Counts[keylimit.Refused].Load()
+		}
+		if refused != 2 {
+			c.t.Errorf("the metrics have %d refusals, want 2", refused)
+		}
+	})
+}
+
+func TestWaitingGivesNoFurtherGuesses(t *testing.T) {
+	withHoldCluster(t, gate.Config{}, banningLimit(), func(c *holdCluster) {
+		results, guesses := make(chan string), 0
+		for node := range 40 {
+			go func() { results <- c.outcome(node, "takes=1s&status=401") }()
+		}
+		for range 40 {
+			if <-results == "401" {
+				guesses++
+			}
+		}
+		if c.expect("", outcomes{"banned": 3}); guesses != 5 {
+			c.t.Errorf("%d guesses reached the backend, want 5", guesses)
+		}
 	})
 }
 

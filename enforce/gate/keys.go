@@ -28,6 +28,9 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 	if !c.checkPrice(g.addKeys(c)) || !c.checkPrice(c.costMeter.CheckPrice(c.keyCheck)) {
 		return http.StatusForbidden
 	}
+	if proxied != nil {
+		g.prepareStatusWait(c)
+	}
 	if c.keyCheck.ProbeOnly = g.yields(c); c.keyCheck.Pay(ctx) {
 		return http.StatusOK
 	}

@@ -63,7 +63,11 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 		c.tracker.Begin(r.Context(), c.request.Header, c.keyCheck)
 	}
 	pacer := g.biller.Pacer(&c.bill, &c.request) // reads the tenant before the proxy edits the headers
-	x := c.backends.proxy.Prepare(w, r, &c.request, c.options(r))
+	options := c.options(r)
+	if holds.open != nil && c.keyCheck.CountsStatus() {
+		options.Context = holds.outliveClient(r.Context())
+	}
+	x := c.backends.proxy.Prepare(w, r, &c.request, options)
 	defer x.End()
 	defer func() { // a closure, because failover may replace c.measurement and c.watch
 		c.measurement.End()

@@ -227,8 +227,8 @@ func (g *Gate) denies(c *call) bool {
 func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.mayWait(g.deps.Room) {
 		g.admitOrWait(w, r, c)
-	} else {
-		g.admitOnce(r, c)
+	} else if g.admitOnce(r, c); c.verdict == http.StatusTooManyRequests && c.waitsForStatus() {
+		g.waitAfterRefusal(w, r, c)
 	}
 }
 

@@ -10,16 +10,17 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/queue"
 )
 
 // By default, a request waits only while its node fetches tokens from peers (payOrFetch).
 //
-// A proxied request may wait longer for three reasons: its listener or rule sets Wait, the node has
-// just started and has no share of the budget yet, or it calls a language model. In each case
-// the request calls admitOnce again whenever the wait queue wakes it. The refusals of these retries
-// are not counted in the statistics.
+// A proxied request may wait longer for four reasons: its listener or rule sets Wait, the node has
+// just started and has no share of the budget yet, it calls a language model, or only earlier requests
+// without a status refuse it (count_status). In each case the request calls admitOnce again
+// whenever the wait queue wakes it. The refusals of these retries are not counted in the statistics.
 //
 // If the wait is unsuccessful, the request makes one final attempt, whose refusal is counted. That
 // attempt is skipped if the queue has predicted that the request cannot be admitted in time
@@ -111,12 +112,41 @@ func (g *Gate) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
 	if g.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
 		return
 	}
-	c.wait.retrying = true
+	g.waitAfterRefusal(w, r, c)
+}
+
+// waitAfterRefusal queues a request whose first attempt was refused provisionally.
+func (g *Gate) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *call) {
+	if c.wait.retrying = true; c.wait.limit == 0 && c.waitsForStatus() {
+		c.allowStatusWait()
+	}
 	if limit := c.lastRefusal(g, 0).RemainingWait(&c.bill, c.keyCheck); limit > 0 && !c.queue(g, w, r, limit) {
 		return
 	}
 	c.setMayWait(false)
 	g.admitOnce(r, c)
+}
+
+// prepareStatusWait lets a request without a Wait setting wait for the statuses of its key's earlier
+// requests. If some wait already, it queues behind them, or a busy client would starve them.
+func (g *Gate) prepareStatusWait(c *call) {
+	if c.wait.limit > 0 || c.wait.never || c.wait.retrying || !c.keyCheck.CountsStatus() {
+		return
+	}
+	if c.keyCheck.WaitsForStatus = true; !g.deps.Room.Empty() && g.deps.Room.HasLane(c.queueEntry().LaneKey) {
+		c.allowStatusWait()
+		c.keyCheck.WillRetry = true
+	}
+}
+
+func (c *call) allowStatusWait() {
+	c.wait.limit = keycheck.StatusWait
+	c.setMayWait(true)
+}
+
+// waitsForStatus reports whether prepareStatusWait has made the request's refusal provisional.
+func (c *call) waitsForStatus() bool {
+	return c.keyCheck != nil && c.keyCheck.WaitsForStatus && (c.wait.limit > 0 || c.keyCheck.AwaitsStatus())
 }
 
 // yields reports whether a new request must queue behind the requests that are already waiting,

@@ -26,7 +26,8 @@ type KeyLimit struct {
 	// CountStatus lists the response statuses that count, such as 401 and 403 for failed logins. A
 	// request counts until its status is known. Default none: every request counts.
 	CountStatus []int `yaml:"count_status,omitempty"`
-	// Ban keeps refusing a key for this long once it has exceeded an amount. Default none.
+	// Ban keeps refusing a key for this long once it has exceeded an amount. With count_status,
+	// requests whose status is never known lead to no ban. Default none.
 	Ban time.Duration `yaml:"ban,omitempty"`
 	// Plans are named alternative limits, selected per request. A plan replaces all amounts in
 	// limit. Default none.

@@ -69,6 +69,9 @@ func (c *Counter) adjust(ctx context.Context, op wire.Op, charges []Charge, prep
 		return ErrStrict
 	}
 	commands := commandsFor(op, charges, func(*Charge) bool { return true })
+	if op != wire.Block {
+		commands = append(commands, commandsFor(op, failureCharges(charges), func(*Charge) bool { return true })...)
+	}
 	for _, m := range commands {
 		prepare(m)
 	}

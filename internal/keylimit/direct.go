@@ -27,8 +27,9 @@ type directState struct {
 }
 
 // These values take the place of Entry.rule's result in the IDs of a key's slots and ban, or are
-// added to it for a sum and for a count of certain statuses. No period is long enough to produce them.
-const slotKind, banKind, sumKind, statusKind = 1 << 62, 1 << 61, 1 << 60, 1 << 59
+// added to it for a sum and for a count of certain statuses. failureKind derives the ID of a count of
+// failures. No period is long enough to produce them.
+const slotKind, banKind, sumKind, statusKind, failureKind = 1 << 62, 1 << 61, 1 << 60, 1 << 59, 1 << 58
 
 // Direct reports whether the key's owner decides every request under this limit. Only then can a key
 // be banned, or blocked by [Counter.Block].
@@ -57,12 +58,9 @@ func (e *Entry) appendDirect(to []Charge, key Key, allowed *policy.Allowed, rese
 // Amount has no period. Any positive cost takes one slot.
 func (ch *Charge) IsSlot() bool { return ch.direct != nil && ch.direct.slot }
 
-// SkipBan keeps a refusal of the charge from starting a ban. An existing ban still applies.
-func (ch *Charge) SkipBan() {
-	if ch.direct != nil {
-		ch.direct.ban = 0
-	}
-}
+// AwaitsStatus reports whether the charge was refused only because of requests whose status is not
+// known yet. Most of those turn out to cost nothing.
+func (ch *Charge) AwaitsStatus() bool { return !ch.OK && ch.Cause == wire.Held && ch.countsStatus() }
 
 // mergeDirect returns the state for a charge that replaces two charges on the same count.
 func mergeDirect(a, b *directState) *directState {
@@ -249,14 +247,19 @@ func (c *Counter) decideDirect(ctx context.Context, charges []Charge) bool {
 		return ch.direct != nil && (!ch.Rule.Strict || ch.paid && !ch.wantsReservation() || op == wire.Check)
 	})
 	for _, m := range commands {
-		for _, ch := range m.charges {
-			m.Span = max(m.Span, ch.direct.ban)
+		if !slices.ContainsFunc(m.charges, (*Charge).bansOnFailures) {
+			for _, ch := range m.charges {
+				m.Span = max(m.Span, ch.direct.ban)
+			}
 		}
 	}
 	c.run(ctx, commands, maxWait)
 	for _, m := range commands {
 		m.apply()
 		c.chargeUnrecorded(m)
+		if m.result != nil && !m.result.OK {
+			c.banOnFailures(ctx, m)
+		}
 	}
 	c.dropUnpaidReservations(charges, false)
 	if !anyRefuses(charges) {

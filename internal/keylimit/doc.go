@@ -22,12 +22,13 @@
 //   - counter.go, decide.go, inspect.go: deciding, correcting and reading charges
 //   - direct.go: charges that the key's owner decides together, for concurrency limits and bans
 //   - hold.go, renewed.go, holdid.go: settling and renewing holds, and their IDs
+//   - failures.go: the known failures under count_status, which alone start a ban
 //   - reservation.go: the hold on the estimate of a model call, whose cost is booked as it grows
 //   - adjust.go: resets, refunds and timed blocks by callers
 //   - outgoing.go: two versions of a limit while a configuration change is pending
 //   - former.go, former_counts.go: state under former secrets of the key hash
 //   - sums.go: plain counters for the frontend that replaces envoyproxy/ratelimit
-//   - stated.go: limits that callers of the limit API state
+//   - stated.go, statements.go: limits that callers of the limit API state, and their record for operators
 //   - months.go: this and last month's usage, for invoices
 //   - report.go: request counts for metrics
 //

@@ -15,7 +15,8 @@ const (
 	DefaultHoldTTL = 30 * time.Second
 	// MaxHoldTTL is the longest that a hold lasts without a renewal.
 	MaxHoldTTL = time.Hour
-	// KeepCost is passed to Settle to leave the held amounts as they were charged.
+	// KeepCost is passed to Settle to leave the held amounts as they were charged. The outcome is
+	// then unknown, so they lead to no ban under a limit with CountStatus.
 	KeepCost = -1
 )
 
@@ -28,6 +29,7 @@ type heldPart struct {
 	wire.Part
 	calendar calendar.Period
 	statuses []int // the limit's CountStatus
+	bans     bool  // a failure counts towards a ban; see failures.go
 }
 
 // HoldFor makes Decide hold the charge for ttl, or for DefaultHoldTTL if that is 0. A slot is held
@@ -55,7 +57,7 @@ func (ch *Charge) held() bool {
 func HoldOf(charges []Charge) (h Hold) {
 	for i := range charges {
 		if ch := &charges[i]; ch.held() {
-			h.parts = append(h.parts, heldPart{ch.part(), ch.Amount.Calendar, ch.Entry.CountStatus})
+			h.parts = append(h.parts, heldPart{ch.part(), ch.Amount.Calendar, ch.Entry.CountStatus, ch.bansOnFailures()})
 		}
 	}
 	return h
@@ -76,7 +78,7 @@ func (l *Limits) Settle(ctx context.Context, h Hold, cost int64) (open bool, err
 func (l *Limits) SettleStatus(ctx context.Context, h Hold, status int) (open bool, err error) {
 	return l.settle(ctx, h, func(p *heldPart) int64 {
 		if len(p.statuses) == 0 || slices.Contains(p.statuses, status) {
-			return KeepCost
+			return p.Cost
 		}
 		return 0
 	})
@@ -84,16 +86,21 @@ func (l *Limits) SettleStatus(ctx context.Context, h Hold, status int) (open boo
 
 func (l *Limits) settle(ctx context.Context, h Hold, cost func(*heldPart) int64) (open bool, err error) {
 	var commands []*command
+	var failed []uint64
 	for _, p := range h.parts {
 		if p.Actual = min(cost(&p), count.MaxLimit); p.Actual < 0 {
 			p.Actual = p.Cost
+		} else if p.Actual > 0 && p.bans {
+			failed = append(failed, p.ID)
 		}
 		if p.calendar != "" { // the calendar window may have advanced
 			(&Entry{env: l.env}).byCalendar(&p.Rule, p.calendar)
 		}
 		commands = appendPart(commands, wire.Settle, p.Part)
 	}
-	return l.runAll(ctx, commands)
+	open, err = l.runAll(ctx, commands)
+	l.recordFailures(ctx, commands, failed)
+	return open, err
 }
 
 // Renew keeps a hold open for at least ttl from now, and reports whether it was still open. The ttl

@@ -193,11 +193,60 @@ func TestOnlyFailedLoginsCount(t *testing.T) {
 				c.wantOpen(c.at(i).SettleStatus(c.Context(), h, 401))
 			}
 			c.wantRefusal(wire.Held, replication.HeldRetry)
-			time.Sleep(time.Second)
-			c.at(0).SettleStatus(c.Context(), guesses[0], 200) // too late
+			c.wantOpen(c.at(0).SettleStatus(c.Context(), guesses[0], 401))
 			c.wantRefusal(wire.Banned, time.Hour)
 			c.must(c.at(1).Reset(c.Context(), c.charges(1, 1)))
 			c.parallel(40, 5, time.Second)
+		})
+	}
+}
+
+func TestOnlyKnownFailuresStartABan(t *testing.T) {
+	for _, l := range []policy.Limit{{}, {Sliding: true}, {Burst: 5}} {
+		l.Default.Amounts, l.CountStatus, l.Ban = []policy.Amount{{Units: 5, Period: 30 * time.Second}}, []int{401}, time.Hour
+		onThree(t, []policy.Limit{l}, func(c threeNodes) {
+			want := func(cause wire.Cause) {
+				c.Helper()
+				if charges, ok := c.decide(1, 1, time.Second); ok || charges[0].Cause != cause {
+					c.Fatalf("got %+v, want cause %d", charges[0].Verdict, cause)
+				}
+			}
+			fail := func(holds []keylimit.Hold) {
+				for _, h := range holds {
+					h, err := c.at(1).DecodeHold(c.at(0).EncodeHold(h))
+					c.must(err)
+					for node := range 3 { // a repeated settlement counts once
+						c.at(node).SettleStatus(c.Context(), h, 401)
+					}
+				}
+			}
+			holds := c.parallel(5, 5, time.Second)
+			fail(holds[1:])
+			time.Sleep(2 * time.Second)                      // as if the node with the last hold had crashed
+			c.at(0).SettleStatus(c.Context(), holds[0], 200) // too late
+			want(wire.Spent)
+
+			time.Sleep(32 * time.Second)
+			fail(c.parallel(5, 5, time.Second))
+			want(wire.Banned)
+
+			c.must(c.at(1).Reset(c.Context(), c.charges(1, 1)))
+			for _, h := range c.parallel(5, 5, time.Second) {
+				c.wantOpen(c.at(2).Settle(c.Context(), h, keylimit.KeepCost))
+			}
+			want(wire.Spent)
+
+			if l.Sliding || l.Burst > 0 {
+				return
+			}
+			// The failures come at the end of one fixed window, and at both ends of the next.
+			c.must(c.at(1).Reset(c.Context(), c.charges(1, 1)))
+			c.at(0).SettleStatus(c.Context(), c.parallel(1, 1, time.Second)[0], 200)
+			for _, step := range []struct{ seconds, failures int }{{20, 1}, {12, 3}, {20, 2}} {
+				time.Sleep(time.Duration(step.seconds) * time.Second)
+				fail(c.parallel(step.failures, step.failures, time.Second))
+			}
+			want(wire.Banned)
 		})
 	}
 }

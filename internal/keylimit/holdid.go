@@ -66,7 +66,12 @@ func (h *Hold) code(c *wire.Coder) {
 	periods := []calendar.Period{"", calendar.Day, calendar.Month}
 	for i := range wire.List(c, &h.parts, maxHoldParts) {
 		p := &h.parts[i]
+		// Earlier releases reject a longer ID, but ignore Actual, so that field carries the flag.
+		if p.Actual = 0; p.bans {
+			p.Actual = 1
+		}
 		p.Code(c)
+		p.bans, p.Actual = p.Actual == 1, 0
 		period := slices.Index(periods, p.calendar)
 		c.Int(&period, len(periods)-1)
 		p.calendar = periods[period]

@@ -14,7 +14,7 @@ import (
 
 func sampleHold() Hold {
 	part := wire.Part{ID: 1<<63 + 1, Rule: count.Rule{Limit: 5, Period: time.Hour}, Cost: 3, Tag: 6, Ticket: count.Ticket{Tag: 8, Generation: 2}}
-	return Hold{[]heldPart{{part, calendar.Month, []int{401, 403}}}}
+	return Hold{[]heldPart{{part, calendar.Month, []int{401, 403}, true}}}
 }
 
 func TestAChangedOrForeignHoldIDIsRejected(t *testing.T) {

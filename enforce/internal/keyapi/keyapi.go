@@ -23,7 +23,8 @@ type Keys interface {
 
 // Check tracks the charges of one request to its key limits, so that they can be refunded.
 type Check interface {
-	// PayFor charges either all keys of the request or none.
+	// PayFor charges either all keys of the request or none. It waits a few seconds if only earlier
+	// requests without a status refuse this one.
 	PayFor(ctx context.Context, r Request) (result Result, ok bool)
 	// Finish completes a successful PayFor. If admitted is false because a budget refused the
 	// request, it refunds the keys.
@@ -42,7 +43,7 @@ type OpenHolds interface {
 	// SetStatus frees the amounts of the limits that do not count this HTTP status, and charges the
 	// others.
 	SetStatus(status int)
-	// End frees the slots. If no status was set, the amounts stay charged.
+	// End frees the slots. If no status was set, the amounts stay charged, but lead to no ban.
 	End()
 }
 

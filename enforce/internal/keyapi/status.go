@@ -3,7 +3,7 @@ package keyapi
 import "net/http"
 
 // UnknownStatus is the status of a request whose outcome was not seen. Every limit counts it, so
-// that a client gains nothing by hanging up.
+// that a client gains nothing by hanging up, but it leads to no ban.
 const UnknownStatus = 0
 
 // StatusOfGRPC returns the HTTP status by which count_status refers to a gRPC status code.

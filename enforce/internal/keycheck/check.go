@@ -19,6 +19,8 @@ type Check struct {
 	Shadow bool
 	// WillRetry is set if a refused request will be retried, so that a refusal is not recorded.
 	WillRetry bool
+	// WaitsForStatus is WillRetry only for a refusal for which [Check.AwaitsStatus] is true.
+	WaitsForStatus bool
 	// ProbeOnly is set if the request must keep waiting in a queue whatever the result. Pay then
 	// only checks whether a key would refuse it. Taking tokens even briefly could cause requests
 	// ahead of it in the queue to be refused.
@@ -176,7 +178,7 @@ func (h *Check) Pay(ctx context.Context) bool {
 	} else if len(h.charges) > 0 {
 		h.ok = h.Decide(ctx, h.charges)
 	}
-	if !h.ok && !h.WillRetry {
+	if !h.ok && !h.WillRetry && !(h.WaitsForStatus && h.AwaitsStatus()) {
 		h.report(false)
 	}
 	return h.ok

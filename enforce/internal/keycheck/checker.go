@@ -64,6 +64,8 @@ type compiled struct {
 	limits  []limit
 	stated  limit // the template for limits that callers state, which differ only in their Entry
 	service *keylimit.Service
+
+	statusWaiters atomic.Int64 // see Check.payAfterStatus
 }
 
 type limit struct {

@@ -1,12 +1,31 @@
 package keycheck
 
 import (
+	"slices"
+	"time"
+
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/internal/keylimit"
 )
 
 // RenewedTTL is the HoldFor of a frontend that calls [Check.Start].
 const RenewedTTL = keylimit.RenewedTTL
+
+// StatusWait is how long a request waits by default for the statuses of its key's earlier requests.
+// A browser sends more requests at once than a limit on failed logins allows.
+const StatusWait = 5 * time.Second
+
+// CountsStatus reports whether the request has a limit with count_status that can refuse it.
+func (h *Check) CountsStatus() bool {
+	return h != nil && slices.ContainsFunc(h.items, func(it item) bool { return len(it.CountStatus) > 0 && !it.Shadow })
+}
+
+// AwaitsStatus reports whether Pay refused the request only because earlier requests of its key have
+// no status yet.
+func (h *Check) AwaitsStatus() bool {
+	return h != nil && slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return c.Refuses() }) &&
+		!slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return c.Refuses() && !c.AwaitsStatus() })
+}
 
 // lastsUntilSettled reports whether a charge is a hold at a frontend that sees the response.
 func lastsUntilSettled(c *keylimit.Charge) bool { return c.IsSlot() || len(c.Entry.CountStatus) > 0 }

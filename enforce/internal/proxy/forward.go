@@ -73,6 +73,8 @@ type Call struct {
 	Cuttable   bool  // Exchange.Cut may be called
 
 	Placement Placement
+	// Context, if set, cancels the backend request in place of the client's context.
+	Context context.Context
 }
 
 // Prepare builds the outgoing request, except for the backend's address. The caller must always
@@ -86,7 +88,9 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	if p.pool.Transport == nil || p.cfg.Steering != nil {
 		x.trace.GotConn, x.trace.GotFirstResponseByte = x.gotConn, x.surplus.onFirstByte
 	}
-	x.ctx = exchangeContext{r.Context(), x}
+	if x.ctx = (exchangeContext{r.Context(), x}); c.Context != nil {
+		x.ctx.Context = c.Context
+	}
 	var ctx context.Context = &x.ctx
 	if p.cfg.StreamIdle > 0 || c.Cuttable {
 		x.idle, ctx = newIdleTimer(ctx, cmp.Or(p.cfg.StreamIdle, math.MaxInt64), &x.body)

@@ -9,7 +9,7 @@
 // is charged on arrival, and is not refunded if its handler fails. For a budget with the adapt
 // setting, the handler is treated as the origin: its status and latency are reported. For key
 // limits, a request keeps its slot (concurrent) until the handler returns, and count_status reads
-// the handler's status.
+// the handler's status. A request waits up to 5 s if only earlier requests without a status refuse it.
 //
 // Everything is safe for concurrent use.
 package httplimit

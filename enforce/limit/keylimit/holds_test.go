@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"runtime"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,6 +99,36 @@ func TestAHandlerHoldsItsSlotAndItsGuessUntilItEnds(t *testing.T) {
 				t.Errorf("%s, %s: %q during the request, and %q after it", server, ending, during, after)
 			}
 		}
+	}
+}
+
+func TestParallelRequestsWaitForTheStatusOfEarlierOnes(t *testing.T) {
+	for server, serve := range loginServers(t) {
+		synctest.Test(t, func(t *testing.T) {
+			l := keylimittest.Limit(5)
+			l.CountStatus, l.Ban = []int{401}, time.Hour
+			m := keylimittest.Three(t, time.Millisecond)[0]
+			m.Set(counting.NewLimits([]policy.Limit{l}, counting.Environment{Counter: m.Counter}))
+			keys := keylimit.New(&m.Service, nil)
+			for _, tt := range []struct {
+				takes          time.Duration
+				status, served int
+			}{{500 * time.Millisecond, 200, 20}, {6 * time.Second, 200, 5}, {time.Second, 401, 5}} {
+				var served atomic.Int64
+				var requests sync.WaitGroup
+				for range 20 {
+					requests.Go(func() {
+						serve(t.Context(), keys, func() int { served.Add(1); time.Sleep(tt.takes); return tt.status })
+					})
+				}
+				if requests.Wait(); served.Load() != int64(tt.served) {
+					t.Errorf("%s, %+v: %d of 20 requests were served", server, tt, served.Load())
+				}
+			}
+			if refused := m.Limits().Entries[0].Counts[counting.Refused].Load(); refused != 30 {
+				t.Errorf("%s: the metrics have %d refusals, want 30", server, refused)
+			}
+		})
 	}
 }
 

@@ -134,7 +134,8 @@ func (d Decision) SetStatus(status int) {
 }
 
 // Done ends the work, and frees its slot in a limit with concurrent. If no status was set, the call
-// stays charged. Done may be called on any Decision, and more than once.
+// stays charged, but leads to no ban under count_status. Done may be called on any Decision, and more
+// than once.
 func (d Decision) Done() {
 	if d.holds != nil {
 		d.holds.End()

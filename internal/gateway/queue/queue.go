@@ -164,6 +164,13 @@ func (q *Queue) Ahead(of LaneKey) bool {
 	return q.lanes[of] != nil || t != nil && t.holder != nil
 }
 
+// HasLane reports whether calls wait in the given lane.
+func (q *Queue) HasLane(of LaneKey) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.lanes[of] != nil
+}
+
 // Wait queues a call, and runs try in the caller's goroutine whenever the call may attempt
 // admission. The Shortfall is set only if the result is Infeasible.
 func (q *Queue) Wait(ctx context.Context, c Call, try func(Depth) AttemptResult) (EndReason, Shortfall) {
