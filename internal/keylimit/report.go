@@ -51,7 +51,9 @@ type Refusals interface {
 
 // Report counts a decided request. text is read only if the request was not admitted.
 func (e *Entry) Report(r Result, key Key, text []byte, public bool) {
-	e.Counts[r].Add(1)
+	if e.Counts[r].Add(1); e.Stated {
+		e.RecordStatement(key)
+	}
 	if r != Admitted && e.env.Refusals != nil {
 		e.env.Refusals.Refused(e, key.ID, text, public)
 	}

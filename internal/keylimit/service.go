@@ -113,7 +113,12 @@ type Entry struct {
 	Sum bool
 	// Stated is set if the limit comes from a caller, and not from the configuration.
 	Stated bool
+	// Statements has an entry for each limit that callers have stated under this name, and Use
+	// describes such an entry. Only [Limits.WithUses] sets them.
+	Statements []*Entry
+	Use        *StatedUse
 
+	statement     *statedLimit // nil unless this node's callers have stated the limit
 	env           Environment
 	hasher                 // for the current secret
 	former        []hasher // for the former secrets

@@ -46,23 +46,26 @@ type Stated struct {
 
 	env   Environment
 	names *statedNames
-	seed  maphash.Seed
 	cache [statementsCached]atomic.Pointer[statedLimit] // a statement has one possible place
 }
 
 type statedLimit struct {
 	Statement
-	entry  *Entry
-	listed *statedName  // nil if the name is not listed
-	calls  atomic.Int64 // counted only while the name is not listed
+	id       uint64 // a hash of the statement
+	keyCalls *keyCalls
+	entry    *Entry
+	listed   *statedName  // nil if the name is not listed
+	calls    atomic.Int64 // counted only while the name is not listed
 }
 
 // NewStated returns a Stated that takes over the listed names of before, which may be nil.
 func NewStated(env Environment, before *Stated) *Stated {
 	env.Registry = nil // it never forgets a name
-	s := &Stated{Limits: NewLimits(nil, env), env: env, names: &statedNames{}, seed: maphash.MakeSeed()}
+	s := &Stated{Limits: NewLimits(nil, env), env: env}
 	if before != nil {
 		s.names = before.names
+	} else {
+		s.names = &statedNames{seed: maphash.MakeSeed(), keyCalls: new(keyCalls)}
 	}
 	return s
 }
@@ -70,7 +73,8 @@ func NewStated(env Environment, before *Stated) *Stated {
 // Entry returns the limit of a statement. parse converts the amounts; it is not called for a
 // statement that was used recently.
 func (s *Stated) Entry(st Statement, parse func([]string) (policy.Allowed, error)) (*Entry, error) {
-	place, frequent := &s.cache[maphash.Comparable(s.seed, st)%statementsCached], false
+	id := maphash.Comparable(s.names.seed, st)
+	place, frequent := &s.cache[id%statementsCached], false
 	if l := place.Load(); l != nil && l.Statement == st {
 		if l.listed != nil && !l.listed.removed.Load() {
 			l.listed.setLatest(l)
@@ -81,7 +85,7 @@ func (s *Stated) Entry(st Statement, parse func([]string) (policy.Allowed, error
 		}
 	}
 	// Copy the texts, which may be parts of a large request that also contains keys.
-	l, texts := &statedLimit{Statement: st}, []string(nil)
+	l, texts := &statedLimit{Statement: st, id: id, keyCalls: s.names.keyCalls}, []string(nil)
 	l.Name = strings.Clone(st.Name)
 	for i, text := range st.Amounts {
 		if l.Amounts[i] = strings.Clone(text); text != "" {
@@ -108,13 +112,15 @@ func (s *Stated) newEntry(l *statedLimit, allowed policy.Allowed) *Entry {
 		env.Refusals = nil // it keeps a table for each name
 	}
 	e := NewLimits([]policy.Limit{{Name: l.Name, Default: allowed, Sliding: l.Sliding}}, env).Entries[0]
-	e.Counts, e.Sum, e.Stated = counts, l.CountsRefused, true
+	e.Counts, e.Sum, e.Stated, e.statement = counts, l.CountsRefused, true, l
 	return e
 }
 
 // statedNames lists up to MaxStatedNames names.
 type statedNames struct {
-	other Counts
+	other    Counts
+	seed     maphash.Seed
+	keyCalls *keyCalls
 
 	mu   sync.Mutex
 	list []*statedName
@@ -126,6 +132,8 @@ type statedName struct {
 	counts  Counts
 	latest  atomic.Pointer[statedLimit]
 	removed atomic.Bool
+
+	statements servedStatements
 
 	// Guarded by statedNames.mu:
 	frequent bool

@@ -25,7 +25,7 @@ import (
 // key that any frontend accepts.
 const maxKeyBytes = 80 << 10
 
-const keyArguments = `NAME is the name of an entry in key_limits. KEY is one of:
+const keyArguments = `NAME is the name of an entry in key_limits, or of a limit that callers state. KEY is one of:
 
   the key   as requests send it, with multiple parts joined by commas; or a team name
   -         read the key from standard input, to keep it out of the shell's history
@@ -263,7 +263,13 @@ func (p *page) key(k *api.Key, plan string) *page {
 		return p
 	}
 	from := map[string]string{"override": "by an override", "keys": "by its entry in keys", "plan": "by the plan " + plan, "default": "the default"}[k.Source]
+	if k.Stated && k.Source == "default" {
+		from = "stated by callers"
+	}
 	p.labelled("limit", k.Limit+", "+from)
+	if k.Stated && k.Unused {
+		p.labelled("", "this key has no count; a library's store adds its prefix to a key, as in rl:alice")
+	}
 	if len(k.Plans) > 0 && plan != "" && plan != "default" {
 		p.labelled("", fmt.Sprintf("%s is no plan; there are %s", plan, list(k.Plans)))
 	} else if len(k.Plans) > 0 && plan == "" {
@@ -300,7 +306,9 @@ func (p *page) key(k *api.Key, plan string) *page {
 		if !o.Until.IsZero() {
 			words += ", until " + formatTime(o.Until)
 		}
-		p.labelled(label, words, o.Note)
+		if p.labelled(label, words, o.Note); o.Void != "" {
+			p.labelled("", "NO EFFECT: "+o.Void)
+		}
 	}
 	return p
 }

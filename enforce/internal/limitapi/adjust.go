@@ -53,7 +53,8 @@ var errSetCalendar = errors.New(`with "count_refused", a block moves the end of 
 
 func (q *request) block(ctx context.Context) *problem {
 	return q.withCharges(func(c *call, charges []keylimit.Charge) error {
-		if !c.CountsRefused {
+		entry, key := q.check.KeyOf(0)
+		if entry.RecordStatement(key); !c.CountsRefused {
 			return q.limits.Block(ctx, charges, c.ttl)
 		}
 		// The libraries that count refused calls block a key by overwriting its count and its expiry.

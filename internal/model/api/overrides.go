@@ -72,8 +72,10 @@ type Key struct {
 	Source      string `json:"source"`            // where the limit comes from: override, keys, plan or default
 	// Plans lists the plans that would give the key another limit. It is set if the request named
 	// no known plan.
-	Plans     []string    `json:"plans,omitempty"`
-	Shadow    bool        `json:"shadow,omitempty"`
+	Plans  []string `json:"plans,omitempty"`
+	Shadow bool     `json:"shadow,omitempty"`
+	// Stated is true if callers of the limit API state the limit. Amounts then has each count of the key.
+	Stated    bool        `json:"stated,omitempty"`
 	Amounts   []KeyAmount `json:"amounts"`
 	Overrides []Override  `json:"overrides,omitempty"`
 	// Slots is set if the limit bounds the key's concurrent requests.
@@ -95,6 +97,8 @@ type KeySlots struct {
 
 // KeyAmount is the remaining quota under one of a key's amounts.
 type KeyAmount struct {
+	// Amount is a text such as 5/min. It is ?/min if the caller keeps the limit to itself, and
+	// "5/min or 9/min" if it is unknown which one the key's calls state. Units and Most are then 0.
 	Amount string `json:"amount"`
 	Units  int64  `json:"units"` // the amount as a number
 	// Unit is the limit's unit, or empty for requests. With USD, the numbers are microdollars.

@@ -20,6 +20,11 @@ type catalog struct {
 	sums      *keylimit.Sums   // nil while the ratelimit listeners cannot count
 	services  []*ratelimit.Service
 	found     map[string]*ratelimit.Rule // cache, so that listing overrides scans the rules only once for each name
+
+	// clusterCatalog sets these.
+	base     *keylimit.Limits     // keyLimits before uses were added
+	uses     []keylimit.StatedUse // from all nodes
+	statedAt []string             // the nodes that have served the name that was asked for
 }
 
 func (mgr *Manager) catalog() *catalog {

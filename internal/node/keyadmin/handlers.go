@@ -111,6 +111,10 @@ func (mgr *Manager) describeKey(ctx context.Context, s *subject, plan string) ap
 		}
 		return k
 	}
+	if e.Stated {
+		mgr.describeStated(ctx, s, &k)
+		return k
+	}
 	charges, _ := e.AppendCharges(nil, s.key, plan, 0)
 	mgr.describeCounts(ctx, s, charges, &k)
 	return k
@@ -159,6 +163,9 @@ func describeOverride(e *keylimit.Entry, r *overrides.Record) api.Override {
 	o := api.Override{Name: r.Limit, Fingerprint: api.Fingerprint(r.Limit, r.Key), Address: r.Address, Limit: r.Allowed.Format(r.Unit), Since: time.UnixMilli(r.Stamp).UTC(), Note: r.Note}
 	if o.Void = voidReason(e, r); r.Kind == overrides.Reset {
 		o.Limit = "reset"
+	}
+	if o.Void == "" && ignoresAmounts(e, r.Allowed) {
+		o.Void = callerDecides
 	}
 	if r.Ends != 0 {
 		o.Until = time.UnixMilli(r.Ends).UTC()
@@ -227,6 +234,9 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 		if rec.Allowed, err = config.ParseKeyAllowed(s.entry.Unit, r.Limit...); err != nil {
 			return rec, refuse(web.ErrInvalid, "%v", err)
 		}
+		if ignoresAmounts(s.entry, rec.Allowed) {
+			return rec, errCallerDecides()
+		}
 		if r.Keep {
 			rec.Allowed, err = s.keeping(rec.Allowed, r.Plan)
 		}
@@ -270,6 +280,8 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 		done, err = mgr.resetPeriod(ctx, &s, &r)
 	case action == api.KeyReset && s.caller.Rule != nil:
 		done, err = mgr.resetCaller(ctx, &s)
+	case action == api.KeyReset && s.entry.Stated:
+		done, err = mgr.resetStated(ctx, &s, rec)
 	case action == api.KeyReset:
 		mgr.logResets(&s) // the one that is being replaced
 		done, err = mgr.write(ctx, rec)
@@ -348,7 +360,7 @@ func (mgr *Manager) List(name, after string) (api.Overrides, error) {
 			return api.Overrides{}, refuse(web.ErrInvalid, "after must be the field next of the page before")
 		}
 	}
-	limits, page := mgr.catalog(), api.Overrides{Overrides: []api.Override{}, Most: overrides.MaxActive}
+	limits, page := mgr.clusterCatalog(context.Background(), name), api.Overrides{Overrides: []api.Override{}, Most: overrides.MaxActive}
 	if !limits.empty() && !mgr.Ready() { // an incomplete list would look like the complete one
 		return page, errStarting
 	}

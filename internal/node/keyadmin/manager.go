@@ -8,6 +8,7 @@
 //   - handlers.go, subject.go, amounts.go: the admin API, and resolving the key that a request
 //     names
 //   - catalog.go, ratelimit.go: the rules of ratelimit listeners, which are managed like key limits
+//   - stated.go: the limits that callers of the limit API have stated at any node
 //   - kind.go, file.go: overrides on disk and in snapshots
 //   - resets.go, void.go: ending resets, and reporting overrides that have no effect
 //   - period.go: resetting one period
@@ -59,6 +60,7 @@ type Deps struct {
 	Gaps          durable.Gaps
 
 	Limits     func() *keylimit.Limits
+	NoLimits   func() *keylimit.Limits // see keylimits.Keys.NoLimits; called only if Limits returns nil
 	Sums       func() *keylimit.Sums
 	RateLimits func() []*ratelimit.Service
 	Tenants    func() config.KnownTenants
@@ -88,6 +90,7 @@ type Manager struct {
 	file     file
 
 	traffic    traffic
+	stated     statedUses
 	monthQuery query[monthRequest, monthResponse]
 	usedQuery  query[[]replication.Request, []int64]
 
@@ -118,6 +121,7 @@ func New(deps Deps) *Manager {
 	}
 	d.initTopQuery()
 	d.traffic.query = newQuery(&d.deps, trafficMethod, topTimeout, d.ownTraffic)
+	d.stated.query = newQuery(&d.deps, statedMethod, topTimeout, d.ownUses)
 	d.monthQuery = newQuery(&d.deps, monthMethod, monthTimeout, d.ownMonth)
 	d.usedQuery = newQuery(&d.deps, usedMethod, usedTimeout, d.ownUsed)
 	return d

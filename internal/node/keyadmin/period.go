@@ -34,9 +34,8 @@ func (mgr *Manager) resetPeriod(ctx context.Context, s *subject, r *api.KeyReque
 		return done, refuse(web.ErrInvalid, "nothing was reset: %s", formerUnknown)
 	}
 	// The charges of a request come first, because they also end a ban. The others cover all plans.
-	all, _ := s.entry.AppendCharges(nil, s.key, r.Plan, 0)
 	var charges []keylimit.Charge
-	for _, c := range append(all, s.entry.PossibleCharges(s.key, reset)...) {
+	for _, c := range append(s.charges(r.Plan), s.entry.PossibleCharges(s.key, reset)...) {
 		if inPeriod(c.Amount) && !slices.ContainsFunc(charges, func(earlier keylimit.Charge) bool { return earlier.ID == c.ID }) {
 			charges = append(charges, c)
 		}

@@ -99,8 +99,8 @@ func canEndReset(ctx context.Context, limits *keylimit.Limits, e *keylimit.Entry
 		return false
 	case e != nil && e.HasFormerScope(r.Scope):
 		return true
-	case e == nil || e.Scope() != r.Scope:
-		return age >= overrides.Retention // the limit may be added again
+	case e == nil || e.Scope() != r.Scope || e.Stated:
+		return age >= overrides.Retention // the limit may be added again, or be stated with other periods
 	}
 	key := keylimit.Key{ID: r.Key}
 	charges := append(e.PossibleCharges(key, 0), e.PossibleCharges(key, r.Number())...)

@@ -32,6 +32,9 @@ type subject struct {
 // current hash.
 func (mgr *Manager) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (subject, error) {
 	s, err := mgr.findSubject(ctx, action, r)
+	if err == nil && s.entry != nil && s.entry.Stated {
+		mgr.findStatements(ctx, &s)
+	}
 	if err == nil && s.entry != nil && s.entry.FormerHashes(s.key) != nil {
 		mgr.move(ctx, moveOf(s.entry, s.key))
 	}
@@ -48,7 +51,7 @@ func (s *subject) lacksFormerCounts() bool {
 // a fingerprint is accepted even if the limit has been removed.
 func (mgr *Manager) findSubject(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (s subject, err error) {
 	settled := mgr.deps.Settled()
-	s = subject{limits: mgr.catalog(), name: r.Name}
+	s = subject{limits: mgr.clusterCatalog(ctx, r.Name), name: r.Name}
 	s.entry, s.caller.Rule = s.limits.find(r.Name)
 	text := strings.TrimSpace(cmp.Or(r.Fingerprint, r.Key))
 	hash, isFingerprint := policy.ParseFingerprint(r.Name, text)
@@ -169,6 +172,9 @@ func (mgr *Manager) inUse(ctx context.Context, s *subject) bool {
 	if s.caller.Rule != nil {
 		hits, _, _ := s.caller.Count(ctx)
 		return hits > 0 || s.caller.Rule.ByHash(s.key.ID).Countable()
+	}
+	if s.entry.Stated {
+		return hasState(ctx, s.limits.keyLimits, s.charges(""))
 	}
 	charges := s.entry.PossibleCharges(s.key, 0)
 	if _, reset := s.entry.AllowedFor(s.key, ""); reset != 0 {

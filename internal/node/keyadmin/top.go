@@ -218,7 +218,7 @@ func (mgr *Manager) queryPeers(ctx context.Context) map[string][]part {
 
 // MostRefused implements web.KeyAdmin.
 func (mgr *Manager) MostRefused(ctx context.Context, name string, top int) (api.RefusedKeys, error) {
-	limits, out := mgr.catalog(), api.RefusedKeys{Minutes: RefusalMinutes, Nodes: 1, Limits: []api.LimitRefused{}}
+	limits, out := mgr.clusterCatalog(ctx, name), api.RefusedKeys{Minutes: RefusalMinutes, Nodes: 1, Limits: []api.LimitRefused{}}
 	if name != "" && limits.entry(name) == nil {
 		return out, limits.noSuchLimit()
 	}

@@ -237,11 +237,7 @@ func (k *Keys) publishLocked() {
 		notes = r.counter
 	}
 	k.service.SetNotes(notes)
-	days, _ := k.setting.Calendar.Load() // the epoch was validated
-	s := keylimit.Environment{Secret: current, Former: former, Calendar: days, Wall: time.Now, Registry: &k.registry}
-	if k.admin != nil {
-		s.Overrides, s.Refusals = k.admin, k.admin
-	}
+	s := k.environmentLocked(former)
 	k.service.SetStated(k.statedLocked(s))
 	switch r := k.running.Load(); {
 	case len(k.setting.Limits) == 0:
@@ -253,6 +249,30 @@ func (k *Keys) publishLocked() {
 		s.Counter = r.counter
 	}
 	k.service.Set(keylimit.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
+}
+
+// environmentLocked returns the environment of the limits, without a counter.
+func (k *Keys) environmentLocked(former *keylimit.Former) keylimit.Environment {
+	days, _ := k.setting.Calendar.Load() // the epoch was validated
+	env := keylimit.Environment{Secret: k.secrets.current().Value, Former: former, Calendar: days, Wall: time.Now, Registry: &k.registry}
+	if k.admin != nil {
+		env.Overrides, env.Refusals = k.admin, k.admin
+	}
+	return env
+}
+
+// NoLimits returns an empty set of limits, with which a node that only helps to count can read the
+// counts of its peers' callers. It returns nil while the node cannot count.
+func (k *Keys) NoLimits() *keylimit.Limits {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	r := k.running.Load()
+	if r == nil || !k.canCountLocked() {
+		return nil
+	}
+	env := k.environmentLocked(k.formerLocked())
+	env.Counter = r.counter
+	return keylimit.NewLimits(nil, env)
 }
 
 // statedLocked returns the limits that callers state, or nil if the node has no limit API or cannot

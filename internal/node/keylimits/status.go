@@ -82,7 +82,7 @@ func (k *Keys) report() *report {
 		r.Limits = append(r.Limits, c)
 	}
 	for _, e := range k.service.StatedForMetrics() {
-		c := api.KeyLimitCount{Name: e.Name, Default: e.Default.String() + " (stated by callers)", Requests: map[string]int64{}}
+		c := api.KeyLimitCount{Name: e.Name, Default: e.DescribeDefault() + " (stated by callers)", Requests: map[string]int64{}}
 		if e.Name == keylimit.OtherStated {
 			c.Default = "stated by callers"
 		}
