@@ -298,6 +298,9 @@ func (k *checker) admin() {
 	if a.ReadTokenFile != "" && a.TokenFile == "" {
 		k.Fault("admin.read_token_file", "has no effect: without admin.token_file, everybody may change everything", "set admin.token_file too")
 	}
+	if a.KeysTokenFile != "" && a.TokenFile == "" {
+		k.Fault("admin.keys_token_file", "has no effect: without admin.token_file, everybody may change everything", "set admin.token_file too")
+	}
 	for i, host := range a.Hosts {
 		if host == "" || strings.ContainsAny(host, ":/*, ") {
 			k.Fault(fmt.Sprintf("admin.hosts[%d]", i), fmt.Sprintf("%q is not a host name", host), "write each name in full, without scheme, port or path: subak.example.com")

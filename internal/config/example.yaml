@@ -99,6 +99,9 @@ admin:
   token_file: ""
   # File with read-only tokens, such as for Prometheus. Default empty: none.
   read_token_file: ""
+  # File with tokens that can also change, block and reset single keys of key limits,
+  # such as for support staff. Default empty: none.
+  keys_token_file: ""
   # true allows a non-loopback address without a token. Default false.
   insecure: false
   # Host names accepted without a token, in addition to IP addresses

@@ -26,7 +26,8 @@ func (c *Config) GuardedFiles() []GuardedFile {
 	files := append(slices.Clone(c.secretSources),
 		GuardedFile{Path: c.Gossip.KeyFile, Holds: "the gossip keys"},
 		GuardedFile{Path: c.Admin.TokenFile, Holds: "the admin tokens"},
-		GuardedFile{Path: c.Admin.ReadTokenFile, Holds: "the admin tokens for reading"})
+		GuardedFile{Path: c.Admin.ReadTokenFile, Holds: "the admin tokens for reading"},
+		GuardedFile{Path: c.Admin.KeysTokenFile, Holds: "the admin tokens for keys"})
 	for _, l := range c.Listeners {
 		if files = append(files, GuardedFile{Path: l.TLS.KeyFile, Holds: "a private key for TLS"}); l.Auth != nil {
 			list, _ := l.Auth.Read() // CheckKeyFiles reports an error

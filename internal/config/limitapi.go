@@ -35,7 +35,7 @@ func (k frontendChecker) limitAPI() {
 	case a.TokenFile == "" && !a.Listen.Loopback() && !k.Bad("limit_api.listen"):
 		k.Fault("limit_api.listen", fmt.Sprintf("%s is open to the network without a token, so anyone could spend or reset any limit", a.Listen),
 			"set limit_api.token_file to a file with the output of subak keygen, or listen on 127.0.0.1:7900 or a unix socket")
-	case a.TokenFile != "" && slices.Contains([]string{filepath.Clean(admin.TokenFile), filepath.Clean(admin.ReadTokenFile)}, filepath.Clean(a.TokenFile)):
+	case a.TokenFile != "" && slices.Contains([]string{filepath.Clean(admin.TokenFile), filepath.Clean(admin.ReadTokenFile), filepath.Clean(admin.KeysTokenFile)}, filepath.Clean(a.TokenFile)):
 		k.Fault("limit_api.token_file", "is a token file of the admin interface, which every caller could then use", "name another file, with another output of subak keygen")
 	}
 }

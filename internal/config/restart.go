@@ -21,7 +21,7 @@ func (c *Config) NeedRestart(next *Config) (paths []string) {
 		if s.path == "node.drain" || strings.HasPrefix(s.path, "access_log.") { // the frontends reload these
 			continue
 		}
-		if slices.Contains([]string{"gossip.keys", "gossip.key_file", "admin.token_file", "admin.read_token_file"}, s.path) {
+		if slices.Contains([]string{"gossip.keys", "gossip.key_file", "admin.token_file", "admin.read_token_file", "admin.keys_token_file"}, s.path) {
 			continue // a reload reads the secrets again
 		}
 		a, b := was.FieldByIndex(s.index), is.FieldByIndex(s.index)

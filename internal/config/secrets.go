@@ -17,6 +17,7 @@ type Secrets struct {
 	Keys           [][]byte // gossip keys of 32 bytes, in the operator's order; none = unencrypted
 	Tokens         []string // admin tokens; empty if none is required
 	ReadTokens     []string // read-only admin tokens
+	KeysTokens     []string // admin tokens that read, and change only single keys
 	LimitAPITokens []string
 	Warnings       []string // about lines that were skipped
 }
@@ -54,8 +55,13 @@ func (c *Config) Secrets() (Secrets, error) {
 		faults = append(faults, yamlfile.Origin{File: c.Admin.ReadTokenFile, Line: 1}.Fault("admin.read_token_file",
 			"has a token of admin.token_file, which may change everything", "write another output of subak keygen"))
 	}
+	s.KeysTokens = tokens("admin.keys_token_file", c.Admin.KeysTokenFile)
+	if slices.ContainsFunc(slices.Concat(s.Tokens, s.ReadTokens), func(t string) bool { return slices.Contains(s.KeysTokens, t) }) {
+		faults = append(faults, yamlfile.Origin{File: c.Admin.KeysTokenFile, Line: 1}.Fault("admin.keys_token_file",
+			"has a token of admin.token_file or admin.read_token_file, which would then allow more than it should", "write another output of subak keygen"))
+	}
 	s.LimitAPITokens = tokens("limit_api.token_file", c.LimitAPI.tokenFile())
-	if slices.ContainsFunc(slices.Concat(s.Tokens, s.ReadTokens), func(t string) bool { return slices.Contains(s.LimitAPITokens, t) }) {
+	if slices.ContainsFunc(slices.Concat(s.Tokens, s.ReadTokens, s.KeysTokens), func(t string) bool { return slices.Contains(s.LimitAPITokens, t) }) {
 		faults = append(faults, yamlfile.Origin{File: c.LimitAPI.TokenFile, Line: 1}.Fault("limit_api.token_file",
 			"has a token of the admin interface, which every caller could then use", "write another output of subak keygen"))
 	}
@@ -67,7 +73,7 @@ func (c *Config) Secrets() (Secrets, error) {
 
 // SecretFiles names the files that Secrets reads. Some names may be empty.
 func (c *Config) SecretFiles() []string {
-	return []string{c.Gossip.KeyFile, c.Admin.TokenFile, c.Admin.ReadTokenFile, c.LimitAPI.tokenFile()}
+	return []string{c.Gossip.KeyFile, c.Admin.TokenFile, c.Admin.ReadTokenFile, c.Admin.KeysTokenFile, c.LimitAPI.tokenFile()}
 }
 
 func readKeys(file string) (keys [][]byte, faults Faults) {

@@ -26,6 +26,21 @@ func TestEveryLineOfATokenFileCountsOrIsNamed(t *testing.T) {
 	}
 }
 
+func TestAKeysTokenIsNoOtherToken(t *testing.T) {
+	const admin, read, keys, caller = "0123456789abcdef-1", "0123456789abcdef-2", "0123456789abcdef-3", "0123456789abcdef-4"
+	c := Default()
+	c.Admin.TokenFile, c.Admin.ReadTokenFile, c.LimitAPI = write(t, admin), write(t, read), &LimitAPI{TokenFile: write(t, caller)}
+	for _, token := range []string{admin, read, keys, caller} {
+		c.Admin.KeysTokenFile = write(t, token)
+		if s, err := c.Secrets(); slices.Equal(s.KeysTokens, []string{token}) != (token == keys) {
+			t.Errorf("%s: got %v, %v", token, s.KeysTokens, err)
+		}
+	}
+	if _, err := Parse("x", []byte(small+"admin: {keys_token_file: /k}")); err == nil || !strings.Contains(err.Error(), "has no effect") {
+		t.Errorf("tokens for keys alone: got %v", err)
+	}
+}
+
 func TestAPlaceholderIsNoAdminToken(t *testing.T) {
 	const token = "0123456789abcdef"
 	for _, line := range []string{

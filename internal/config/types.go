@@ -222,6 +222,9 @@ type Admin struct {
 	// ReadTokenFile lists read-only tokens for metrics and status. It requires token_file. Default
 	// empty.
 	ReadTokenFile string `yaml:"read_token_file"`
+	// KeysTokenFile lists tokens for support staff. They allow what read-only tokens do, and also to
+	// set, block, unset and reset single keys of key limits. It requires token_file. Default empty.
+	KeysTokenFile string `yaml:"keys_token_file"`
 	// Insecure allows serving the admin interface to the network without a token, so anyone can
 	// freeze the node. Default false.
 	Insecure bool `yaml:"insecure" default:"false"`

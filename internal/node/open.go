@@ -104,7 +104,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	n.refreshStatus(n.turn()) // provides the status until the main loop runs
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
-			Listen: n.cfg.Admin.Listen.String(), Tokens: web.Tokens{Admin: secrets.Tokens, Read: secrets.ReadTokens}, Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
+			Listen: n.cfg.Admin.Listen.String(), Tokens: adminTokens(secrets), Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
 			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Manager, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {

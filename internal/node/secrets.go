@@ -23,13 +23,20 @@ func (n *Node) setSecrets(s config.Secrets) error {
 	if n.web == nil {
 		return err
 	}
-	if refused := n.web.SetTokens(web.Tokens{Admin: s.Tokens, Read: s.ReadTokens}); refused != nil {
+	if refused := n.web.SetTokens(adminTokens(s)); refused != nil {
 		return errors.Join(err, refused)
 	}
 	var stamp []byte
 	if len(s.Tokens) > 0 { // sort the tokens, since their order makes no difference
 		stamp = fmt.Append(nil, slices.Sorted(slices.Values(s.Tokens)), slices.Sorted(slices.Values(s.ReadTokens)))
 	}
+	if len(s.KeysTokens) > 0 { // without any, the stamp equals that of a release without such tokens
+		stamp = fmt.Append(stamp, slices.Sorted(slices.Values(s.KeysTokens)))
+	}
 	n.gossip.SetStamp(stamp)
 	return err
+}
+
+func adminTokens(s config.Secrets) web.Tokens {
+	return web.Tokens{Admin: s.Tokens, Read: s.ReadTokens, Keys: s.KeysTokens}
 }

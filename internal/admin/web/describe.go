@@ -56,6 +56,7 @@ func descriptions() map[string]Operation {
 		"/metrics": {ID: "getMetrics", Summary: "The metrics, for Prometheus", Text: plain},
 
 		"/v1/status":   {ID: "getStatus", Summary: "Readiness, alarms, members, budgets and traffic", Response: reflect.TypeFor[api.Status](), Query: page},
+		api.AccessPath: {ID: "getAccess", Summary: "What the request's token allows: read, keys or admin", Response: reflect.TypeFor[api.Access]()},
 		"/v1/shares":   {ID: "getShares", Summary: "The shares that this node enforces", Response: reflect.TypeFor[api.Shares]()},
 		"/v1/steering": {ID: "getSteering", Summary: "Backends, prices and every node's routes", Response: reflect.TypeFor[api.Steering]()},
 		"/v1/history":  {ID: "getHistory", Summary: "A budget's limit, shares and demand over the last minutes", Response: reflect.TypeFor[api.History](), Query: []Parameter{budget}},

@@ -3,6 +3,7 @@ package web
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -17,15 +18,19 @@ const (
 	probe      scope = iota // no token and any Host header: health checks
 	public                  // no token: the dashboard's files, which contain no data
 	private                 // any valid token, and no cross-origin requests
-	privileged              // like private, but read-only tokens are rejected
+	changesKey              // like private, but read-only tokens are rejected
+	privileged              // like private, but only admin tokens are accepted
 )
 
 // requiredScope returns the permission that a route requires. It is derived from the method and
 // path, so that a new route cannot accidentally accept read-only tokens. The admin token is
-// required for every private route other than a GET, except for the POSTs that only read keys. It
-// is also required for profiles, which slow the node and expose its command line, and for
-// snapshots, which contain the secrets used to hash keys.
+// required for every private route other than a GET, except for the POSTs that read keys or change
+// a single one. It is also required for profiles, which slow the node and expose its command line,
+// and for snapshots, which contain the secrets used to hash keys.
 func (rt *route) requiredScope() scope {
+	if slices.Contains([]string{api.KeySet.Path(), api.KeyBlock.Path(), api.KeyUnset.Path(), api.KeyReset.Path()}, rt.path) {
+		return changesKey
+	}
 	reads := rt.method == http.MethodGet || rt.path == api.KeyShow.Path() || rt.path == api.KeyUsagePath || rt.path == api.KeyUsageCSVPath
 	if rt.scope == private && (!reads || strings.HasPrefix(rt.path, "/debug/") || rt.path == api.SnapshotPath) {
 		return privileged

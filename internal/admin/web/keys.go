@@ -70,7 +70,7 @@ func (s *Server) serveKey(action api.KeyAction) http.HandlerFunc {
 		done, err := s.cfg.Keys.Change(r.Context(), action, request)
 		if done.Changed {
 			s.log.Warn("override of a key", "action", action, "name", done.Key.Name, "fingerprint", done.Key.Fingerprint,
-				"limit", done.Key.Limit, "period", request.Period, "seconds", request.Seconds, "note", request.Note, "from", r.RemoteAddr)
+				"limit", done.Key.Limit, "period", request.Period, "seconds", request.Seconds, "note", request.Note, "role", s.guard.tokens.Load().roleOf(r), "from", r.RemoteAddr)
 		}
 		writeResult(w, done, err, http.StatusServiceUnavailable)
 	}

@@ -2,8 +2,12 @@ package web
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/subak-io/subak/internal/model/api"
@@ -61,6 +65,49 @@ func TestTheReadTokenShowsKeysAndChangesNone(t *testing.T) {
 				t.Errorf("%s with the %s token: %v", action, token, err)
 			}
 		}
+	}
+}
+
+func TestTheKeysTokenAddsOnlyChangesOfKeysToTheReadToken(t *testing.T) {
+	s := serve(t, Config{Keys: someKeys{}, Tokens: Tokens{Admin: []string{"admin"}, Keys: []string{"keys"}, Read: []string{"read"}}}, &scripted{scene: fiveCities()})
+	send := func(method, path, token string) *http.Response {
+		r, _ := http.NewRequestWithContext(t.Context(), method, "http://"+s.Addr()+path, strings.NewReader("{}"))
+		r.Header.Set("Authorization", "Bearer "+token)
+		r.Close = true
+		res, err := http.DefaultClient.Do(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return res
+	}
+	var added, denied []string
+	for _, route := range s.routes() {
+		status := func(token string) int {
+			res := send(route.method, route.path, token)
+			res.Body.Close()
+			return res.StatusCode
+		}
+		if keys := status("keys"); keys == http.StatusForbidden {
+			denied = append(denied, route.path)
+		} else if keys != status("read") {
+			added = append(added, fmt.Sprint(route.path, " ", keys))
+		}
+	}
+	if got, want := strings.Join(added, ", "), "/v1/keys/set 200, /v1/keys/block 200, /v1/keys/unset 200, /v1/keys/reset 200"; got != want {
+		t.Errorf("the token adds %s, want %s", got, want)
+	}
+	for _, path := range []string{api.SnapshotPath, api.SnapshotRestorePath, applyPath, api.CorrectPath, "/v1/freeze", "/debug/pprof/cmdline"} {
+		if !slices.Contains(denied, path) {
+			t.Errorf("the token allows %s", path)
+		}
+	}
+	for _, role := range []string{"read", "keys", "admin"} {
+		res := send(http.MethodGet, api.AccessPath, role)
+		var access api.Access
+		if err := json.NewDecoder(res.Body).Decode(&access); err != nil || string(access.Role) != role {
+			t.Errorf("the %s token has the role %q: %v", role, access.Role, err)
+		}
+		res.Body.Close()
 	}
 }
 

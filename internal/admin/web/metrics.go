@@ -10,7 +10,7 @@ import (
 type metrics struct {
 	streams        prometheus.Gauge
 	streamsClosed  *prometheus.CounterVec // by reason: slow, limit
-	refused        *prometheus.CounterVec // by reason: host, origin, token, read-only, connections
+	refused        *prometheus.CounterVec // by reason: host, origin, token, read-only, keys-only, connections
 	budgetsDropped prometheus.Counter
 }
 

@@ -29,6 +29,7 @@ func (s *Server) routes() []route {
 		{"/{$}", http.MethodGet, public, serveFile("index.html")},
 		{"/ui/{file}", http.MethodGet, public, func(w http.ResponseWriter, r *http.Request) { serveFile(r.PathValue("file"))(w, r) }},
 		{"/v1/status", http.MethodGet, private, s.serveStatus},
+		{api.AccessPath, http.MethodGet, private, s.serveAccess},
 		{"/v1/shares", http.MethodGet, private, s.serveShares},
 		{"/v1/steering", http.MethodGet, private, s.serveSteering},
 		{"/v1/events", http.MethodGet, private, s.serveEvents},

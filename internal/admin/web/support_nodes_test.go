@@ -23,6 +23,7 @@ import (
 const (
 	markupKey  = "<img src=x onerror=alert(1)>"
 	adminToken = "admin-0123456789abcdef"
+	keysToken  = "keys-0123456789abcdef"
 	readToken  = "read-0123456789abcdef"
 
 	paidAPI = `
@@ -30,7 +31,7 @@ cluster: {name: shop, state: new}
 node: {name: n%d, key_wait: 1s}
 nodes: [{name: n0}, {name: n1}, {name: n2}]
 gossip: {listen: %q, seeds: ["%s"]}
-admin: {listen: %q, token_file: %q, read_token_file: %q}
+admin: {listen: %q, token_file: %q, read_token_file: %q, keys_token_file: %q}
 listeners: [{name: edge, listen: %q, check: {enabled: true}, trusted_peers: [127.0.0.1/32]}]
 key_limits:
   - {name: plans, per: {header: X-Org}, limit: [10/s, 5/month], plans: {header: X-Plan, limits: {pro: [1000/s, 20/month]}}}
@@ -64,7 +65,7 @@ func TestSupportHelpsARefusedCustomerOfRealNodes(t *testing.T) {
 	ports, err := rig.FreePorts("127.0.0.1", 9)
 	must(t, err)
 	gossip, admin, edge, dir := ports[:3], ports[3:6], ports[6:], t.TempDir()
-	for _, token := range []string{adminToken, readToken} {
+	for _, token := range []string{adminToken, readToken, keysToken} {
 		must(t, os.WriteFile(filepath.Join(dir, token), []byte(token), 0o600))
 	}
 	log, err := os.Create(filepath.Join(dir, "log"))
@@ -75,7 +76,7 @@ func TestSupportHelpsARefusedCustomerOfRealNodes(t *testing.T) {
 	defer stopLast()
 	stopped := make(chan struct{}, len(admin))
 	for i, ctx := range []context.Context{t.Context(), t.Context(), last} {
-		cfg, err := config.Parse("subak.yaml", fmt.Appendf(nil, paidAPI, i, gossip[i], strings.Join(gossip, `","`), admin[i], filepath.Join(dir, adminToken), filepath.Join(dir, readToken), edge[i]))
+		cfg, err := config.Parse("subak.yaml", fmt.Appendf(nil, paidAPI, i, gossip[i], strings.Join(gossip, `","`), admin[i], filepath.Join(dir, adminToken), filepath.Join(dir, readToken), filepath.Join(dir, keysToken), edge[i]))
 		must(t, err)
 		running.Go(func() {
 			if err := node.Run(ctx, cfg, node.Options{Log: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))}); err != nil {
@@ -102,7 +103,7 @@ func TestSupportHelpsARefusedCustomerOfRealNodes(t *testing.T) {
 			t.Errorf("got %s, want %s", got, pattern)
 		}
 	}
-	web.SupportCase{URL: "http://" + admin[0], AdminToken: adminToken, ReadToken: readToken, Key: markupKey, StopNode: func() string {
+	web.SupportCase{URL: "http://" + admin[0], KeysToken: keysToken, ReadToken: readToken, Key: markupKey, StopNode: func() string {
 		export(`^200 key,month,used.*\n`+regexp.QuoteMeta(markupKey)+`,[\d-]+,\d\d+,requests,.*\n'=1\+1,[\d-]+,0,`, markupKey+"\r\n=1+1\r\n")
 		stopLast()
 		<-stopped

@@ -12,7 +12,7 @@ import (
 // SupportCase drives the dashboard of real nodes as a support engineer would. Package node imports
 // this package, so the test that starts the nodes is in package web_test.
 type SupportCase struct {
-	URL, AdminToken, ReadToken string
+	URL, KeysToken, ReadToken string
 	// Key is on the plan pro, has used up its 20/month, and keeps sending requests.
 	Key      string
 	StopNode func() (name string)
@@ -43,17 +43,24 @@ func (c SupportCase) Run(t *testing.T) {
 	b.waitForText("#key-why", "Refused: 20/month is used up")
 	b.waitForText("#key-facts", "Refusals in the last 5 minutes")
 	fingerprint := b.text("#key-id")
-	fill("#key-amount", "1M/month")
-	b.waitForText("#key-error", "this token only reads")
+	wantButtons := func(want string) {
+		t.Helper()
+		const shown = `[...document.querySelectorAll('header button, #key button')].filter(b => b.checkVisibility()).map(b => b.textContent).join()`
+		if got := evaluate[string](b, shown); got != want {
+			t.Errorf("the page offers %s, want %s", got, want)
+		}
+	}
+	wantButtons("Sign out,Close")
 	b.screenshot("key-refused")
 
 	b.do(chromedp.Click("#sign-out"))
-	fill("#token", c.AdminToken)
+	fill("#token", c.KeysToken)
 	fill("#key-text", c.Key)
 	b.waitForText("#key-title", c.Key)
 	b.waitForText("#key-id", fingerprint)
 	choosePro()
 	b.waitForText("#key-why", "Refused: 20/month")
+	wantButtons("Sign out,Close,Reset,Reset,Set limit,Block,Reset all")
 	b.do(chromedp.SendKeys("#key-note", "<b>ticket 7"))
 	fill("#key-amount", "1M/month")
 	b.waitForText("#key-facts", "1000/s and 1000000/month, by an override")
@@ -85,5 +92,5 @@ func (c SupportCase) Run(t *testing.T) {
 	if strings.Contains(kept, "onerror") || !strings.Contains(kept, "v1/keys/show") {
 		t.Errorf("the key is in a URL or in storage, or no URL was recorded: %s", kept)
 	}
-	b.expectNoErrors("401", "403")
+	b.expectNoErrors("401")
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/subak-io/subak/internal/base/bearer"
+	"github.com/subak-io/subak/internal/model/api"
 )
 
 // Tokens are the bearer tokens of the admin interface. Several are valid at once, so that
@@ -14,27 +15,50 @@ type Tokens struct {
 	Admin []string
 	// Read tokens grant access to the read-only routes.
 	Read []string
+	// Keys tokens grant access to the read-only routes, and to those that change a single key.
+	Keys []string
 }
 
 // tokenHashes holds the tokens in the form in which they are compared.
-type tokenHashes struct{ admin, read bearer.Tokens }
+type tokenHashes struct{ admin, keys, read bearer.Tokens }
 
-func (t Tokens) hashes() *tokenHashes { return &tokenHashes{bearer.New(t.Admin), bearer.New(t.Read)} }
+func (t Tokens) hashes() *tokenHashes {
+	return &tokenHashes{bearer.New(t.Admin), bearer.New(t.Keys), bearer.New(t.Read)}
+}
 
 // open reports whether no token is needed.
 func (t *tokenHashes) open() bool { return len(t.admin) == 0 }
 
-// authorize returns nil if the request's token grants access to routes with scope s.
-func (t *tokenHashes) authorize(r *http.Request, s scope) *refusal {
+// roleOf returns the role of the request's token, or "" if it has no valid one.
+func (t *tokenHashes) roleOf(r *http.Request) api.Role {
 	switch {
 	case t.open() || t.admin.Authorize(r):
-		return nil
-	case !t.read.Authorize(r):
+		return api.RoleAdmin
+	case t.keys.Authorize(r):
+		return api.RoleKeys
+	case t.read.Authorize(r):
+		return api.RoleRead
+	}
+	return ""
+}
+
+// authorize returns nil if the request's token grants access to routes with scope s.
+func (t *tokenHashes) authorize(r *http.Request, s scope) *refusal {
+	switch role := t.roleOf(r); {
+	case role == "":
 		return &refusal{http.StatusUnauthorized, "token", "a valid token is needed: send Authorization: Bearer TOKEN"}
-	case s == privileged:
+	case role == api.RoleRead && s == changesKey:
+		return &refusal{http.StatusForbidden, "read-only", "this token only reads: use one from admin.keys_token_file or admin.token_file"}
+	case role == api.RoleRead && s == privileged:
 		return &refusal{http.StatusForbidden, "read-only", "this token only reads: use one from admin.token_file"}
+	case role == api.RoleKeys && s == privileged:
+		return &refusal{http.StatusForbidden, "keys-only", "this token only reads and changes single keys: use one from admin.token_file"}
 	}
 	return nil
+}
+
+func (s *Server) serveAccess(w http.ResponseWriter, r *http.Request) {
+	reply(w, http.StatusOK, api.Access{Role: s.guard.tokens.Load().roleOf(r)})
 }
 
 // SetTokens replaces the tokens, which ends the event streams that use a removed token. It fails if

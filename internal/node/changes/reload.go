@@ -183,7 +183,7 @@ func (r *Reloader) applySecrets(cfg *config.Config) error {
 	if err != nil {
 		r.deps.Log.Error("reload: keys or tokens stay as they are", "err", err)
 	} else if len(s.Keys)+len(s.Tokens) > 0 {
-		r.deps.Log.Info("reload: keys and tokens are as in the files", "keys", len(s.Keys), "tokens", len(s.Tokens), "read_tokens", len(s.ReadTokens))
+		r.deps.Log.Info("reload: keys and tokens are as in the files", "keys", len(s.Keys), "tokens", len(s.Tokens), "read_tokens", len(s.ReadTokens), "keys_tokens", len(s.KeysTokens))
 	}
 	return err
 }

@@ -81,6 +81,7 @@ async function start() {
   const wanted = (new URLSearchParams(location.hash.slice(1)).get('budget') ?? '').slice(0, 256);
   try {
     keep(await get('v1/status', { ...budgets.page, budget: wanted }));
+    showRole((await get('v1/access')).role);
   } catch (error) {
     if (error instanceof Refused && error.status === 401) {
       askToken(token.get() ? 'This token is not accepted.' : '');
@@ -93,12 +94,19 @@ async function start() {
   }
   byId('login').hidden = true;
   byId('main').hidden = false;
-  byId('freeze').hidden = false;
   byId('sign-out').hidden = !token.get();
   state.lastData = performance.now();
   const all = (state.status.budgets ?? []).map((b) => b.name);
   choose(all.includes(wanted) ? wanted : all[0] ?? '');
   render();
+}
+
+// showRole offers only the actions that the token allows. The node checks each request anyway.
+function showRole(role) {
+  byId('freeze').hidden = role !== 'admin';
+  byId('role').hidden = role === 'admin';
+  text(byId('role'), role === 'keys' ? 'Keys only' : 'Read-only');
+  key.allowChanges(role !== 'read');
 }
 
 function askToken(message) {
@@ -108,6 +116,7 @@ function askToken(message) {
   state.status = null;
   byId('main').hidden = true;
   byId('freeze').hidden = true;
+  byId('role').hidden = true;
   byId('sign-out').hidden = true;
   byId('frozen').hidden = true;
   byId('login').hidden = false;

@@ -9,6 +9,7 @@ let subject = null; // {name, key} or {name, fingerprint}
 let version = 0; // incremented when responses in flight become outdated
 let loading = false;
 let limits = [];
+let mayChange = false;
 let confirmed = null; // the change that the dialog asks about
 
 function options(select, pairs) {
@@ -19,6 +20,13 @@ function options(select, pairs) {
 export function offer(all) {
   limits = all;
   options(byId('key-limit'), limits.map((l) => [l.name, name(l.name)]));
+}
+
+// allowChanges shows or hides everything that changes a key.
+export function allowChanges(allowed) {
+  mayChange = allowed;
+  byId('key-set').hidden = !allowed;
+  byId('key-read-only').hidden = allowed;
 }
 
 export function close() {
@@ -75,15 +83,17 @@ function judge(k, plan) {
     const why = `${names(spent.map((a) => a.amount))} is used up. The next request passes in ${wait(Math.max(...spent.map((a) => a.retry_seconds ?? 0)))}.`;
     return k.plans && !plan ? ['warn', `${refused} if it has no plan: ${why}`] : ['bad', `${refused}: ${why}`];
   }
+  const ignored = k.overrides?.find((o) => o.void && k.source === 'override');
+  if (ignored) return ['warn', `Unknown: the override has no effect, because ${ignored.void}.`];
   if (k.slots && k.slots.used >= k.slots.most) return ['bad', `${refused}: all its slots for concurrent requests are in use.`];
   const unknown = k.amounts.find((a) => a.left < 0) ?? (k.slots && k.slots.used === undefined && {});
   if (unknown) return ['warn', `Unknown: ${unknown.unknown ?? 'the node that counts this key did not answer'}.`];
-  if (k.unused) return ['idle', 'This key has no count. If it should be in use, check its spelling and the limit.'];
+  if (k.unused) return ['idle', `This key has no count. If it should be in use, check its spelling and the limit.${k.stated ? ' A library adds its prefix to a key, as in rl:alice.' : ''}`];
   return ['ok', k.plans && !plan ? 'Within the default limit now.' : 'Within its limit now.'];
 }
 
 function facts(k, plan) {
-  const source = { override: 'by an override', keys: 'by its entry in the configuration', plan: `by the plan ${name(plan)}`, default: 'the default' }[k.source];
+  const source = { override: 'by an override', keys: 'by its entry in the configuration', plan: `by the plan ${name(plan)}`, default: k.stated ? 'stated by callers' : 'the default' }[k.source];
   const when = (time) => new Date(time).toLocaleString();
   const refusals = limits.find((l) => l.name === k.name)?.keys.find((other) => other.fingerprint === k.fingerprint)?.refusals;
   return [
@@ -108,7 +118,7 @@ function draw(k) {
   text(byId('key-why').lastElementChild, why);
   keyed(byId('key-facts'), facts(k, plan), (line) => line, () => el('li'), text);
   byId('key-amounts').parentElement.hidden = !k.amounts.length;
-  keyed(byId('key-amounts'), k.amounts, (a) => a.amount, createAmount, updateAmount);
+  keyed(byId('key-amounts'), k.amounts.map((a, i) => ({ ...a, row: `${i} ${a.amount}` })), (a) => a.row, createAmount, updateAmount);
   byId('key-unset').hidden = k.source !== 'override';
   text(byId('key-unset'), k.limit === 'blocked' ? 'Unblock' : 'Remove override');
   byId('key-block').hidden = k.limit === 'blocked';
@@ -124,6 +134,7 @@ function createAmount(a) {
 function updateAmount(tr, a) {
   const units = (n) => (!(n >= 0) ? '?' : a.unit === 'USD' ? `$${(n / 1e6).toLocaleString('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 6 })}` : grouped(n));
   [units(a.used), units(a.left), a.renews_seconds ? span(1000 * a.renews_seconds) : '\u2013'].forEach((value, i) => text(tr.children[i + 1], value));
+  tr.querySelector('button').hidden = !mayChange;
   attr(tr.children[2], 'data-level', a.left === 0 ? 'hot' : null);
 }
 

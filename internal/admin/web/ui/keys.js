@@ -44,7 +44,7 @@ function draw(refused, traffic) {
   key.offer(limits);
   const silent = [...new Set([...refused.missing ?? [], ...traffic.missing ?? []])];
   const missing = silent.length ? `No answer from ${names(silent)} (unreachable, or of an older release), so the figures are too low. ` : '';
-  text(byId('keys-note'), `${missing}A key that may be a secret is shown by its fingerprint. Select a key to see or change it.`);
+  text(byId('keys-note'), `${missing}A key that may be a secret is shown by its fingerprint. Select a key for its details.`);
   const [first] = limits.filter((l) => l.total).sort((a, b) => total(b, 'refused') - total(a, 'refused') || total(b, 'admitted') - total(a, 'admitted'));
   summary = first ? `${name(first.name)}: ${grouped(total(first, 'admitted'))} admitted, ${grouped(total(first, 'refused'))} ${first.shadow ? 'would be ' : ''}refused in the last 5 minutes` : '';
 }
