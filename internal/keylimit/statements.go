@@ -103,13 +103,17 @@ func (s *servedStatements) add(id uint64, use StatedUse) *servedStatement {
 	return added
 }
 
-// keyCalls records when a key last came with a statement. Each pair has one possible slot, which a
-// later pair may overwrite. A slot has 32 bits of the pair's hash, and the time in Unix seconds.
+// keyCalls records when a key last came with a statement. Each pair has two possible slots, and
+// overwrites the older one. A slot has 32 bits of the pair's hash, and the time in Unix seconds.
 type keyCalls [keyCallSlots]atomic.Uint64
 
 func (t *keyCalls) slot(key, statement uint64) (slot *atomic.Uint64, check uint64) {
 	hash := scramble(key + statement)
-	return &t[hash%keyCallSlots], hash >> 32 << 32
+	slot, other, check := &t[hash%keyCallSlots], &t[hash%keyCallSlots^1], hash>>32<<32
+	if a, b := slot.Load(), other.Load(); a>>32<<32 != check && (b>>32<<32 == check || uint32(b) < uint32(a)) {
+		slot = other
+	}
+	return slot, check
 }
 
 func (t *keyCalls) record(key, statement uint64, now int64) {

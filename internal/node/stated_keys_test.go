@@ -119,4 +119,14 @@ func TestAnyNodeShowsEachCountOfALibrarysKey(t *testing.T) {
 	if !b.callAPI("limit", moving).Allowed {
 		t.Error("the raised limit has no effect")
 	}
+
+	// A node keeps only its last statements, and so loses the record of which one this key had.
+	count(a, "old", "1/60000s", 1)
+	for i := range 32 {
+		count(a, "new", fmt.Sprintf("%d/60000s", 2+i), 1)
+	}
+	eventually(t, "the key's limit is shown as uncertain", func() bool {
+		got := countsOf(a, "express", "old")
+		return strings.Contains(got, "; 1 of ") && strings.Contains(got, "/1000min or ") && strings.HasSuffix(got, "left -1")
+	})
 }

@@ -65,7 +65,8 @@ type compiled struct {
 	stated  limit // the template for limits that callers state, which differ only in their Entry
 	service *keylimit.Service
 
-	statusWaiters atomic.Int64 // see Check.payAfterStatus
+	// StatusWaiters counts the requests that wait for a status at a frontend without a wait queue.
+	StatusWaiters atomic.Int64
 }
 
 type limit struct {

@@ -1,6 +1,7 @@
 package keycheck
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -26,6 +27,15 @@ func (h *Check) AwaitsStatus() bool {
 	return h != nil && slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return c.Refuses() }) &&
 		!slices.ContainsFunc(h.charges, func(c keylimit.Charge) bool { return c.Refuses() && !c.AwaitsStatus() })
 }
+
+// PayAgain repeats a Pay that was refused.
+func (h *Check) PayAgain(ctx context.Context) bool {
+	h.charges = h.charges[:0]
+	return h.Pay(ctx)
+}
+
+// GiveUp records a refusal that Pay has left unrecorded because of WaitsForStatus.
+func (h *Check) GiveUp() { h.report(false) }
 
 // lastsUntilSettled reports whether a charge is a hold at a frontend that sees the response.
 func lastsUntilSettled(c *keylimit.Charge) bool { return c.IsSlot() || len(c.Entry.CountStatus) > 0 }

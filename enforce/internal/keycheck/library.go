@@ -2,9 +2,7 @@ package keycheck
 
 import (
 	"context"
-	"math/rand/v2"
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/match"
@@ -26,37 +24,6 @@ func (h *Check) PayFor(ctx context.Context, r keyapi.Request) (result keyapi.Res
 	} else {
 		h.HoldFor = RenewedTTL
 	}
-	if h.WaitsForStatus = true; h.Pay(ctx) {
-		return h.Result(), true
-	}
-	ok = h.AwaitsStatus() && h.payAfterStatus(ctx)
+	ok = h.Pay(ctx)
 	return h.Result(), ok
-}
-
-const (
-	// maxStatusWaiters bounds the requests that wait in payAfterStatus, and so the load of their
-	// attempts on the keys' owners.
-	maxStatusWaiters = 1024
-	// maxStatusPoll bounds the time between the attempts of such a request.
-	maxStatusPoll = 200 * time.Millisecond
-)
-
-// payAfterStatus repeats Pay for up to StatusWait, while only requests without a status refuse this
-// one. Middleware has no wait queue, so the requests are admitted in no particular order.
-func (h *Check) payAfterStatus(ctx context.Context) bool {
-	waiters := h.statusWaiters.Add(1)
-	defer h.statusWaiters.Add(-1)
-	wait, cancel := context.WithTimeout(ctx, StatusWait)
-	defer cancel()
-	for delay := holdPollInterval; waiters <= maxStatusWaiters && wait.Err() == nil; delay = min(2*delay, maxStatusPoll) {
-		select {
-		case <-time.After(delay/2 + rand.N(delay/2)): // at random, or each round would admit only one batch
-			if h.charges = h.charges[:0]; h.Pay(ctx) || !h.AwaitsStatus() {
-				return h.ok
-			}
-		case <-wait.Done():
-		}
-	}
-	h.report(false)
-	return false
 }

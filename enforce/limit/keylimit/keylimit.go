@@ -46,7 +46,7 @@ func New(service *keylimit.Service, done <-chan struct{}) *Limits {
 // Open starts the key limit checks of one request. It is for use by httplimit and grpclimit.
 func (l *Limits) Open() keyapi.Check {
 	if check := l.checker.Open(); check != nil {
-		return check
+		return waitingCheck{check}
 	}
 	return nil
 }
