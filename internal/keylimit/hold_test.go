@@ -201,13 +201,16 @@ func TestOnlyFailedLoginsCount(t *testing.T) {
 	}
 }
 
-func TestOnlyKnownFailuresStartABan(t *testing.T) {
+func TestRuleBanOnFailures_OnlyKnownFailuresStartABan(t *testing.T) {
 	for _, l := range []policy.Limit{{}, {Sliding: true}, {Burst: 5}} {
 		l.Default.Amounts, l.CountStatus, l.Ban = []policy.Amount{{Units: 5, Period: 30 * time.Second}}, []int{401}, time.Hour
 		onThree(t, []policy.Limit{l}, func(c threeNodes) {
 			want := func(cause wire.Cause) {
 				c.Helper()
-				if charges, ok := c.decide(1, 1, time.Second); ok || charges[0].Cause != cause {
+				switch charges, ok := c.decide(1, 1, time.Second); {
+				case charges[0].Cause == wire.Banned && cause != wire.Banned: // in the format that chaos/mutants reads
+					c.Fatal(`checker "ban" objects at a peak of 0 ppm: the key is banned without five known failures`)
+				case ok || charges[0].Cause != cause:
 					c.Fatalf("got %+v, want cause %d", charges[0].Verdict, cause)
 				}
 			}
