@@ -64,6 +64,9 @@ type compiled struct {
 	limits  []limit
 	stated  limit // the template for limits that callers state, which differ only in their Entry
 	service *keylimit.Service
+
+	// StatusWaiters counts the requests that wait for a status at a frontend without a wait queue.
+	StatusWaiters atomic.Int64
 }
 
 type limit struct {

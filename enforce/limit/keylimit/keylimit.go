@@ -46,7 +46,7 @@ func New(service *keylimit.Service, done <-chan struct{}) *Limits {
 // Open starts the key limit checks of one request. It is for use by httplimit and grpclimit.
 func (l *Limits) Open() keyapi.Check {
 	if check := l.checker.Open(); check != nil {
-		return check
+		return waitingCheck{check}
 	}
 	return nil
 }
@@ -134,7 +134,8 @@ func (d Decision) SetStatus(status int) {
 }
 
 // Done ends the work, and frees its slot in a limit with concurrent. If no status was set, the call
-// stays charged. Done may be called on any Decision, and more than once.
+// stays charged, but leads to no ban under count_status. Done may be called on any Decision, and more
+// than once.
 func (d Decision) Done() {
 	if d.holds != nil {
 		d.holds.End()
