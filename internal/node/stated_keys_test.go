@@ -52,7 +52,7 @@ func TestAnyNodeShowsEachCountOfALibrarysKey(t *testing.T) {
 	})
 	count := func(l *testNode, key, limit string, calls int) (allowed bool) {
 		for range calls {
-			reply := l.callAPI("limit", fmt.Sprintf(`{"name":"express","key":%q,"limit":%q,"count_refused":true}`, key, limit))
+			reply := l.callAPI("limit", fmt.Sprintf(`{"name":"express-rate-limit","key":%q,"limit":%q,"count_refused":true}`, key, limit))
 			if allowed = reply.Allowed; reply.status != http.StatusOK {
 				t.Fatalf("a call gets %+v", reply)
 			}
@@ -81,8 +81,8 @@ func TestAnyNodeShowsEachCountOfALibrarysKey(t *testing.T) {
 	count(b, "rl:alice", "50/86400s", 1)
 	count(a, "api:bob", "100/3600s", 4)
 	count(a, "rl:alice", "1000000000000/7200s", 3)
-	want("express", "rl:alice", "2/hour and ?/2h and 50/24h; 3 of 2/hour, left 0; 3 of ?/2h, left -1; 1 of 50/24h, left 49")
-	want("express", "api:bob", "100/hour; 4 of 100/hour, left 96")
+	want("express-rate-limit", "rl:alice", "2/hour and ?/2h and 50/24h; 3 of 2/hour, left 0; 3 of ?/2h, left -1; 1 of 50/24h, left 49")
+	want("express-rate-limit", "api:bob", "100/hour; 4 of 100/hour, left 96")
 	eventually(t, "the dashboard of c lists the name", func() bool {
 		refused, _ := c.client().RefusedKeys(t.Context(), "", 1)
 		traffic, _ := c.client().KeyTraffic(t.Context())
@@ -90,23 +90,38 @@ func TestAnyNodeShowsEachCountOfALibrarysKey(t *testing.T) {
 			len(traffic.Limits) == 1 && traffic.Limits[0].Total == api.Decisions{Admitted: 10, Refused: 1}
 	})
 
-	err := change(api.KeySet, api.KeyRequest{Name: "express", Key: "rl:alice", Limit: []string{"9/hour"}, Keep: true})
+	err := change(api.KeySet, api.KeyRequest{Name: "express-rate-limit", Key: "rl:alice", Limit: []string{"9/hour"}, Keep: true})
 	if no, _ := errors.AsType[*api.Refused](err); no == nil || no.Status != http.StatusBadRequest || !strings.Contains(err.Error(), "a limit of their own") {
 		t.Errorf("setting an amount that the library ignores: %v", err)
 	}
-	if err := change(api.KeyReset, api.KeyRequest{Name: "express", Key: "rl:alice", Period: "hour"}); err != nil || !count(a, "rl:alice", "2/3600s", 1) {
+	if err := change(api.KeyReset, api.KeyRequest{Name: "express-rate-limit", Key: "rl:alice", Period: "hour"}); err != nil || !count(a, "rl:alice", "2/3600s", 1) {
 		t.Errorf("the key is still refused after the reset of one period: %v", err)
 	}
-	want("express", "rl:alice", "2/hour and ?/2h and 50/24h; 1 of 2/hour, left 1; 3 of ?/2h, left -1; 1 of 50/24h, left 49")
-	if err := errors.Join(change(api.KeyReset, api.KeyRequest{Name: "express", Key: "rl:alice"}), change(api.KeyBlock, api.KeyRequest{Name: "express", Key: "api:bob"})); err != nil {
+	want("express-rate-limit", "rl:alice", "2/hour and ?/2h and 50/24h; 1 of 2/hour, left 1; 3 of ?/2h, left -1; 1 of 50/24h, left 49")
+	if err := errors.Join(change(api.KeyReset, api.KeyRequest{Name: "express-rate-limit", Key: "rl:alice"}), change(api.KeyBlock, api.KeyRequest{Name: "express-rate-limit", Key: "api:bob"})); err != nil {
 		t.Fatal(err)
 	}
-	want("express", "rl:alice", "2/hour and ?/2h and 50/24h; 0 of 2/hour, left 2; 0 of ?/2h, left -1; 0 of 50/24h, left 50")
-	want("express", "api:bob", "blocked")
+	want("express-rate-limit", "rl:alice", "2/hour and ?/2h and 50/24h; 0 of 2/hour, left 2; 0 of ?/2h, left -1; 0 of 50/24h, left 50")
+	want("express-rate-limit", "api:bob", "blocked")
 	eventually(t, "c lists both overrides as effective", func() bool {
 		list, _ := c.client().Overrides(t.Context(), "")
 		return len(list.Overrides) == 2 && list.Overrides[0].Void+list.Overrides[1].Void == ""
 	})
+
+	// A program may use count_refused under a name of its own, and act on the decision.
+	const own = `{"name":"own","key":"dave","limit":"1/3600s","count_refused":true}`
+	b.callAPI("limit", own)
+	want("own", "dave", "1/hour; 1 of 1/hour, left 0")
+	if err := change(api.KeySet, api.KeyRequest{Name: "own", Key: "dave", Limit: []string{"9/hour"}}); err != nil {
+		t.Fatal(err)
+	}
+	want("own", "dave", "9/hour; 1 of 9/hour, left 8")
+	if !b.callAPI("limit", own).Allowed {
+		t.Error("the raised limit has no effect on a direct caller")
+	}
+	if list, _ := c.client().Overrides(t.Context(), "own"); len(list.Overrides) != 1 || !strings.Contains(list.Overrides[0].Void, "count_refused") {
+		t.Errorf("the override has no caution: %+v", list.Overrides)
+	}
 
 	// A moving window is decided by the node, so its amount can be set.
 	const moving = `{"name":"limits","key":"LIMITS:carol/1/1/hour","limit":"1/3600s","window":"sliding"}`
@@ -126,7 +141,7 @@ func TestAnyNodeShowsEachCountOfALibrarysKey(t *testing.T) {
 		count(a, "new", fmt.Sprintf("%d/60000s", 2+i), 1)
 	}
 	eventually(t, "the key's limit is shown as uncertain", func() bool {
-		got := countsOf(a, "express", "old")
+		got := countsOf(a, "express-rate-limit", "old")
 		return strings.Contains(got, "; 1 of ") && strings.Contains(got, "/1000min or ") && strings.HasSuffix(got, "left -1")
 	})
 }

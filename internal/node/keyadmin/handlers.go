@@ -164,8 +164,8 @@ func describeOverride(e *keylimit.Entry, r *overrides.Record) api.Override {
 	if o.Void = voidReason(e, r); r.Kind == overrides.Reset {
 		o.Limit = "reset"
 	}
-	if o.Void == "" && ignoresAmounts(e, r.Allowed) {
-		o.Void = callerDecides
+	if o.Void == "" {
+		o.Void = whyAmountsAreIgnored(e, r.Allowed)
 	}
 	if r.Ends != 0 {
 		o.Until = time.UnixMilli(r.Ends).UTC()
@@ -234,7 +234,7 @@ func recordOf(action api.KeyAction, r *api.KeyRequest, s *subject) (rec override
 		if rec.Allowed, err = config.ParseKeyAllowed(s.entry.Unit, r.Limit...); err != nil {
 			return rec, refuse(web.ErrInvalid, "%v", err)
 		}
-		if ignoresAmounts(s.entry, rec.Allowed) {
+		if whyAmountsAreIgnored(s.entry, rec.Allowed) == callerDecides {
 			return rec, errCallerDecides()
 		}
 		if r.Keep {

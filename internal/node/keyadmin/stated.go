@@ -24,9 +24,11 @@ import (
 const (
 	statedMethod = "keys.stated"
 
-	callerDecides = "its callers compare the count with a limit of their own (count_refused, as in the stores for rate limiting libraries)"
-	unstatedLimit = "the application does not state this limit, and compares the count with it itself"
-	unsureLimit   = "no node has a record of which of these limits the key's calls state"
+	callerDecides = "its callers are stores for a rate limiting library, which compare the count with a limit of their own"
+	// callerMayDecide is the caution for the other names whose callers use count_refused.
+	callerMayDecide = "its callers use count_refused, as the stores for rate limiting libraries do; only a caller that acts on the node's decision applies it"
+	unstatedLimit   = "the application does not state this limit, and compares the count with it itself"
+	unsureLimit     = "no node has a record of which of these limits the key's calls state"
 )
 
 // statedRequest asks for the statements of one name, or of all if Name is 0. Key is the hash of a key,
@@ -127,9 +129,17 @@ func (s *subject) charges(plan string) (charges []keylimit.Charge) {
 	return charges
 }
 
-// ignoresAmounts reports whether an override has amounts that a limit's callers would not apply.
-func ignoresAmounts(e *keylimit.Entry, allowed policy.Allowed) bool {
-	return len(allowed.Amounts) > 0 && slices.ContainsFunc(e.KeyStatements(), func(st *keylimit.Entry) bool { return st.Sum })
+// whyAmountsAreIgnored says why a limit's callers would not apply the amounts of an override, or
+// returns "". Only its default name identifies a store; other programs may use count_refused too, and
+// their overrides work.
+func whyAmountsAreIgnored(e *keylimit.Entry, allowed policy.Allowed) string {
+	switch {
+	case len(allowed.Amounts) == 0 || !slices.ContainsFunc(e.KeyStatements(), func(st *keylimit.Entry) bool { return st.Sum }):
+		return ""
+	case slices.Contains([]string{"express-rate-limit", "rate-limiter-flexible", "limits"}, e.Name):
+		return callerDecides
+	}
+	return callerMayDecide
 }
 
 func errCallerDecides() error {
