@@ -35,7 +35,8 @@
 //   - Epochs. No node raises its ceiling before all others have lowered theirs. A node adopts an
 //     epoch (its ceiling falls to the new base), acknowledges it (its loans fit the lower ceiling),
 //     and activates it once all affected nodes have acknowledged (its ceiling rises to the new
-//     base).
+//     base). While the members stay the same, a budget that an epoch adds needs only a majority
+//     ([Pending]).
 //   - Restarts. A restarted node uses no base until its quarantine is over (the loans of its
 //     previous incarnation have expired) and it is proved (enough peers, its witnesses, have
 //     confirmed its epoch and recorded its new incarnation). It may borrow meanwhile.
@@ -88,6 +89,7 @@
 //
 // This package validates rows and epochs, converts them, and orders the steps. Start with Merge
 // (merge.go), Control (ledger.go), Adopt (epochs.go), Settle (loans.go) and Publish (publish.go).
+// pending.go has the rules for a change that an unreachable member keeps from being activated.
 // The state and the rules are in the components under internal. Each imports only components that
 // are listed before it:
 //

@@ -172,10 +172,11 @@ func (e *Epoch) validateBudget(i int) error {
 func (e *Epoch) model() *model.Epoch {
 	m := &model.Epoch{
 		ID: model.EpochID(e.ID), Parent: model.EpochID(e.Parent), Auto: e.Auto, Takeover: e.HasTakeover(), Tie: e.TieBreaker(),
-		Roster: make([]int, len(e.Roster)), ParentRoster: appendInts(nil, e.ParentRoster), Forced: map[int]uint64{},
+		Roster: make([]int, len(e.Roster)), Weights: make([]int64, len(e.Roster)),
+		ParentRoster: appendInts(nil, e.ParentRoster), Forced: map[int]uint64{},
 	}
 	for i, member := range e.Roster {
-		m.Roster[i] = int(member.ID)
+		m.Roster[i], m.Weights[i] = int(member.ID), member.Weight
 	}
 	for k, inc := range e.Forced {
 		m.Forced[int(k)] = inc

@@ -58,6 +58,9 @@ func (l *Ledger) enter(now int64, e *Epoch, m *model.Epoch) {
 	l.epoch = e
 	l.chain.Adopt(now, m)
 	l.books.Adopt(m, l.chain.Position(), l.incarnation.Proved())
+	if l.chain.Steady() == nil {
+		l.books.DropWithheld()
+	}
 	if !l.Knows(e.ID) {
 		l.books.AddLayout(m, l.layoutInUse)
 	}

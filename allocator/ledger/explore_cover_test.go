@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"github.com/subak-io/subak/allocator/ledger/internal/ballot"
+	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/peers"
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
@@ -25,6 +26,7 @@ func fieldTreatment() map[string]map[string]string {
 		derived    = "follows from fields that are written"
 		shown      = "only reported"
 		lower      = "a lower component, which the ledger also holds"
+		oneBudget  = "all epochs of a world have the same budget"
 		recomputed = "every pass of the explorer computes it before a rule reads it"
 	)
 	return map[string]map[string]string{
@@ -32,9 +34,9 @@ func fieldTreatment() map[string]map[string]string {
 			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch,
 			"books": "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
 		},
-		"loanbook.Books": {"books": "", "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": ""},
+		"loanbook.Books": {"books": "", "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": "", "withheld": ""},
 		"loanbook.Book": {
-			"name": "a world has one budget", "granularity": derived, "index": "", "base": derived, "ceiling": "", "Demand": recomputed, "Pressure": shown,
+			"name": "a world has one budget", "granularity": derived, "index": "", "base": derived, "ceiling": "", "withheld": "", "Demand": recomputed, "Pressure": shown,
 			"in": "", "caps": "", "out": "", "outTotal": derived, "outUntil": derived, "outKnown": derived, "own": recomputed, "ownReported": shown,
 			"loans": "", "pubCeiling": shown, "changed": shown, "want": recomputed, "keep": recomputed, "releasedNow": shown,
 		},
@@ -47,13 +49,13 @@ func fieldTreatment() map[string]map[string]string {
 		"peers.peer":        {"row": "", "full": "", "at": "", "floor": "", "refusedUntil": "no roster changes by itself here"},
 		"peers.Row": {
 			"Inc": derived, "Seq": derived, "Term": derived, "Epoch": derived, "Acked": derived, "Recovering": derived,
-			"Echo": derived, "Ballot": derived, "Layout": derived, "Lists": "",
+			"Echo": derived, "Ballot": derived, "Support": derived, "Layout": derived, "Lists": "",
 		},
 		"peers.publishLog": {"entries": ""},
 		"peers.published":  {"seq": "", "at": ""},
 		"epochchain.Chain": {
 			"cfg": constant, "peers": lower, "cur": "", "position": derived, "active": "", "strayed": "", "acked": "", "adoptedAt": "",
-			"ackFrom": "no capacity is delegated to a proxy here", "wait": "", "replaceable": "", "scratch": scratch,
+			"ackFrom": "no capacity is delegated to a proxy here", "wait": "", "replaceable": "", "otherRoster": "", "steady": "", "scratch": scratch,
 			"seenActive": "no roster changes by itself here", "departed": "no roster changes by itself here",
 		},
 		"restart.Incarnation": {
@@ -83,6 +85,8 @@ func fieldTreatment() map[string]map[string]string {
 			"unsaved": shown, "flags": shown, "busyUntil": shown, "rowDue": shown, "renewOftenUntil": shown,
 		},
 		"takeover.candidate": {"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": ""},
+		"ledger.Pending":     {"Added": oneBudget, "Dropped": oneBudget, "Retuned": ""},
+		"epochchain.Steady":  {"Added": oneBudget, "Dropped": oneBudget, "Retuned": ""},
 		"ledger.StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": ""},
 		"ledger.Row": {
 			"Node": "", "Inc": "", "Seq": "", "Term": "", "Epoch": "", "Acked": "", "Recovering": "", "Digest": shown, "Tagged": "",
@@ -95,7 +99,7 @@ func fieldTreatment() map[string]map[string]string {
 		"ledger.Cap":     {"Lender": "", "Seq": "", "Amount": ""},
 		"ledger.Stored": {
 			"Incarnation": "", "Term": "", "Epoch": "", "Body": derived, "Active": "", "Strayed": "", "Replaceable": "", "Recovering": "",
-			"Ceilings": "", "Wait": "", "Floors": "", "LentTo": "", "LentUnknown": "", "Votes": "",
+			"Ceilings": "", "Wait": "", "Floors": "", "LentTo": "", "LentUnknown": "", "Votes": "", "Pending": "", "OtherRoster": "",
 		},
 		"ledger.StoredCeiling": {"Budget": "a world has one budget", "Ceiling": ""},
 		"ledger.StoredFloor":   {"Node": "", "Incarnation": ""},
@@ -109,7 +113,8 @@ func fieldTreatment() map[string]map[string]string {
 func immutable(t reflect.Type) bool {
 	switch t {
 	case reflect.TypeFor[*Row](), reflect.TypeFor[*Epoch](), reflect.TypeFor[*Directory](), reflect.TypeFor[*Stored](),
-		reflect.TypeFor[*model.Epoch](), reflect.TypeFor[*restart.Persisted](), reflect.TypeFor[peers.Lists](), reflect.TypeFor[ballot.Ballot]():
+		reflect.TypeFor[*model.Epoch](), reflect.TypeFor[*restart.Persisted](), reflect.TypeFor[peers.Lists](), reflect.TypeFor[ballot.Ballot](),
+		reflect.TypeFor[*epochchain.Steady](), reflect.TypeFor[peers.Support]():
 		return true
 	}
 	return false
@@ -259,7 +264,7 @@ func TestExplorerClonesAndEncodesEveryField(t *testing.T) {
 	p := prober{distinguished: map[string]bool{}, fields: fieldTreatment()}
 	handedOver := worldOfAHandover()
 	handedOver.meet(3, a)
-	for _, w := range []*smallWorld{worldOfTerms(), worldOfCrashes(), worldOfTrio(), worldOfAnEdit(), worldOfJoining(), worldOfForce(), worldOfVotes(), handedOver} {
+	for _, w := range []*smallWorld{worldOfTerms(), worldOfCrashes(), worldOfTrio(), worldOfAnEdit(), worldOfJoining(), worldOfForce(), worldOfVotes(), worldOfALoweredLimit(), handedOver} {
 		count := 0
 		x := &explorer{w: w, workers: 1, maxStates: 1 << 30, each: func(s *worldState) {
 			if count++; count%10 != 0 {

@@ -26,10 +26,10 @@ import (
 // TestMirrorTypesMatchTheComponents checks that the fields match.
 
 type booksMirror struct {
-	books         []*bookMirror
-	listed, nodes int
-	layouts       []*layoutMirror
-	frozen        bool
+	books            []*bookMirror
+	listed, nodes    int
+	layouts          []*layoutMirror
+	frozen, withheld bool
 }
 
 type layoutMirror struct {
@@ -44,6 +44,7 @@ type bookMirror struct {
 	granularity   allocator.Rate
 	index         int
 	base, ceiling allocator.Rate
+	withheld      allocator.Rate
 	own           []loanbook.Step
 	ownReported   loanbook.Step
 	in            []struct {
@@ -94,6 +95,8 @@ type chainMirror struct {
 	adoptedAt, ackFrom int64
 	wait               model.Set
 	replaceable        bool
+	otherRoster        bool
+	steady             *epochchain.Steady
 	seenActive         model.EpochID
 	departed           model.Set
 	scratch            []int

@@ -65,6 +65,8 @@ func (x *encoder) stored(s *Stored) {
 	x.epoch(s.Active)
 	x.flag(s.Strayed)
 	x.flag(s.Replaceable)
+	x.flag(s.OtherRoster)
+	x.pending(s.Pending)
 	x.flag(s.Recovering)
 	x.flag(s.LentUnknown)
 	x.storedVotes(s.Votes)

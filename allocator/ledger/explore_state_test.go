@@ -272,6 +272,9 @@ func (x *encoder) standing(now int64, l *Ledger) {
 	x.epoch(l.Active())
 	x.flag(in.chain.strayed)
 	x.flag(in.chain.replaceable)
+	x.flag(in.chain.otherRoster)
+	x.pending((*Pending)(in.chain.steady))
+	x.flag(in.withheld)
 	x.flag(in.chain.acked)
 	if len(l.epoch.Forced) > 0 && !l.chain.IsActive() {
 		x.age(now, in.chain.adoptedAt, x.w.longest)
@@ -296,10 +299,17 @@ func (x *encoder) standing(now int64, l *Ledger) {
 	x.flag(in.disk.held)
 }
 
+func (x *encoder) pending(p *Pending) {
+	if x.flag(p != nil); p != nil {
+		x.byte(byte(len(p.Retuned))) // a world has one budget
+	}
+}
+
 func (x *encoder) book(now int64, l *Ledger, b *bookMirror) {
 	inc := l.Incarnation()
 	x.byte(byte(b.index + 1))
 	x.rate(b.ceiling)
+	x.rate(b.withheld)
 	for k := range b.in {
 		if in := &b.in[k]; in.amount > 0 && now < in.end {
 			x.rate(in.amount)

@@ -64,6 +64,17 @@ func worldOfNewVoters() *smallWorld {
 	return w.depths(4, 14)
 }
 
+func worldOfALoweredLimit() *smallWorld {
+	w := votingTrio("lowered", "a and b use c's soft part, and an edit lowers c's base; one crash before it is active", 500_000)
+	w.epoch(2, 7, 0, 1, 1, 0)
+	w.withTakeover(500_000)
+	w.edit(a)
+	w.crashes = 1
+	w.withoutC(3)
+	w.start = append(w.start, move{kind: operate, node: a})
+	return w.depths(4, 14)
+}
+
 func (x *encoder) takeover(now int64, l *Ledger) {
 	v, t := mirrorsOf(l).voter, mirrorsOf(l).tenure
 	if x.flag(v.nodes != nil); v.nodes == nil {

@@ -166,7 +166,7 @@ func smallWorlds() []*smallWorld {
 	return []*smallWorld{
 		worldOfLoans(), worldOfReplays(), worldOfPauses(), worldOfDrift(), worldOfTerms(), worldOfThree(),
 		worldOfCrashes(), worldOfTrio(), worldOfForgetting(), worldOfAnEdit(), worldOfRivals(), worldOfJoining(), worldOfForce(),
-		worldOfATie(), worldOfVotes(), worldOfAHandover(), worldOfNewVoters(),
+		worldOfResuming(), worldOfATie(), worldOfVotes(), worldOfAHandover(), worldOfNewVoters(), worldOfALoweredLimit(),
 	}
 }
 
@@ -307,4 +307,19 @@ func worldOfForce() *smallWorld {
 	w.meet(2, b)
 	w.start = append(w.start, move{kind: crash, node: c}, move{kind: operate, node: a})
 	return w.depths(6, 14)
+}
+
+func worldOfResuming() *smallWorld {
+	w := newSmallWorld("resuming", 3, "c has died during its own edit; a forces it out with a lower epoch; c may come back under its edit")
+	w.epoch(1, 1, -1, 1, 1, 1)
+	w.epoch(2, 3, 0, 2, 1, 0).Forced = map[NodeID]uint64{c: 1}
+	w.edit(a)
+	w.epoch(2, 7, 0, 1, 1, 1)
+	w.edit(c)
+	w.disks = [maxNodes]bool{true, true, true}
+	w.steady(b)
+	w.meet(2, b)
+	w.start = append(w.start, move{kind: operate, node: c, arg: 1}, move{kind: crash, node: c}, move{kind: operate, node: a})
+	w.crashes = 1
+	return w.depths(5, 14)
 }

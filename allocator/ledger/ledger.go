@@ -101,8 +101,9 @@ func (l *Ledger) grow() {
 
 // Control advances the protocol as far as the time and the merged gossip rows allow. After a
 // restart, it checks whether enough peers have confirmed this node, and ends the restart
-// quarantine. It also acknowledges and activates the adopted config epoch. Call it after merging
-// and at [Ledger.NextEvent]. Only Control raises the usable ceiling.
+// quarantine. It also acknowledges and activates the adopted config epoch, or raises the ceilings
+// that need no activation (see [Pending]). Call it after merging and at [Ledger.NextEvent]. Only
+// Control raises the usable ceiling.
 func (l *Ledger) Control(now int64) {
 	if l.incarnation.Superseded() {
 		return
@@ -124,6 +125,9 @@ func (l *Ledger) Control(now int64) {
 	}
 	if canSave && l.incarnation.Proved() && l.chain.MayActivate(now) {
 		l.activate()
+	}
+	if canSave && l.incarnation.Proved() {
+		l.servePending()
 	}
 	if canSave && l.chain.TryDropFormerRoster() {
 		l.disk.Changed()

@@ -50,6 +50,7 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 		term = ballot.PartOfTerm(term, n)
 		r.Tagged = r.Tagged.With(TagTakeover, ballot.New(flags, n, votes))
 	}
+	r.Tagged = r.Tagged.With(tagSupport, l.support())
 	for i, b := range listed {
 		l.lending.Lend(now, b, term)
 		l.fillSection(now, b, r, &r.Sections[i])

@@ -16,7 +16,8 @@ type rowLists Row
 func (r *Row) toPeerRow(self NodeID, y *loanbook.Layout) peers.Row {
 	return peers.Row{
 		Inc: r.Inc, Seq: r.Seq, Term: r.Term, Epoch: model.EpochID(r.Epoch), Acked: r.Acked, Recovering: r.Recovering,
-		Echo: peers.Heard(r.heardOf(self)), Ballot: r.Tagged.Part(TagTakeover), Layout: y, Lists: (*rowLists)(r),
+		Echo: peers.Heard(r.heardOf(self)), Ballot: r.Tagged.Part(TagTakeover), Support: r.Tagged.Part(tagSupport),
+		Layout: y, Lists: (*rowLists)(r),
 	}
 }
 

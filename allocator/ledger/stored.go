@@ -33,6 +33,12 @@ type Stored struct {
 	// to have activated it. Such a member could still replace Epoch with an epoch that forcibly
 	// removes dead nodes.
 	Replaceable bool `json:"replaceable,omitempty"`
+	// OtherRoster is set if Epoch is not active, and a lower epoch may be in force whose roster has
+	// nodes that Active lacks: a rival of Active, or a change that Epoch has replaced.
+	OtherRoster bool `json:"other_roster,omitempty"`
+	// Pending is set if Epoch is not active and the node is steady. A Subak version that does not
+	// know this field may ignore it, because it then waits for the activation of Epoch.
+	Pending *Pending `json:"pending,omitempty"`
 	// Recovering is set if the node once lost its persisted state and has not been proved
 	// (confirmed by peers) since. The flag is persisted, because otherwise the next incarnation
 	// would treat this incomplete state as complete.
@@ -91,6 +97,9 @@ func (s *Stored) validate() error {
 	if v := s.Votes; v != nil && (v.Term < 0 || v.Term > MaxTerm) {
 		errs = append(errs, fmt.Errorf("stored term of votes %v is outside 0 to %v", v.Term, MaxTerm))
 	}
+	if s.Pending != nil && (s.Active == s.Epoch || s.Active == EpochID{} || s.Strayed) {
+		errs = append(errs, errors.New("stored pending change does not follow an active epoch"))
+	}
 	for _, c := range s.Ceilings {
 		if c.Ceiling < 0 || c.Ceiling > MaxRate {
 			errs = append(errs, fmt.Errorf("stored ceiling %d of budget %s is negative or too large", c.Ceiling, c.Budget))
@@ -115,6 +124,7 @@ func (l *Ledger) Stored() Stored {
 		Incarnation: l.incarnation.Highest(), Term: l.cfg.Term, Epoch: l.epoch.ID, Body: l.epoch.Body,
 		Active: EpochID(c.Active), Strayed: c.Strayed, Replaceable: c.Replaceable, Recovering: l.incarnation.Recovering(),
 		Wait: d.sortedNames(c.Wait), LentTo: d.sortedNames(l.disk.Borrowers()), LentUnknown: l.incarnation.LentUnknown(),
+		OtherRoster: c.OtherRoster, Pending: (*Pending)(c.Steady),
 	}
 	if l.incarnation.Quarantined() {
 		s.Term = l.incarnation.FormerTerm() // the previous incarnation's loans may still be outstanding
@@ -123,7 +133,7 @@ func (l *Ledger) Stored() Stored {
 		s.Votes = &StoredVotes{v.Term, d.sortedNames(v.Gone), d.sortedNames(v.Left), v.Forgotten, v.InForce, v.Returning}
 	}
 	for _, b := range l.books.All() {
-		s.Ceilings = append(s.Ceilings, StoredCeiling{b.Name(), b.Ceiling()})
+		s.Ceilings = append(s.Ceilings, StoredCeiling{b.Name(), b.Kept()})
 	}
 	sort.Slice(s.Ceilings, func(i, j int) bool { return s.Ceilings[i].Budget < s.Ceilings[j].Budget })
 	for k := range l.peers.Len() {
@@ -152,15 +162,24 @@ func (l *Ledger) resume(now int64, s *Stored) {
 		}
 	}
 	l.grow()
-	l.chain.Resume(epochchain.Persisted{Active: model.EpochID(s.Active), Strayed: s.Strayed, Replaceable: s.Replaceable, Wait: wait})
+	l.chain.Resume(epochchain.Persisted{
+		Active: model.EpochID(s.Active), Strayed: s.Strayed, Replaceable: s.Replaceable, OtherRoster: s.OtherRoster,
+		Wait: wait, Steady: (*epochchain.Steady)(s.Pending),
+	})
 	l.disk.Resume(lent)
-	if l.incarnation.Resume(now, &restart.Persisted{
+	carried := l.incarnation.Resume(now, &restart.Persisted{
 		Incarnation: s.Incarnation, Term: s.Term, Epoch: model.EpochID(s.Epoch),
 		Recovering: s.Recovering, LentUnknown: s.LentUnknown, LentTo: lent,
-	}) {
+	})
+	if carried || s.Pending != nil {
 		for _, c := range s.Ceilings {
 			l.books.Restore(c.Budget, c.Ceiling)
 		}
+	}
+	if !carried {
+		l.books.Withhold()
+	} else {
+		l.books.Resume() // New has adopted the epoch as an unproved node
 	}
 	l.voter.Start(now, votes)
 }

@@ -19,6 +19,7 @@ const (
 	TagAdapt
 	TagBackends
 	TagBuckets
+	tagSupport
 
 	tagCount = 16
 )

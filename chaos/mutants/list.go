@@ -45,6 +45,9 @@ func Mutants() []Mutant {
 		return Adversary{Args: strings.TrimSuffix("--mode="+mode+" --profile="+profile, " --profile="), Seeds: seeds, MinSeeds: 100}
 	}
 	votes := func(seeds int) Adversary { return Adversary{Args: "--takeover", Seeds: seeds} }
+	outage := func(seeds int) Adversary { return search("plain", "outage", seeds) }
+	outageWithVotes := Adversary{Args: "--takeover --mode=plain --profile=outage", Seeds: 2000}
+	ledger := Adversary{Tests: "allocator/ledger"} // for cases that a short random search misses
 	timed := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
 	churn, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
 	amounts := Adversary{Tests: "internal/core/allowance"}
@@ -96,6 +99,7 @@ func Mutants() []Mutant {
 		{"witness-remembers/none-needed", "nodes without persisted state resume without any witness", search("all", "", 500)},
 		{"no-carry-over", "an unconfirmed incarnation keeps its ceiling in a new epoch", search("plain", "plots", 1000)},
 		{"no-carry-over/stored", "the stored ceiling counts under an inactive epoch", search("plain", "outside-word", 500)},
+		{"no-carry-over/pair", "a member of a pair keeps its ceiling although a larger roster may replace the pair", ledger},
 		{"lost-witness", "an unconfirmed node acknowledges a forced removal", search("forced-removal", "", 500)},
 		{"lost-witness/unforced", "an unconfirmed node acknowledges any other change", search("forced-removal", "lost-witnesses", 5000)},
 		{"replaced-witness", "a witness still counts after it has restarted", search("forced-removal", "", 2000)},
@@ -114,6 +118,19 @@ func Mutants() []Mutant {
 		{"force-waits", "a forced removal takes effect at once", search("plain", "plots", 500)},
 		{"force-one-life", "a forced removal covers later incarnations too", search("plain", "plots", 1000)},
 		{"force-by-member", "any node may force others out during a change", search("plain", "sole-heir", 500)},
+		{"steady", "a node that has adopted a forced removal counts as steady", outage(2000)},
+		{"steady/parent", "a node that has missed an activation counts as steady", outage(2000)},
+		{"steady/roster", "a node that has adopted another roster counts as steady", ledger},
+		{"steady/former-roster", "a node counts as steady while a roster change may be replaced", ledger},
+		{"steady-witnesses", "a restart during a change resumes its ceilings without steady witnesses", outage(2000)},
+		{"steady-witnesses/any", "a witness that is not steady counts", outage(2000)},
+		{"resume-with-votes", "a restart during a change needs no takeover votes", outageWithVotes},
+		{"resume-with-votes/adopted", "a restart before a change needs no takeover votes", outageWithVotes},
+		{"resume-with-votes/retuned", "a restart assumes that a change keeps the takeover settings", outageWithVotes},
+		{"added-by-majority", "one member fewer than a majority opens an added budget", outage(2000)},
+		{"added-by-majority/any", "a member that does not support an added budget counts", outage(2000)},
+		{"added-only-falls", "an added budget is supported although a base has risen", outage(2000)},
+		{"added-only-falls/dropped", "a budget that was removed and listed again counts as added", outage(2000)},
 		{"soft-part-expires", "only the control loop expires the soft part and taken-over capacity", votes(1500)},
 		{"loan-within-tenure", "every loan lasts a full term, even beyond the lender's tenure", votes(1500)},
 		{"vote-gap", "a node is voted gone as soon as its rows stop arriving", votes(1500)},

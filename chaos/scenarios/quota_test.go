@@ -130,7 +130,7 @@ func (p *population) check() {
 				own += b.Limiter.Share(h.Reading(), make([]allocator.Rate, 2))
 			}
 		}
-		if limit := p.w.limits[name]; own+theirs > limit {
+		if limit := p.w.boundOf(name); own+theirs > limit {
 			for i, h := range p.w.hosts {
 				s := h.Core.Ledger().Steps(h.Reading(), 0, nil)
 				p.w.t.Logf("%s up %v own %d carved %d promised %d steps %v epoch %v active %v", h.Name, h.Up, h.share(),

@@ -37,6 +37,7 @@ type world struct {
 	alter    func(*core.Config) // changes the configuration of later incarnations; may be nil
 
 	docs         map[ledger.EpochID]*epoch.Document
+	adoptions    engine.Adoptions
 	inForce      ledger.EpochID            // the greatest epoch activated anywhere
 	limits, sums map[string]allocator.Rate // by budget of that epoch: the limit, and the sum of enforced shares
 	limit        allocator.Rate            // the limit of that epoch's first budget
@@ -215,6 +216,7 @@ func (w *world) follow() {
 		}
 		if id := h.Core.Epoch().ID; w.inForce.Less(id) {
 			w.docs[id] = h.Core.Document()
+			w.adoptions.Note(h.Name, id)
 		}
 		if id := h.Core.Active(); w.inForce.Less(id) {
 			w.inForce, w.limit, w.limits = id, w.docs[id].Budgets[0].Spec.Budget, map[string]allocator.Rate{}
@@ -223,6 +225,14 @@ func (w *world) follow() {
 			}
 		}
 	}
+}
+
+// boundOf returns the bound on the sum of a budget's shares.
+func (w *world) boundOf(budget string) allocator.Rate {
+	if limit, active := w.limits[budget]; active {
+		return limit
+	}
+	return w.adoptions.AddedLimit(budget, w.inForce, w.docs)
 }
 
 // check fails the test on a violation. It adds up the shares of all budgets itself, because the
@@ -245,7 +255,7 @@ func (w *world) check() {
 	}
 	for name, sum := range w.sums {
 		w.peak = max(w.peak, sum)
-		if limit := w.limits[name]; sum > limit && !w.lenient {
+		if limit := w.boundOf(name); sum > limit && !w.lenient {
 			w.t.Fatalf("at %s the shares of %s add up to %d, over the limit of %d in epoch %v", time.Duration(w.Now), name, sum, limit, w.inForce)
 		}
 	}

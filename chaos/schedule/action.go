@@ -101,6 +101,7 @@ const (
 	OnTop                  // give the edit a version above that of the newest adopted epoch, not only above its parent's
 	DropForced             // forced-out members are also removed from the roster
 	Heavy                  // one member gets nearly the entire budget
+	Amend                  // start from the budgets of the adopted epoch instead of the parent's, and change little
 )
 
 // leaves is an offset in Action.Then: an Edit with Then = leaves + n removes node n from the

@@ -36,6 +36,8 @@ type seen struct {
 	Extra              int64 `must:"wait set beyond both rosters"`
 	BudgetAdded        int64 `must:"budget added"`
 	BudgetDropped      int64 `must:"budget dropped with loans out"`
+	ServedAdded        int64 `must:"added budget served before its activation"`
+	ResumedPending     int64 `must:"ceiling resumed under a pending epoch" not:"no-durable"`
 	Joined             int64 `must:"base received by activation"`
 	Amnesia            int64 `must:"first start claimed wrongly" not:"fast-quarantine"`
 	DiskLost           int64 `must:"disk lost" not:"no-durable"`

@@ -58,7 +58,7 @@ func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r epoch
 	if w.Takeover {
 		w.drawTakeover(rng, e, parent)
 	}
-	w.list = append(w.list, madeEpoch{id, e})
+	w.list = append(w.list, madeEpoch{id: id, epoch: e})
 	return e
 }
 
@@ -92,8 +92,9 @@ type madeEpochs []madeEpoch
 
 // madeEpoch is an epoch and the ID of the action that created it.
 type madeEpoch struct {
-	id    int32
-	epoch *ledger.Epoch
+	id       int32
+	epoch    *ledger.Epoch
+	adopters uint64 // the members that have ever adopted the epoch
 }
 
 // last returns the newest entry for which fits returns true, or the zero value.
@@ -149,6 +150,9 @@ func (w *world) edit(a Action, p *process) {
 		return
 	}
 	e := w.makeEpoch(&rng, a.ID, parent, r)
+	if a.Ref&Amend != 0 {
+		amend(&rng, e, p.l.Epoch())
+	}
 	for k, inc := range r.forced {
 		w.gone[k] = max(w.gone[k], inc)
 	}
@@ -187,11 +191,15 @@ func (w *world) change(rng *sim.Rand, flags int32, p *process, parent *ledger.Ep
 			}
 		}
 	}
-	for b := range parent.Budgets {
-		u := budgetOf(parent, b)
-		sum := sumOf(parent.Budgets[b].Base)
+	from := parent
+	if flags&Amend != 0 {
+		from = p.l.Epoch()
+	}
+	for b := range from.Budgets {
+		u := budgetOf(from, b)
+		sum := sumOf(from.Budgets[b].Base)
 		r.limits[u] = sim.Pick(rng, sum, max(1200, sum/2), someRate(rng))
-		r.classes[u] = parent.Budgets[b].Classes
+		r.classes[u] = from.Budgets[b].Classes
 	}
 	if flags&Budgets != 0 {
 		if u := rng.IntN(w.budgets); r.limits[u] == 0 {

@@ -42,7 +42,7 @@ func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootst
 	} else {
 		w.countLostWitness(name)
 	}
-	p := &process{name: name}
+	p := &process{name: name, startedUnder: e}
 	p.clock = sim.NewClock(w.t, int64(rng.IntN(1_000_000))*1_000_000)
 	l, err := ledger.New(cfg, e, p.clock.At(w.t))
 	if err != nil {

@@ -48,6 +48,7 @@ func (w *world) publish(a Action, p *process) {
 func (w *world) post(id int32, r *ledger.Row, p *process) {
 	w.seen.Published++
 	w.logRow(r)
+	w.countPending(p)
 	if w.Takeover {
 		w.countTakeover(p)
 	}
@@ -175,6 +176,7 @@ func (w *world) adopt(p *process, e *ledger.Epoch) {
 	}
 	err := p.l.Adopt(now, e)
 	if err == nil {
+		w.noteAdoption(p, e)
 		w.persist(p)
 	}
 	switch {

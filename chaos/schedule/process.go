@@ -21,10 +21,11 @@ type process struct {
 	name  ledger.NodeID
 	clock sim.Clock
 	// paused stops the control loop, while the data plane keeps running.
-	paused  bool
-	leaving bool
-	digest  uint32 // allocation digest of the last cycle; set only during recovery
-	written uint64 // version of the state on disk
+	paused       bool
+	leaving      bool
+	digest       uint32 // allocation digest of the last cycle; set only during recovery
+	written      uint64 // version of the state on disk
+	startedUnder *ledger.Epoch
 	// witnesses is the set of peers whose confirmations completed this process's restart.
 	witnesses uint64
 

@@ -222,6 +222,7 @@ func Profiles() []Profile {
 			p.Links = []int{60, 100}
 			p.Heal = []int{0}
 		}),
+		outageProfile(b),
 	}, openings(b), witnessProfiles(b))
 }
 

@@ -25,6 +25,7 @@ type Runner struct {
 	Options
 	profiles []Profile
 	shares   []int     // the selection weights of the profiles
+	outage   *Profile  // the profile of one seed in outageEvery, or nil
 	forcing  []Profile // profiles that half of the seeds use in the mode forced-removal
 }
 
@@ -35,6 +36,7 @@ func New(o Options) *Runner {
 		r.profiles, r.shares, r.forcing = []Profile{p}, []int{1}, nil
 		return r
 	}
+	r.outage = new(outageProfile(base()))
 	for _, p := range r.profiles {
 		r.shares = append(r.shares, p.Share)
 	}
@@ -79,6 +81,9 @@ func (r *Runner) adversary(seed uint64, mode chaos.Mode, log *chaos.LogTail) *ad
 	p := &r.profiles[rng.Weighted(r.shares)]
 	if r.forcing != nil && mode == chaos.ForcedRemoval && rng.Chance(50) {
 		p = &r.forcing[rng.IntN(len(r.forcing))]
+	}
+	if r.outage != nil && seed%outageEvery == outageEvery-1 {
+		p = r.outage
 	}
 	return r.newAdversary(seed, mode, p, log)
 }

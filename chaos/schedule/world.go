@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"fmt"
+	"math/bits"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -45,9 +46,10 @@ type world struct {
 	incs   uint64
 
 	list     madeEpochs
-	longest  [maxNodes]time.Duration // the longest loan term that each node ever had
-	greatest *ledger.Epoch           // the greatest epoch that was ever activated
-	limits   [maxBudgets]allocator.Rate
+	longest  [maxNodes]time.Duration    // the longest loan term that each node ever had
+	greatest *ledger.Epoch              // the greatest epoch that was ever activated
+	limits   [maxBudgets]allocator.Rate // the budgets of greatest
+	bounds   [maxBudgets]allocator.Rate // limits, and the budgets that pending epochs add; see limit
 
 	pool []message
 
@@ -148,11 +150,23 @@ func chooseSetup(rng *sim.Rand, p *Profile, mode chaos.Mode) setup {
 	return s
 }
 
-// limit sets the world's limits to the budgets of the greatest activated epoch.
+// limit sets the world's limits to the budgets of the greatest activated epoch. A budget that
+// this epoch lacks is bounded by the later epochs that a majority of their members has adopted.
 func (w *world) limit() {
 	w.limits = [maxBudgets]allocator.Rate{}
 	for b := range w.greatest.Budgets {
 		w.limits[budgetOf(w.greatest, b)] = sumOf(w.greatest.Budgets[b].Base)
+	}
+	w.bounds = w.limits
+	for _, x := range w.list {
+		if !w.greatest.ID.Less(x.epoch.ID) || 2*bits.OnesCount64(x.adopters) <= len(x.epoch.Roster) {
+			continue
+		}
+		for b := range x.epoch.Budgets {
+			if u := budgetOf(x.epoch, b); w.limits[u] == 0 {
+				w.bounds[u] = max(w.bounds[u], sumOf(x.epoch.Budgets[b].Base))
+			}
+		}
 	}
 }
 
@@ -184,19 +198,19 @@ func (w *world) logf(format string, args ...any) {
 func (w *world) check() {
 	for u := range w.budgets {
 		sum := w.sum[u]
-		if limit := w.limits[u]; limit > 0 {
+		if limit := w.bounds[u]; limit > 0 {
 			w.peak = max(w.peak, int64(sum)*1_000_000/int64(limit))
 		}
-		if sum > w.limits[u] {
-			w.fail("budget", "budget b%d: enforced %d over %d of epoch %v", u, sum, w.limits[u], w.greatest.ID)
-		} else if sum == w.limits[u] {
+		if sum > w.bounds[u] {
+			w.fail("budget", "budget b%d: enforced %d over %d of epoch %v", u, sum, w.bounds[u], w.greatest.ID)
+		} else if sum == w.bounds[u] {
 			w.seen.Whole++
 		}
-		if w.Takeover && w.committed[u] > w.limits[u] {
+		if w.Takeover && w.committed[u] > w.bounds[u] {
 			w.expireCommitments(u)
 		}
-		if w.committed[u] > w.limits[u] {
-			w.fail("claims", "budget b%d: nodes claim %d of their own bases, over %d of epoch %v", u, w.committed[u], w.limits[u], w.greatest.ID)
+		if w.committed[u] > w.bounds[u] {
+			w.fail("claims", "budget b%d: nodes claim %d of their own bases, over %d of epoch %v", u, w.committed[u], w.bounds[u], w.greatest.ID)
 		}
 	}
 }

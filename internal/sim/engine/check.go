@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -17,6 +18,8 @@ import (
 type Budget struct {
 	Name  string
 	Limit allocator.Rate // the limit in the newest config epoch that any node has activated
+	// added is the bound while that epoch lacks the budget; see World.boundAdded.
+	added allocator.Rate
 	// shares has each node's share as of its last event. No share rises between events, so sum
 	// is an upper bound on the rate enforced now.
 	shares []allocator.Rate
@@ -28,6 +31,9 @@ type Budget struct {
 	Admitted []int64 // by class, units
 	Offered  []int64
 }
+
+// allowed returns the bound on the sum of the shares.
+func (s *Budget) allowed() allocator.Rate { return cmp.Or(s.Limit, s.added) }
 
 func newBudget(s *Setup, b *epoch.Budget) *Budget {
 	spec := &b.Spec
@@ -115,7 +121,8 @@ func (h *Host) Check() {
 
 // checkBudget checks that the shares of all live nodes add up to at most the limit.
 func (w *World) checkBudget(s *Budget) {
-	if s.sum <= s.Limit && ppmOf(s.sum, s.Limit) <= s.Peak {
+	limit := s.allowed()
+	if s.sum <= limit && ppmOf(s.sum, limit) <= s.Peak {
 		return
 	}
 	s.sum = 0
@@ -123,9 +130,9 @@ func (w *World) checkBudget(s *Budget) {
 		s.shares[i] = h.Share(s.Name)
 		s.sum += s.shares[i]
 	}
-	s.Peak = max(s.Peak, ppmOf(s.sum, s.Limit))
-	if s.sum > s.Limit {
-		w.Fail("budget", "%s: enforced %d over the limit of %d by %d: %v", s.Name, s.sum, s.Limit, s.sum-s.Limit, s.shares)
+	s.Peak = max(s.Peak, ppmOf(s.sum, limit))
+	if s.sum > limit {
+		w.Fail("budget", "%s: enforced %d over the limit of %d by %d: %v", s.Name, s.sum, limit, s.sum-limit, s.shares)
 	}
 }
 

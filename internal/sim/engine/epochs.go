@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -38,6 +39,8 @@ func (w *World) trackEpoch(h *Host) {
 			}
 		}
 		h.epoch = e.ID
+		w.adoptions.Note(h.Name, e.ID)
+		w.boundAdded()
 	}
 	active := h.Ledger.Active()
 	if active == h.active {
@@ -66,4 +69,49 @@ func (w *World) trackEpoch(h *Host) {
 			}
 		}
 	}
+	w.boundAdded()
+}
+
+func (w *World) boundAdded() {
+	for _, s := range w.Budgets {
+		s.added = w.adoptions.AddedLimit(s.Name, w.latestActive, w.Epochs)
+	}
+}
+
+// Adoptions records which nodes have ever adopted each epoch. The zero value is empty.
+type Adoptions struct {
+	nodes map[ledger.EpochID]map[string]bool
+}
+
+// Note records that a node has adopted an epoch.
+func (a *Adoptions) Note(node string, id ledger.EpochID) {
+	if a.nodes == nil {
+		a.nodes = map[ledger.EpochID]map[string]bool{}
+	}
+	if a.nodes[id] == nil {
+		a.nodes[id] = map[string]bool{}
+	}
+	a.nodes[id][node] = true
+}
+
+// AddedLimit returns the bound of a budget that the epoch active lacks: its highest limit in the later
+// epochs that a majority of their members has adopted (rule "added-by-majority").
+func (a *Adoptions) AddedLimit(budget string, active ledger.EpochID, docs map[ledger.EpochID]*epoch.Document) (limit allocator.Rate) {
+	for id, nodes := range a.nodes {
+		if !active.Less(id) {
+			continue
+		}
+		d, members := docs[id], 0
+		for _, n := range d.Nodes {
+			if nodes[n.Name] {
+				members++
+			}
+		}
+		for _, b := range d.Budgets {
+			if b.Name == budget && 2*members > len(d.Nodes) {
+				limit = max(limit, b.Spec.Budget)
+			}
+		}
+	}
+	return limit
 }

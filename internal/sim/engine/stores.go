@@ -25,7 +25,7 @@ func (w *World) checkStores(h *Host, s *Budget) {
 	for len(c.sizes) < len(w.Hosts) {
 		c.sizes = append(c.sizes, 0)
 	}
-	if allowed := sharedbucket.Amount(int64(s.Limit), own.burst); allowed >= c.allowed || w.Now > c.allowedUntil && own.burst > 0 {
+	if allowed := sharedbucket.Amount(int64(s.allowed()), own.burst); allowed >= c.allowed || w.Now > c.allowedUntil && own.burst > 0 {
 		c.allowed, c.allowedUntil = allowed, w.Now+w.Setup.LeaseWait()+2*sharedbucket.Term
 	}
 	c.sum, c.sizes[h.ID] = c.sum+own.size-c.sizes[h.ID], own.size

@@ -58,7 +58,8 @@ type World struct {
 	Violation *sim.Violation
 
 	queue        queue
-	latestActive ledger.EpochID    // newest config epoch that any node has activated
+	latestActive ledger.EpochID // newest config epoch that any node has activated
+	adoptions    Adoptions
 	views        map[uint64]uint64 // hash of the targets, by hash of the view
 	sizes        epoch.Sizes       // request sizes, the same in every node's configuration file
 }

@@ -3,6 +3,7 @@ package entitlement
 import (
 	"slices"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
@@ -95,9 +96,10 @@ func (t *Tenure) InForce() bool {
 	return slices.ContainsFunc(t.rosters, func(r electorate) bool { return r.votes })
 }
 
-// rostersComplete reports whether t.rosters begins with the active epoch.
+// rostersComplete reports whether t.rosters begins with the active epoch, and this incarnation may
+// still use the capacity of that epoch.
 func (t *Tenure) rostersComplete() bool {
-	return len(t.rosters) > 0 && t.rosters[0].epoch.ID == t.chain.Active()
+	return len(t.rosters) > 0 && t.rosters[0].epoch.ID == t.chain.Active() && !t.books.Withheld()
 }
 
 // Unbound reports whether the adopted config epoch has yet to be added to t.rosters, the epochs in
@@ -153,7 +155,8 @@ func (t *Tenure) readyToBind(now int64) bool {
 
 // Adopt updates the vote counts after a new epoch is adopted.
 func (t *Tenure) Adopt(now int64) {
-	if !t.incarnation.Proved() {
+	//mutant:resume-with-votes/adopted set true at 2
+	if !t.incarnation.Proved() && t.chain.Steady() == nil {
 		t.rosters = nil // rule "no-carry-over"
 	}
 	for k := range t.nodes {
@@ -161,6 +164,29 @@ func (t *Tenure) Adopt(now int64) {
 	}
 	t.stale = true
 	t.Tally(now)
+}
+
+// ResumeRosters replaces the epochs whose votes the previous incarnation needed, which the state file
+// does not contain (rule "resume-with-votes"). The node must be steady, so all of them had the adopted
+// epoch's members and weights, and thus the same majorities. They also had its takeover settings, except
+// in the retuned budgets. There the entire ceiling needs a majority and the node takes over nothing,
+// which is safe under any setting.
+func (t *Tenure) ResumeRosters() {
+	e := *t.chain.Epoch()
+	e.ID, e.Takeover, e.Budgets = t.chain.Active(), true, slices.Clone(e.Budgets)
+	for i, b := range e.Budgets {
+		if slices.Contains(t.chain.Steady().Retuned, b.Name) {
+			e.Budgets[i] = model.Budget{Name: b.Name, Takeover: true, Base: make([]allocator.Rate, len(b.Base))}
+		}
+	}
+	//mutant:resume-with-votes drop
+	t.rosters = []electorate{{&e, t.chain.Position(), true}}
+}
+
+// Refresh must be called when a ceiling has risen without an activation.
+func (t *Tenure) Refresh() {
+	t.stale = true
+	t.Tally(t.now)
 }
 
 // Activate must be called when a config epoch is activated. Afterwards this node counts only the

@@ -4,8 +4,8 @@
 // Activation needs the acknowledgement of every node in the wait set, which holds all nodes that
 // may have a base in an epoch since the last activation. The package reads rows from package peers
 // and does not deal with rates. activation.go has the conditions for activation, formerroster.go a
-// rule for restarts during a membership change, and auto.go the cleanup for automatic membership. A
-// Chain is not safe for concurrent use.
+// rule for restarts during a membership change, steady.go the record of a change that stays pending,
+// and auto.go the cleanup for automatic membership. A Chain is not safe for concurrent use.
 package epochchain
 
 import (
@@ -31,6 +31,10 @@ type Chain struct {
 	// replaceable is set while the current epoch changes the membership, and some member could
 	// still replace it with an epoch that forcibly removes dead nodes.
 	replaceable bool
+	// otherRoster is set during a change if the active epoch was still replaceable when the change
+	// began, or if this node has since adopted and replaced an epoch that adds members.
+	otherRoster bool
+	steady      *Steady       // see Steady
 	seenActive  model.EpochID // see SeenActive
 	departed    model.Set     // non-members that have sent no row for a long time
 	scratch     []int
@@ -40,7 +44,9 @@ type Chain struct {
 type Persisted struct {
 	Active               model.EpochID
 	Strayed, Replaceable bool
+	OtherRoster          bool
 	Wait                 model.Set
+	Steady               *Steady
 }
 
 // New returns a chain that must be given its first epoch by Adopt.
@@ -48,6 +54,12 @@ func New(cfg model.Config, t *peers.Table) *Chain { return &Chain{cfg: cfg, peer
 
 // Adopt makes e the current epoch.
 func (c *Chain) Adopt(now int64, e *model.Epoch) {
+	c.steady = c.SteadyAfter(e)
+	if c.cur != nil && c.IsActive() {
+		c.otherRoster = c.replaceable
+	} else if c.cur != nil && slices.ContainsFunc(c.cur.Roster, c.cur.Joins) {
+		c.otherRoster = true
+	}
 	c.cur, c.position, c.acked, c.adoptedAt = e, e.Position(c.cfg.Self), false, now
 	c.strayed = c.strayed || e.Parent != c.active || c.position < 0
 	c.replaceable = len(e.Removed) > 0 || slices.ContainsFunc(e.Roster, e.Joins)
@@ -56,17 +68,21 @@ func (c *Chain) Adopt(now int64, e *model.Epoch) {
 }
 
 // Persisted returns the state to save. The caller must not modify its wait set.
-func (c *Chain) Persisted() Persisted { return Persisted{c.active, c.strayed, c.replaceable, c.wait} }
+func (c *Chain) Persisted() Persisted {
+	return Persisted{c.active, c.strayed, c.replaceable, c.otherRoster, c.wait, c.steady}
+}
 
 // Resume restores the state that the previous incarnation persisted.
 func (c *Chain) Resume(m Persisted) {
-	c.active, c.strayed, c.replaceable, c.wait = m.Active, m.Strayed, m.Replaceable, m.Wait
+	c.active, c.strayed, c.replaceable, c.wait, c.steady = m.Active, m.Strayed, m.Replaceable, m.Wait, m.Steady
+	c.otherRoster = m.OtherRoster
 }
 
 // StartWithoutState begins an incarnation that keeps the adopted epoch but has no record of an
 // active one.
 func (c *Chain) StartWithoutState(now int64) {
 	c.active, c.strayed, c.acked, c.adoptedAt = model.EpochID{}, true, false, now
+	c.steady = nil
 }
 
 // Epoch returns the adopted epoch.
@@ -89,6 +105,10 @@ func (c *Chain) IsActive() bool { return c.active == c.cur.ID }
 // child of the active one, or that does not list this node.
 func (c *Chain) Strayed() bool { return c.strayed }
 
+// KnowsRoster reports whether an epoch below the adopted one could declare this node dead only by a
+// count of the active epoch's members. It is for use during a change.
+func (c *Chain) KnowsRoster() bool { return !c.strayed && !c.otherRoster }
+
 // Acked reports whether this node has acknowledged the adopted epoch.
 func (c *Chain) Acked() bool { return c.acked }
 
@@ -106,6 +126,7 @@ func (c *Chain) Acknowledge() { c.acked = true }
 // Activate makes the adopted epoch the active one.
 func (c *Chain) Activate() {
 	c.active, c.strayed, c.wait = c.cur.ID, c.position < 0, slices.Clone(c.cur.Members)
+	c.steady, c.otherRoster = nil, false
 }
 
 // NextEvent returns when a deferred acknowledgement or a forced removal is due.

@@ -12,11 +12,12 @@ type Books struct {
 	// books[:listed] are the loan books of the current config epoch's budgets, in the epoch's
 	// order. The remaining books belong to budgets that the epoch removed, and are kept until their
 	// loans end.
-	books   []*Book
-	listed  int
-	nodes   int
-	layouts []*Layout
-	frozen  bool
+	books    []*Book
+	listed   int
+	nodes    int
+	layouts  []*Layout
+	frozen   bool
+	withheld bool // see Withheld
 }
 
 // All returns the books of the current epoch, followed by those of removed budgets.
@@ -73,13 +74,40 @@ func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 	s.books, s.listed = books, len(e.Budgets)
 	s.bind(s.layouts...)
 	for _, b := range s.books {
-		//mutant:no-carry-over set true
-		if proved {
-			//mutant:raise-last set #2
-			b.ceiling = min(b.ceiling, b.base)
-		} else {
-			b.ceiling = 0 // rule "no-carry-over": the ceiling may come from an old epoch and have been reassigned since
-		}
+		//mutant:raise-last set #2
+		b.ceiling = min(b.ceiling, b.base)
+		b.withheld = min(b.withheld, b.base)
+	}
+	//mutant:no-carry-over set false
+	if !proved {
+		s.Withhold() // the ceilings may come from an old epoch and have been reassigned since
+	}
+}
+
+// Withhold sets all ceilings to 0 (rule "no-carry-over"), and keeps their values for Resume.
+func (s *Books) Withhold() {
+	s.withheld = true
+	for _, b := range s.books {
+		b.ceiling, b.withheld = 0, b.Kept()
+	}
+}
+
+// Withheld reports whether Withhold has been called since the last Resume or activation.
+func (s *Books) Withheld() bool { return s.withheld }
+
+// DropWithheld discards the values that Withhold kept, so that only an activation raises the
+// ceilings again.
+func (s *Books) DropWithheld() {
+	for _, b := range s.books {
+		b.withheld = 0
+	}
+}
+
+// Resume undoes Withhold.
+func (s *Books) Resume() {
+	s.withheld = false
+	for _, b := range s.books {
+		b.ceiling, b.withheld, b.changed = b.Kept(), 0, true
 	}
 }
 
@@ -104,8 +132,9 @@ func (s *Books) Recalled(now int64) bool {
 func (s *Books) Activate() {
 	s.books = s.Listed() // drop the books of removed budgets; their loans ended before this node acknowledged the epoch
 	s.bind(s.layouts...)
+	s.withheld = false
 	for _, b := range s.books {
-		b.ceiling = b.base
+		b.ceiling, b.withheld = b.base, 0
 	}
 }
 
@@ -113,13 +142,13 @@ func (s *Books) Activate() {
 // the base.
 func (s *Books) Restore(name string, ceiling allocator.Rate) {
 	if b := s.Named(name); b != nil {
-		b.ceiling = min(ceiling, b.base)
+		b.ceiling, b.withheld = min(ceiling, b.base), 0
 	}
 }
 
 // Restart clears the books for a new incarnation. Only the demand stays.
 func (s *Books) Restart() {
-	s.books = s.Listed()
+	s.books, s.withheld = s.Listed(), false
 	s.bind(s.layouts...)
 	for _, b := range s.books {
 		*b = Book{Demand: b.Demand, name: b.name, granularity: b.granularity, index: b.index, base: b.base}

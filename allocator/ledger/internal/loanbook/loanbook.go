@@ -28,6 +28,7 @@ type Book struct {
 	index       int            // position in the current epoch; -1 if that epoch removed the budget
 	base        allocator.Rate // this node's base in the current epoch
 	ceiling     allocator.Rate // the part of base that may be used or lent, once the node has recovered from any restart
+	withheld    allocator.Rate // the ceiling before Books.Withhold, limited to base
 
 	// own is this node's usable capacity over time while takeover is in force, and then replaces
 	// ceiling. It consists of the part of the base that needs no votes, plus the capacity that
@@ -102,6 +103,12 @@ func (b *Book) Base() allocator.Rate { return b.base }
 // Ceiling returns the part of the base that the config epochs currently allow, regardless of
 // takeover votes.
 func (b *Book) Ceiling() allocator.Rate { return b.ceiling }
+
+// Kept returns the ceiling, including a withheld one. It is the value to persist.
+func (b *Book) Kept() allocator.Rate { return max(b.ceiling, b.withheld) }
+
+// Open raises the ceiling of an added budget to the base, before the epoch is activated.
+func (b *Book) Open() { b.ceiling, b.changed = b.base, true }
 
 // TakeChanged reports whether the book has changed since the last call in a way that may affect
 // Steps or Settle. It resets that flag.

@@ -1,6 +1,10 @@
 package model
 
-import "github.com/subak-io/subak/allocator"
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+)
 
 // EpochID orders epochs: by version, then by hash.
 type EpochID struct{ Version, Hash uint64 }
@@ -15,6 +19,7 @@ func (a EpochID) Less(b EpochID) bool {
 type Epoch struct {
 	ID, Parent           EpochID
 	Roster, ParentRoster []int
+	Weights              []int64 // by roster position
 	Forced               map[int]uint64
 	Budgets              []Budget
 	Auto, Takeover       bool
@@ -63,6 +68,26 @@ func (e *Epoch) Position(k int) int {
 
 // Joins reports whether e adds k to the roster.
 func (e *Epoch) Joins(k int) bool { return e.Members.Has(k) && !e.Former.Has(k) }
+
+// SameMembers reports whether e and o have the same members and weights, and the same kind of
+// membership.
+func (e *Epoch) SameMembers(o *Epoch) bool {
+	return e.Auto == o.Auto && slices.Equal(e.Roster, o.Roster) && slices.Equal(e.Weights, o.Weights)
+}
+
+// Within reports whether no base of b exceeds the base at the same roster position in o.
+func (b *Budget) Within(o *Budget) bool {
+	return slices.EqualFunc(b.Base, o.Base, func(x, y allocator.Rate) bool { return x <= y })
+}
+
+// SameTakeover reports whether b and o let other nodes take over the same amounts. o is nil for a
+// budget that does not exist.
+func (b *Budget) SameTakeover(o *Budget) bool {
+	if o == nil || !o.Takeover {
+		return !b.Takeover
+	}
+	return b.Takeover && b.SoftPPM == o.SoftPPM && slices.Equal(b.Base, o.Base)
+}
 
 // Soft returns the soft part of the base at a roster position: the part that other nodes may take
 // over if that member fails.

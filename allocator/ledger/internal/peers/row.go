@@ -24,6 +24,7 @@ type Row struct {
 	Acked, Recovering bool
 	Echo              Heard // this node's newest row that the publisher had merged
 	Ballot            ballot.Ballot
+	Support           Support
 	Layout            *loanbook.Layout // nil in a row from [Table.FullRow]
 	Lists
 }

@@ -4,7 +4,7 @@
 // recorded it under the same config epoch, so that no later epoch can miss the restart (proof.go,
 // pair.go). And its quarantine must be over: the loans of the previous incarnation have ended
 // (quarantine.go). The package also detects that another incarnation has replaced this one
-// (incarnation.go).
+// (incarnation.go), and decides which ceilings survive a restart during a change (steady.go).
 //
 // It reads packages peers and epochchain, and modifies neither. An Incarnation is not safe for
 // concurrent use.
@@ -67,11 +67,13 @@ func (l *Incarnation) Bootstrap(now int64) { l.proved, l.startedAt = true, now }
 // it after [epochchain.Chain.Resume]. It reports whether the node may use the stored ceilings once
 // its quarantine is over and peers have confirmed the restart.
 //
-// The stored ceilings are dropped if the previous incarnation had not activated its config epoch
+// The stored ceilings are withheld if the previous incarnation had not activated its config epoch
 // (rule "no-carry-over"). A concurrent epoch with a lower ID may have declared that incarnation
 // dead. The peers that confirm the restart may have acknowledged the concurrent epoch earlier, and
 // another node could still activate it from their old rows. That cannot happen if the parent epoch
 // has only one or two members, because a member of such a cluster cannot be declared dead.
+// But the node must know that no larger roster, in which it can be declared dead, has come into force
+// instead. In all other cases MayResume decides.
 func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 	l.former, l.recovering = m, m.Recovering
 	//mutant:quarantine/own-term drop
@@ -81,8 +83,10 @@ func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 		l.Confirm(m.Incarnation) // there is no peer that could confirm the state file
 	}
 	parent := l.chain.Epoch().Former
+	//mutant:no-carry-over/pair set true at 3
+	inPair := parent.Has(l.cfg.Self) && parent.Count() <= 2 && l.chain.KnowsRoster()
 	//mutant:no-carry-over/stored set true
-	return l.chain.IsActive() || parent.Has(l.cfg.Self) && parent.Count() <= 2
+	return l.chain.IsActive() || inPair
 }
 
 // StartWithoutState starts an incarnation that has no persisted state. The peer table must already

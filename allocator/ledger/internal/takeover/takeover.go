@@ -130,7 +130,11 @@ func (v *Voter) resume(now int64, m *Persisted) {
 			c.gone, c.aliveFrom = true, v.formerEnd
 		}
 	}
-	if m.InForce && !v.chain.IsActive() {
+	switch {
+	case !m.InForce || v.chain.IsActive():
+	case v.chain.Steady() != nil:
+		v.tenure.ResumeRosters()
+	default:
 		for _, b := range v.books.All() {
 			v.books.Restore(b.Name(), 0) // drop the ceiling: it needs votes from the last active epoch's members, who are not in the state file
 		}
