@@ -85,7 +85,7 @@ func (c *Core) rateObstacle(now int64) Obstacle {
 }
 
 // HasCapacity reports whether the node has capacity in at least one budget. It does not require all
-// budgets, because a budget that a pending config change adds has no capacity at any node yet.
+// budgets, because a budget that a pending config change adds may have no capacity at any node yet.
 func (c *Core) HasCapacity(now int64) bool {
 	return now < c.node.ScheduleEnd() && slices.ContainsFunc(c.Budgets(), func(b *Budget) bool {
 		return b.Doc.Tenant == nil && c.node.Ledger.Ceiling(now, b.Index) > 0

@@ -288,7 +288,7 @@ func TestATrialEndsAutomaticallyOrManuallyAndReportsItsResult(t *testing.T) {
 		return p.Epoch == cut.Epoch && p.State == api.ChangeSpreading && p.Reason == "waits for b" && strings.Contains(p.Nodes[1].Waits, "silent for") &&
 			strings.Contains(c.status().Change, "waits for b")
 	})
-	c.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(500, 60)}, 409, "under way", "waits for b", "subak forget")
+	c.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(700, 60)}, 409, "under way", "waits for b", "subak forget")
 	dead := c.change(api.ChangeRequest{Forget: []string{"b"}})
 	c.awaitChange(dead.Epoch, api.ChangeInForce)
 	awaitLimitEverywhere(t, []*testNode{a, c}, 600)

@@ -63,6 +63,10 @@ acknowledge them. Decreases take effect immediately; increases wait until all th
 nodes have acknowledged. The cluster keeps serving, and never exceeds the larger
 of the old and the new limit.
 
+If one of those nodes is unreachable, the other nodes still apply lower limits, and
+serve their parts of new budgets. The plan then warns of what must wait or will
+stop, so read it first with --dry-run.
+
 With --canary, one node tries the change first. If that node stays healthy for
 --trial, the change goes to all nodes; otherwise it is rolled back. To end the trial
 early, run "subak change promote" or "subak change abandon".
@@ -96,7 +100,7 @@ cannot be applied by accident.`,
 	flags.DurationVar(&trial, "trial", 10*time.Second, "how long the canary must stay healthy")
 	flags.BoolVar(&r.DryRun, "dry-run", false, "print the plan and change nothing")
 	flags.BoolVar(&r.Revert, "revert", false, "allow going back to an earlier configuration")
-	flags.BoolVar(&r.Replace, "replace", false, "replace a change that is still in progress")
+	flags.BoolVar(&r.Replace, "replace", false, "replace a change that is still in progress, also with a canary or a change that only raises limits")
 	flags.StringVar(&r.Expect, "expect", "", "apply only if this configuration version is in force (VERSION-HASH, see subak change)")
 	return c.withFlags(cmd)
 }

@@ -88,10 +88,15 @@ func (m *membership) noteHandover(t *table) {
 }
 
 func (b *Tracker) noteInitialized() {
+	some := false
 	for i := 0; i < len(b.open); i += 2 {
-		if !b.open[i].initialized {
+		// An allowance that a pending change adds has no units yet, and must not keep the node from
+		// serving the other budgets.
+		t := b.open[i]
+		if !t.initialized && t.Amount > 0 {
 			return
 		}
+		some = some || t.initialized
 	}
-	b.initialized = b.initialized || b.peers.members[b.self]
+	b.initialized = b.initialized || some && b.peers.members[b.self]
 }

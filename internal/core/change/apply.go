@@ -66,15 +66,37 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if ch.Document != nil && c.node.Epoch.Auto {
 		edit.Above = top.Epoch.ID.Version + 1 // skip a version, so that this change wins against a concurrent change of the roster
 	}
-	r, err := c.derive(now, edit, ch.Replace || len(dead) > 0)
+	if c.amends(now, &ch, doc) {
+		edit.Amends = c.lineage.cur
+	}
+	r, err := c.derive(now, edit, ch.Replace || len(dead) > 0 || edit.Amends != nil)
 	if err != nil {
 		return p, err
 	}
 	c.complete(&p, r)
+	p.Outlook = c.outlook(now, r, p.MustAck)
 	if ch.DryRun {
 		return p, nil
 	}
 	return p, c.commit(now, r)
+}
+
+// amends reports whether a change to the configuration doc takes the place of the pending change
+// without being told to. An unreachable node can keep a change pending for days, and must not block
+// the changes that take effect without it. The exceptions wait for the pending change:
+//
+//   - A trial, or a change during one, because ending the trial restores the active epoch.
+//   - A change that only raises limits, because it could not take effect any sooner.
+//   - A change during an automatic roster change that waits for no unreachable node, and so ends soon.
+func (c *Tracker) amends(now int64, ch *Change, doc *epoch.Document) bool {
+	cur, led := c.lineage.cur, c.node.Ledger
+	if ch.Document == nil || ch.Canary != "" || c.lineage.top != cur || cur.Canary != "" || cur.IsRoot() || led.Active() == cur.Epoch.ID {
+		return false
+	}
+	if cur.Epoch.Auto && !slices.ContainsFunc(cur.Epoch.Roster, func(m ledger.Member) bool { return !led.Live(now, m.ID) }) {
+		return false
+	}
+	return !doc.OnlyRaises(cur.Doc)
 }
 
 // SetNodes is like Apply, for a roster change made by automatic membership.

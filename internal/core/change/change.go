@@ -6,7 +6,7 @@
 // (spread.go) adopts it, and the greatest epoch wins (adopt.go). Adoption lowers a node's base
 // shares immediately; they rise only when the ledger activates the epoch (rule "raise-last"). A
 // node outside the membership roster follows the epochs and admits nothing. progress.go reports how
-// far a change has come.
+// far a change has come, and outlook.go predicts which parts of it an unreachable node delays.
 //
 // An epoch on trial (trial.go) is sent to all nodes but adopted only by its canary. Any member can
 // end the trial with another epoch ([Tracker.Promote], [Tracker.Abandon]), so a trial does not
@@ -38,8 +38,8 @@ type Change struct {
 	// Revert allows a configuration that was in force earlier. Without it, such a configuration is
 	// rejected as an outdated file.
 	Revert bool
-	// Replace lets this change replace a pending one. Forget implies Replace, because the pending
-	// change may be waiting for the dead nodes.
+	// Replace lets this change replace a pending one, even if it would otherwise have to wait for it.
+	// Forget implies Replace, because the pending change may be waiting for the dead nodes.
 	Replace bool
 	// Expect, if set, must be the id of the newest epoch at this node, or the change is rejected.
 	Expect *ledger.EpochID
@@ -64,6 +64,8 @@ type Plan struct {
 	// Forgotten lists the nodes that are declared dead. A node can reuse their capacity one loan
 	// term after it has adopted the change.
 	Forgotten []string
+	// Outlook says what the change does until the unreachable nodes in MustAck return.
+	Outlook Outlook
 }
 
 // Reasons for rejecting a change. Except after ErrNotSaved, a rejected change has no effect.

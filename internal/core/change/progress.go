@@ -55,8 +55,25 @@ func (c *Tracker) Progress(now int64) Progress {
 		p.Nodes = append(p.Nodes, n)
 		p.Everywhere = p.Everywhere && (n.InForce || n.Forced)
 	}
+	c.noteOwnBases(now, &p)
 	slices.SortFunc(p.Nodes, func(a, b NodeProgress) int { return cmp.Compare(a.Node, b.Node) })
 	return p
+}
+
+// noteOwnBases applies to this node the test that hasBases applies to its peers, if a change cannot
+// be activated because a node has yet to adopt it.
+func (c *Tracker) noteOwnBases(now int64, p *Progress) {
+	self := slices.IndexFunc(p.Nodes, func(n NodeProgress) bool { return n.Self })
+	if self < 0 || c.node.Pos < 0 || !p.Nodes[self].Acked || p.Canary != "" ||
+		!slices.ContainsFunc(p.Nodes, func(n NodeProgress) bool { return !n.Adopted && !n.Forced }) {
+		return
+	}
+	for b := range c.node.Epoch.Budgets {
+		if c.node.Ledger.Ceiling(now, b) < c.node.Base(b) {
+			return
+		}
+	}
+	p.Nodes[self].InForce, p.Nodes[self].Why = true, ""
 }
 
 // participants returns the nodes that are involved in the change to epoch r.

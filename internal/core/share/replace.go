@@ -15,6 +15,7 @@ import (
 // force. All steps that can fail happen here, so that errors occur before the epoch is adopted.
 func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 	budgets := make([]*Budget, len(rec.Doc.Budgets))
+	isAdded := s.addedBy(rec)
 	for i := range budgets {
 		doc := &rec.Doc.Budgets[i]
 		b, err := s.draftBudget(now, rec.Doc, i, rec.Epoch.Position(s.node.ID))
@@ -24,13 +25,30 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 		old := Named(s.budgets, b.Name)
 		if b.firstTried = s.triesFirstLimit(rec, b, old); old != nil {
 			b.follow(old)
-		} else if s.beginsHere(rec) {
+		} else if s.beginsHere(rec, isAdded(b.Name)) {
 			b.turn.first = firstRequest{had: true, due: true, mine: true}
 		}
-		s.draftShared(rec, b, old)
+		s.draftShared(rec, b, old, old == nil && isAdded(b.Name))
 		budgets[i] = b
 	}
 	return budgets, nil
+}
+
+// addedBy returns a test for the budgets that this process does not have yet. It reports whether such
+// a budget is certainly new in rec, so that this node has never had its initial tokens.
+func (s *Set) addedBy(rec *epoch.Record) func(name string) bool {
+	present, next := s.node.Epoch, rec.Epoch
+	if s.budgets == nil {
+		return func(string) bool { return s.node.Founds }
+	}
+	if present.ID == next.Parent {
+		// This node may have missed a sibling of rec, under which its peers took their tokens by the
+		// old weights.
+		sure := next.ID.Version == present.ID.Version+1 || slices.Equal(present.Roster, next.Roster)
+		return func(string) bool { return sure }
+	}
+	pending := s.node.Ledger.PendingAfter(next)
+	return func(name string) bool { return pending != nil && slices.Contains(pending.Added, name) }
 }
 
 // Replace puts in force the budgets that Draft built, after the ledger has adopted their config

@@ -61,7 +61,7 @@ func (s *Set) Unstow(budgets []*Budget, left Stowed) {
 // draftShared sets up this node's account in the shared bucket of a drafted budget. Only a new
 // budget starts with a full bucket. A restart does not refill the bucket, because the previous
 // incarnation may have just spent the tokens (rule "full-once").
-func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
+func (s *Set) draftShared(rec *epoch.Record, b, old *Budget, isNew bool) {
 	j := &b.shared
 	if old != nil {
 		*j = old.shared
@@ -73,7 +73,7 @@ func (s *Set) draftShared(rec *epoch.Record, b, old *Budget) {
 		j.fills = j.fills && (j.stowed == nil || len(j.stowed) == b.Classes())
 	} else {
 		//mutant:full-once set true
-		j.fills = s.node.Founds && s.budgets == nil || s.node.Epoch.ID == rec.Epoch.Parent
+		j.fills = isNew
 		j.isNew = j.fills || len(rec.Epoch.Roster) == 1
 	}
 	if j.fills = j.fills && b.Pace().HoldsPeriod; j.account == nil {

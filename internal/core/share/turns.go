@@ -83,9 +83,8 @@ type firstRequest struct {
 
 // beginsHere reports whether this node gets the initial tokens of a new budget. Only the first node
 // of the roster does, and not after a restart, when the budget is new only to this process.
-func (s *Set) beginsHere(rec *epoch.Record) bool {
-	//mutant:one-first-request set true
-	isNew := s.node.Founds && s.budgets == nil || s.node.Epoch.ID == rec.Epoch.Parent
+func (s *Set) beginsHere(rec *epoch.Record, isNew bool) bool {
+	//mutant:one-first-request set true at 1
 	return isNew && rec.Epoch.Position(s.node.ID) == 0
 }
 

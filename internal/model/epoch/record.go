@@ -26,7 +26,7 @@ type Record struct {
 	Doc   *Document
 	// Content is the hash of the document alone, so epochs with equal documents have equal Content.
 	Content uint64
-	// History holds the content hashes of up to HistoryMax ancestors, starting with the parent.
+	// History holds the content hashes of up to HistoryMax ancestors and amended changes, newest first.
 	History []uint64
 	// Canary is the node that tries the epoch first; empty if all nodes apply it at once.
 	Canary string
@@ -72,6 +72,9 @@ type Edit struct {
 	// Above is a version that the new epoch must exceed, to supersede a change in progress; 0 for
 	// none.
 	Above uint64
+	// Amends is the pending epoch on which the edit builds, or nil. Its document then counts as an
+	// ancestor's, so that an outdated file cannot restore it.
+	Amends *Record
 }
 
 // Child creates the epoch that follows r. The same edit of the same record gives the same epoch on
@@ -85,8 +88,7 @@ func (r *Record) Child(e Edit, dir *ledger.Directory) (*Record, error) {
 	if r.Doc.Auto != nil {
 		c.History = slices.Compact(c.History)
 	}
-	c.force(e.Forced)
-	return assemble(c, e.Document, dir)
+	return c.edited(&e, dir)
 }
 
 // Sibling creates an epoch that supersedes r and has the same parent. It is for a node that has
@@ -99,6 +101,14 @@ func (r *Record) Sibling(e Edit, dir *ledger.Directory) (*Record, error) {
 	c := &content{
 		Version: max(r.Epoch.ID.Version, e.Above) + 1, Parent: r.encoded.Parent, Root: r.Epoch.Root, Canary: e.Canary,
 		ParentRoster: r.encoded.ParentRoster, History: r.History,
+	}
+	return c.edited(&e, dir)
+}
+
+// edited completes a record that has its ancestry with the content of an edit.
+func (c *content) edited(e *Edit, dir *ledger.Directory) (*Record, error) {
+	if r := e.Amends; r != nil {
+		c.History = slices.Compact(append([]uint64{r.Content}, r.History[:min(len(r.History), HistoryMax-1)]...))
 	}
 	c.force(e.Forced)
 	return assemble(c, e.Document, dir)

@@ -6,6 +6,7 @@
 //
 //	changes.go   Manager, which serves `subak apply`
 //	progress.go  how far a change has spread
+//	outlook.go   warning of what an unreachable node delays
 //	trial.go     trying a change at one canary node first
 //	versions.go  rejecting settings that older members cannot read
 //	reload.go    Reloader, which reloads the file on SIGHUP or when it changes
@@ -146,7 +147,7 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 	case err != nil:
 		return api.Change{}, changeError(err)
 	}
-	out.Warnings = append(d.deps.MissingTargets(ch.Document), warnings...)
+	out.Warnings = slices.Concat(out.Warnings, d.deps.MissingTargets(ch.Document), warnings)
 	return out, nil
 }
 
@@ -179,7 +180,7 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 		}
 		out = d.describe(t, plan.Epoch)
 	}
-	out.Parent, out.Plan = plan.Parent.String(), describePlan(&plan)
+	out.Parent, out.Plan, out.Warnings = plan.Parent.String(), describePlan(&plan), describeOutlook(&plan.Outlook)
 	return out, nil
 }
 

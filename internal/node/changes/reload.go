@@ -226,6 +226,9 @@ func (r *Reloader) applyFile(t loop.Turn, ch core.Change) {
 		r.deps.Log.Info("reload: nodes and budgets are as in force", "epoch", c.Epoch)
 	case err == nil:
 		r.deps.Log.Info("reload: nodes and budgets change", "epoch", c.Epoch, "plan", strings.Join(c.Plan, "; "))
+		for _, w := range c.Warnings {
+			r.deps.Log.Warn("reload: " + w)
+		}
 	case UnderWay(err) && t.Automatic(), r.watching() && (UnderWay(err) || errors.Is(err, change.ErrNotReady) || errors.Is(err, change.ErrNotSaved)):
 		r.pending = &ch
 		if !t.Provisional {
