@@ -97,7 +97,7 @@ func (s *Stored) validate() error {
 	if v := s.Votes; v != nil && (v.Term < 0 || v.Term > MaxTerm) {
 		errs = append(errs, fmt.Errorf("stored term of votes %v is outside 0 to %v", v.Term, MaxTerm))
 	}
-	if s.Pending != nil && (s.Active == s.Epoch || s.Active == EpochID{} || s.Strayed) {
+	if s.Pending != nil && (s.Active == s.Epoch || s.Active == EpochID{}) {
 		errs = append(errs, errors.New("stored pending change does not follow an active epoch"))
 	}
 	for _, c := range s.Ceilings {

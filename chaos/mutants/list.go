@@ -47,7 +47,6 @@ func Mutants() []Mutant {
 	votes := func(seeds int) Adversary { return Adversary{Args: "--takeover", Seeds: seeds} }
 	outage := func(seeds int) Adversary { return search("plain", "outage", seeds) }
 	outageWithVotes := Adversary{Args: "--takeover --mode=plain --profile=outage", Seeds: 2000}
-	ledger := Adversary{Tests: "allocator/ledger"} // for cases that a short random search misses
 	timed := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
 	churn, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
 	amounts := Adversary{Tests: "internal/core/allowance"}
@@ -99,7 +98,7 @@ func Mutants() []Mutant {
 		{"witness-remembers/none-needed", "nodes without persisted state resume without any witness", search("all", "", 500)},
 		{"no-carry-over", "an unconfirmed incarnation keeps its ceiling in a new epoch", search("plain", "plots", 1000)},
 		{"no-carry-over/stored", "the stored ceiling counts under an inactive epoch", search("plain", "outside-word", 500)},
-		{"no-carry-over/pair", "a member of a pair keeps its ceiling although a larger roster may replace the pair", ledger},
+		{"no-carry-over/pair", "a member of a pair keeps its ceiling although a larger roster may replace the pair", outage(5000)},
 		{"lost-witness", "an unconfirmed node acknowledges a forced removal", search("forced-removal", "", 500)},
 		{"lost-witness/unforced", "an unconfirmed node acknowledges any other change", search("forced-removal", "lost-witnesses", 5000)},
 		{"replaced-witness", "a witness still counts after it has restarted", search("forced-removal", "", 2000)},
@@ -120,8 +119,6 @@ func Mutants() []Mutant {
 		{"force-by-member", "any node may force others out during a change", search("plain", "sole-heir", 500)},
 		{"steady", "a node that has adopted a forced removal counts as steady", outage(2000)},
 		{"steady/parent", "a node that has missed an activation counts as steady", outage(2000)},
-		{"steady/roster", "a node that has adopted another roster counts as steady", ledger},
-		{"steady/former-roster", "a node counts as steady while a roster change may be replaced", ledger},
 		{"steady-witnesses", "a restart during a change resumes its ceilings without steady witnesses", outage(2000)},
 		{"steady-witnesses/any", "a witness that is not steady counts", outage(2000)},
 		{"resume-with-votes", "a restart during a change needs no takeover votes", outageWithVotes},

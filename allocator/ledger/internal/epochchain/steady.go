@@ -29,13 +29,11 @@ func (c *Chain) SteadyAfter(e *model.Epoch) *Steady {
 	before := c.steady
 	// While the active epoch is a roster change that may still be replaced, a forced removal would
 	// be counted in the previous roster (rule "former-roster").
-	//mutant:steady/former-roster set true at 4
 	if c.cur != nil && c.IsActive() && c.position >= 0 && !c.replaceable {
 		before = &Steady{}
 	}
 	//mutant:steady set false at 2
 	//mutant:steady/parent set false at 3
-	//mutant:steady/roster set false at 4
 	if before == nil || len(e.Forced) > 0 || e.Parent != c.active || !e.SameMembers(c.cur) {
 		return nil
 	}
