@@ -75,9 +75,11 @@ func (w *world) probe() {
 		w.unhealed, w.wrong = w.Now, wrong
 	}
 	if w.Now >= w.recoveryEnd-checkWindow && w.Now-probeEvery < w.recoveryEnd-checkWindow {
-		for _, s := range w.Budgets {
+		w.idleBefore = make([][]int64, len(w.Budgets))
+		for i, s := range w.Budgets {
 			clear(s.Admitted)
 			clear(s.Offered)
+			w.idleBefore[i] = w.idleTokens(i)
 		}
 	}
 	if w.Now+probeEvery <= w.recoveryEnd {
@@ -104,18 +106,38 @@ func (w *world) checkRecovery() {
 		return // skip the reservation check, because the nodes may not even agree on the roster
 	}
 	for i, s := range w.Budgets {
+		idle := w.idleTokens(i)
 		for k, got := range s.Admitted {
 			reserved := w.reserved(i, k) * checkWindow / int64(time.Second)
 			// Allow for slow clocks, which fill their token buckets more slowly. The comparison
 			// below also allows for capacity that is moving between nodes, and for rounding to
 			// whole requests.
 			reserved -= reserved * w.Setup.RhoPPM / 1_000_000
+			// An idle node that has just restarted refills its bucket from its class's reservation.
+			if w.idleBefore != nil {
+				reserved -= max(0, idle[k]-w.idleBefore[i][k])
+			}
 			if got < reserved*97/100-2*int64(grain/allocator.Unit)-w.Setup.MaxCost*int64(2*len(w.hosts)) {
 				w.logShares(i)
 				w.Fail("reservation", "%s: class %d was admitted %d of %d in %s, %d are reserved", s.Name, k, got, s.Offered[k], time.Duration(checkWindow), reserved)
 			}
 		}
 	}
+}
+
+// idleTokens returns, by class of budget i, the units in the buckets of the nodes that have no load in
+// that class.
+func (w *world) idleTokens(i int) []int64 {
+	units := make([]int64, len(w.Budgets[i].Admitted))
+	for _, h := range w.hosts {
+		for k := range units {
+			if h.Up && h.Budget(w.Budgets[i].Name) != nil && h.Load[i][k] == 0 {
+				tokens, _ := h.Budget(w.Budgets[i].Name).Limiter.Savings().Level(h.Reading(), k)
+				units[k] += max(0, tokens) / int64(allocator.Unit)
+			}
+		}
+	}
+	return units
 }
 
 // reserved returns the rate guaranteed to class k of budget i, in units/s: the class's demand at all

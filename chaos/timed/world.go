@@ -47,6 +47,7 @@ type world struct {
 	healLimit   int64
 	recoveryEnd int64
 	sums        []recentRates // recent sums of shares, by budget
+	idleBefore  [][]int64     // by budget: idleTokens at the start of the check window
 
 	rng          sim.Rand // used for corrupting packets
 	samples      [][]byte // sent rows, as input for corrupted packets
