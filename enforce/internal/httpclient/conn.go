@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// bufferBytes is the size of net/http's read buffer, which also bounds a response's trailers.
-	bufferBytes = 4 << 10
+	// BufferBytes is the size of a connection's read buffer, which also bounds a response's trailers.
+	// A Client's fallback should have the same ReadBufferSize.
+	BufferBytes = 16 << 10
 	// watchAfter is how long a request waits for its response before it subscribes to its context.
 	// A quick response thus needs no subscription, and a cancellation is at most this late.
 	watchAfter = 20 * time.Millisecond
@@ -60,7 +61,7 @@ func newConn(dialed net.Conn, p *pool) (*conn, error) {
 		return nil, err
 	}
 	c := &conn{socket: socket.DirectConn(dialed), raw: raw, pool: p}
-	c.in, c.sendStep = bufio.NewReaderSize(c, bufferBytes), c.checkAndWrite
+	c.in, c.sendStep = bufio.NewReaderSize(c, BufferBytes), c.checkAndWrite
 	return c, nil
 }
 

@@ -9,6 +9,9 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
+// plainMax bounds the size of a plain response, which is copied once more than another.
+const plainMax = 4 << 10
+
 // plainResponse is a response with its body, in one allocation.
 type plainResponse struct {
 	http.Response
@@ -20,7 +23,7 @@ type plainResponse struct {
 // has a body framed by a single Content-Length. All its lines are valid, end in CRLF and are not
 // folded. The result shares no memory with received.
 func parsePlain(received []byte, r *http.Request) *http.Response {
-	if r.Method == http.MethodHead || len(received) >= bufferBytes { // a full buffer is rarely a whole response
+	if r.Method == http.MethodHead || len(received) >= plainMax {
 		return nil
 	}
 	line, rest, ok := cutLine(string(received))

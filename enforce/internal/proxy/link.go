@@ -158,6 +158,7 @@ func newTransport(dial dialFunc, response time.Duration, h2c bool) *http.Transpo
 		TLSHandshakeTimeout:   5 * time.Second,
 		ExpectContinueTimeout: time.Second,
 		ResponseHeaderTimeout: response,
+		ReadBufferSize:        httpclient.BufferBytes,
 		DisableCompression:    true,
 		ForceAttemptHTTP2:     true,
 	}

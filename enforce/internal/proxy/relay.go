@@ -63,6 +63,9 @@ func (x *Exchange) Relay(pacer Pacer) *Problem {
 	if err := x.relayBody(&out, announced > 0); err != nil {
 		x.countCut(err)
 		x.meterWithheld()
+		if !errors.Is(err, ErrClient) {
+			out.flush(x.w)
+		}
 		panic(http.ErrAbortHandler)
 	}
 	out.deadline(true) // also bound the write of the bytes that net/http still has buffered
@@ -213,6 +216,13 @@ func (o *responseWriter) write(p []byte) error {
 		p = p[n:]
 	}
 	return nil
+}
+
+// flush sends what is buffered of a response that is about to be aborted. A client that has received
+// no byte assumes that its request was not processed, and curl, for one, then repeats even a POST.
+func (o *responseWriter) flush(w http.ResponseWriter) {
+	o.deadline(true)
+	_ = http.NewResponseController(w).Flush() // the abort follows either way
 }
 
 func (o *responseWriter) deadline(on bool) {
