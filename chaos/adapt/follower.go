@@ -96,6 +96,8 @@ func (f *follower) onResponse(now float64, r *request) {
 	out := adapt.Outcome{Verdict: adapt.Served, Latency: seconds(now - r.sent), Cost: int64(r.cost), Signals: r.said, Began: r.began}
 	if r.refused {
 		out.Verdict, out.OverQuota = adapt.Throttled, true
+	} else if r.abandoned {
+		out.Verdict = adapt.Abandoned
 	}
 	if f.w.Tenants > 0 {
 		tenant := "team-" + strconv.Itoa(r.tenant)

@@ -17,6 +17,8 @@ type Origin struct {
 	Service, Network float64
 	// Spread draws a request's time as a multiple of Service. It is exponential if nil.
 	Spread func(*rand.Rand) float64
+	// Frozen keeps the workers from starting any request.
+	Frozen bool
 	// Backlog is the maximum queue length, beyond which the origin responds with 503. 0 means
 	// unlimited.
 	Backlog int

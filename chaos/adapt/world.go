@@ -37,6 +37,9 @@ type Scenario struct {
 	// spread evenly over all tenants.
 	Heavy   float64
 	Latency time.Duration
+	// Patience returns how long a tenant's clients wait before they abandon a request, which the
+	// origin still processes. nil or 0 means that they wait for the response.
+	Patience func(tenant int) float64
 
 	// Every StallEvery seconds, the entire simulated system pauses for Stall seconds.
 	StallEvery, Stall float64
@@ -95,6 +98,8 @@ type request struct {
 	sent, cost float64
 	tenant     int
 	refused    bool
+	ended      bool // its client has the response, or has left
+	abandoned  bool
 	said       adapt.Signals
 	began      adapt.Mark
 }
@@ -265,6 +270,9 @@ func (w *world) receive(r *request) {
 		w.at(w.now+o.Network, func() { r.rule.onResponse(w.now, r) })
 		return
 	}
+	if w.Patience != nil && w.Patience(r.tenant) > 0 {
+		w.at(w.now+w.Patience(r.tenant), func() { w.abandon(r) })
+	}
 	w.waiting = append(w.waiting, r)
 	w.work()
 }
@@ -280,7 +288,7 @@ func (w *world) limiterOf(o *Origin, tenant int) *limiter {
 }
 
 func (w *world) work() {
-	for o := w.originAt(w.now); len(w.waiting) > 0 && (o.Workers == 0 || w.working < o.Workers); w.waiting = w.waiting[1:] {
+	for o := w.originAt(w.now); len(w.waiting) > 0 && !o.Frozen && (o.Workers == 0 || w.working < o.Workers); w.waiting = w.waiting[1:] {
 		r := w.waiting[0]
 		w.working++
 		w.at(w.now+o.draw(w.origin), func() {
@@ -299,7 +307,18 @@ func (w *world) count(r *request) {
 	}
 }
 
+func (w *world) abandon(r *request) {
+	if !r.ended {
+		r.ended, r.abandoned = true, true
+		r.rule.onResponse(w.now, r)
+	}
+}
+
 func (w *world) onResponse(r *request) {
+	if r.ended {
+		return
+	}
+	r.ended = true
 	r.rule.onResponse(w.now, r)
 	if w.result.Seconds[int(r.sent)].Served += r.cost; w.measured(w.now) {
 		w.result.Served += r.cost

@@ -179,3 +179,35 @@ func TestAProbeCountsOnlyWhileRequestsPassUnseen(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAbandonedRequestCountsAsATimeoutOnlyAfterALongWait(t *testing.T) {
+	for patience, lowered := range map[time.Duration]bool{200 * time.Millisecond: false, 2 * time.Second: true} {
+		w := newFixture(t, 0, 100)
+		second, hangUps := adapttest.Follow(w.lim.Origin(), 20), make(chan context.CancelFunc, 1)
+		g := w.gate(gate.Config{Backends: to(origin(t, func(_ http.ResponseWriter, r *http.Request) {
+			select {
+			case hangUp := <-hangUps:
+				hangUp()
+				<-r.Context().Done()
+			default:
+			}
+		}))})
+		var state adapt.State
+		for _, stalled := range []bool{false, true} {
+			for range 40 {
+				ctx, cancel := context.WithCancel(t.Context())
+				if stalled {
+					hangUps <- func() { w.now.Add(int64(patience)); cancel() }
+				}
+				g.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
+				cancel()
+			}
+			for range 3 {
+				state = second()
+			}
+		}
+		if (state.Factor < adapt.One) != lowered {
+			t.Errorf("clients leave after %v: %+v", patience, state)
+		}
+	}
+}

@@ -39,8 +39,9 @@ type Answer struct {
 	Status int
 	// Header is the origin's http.Header, for Retry-After and its rate limit fields. It may be nil.
 	Header map[string][]string
-	// Err is the error of a call that got no response. A timeout counts as 504, and other errors
-	// are ignored.
+	// Err is the error of a call that got no response. A timeout counts as 504. So does
+	// context.Canceled, if the call had waited far longer than usual and the origin has served no
+	// later call. Other errors are ignored.
 	Err error
 	// Cost is the actual cost, if it differs from the Cost of the Call passed to Begin.
 	Cost int64
@@ -81,6 +82,9 @@ func (a Attempt) End(answer Answer) {
 		out.Verdict = adapt.Throttled
 	} else if answer.Status > 0 {
 		out.Verdict = adapt.VerdictOf(answer.Status)
+	}
+	if out.Verdict == adapt.Nothing && errors.Is(answer.Err, context.Canceled) {
+		out.Verdict = adapt.Abandoned
 	}
 	if a.class != nil {
 		const tooManyRequests = 429

@@ -24,7 +24,10 @@ const (
 )
 
 // Mark records how many responses an [Observer] had counted when a request began.
-type Mark struct{ ended, served int64 }
+type Mark struct {
+	ended, served int64
+	request       uint64 // the request's number, counted from 1
+}
 
 // coverage decides whether the quota in an origin's rate limit headers applies to all of a budget's
 // traffic.

@@ -119,6 +119,7 @@ func (f *Follower) Tick(now int64, set Settings) State {
 			f.open(now)
 		}
 	}
+	f.observer.setOverdue(f.decision.estimator.overdue(set))
 	f.self.to.decision, f.self.to.age = f.decision, time.Duration(now-f.decided).Milliseconds()
 	return f.State(now, set)
 }

@@ -51,6 +51,11 @@ type Observer struct {
 	fullest int64
 	longest time.Duration
 
+	// overdue is the wait after which an abandoned request may count as a timeout, or 0 while the
+	// usual latency is unknown. newestServed is the highest number of a served request.
+	overdue      time.Duration
+	newestServed uint64
+
 	now       int64 // time of the last tick
 	responses Mark
 	coverage  coverage
@@ -67,7 +72,7 @@ func (o *Observer) Begin() Mark {
 	defer o.mu.Unlock()
 	o.counts[begun]++
 	o.inFlight++
-	return o.responses
+	return Mark{o.responses.ended, o.responses.served, o.counts[begun]}
 }
 
 // Admitted counts requests that the budget admitted at any frontend. It is needed only if some
@@ -97,6 +102,10 @@ func (o *Observer) End(out Outcome) {
 		o.serve(&out, cost)
 	case Throttled:
 		o.throttle(&out, cost)
+	case Abandoned:
+		if o.timedOut(&out) {
+			o.throttle(&out, cost)
+		}
 	case Nothing:
 	}
 	if ours.Known && o.covers(ours, &out) {
@@ -111,13 +120,30 @@ func (o *Observer) End(out Outcome) {
 	}
 }
 
+// timedOut reports whether an abandoned request shows overload. If clients give up sooner than an
+// origin's queue drains, such requests are all that a node sees.
+//
+// The request must have waited far longer than usual, so that a client cannot lower the limit by
+// hanging up early. And no later request may have been served meanwhile, so that it cannot do so by
+// abandoning a request that is slow by nature: a queue would delay the later request too.
+func (o *Observer) timedOut(out *Outcome) bool {
+	return o.overdue > 0 && out.Latency >= o.overdue && o.newestServed < out.Began.request
+}
+
+// setOverdue sets the wait after which an abandoned request may count as a timeout.
+func (o *Observer) setOverdue(d time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.overdue = d
+}
+
 func (q Quota) ample() bool { return q.Known && q.Limit > 0 && q.Remaining > q.Limit/4 }
 func (q Quota) spent() bool { return q.Known && q.Remaining <= q.Limit/10 }
 
 // covers reports whether a quota from the response headers applies to all of the budget's traffic.
 func (o *Observer) covers(q Quota, out *Outcome) bool {
 	q.Limit, q.Remaining, q.Reset = clamp(q.Limit, 0, maxStated), clamp(q.Remaining, 0, maxStated), clamp(q.Reset, 0, maxReset)
-	after := Mark{o.responses.ended, o.responses.served + o.inFlight}
+	after := Mark{ended: o.responses.ended, served: o.responses.served + o.inFlight}
 	return o.coverage.covers(&statement{
 		reference: reference{Quota: q, sent: o.now - int64(clamp(out.Latency, 0, longest)), answered: o.now, after: after},
 		began:     out.Began, served: out.Verdict == Served, tokens: o.tokens, alike: o.refusals.alike(),
@@ -126,6 +152,7 @@ func (o *Observer) covers(q Quota, out *Outcome) bool {
 
 func (o *Observer) serve(out *Outcome, cost int64) {
 	o.responses.served++
+	o.newestServed = max(o.newestServed, out.Began.request)
 	l := uint64(level(out.Latency))
 	o.counts[served]++
 	o.counts[servedCost] += uint64(cost)

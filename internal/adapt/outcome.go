@@ -7,12 +7,15 @@ type Verdict uint8
 
 // The verdicts.
 const (
-	// Nothing is the verdict for a client error, a server bug, a refused connection, or a request
-	// that its client cancelled. Sending less would fix none of these.
+	// Nothing is the verdict for a client error, a server bug or a refused connection. Sending less
+	// would fix none of these.
 	Nothing Verdict = iota
 	Served
 	// Throttled is also the verdict on a request that timed out.
 	Throttled
+	// Abandoned is the verdict on a request that the origin had received, and that its client gave up
+	// before the response began. The [Observer] decides whether that counts as a timeout.
+	Abandoned
 )
 
 // VerdictOf classifies an HTTP status.
@@ -43,7 +46,7 @@ func VerdictOfGRPC(code int) Verdict {
 // Outcome describes how one request to the origin ended.
 type Outcome struct {
 	Verdict Verdict
-	// Latency is the time until the response began.
+	// Latency is the time until the response began, or until the request was abandoned.
 	Latency time.Duration
 	// Cost is the final charge to the budget, in whole units. For a throttled request it is the
 	// initial charge. 0 counts as 1.

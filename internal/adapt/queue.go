@@ -39,6 +39,9 @@ const (
 	// After the rate has been held near the origin's capacity for holdSteps steps, it is lowered to
 	// drain the queue again, so that the latency without a queue can be remeasured.
 	holdSteps = 90
+	// An abandoned request is overdue after overdueBaselines times the baseline latency, but not
+	// before overdueMin, because a short pause of a fast origin is no overload.
+	overdueBaselines, overdueMin = 3, 500 * time.Millisecond
 )
 
 type queueState struct {
@@ -66,6 +69,15 @@ func (e *Estimator) tolerated(s *step) time.Duration {
 		return s.Latency - baseline
 	}
 	return max(baseline*3/4, slack, s.slack)
+}
+
+// overdue returns how long a request must have waited before its abandonment may count as a
+// timeout. It returns 0 if nothing is known about the origin's latency.
+func (e *Estimator) overdue(set Settings) time.Duration {
+	if e.baseline == 0 && set.Latency == 0 {
+		return 0
+	}
+	return max(overdueBaselines*min(duration(e.baseline), longest), set.Latency, overdueMin)
 }
 
 func (e *Estimator) queueRule(s *step) (p proposal) {

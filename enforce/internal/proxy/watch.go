@@ -73,7 +73,10 @@ func (x *Exchange) watchResponse(res *http.Response, err error) {
 		}
 		w.outcome.Verdict, w.outcome.Signals = VerdictOf(res), capacitySignals(res.Header, metric)
 		w.outcome.OverQuota = OverQuota(res)
-	case x.sent && timedOut(err) && x.in.Context().Err() == nil && !x.idle.expired() && x.body.failure() == nil:
+	case !x.sent || x.idle.expired() || x.body.failure() != nil:
+	case x.in.Context().Err() != nil:
+		w.outcome.Verdict = adapt.Abandoned
+	case timedOut(err):
 		w.outcome.Verdict = adapt.Throttled
 	}
 }

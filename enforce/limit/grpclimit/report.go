@@ -43,6 +43,7 @@ func (c *charged) report(ctx context.Context, method string, fields metadata.MD,
 	err := run()
 	switch verdict := adapt.VerdictOfGRPC(int(status.Code(err))); {
 	case errors.Is(ctx.Err(), context.Canceled):
+		answer.Err = context.Canceled
 	case verdict == adapt.Served:
 		answer.Status = http.StatusOK
 	case status.Code(err) == codes.ResourceExhausted:

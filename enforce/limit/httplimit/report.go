@@ -1,6 +1,9 @@
 package httplimit
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -26,8 +29,11 @@ func serveReporting(next http.Handler, w http.ResponseWriter, r *http.Request, c
 	}
 	defer func() { attempt.End(rep.answer) }() // after a panic, rep.answer may be the zero value, which End ignores
 	next.ServeHTTP(rep, r)
-	if r.Context().Err() == nil {
+	switch err := r.Context().Err(); {
+	case err == nil:
 		rep.record(http.StatusOK)
+	case errors.Is(err, context.Canceled):
+		rep.answer.Err, rep.answer.Latency = err, cmp.Or(rep.answer.Latency, rep.latency())
 	}
 }
 
@@ -43,12 +49,16 @@ func (rep *reporter) record(status int) {
 	if rep.answer.Status != 0 {
 		return
 	}
-	rep.answer.Status, rep.answer.Latency = status, max(1, time.Since(rep.began)-time.Duration(rep.uploading.Load()))
+	rep.answer.Status, rep.answer.Latency = status, rep.latency()
 	// Report only Retry-After. The rate limit headers were written by this middleware, so they say
 	// nothing about the handler's capacity.
 	if wait := rep.Header()["Retry-After"]; wait != nil {
 		rep.answer.Header = http.Header{"Retry-After": wait}
 	}
+}
+
+func (rep *reporter) latency() time.Duration {
+	return max(1, time.Since(rep.began)-time.Duration(rep.uploading.Load()))
 }
 
 func (rep *reporter) hijacked() { rep.record(http.StatusSwitchingProtocols) }

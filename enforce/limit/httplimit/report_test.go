@@ -58,3 +58,33 @@ func TestAProgramReportsItsOwnAttempts(t *testing.T) {
 		t.Errorf("%+v at a cost of %d", s, cost)
 	}
 }
+
+func TestAHandlerWhoseClientsLeaveAfterALongWaitLowersTheRate(t *testing.T) {
+	for patience, lowered := range map[time.Duration]bool{200 * time.Millisecond: false, 2 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFixture()
+			second := adapttest.Follow(w.budgets[0].Limiter.Origin(), 1)
+			wrap, _ := httplimit.New(httplimit.Config{Class: w.class(t, "low")})
+			var state adapt.State
+			for _, takes := range []time.Duration{10 * time.Millisecond, time.Hour} {
+				h := wrap(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+					select {
+					case <-time.After(takes):
+					case <-r.Context().Done():
+					}
+				}))
+				for range 5 {
+					ctx, hangUp := context.WithCancel(t.Context())
+					time.AfterFunc(patience, hangUp)
+					h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/", nil))
+				}
+				for i := 0; i < 25 && state.Throttled == 0; i++ {
+					state = second()
+				}
+			}
+			if (state.Factor < adapt.One) != lowered {
+				t.Errorf("clients leave after %v: %+v", patience, state)
+			}
+		})
+	}
+}
