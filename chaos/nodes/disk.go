@@ -16,12 +16,12 @@ import (
 type diskImage map[string][]byte
 
 // readDisk copies a data directory into memory. It skips files that disappear during the walk, such
-// as the temporary files of a running node.
+// as the temporary files of a running node, and files that only reserve space.
 func readDisk(dir string) (diskImage, error) {
 	image := diskImage{}
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		var data []byte
-		if err == nil && !entry.IsDir() {
+		if err == nil && !entry.IsDir() && filepath.Ext(path) != ".reserve" {
 			if data, err = os.ReadFile(path); err == nil {
 				image[path[len(dir)+1:]] = data
 			}

@@ -58,10 +58,11 @@ func TestRuleSaveFirst_TheSpareIsNeverOlderThanWhatWasPromised(t *testing.T) {
 				save()
 				promised = last
 				swept, _ := filepath.Glob(d.file(fileName + ".*"))
-				if len(swept) != 1 {
+				if len(swept) != 2 {
 					t.Fatalf("an older version would remove %v", swept)
 				}
 				must(os.Remove(swept[0]))
+				must(os.Remove(swept[1]))
 			}
 			var got testState
 			if d, got, _, err = reopen(t, d); err != nil || got.Epoch < promised || d.Fault().Lost {

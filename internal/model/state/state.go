@@ -6,7 +6,8 @@
 //
 // A spare copy is used if the file is torn or missing. The spare holds the same state, never the
 // previous one, because an older state could lend capacity that a newer one has already promised.
-// Save returns only when both copies are durable, and Load makes them equal.
+// Save returns only when both copies are durable, and Load makes them equal. A third file reserves
+// disk space, so that a node whose disk is full can still restart and adopt a lower limit.
 //
 // The first line is a JSON header with the format, the owner and a SHA-256 of the entire file. The
 // state follows as JSON. Unknown fields in the state are ignored, so a field that older versions
@@ -53,7 +54,9 @@ const (
 	// spareName is the spare copy of the state file. Releases that keep no spare mistake this name
 	// for a temporary file, and delete it at startup. So a downgrade leaves no stale spare behind.
 	spareName = fileName + ".spare"
-	sizeMax   = 8 << 20
+	// reserveName holds disk space for saves on a full disk. Older releases delete it too.
+	reserveName = fileName + ".reserve"
+	sizeMax     = 8 << 20
 	// format is the version of the files written. Since version 2 the hash covers the header too.
 	format = 2
 	// formatVotes is format 2 plus the node's votes on taking over absent nodes' capacity. It has
@@ -114,7 +117,7 @@ func Open(path, cluster, node string) (*Dir, error) {
 func (d *Dir) sweep() {
 	left, _ := filepath.Glob(filepath.Join(d.path, fileName+".*"))
 	for _, f := range left {
-		if filepath.Base(f) != spareName {
+		if name := filepath.Base(f); name != spareName && name != reserveName {
 			_ = os.Remove(f)
 		}
 	}
@@ -254,7 +257,8 @@ func (d *Dir) Save(v any) error {
 	if len(data) > sizeMax {
 		return fmt.Errorf("state: save %d bytes: %w", len(data), ErrTooLarge)
 	}
-	if err := atomicfile.Replace(atomicfile.File{Path: d.file(fileName), Data: data}, atomicfile.File{Path: d.file(spareName), Data: data}); err != nil {
+	copies := []atomicfile.File{{Path: d.file(fileName), Data: data}, {Path: d.file(spareName), Data: data}}
+	if err := atomicfile.ReplaceWithReserve(d.file(reserveName), copies...); err != nil {
 		return fmt.Errorf("state: save: %w", err)
 	}
 	d.markUsed()

@@ -41,8 +41,8 @@ func TestSavedStateComesBack(t *testing.T) {
 		t.Fatalf("found %v, err %v, got %+v", found, err, got)
 	}
 	left, _ := filepath.Glob(filepath.Join(path, "*"))
-	if len(left) != 3 {
-		t.Errorf("files left: %v, want state, spare and lock only", left)
+	if len(left) != 4 {
+		t.Errorf("files left: %v, want state, spare, reserve and lock only", left)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestWhatACrashedSaveLeftIsRemovedAtTheNextStart(t *testing.T) {
 	var got testState
 	d = open(t, path, "edge", "ams")
 	left, _ := filepath.Glob(filepath.Join(path, "*"))
-	if found, err := d.Load(&got); !found || err != nil || len(left) != 3 {
+	if found, err := d.Load(&got); !found || err != nil || len(left) != 4 {
 		t.Errorf("files left: %v, found %v, err %v", left, found, err)
 	}
 }
