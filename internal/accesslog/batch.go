@@ -20,6 +20,7 @@ type record struct {
 	took, waited time.Duration
 	client       netip.Addr
 	cost, bytes  int64
+	omitted      int64
 	keyID        uint64
 	keyRemaining int64
 	keyUnits     int64
@@ -31,7 +32,7 @@ type record struct {
 
 const (
 	textFields  = 21
-	recordBytes = 208
+	recordBytes = 216
 	// keptMax is the maximum number of bytes copied from a string field. It is slightly above the
 	// longest logged length, so that the formatter can tell that a string must be truncated.
 	keptMax = pathMax + utf8.UTFMax
@@ -50,7 +51,7 @@ func (e *Entry) texts() [textFields]*string {
 func (b *batch) size() int { return len(b.records)*recordBytes + len(b.text) }
 
 func (b *batch) add(e *Entry) {
-	r := record{time: e.Time, took: e.Took, client: e.Client, cost: e.Cost, bytes: e.Bytes, status: e.Status, cut: e.Cut}
+	r := record{time: e.Time, took: e.Took, client: e.Client, cost: e.Cost, bytes: e.Bytes, status: e.Status, cut: e.Cut, omitted: e.Omitted}
 	r.keyID, r.keyRemaining, r.waited = e.KeyID, e.KeyRemaining, e.Waited
 	r.keyUnits, r.keyPeriod, r.blocked = e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked
 	for i, field := range e.texts() {
@@ -74,7 +75,7 @@ func (b *batch) entries() iter.Seq[*Entry] {
 		for i := range b.records {
 			r := &b.records[i]
 			e.Time, e.Took, e.Client, e.Cost, e.Bytes, e.Status, e.Cut = r.time, r.took, r.client, r.cost, r.bytes, r.status, r.cut
-			e.KeyID, e.KeyRemaining, e.Waited = r.keyID, r.keyRemaining, r.waited
+			e.KeyID, e.KeyRemaining, e.Waited, e.Omitted = r.keyID, r.keyRemaining, r.waited, r.omitted
 			e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked = r.keyUnits, r.keyPeriod, r.blocked
 			for k, n := range r.lengths {
 				*fields[k], text = text[:n], text[n:]

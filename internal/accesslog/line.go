@@ -62,6 +62,8 @@ type Entry struct {
 	Status  int
 	Bytes   int64 // size of the response body
 	Cut     bool  // the response was aborted
+
+	Omitted int64 // set only in a summary: the number of such requests that have no line
 }
 
 // Maximum lengths of logged strings, so that a client cannot fill the disk with a few requests.
@@ -86,6 +88,7 @@ func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
 	b = number(b, `,"status":`, int64(e.Status))
 	b = text(b, `,"decision":"`, string(e.Decision))
 	b = text(b, `,"cause":"`, e.Cause)
+	b = number(b, `,"omitted":`, e.Omitted)
 	b = text(b, `,"detail":"`, e.Detail)
 	b = text(b, `,"budget":"`, e.Budget)
 	b = text(b, `,"class":"`, e.Class)

@@ -5,6 +5,9 @@
 // output: if the batch is full, the entry is dropped and counted. One goroutine formats the batch
 // (line.go), writes it, and reopens the file after a rotation (output.go).
 //
+// A flood must not fill the disk. So a log of refusals has a maximum rate (sample.go), and no log
+// uses the last part of its disk (output.go).
+//
 // A Log is safe for concurrent use. Its goroutine starts when logging is first enabled, and ends
 // with Close.
 package accesslog
@@ -52,14 +55,17 @@ type Log struct {
 	cfg              Config
 	requests         atomic.Int32
 	written, dropped atomic.Int64
+	omitted          atomic.Int64
 
 	wake       chan struct{} // signaled when a batch gets its first entry, and when it is full
 	stop, done chan struct{}
 
 	mu      sync.Mutex
 	pending batch
-	path    string  // path of the most recently configured output
-	next    *output // a new output that the writer goroutine has not picked up yet
+	sampler sampler
+	summary *time.Timer // nil unless omitted refusals await their summary
+	path    string      // path of the most recently configured output
+	next    *output     // a new output that the writer goroutine has not picked up yet
 	started bool
 	closed  bool
 }
@@ -96,6 +102,16 @@ func (l *Log) use(out *output) {
 	}
 }
 
+// SetRefusalRate limits a log of [Refusals] to perSecond lines for each listener and cause. 0 means
+// no limit.
+func (l *Log) SetRefusalRate(perSecond int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.sampler.interval = 0; perSecond > 0 {
+		l.sampler.interval = time.Second / time.Duration(perSecond)
+	}
+}
+
 // On reports whether any request is logged.
 func (l *Log) On() bool { return l != nil && Requests(l.requests.Load()) != None }
 
@@ -108,29 +124,65 @@ func (l *Log) Records(d Decision) bool {
 // Write queues the log line for a request. It does not retain e.
 func (l *Log) Write(e *Entry) {
 	l.mu.Lock()
-	before := l.pending.size()
-	fits := before < pendingMax && !l.closed
-	if fits {
-		l.pending.add(e)
-	}
-	after := l.pending.size()
+	wake := !l.omitsLocked(e) && l.queueLocked(e)
 	l.mu.Unlock()
-	switch {
-	case !fits:
+	if wake {
+		l.wakeWriter()
+	}
+}
+
+func (l *Log) omitsLocked(e *Entry) bool {
+	if l.sampler.interval == 0 || Requests(l.requests.Load()) != Refusals || l.closed || l.sampler.keeps(time.Now(), e) {
+		return false
+	}
+	if l.omitted.Add(1); l.summary == nil {
+		l.summary = time.AfterFunc(summaryAfter, l.summarize)
+	}
+	return true
+}
+
+// queueLocked adds e to the pending batch or drops it, and reports whether the writer must be woken.
+func (l *Log) queueLocked(e *Entry) (wake bool) {
+	before := l.pending.size()
+	if before >= pendingMax || l.closed {
 		l.dropped.Add(1)
-	case before == 0 || before < batchBytes && after >= batchBytes:
-		select {
-		case l.wake <- struct{}{}:
-		default:
+		return false
+	}
+	l.pending.add(e)
+	return before == 0 || before < batchBytes && l.pending.size() >= batchBytes
+}
+
+func (l *Log) wakeWriter() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// summarize queues the lines that count the omitted refusals.
+func (l *Log) summarize() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.summary != nil {
+		l.summary.Stop()
+		l.summary = nil
+	}
+	for _, e := range l.sampler.summarize(time.Now()) {
+		if l.queueLocked(&e) {
+			l.wakeWriter()
 		}
 	}
 }
+
+// Omitted returns how many refusals got no line because of SetRefusalRate.
+func (l *Log) Omitted() int64 { return l.omitted.Load() }
 
 // Counts returns how many lines were written, and how many were lost.
 func (l *Log) Counts() (written, dropped int64) { return l.written.Load(), l.dropped.Load() }
 
 // Close writes the pending entries. It gives up after closeTimeout if the output is blocked.
 func (l *Log) Close() {
+	l.summarize()
 	l.mu.Lock()
 	running := l.started && !l.closed
 	l.closed = true

@@ -111,3 +111,57 @@ func TestAFullDiskIsCountedAndLoggedOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestAFloodOfRefusalsIsSampledAndCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "refused.log")
+		l, _ := logTo(t, path)
+		commit, _, err := l.Prepare(Refusals, path)
+		must(t, err)
+		commit()
+		l.SetRefusalRate(10)
+		const seconds, perSecond = 25, 2000
+		for range seconds {
+			for range perSecond {
+				l.Write(&Entry{Listener: "web", Decision: Refused, Cause: "limit"})
+			}
+			l.Write(&Entry{Listener: "web", Decision: Refused, Cause: Unauthorized})
+			time.Sleep(time.Second)
+		}
+		l.Close()
+
+		text, err := os.ReadFile(path)
+		must(t, err)
+		logged, omitted, summaries := map[string]int64{}, int64(0), 0
+		for line := range strings.Lines(string(text)) {
+			var e struct {
+				Cause   string
+				Omitted int64
+			}
+			if must(t, json.Unmarshal([]byte(line), &e)); e.Omitted > 0 {
+				omitted, summaries = omitted+e.Omitted, summaries+1
+			} else {
+				logged[e.Cause]++
+			}
+		}
+		if logged["limit"] != 1000+10*(seconds-1) || logged[Unauthorized] != seconds {
+			t.Errorf("lines by cause: %v", logged)
+		}
+		if logged["limit"]+omitted != seconds*perSecond || l.Omitted() != omitted || summaries != 3 {
+			t.Errorf("%d summaries count %d refusals, and the metric %d", summaries, omitted, l.Omitted())
+		}
+	})
+}
+
+func TestALogOfAllRequestsIsNotSampled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "access.log")
+		l, _ := logTo(t, path)
+		l.SetRefusalRate(1)
+		for range 500 {
+			l.Write(&Entry{Decision: Refused})
+		}
+		l.Close()
+		wantLines(t, path, 500)
+	})
+}

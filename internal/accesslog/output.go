@@ -2,6 +2,7 @@ package accesslog
 
 import (
 	"bytes"
+	"errors"
 	"io/fs"
 	"os"
 	"syscall"
@@ -10,6 +11,12 @@ import (
 // pipeBytes is the largest write to a pipe that Linux performs atomically. With larger writes, a
 // line of the node's diagnostic log could be interleaved within an access log line.
 const pipeBytes = 4096
+
+// The log leaves a quarter of its disk free, up to keptFreeMax bytes, because the node's data
+// directory may be on the same disk.
+const keptFreeMax = 256 << 20
+
+var errLowDisk = errors.New("its disk is almost full, and the rest is left to the node's state; rotate or remove the log")
 
 // output is the destination of the log. Only one goroutine may use it at a time.
 type output struct {
@@ -68,6 +75,11 @@ func (o *output) reopenIfRotated() error {
 
 // write writes lines, and returns the number of bytes written.
 func (o *output) write(lines []byte) (done int, err error) {
+	if len(lines) > 0 && o.info.Mode().IsRegular() {
+		if free, size := diskSpace(o.file); size > 0 && free-int64(len(lines)) < min(size/4, keptFreeMax) {
+			return 0, errLowDisk
+		}
+	}
 	if o.torn { // terminate the partial line, so that it does not corrupt the next one
 		if _, err := o.file.WriteString("\n"); err != nil {
 			return 0, err

@@ -61,6 +61,7 @@ func check(r *yamlfile.Report, c *Config, self bool) {
 	k.ownMembership()
 	k.node()
 	k.drain()
+	k.accessLog()
 	k.gossip()
 	k.protocol()
 	k.admin()

@@ -20,6 +20,10 @@ func (k *checker) drain() {
 	}
 }
 
+func (k *checker) accessLog() {
+	between(k.Report, "access_log.refusals_per_second", k.c.AccessLog.RefusalsPerSecond, 0, maxCount, "write 10, or 0 for no limit")
+}
+
 // warnEdge warns about ineffective or unsafe access log and PROXY protocol settings.
 func (c *Config) warnEdge(warnf func(string, ...any)) {
 	if c.AccessLog.File != "" && c.AccessLog.Requests == "none" {

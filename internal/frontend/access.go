@@ -28,7 +28,10 @@ func (e *changeSet) planAccessLog(c config.AccessLog) error {
 		return config.FieldError("access_log.file", err,
 			"name a file in a directory that the node may write to, such as /var/log/subak under systemd, or remove the field to use standard output")
 	}
-	e.steps = append(e.steps, func(starter) { commit() })
+	e.steps = append(e.steps, func(starter) {
+		e.deps.access.SetRefusalRate(c.RefusalsPerSecond)
+		commit()
+	})
 	e.undos = append(e.undos, func() error { discard(); return nil })
 	return nil
 }
@@ -37,7 +40,9 @@ func accessCollectors(l *accesslog.Log) []prometheus.Collector {
 	return []prometheus.Collector{
 		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "budget_access_log_written_total", Help: "Lines written to the access log."},
 			func() float64 { written, _ := l.Counts(); return float64(written) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "budget_access_log_dropped_total", Help: "Lines of the access log that were lost because its output was slow or failed."},
+		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "budget_access_log_dropped_total", Help: "Lines of the access log that were lost because its output was slow or failed, or its disk was almost full."},
 			func() float64 { _, dropped := l.Counts(); return float64(dropped) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "budget_access_log_omitted_total", Help: "Refusals that the access log only counted, because they exceeded access_log.refusals_per_second."},
+			func() float64 { return float64(l.Omitted()) }),
 	}
 }
