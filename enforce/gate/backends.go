@@ -136,6 +136,7 @@ func (w *backendSet) filterEligible(backends []int) []int {
 
 func (c *call) options(r *http.Request) proxy.Call {
 	o := proxy.Call{Seat: c.seat, Body: c.body, Placement: c.placement, Failover: c.failsOver(), Cuttable: c.measurement != nil || c.paysBackend()}
+	_, o.Class, _ = c.bill.Rank()
 	o.Repeatable = o.Failover && c.backends.several && llm.Repeatable(r, c.request.LLM, c.body.Bytes())
 	return o
 }
@@ -189,7 +190,7 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 // may wait for their capacity for the rest of its allowed wait time.
 func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response, others []int) bool {
 	next := call{
-		request: c.request, body: c.body, bodyRead: true, backends: c.backends, matchedRule: true, exempt: true,
+		request: c.request, body: c.body, bodyRead: true, backends: c.backends, matchedRule: true, exempt: true, failingOver: true,
 		choice: charging.Choice{Charges: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0), never: c.wait.never || c.wait.took > 0},
 	}
 	next.bill.NoRepeat()

@@ -19,6 +19,7 @@ import (
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/accesslog"
+	"github.com/subak-io/subak/internal/base/capacity"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -295,6 +296,9 @@ type Deps struct {
 	// Room is the node's wait queue for proxied requests. nil means a new queue, shared by this
 	// gate and those that Renew derives from it.
 	Room *queue.Queue
+	// Slots bounds the requests in flight at all listeners of a node that set no Limits.InFlight. nil
+	// means a new bound, shared like a new Room.
+	Slots *capacity.Pool
 }
 
 // Validate returns every error in the configuration that does not depend on

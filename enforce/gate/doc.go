@@ -24,7 +24,7 @@
 // Other steps apply only if they are configured:
 //
 //   - Before step 3: authentication by team key (gate/auth.go), and limits on requests in flight
-//     (internal/proxy/concurrency.go, which also refuses CONNECT and loops).
+//     (internal/proxy/concurrency.go, which also refuses CONNECT and loops, and slots.go).
 //   - Before step 3 and in step 12: the IDs of a team's objects at a model provider
 //     (gate/objects.go and gate/objects_response.go).
 //   - Before step 4: reading the body and its model (gate/body.go, then internal/proxy/body.go).

@@ -70,7 +70,7 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 	}
 	empty := &Gate{
 		deps: deps, counters: &counters{}, biller: charging.New(deps.Now, deps.Hash),
-		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver}),
+		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver, Slots: deps.Slots}),
 	}
 	return empty.Renew(cfg, deps.Limits)
 }

@@ -24,10 +24,12 @@ type Limits struct {
 	BodyBytes int64
 	// InFlight is the maximum number of requests served at once, over all protocols and including
 	// WebSockets. Further requests get 503 with Retry-After, are not charged, and do not count as
-	// demand. Default none.
+	// demand. The default follows from the process's memory and file descriptors, and keeps room for
+	// higher classes; see docs/reference/proxy.md.
 	InFlight int
 	// Connections is the number of connections open at once; beyond it new ones
-	// are closed as soon as they are accepted. Default none.
+	// are closed as soon as they are accepted. The default follows from the process's memory, and is
+	// at least twice InFlight.
 	Connections int
 	// HeaderTimeout is the time within which a TLS handshake, and then a request's
 	// head, must have arrived. Default 10 s.

@@ -125,6 +125,8 @@ type call struct {
 	tracker    charging.Tracker // set in place of costMeter, or nil
 	background bool             // the measurement sees no final usage, so it must leave the key limits to the tracker
 
+	failingOver bool // the call admits a forwarded request to its next backend, so the request has its slots
+
 	backends *backendSet     // the backends of the first matching rule
 	choice   charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
 	chosen   int             // index of the backend whose budgets were charged
@@ -238,8 +240,13 @@ func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 func (g *Gate) admitOnce(r *http.Request, c *call) {
 	c.keyCheck.Close()
 	c.keyCheck, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
+	tenant, class, classes := c.bill.Rank()
+	if c.request.Problem == "" && !c.failingOver {
+		if c.problem = c.backends.proxy.CheckSlots(class); c.problem != nil {
+			return
+		}
+	}
 	if g.proxy.HasSeats() && c.request.Problem == "" {
-		tenant, class, classes := c.bill.Rank()
 		if source := g.tenantSource(c); source != nil { // concurrency.per_tenant applies without a budget too
 			tenant = g.biller.TenantOf(&c.request, source)
 		}

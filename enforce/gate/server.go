@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/internal/base/capacity"
 )
 
 // Server serves one listener: HTTP/1.1, HTTP/2 over TLS and HTTP/2 in clear text with prior
@@ -28,6 +29,9 @@ func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 		h = fastGate{g}
 	}
 	l := cfg.Limits.withDefaults()
+	if l.Connections == 0 {
+		l.Connections = max(capacity.OfProcess().Connections(cfg.TLS != nil), 2*l.InFlight)
+	}
 	s, err := httpserver.New(httpserver.Config{
 		HeaderBytes: l.HeaderBytes, Connections: l.Connections, HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout,
 		WriteStall: l.WriteStall, TLS: cfg.TLS,

@@ -34,7 +34,7 @@ func (k frontendChecker) limits(path string, l *Limits) {
 		k.Fault(path+".header_bytes", fmt.Sprintf("%v is not between 1KiB and 16MiB", l.HeaderBytes), "write 64KiB")
 	}
 	count := func(field string, n int) {
-		between(k.Report, path+"."+field, n, 0, maxCount, "write 0 for no limit")
+		between(k.Report, path+"."+field, n, 0, maxCount, "write 0 for a bound that suits the node's memory")
 	}
 	count("in_flight", l.InFlight)
 	count("connections", l.Connections)

@@ -114,10 +114,13 @@ log:
   # text or json. Default text.
   format: text
 
-# A line of JSON for each request. A reload changes both fields.
+# A line of JSON for each request. A reload changes all fields.
 access_log:
   # none, refused or all. Default none.
   requests: none
+  # With refused: the most lines a second for each listener and cause. A summary
+  # line counts the rest. 0 is no limit. Default 10.
+  refusals_per_second: 10
   # The log's path. Default empty: standard output.
   file: ""
 
@@ -465,13 +468,14 @@ listeners:
     # HTTPS: PEM files, read again when they change. client_ca_file asks clients
     # for certificates. min_version: 1.2 or 1.3. Default empty (no TLS) and 1.2.
     tls: {cert_file: "", key_file: "", client_ca_file: "", min_version: "1.2"}
-    # Protection against slow, large or too many requests. 0 is no limit.
+    # Protection against slow, large or too many requests. A size or time of 0 is no limit.
     limits:
       # The largest size of a request's headers. 1KiB to 16MiB. Default 64KiB.
       header_bytes: 64KiB
       # The largest body. Default 0B.
       body_bytes: 0B
-      # Concurrent requests to backends, and open connections. Default 0.
+      # Concurrent requests to backends, and open connections. Default 0: bounds
+      # that follow from the node's memory and file descriptors.
       in_flight: 0
       connections: 0
       # Time to send a request's headers. 100ms to 1h. Default 10s.

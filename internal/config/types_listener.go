@@ -145,7 +145,7 @@ type TLSVersion string
 func (TLSVersion) Choices() []string { return []string{"1.2", "1.3"} }
 
 // Limits protect a listener from slow, large and excessive requests. Where 0 is allowed, it means
-// unlimited.
+// unlimited, except for in_flight and connections.
 type Limits struct {
 	// HeaderBytes is the maximum size of the request line and headers, which each connection may
 	// hold in memory. 1KiB to 16MiB. Default 64KiB.
@@ -153,11 +153,13 @@ type Limits struct {
 	// BodyBytes is the maximum request body; larger bodies get a 413. Default 0B: unlimited, since
 	// bodies are streamed.
 	BodyBytes Size `yaml:"body_bytes" default:"0B"`
-	// InFlight limits concurrent requests to backends; further requests get a 503. Default 0:
-	// unlimited.
+	// InFlight limits concurrent requests to backends; further requests get a 503. Default 0: a
+	// bound for the whole node, from its memory and file descriptors; 2,048 with 512 MiB. See
+	// docs/reference/proxy.md.
 	InFlight int `yaml:"in_flight" default:"0"`
 	// Connections limits open client connections; further connections are closed immediately.
-	// Default 0: the system's limit.
+	// Default 0: one for each 64 KiB of the node's memory, or each 128 KiB with TLS, and at least
+	// twice in_flight.
 	Connections int `yaml:"connections" default:"0"`
 	// HeaderTimeout is how long a client may take to send its request headers. 100ms to 1h. Default
 	// 10s.

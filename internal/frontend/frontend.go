@@ -51,6 +51,7 @@ import (
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/bearer"
+	"github.com/subak-io/subak/internal/base/capacity"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -94,6 +95,7 @@ type Deps struct {
 	names     bool // the setting usage.names: whether tenant names may be shown
 	prices    *prices
 	waitQueue *queue.Queue
+	slots     *capacity.Pool
 }
 
 // Manager owns all frontends of a node.
@@ -122,6 +124,7 @@ type starter = func(func(context.Context) error)
 // directory and gossip.term are not affected by later reloads.
 func New(cfg *config.Config, deps Deps) *Manager {
 	deps.access, deps.waitQueue = newAccessLog(cfg, deps.Log), new(queue.Queue)
+	deps.slots = capacity.NewPool(capacity.OfProcess().Requests())
 	deps.names = cfg.Usage.Names
 	deps.prices = &prices{log: deps.Log, fileNamed: make(chan struct{}, 1)}
 	return &Manager{deps: deps, cfg: &config.Config{}, planners: newPlanners(cfg, deps), steering: steeringWorkers{next: make(chan []worker, 1)}}

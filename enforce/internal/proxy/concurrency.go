@@ -93,10 +93,8 @@ func (p *Proxy) Arrive(r *http.Request) *Problem {
 		p.counts[Looped].Add(1)
 		return &Problem{Status: http.StatusLoopDetected, Detail: "the request has passed this proxy before: a backend leads back to it"}
 	}
-	if n := p.concurrency.inFlight.Add(1); p.cfg.InFlight > 0 && n > int64(p.cfg.InFlight) {
-		p.Depart()
-		p.counts[OverInFlight].Add(1)
-		return errInFlight
+	if !p.TryReturn() {
+		return p.overInFlight()
 	}
 	if p.cfg.BodyBytes > 0 && r.ContentLength > p.cfg.BodyBytes {
 		p.Depart()
@@ -115,7 +113,7 @@ func (p *Proxy) Return() { p.concurrency.inFlight.Add(1) }
 
 // TryReturn is like Return, but fails if too many requests are in flight.
 func (p *Proxy) TryReturn() bool {
-	if n := p.concurrency.inFlight.Add(1); p.cfg.InFlight > 0 && n > int64(p.cfg.InFlight) {
+	if p.concurrency.inFlight.Add(1) > p.inFlightMax() {
 		p.Depart()
 		return false
 	}

@@ -24,6 +24,7 @@ type Exchange struct {
 	proxy *Proxy
 	w     http.ResponseWriter
 	seat  *Seat // nil unless the listener limits concurrency
+	slots heldSlots
 	request
 
 	out      *http.Request
@@ -67,6 +68,7 @@ type Exchange struct {
 // Call has the options of an exchange.
 type Call struct {
 	Seat       *Seat // nil unless the listener limits concurrency
+	Class      int   // as for CheckSlots
 	Body       *Body // nil if the body is sent as it arrives
 	Failover   bool  // allows a retry at another backend; see failover.go
 	Repeatable bool  // with Failover: it does no harm if two backends process the request
@@ -78,7 +80,7 @@ type Call struct {
 // Prepare builds the outgoing request, except for the backend's address. The caller must always
 // call End.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
-	x := &Exchange{proxy: p, w: w, seat: c.Seat, request: requestOf(r, f, c.Placement)}
+	x := &Exchange{proxy: p, w: w, seat: c.Seat, slots: p.pool.takeSlots(r, c.Class), request: requestOf(r, f, c.Placement)}
 	x.trace.Got1xxResponse = x.informational
 	// The GotConn hook treats a second connection as a resend by the transport. A custom transport
 	// may take several connections at once, so it gets the hook only if steering needs it to
@@ -114,8 +116,9 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	return x
 }
 
-// End releases the client's body and the timers.
+// End releases the slots, the client's body and the timers.
 func (x *Exchange) End() {
+	x.proxy.pool.Slots.Release(x.slots.group, x.slots.n)
 	x.endAttempt()
 	x.replay.end()
 	x.body.end()

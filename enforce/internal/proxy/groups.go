@@ -18,7 +18,7 @@ func (p *Proxy) renewGroups(next *Proxy, log *slog.Logger) {
 	for _, group := range next.cfg.Groups {
 		cfg := next.cfg
 		cfg.Backends, cfg.Groups, cfg.Steering = group.Backends, nil, nil
-		before := &pool{Deps: p.pool.Deps, turn: new(atomic.Uint64), hosts: p.pool.hosts}
+		before := &pool{Deps: p.pool.Deps, turn: new(atomic.Uint64), groups: new(slotGroups), hosts: p.pool.hosts}
 		if i := slices.IndexFunc(p.cfg.Groups, func(old Group) bool { return old.Name == group.Name }); i >= 0 {
 			before = p.groups[i].pool
 		}
@@ -26,7 +26,7 @@ func (p *Proxy) renewGroups(next *Proxy, log *slog.Logger) {
 	}
 }
 
-// Group returns the proxy for one of Config.Groups. Use it for Order and Prepare only.
+// Group returns the proxy for one of Config.Groups. Use it for Order, CheckSlots and Prepare only.
 func (p *Proxy) Group(i int) *Proxy { return p.groups[i] }
 
 // pools yields the pool of the listener, and those of its groups.

@@ -52,8 +52,9 @@ type pool struct {
 	hasBackendHeaders bool // some backend has headers of its own
 
 	// The following fields are shared across Renew with earlier and later pools.
-	turn  *atomic.Uint64
-	hosts map[string]*host // only renew uses the map
+	turn   *atomic.Uint64
+	groups *slotGroups
+	hosts  map[string]*host // only renew uses the map
 }
 
 // backend is an upstream server in one pool. Its addresses, counters and connections are shared
@@ -84,7 +85,7 @@ type host struct {
 
 // renew returns the pool of another configuration.
 func (p *pool) renew(cfg *Config, log *slog.Logger) *pool {
-	next := &pool{Deps: p.Deps, log: log, turn: p.turn, hosts: p.hosts}
+	next := &pool{Deps: p.Deps, log: log, turn: p.turn, groups: p.groups, hosts: p.hosts}
 	if cfg.Steering != nil {
 		next.routes = cfg.Steering.Table
 	}

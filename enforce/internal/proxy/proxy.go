@@ -3,7 +3,8 @@
 // writes no error response itself, but returns a [Problem].
 //
 // A request counts as in flight from [Proxy.Arrive], takes a [Seat] if concurrency is limited
-// (concurrency.go), and then becomes an [Exchange] (forward.go, send.go, resend.go, relay.go). Its
+// (concurrency.go), and then becomes an [Exchange] (forward.go, send.go, resend.go, relay.go), of
+// which the node has room for a limited number (slots.go). Its
 // body is either streamed, with a small buffer for resends (replay.go), or buffered entirely in
 // advance (body.go). One [bodyPool] bounds the memory of both. A call to a language model may go to
 // another backend after a failure (failover.go), which includes a refused API key (key.go) and an
@@ -40,6 +41,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/shed"
+	"github.com/subak-io/subak/internal/base/capacity"
 )
 
 // Config describes a proxy. It has no defaults; gate.Config and gate.Limits explain the fields.
@@ -58,10 +60,12 @@ type Config struct {
 	// client must not be able to send them to the backend under another spelling, or as trailers.
 	RuleHeaders []string
 
+	// InFlight limits the requests in flight. If it is 0, Deps.Slots does; see slots.go.
+	InFlight int
+
 	// In the following fields, 0 means no limit.
 	BodyBytes                                          int64
 	ResponseTimeout, BodyStall, WriteStall, StreamIdle time.Duration
-	InFlight                                           int
 	Concurrency                                        Concurrency
 	Shed                                               shed.Load
 }
@@ -71,6 +75,7 @@ type Deps struct {
 	Now       func() int64      // the lease clock
 	Transport http.RoundTripper // nil means a tuned one for each address
 	Resolver  *net.Resolver     // nil means the system's
+	Slots     *capacity.Pool    // nil means a new pool, sized for this process
 }
 
 // Proxy is a listener's backends under one configuration.
@@ -91,13 +96,17 @@ type sharedState struct {
 	via         *via
 	concurrency *concurrency
 	counts      [events]atomic.Int64
+	fullUntil   atomic.Int64 // until when Faults reports a lack of slots; 0 before the first
 	bodies      bodyPool
 	buffers     sync.Pool // of *[bufferBytes]byte
 }
 
 // New returns a proxy that has no backends yet. Renew gives it some.
 func New(deps Deps) *Proxy {
-	empty := &pool{Deps: deps, turn: new(atomic.Uint64), hosts: map[string]*host{}}
+	if deps.Slots == nil {
+		deps.Slots = capacity.NewPool(capacity.OfProcess().Requests())
+	}
+	empty := &pool{Deps: deps, turn: new(atomic.Uint64), groups: new(slotGroups), hosts: map[string]*host{}}
 	return &Proxy{pool: empty, sharedState: &sharedState{via: newVia(), concurrency: newConcurrency()}}
 }
 

@@ -246,9 +246,10 @@ func (p *pool) describeFault(name string, s healthState, why, fix string) string
 	return fmt.Sprintf("backend %s %s because %s; fix: %s", name, state, why, fix)
 }
 
-// Faults describes each problem with the backends, in the form "backend NAME ...". It omits
-// problems that the routing table already shows.
-func (p *Proxy) Faults() (faults []string) {
+// Faults describes each problem with the backends, in the form "backend NAME ...", and a lack of
+// slots for their requests. It omits problems that the routing table already shows.
+func (p *Proxy) Faults() []string {
+	faults := p.slotFaults()
 	for _, b := range p.pool.backends {
 		if why, fix := b.addresses.key.problem(); why != "" {
 			faults = append(faults, p.pool.describeFault(p.pool.described(b), keyIsRefused, why, fix))

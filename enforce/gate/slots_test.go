@@ -1,0 +1,104 @@
+package gate_test
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/capacity"
+)
+
+// stalledNode is a node with 90 slots, whose origin never responds.
+type stalledNode struct {
+	*fixture
+	slots    *capacity.Pool
+	backends []gate.Backend
+	arrived  chan struct{}
+	clients  sync.WaitGroup
+	waiting  context.Context
+	leave    context.CancelFunc
+}
+
+func newStalledNode(t *testing.T) *stalledNode {
+	n := &stalledNode{fixture: newFixture(t, 1000, 1000), slots: capacity.NewPool(90), arrived: make(chan struct{})}
+	n.backends = to(origin(t, func(_ http.ResponseWriter, r *http.Request) {
+		n.arrived <- struct{}{}
+		<-r.Context().Done()
+	}))
+	n.waiting, n.leave = context.WithCancel(t.Context())
+	t.Cleanup(n.clients.Wait)
+	return n
+}
+
+func (n *stalledNode) listener(limits gate.Limits) *gate.Gate {
+	deps := n.deps()
+	deps.Slots = n.slots
+	g, err := gate.New(gate.Config{
+		Name: "edge", Backends: n.backends, Limits: limits, Default: gate.Target{Budget: "origin", Class: "low"}, ResponseTimeout: -1,
+		Rules: []gate.Rule{{Match: gate.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
+	}, deps)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	n.t.Cleanup(g.Close)
+	return g
+}
+
+// fill sends requests until one gets 503, and returns how many have reached the origin.
+func (n *stalledNode) fill(g *gate.Gate, target string) (forwarded int) {
+	n.t.Helper()
+	for ; ; forwarded++ {
+		w, ended := httptest.NewRecorder(), make(chan struct{})
+		n.clients.Go(func() {
+			defer close(ended)
+			g.ServeHTTP(w, httptest.NewRequestWithContext(n.waiting, http.MethodGet, target, nil))
+		})
+		select {
+		case <-n.arrived:
+		case <-ended:
+			if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
+				n.t.Fatalf("after %d requests: status %d, %v", forwarded, w.Code, w.Header())
+			}
+			return forwarded
+		}
+	}
+}
+
+func TestStalledRequestsLeaveRoomForHigherClassesAndOtherListeners(t *testing.T) {
+	n := newStalledNode(t)
+	g, other := n.listener(gate.Limits{}), n.listener(gate.Limits{})
+	if got, want := [...]int{n.fill(g, "/low"), n.fill(g, "/high"), n.fill(other, "/high")}, [...]int{45, 40, 5}; got != want {
+		t.Errorf("the low class, the high class and another listener got %v slots, want %v", got, want)
+	}
+	if got := n.counts(1).Offered; got != 45 {
+		t.Errorf("%d requests of the low class were charged", got)
+	}
+	if faults := g.BackendFaults(); len(faults) != 1 || !strings.Contains(faults[0], "limits.in_flight") {
+		t.Errorf("faults: %q", faults)
+	}
+	n.leave()
+	n.clients.Wait()
+	if n.now.Add(int64(time.Minute)); n.slots.Taken() != 0 || len(g.BackendFaults()) != 0 {
+		t.Errorf("afterwards, %d slots are taken, and the faults are %q", n.slots.Taken(), g.BackendFaults())
+	}
+}
+
+func TestAConfiguredLimitOnRequestsInFlightReplacesTheDefault(t *testing.T) {
+	n := newStalledNode(t)
+	g := n.listener(gate.Limits{InFlight: 100})
+	if got := n.fill(g, "/low"); got != 100 || len(g.BackendFaults()) != 0 {
+		t.Errorf("%d requests are in flight, and the faults are %q", got, g.BackendFaults())
+	}
+}
+
+func TestRequestsWithLargeHeadsTakeMoreSlots(t *testing.T) {
+	n := newStalledNode(t)
+	if got := n.fill(n.listener(gate.Limits{}), "/low?"+strings.Repeat("a", 60_000)); got != 14 {
+		t.Errorf("%d requests are in flight, want 3 with one slot and 11 with four", got)
+	}
+}
