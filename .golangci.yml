@@ -1,7 +1,7 @@
 version: "2"
 run:
   timeout: 10m
-  build-tags: [adapting, clients, figures, joint, kube, pages, recorded, recovery, relaychoice, release, sdks, sidebyside]
+  build-tags: [adapting, clients, figures, joint, kube, overload, pages, recorded, recovery, relaychoice, release, sdks, sidebyside]
 linters:
   default: none
   enable:

@@ -1,0 +1,7 @@
+// Package overload checks that the files of subak init, unchanged, survive a flood, a stalled origin
+// and a full disk. Real nodes are started with the commands that subak init prints, each cluster on a
+// small file system of its own, in namespaces that the tests create.
+//
+// The tests need the build tag overload: run make overload-test. The flag -flood sets the duration
+// of the flood.
+package overload
