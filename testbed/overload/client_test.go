@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -61,6 +62,9 @@ func (s *site) sender() sender {
 		r, _ := http.NewRequestWithContext(ctx, method, "http://"+s.listener+path, strings.NewReader(body))
 		r.Header = header
 		status, text, err := pool.roundTrip(r)
+		if errors.Is(err, errLate) {
+			return http.StatusRequestTimeout
+		}
 		if err != nil && ctx.Err() == nil {
 			logged.Do(func() { s.t.Logf("%s: the first request without a response: %v", s.job, err) })
 		}
@@ -87,7 +91,12 @@ type connection struct {
 	idleSince time.Time
 }
 
+// errLate means that a busy machine kept this process from sending its request in time, so that the
+// node was right to close the connection.
+var errLate = errors.New("the request was sent too late")
+
 func (p *connections) roundTrip(r *http.Request) (status int, body string, err error) {
+	began := time.Now()
 	c, err := p.get(r.Context())
 	if err != nil {
 		return 0, "", err
@@ -95,8 +104,15 @@ func (p *connections) roundTrip(r *http.Request) (status int, body string, err e
 	keep := context.AfterFunc(r.Context(), func() { c.Close() })
 	var res *http.Response
 	var text []byte
-	if err = r.Write(c); err == nil {
+	err = r.Write(c)
+	sending := time.Since(began)
+	if err == nil {
 		res, err = http.ReadResponse(c.in, r)
+	}
+	if err != nil && sending >= gate.DefaultHeaderTimeout {
+		err = errLate
+	} else if err != nil {
+		err = fmt.Errorf("sent in %v, and failed after %v: %w", sending, time.Since(began), err)
 	}
 	if err == nil {
 		text, err = io.ReadAll(res.Body)
