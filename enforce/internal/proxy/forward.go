@@ -24,7 +24,6 @@ type Exchange struct {
 	proxy *Proxy
 	w     http.ResponseWriter
 	seat  *Seat // nil unless the listener limits concurrency
-	slots heldSlots
 	request
 
 	out      *http.Request
@@ -63,6 +62,8 @@ type Exchange struct {
 
 	mu    sync.Mutex // guards w against a late 1xx response
 	final bool       // the attempt is over, guarded by mu
+
+	slots heldSlots // fits into the padding here, which keeps an Exchange in its allocation size class
 }
 
 // Call has the options of an exchange.
@@ -118,7 +119,7 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 
 // End releases the slots, the client's body and the timers.
 func (x *Exchange) End() {
-	x.proxy.pool.Slots.Release(x.slots.group, x.slots.n)
+	x.proxy.pool.releaseSlots(x.slots)
 	x.endAttempt()
 	x.replay.end()
 	x.body.end()

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"fmt"
+	"math"
 	"net/http"
 	"time"
 
@@ -72,18 +73,19 @@ func (p *Proxy) slotFaults() []string {
 }
 
 // heldSlots are the slots of one exchange.
-type heldSlots struct {
-	group *capacity.Group
-	n     int
-}
+type heldSlots struct{ class, n uint16 }
 
 func (p *pool) takeSlots(r *http.Request, class int) heldSlots {
-	held := heldSlots{p.groups.of(class), 1}
+	n := 1
 	if p.Slots.Taken() > p.Slots.Size()/weighAbove {
-		held.n += HeadBytes(r) / headBytesPerSlot
+		n = min(n+HeadBytes(r)/headBytesPerSlot, math.MaxUint16)
 	}
-	p.Slots.Take(held.group, held.n)
-	return held
+	p.Slots.Take(p.groups.of(class), n)
+	return heldSlots{uint16(min(class, rankedGroups-1)), uint16(n)}
+}
+
+func (p *pool) releaseSlots(held heldSlots) {
+	p.Slots.Release(p.groups.of(int(held.class)), int(held.n))
 }
 
 // HeadBytes returns the size of a request's head, with the overhead for each field that HTTP/2
