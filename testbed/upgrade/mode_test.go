@@ -24,7 +24,7 @@ budgets:
     %s
     classes: [{name: first, reserve: 60%%}, {name: second, reserve: 40%%}]
 listeners:
-  - name: door
+  - name: web
     listen: "$LISTENER"
     budget: origin
     trusted_hops: 1
