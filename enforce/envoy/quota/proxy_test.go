@@ -91,7 +91,7 @@ func (m *mixed) converse(a *simProxy) {
 }
 
 func (m *mixed) ask(a *simProxy, last bool) pollResponse {
-	subs, _ := m.planner.receivePoll(m.now, &pollRequest{a.name, a.got, last, []bucketUse{{Budget: "origin", Class: "high", Cost: 1, use: a.counts}}})
+	subs, _ := m.planner.receivePoll(m.now, &pollRequest{Holder: a.name, Got: a.got, Last: last, Buckets: []bucketUse{{Budget: "origin", Class: "high", Cost: 1, use: a.counts}}})
 	a.counts = use{}
 	if m.lost == 0 || m.rng.IntN(2) == 0 { // a busy service does not plan for every poll
 		m.turn()
