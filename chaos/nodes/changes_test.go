@@ -135,6 +135,10 @@ func TestChangesFollowOneAnotherWhileANodeIsCutOff(t *testing.T) {
 		c.apply(lowerOrigin + search)
 		c.expectRate("origin", reachable, 40)
 		c.expectRate("origin", nodeE, 20)
+		var status api.Status
+		if _, err := c.operator.call(0, "/v1/status", nil, &status); err != nil || !strings.Contains(status.Change, "is in force here, but not finished") {
+			t.Errorf("the status says %q, %v", status.Change, err)
+		}
 		if _, err := c.submit(api.ChangeRequest{}, origin+search); err == nil || !strings.Contains(err.Error(), "older") {
 			t.Errorf("the file of the first change: %v, want it refused as outdated", err)
 		}

@@ -39,7 +39,7 @@ func (p *program) newChangeRunner() *changeRunner {
 }
 
 func (c *changeRunner) withFlags(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolVar(&c.wait, "wait", false, "wait until the change is in force on every reachable node; fail after --wait-max")
+	cmd.Flags().BoolVar(&c.wait, "wait", false, "wait until the change has finished, not just for 10s; fail after --wait-max, as while a node is unreachable")
 	cmd.Flags().DurationVar(&c.waitMax, "wait-max", 2*time.Minute, "time limit of --wait, not counting a canary's trial")
 	return c.nodeCommand.withFlags(cmd)
 }

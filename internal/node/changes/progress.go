@@ -142,6 +142,8 @@ func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 	case c.State == api.ChangeCanary:
 		s.Words = fmt.Sprintf("epoch %s is on trial at %s; %s", c.Epoch, c.Canary, c.Reason)
 	case c.State == api.ChangeInForce: // in force at all members, and this node is not a member
+	case strings.HasPrefix(c.Reason, "waits for") && slices.ContainsFunc(p.Nodes, func(n change.NodeProgress) bool { return n.Self && n.InForce }):
+		s.Words = fmt.Sprintf("epoch %s is in force here, but not finished; it %s", c.Epoch, c.Reason)
 	case strings.HasPrefix(c.Reason, "waits for"):
 		s.Words = fmt.Sprintf("epoch %s is not in force here yet; it %s", c.Epoch, c.Reason)
 	default:
