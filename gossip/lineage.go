@@ -60,6 +60,10 @@ func (g *Gossip) SetFingerprint(fp uint64) {
 	defer g.shutdownMu.RUnlock()
 	if !g.closed && !g.offline.Load() {
 		g.announce()
+		// The broadcast may miss some foreign peers, and the others do not relay what they refuse.
+		for _, name := range foreignPeers {
+			g.joiner.requestReconnect(name)
+		}
 	}
 }
 

@@ -153,6 +153,9 @@ func TestAProvisionalNodeIsNoBridgeBetweenLineages(t *testing.T) {
 		c.within(5*time.Second, "both sides of the choice", func() bool {
 			return slices.Equal(p.fingerprints("accepted"), []string{nameOf(0), nameOf(1)}) && slices.Equal(p.fingerprints("refused"), []string{nameOf(2), nameOf(3)})
 		})
+		c.within(2*time.Second, "the other lineage refuses the one that did not choose it", func() bool {
+			return slices.Contains(c.nodes[2].fingerprints("refused"), nameOf(4)) && slices.Contains(c.nodes[3].fingerprints("refused"), nameOf(4))
+		})
 		mixed("after the choice")
 		for i := range 2 {
 			if p.newest(nameOf(i)) == [2]uint64{} || c.nodes[i].newest(nameOf(4)) == [2]uint64{} {
@@ -161,9 +164,6 @@ func TestAProvisionalNodeIsNoBridgeBetweenLineages(t *testing.T) {
 			if p.newest(nameOf(2+i)) != [2]uint64{} || c.nodes[2+i].newest(nameOf(4)) != [2]uint64{} {
 				t.Errorf("rows with node %d of the other lineage", 2+i)
 			}
-			c.within(2*time.Minute, "the other lineage refuses the one that did not choose it", func() bool {
-				return slices.Contains(c.nodes[2+i].fingerprints("refused"), nameOf(4))
-			})
 		}
 		time.Sleep(2 * refusedFor)
 		for i := range 2 {

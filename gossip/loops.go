@@ -202,7 +202,7 @@ func joinHint(text string) string {
 }
 
 // requestReconnect schedules a push/pull with a peer that is marked dead but is still sending
-// gossip.
+// gossip, or that may not know this node's fingerprint.
 func (k *joiner) requestReconnect(name string) {
 	select {
 	case k.reconnects <- name:
