@@ -24,6 +24,9 @@ type Gap struct {
 	// fewer are absent.
 	Missing []Copy `json:"missing,omitempty"`
 	Fatal   int    `json:"fatal,omitempty"`
+	// Crash marks the last moments of a process that ended without saving, while other nodes kept
+	// running. Such a gap makes an export a lower bound, but raises no alarm.
+	Crash bool `json:"crash,omitempty"`
 }
 
 // Open reports whether the gap still needs an operator's attention: it is not expired, accepted or

@@ -43,8 +43,16 @@ type KeyUsage struct {
 	// Unit is the limit's unit, or empty for requests. With USD, the numbers are microdollars.
 	Unit string `json:"unit,omitempty"`
 	// Gaps explains why usage may be missing for any key.
-	Gaps []string     `json:"gaps,omitempty"`
-	Keys []KeyMonthly `json:"keys"` // in the order of the request
+	Gaps []string `json:"gaps,omitempty"`
+	// Missing lists the times whose usage may be missing, oldest first. Usage at other times is exact.
+	Missing []Interval   `json:"missing,omitempty"`
+	Keys    []KeyMonthly `json:"keys"` // in the order of the request
+}
+
+// Interval is a span of wall clock time.
+type Interval struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
 }
 
 // KeyMonthly is one key's usage in a month.
