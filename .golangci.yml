@@ -46,7 +46,7 @@ linters:
           list-mode: strict
         enforce:
           files: ["**/enforce/*.go", "**/enforce/internal/{admit,bucket,delegation,cause,meter,repeat,tenant}/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/gateway/queue, github.com/subak-io/subak/internal/sharedbucket]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce/internal, github.com/subak-io/subak/enforce/keyed, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base/paged, github.com/subak-io/subak/internal/base/wide, github.com/subak-io/subak/internal/queue, github.com/subak-io/subak/internal/sharedbucket]
           list-mode: strict
         leaves:
           files: ["**/internal/base/glob/*.go", "**/internal/base/paged/*.go", "**/enforce/keyed/*.go", "**/internal/base/wide/*.go", "**/internal/base/textfile/*.go", "!$test"]
@@ -67,7 +67,7 @@ linters:
         frontends:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base, github.com/subak-io/subak/internal/gateway, github.com/subak-io/subak/internal/keylimit, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/sharedbucket]
+          allow: [github.com/subak-io/subak/internal/accesslog, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/base, github.com/subak-io/subak/internal/gateway, github.com/subak-io/subak/internal/keylimit, github.com/subak-io/subak/internal/queue, github.com/subak-io/subak/internal/ratelimit, github.com/subak-io/subak/internal/sharedbucket]
           deny:
             - {pkg: github.com/subak-io/subak/gossip, desc: "enforce does not know gossip"}
             - {pkg: github.com/subak-io/subak/internal, desc: "imports point inward"}

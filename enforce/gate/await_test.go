@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // cold is a proxy on a node that has just started: its wait queue is open, and it has no share yet.

@@ -21,10 +21,10 @@ import (
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/capacity"
 	"github.com/subak-io/subak/internal/gateway/pricing"
-	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/gateway/teams"
 	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Config describes one listener's gate. Name is required; a gate without backends serves

@@ -3,7 +3,7 @@ package gate
 import (
 	"net/http"
 
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Early refusal: a queued request is refused immediately if the requests ahead of it will use up

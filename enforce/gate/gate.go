@@ -17,7 +17,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/objects"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Gate is the handler of one listener.

@@ -12,7 +12,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // By default, a request waits only while its node fetches tokens from peers (payOrFetch).

@@ -53,9 +53,9 @@ import (
 	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/base/capacity"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Deps holds the frontends' dependencies on the node. The functions may be called from any

@@ -10,7 +10,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 func TestRequestsMayWaitForTwiceAsLongAsTheFirstShareTook(t *testing.T) {

@@ -3,7 +3,7 @@ package admit
 import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // AppendSupplies appends an upper bound on the future admissions of each of the ticket's limits.

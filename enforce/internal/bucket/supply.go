@@ -6,7 +6,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // This file computes upper bounds on future admissions. The wait queue uses them to refuse requests

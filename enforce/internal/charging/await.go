@@ -7,7 +7,7 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // SetWaits sets whether the request will wait and retry after a refusal. If so, the refusal is not

@@ -30,7 +30,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/keyed"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Config describes a biller.

@@ -13,7 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Each piece of a response body is charged to the egress budget and to the request's tenant before

@@ -15,7 +15,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // bufferBytes is the largest piece that the proxy passes to a pacer.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // FetchWait is the wait of one request for tokens from peers; see admit/fetch.go.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // limitID returns an ID for the token buckets that charge i is certain to pay. It returns 0 for a

@@ -8,11 +8,11 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/wire"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // chargeID identifies a charge's count together with its limit, which differs between plans.

@@ -33,9 +33,9 @@ import (
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/base/samesite"
-	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Node provides what may change while a Handler serves. Its methods are called for each request.

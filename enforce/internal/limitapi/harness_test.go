@@ -12,10 +12,10 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/base/bearer"
-	"github.com/subak-io/subak/internal/gateway/queue"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // testNode is a handler on a real counter. Its budget "origin" has no share, and refuses everything.

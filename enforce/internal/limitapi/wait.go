@@ -7,7 +7,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // fetchWait is how long a call without "wait" may wait for tokens from peers. The clients give up on

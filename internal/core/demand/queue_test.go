@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
-	"github.com/subak-io/subak/internal/gateway/queue"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 func TestANodeDemandsItsBaseWhileARequestWaitsForTheFirstShare(t *testing.T) {
