@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 )
 
 // Report is a node's gossiped state for one origin. Its counts are totals since the node started,
@@ -93,7 +93,7 @@ func maxAt(i int) int64 {
 func Parse(data []byte) (r Report, rest []byte, ok bool) {
 	var counts [counters]int64
 	fields := r.fields(&counts, make([]*int64, 0, reportFields))
-	in := decode.VarintReader{Rest: data}
+	in := varint.Reader{Rest: data}
 	var marks uint64
 	for i := range int(in.Uint(reportFields)) {
 		if i%7 == 0 {

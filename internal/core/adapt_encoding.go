@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 )
 
 // The adapt extension field of a gossip row is a list of entries: a four-byte budget id, followed
@@ -39,7 +39,7 @@ func (s *AdaptiveBudgets) merge(now int64, row *ledger.Row) {
 		return
 	}
 	for part := row.Tagged.Part(ledger.TagAdapt); len(part) > 0; {
-		r := decode.VarintReader{Rest: part}
+		r := varint.Reader{Rest: part}
 		id := uint32(r.Fixed(4))
 		report, rest, ok := adapt.Parse(r.Rest)
 		if r.Failed || !ok {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/share"
@@ -139,7 +139,7 @@ func (b *classCredits) merge(now int64, row *ledger.Row) {
 
 // read decodes the balances from a row's extension field. On an error it changes nothing.
 func (b *classCredits) read(part []byte) bool {
-	r, accounts := decode.VarintReader{Rest: part}, slices.Clone(b.accounts)
+	r, accounts := varint.Reader{Rest: part}, slices.Clone(b.accounts)
 	for i := range accounts {
 		a := &accounts[i]
 		a.balances = make([]time.Duration, len(a.balances))

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 )
 
 // Kind is the type of a message. The values are part of the wire format.
@@ -79,7 +79,7 @@ func (n *Message) Append(dst []byte) []byte {
 // Parse decodes a message from untrusted bytes. It ignores trailing bytes, so that a later version
 // can add fields.
 func Parse(b []byte) (n Message, ok bool) {
-	r := decode.VarintReader{Rest: b}
+	r := varint.Reader{Rest: b}
 	amount := func() int64 { return int64(r.Uint(amountMax)) }
 	n.Kind, n.ID = Kind(r.Uint(math.MaxUint8)), ID{r.Uint(math.MaxUint64), int64(r.Uint(math.MaxUint64))}
 	n.Tokens, n.Capacity, n.Urgency = amount(), amount(), Urgency(r.Uint(uint64(NoShortage)))

@@ -1,5 +1,5 @@
-// Package decode decodes untrusted msgpack and varints from other processes, using memory
-// proportional to the input's size.
+// Package decode decodes untrusted msgpack from other processes, using memory proportional to the
+// input's size.
 package decode
 
 import (

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -71,7 +71,7 @@ func (c Claim) appendWithLineage(dst []byte) []byte {
 }
 
 // readClaims decodes a count and that many claims. It reuses the memory of claims.
-func readClaims(r *decode.VarintReader, claims []Claim, withLineage bool) []Claim {
+func readClaims(r *varint.Reader, claims []Claim, withLineage bool) []Claim {
 	claims = claims[:0]
 	for n := r.Uint(claimsMax); n > 0 && !r.Failed; n-- {
 		c := Claim{Node: r.Fixed(8), Version: r.Uint(1<<62 - 1), Units: int64(r.Uint(unitsMax))}

@@ -9,7 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/internal/base/calendar"
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 )
 
 // Counts transfer the tables from one lineage (one bootstrap of the cluster) to another. A claim
@@ -83,7 +83,7 @@ func (s *StoredTable) appendWindow(p []byte) []byte {
 	return binary.AppendUvarint(p, uint64(s.End.Unix()-s.Start.Unix()))
 }
 
-func readWindow(r *decode.VarintReader) (t StoredTable, ok bool) {
+func readWindow(r *varint.Reader) (t StoredTable, ok bool) {
 	kind := r.Uint(kindMonth | kindWithEnd)
 	t = StoredTable{Per: [...]calendar.Period{calendar.Day, calendar.Month}[kind&kindMonth], Start: time.Unix(int64(r.Uint(1<<37)), 0).UTC()}
 	if kind&kindWithEnd == 0 {
@@ -108,7 +108,7 @@ func readCounts(counts []byte) (s Stored, ok bool) {
 	if end < 0 || end > countsMax || xxhash.Sum64(counts[:end]) != binary.BigEndian.Uint64(counts[end:]) {
 		return s, false
 	}
-	r := decode.VarintReader{Rest: counts[:end]}
+	r := varint.Reader{Rest: counts[:end]}
 	format := r.Fixed(1)
 	for s.Root = r.Fixed(8); len(r.Rest) > 0; {
 		t, valid := readWindow(&r)

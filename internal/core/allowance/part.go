@@ -3,7 +3,7 @@ package allowance
 import (
 	"encoding/binary"
 
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 )
 
 // The allowance extension field of a gossip row is a list of tables:
@@ -41,7 +41,7 @@ func (e entry) appendHead(dst []byte) []byte {
 }
 
 // read decodes the next entry into e, and reports whether there was one.
-func (e *entry) read(r *decode.VarintReader, withLineage bool) bool {
+func (e *entry) read(r *varint.Reader, withLineage bool) bool {
 	if len(r.Rest) == 0 {
 		return false
 	}
@@ -137,7 +137,7 @@ func (b *Tracker) Read(now int64, name string, inc uint64, live bool, part []byt
 	}
 	node, p := b.recordPeer(now, name, inc)
 	p.older = true
-	r := decode.VarintReader{Rest: part}
+	r := varint.Reader{Rest: part}
 	for e := &b.scratch; e.read(&r, false); {
 		if e.key != summaryKey {
 			b.mergeEntry(now, node, live, e)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 )
 
 // A sync message carries all open tables to one peer:
@@ -82,7 +82,7 @@ func (b *Tracker) syncFor(p *peer) []byte {
 // well-formed. Messages may arrive late and in any order. A message counts as a vote only if it
 // names the current incarnations of both nodes (rule "sheet-names-lives").
 func (b *Tracker) ReadSync(now int64, name string, syncMsg []byte) bool {
-	r := decode.VarintReader{Rest: syncMsg}
+	r := varint.Reader{Rest: syncMsg}
 	if r.Fixed(1) != syncFormat {
 		return false
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 	"github.com/subak-io/subak/internal/core/demand"
 )
 
@@ -50,7 +50,7 @@ func (s *Set) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffi
 }
 
 func findTraffic(part []byte, place uint64) (demand.Traffic, bool) {
-	r := decode.VarintReader{Rest: part}
+	r := varint.Reader{Rest: part}
 	number := func() uint64 { return r.Uint(uint64(ledger.MaxRate)) }
 	for len(r.Rest) > 0 {
 		at, t := number(), demand.Traffic{Admitted: allocator.Rate(number()), Refused: allocator.Rate(number())}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -148,7 +148,7 @@ func (s *Set) readPeerTickets(now int64) {
 		if part == nil || pos == s.node.Pos || row.Epoch != s.node.Epoch.ID || !s.node.Ledger.Live(now, m.ID) {
 			continue
 		}
-		for r := (decode.VarintReader{Rest: part}); len(r.Rest) > 0; {
+		for r := (varint.Reader{Rest: part}); len(r.Rest) > 0; {
 			index, ticket := r.Uint(uint64(len(s.budgets)-1)), r.Uint(ticketMax)
 			to := incarnation{int(r.Uint(uint64(len(s.node.Epoch.Roster)))), r.Uint(1<<64 - 1)}
 			if r.Failed || len(s.budgets) == 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/subak-io/subak/allocator/steer"
 	"github.com/subak-io/subak/enforce/route"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 )
 
 // Package adapt estimates each backend's capacity. While a backend appears to be queueing, rows
@@ -107,7 +107,7 @@ func (s *Set) appendTracked(now int64, dst []byte) []byte {
 // readTracked processes a peer's capacity reports about this listener's backends.
 func (p *pool) readTracked(now int64, x *peer, part []byte) {
 	for len(part) > 0 {
-		r := decode.VarintReader{Rest: part}
+		r := varint.Reader{Rest: part}
 		listener, backend := uint32(r.Fixed(4)), r.Fixed(3)
 		report, rest, ok := adapt.Parse(r.Rest)
 		if !ok {

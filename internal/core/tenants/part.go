@@ -8,7 +8,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -143,7 +143,7 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 	if len(t.classes) == 0 || row.Epoch != t.node.Epoch.ID {
 		return
 	}
-	r := decode.VarintReader{Rest: row.Tagged.Part(ledger.TagTenants)}
+	r := varint.Reader{Rest: row.Tagged.Part(ledger.TagTenants)}
 	movedHere := false
 	for len(r.Rest) > 0 {
 		c := t.classes[r.Uint(uint64(len(t.classes)-1))]
@@ -163,7 +163,7 @@ func (t *Tracker) Merged(now int64, row *ledger.Row) {
 
 // read decodes one class of a peer's row, and reports whether a tenant that is active here has just
 // left that peer.
-func (c *class) read(r *decode.VarintReader, from ledger.NodeID, until int64) (movedHere bool) {
+func (c *class) read(r *varint.Reader, from ledger.NodeID, until int64) (movedHere bool) {
 	number := func() int64 { return expand(uint16(r.Fixed(2))) }
 	rate := func() float64 { return units(allocator.Rate(number())) }
 	curve := make(share.Curve, r.Uint(groupsMax))

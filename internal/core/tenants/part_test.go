@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/subak-io/subak/internal/base/decode"
+	"github.com/subak-io/subak/internal/base/varint"
 	"github.com/subak-io/subak/internal/core/share"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -26,7 +26,7 @@ func TestDamagedPartsLeaveABoundedValidState(t *testing.T) {
 	for range 50_000 {
 		part := appendClass(nil, share.Curve{{Demand: 5, Weight: 7}}, []*tenant{{id: epoch.TenantID(r.Uint64())}})
 		part[r.IntN(len(part))] = byte(r.Uint32())
-		c.read(&decode.VarintReader{Rest: part[:len(part)-r.IntN(2)]}, 1, 1)
+		c.read(&varint.Reader{Rest: part[:len(part)-r.IntN(2)]}, 1, 1)
 		for _, g := range c.curves[1].curve {
 			if g.Demand < 0 || g.Weight < 0 {
 				t.Fatalf("%x gave %v", part, g)
