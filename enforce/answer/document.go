@@ -9,7 +9,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/cause"
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // names holds the quoted names of a budget and a class, or of a key limit.
@@ -168,8 +168,8 @@ func appendLimit(dst []byte, b *enforce.Binding) []byte {
 	if b.Unit == binding.ConcurrentUnit {
 		return append(strconv.AppendInt(dst, b.Quota, 10), " concurrent"...)
 	}
-	if b.Unit == pricing.Unit {
-		dst = pricing.AppendDollars(dst, b.Quota)
+	if b.Unit == money.Unit {
+		dst = money.AppendDollars(dst, b.Quota)
 	} else if dst = strconv.AppendInt(dst, b.Quota, 10); b.Unit != "" && b.Unit != "requests" {
 		dst = appendWord(append(dst, ' '), b.Unit)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/binding"
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // setter sets headers whose value slices share one allocation.
@@ -61,15 +61,15 @@ func triple(h *setter, limit, remaining, reset string, b *enforce.Binding) {
 // quotaOf returns the amount of a limit. The headers allow only integers, so dollars are converted
 // to cents.
 func quotaOf(b *enforce.Binding) int64 {
-	if b.Unit == pricing.Unit {
-		return (b.Quota + pricing.Cent - 1) / pricing.Cent
+	if b.Unit == money.Unit {
+		return (b.Quota + money.Cent - 1) / money.Cent
 	}
 	return b.Quota
 }
 
 func remainingOf(b *enforce.Binding) int64 {
-	if b.Unit == pricing.Unit {
-		return b.Remaining / pricing.Cent
+	if b.Unit == money.Unit {
+		return b.Remaining / money.Cent
 	}
 	return b.Remaining
 }
@@ -79,7 +79,7 @@ func (c *Class) AppendPolicy(dst []byte, b *enforce.Binding) []byte {
 	dst = appendInteger(c.appendItem(dst, b), ";q=", quotaOf(b))
 	switch b.Unit {
 	case "", "requests": // the draft's default
-	case pricing.Unit:
+	case money.Unit:
 		dst = append(dst, `;qu="USD-cents"`...)
 	case binding.ConcurrentUnit:
 		return append(dst, `;qu="`+binding.ConcurrentUnit+`"`...)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/gateway/teams"
@@ -59,8 +60,8 @@ func pricedGateway(t *testing.T, answer string) func(method, path, body string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	spend := keylimittest.Limit(100*pricing.Dollar, policy.Source{From: policy.Tenant})
-	spend.Unit, spend.CostOf = pricing.Unit, policy.Priced
+	spend := keylimittest.Limit(100*money.Dollar, policy.Source{From: policy.Tenant})
+	spend.Unit, spend.CostOf = money.Unit, policy.Priced
 	w, tokens := newFixture(t, 0, 1000), newFixture(t, 0, 1_000_000)
 	tokens.limits[0].Name = "tokens"
 	w.limits = append(w.limits, tokens.limits...)

@@ -19,6 +19,7 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/gateway/teams"
@@ -69,7 +70,7 @@ func newJobCluster(t *testing.T, o jobOptions) *jobCluster {
 	keys, _ := teams.Parse("search sk-search-K8D3VZ6HP2J9YF4A\nsupport sk-support-K8D3VZ6HP2J9YF4A")
 	for _, m := range c.members {
 		if m.SetNotes(m.Counter); !o.noLimits {
-			m.Set(keylimit.NewLimits([]policy.Limit{limit(pricing.Unit, policy.Priced), limit("tokens", "tokens")}, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
+			m.Set(keylimit.NewLimits([]policy.Limit{limit(money.Unit, policy.Priced), limit("tokens", "tokens")}, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
 		}
 		w, tokens := newFixture(t, 0, 1000), newFixture(t, 0, 1_000_000)
 		tokens.limits[0].Name = "tokens"

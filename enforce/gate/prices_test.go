@@ -11,6 +11,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/gateway/teams"
@@ -28,9 +29,9 @@ func TestAGetWithABodySpendsATeamsMoneyAndStopsWhenThatIsSpent(t *testing.T) {
 			io.WriteString(w, `{"choices":[],"usage":{"prompt_tokens":500,"completion_tokens":500}}`)
 		}
 	}))
-	price := pricing.NewPrice("lark", map[pricing.Kind]pricing.Rate{pricing.Input: 1000 * pricing.Dollar, pricing.Output: 1000 * pricing.Dollar})
-	spend := keylimittest.Limit(pricing.Dollar, policy.Source{From: policy.Tenant}) // enough for one call
-	spend.Unit, spend.CostOf = pricing.Unit, policy.Priced
+	price := pricing.NewPrice("lark", map[pricing.Kind]pricing.Rate{pricing.Input: 1000 * money.Dollar, pricing.Output: 1000 * money.Dollar})
+	spend := keylimittest.Limit(money.Dollar, policy.Source{From: policy.Tenant}) // enough for one call
+	spend.Unit, spend.CostOf = money.Unit, policy.Priced
 
 	w, tokens := newFixture(t, 0, 1000), newFixture(t, 0, 1_000_000)
 	tokens.limits[0].Name = "tokens"

@@ -13,6 +13,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
 )
@@ -176,8 +177,8 @@ func (g *Gate) eachClass() (list []charging.Charge) {
 func teamLimitOf(t *keyapi.Result) teamLimit {
 	l := &t.Limit
 	amount := func(units int64) json.Number {
-		if l.Unit == pricing.Unit {
-			return json.Number(pricing.Sum{Micro: units}.String())
+		if l.Unit == money.Unit {
+			return json.Number(money.Sum{Micro: units}.String())
 		}
 		return json.Number(strconv.FormatInt(units, 10))
 	}

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/subak-io/subak/internal/base/clientaddr"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/base/yamlfile"
-	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -296,7 +296,7 @@ func (k keyChecker) cost(path string, p *policy.Limit) {
 	unit, names := cmp.Or(p.Unit, "requests"), budgetsIn(p.Unit, k.c.budgetUnits())
 	switch at := path + ".cost_of"; {
 	case p.OnlyCallers(): // each call states its cost
-	case p.Unit == pricing.Unit: // see checker.dollars
+	case p.Unit == money.Unit: // see checker.dollars
 	case k.c.keepsBudgets || slices.ContainsFunc(k.c.Budgets, func(b Budget) bool { return b.Limit.Unit == "" }):
 	case p.CostOf != "" && k.c.isBackendBudget(p.CostOf):
 		k.Fault(at, fmt.Sprintf("%s is a backend's own budget, and a call that goes to another backend would escape this limit", p.CostOf),

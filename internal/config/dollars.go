@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/base/yamlfile"
-	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -43,7 +43,7 @@ func (a *KeyAmount) readDollars(number string, amount policy.Amount) error {
 	}
 	digits := strings.TrimRight(number, "kKM ")
 	power, known := map[string]int{"": 6, "k": 9, "K": 9, "M": 12}[strings.TrimSpace(number[len(digits):])]
-	micro, exact, err := pricing.Decimal(digits, power)
+	micro, exact, err := money.Decimal(digits, power)
 	switch {
 	case !known || err != nil:
 		return bad("is not a plain number of dollars")
@@ -52,7 +52,7 @@ func (a *KeyAmount) readDollars(number string, amount policy.Amount) error {
 	case micro > policy.MaxUnits:
 		return bad("is more than $70M")
 	}
-	if a.Unit, a.Blocked = pricing.Unit, micro == 0; !a.Blocked {
+	if a.Unit, a.Blocked = money.Unit, micro == 0; !a.Blocked {
 		amount.Units = micro
 		a.Amount = amount
 	}
@@ -63,12 +63,12 @@ func (a *KeyAmount) readDollars(number string, amount policy.Amount) error {
 // expanded the dollar sign, turning $500/month into 00/month, so the number must not be read as
 // dollars.
 func (a KeyAmount) lacksDollars(unit string) bool {
-	return unit == pricing.Unit && a.Unit == "" && strings.ContainsAny(a.Written, "0123456789")
+	return unit == money.Unit && a.Unit == "" && strings.ContainsAny(a.Written, "0123456789")
 }
 
 // unitWords returns a key limit's unit for use in messages.
 func unitWords(unit string) string {
-	if unit == pricing.Unit {
+	if unit == money.Unit {
 		return "dollars"
 	}
 	return cmp.Or(unit, "requests")

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/internal/base/clientaddr"
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -65,8 +65,8 @@ func (l *KeyLimit) policy() policy.Limit {
 			p.IPv6Prefix = s.IPv6Prefix
 		}
 	}
-	if p.Unit == pricing.Unit {
-		p.CostOf, p.Burst = policy.Priced, min(l.Burst, policy.MaxUnits/pricing.Dollar+1)*pricing.Dollar
+	if p.Unit == money.Unit {
+		p.CostOf, p.Burst = policy.Priced, min(l.Burst, policy.MaxUnits/money.Dollar+1)*money.Dollar
 	}
 	if l.Plans != nil {
 		p.Plans = map[string]policy.Allowed{}

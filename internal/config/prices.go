@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/gateway/pricing"
@@ -177,7 +178,7 @@ func (k *checker) price(path string, p *Price, list *pricing.List) {
 // Output must be set.
 func (p *Price) plausibilityWarning() string {
 	switch in, out := p.Input.Rate, p.Output.Rate; {
-	case in >= pricing.MinPlausibleRate && in < pricing.Cent && out > 0: // only embeddings are that cheap
+	case in >= pricing.MinPlausibleRate && in < money.Cent && out > 0: // only embeddings are that cheap
 		return "looks like the prices of a thousand tokens, but is read as those of a million"
 	case out > 0 && in > 2*out:
 		return "has a far higher price for input than for output; check that the two are not swapped"
@@ -267,7 +268,7 @@ func (k *checker) dollars() {
 		k.unmeasured(fmt.Sprintf("listeners[%d]", i), &k.c.Listeners[i])
 	}
 	for i := range k.c.KeyLimits {
-		if k.c.KeyLimits[i].unit() != pricing.Unit || len(k.c.KeyLimits[i].Per) == 0 { // without per, each call states its cost
+		if k.c.KeyLimits[i].unit() != money.Unit || len(k.c.KeyLimits[i].Per) == 0 { // without per, each call states its cost
 			continue
 		}
 		path, p := fmt.Sprintf("key_limits[%d]", i), k.c.KeyLimits[i].policy()

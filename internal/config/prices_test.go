@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
@@ -29,9 +30,9 @@ func TestDollarsAreReadInTheirUsualSpellings(t *testing.T) {
 		"$71M/month": "more than $70M", "$0.0000001/s": "finer than", "$1,500/month": "comma", "$-5/day": "not a plain number", "$500": "no period",
 		"00/month": "single quotes", "50/month": "single quotes", "bash.50/day": "single quotes", "5k tokens/day": "not in dollars",
 	} {
-		allowed, err := ParseKeyAllowed(pricing.Unit, text)
-		if err == nil && allowed.Format(pricing.Unit) != want || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(want, "/")) {
-			t.Errorf("%s: got %v, %v; want %s", text, allowed.Format(pricing.Unit), err, want)
+		allowed, err := ParseKeyAllowed(money.Unit, text)
+		if err == nil && allowed.Format(money.Unit) != want || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(want, "/")) {
+			t.Errorf("%s: got %v, %v; want %s", text, allowed.Format(money.Unit), err, want)
 		}
 	}
 }

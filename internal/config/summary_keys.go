@@ -10,7 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -64,8 +64,8 @@ func allowedWords(allowed policy.Allowed, unit string) string {
 			period = cmp.Or(map[time.Duration]string{time.Second: "a second", time.Minute: "a minute", time.Hour: "an hour"}[a.Period], "in "+written)
 		}
 		amount := amountWords(float64(a.Units), Unit(cmp.Or(unit, "requests")))
-		if unit == pricing.Unit {
-			amount = pricing.FormatDollars(a.Units)
+		if unit == money.Unit {
+			amount = money.FormatDollars(a.Units)
 		}
 		words = append(words, amount+" "+period)
 	}
@@ -85,8 +85,8 @@ func countingWords(l *policy.Limit) (lines []string) {
 		periods--
 	}
 	burst := humanize.Comma(l.Burst)
-	if l.Unit == pricing.Unit {
-		burst = pricing.FormatDollars(l.Burst)
+	if l.Unit == money.Unit {
+		burst = money.FormatDollars(l.Burst)
 	}
 	add(l.Burst > 0, fmt.Sprintf("the shortest period is a token bucket: %s at once, then evenly", burst))
 	add(periods > 0 && l.Sliding, "windows slide: no period at all holds more")

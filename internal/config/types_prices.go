@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
@@ -58,7 +59,7 @@ func (d *Dollars) UnmarshalText(text []byte) error {
 	if strings.Contains(s, ",") {
 		return errComma(s)
 	}
-	n, exact, err := pricing.Decimal(strings.TrimPrefix(s, "$"), 6)
+	n, exact, err := money.Decimal(strings.TrimPrefix(s, "$"), 6)
 	const fix = "write the dollars for a million tokens, such as 2.50"
 	switch d.Rate = pricing.Rate(n); {
 	case err != nil:

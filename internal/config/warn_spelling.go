@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/base/yamlfile"
-	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // These patterns match valid spellings that people often use with a different meaning.
@@ -41,7 +41,7 @@ func (Portion) Warning(text string) string { return ambiguousRateWarning(text) }
 // Warning implements [yamlfile.Warner]. Key limits accept /month directly, so the advice omits
 // allowances.
 func (a KeyAmount) Warning(text string) string {
-	if a.Unit == pricing.Unit {
+	if a.Unit == money.Unit {
 		return a.dollarsWarning()
 	}
 	return strings.NewReplacer("allowances: [", "", "/month]", "/month").Replace(ambiguousRateWarning(text))
@@ -61,7 +61,7 @@ func (a KeyAmount) dollarsWarning() string {
 	amount, per = strings.TrimSpace(amount), strings.TrimSpace(per)
 	number, _ := cutDollars(amount)
 	length := lengthOf(a.Amount)
-	switch monthly := float64(a.Amount.Units) / pricing.Dollar * float64(month) / float64(max(length, time.Second)); {
+	switch monthly := float64(a.Amount.Units) / money.Dollar * float64(month) / float64(max(length, time.Second)); {
 	case a.Blocked:
 	case strings.TrimLeft(per, "0123456789 ") == "m" && length <= 12*time.Minute:
 		if length > time.Minute {
@@ -74,7 +74,7 @@ func (a KeyAmount) dollarsWarning() string {
 		return fmt.Sprintf("M means a million dollars in %s; to confirm that, write it with k or in digits", a.Written)
 	case monthly > monthlyDollars:
 		return fmt.Sprintf("%s allows $%.0f million in a month; check its period, such as %s/month", a.Written, monthly/1e6, amount)
-	case a.Amount.Units < pricing.Cent && length >= day:
+	case a.Amount.Units < money.Cent && length >= day:
 		return fmt.Sprintf("%s is less than a cent, which pays for hardly a call; a limit is in dollars, not a price for each token", a.Written)
 	}
 	return ""

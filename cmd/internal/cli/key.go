@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/config"
-	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -316,8 +316,8 @@ func (p *page) key(k *api.Key, plan string) *page {
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }
 
 func formatKeyUnits(n int64, unit string) string {
-	if unit == pricing.Unit {
-		return pricing.FormatDollars(n)
+	if unit == money.Unit {
+		return money.FormatDollars(n)
 	}
 	return strconv.FormatInt(n, 10)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/model/api"
@@ -87,12 +88,12 @@ func (p *program) writeCSV(rows, warnings []string) error {
 type usageRow struct {
 	calls, guessed, pending, unpriced int64
 	input, cached, written, output    int64
-	cost, estimated                   pricing.Sum
+	cost, estimated                   money.Sum
 }
 
 func (r *usageRow) add(l *api.UsageLine) *usageRow {
-	r.calls, r.guessed, r.unpriced, r.cost = r.calls+l.Calls, r.guessed+l.Guessed, r.unpriced+l.Unpriced, r.cost.Plus(pricing.ParseSum(l.USD))
-	r.pending, r.estimated = r.pending+l.Pending, r.estimated.Plus(pricing.ParseSum(l.EstimatedUSD))
+	r.calls, r.guessed, r.unpriced, r.cost = r.calls+l.Calls, r.guessed+l.Guessed, r.unpriced+l.Unpriced, r.cost.Plus(money.ParseSum(l.USD))
+	r.pending, r.estimated = r.pending+l.Pending, r.estimated.Plus(money.ParseSum(l.EstimatedUSD))
 	for _, k := range l.Kinds {
 		switch pricing.KindNamed(k.Kind).General() {
 		case pricing.CachedInput:
@@ -119,8 +120,8 @@ func (r *usageRow) cells(team, model string) []string {
 	}
 }
 
-func roundedDollars(s pricing.Sum) string {
-	cents := pricing.Add(s.Micro, pricing.Cent/2) / pricing.Cent
+func roundedDollars(s money.Sum) string {
+	cents := money.Add(s.Micro, money.Cent/2) / money.Cent
 	if cents == 0 && s.CeilMicro() > 0 {
 		return "<$0.01"
 	}

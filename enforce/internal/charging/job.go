@@ -6,9 +6,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/jobs"
 	"github.com/subak-io/subak/internal/gateway/llm"
-	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit"
 )
@@ -41,7 +41,7 @@ type jobUsage struct {
 func (u *jobUsage) add(c spending.Call, t *llm.Tally) {
 	c.Team, c.Tenant, c.TenantDisplayed = u.note.Team, u.note.Tenant, true
 	u.bill.Add(&c)
-	u.input, u.output = pricing.Add(u.input, t.Input), pricing.Add(u.output, t.Output)
+	u.input, u.output = money.Add(u.input, t.Input), money.Add(u.output, t.Output)
 }
 
 // units returns the usage in one unit of key limits.
@@ -50,10 +50,10 @@ func (u *jobUsage) units(w jobs.Weights) (sum int64) {
 		return u.bill.Cost().CeilMicro()
 	}
 	for range w.Input {
-		sum = pricing.Add(sum, u.input)
+		sum = money.Add(sum, u.input)
 	}
 	for range w.Output {
-		sum = pricing.Add(sum, u.output)
+		sum = money.Add(sum, u.output)
 	}
 	return sum
 }

@@ -8,9 +8,9 @@ import (
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/jobs"
 	"github.com/subak-io/subak/internal/gateway/llm"
-	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -85,7 +85,7 @@ func (j *JobStart) add(req *llm.Request) error {
 		return err
 	}
 	forPrompt, forOutput := spending.Estimate(price, req)
-	j.forPrompt, j.forOutput = pricing.Add(j.forPrompt, forPrompt), pricing.Add(j.forOutput, forOutput)
+	j.forPrompt, j.forOutput = money.Add(j.forPrompt, forPrompt), money.Add(j.forOutput, forOutput)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/base/jsonscan"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -55,7 +56,7 @@ func CallerOf(f *match.Request, source *TenantSource) Caller {
 // unknownPrice is what work without an estimate reserves. A key is usually refused with a few cents
 // left, so a nominal amount would let a key that has spent its money start such work.
 func unknownPrice() keycheck.Cost {
-	return keycheck.Cost{Budget: policy.Priced, Units: 1, OutputMargin: pricing.Dollar - 1, Varies: true}
+	return keycheck.Cost{Budget: policy.Priced, Units: 1, OutputMargin: money.Dollar - 1, Varies: true}
 }
 
 // appendPrice appends an estimate in microdollars, unless the work is free.

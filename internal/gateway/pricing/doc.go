@@ -21,8 +21,8 @@
 //
 // # Units
 //
-// All arithmetic uses integers (pricing.go). A [Rate] is in picodollars (10^-12) per token, and a
-// [Sum] is exact to the picodollar up to nine trillion dollars, so nothing is rounded between a
+// All arithmetic uses integers (rate.go). A [Rate] is in picodollars (10^-12) per token, and a
+// [money.Sum] is exact to the picodollar up to nine trillion dollars, so nothing is rounded between a
 // price and the monthly bill. Key limits count whole microdollars.
 //
 // A List is immutable, and safe for concurrent use.

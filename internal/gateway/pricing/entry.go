@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // kindOfField has the price fields of a table's entry, without threshold and tier.
@@ -120,7 +122,7 @@ func isPriceField(name string) bool {
 // ignore records the price fields in f as ignored, unless they are 0.
 func (p *Price) ignore(f fields) {
 	for name := range f {
-		n, exact, err := Decimal(f.text(name), 12)
+		n, exact, err := money.Decimal(f.text(name), 12)
 		if zero := err == nil && n == 0 && exact || f.text(name) == "null"; !zero && isPriceField(name) {
 			p.Ignored = append(p.Ignored, name)
 		}
@@ -140,7 +142,7 @@ func (p *Price) readRanges(entry fields) error {
 		if json.Unmarshal(f["range"], &span) != nil || len(span) == 0 {
 			continue // tiered by something other than prompt length, such as the number of search results
 		}
-		from, _, err := Decimal(span[0].String(), 0)
+		from, _, err := money.Decimal(span[0].String(), 0)
 		if err == nil {
 			err = p.readRates(f, int32(min(from, 1<<30)))
 		}
@@ -178,7 +180,7 @@ func (p *Price) readSearches(f fields) error {
 func (p *Price) readUnit(f fields, mode string) (err error) {
 	var chosen int64
 	for _, unit := range unitFields[mode] {
-		if n, _, _ := Decimal(f.text(unit.name), 12); n > 0 && (chosen == 0 || n == chosen) {
+		if n, _, _ := money.Decimal(f.text(unit.name), 12); n > 0 && (chosen == 0 || n == chosen) {
 			p.Unit, chosen = unit.kind, n
 			err = errors.Join(err, p.readRate(f, unit.name, rate{kind: unit.kind}))
 		}
@@ -199,7 +201,7 @@ func isResolution(text string) bool {
 
 func (p *Price) readMultipliers(f fields) {
 	read := func(from fields, name string) bool {
-		n, _, _ := Decimal(from.text(name), 6)
+		n, _, _ := money.Decimal(from.text(name), 6)
 		if n > 0 {
 			if p.multipliers == nil {
 				p.multipliers = map[string]Rate{}
@@ -228,7 +230,7 @@ func (p *Price) readRate(f fields, field string, r rate) error {
 	if f[field] == nil || string(f[field]) == "null" {
 		return nil
 	}
-	n, _, err := Decimal(f.text(field), 12)
+	n, _, err := money.Decimal(f.text(field), 12)
 	if strings.Contains(field, "_per_1k_") {
 		n /= 1000
 	}
@@ -238,7 +240,7 @@ func (p *Price) readRate(f fields, field string, r rate) error {
 	case r.Rate > MaxRate && r.kind.IsToken():
 		return fmt.Errorf("%s is more than a dollar; the table's prices are for one token", field)
 	case r.Rate > maxUnitRate:
-		return fmt.Errorf("%s %w", field, errLarge)
+		return fmt.Errorf("%s %w", field, money.ErrLarge)
 	case len(p.rates) == maxRates:
 		return fmt.Errorf("%s is one of too many prices", field)
 	}

@@ -1,5 +1,7 @@
 package pricing
 
+import "github.com/subak-io/subak/internal/base/money"
+
 // Kind is a category of usage that may have its own price: a kind of token, a unit such as a second
 // of audio, or a call to one of the provider's tools. The kinds are disjoint. Their numeric values
 // are part of the stored format of bills, and must not change.
@@ -96,12 +98,12 @@ func (s KindSet) Has(k Kind) bool { return s>>k&1 == 1 }
 type Tokens [Kinds]int64
 
 // Costs holds an amount of money for each kind.
-type Costs [Kinds]Sum
+type Costs [Kinds]money.Sum
 
 // Of returns the total of some kinds.
-func (c *Costs) Of(kinds KindSet) (sum Sum) {
+func (c *Costs) Of(kinds KindSet) (sum money.Sum) {
 	for k := range Kinds {
-		if kinds.Has(k) && c[k] != (Sum{}) {
+		if kinds.Has(k) && c[k] != (money.Sum{}) {
 			sum = sum.Plus(c[k])
 		}
 	}
@@ -109,4 +111,4 @@ func (c *Costs) Of(kinds KindSet) (sum Sum) {
 }
 
 // Total returns the total of all kinds.
-func (c *Costs) Total() Sum { return c.Of(^KindSet(0)) }
+func (c *Costs) Total() money.Sum { return c.Of(^KindSet(0)) }

@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // Published prices range from about a cent to $600 per million tokens. A price far outside that
 // range was probably written in the wrong unit, such as per token instead of per million.
 const (
-	MinPlausibleRate Rate = Cent / 10
-	MaxPlausibleRate Rate = 2000 * Dollar
+	MinPlausibleRate Rate = money.Cent / 10
+	MaxPlausibleRate Rate = 2000 * money.Dollar
 )
 
 // ImplausiblePriceWarning returns a warning about implausible prices in the table, or "". It skips

@@ -8,33 +8,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
-)
 
-func TestDecimalMatchesExactArithmetic(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		text := rapid.StringMatching(`[0-9]{1,4}(\.[0-9]{1,20})?([eE](-[0-9]{1,2}|\+?[0-9]))?`).Draw(t, "text")
-		exactly, _ := new(big.Rat).SetString(text)
-		exactly.Mul(exactly, big.NewRat(1e12, 1))
-		half := new(big.Rat).Add(exactly, big.NewRat(1, 2))
-		want := new(big.Int).Quo(half.Num(), half.Denom())
-		n, exact, err := Decimal(text, 12)
-		if err != nil && want.Cmp(big.NewInt(1e18)) < 0 || err == nil && (big.NewInt(n).Cmp(want) != 0 || exact != exactly.IsInt()) {
-			t.Fatalf("got %d, exact %v, error %v; want %v", n, exact, err, want)
-		}
-	})
-	if n, exact, _ := Decimal("2.5e-12", 12); n != 3 || exact {
-		t.Errorf("half a picodollar is rounded to %d", n-2)
-	}
-	for _, text := range []string{"", ".", "-1", "1e", "1e99999", "NaN", "0x10", "1.2.3", "1 000", "1e20"} {
-		if n, _, err := Decimal(text, 0); err == nil {
-			t.Errorf("%q was read as %d", text, n)
-		}
-	}
-}
+	"github.com/subak-io/subak/internal/base/money"
+)
 
 func TestSumsAreExactAndRoundTripThroughText(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var got Sum
+		var got money.Sum
 		want := new(big.Int)
 		for range 5 {
 			rate, n := rapid.Int64Range(0, int64(MaxRate)).Draw(t, "rate"), rapid.Int64Range(0, 1e12).Draw(t, "tokens")
@@ -42,14 +22,14 @@ func TestSumsAreExactAndRoundTripThroughText(t *testing.T) {
 			want.Add(want, new(big.Int).Mul(big.NewInt(rate), big.NewInt(n)))
 		}
 		printed, _ := new(big.Rat).SetString(got.String())
-		if printed.Cmp(new(big.Rat).SetFrac(want, big.NewInt(1e12))) != 0 || ParseSum(got.String()) != got {
+		if printed.Cmp(new(big.Rat).SetFrac(want, big.NewInt(1e12))) != 0 || money.ParseSum(got.String()) != got {
 			t.Fatalf("got %v, want %v picodollars", got, want)
 		}
 	})
-	if s := MaxRate.Times(math.MaxInt64).Plus(Sum{5, 999_999}).Plus(Sum{Pico: 1}); s.Micro != math.MaxInt64 {
+	if s := MaxRate.Times(math.MaxInt64).Plus(money.Sum{Micro: 5, Pico: 999_999}).Plus(money.Sum{Pico: 1}); s.Micro != math.MaxInt64 {
 		t.Errorf("a sum has overflowed to %v", s)
 	}
-	if got := FormatDollars(500*Dollar) + " " + FormatDollars(Dollar/2) + " " + FormatDollars(125); got != "$500 $0.50 $0.000125" {
+	if got := money.FormatDollars(500*money.Dollar) + " " + money.FormatDollars(money.Dollar/2) + " " + money.FormatDollars(125); got != "$500 $0.50 $0.000125" {
 		t.Error(got)
 	}
 }

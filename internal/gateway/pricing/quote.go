@@ -1,6 +1,10 @@
 package pricing
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/base/money"
+)
 
 // Mode holds the options of a call that select among a model's rates. All are in lower case, and
 // the zero value is the standard mode.
@@ -31,10 +35,10 @@ func (p *Price) Quote(t *Tokens, calls int64, m *Mode) Quote {
 	var prompt int64
 	for k := range Kinds {
 		if PromptKinds.Has(k) {
-			prompt = Add(prompt, t[k])
+			prompt = money.Add(prompt, t[k])
 		}
 		if t[k] > 0 && optionalKinds.Has(k) && (p == nil || p.Standard(k) == p.Standard(k.General())) {
-			q.Tokens[k.General()], q.Tokens[k] = Add(q.Tokens[k.General()], t[k]), 0
+			q.Tokens[k.General()], q.Tokens[k] = money.Add(q.Tokens[k.General()], t[k]), 0
 		}
 	}
 	if p == nil || p.Free() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
@@ -178,7 +179,7 @@ func (c *Call) Empty() bool {
 }
 
 // Cost returns the price of the call.
-func (c *Call) Cost() (sum pricing.Sum) {
+func (c *Call) Cost() (sum money.Sum) {
 	for ; c != nil; c = c.delegate {
 		q := c.quote()
 		sum = sum.Plus(q.Costs.Total())

@@ -3,6 +3,7 @@ package spending
 import (
 	"encoding/binary"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
@@ -101,8 +102,8 @@ func (r *reader) fullLines(limit int64) (lines []*Line) {
 	return lines
 }
 
-func (r *reader) sum() pricing.Sum {
-	return pricing.Sum{Micro: r.number(anyNumber), Pico: r.number(999_999)}
+func (r *reader) sum() money.Sum {
+	return money.Sum{Micro: r.number(anyNumber), Pico: r.number(999_999)}
 }
 
 func (r *reader) id() (id uint64) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/durable/parts"
-	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
 // The usage of a batch or a background response becomes known later, and at any node. Only its own
@@ -46,7 +46,7 @@ func (j *Job) Add(c *Call) {
 }
 
 // Cost returns the price of the job's calls.
-func (j *Job) Cost() (sum pricing.Sum) {
+func (j *Job) Cost() (sum money.Sum) {
 	for i := range j.entries {
 		sum = sum.Plus(j.entries[i].Cost())
 	}

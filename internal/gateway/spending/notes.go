@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // NoPrices is the reason for the calls at a node without prices.
@@ -34,7 +34,7 @@ func (n *Notes) add(text string, calls int64) {
 	at, found := slices.BinarySearchFunc(*n, text, func(have Note, text string) int { return cmp.Compare(have.Text, text) })
 	switch {
 	case found:
-		(*n)[at].Calls = pricing.Add((*n)[at].Calls, calls)
+		(*n)[at].Calls = money.Add((*n)[at].Calls, calls)
 	case text != Other && n.full():
 		n.add(Other, calls)
 	default:

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
@@ -83,7 +84,7 @@ func (l *Line) basic() Line {
 		default:
 			to, n = pricing.Searches, 1-min(b.Tokens[pricing.Searches], 1) // a cost needs a count above 0
 		}
-		b.Tokens[to], b.Costs[to] = pricing.Add(b.Tokens[to], n), b.Costs[to].Plus(l.Costs[k])
+		b.Tokens[to], b.Costs[to] = money.Add(b.Tokens[to], n), b.Costs[to].Plus(l.Costs[k])
 	}
 	return b
 }

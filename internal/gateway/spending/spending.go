@@ -16,6 +16,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
 
@@ -40,7 +41,7 @@ type Line struct {
 	Tokens  pricing.Tokens
 	Costs   pricing.Costs
 	// EstimatedCost is the part of Costs for which the count or the rate is an estimate.
-	EstimatedCost pricing.Sum
+	EstimatedCost money.Sum
 	// Reasons says why calls were unpriced, entirely or in part. Ignored has the price fields of the
 	// model that had no effect.
 	Reasons, Ignored Notes
@@ -48,19 +49,19 @@ type Line struct {
 
 // Add adds the counts of o.
 func (l *Line) Add(o *Line) {
-	l.Calls, l.Estimated, l.Unpriced = pricing.Add(l.Calls, o.Calls), pricing.Add(l.Estimated, o.Estimated), pricing.Add(l.Unpriced, o.Unpriced)
-	l.Pending, l.EstimatedCost = pricing.Add(l.Pending, o.Pending), l.EstimatedCost.Plus(o.EstimatedCost)
+	l.Calls, l.Estimated, l.Unpriced = money.Add(l.Calls, o.Calls), money.Add(l.Estimated, o.Estimated), money.Add(l.Unpriced, o.Unpriced)
+	l.Pending, l.EstimatedCost = money.Add(l.Pending, o.Pending), l.EstimatedCost.Plus(o.EstimatedCost)
 	l.Reasons.addAll(o.Reasons)
 	l.Ignored.addAll(o.Ignored)
 	for k, n := range o.Tokens {
 		if n > 0 {
-			l.Tokens[k], l.Costs[k] = pricing.Add(l.Tokens[k], n), l.Costs[k].Plus(o.Costs[k])
+			l.Tokens[k], l.Costs[k] = money.Add(l.Tokens[k], n), l.Costs[k].Plus(o.Costs[k])
 		}
 	}
 }
 
 // Cost returns the total cost over all kinds.
-func (l *Line) Cost() pricing.Sum { return l.Costs.Total() }
+func (l *Line) Cost() money.Sum { return l.Costs.Total() }
 
 // lineSet accumulates bill lines by team and model.
 type lineSet map[Key]*Line

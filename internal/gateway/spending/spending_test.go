@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
@@ -28,7 +29,7 @@ func newStore(node, dir string) *Store {
 
 // call returns a call to a model that costs $0.02 per million tokens.
 func call(team string, tokens int64) *Call {
-	price := pricing.NewPrice("vectors", map[pricing.Kind]pricing.Rate{pricing.Input: 2 * pricing.Cent})
+	price := pricing.NewPrice("vectors", map[pricing.Kind]pricing.Rate{pricing.Input: 2 * money.Cent})
 	return &Call{Team: team, Price: price, Tokens: pricing.Tokens{pricing.Input: tokens}}
 }
 
@@ -74,7 +75,7 @@ func TestTinyCallsAddUpWithoutRoundingError(t *testing.T) {
 	}
 	b.Seal(inMarch())
 	if all := total(b, march); all.Cost().String() != "0.017" || charged != 17_000 {
-		t.Errorf("the bill has $%v and the key has paid %s, want $0.017 for both", all.Cost(), pricing.FormatDollars(charged))
+		t.Errorf("the bill has $%v and the key has paid %s, want $0.017 for both", all.Cost(), money.FormatDollars(charged))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
@@ -69,7 +70,7 @@ func (b *Store) Add(now time.Time, c *Call) (micro int64) {
 		b.recent.add(now, &e.Line)
 		b.Update(now, func(own parts.Content) {
 			l := b.lineFor(own.(*monthTotals), &e)
-			micro = pricing.Add(micro, pricing.Sum{Pico: l.Cost().Pico}.Plus(e.Cost()).Micro)
+			micro = money.Add(micro, money.Sum{Pico: l.Cost().Pico}.Plus(e.Cost()).Micro)
 			l.Add(&e.Line)
 		})
 	}

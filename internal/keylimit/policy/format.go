@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // String formats the amount as in a configuration file, without its unit: 100/min, 5000000/month.
@@ -23,8 +23,8 @@ func (a Amount) Format(unit string) string {
 	}
 	switch unit {
 	case "":
-	case pricing.Unit:
-		number = pricing.FormatDollars(a.Units)
+	case money.Unit:
+		number = money.FormatDollars(a.Units)
 	case "bytes":
 		number += "B"
 	default:

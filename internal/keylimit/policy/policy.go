@@ -52,7 +52,7 @@ type Limit struct {
 	// including any later correction. If CostOf is empty, each request costs 1.
 	CostOf string `json:"cost_of,omitempty"`
 	// Unit is what the amounts count, such as tokens or bytes. It is empty for requests, and
-	// pricing.Unit for microdollars.
+	// money.Unit for microdollars.
 	Unit string `json:"unit,omitempty"`
 }
 

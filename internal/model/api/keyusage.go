@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/csvfile"
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // The routes that export a month's usage. Both use POST, so that no key appears in a URL.
@@ -96,8 +96,8 @@ func (u *KeyUsage) WriteCSV(w io.Writer, keys []string) error {
 }
 
 func (u *KeyUsage) format(n int64) string {
-	if u.Unit == pricing.Unit {
-		return fmt.Sprintf("%d.%06d", n/pricing.Dollar, n%pricing.Dollar)
+	if u.Unit == money.Unit {
+		return fmt.Sprintf("%d.%06d", n/money.Dollar, n%money.Dollar)
 	}
 	return strconv.FormatInt(n, 10)
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // UsagePath is the route of a month's bill.
@@ -155,7 +155,7 @@ func (l *UsageLine) remarks() (rows []UsageKind) {
 		}
 	}
 	add("estimated_calls", l.Guessed)
-	add("estimated_microdollars", pricing.ParseSum(l.EstimatedUSD).CeilMicro())
+	add("estimated_microdollars", money.ParseSum(l.EstimatedUSD).CeilMicro())
 	add("pending_calls", l.Pending)
 	for _, r := range l.UnpricedReasons {
 		add("unpriced:"+r.Reason, r.Calls)

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -27,7 +27,7 @@ func (d *Document) validateKeyLimits() error {
 	}
 	for _, l := range d.KeyLimits {
 		measures := func(b Budget) bool { return b.Name == l.CostOf && b.Noun() == l.Unit }
-		if priced := l.CostOf == policy.Priced && l.Unit == pricing.Unit; !priced && !l.OnlyCallers() && l.CostOf+l.Unit != "" && !slices.ContainsFunc(d.Budgets, measures) {
+		if priced := l.CostOf == policy.Priced && l.Unit == money.Unit; !priced && !l.OnlyCallers() && l.CostOf+l.Unit != "" && !slices.ContainsFunc(d.Budgets, measures) {
 			return fmt.Errorf("epoch: key limit %q takes its costs from a budget in %s, and finds none; fix: keep or add that budget, and name it in cost_of", l.Name, cmp.Or(l.Unit, "requests"))
 		}
 	}
@@ -102,8 +102,8 @@ func burstWords(l *policy.Limit) string {
 	switch {
 	case l.Burst == 0:
 		return "none"
-	case l.Unit == pricing.Unit:
-		return pricing.FormatDollars(l.Burst)
+	case l.Unit == money.Unit:
+		return money.FormatDollars(l.Burst)
 	}
 	return strconv.FormatInt(l.Burst, 10)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/durable/parts"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -44,7 +45,7 @@ func NodesOf(r *parts.Report) (nodes []api.UsageNode) {
 
 func usageOf(month string, lines []*spending.Line) api.Usage {
 	bill := api.Usage{Month: month, Months: []string{}, Lines: make([]api.UsageLine, 0, len(lines))}
-	var total, estimated pricing.Sum
+	var total, estimated money.Sum
 	for _, l := range lines {
 		line := api.UsageLine{
 			Team: escapeName(l.Team), Model: escapeName(l.Model), Calls: l.Calls, Guessed: l.Estimated, Unpriced: l.Unpriced,

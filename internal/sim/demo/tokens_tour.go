@@ -12,7 +12,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/sim/provider"
 	"github.com/subak-io/subak/internal/sim/report"
@@ -49,7 +49,7 @@ listeners:
     budget: calls
     wait: 1m
     backends:
-%s`, TokensPerMinute, inputPrice, outputPrice, GreedyTeam, pricing.FormatDollars(greedyMicro), listen, teamKeys, &backends)
+%s`, TokensPerMinute, inputPrice, outputPrice, GreedyTeam, money.FormatDollars(greedyMicro), listen, teamKeys, &backends)
 }
 
 // TeamKeys returns the contents of the key file that maps teams to their API keys.
@@ -92,9 +92,9 @@ func (t *Tour) Run(ctx context.Context) (bill api.Usage, claims []report.Claim, 
 	t.Say("2. Three teams make %d calls at once, in three regions. Nothing was tuned.", parallel)
 	claim("calls to the idle account that failed", t.Burst(ctx))
 
-	t.Say("3. Team %s calls until it has spent its %s for the month.", GreedyTeam, pricing.FormatDollars(greedyMicro))
+	t.Say("3. Team %s calls until it has spent its %s for the month.", GreedyTeam, money.FormatDollars(greedyMicro))
 	spent, last := t.spend(ctx)
-	t.Say("   after %s: %s", pricing.FormatDollars(spent), last)
+	t.Say("   after %s: %s", money.FormatDollars(spent), last)
 	claim("teams that their dollar limit did not stop by name", boolToInt(last.status != http.StatusTooManyRequests || !strings.Contains(last.message, "spend")))
 	claims = append(claims, report.AtMost("its spending beyond the limit, in calls", float64(max(spent-greedyMicro, 0))/maxCallPrice, 1))
 
@@ -114,8 +114,8 @@ func (t *Tour) Run(ctx context.Context) (bill api.Usage, claims []report.Claim, 
 	}
 	a, b := east.Totals(), west.Totals()
 	expected := (a.Input+b.Input)*inputPrice + (a.Output+b.Output)*outputPrice
-	billed, _, err := pricing.Decimal(bill.USD, 6)
-	t.Say("6. The bill of all three nodes is $%s. By its own count, the provider is owed $%s.", bill.USD, pricing.Sum{Micro: expected})
+	billed, _, err := money.Decimal(bill.USD, 6)
+	t.Say("6. The bill of all three nodes is $%s. By its own count, the provider is owed $%s.", bill.USD, money.Sum{Micro: expected})
 	claim("calls that the provider refused", int(a.Refused+b.Refused+a.Unauthorized+b.Unauthorized))
 	claim("difference between the bill and the provider's, microdollars", int(max(billed-expected, expected-billed)))
 	return bill, claims, err

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/sim/provider"
 	"github.com/subak-io/subak/internal/sim/rig"
 	"github.com/subak-io/subak/testbed/peers/measure"
@@ -164,7 +164,7 @@ func (s *harness) close() {
 
 // checkBill verifies that Subak has billed every call that was timed.
 func (s *harness) checkBill(ctx context.Context) error {
-	want := pricing.Sum{Micro: s.targets[ours].served * (prompt*inputPrice + output*outputPrice)}.String()
+	want := money.Sum{Micro: s.targets[ours].served * (prompt*inputPrice + output*outputPrice)}.String()
 	bill, err := s.targets[ours].node.Admin.Usage(ctx, "")
 	if err == nil && bill.USD != want {
 		return fmt.Errorf("the bill is $%s, and the calls have cost $%s", bill.USD, want)

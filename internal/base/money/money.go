@@ -1,9 +1,9 @@
-package pricing
+// Package money adds, parses and formats amounts of dollars in exact integers.
+package money
 
 import (
 	"errors"
 	"math"
-	"math/bits"
 	"strconv"
 	"strings"
 )
@@ -18,7 +18,8 @@ const (
 	Cent   = Dollar / 100
 )
 
-const picoInMicro = 1_000_000
+// PicoInMicro is the number of picodollars in a microdollar.
+const PicoInMicro = 1_000_000
 
 // Sum is a non-negative amount of money. It saturates instead of overflowing.
 type Sum struct {
@@ -29,7 +30,7 @@ type Sum struct {
 // Plus returns s + o.
 func (s Sum) Plus(o Sum) Sum {
 	pico := s.Pico + o.Pico
-	return Sum{Add(Add(s.Micro, o.Micro), pico/picoInMicro), pico % picoInMicro}
+	return Sum{Add(Add(s.Micro, o.Micro), pico/PicoInMicro), pico % PicoInMicro}
 }
 
 // Add returns a + b for non-negative numbers, saturating at math.MaxInt64.
@@ -52,10 +53,10 @@ func (s Sum) StringOrEmpty() string {
 func (s Sum) appendTo(dst []byte) []byte {
 	// To print the fraction with its leading zeros, add one dollar to it. The resulting leading
 	// digit 1 is then overwritten with the decimal point.
-	const one = Dollar * picoInMicro
+	const one = Dollar * PicoInMicro
 	dst = strconv.AppendInt(dst, s.Micro/Dollar, 10)
 	point := len(dst)
-	dst = strconv.AppendInt(dst, one+s.Micro%Dollar*picoInMicro+s.Pico, 10)
+	dst = strconv.AppendInt(dst, one+s.Micro%Dollar*PicoInMicro+s.Pico, 10)
 	for dst[point] = '.'; len(dst) > point+len(".00") && dst[len(dst)-1] == '0'; {
 		dst = dst[:len(dst)-1]
 	}
@@ -67,7 +68,7 @@ func ParseSum(text string) Sum {
 	whole, fraction, _ := strings.Cut(text, ".")
 	dollars, _ := strconv.ParseInt(whole, 10, 64)
 	pico, _, _ := Decimal("0."+fraction, 12)
-	return Sum{Micro: min(max(dollars, 0), math.MaxInt64/Dollar) * Dollar}.Plus(Sum{pico / picoInMicro, pico % picoInMicro})
+	return Sum{Micro: min(max(dollars, 0), math.MaxInt64/Dollar) * Dollar}.Plus(Sum{pico / PicoInMicro, pico % PicoInMicro})
 }
 
 // AppendDollars appends an amount of microdollars in the notation of configuration files: $500,
@@ -82,28 +83,10 @@ func AppendDollars(dst []byte, micro int64) []byte {
 // FormatDollars is like AppendDollars, but returns a string.
 func FormatDollars(micro int64) string { return string(AppendDollars(nil, micro)) }
 
-// Rate is a price in picodollars per token or other unit, which equals microdollars per million.
-type Rate int64
-
-// MaxRate is the highest valid rate, one dollar per token.
-const MaxRate Rate = Dollar * picoInMicro
-
-// maxUnitRate is the highest valid rate of anything else, such as a second of video.
-const maxUnitRate = 1000 * MaxRate
-
-// Times returns the price of n tokens.
-func (r Rate) Times(n int64) Sum {
-	hi, lo := bits.Mul64(uint64(r), uint64(max(n, 0)))
-	if hi >= picoInMicro/2 {
-		return Sum{Micro: math.MaxInt64}
-	}
-	micro, pico := bits.Div64(hi, lo, picoInMicro)
-	return Sum{int64(micro), int64(pico)}
-}
-
+// Errors of Decimal, worded to follow the name of a field.
 var (
 	errNumber = errors.New("is not a decimal number of 0 or more")
-	errLarge  = errors.New("is too large")
+	ErrLarge  = errors.New("is too large")
 )
 
 // Decimal parses a number such as 2.5 or 1.25e-7, and returns it multiplied by 10^shift. exact is
@@ -129,7 +112,7 @@ func Decimal(text string, shift int) (n int64, exact bool, err error) {
 	case digits == "" || kept < 0:
 		return 0, digits == "", nil
 	case kept > maxDigits:
-		return 0, false, errLarge
+		return 0, false, ErrLarge
 	}
 	digits += strings.Repeat("0", max(kept-len(digits), 0))
 	n, _ = strconv.ParseInt("0"+digits[:kept], 10, 64) // cannot fail: the length and the digits were checked above
