@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/capacity"
+	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/gateway/teams"
@@ -293,6 +294,8 @@ type Deps struct {
 	// request is priced.
 	Prices   *pricing.Prices
 	Spending *spending.Store
+	// TagKeys has the node's keys for the IDs of objects at model providers, or is nil.
+	TagKeys *objects.CurrentKeys
 	// Room is the node's wait queue for proxied requests. nil means a new queue, shared by this
 	// gate and those that Renew derives from it.
 	Room *queue.Queue

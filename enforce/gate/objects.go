@@ -51,7 +51,10 @@ func (g *Gate) readObjects(w http.ResponseWriter, r *http.Request, c *call) bool
 	if g.objects == nil || c.request.Problem != "" || g.freePreflight(&c.request) {
 		return true
 	}
-	c.objects = &objects.Call{Policy: g.objects, Keys: cmp.Or(g.deps.Keys.TagKeys(), noTagKeys), Team: c.request.Team}
+	c.objects = &objects.Call{Policy: g.objects, Keys: noTagKeys, Team: c.request.Team}
+	if g.deps.TagKeys != nil {
+		c.objects.Keys = cmp.Or(g.deps.TagKeys.Load(), noTagKeys)
+	}
 	if !c.passes(g.readTarget(r, c)) || !c.passes(c.objects.ReadHeader(c.request.Header)) ||
 		!g.readBodyIDs(w, r, c) || !c.passes(c.objects.Ready()) {
 		return false

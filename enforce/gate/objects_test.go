@@ -19,20 +19,19 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/gateway/objects"
-	"github.com/subak-io/subak/internal/keylimit"
 )
 
 // objectGateway is a gateway with the teams search and support.
 type objectGateway struct {
 	t    testing.TB
 	url  *url.URL
-	keys keylimit.Service
+	keys objects.CurrentKeys
 }
 
 func newObjectGateway(t *testing.T, cfg gate.Config) *objectGateway {
 	o, deps := &objectGateway{t: t}, newFixture(t, 1e9, 1e9).deps()
-	o.keys.SetTagKeys(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte("secret"))}, AllStrip: true})
-	cfg.Teams, cfg.Default, deps.Keys = twoTeams(t), gate.Target{Budget: "origin", Class: "low"}, &o.keys
+	o.keys.Store(&objects.Keys{List: []*objects.Key{objects.NewKey([]byte("secret"))}, AllStrip: true})
+	cfg.Teams, cfg.Default, deps.TagKeys = twoTeams(t), gate.Target{Budget: "origin", Class: "low"}, &o.keys
 	cfg.Charges = []gate.Charge{{Budget: "origin", Class: "high", AskUsage: true, Rule: cost.Rule{Cost: 100, Max: 1e7, Estimate: cost.ByModel, Measure: cost.Tokens}}}
 	g, err := gate.New(cfg, deps)
 	if err != nil {
@@ -124,7 +123,7 @@ func TestIsolatedTeamsReachOnlyTheirOwnObjects(t *testing.T) {
 	}
 	wantStatus(t, send(t, "GET", o.url, "/v1/responses", asSearch, "Connection: Upgrade", "Upgrade: websocket"), 426)
 
-	o.keys.SetTagKeys(nil)
+	o.keys.Store(nil)
 	o.expect(503, "search", "GET /v1/files/"+id, "")
 	o.expect(503, "search", "POST /v1/responses", "{}")
 	o.expect(200, "search", "POST /v1/chat/completions", "{}")
@@ -157,7 +156,7 @@ func TestAFollowUpGoesWhereItsObjectIs(t *testing.T) {
 				newObjectGateway(t, gate.Config{Isolate: true, Backends: backends}).expect(404, "search", "GET /v1/responses/"+response, "")
 			} else {
 				o.expect(200, "support", "GET /v1/responses/"+response, "")
-				o.keys.SetTagKeys(nil)
+				o.keys.Store(nil)
 				o.expect(200, "search", "GET /v1/files/"+file, "")
 				o.expect(410, "search", "GET /v1/responses/"+response, "") // an unverified tag stays within its rule
 			}

@@ -93,7 +93,8 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 	}
 	return gate.New(gc, gate.Deps{
 		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
-		Keys: d.deps.Keys, Room: d.deps.waitQueue, Slots: d.deps.slots, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending, Transport: d.deps.Backends,
+		Keys: d.deps.Keys, Room: d.deps.waitQueue, Slots: d.deps.slots, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending,
+		TagKeys: d.deps.TagKeys, Transport: d.deps.Backends,
 		Missing: func(t gate.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force: its requests are handled by on_unknown", "listener", l.Name, "budget", t.Budget, "class", t.Class)
 		},

@@ -9,7 +9,6 @@ import (
 
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/base/wide"
-	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/keylimit/table"
@@ -18,8 +17,6 @@ import (
 // Service gives frontends access to the current key limits. It exists for the lifetime of the node.
 // The zero value has no limits.
 type Service struct {
-	tags atomic.Pointer[objects.Keys]
-
 	limits atomic.Pointer[Limits]
 	sums   atomic.Pointer[Sums]
 	stated atomic.Pointer[Stated]
@@ -37,18 +34,6 @@ func (s *Service) Limits() *Limits {
 
 // Set publishes new limits. nil removes all limits.
 func (s *Service) Set(l *Limits) { s.limits.Store(l) }
-
-// TagKeys returns the keys for the IDs of objects at model providers, which are derived from the
-// hash secrets. It returns nil if the node has no gateway.
-func (s *Service) TagKeys() *objects.Keys {
-	if s == nil {
-		return nil
-	}
-	return s.tags.Load()
-}
-
-// SetTagKeys publishes the keys.
-func (s *Service) SetTagKeys(keys *objects.Keys) { s.tags.Store(keys) }
 
 // Secret is the secret of the keyed hash that keeps plaintext keys out of packets and files. All
 // nodes must use the same secret.

@@ -61,7 +61,8 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Spending.SetCalendar,
 	})
 	n.frontends = frontend.New(cfg, frontend.Deps{
-		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, Listen: opts.Host.Listen, Backends: opts.Host.Backends,
+		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, TagKeys: n.keys.TagKeys(),
+		Listen: opts.Host.Listen, Backends: opts.Host.Backends,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, RecentlyReady: n.recentlyReady, DrainMax: opts.DrainMax,
 		OnCut: n.incidents.Cut, OnQuotasFull: n.incidents.QuotasFull,
 		Budgets: func() gate.Budgets { return n.inForce.Load().budgets },

@@ -70,6 +70,9 @@ type Keys struct {
 	AllStrip bool
 }
 
+// CurrentKeys holds the keys that a node uses now. It holds nil if the node has no gateway.
+type CurrentKeys = atomic.Pointer[Keys]
+
 // tag returns the suffix for the ID of a team's object.
 func (k *Keys) tag(team string, r *ref) string {
 	head, key := append(binary.BigEndian.AppendUint64(make([]byte, 0, tagBytes), r.backend), byte(r.flags)), k.List[0]

@@ -10,13 +10,17 @@ import (
 
 // tagState is what a node needs to give its gateways the keys for the IDs of objects.
 type tagState struct {
-	keys   map[keylimit.Secret]*objects.Key
-	strips map[string]bool // whether a member can remove tags; absent until it has sent its secrets
+	current objects.CurrentKeys // needs no lock
+	keys    map[keylimit.Secret]*objects.Key
+	strips  map[string]bool // whether a member can remove tags; absent until it has sent its secrets
 }
+
+// TagKeys returns the keys for the IDs of objects, which are derived from the hash secrets.
+func (k *Keys) TagKeys() *objects.CurrentKeys { return &k.tags.current }
 
 func (k *Keys) publishTagKeysLocked() {
 	if !k.setting.Tags {
-		k.service.SetTagKeys(nil)
+		k.tags.current.Store(nil)
 		return
 	}
 	keys, bySecret := &objects.Keys{AllStrip: k.allStripLocked()}, map[keylimit.Secret]*objects.Key{}
@@ -31,7 +35,7 @@ func (k *Keys) publishTagKeysLocked() {
 		}
 	}
 	k.tags.keys = bySecret
-	k.service.SetTagKeys(keys)
+	k.tags.current.Store(keys)
 }
 
 // allStripLocked reports whether every member can remove tags. A silent member may run an older

@@ -22,7 +22,7 @@ func (w *world) formGateways(members string, nodes ...*node) {
 }
 
 func (n *node) callObjects(method, path string) (*objects.Call, *objects.Refusal) {
-	c := &objects.Call{Policy: &objects.Policy{Isolate: true}, Keys: n.Service().TagKeys(), Team: "search"}
+	c := &objects.Call{Policy: &objects.Policy{Isolate: true}, Keys: n.TagKeys().Load(), Team: "search"}
 	_, refusal := c.ReadPath(method, path, nil)
 	return c, refusal
 }
@@ -78,7 +78,7 @@ func TestOptionalTagsWaitForMembersOfOlderReleases(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a := w.add(Deps{Name: "a"})
 		expect := func(when string, want bool) {
-			if got := a.Service().TagKeys().AllStrip; got != want {
+			if got := a.TagKeys().Load().AllStrip; got != want {
 				t.Errorf("%s, AllStrip is %v", when, got)
 			}
 		}
