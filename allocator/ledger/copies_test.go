@@ -63,7 +63,7 @@ func TestACopyForAnotherPeerIsRefusedAndEndsNoLoan(t *testing.T) {
 	f.wantEnforced(13)
 }
 
-func TestACopyThatHeardALaterIncarnationOfThisNameStopsThisIncarnation(t *testing.T) {
+func TestACopyThatSawALaterIncarnationOfThisNameStopsThisIncarnation(t *testing.T) {
 	f := three(t)
 	f.meet()
 	r := onlyFor(f.row(b, incB, 2, 1, f.epoch), a)

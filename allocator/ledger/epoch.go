@@ -42,7 +42,7 @@ type Epoch struct {
 	// so ParentRoster is empty and Roster stands in for it.
 	ParentRoster []NodeID
 	// Forced maps a node that the operator declared dead to the highest
-	// incarnation the declaration covers (rule "force-one-life").
+	// incarnation the declaration covers (rule "force-one-incarnation").
 	Forced map[NodeID]uint64
 	// Budgets in canonical order (by name).
 	Budgets []BudgetBase

@@ -48,7 +48,7 @@ func TestRuleRaiseLast_ABaseRisesWhenAllAcknowledged(t *testing.T) {
 	}
 }
 
-func TestRuleRaiseLast_ARowWithoutItsHeardVectorActivatesNothing(t *testing.T) {
+func TestRuleRaiseLast_ARowWithoutItsAcknowledgementsActivatesNothing(t *testing.T) {
 	f := three(t)
 	e2 := f.child(map[NodeID]allocator.Rate{a: 16, b: 10, c: 4})
 	f.adopt(e2)
@@ -236,7 +236,7 @@ func TestRuleForceWaits_TheWaitIsForTheLongestTermOfAnyBorrower(t *testing.T) {
 	f.wantEnforced(20)
 }
 
-func TestRuleForceOneLife_ForceCoversOnlyTheIncarnationThatTheOperatorSaw(t *testing.T) {
+func TestRuleForceOneIncarnation_ForceCoversOnlyTheIncarnationThatTheOperatorSaw(t *testing.T) {
 	for name, heard := range map[string]func(f *fixture, e2 *Epoch){
 		"a row of the later incarnation": func(f *fixture, e2 *Epoch) { f.merge(f.row(c, incC+1, 1, 0, f.epoch)) },
 		"a peer heard the later incarnation": func(f *fixture, e2 *Epoch) {

@@ -3,7 +3,7 @@ package ledger
 import "errors"
 
 // IncarnationRandomBits is the number of random bits in an incarnation number. Together with the
-// start time in milliseconds, they keep a node's incarnations distinct (rule "unique-life").
+// start time in milliseconds, they keep a node's incarnations distinct (rule "unique-incarnation").
 const IncarnationRandomBits = 21
 
 // NewIncarnation returns the incarnation number for a process that starts at wall-clock time

@@ -73,7 +73,7 @@ func TestLedgerReportsTheNodesThatActivationWaitsFor(t *testing.T) {
 	f.wantEnforced(16)
 }
 
-func TestTheHighestKnownIncarnationCountsWhatOthersHeard(t *testing.T) {
+func TestTheHighestKnownIncarnationCountsWhatOthersSaw(t *testing.T) {
 	f := three(t)
 	r := f.row(b, incB, 1, 0, f.epoch)
 	r.Heard[c] = Heard{incC + 5, 0}

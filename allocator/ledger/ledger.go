@@ -59,12 +59,12 @@ func New(cfg Config, e *Epoch, now int64) (*Ledger, error) {
 	case cfg.Stored != nil:
 		l.resume(now, cfg.Stored)
 		return l, nil
-	//mutant:proof/no-memory set true
+	//mutant:proof/no-state set true
 	case cfg.Bootstrap:
 		l.incarnation.Bootstrap(now)
 		l.chain.Acknowledge()
 		l.activate()
-		//mutant:proof/no-memory set true
+		//mutant:proof/no-state set true
 		if cfg.Doubt {
 			l.incarnation.BeginQuarantine(now)
 		}
@@ -79,7 +79,7 @@ func New(cfg Config, e *Epoch, now int64) (*Ledger, error) {
 func assemble(cfg Config) *Ledger {
 	c := model.Config{Self: int(cfg.Self), Term: cfg.Term, Live: cfg.Live, Guard: cfg.Guard, EpsPPM: cfg.EpsPPM}
 	l := &Ledger{cfg: cfg, books: new(loanbook.Books)}
-	//mutant:unique-life set 1 at 2
+	//mutant:unique-incarnation set 1 at 2
 	l.peers = peers.New(c, cfg.Inc)
 	l.chain = epochchain.New(c, l.peers)
 	l.incarnation = restart.New(c, cfg.Durable, l.peers, l.chain)

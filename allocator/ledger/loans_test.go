@@ -8,7 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 )
 
-func TestRuleSameLife_LoanByALenderThatHeardAFormerIncarnationIsNotUsed(t *testing.T) {
+func TestRuleSameIncarnation_LoanByALenderThatAcknowledgesAFormerIncarnationIsNotUsed(t *testing.T) {
 	f := three(t)
 	f.publish() // the new incarnation reuses sequence number 1
 	r := f.row(b, incB, 1, 0, f.epoch, Loan{a, 5 * unit})
@@ -19,14 +19,14 @@ func TestRuleSameLife_LoanByALenderThatHeardAFormerIncarnationIsNotUsed(t *testi
 	f.wantEnforced(15)
 }
 
-func TestRuleSameLife_LoanRestingOnARowThatIsNotInThePublishLogIsNotUsed(t *testing.T) {
+func TestRuleSameIncarnation_LoanRestingOnARowThatIsNotInThePublishLogIsNotUsed(t *testing.T) {
 	f := three(t)
 	f.l.Publish(f.now, 10)
 	f.merge(f.row(b, incB, 1, 7, f.epoch, Loan{a, 5 * unit})) // seq 7 was never published
 	f.wantEnforced(10)
 }
 
-func TestRuleUniqueLife_OwnNameSeenHigherStopsThisIncarnation(t *testing.T) {
+func TestRuleUniqueIncarnation_OwnNameSeenHigherStopsThisIncarnation(t *testing.T) {
 	cases := map[string]func(f *fixture) *Row{
 		"a row of a later incarnation":    func(f *fixture) *Row { return f.row(a, incA+5, 1, 0, f.epoch) },
 		"a later row of this incarnation": func(f *fixture) *Row { return f.row(a, incA, 99, 0, f.epoch) },
@@ -66,7 +66,7 @@ func TestRuleUniqueLife_OwnNameSeenHigherStopsThisIncarnation(t *testing.T) {
 	}
 }
 
-func TestRuleUniqueLife_IncarnationsAreUniqueAndRiseWithTime(t *testing.T) {
+func TestRuleUniqueIncarnation_IncarnationsAreUniqueAndRiseWithTime(t *testing.T) {
 	const ms2026 = 1_790_000_000_000
 	low, high := NewIncarnation(ms2026, 0xffffffff), NewIncarnation(ms2026+1, 0)
 	if low >= high || high > MaxIncarnation {
@@ -118,7 +118,7 @@ func TestRuleCountInFlight_OutstandingIsTheMostThatMayStillArrive(t *testing.T) 
 	f.wantEnforced(2)
 }
 
-func TestRuleRelease_AReleaseFreesOnlyRowsPublishedBeforeItWasHeard(t *testing.T) {
+func TestRuleRelease_AReleaseFreesOnlyRowsPublishedBeforeItWasReceived(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6) // this row acknowledges b's row 1
@@ -136,7 +136,7 @@ func TestRuleRelease_AReleaseFreesOnlyRowsPublishedBeforeItWasHeard(t *testing.T
 	f.wantEnforced(9)
 }
 
-func TestRuleRelease_ABorrowerKeepsItsPromiseUntilTheLenderHeardIt(t *testing.T) {
+func TestRuleRelease_ABorrowerKeepsItsPromiseUntilTheLenderReceivedIt(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.merge(f.row(b, incB, 2, 1, f.epoch, Loan{a, 6 * unit}))
@@ -158,7 +158,7 @@ func TestRuleRelease_ABorrowerKeepsItsPromiseUntilTheLenderHeardIt(t *testing.T)
 	}
 }
 
-func TestRuleTermFromSend_ALeaseStartsWhenTheHeardRowWasPublished(t *testing.T) {
+func TestRuleTermFromSend_ALeaseStartsWhenTheAcknowledgedRowWasPublished(t *testing.T) {
 	f := three(t)
 	f.publish()
 	f.now = 1500 * ms // the row with the loan is delayed
@@ -169,7 +169,7 @@ func TestRuleTermFromSend_ALeaseStartsWhenTheHeardRowWasPublished(t *testing.T) 
 	}
 }
 
-func TestRuleTermFromHearing_RepeatingALoanToASilentBorrowerDoesNotProlongIt(t *testing.T) {
+func TestRuleTermFromReceipt_RepeatingALoanToASilentBorrowerDoesNotProlongIt(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
@@ -189,7 +189,7 @@ func TestRuleTermFromHearing_RepeatingALoanToASilentBorrowerDoesNotProlongIt(t *
 	f.wantEnforced(10)
 }
 
-func TestRuleTermFromHearing_HearingTheBorrowerProlongsALoan(t *testing.T) {
+func TestRuleTermFromReceipt_ARowFromTheBorrowerProlongsALoan(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
@@ -305,7 +305,7 @@ func TestRuleOwnBaseOnly_BorrowedCapacityIsNeverLent(t *testing.T) {
 	f.wantEnforced(10) // only the loan from b remains
 }
 
-func TestRuleCountEachLife_ANewIncarnationDoesNotAcknowledgeForTheOld(t *testing.T) {
+func TestRuleCountEachIncarnation_ANewIncarnationDoesNotAcknowledgeForTheOld(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)
@@ -320,7 +320,7 @@ func TestRuleCountEachLife_ANewIncarnationDoesNotAcknowledgeForTheOld(t *testing
 	f.wantOut(0)
 }
 
-func TestRuleCountEachLife_LoansToTwoIncarnationsOfABorrowerAddUp(t *testing.T) {
+func TestRuleCountEachIncarnation_LoansToTwoIncarnationsOfABorrowerAddUp(t *testing.T) {
 	f := three(t)
 	f.meet()
 	f.lendToB(6)

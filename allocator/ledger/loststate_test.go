@@ -30,7 +30,7 @@ func TestRuleLostWitness_DelaysAForcedRemovalUntilItIsProved(t *testing.T) {
 	f.wantEnforced(20)
 }
 
-func TestRuleLostWitness_CountsOnceAllOthersHaveHeardOfItsIncarnation(t *testing.T) {
+func TestRuleLostWitness_CountsOnceAllOthersHaveRecordedItsIncarnation(t *testing.T) {
 	f := three(t)
 	e2 := f.child(map[NodeID]allocator.Rate{a: 20, b: 5, c: 5})
 	f.adopt(e2)

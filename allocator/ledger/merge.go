@@ -21,7 +21,7 @@ const (
 	// UnknownEpoch: the row is new, but cannot be read without its config epoch. Pass the epoch to
 	// Adopt, then merge again.
 	UnknownEpoch
-	// OwnNameHigher: the row mentions a later incarnation of this node (rule "unique-life"). Or it
+	// OwnNameHigher: the row mentions a later incarnation of this node (rule "unique-incarnation"). Or it
 	// mentions an earlier incarnation that is newer than the state file, which shows that the file
 	// is an outdated copy ([Status].MemoryOld). In both cases the ledger enforces and publishes
 	// nothing until Restart.

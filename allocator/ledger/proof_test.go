@@ -62,7 +62,7 @@ func TestOfThreeNodesOneBringsAnotherBackWhileTheThirdIsDead(t *testing.T) {
 	g.wantEnforced(10)
 }
 
-func TestRuleWitnessRemembers_StatelessNodesDoNotVouchForOneAnother(t *testing.T) {
+func TestRuleWitnessHasState_StatelessNodesDoNotVouchForOneAnother(t *testing.T) {
 	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	f.now = leaseWait(f.l, term)
 	seq := f.publish().Seq
@@ -80,7 +80,7 @@ func TestRuleWitnessRemembers_StatelessNodesDoNotVouchForOneAnother(t *testing.T
 	}
 }
 
-func TestRuleWitnessRemembers_LostStateStaysLostOverARestart(t *testing.T) {
+func TestRuleWitnessHasState_LostStateStaysLostOverARestart(t *testing.T) {
 	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10, b: 10, c: 10})
 	s := store(t, f.l) // saved by an incarnation that was never proved
 	g := startFixture(t, func(c *Config) { c.Inc, c.Stored, c.Durable = incA+1, s, true }, f.dir, f.epoch)
@@ -147,7 +147,7 @@ func TestRuleNoCarryOver_AnEpochThatWasNotActivatedGivesNoCeilingToANewIncarnati
 	f.wantEnforced(10)
 }
 
-func TestRuleWitnessRemembers_ASingleNodeWithoutStateIsNeverProved(t *testing.T) {
+func TestRuleWitnessHasState_ASingleNodeWithoutStateIsNeverProved(t *testing.T) {
 	f := newFixture(t, withoutState, map[NodeID]allocator.Rate{a: 10})
 	f.now = 10 * leaseWait(f.l, term)
 	f.l.Control(f.now)

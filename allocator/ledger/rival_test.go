@@ -20,7 +20,7 @@ func (f *fixture) ackedTogether(ep *Epoch, ids ...NodeID) {
 	}
 }
 
-func TestRuleRivalChange_WaitsUntilAllHaveHeardOneAnother(t *testing.T) {
+func TestRuleRivalChange_WaitsUntilAllHaveRecordedOneAnother(t *testing.T) {
 	f := three(t)
 	replacing := epochOf(3, f.epoch, map[NodeID]allocator.Rate{a: 20, b: 5, c: 5})
 	f.adopt(replacing)

@@ -70,7 +70,7 @@ type StoredFloor struct {
 	Incarnation uint64 `json:"incarnation"`
 }
 
-// StoredVotes is the part of [Stored] for takeover (rule "votes-remembered").
+// StoredVotes is the part of [Stored] for takeover (rule "votes-saved").
 type StoredVotes struct {
 	// Term is the longest duration of any vote by this node that may still count.
 	Term time.Duration `json:"term_ns"`

@@ -222,7 +222,7 @@ func TestRulePortions_ANodeOutOfSightKeepsItsPortion(t *testing.T) {
 	}
 }
 
-func TestRuleVotesRemembered_ARestartedVoterDoesNotChangeSidesAtOnce(t *testing.T) {
+func TestRuleVotesSaved_ARestartedVoterDoesNotChangeSidesAtOnce(t *testing.T) {
 	for name, restart := range map[string]func(*voters){
 		"with persisted state":    func(v *voters) { v.start(b, v.stop(b)) },
 		"without persisted state": func(v *voters) { v.start(b, withoutState) },

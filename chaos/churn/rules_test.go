@@ -18,13 +18,13 @@ func (w *world) expectRemoved(t *testing.T, n int) {
 	w.expect(t, "removed", 2*removeAfter, func() bool { return w.isFullCluster(w.Hosts[n:]) })
 }
 
-func TestRuleLifeLease_AMinorityCannotRenewItsOwnLeases(t *testing.T) {
+func TestRuleMembershipLease_AMinorityCannotRenewItsOwnLeases(t *testing.T) {
 	w := started(t, 5)
 	w.isolate(w.Hosts[:2]...)
 	w.expectRemoved(t, 2)
 }
 
-func TestRuleLifeLease_ReceivingRowsRenewsNoLease(t *testing.T) {
+func TestRuleMembershipLease_ReceivingRowsRenewsNoLease(t *testing.T) {
 	w := started(t, 3)
 	w.Net.Cut = func(from, _ int) bool { return from == 0 }
 	w.expectRemoved(t, 1)

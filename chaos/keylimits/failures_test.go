@@ -45,7 +45,7 @@ func useUp(t *testing.T, w *World, keys []*client) {
 	}
 }
 
-func TestRuleHandOver_ADeployUnderLoadLosesNoCount(t *testing.T) {
+func TestRuleTransferShards_ADeployUnderLoadLosesNoCount(t *testing.T) {
 	t.Parallel()
 	for name, replace := range map[string]bool{"the same names": false, "new names": true} {
 		t.Run(name, func(t *testing.T) {
@@ -102,7 +102,7 @@ func TestARestartOfAllNodesLosesNoCountOfAnHour(t *testing.T) {
 	useUp(t, w, keys)
 }
 
-func TestRuleOwnLot_TheSidesOfAPartitionAddUp(t *testing.T) {
+func TestRuleOwnShard_TheSidesOfAPartitionAddUp(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	keys, locked := w.clients(50, perHour(90)), w.client(strictly(perHour(90)))

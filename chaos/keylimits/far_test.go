@@ -25,7 +25,7 @@ func (w *World) clientOf(owner *Node, r count.Rule) *client {
 	}
 }
 
-func TestRuleAdvancePart_ABurstAtAllNodesGetsLessThanTwiceTheLimitAndNoMoreLater(t *testing.T) {
+func TestRuleOptimisticFraction_ABurstAtAllNodesGetsLessThanTwiceTheLimitAndNoMoreLater(t *testing.T) {
 	t.Parallel()
 	const limit = 100
 	w := apart(5)

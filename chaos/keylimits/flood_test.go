@@ -7,7 +7,7 @@ import (
 
 // A node far from the keys' owners admits requests without waiting for them, so nothing slows this
 // flood of new keys down. The node's network link can carry only a tenth of the flood.
-func TestRuleFloodCountsHere_AFloodFarFromTheOwnersFillsNoQueueAndLosesNoCount(t *testing.T) {
+func TestRuleFloodCountsLocally_AFloodFarFromTheOwnersFillsNoQueueAndLosesNoCount(t *testing.T) {
 	t.Parallel()
 	const invented, limit = 320_000, 100
 	w := NewWorld(1, 2)

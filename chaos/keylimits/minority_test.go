@@ -58,7 +58,7 @@ func (w *World) start(nodes ...*Node) {
 	w.Run(4 * second)
 }
 
-func TestRuleMinorityPart_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testing.T) {
+func TestRuleMinorityFraction_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testing.T) {
 	t.Parallel()
 	for name, rule := range monthlyRules() {
 		t.Run(name, func(t *testing.T) {

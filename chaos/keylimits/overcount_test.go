@@ -18,7 +18,7 @@ func (c *client) used(n *Node) int {
 	return int(c.req.Rule.Limit - look.last.Remaining)
 }
 
-func TestRuleRepeatWhereHeard_ANodeThatHearsNobodyHasARequestCountedTwiceAtMost(t *testing.T) {
+func TestRuleRetryWhereReachable_ANodeThatHearsNobodyHasARequestCountedTwiceAtMost(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 5)
 	w.Slots = 64
@@ -185,7 +185,7 @@ func TestStrictCountsOfASnapshotAddToThoseSinceAStartFromAnOlderDisk(t *testing.
 	}
 }
 
-func TestRuleWholeVote_ANodeThatRejoinsTheSameRosterGetsTheCountsOfItsAbsence(t *testing.T) {
+func TestRuleCatchUpFirst_ANodeThatRejoinsTheSameRosterGetsTheCountsOfItsAbsence(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 3)
 	w.Slots = 64

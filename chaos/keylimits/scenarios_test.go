@@ -169,7 +169,7 @@ func TestInFarCitiesFewRequestsWaitAndNoKeyGainsInTheLongRun(t *testing.T) {
 	}
 }
 
-func TestRuleAskOnce_LossAndRepeatsCostAKeyNothing(t *testing.T) {
+func TestRuleProcessOnce_LossAndRepeatsCostAKeyNothing(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	w.DuplicateRate = 0.5
@@ -184,7 +184,7 @@ func TestRuleAskOnce_LossAndRepeatsCostAKeyNothing(t *testing.T) {
 	}
 }
 
-func TestRuleTokensInTime_ALateResponseAddsNothingToALaterPeriod(t *testing.T) {
+func TestRuleTokensExpire_ALateResponseAddsNothingToALaterPeriod(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	rule := count.Rule{Kind: count.Sliding, Strict: true, Limit: 1, Period: second}

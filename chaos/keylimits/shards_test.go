@@ -122,7 +122,7 @@ func TestADiskThatReturnsAfterManyDeploysCountsNothingTwice(t *testing.T) {
 	expectCounts(t, w, keys)
 }
 
-func TestRuleOwnLot_ACopyOfADiskBringsNoRight(t *testing.T) {
+func TestRuleOwnShard_ACopyOfADiskBringsNoRight(t *testing.T) {
 	t.Parallel()
 	w := NewWorld(1, 2)
 	w.Slots = 32

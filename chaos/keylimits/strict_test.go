@@ -62,7 +62,7 @@ func spentWithout(t *testing.T) (*World, []*client) {
 	return w, keys
 }
 
-func TestRuleWholeVote_ARestartedNodeMakesNoMajorityWithOneThatWasAway(t *testing.T) {
+func TestRuleCatchUpFirst_ARestartedNodeMakesNoMajorityWithOneThatWasAway(t *testing.T) {
 	t.Parallel()
 	w, keys := spentWithout(t)
 	w.Nodes[1].Kill()
@@ -73,7 +73,7 @@ func TestRuleWholeVote_ARestartedNodeMakesNoMajorityWithOneThatWasAway(t *testin
 	atMost(t, keys, 5)
 }
 
-func TestRuleWholeVote_ANodeThatWasAwayDoesNotCountAloneInANewRoster(t *testing.T) {
+func TestRuleCatchUpFirst_ANodeThatWasAwayDoesNotCountAloneInANewRoster(t *testing.T) {
 	t.Parallel()
 	w, keys := spentWithout(t)
 	w.SetMembers(w.Nodes[2:])
@@ -138,7 +138,7 @@ func TestAFullStrictTableGoesOnServingItsKeys(t *testing.T) {
 	useUp(t, w, known)
 }
 
-func TestRuleWholeVote_ARestartedNodeVouchesForNoFormerRoster(t *testing.T) {
+func TestRuleCatchUpFirst_ARestartedNodeVouchesForNoFormerRoster(t *testing.T) {
 	t.Parallel()
 	w, keys := spentWithout(t)
 	w.Nodes[0].Kill()
@@ -150,7 +150,7 @@ func TestRuleWholeVote_ARestartedNodeVouchesForNoFormerRoster(t *testing.T) {
 	atMost(t, keys, 5)
 }
 
-func TestRuleWholeVote_ANodeThatWasNoMemberCatchesUpFirst(t *testing.T) {
+func TestRuleCatchUpFirst_ANodeThatWasNoMemberCatchesUpFirst(t *testing.T) {
 	t.Parallel()
 	w := running(3)
 	w.SetMembers(w.Nodes[1:])

@@ -187,7 +187,7 @@ func TestRuleStopMarker_OneFromABackupGivesNoVote(t *testing.T) {
 	}
 }
 
-func TestRuleWholeVote_NodesThatLeaveTogetherTellTheLastOneFirst(t *testing.T) {
+func TestRuleCatchUpFirst_NodesThatLeaveTogetherTellTheLastOneFirst(t *testing.T) {
 	t.Parallel()
 	w := threeVoters()
 	keys := spendWithoutThird(t, w, strictMonth(5))

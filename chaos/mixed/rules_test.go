@@ -75,7 +75,7 @@ func (s scenario) replaceSecond(name string) {
 
 func keepFlags(p *plan) { p.fresh, p.keepsFlags, p.oneSeed = true, true, true }
 
-func TestRuleFounderLooks_ARestartedFounderJoinsItsCluster(t *testing.T) {
+func TestRuleFounderWaits_ARestartedFounderJoinsItsCluster(t *testing.T) {
 	s := startScenario(t, 3, refuse, keepFlags)
 	s.founder.process.crash()
 	s.restart(s.founder)

@@ -10,7 +10,7 @@ import (
 // has stopped, but its data plane still admits requests. In general that is unsafe, because both
 // processes use the node's base share, so only a process without a base share becomes a ghost here.
 // That still tests that lenders account for the capacity that the ghost has borrowed (rule
-// "count-each-life"). No lender restarts in a run with ghosts, because rule "short-quarantine"
+// "count-each-incarnation"). No lender restarts in a run with ghosts, because rule "short-quarantine"
 // tracks node names, not incarnations.
 
 // hang stops p's control loop for good while p keeps admitting requests (p becomes a ghost). It

@@ -156,7 +156,7 @@ func TestPagesArriveAtAClusterThatStartedDuringAFlood(t *testing.T) {
 
 // Old nodes and those with quotas size their buckets by their rate. The engine checks after every
 // event that all buckets together hold at most one burst.
-func TestRuleRoomWithRate_ALoanToAnOlderNodeTakesItsBucketAlong(t *testing.T) {
+func TestRuleCapacityWithRate_ALoanToAnOlderNodeTakesItsBucketAlong(t *testing.T) {
 	t.Parallel()
 	s := site{delay: nearby(5), limit: 1000, pages: visitors.Typical(), floods: "one"}
 	trial := s.trial(1, 10*time.Second)

@@ -81,7 +81,7 @@ func (w *world) allHaveState() bool {
 }
 
 // gone picks stopped nodes to declare dead. They can return only as new incarnations (rule
-// "force-one-life").
+// "force-one-incarnation").
 func (w *world) gone(h *host, r *sim.Rand) map[string]uint64 {
 	dead := map[string]uint64{}
 	for _, o := range w.hosts {

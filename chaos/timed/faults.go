@@ -245,7 +245,7 @@ func (w *world) dropFaults(h *host) {
 	})
 }
 
-// mayDie reports whether h may crash without breaking an assumption of rule "witness-remembers". In
+// mayDie reports whether h may crash without breaking an assumption of rule "witness-has-state". In
 // every roster, enough other nodes must keep their state to form the majority that confirms h's
 // restart.
 func (w *world) mayDie(h *host, losesDisk bool) bool {

@@ -14,7 +14,7 @@ type Header struct {
 }
 
 // Peek reads enough of a packet to recognise a duplicate. Inc, Seq, Ref and Epoch identify
-// a row (rule "unique-life"). Decode may still refuse the packet. Peek allocates only for
+// a row (rule "unique-incarnation"). Decode may still refuse the packet. Peek allocates only for
 // an error.
 func Peek(packet []byte) (Header, error) {
 	r := reader{b: packet}

@@ -151,7 +151,7 @@ func (n *Node) begin(s lineage.Start, provisional bool) error {
 }
 
 // newIncarnation returns an incarnation number above floor that no other process with this node's
-// name has used or will use (rule "unique-life").
+// name has used or will use (rule "unique-incarnation").
 func newIncarnation(floor uint64) (uint64, error) {
 	return ledger.IncarnationAbove(floor, uint64(time.Now().UnixMilli()), rand.Uint32())
 }

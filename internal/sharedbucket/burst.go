@@ -57,7 +57,7 @@ type lowWater struct{ settled, next, nextAt int64 }
 
 func (w *lowWater) set(now, value int64) {
 	w.settled, w.next = min(w.settled, value), min(w.next, value)
-	//mutant:room-settles set true
+	//mutant:capacity-settles set true
 	if now >= w.nextAt {
 		w.settled = w.next
 	}
@@ -70,7 +70,7 @@ func (w *lowWater) set(now, value int64) {
 //
 // Capacity that a node has just gained, by a restart or a change of members, may still hold tokens
 // that its former owner granted to peers. So the node uses it only after withheldFor, when those
-// grants have expired (rule "room-settles"). Meanwhile it has the part that follows its rate.
+// grants have expired (rule "capacity-settles"). Meanwhile it has the part that follows its rate.
 func (a *Account) configureBurst(now int64, t Config) {
 	if t.Burst != a.Burst || !slices.Equal(t.Rates, a.Rates) {
 		a.parts = make([]int64, len(t.Rates))
@@ -93,7 +93,7 @@ func (a *Account) configureBurst(now int64, t Config) {
 		a.burst.entitled = lowWater{settled: whole, next: whole}
 	}
 	a.burst.entitled.set(now, whole)
-	//mutant:room-with-rate set $0.burst.entitled.settled
+	//mutant:capacity-with-rate set $0.burst.entitled.settled
 	a.own = max(a.burst.entitled.settled-Amount(t.LentWithRate, ownDepth(t.Burst)), 0)
 	a.own = min(a.own, Amount(rate, ownDepth(t.Burst)))
 	a.resize(now)
@@ -104,7 +104,7 @@ func (a *Account) configureBurst(now int64, t Config) {
 func (a *Account) Settling() bool { return a.burst.entitled.next > a.burst.entitled.settled }
 
 // RateWithheld returns the rate whose capacity peers may be using. The node must not lend that rate
-// to a peer whose bucket follows its rate (rule "room-with-rate").
+// to a peer whose bucket follows its rate (rule "capacity-with-rate").
 func (a *Account) RateWithheld(now int64) int64 {
 	withheld := a.withheld(now)
 	if withheld == 0 || ownDepth(a.Burst) == 0 {
@@ -261,8 +261,8 @@ func (a *Account) grantForBurst(now int64, class int, request *Message) (granted
 	if _, size := a.Buckets.Level(now, class); request.Urgency == Sustained {
 		keep = max(keep, size/4) // no request is waiting at the peer, so its need is no greater than ours
 	}
-	// Grant no more than the node can withhold from its own capacity (rule "room-own").
-	//mutant:room-own set $3.Tokens+$3.Capacity at 3
+	// Grant no more than the node can withhold from its own capacity (rule "own-capacity-only").
+	//mutant:own-capacity-only set $3.Tokens+$3.Capacity at 3
 	granted = a.Buckets.Withdraw(now, class, min(request.Tokens+request.Capacity, unused), keep)
 	return granted, capacity + max(granted-request.Tokens, 0), granted
 }

@@ -66,7 +66,7 @@ func TestANodeWithoutARateServesABurstFromItsPeers(t *testing.T) {
 }
 
 // A restarted node has no record of what it had lent, and the bound has no term for that.
-func TestRuleRoomSettles_ARestartedDonorWaitsForItsGrantsToExpire(t *testing.T) {
+func TestRuleCapacitySettles_ARestartedDonorWaitsForItsGrantsToExpire(t *testing.T) {
 	w := newBurstCluster(t, 0, 2)
 	asker, donor := w.nodes[0], w.nodes[1]
 	asker.waiting = 500 * unit
@@ -82,7 +82,7 @@ func TestRuleRoomSettles_ARestartedDonorWaitsForItsGrantsToExpire(t *testing.T) 
 }
 
 // The donor's bucket is large because of its borrowed rate, which it may lose at any time.
-func TestRuleRoomOwn_ADonorGrantsOnlyWhatItCanWithhold(t *testing.T) {
+func TestRuleOwnCapacityOnly_ADonorGrantsOnlyWhatItCanWithhold(t *testing.T) {
 	w := newBurstCluster(t, 0, 4)
 	donor := w.nodes[0]
 	w.lendAllTo(donor)

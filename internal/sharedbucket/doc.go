@@ -22,9 +22,9 @@
 //
 //   - A token is in at most one place. It leaves the donor's bucket before the grant is sent, a
 //     duplicate request gets the same grant, and the requester accepts one grant per request (rule
-//     "gift-once").
+//     "grant-once").
 //   - The donor withholds the capacity that it lent, and the capacity of the tokens in transit, for
-//     longer than the requester may use either (rules "room-first" and "room-expires"). So the
+//     longer than the requester may use either (rules "shrink-first" and "capacity-expires"). So the
 //     tokens stored at all nodes and in transit never exceed the sum of the nodes' own capacities.
 //   - Messages may be lost, delayed, duplicated or reordered. That can lose tokens, but never
 //     creates any.

@@ -17,7 +17,7 @@ type loan struct {
 }
 
 func (l *loan) withheld(now int64) int64 {
-	//mutant:room-first set true
+	//mutant:shrink-first set true
 	if now >= l.until {
 		return 0
 	}

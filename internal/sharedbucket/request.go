@@ -205,7 +205,7 @@ func (a *Account) newRequest(class int) Message {
 // handleGrant accepts a peer's grant if it matches the pending request and has not expired.
 func (a *Account) handleGrant(now int64, from string, class int, grant *Message) {
 	d := a.find(from)
-	//mutant:gift-once set false at 2
+	//mutant:grant-once set false at 2
 	if d == nil || !d.pending || grant.ID != d.request.ID || now >= d.request.ID.At+Term {
 		return
 	}

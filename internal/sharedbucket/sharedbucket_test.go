@@ -80,7 +80,7 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 	}
 }
 
-func TestRuleGiftOnce_DuplicateMessagesMoveTokensOnce(t *testing.T) {
+func TestRuleGrantOnce_DuplicateMessagesMoveTokensOnce(t *testing.T) {
 	w := newCluster(t, 0, 3)
 	w.freeze()
 	first := true
@@ -101,7 +101,7 @@ func TestRuleGiftOnce_DuplicateMessagesMoveTokensOnce(t *testing.T) {
 	w.wantTokens("left and spent", tokens+w.spent, 3*capacity)
 }
 
-func TestRuleRoomFirst_TheDonorDoesNotRefillTokensInTransit(t *testing.T) {
+func TestRuleShrinkFirst_TheDonorDoesNotRefillTokensInTransit(t *testing.T) {
 	w := newCluster(t, 0, 2)
 	asker, giver := w.nodes[0], w.nodes[1]
 	given := int64(0)
@@ -124,7 +124,7 @@ func TestRuleRoomFirst_TheDonorDoesNotRefillTokensInTransit(t *testing.T) {
 	w.wantTokens("the donor's capacity in the end", size, capacity)
 }
 
-func TestRuleRoomExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *testing.T) {
+func TestRuleCapacityExpires_APausedNodeLosesBorrowedCapacityWithItsTokens(t *testing.T) {
 	w := newCluster(t, 0, 3)
 	n := w.nodes[0]
 	w.call(n, 30_000)

@@ -12,7 +12,7 @@ const (
 )
 
 // lease returns how long a lender waits before it reclaims a loan from an unresponsive borrower
-// (rule "term-from-hearing").
+// (rule "term-from-receipt").
 func (j *checker) lease() time.Duration { return j.r.Term + j.r.Term*epsPercent/100 }
 
 // propagationTime returns the maximum time, without packet loss, until every node has received a

@@ -68,7 +68,7 @@ func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Capacity, t0 int64) []S
 // borrowed returns the capacity of peers that is usable during the segment.
 func (s *segment) borrowed(r *sharedbucket.Capacity) (held int64) {
 	for _, h := range r.Borrowed {
-		//mutant:room-expires set true
+		//mutant:capacity-expires set true
 		if h.Until > s.t0 {
 			held += h.Amount
 		}

@@ -26,12 +26,12 @@ func (f *founder) observe(env *Environment) {
 // foundIfRequested bootstraps a cluster at the operator's request. The request may be left over
 // from an earlier start, so a cluster may already exist. The process therefore first waits long
 // enough for an existing cluster to contact it, and for the loans of a previous incarnation to
-// expire (rule "founder-looks").
+// expire (rule "founder-waits").
 func (a *Agent) foundIfRequested(now int64) {
 	if !a.env.Founder || a.env.Leaving || a.cfg.Mode == Witness || a.process.Core() != nil || a.retained.state != nil || a.group.pledge != 0 {
 		return
 	}
-	//mutant:founder-looks set false
+	//mutant:founder-waits set false
 	if a.founder.met || now-a.founder.since < int64(max(a.cfg.Term*3/2, minFounderWait)) {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 //   - First the version floor is raised above all versions. Claims below the floor are not
 //     confirmed, and every running node rewrites its claim with a version above it.
 //   - Once all members have the same table with that floor, the table contains every claim below
-//     the floor that was ever confirmed. Their sum replaces them (rule "fold-agreed").
+//     the floor that was ever confirmed. Their sum replaces them (rule "compaction-agreed").
 //
 // A node that returns and finds its claim folded continues counting from 0. Older versions never
 // drop a claim, so nothing is folded or dropped while one of them is a member.
@@ -30,7 +30,7 @@ func (t *table) folded(c Claim) bool {
 
 // fold runs the next round of compaction, if one is due.
 func (b *Tracker) fold(t *table, now int64, wall time.Time) {
-	//mutant:fold-agreed set false at 1
+	//mutant:compaction-agreed set false at 1
 	if !t.agreed.all || b.peers.mixed || !b.peers.members[b.self] || len(t.Claims) < foldFrom {
 		return
 	}

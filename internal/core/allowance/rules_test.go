@@ -55,7 +55,7 @@ func TestRuleCountOnce_OneNameInTwoLineagesCountsTwice(t *testing.T) {
 	}
 }
 
-func TestRuleFoldAgreed_ACutOffNodeFoldsNothing(t *testing.T) {
+func TestRuleCompactionAgreed_ACutOffNodeFoldsNothing(t *testing.T) {
 	l := newTestCluster(1, 3, 3000)
 	l.syncs = true
 	l.rounds(30, l.nodes[:2], 1)
@@ -72,7 +72,7 @@ func TestRuleFoldAgreed_ACutOffNodeFoldsNothing(t *testing.T) {
 	}
 }
 
-func TestRuleSheetNamesLives_AnOldSyncIsNoVoteForANodeThatLostItsState(t *testing.T) {
+func TestRuleVoteNamesIncarnations_AnOldSyncIsNoVoteForANodeThatLostItsState(t *testing.T) {
 	l := newTestCluster(1, 2, 3000)
 	m, other := l.nodes[0], l.nodes[1]
 	row, syncMsg := other.AppendPart(0, nil), other.syncFor(&peer{name: m.name, inc: m.inc})
@@ -84,7 +84,7 @@ func TestRuleSheetNamesLives_AnOldSyncIsNoVoteForANodeThatLostItsState(t *testin
 	l.spendAll(t)
 }
 
-func TestRuleSetAsideFirst_ANodeThatCannotSetAsideStopsAtItsMark(t *testing.T) {
+func TestRuleInvalidateFileFirst_ANodeThatCannotSetAsideStopsAtItsMark(t *testing.T) {
 	l := newTestCluster(1, 3, 30_000)
 	l.rounds(10, l.nodes, 0)
 	l.dropParts()
@@ -99,7 +99,7 @@ func TestRuleSetAsideFirst_ANodeThatCannotSetAsideStopsAtItsMark(t *testing.T) {
 	}
 }
 
-func TestRuleSetAsideFirst_ANodeWithoutPeersStopsAtItsMark(t *testing.T) {
+func TestRuleInvalidateFileFirst_ANodeWithoutPeersStopsAtItsMark(t *testing.T) {
 	l := newTestCluster(1, 1, 5000)
 	l.rounds(10, l.nodes, 0)
 	m := l.nodes[0]

@@ -91,7 +91,7 @@ func (b *Tracker) saveIfDue(now int64) bool {
 
 // save persists the state, and reports whether the node may spend according to it. That is so if
 // the state is durable, or if saving failed but the older state on disk has been invalidated (rule
-// "set-aside-first"). A node without peers never continues unsaved, because no other node would
+// "invalidate-file-first"). A node without peers never continues unsaved, because no other node would
 // have its count.
 func (b *Tracker) save() bool {
 	if !b.unsaved || b.cfg.Save == nil {
@@ -106,8 +106,8 @@ func (b *Tracker) save() bool {
 	switch {
 	case b.cfg.Save(s) == nil:
 		b.disk, b.unsaved = Working, false
-	//mutant:set-aside-first set true at 2
-	//mutant:set-aside-first/alone set true at 1
+	//mutant:invalidate-file-first set true at 2
+	//mutant:invalidate-file-first/alone set true at 1
 	case b.peers.others(b.self) > 0 && b.setAside():
 		b.disk = Bypassed
 	default:

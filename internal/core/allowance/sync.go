@@ -80,7 +80,7 @@ func (b *Tracker) syncFor(p *peer) []byte {
 
 // ReadSync processes a message that a peer passed to [Config].Send, and reports whether it was
 // well-formed. Messages may arrive late and in any order. A message counts as a vote only if it
-// names the current incarnations of both nodes (rule "sheet-names-lives").
+// names the current incarnations of both nodes (rule "vote-names-incarnations").
 func (b *Tracker) ReadSync(now int64, name string, syncMsg []byte) bool {
 	r := varint.Reader{Rest: syncMsg}
 	if r.Fixed(1) != syncFormat {
@@ -90,7 +90,7 @@ func (b *Tracker) ReadSync(now int64, name string, syncMsg []byte) bool {
 	node := xxhash.Sum64String(name)
 	p := b.peers.byNode[node]
 	isVote := p.live(now) && step+lateSteps >= p.step
-	//mutant:sheet-names-lives set true at 3
+	//mutant:vote-names-incarnations set true at 3
 	isVote = isVote && from == p.inc && to == b.cfg.Incarnation()
 	for e := &b.scratch; e.read(&r, true); {
 		b.mergeEntry(now, node, isVote, e)

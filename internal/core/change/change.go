@@ -29,7 +29,7 @@ type Change struct {
 	// one. If Document has no Sizes (the budgets' periods, costs, adapt settings and modes), the
 	// current ones are kept.
 	Document *epoch.Document
-	// Forget declares nodes dead up to an incarnation (rule "force-one-life"); 0 means the highest
+	// Forget declares nodes dead up to an incarnation (rule "force-one-incarnation"); 0 means the highest
 	// incarnation known here. The nodes lose their base and are removed from the roster. They must
 	// be fewer than half of the roster, and must not have sent a row recently.
 	Forget map[string]uint64

@@ -7,7 +7,7 @@ import (
 )
 
 // Identity ensures that this process has the highest incarnation of its node name (rule
-// "unique-life").
+// "unique-incarnation").
 //
 // Duplicate nodes are two running processes with the same name. If neither the lock on the data
 // directory nor the gossip port prevents that, each detects the other through its peers. The

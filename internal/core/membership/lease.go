@@ -142,7 +142,7 @@ func (m *Manager) renew(now int64) (moved bool) {
 			n, _ := m.stateOf(now, id)
 			if row := led.PeerRow(id); row != nil && (proved || n.has(usable)) {
 				if sent, ok := led.EchoOf(row); ok {
-					//mutant:life-lease/arrival set $1
+					//mutant:membership-lease/arrival set $1
 					m.echoedAt[id] = sent
 				}
 			}
@@ -192,12 +192,12 @@ func (m *Manager) leaseFrom(at int64) int64 {
 }
 
 // leaseEnd computes the expiry of the membership lease from the time at which each member last
-// granted it (rule "life-lease").
+// granted it (rule "membership-lease").
 func (m *Manager) leaseEnd(granted func(ledger.NodeID) int64) int64 {
 	end := int64(math.MaxInt64)
 	//mutant:every-roster/lease tail
 	for _, r := range m.rosters {
-		//mutant:life-lease add -1
+		//mutant:membership-lease add -1
 		needed := (len(r.members) + 1) / 2
 		times := make([]int64, 0, len(r.members))
 		for _, id := range r.members {

@@ -12,7 +12,7 @@ import (
 // A node keeps most of its token bucket when it lends its rate, and says so in its row. Two kinds of
 // node cannot do that, because they create a bucket for any rate that they borrow: older releases,
 // and nodes that delegate quotas to proxies. A loan to such a node takes its part of the lender's
-// bucket with it (rule "room-with-rate").
+// bucket with it (rule "capacity-with-rate").
 
 // sizing is how this node sizes its buckets, and what it knows about the sizing of its peers.
 type sizing struct {

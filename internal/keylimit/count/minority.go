@@ -9,7 +9,7 @@ import (
 )
 
 // Nodes in a minority partition may use only their fraction of the units that a key had left when
-// the partition began (rule "minority-part"). So they must track how much they have added to the
+// the partition began (rule "minority-fraction"). So they must track how much they have added to the
 // key's count since then, even across a restart.
 //
 // Before a minority first increments a counter shard, it adds a marker that records the shard's net
@@ -69,7 +69,7 @@ func (k *Key) markerOf(shard uint32) *table.Shard {
 // mark records a counter shard's amount from before this minority partition first incremented it,
 // unless the shard already has such a marker. net is that amount, minus refunds.
 func (k *Key) mark(shard uint32, net, end int64) {
-	//mutant:minority-part set true
+	//mutant:minority-fraction set true
 	if k.markerOf(shard) != nil {
 		return
 	}

@@ -4,7 +4,7 @@ import "github.com/subak-io/subak/internal/keylimit/table"
 
 // Copies of a counter shard merge to the higher amount, so increments are lost if two nodes
 // increment the same shard concurrently. Therefore only the node with the write right to a shard
-// increments it (rule "own-lot"). The right is the flag table.Writable. It is never saved or
+// increments it (rule "own-shard"). The right is the flag table.Writable. It is never saved or
 // replicated, so it ends with the process unless it is handed over.
 //
 // Each lost right adds one shard to the key. To bound their number, an owner takes over an existing
@@ -56,7 +56,7 @@ func (k *Key) mayIncrement(l *table.Shard, t TakeOptions) bool {
 	if series := k.counts.series; series != 0 && k.rule.Kind == Window && l.Is(table.Persistent) {
 		return l.Tag&seriesBits == series
 	}
-	//mutant:own-lot set true at 1
+	//mutant:own-shard set true at 1
 	return l.Is(table.Writable) || k.rule.Strict && t.Exclusive
 }
 

@@ -213,7 +213,7 @@ func (l *Link) accept(now int64, h *wire.Header) bool {
 	if l.unacked++; l.unacked == 1 {
 		l.ackDue = now + ackDelay
 	}
-	//mutant:ask-once set false
+	//mutant:process-once set false
 	if h.Seq < l.ack || h.Seq-l.ack >= window || l.ackSet>>(h.Seq-l.ack)&1 != 0 {
 		return false
 	}

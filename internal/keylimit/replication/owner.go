@@ -224,7 +224,7 @@ func (o *owner) tick() {
 	// After a partition has healed and both sides have exchanged their counts, delete the markers
 	// that tracked the minority's usage. A minority in a later partition then gets its fraction of
 	// the units that remain at that time.
-	//mutant:minority-part/ends set false at 1
+	//mutant:minority-fraction/ends set false at 1
 	if !o.minority() && !o.viewChangedRecently() && o.replicator.done() {
 		o.counts.DeleteMarkers(markerSlots)
 	}

@@ -189,7 +189,7 @@ func (rk *remoteKey) floods(now int64) bool {
 // of the owner, it spends at most 1/parts of the key's remaining units, but always allows one
 // request that fits.
 func (rk *remoteKey) spendOptimistically(cost int64, parts int) bool {
-	//mutant:advance-part set false at 2
+	//mutant:optimistic-fraction set false at 2
 	if max(cost, 1) > rk.remaining-rk.optimistic || rk.optimistic > 0 && rk.optimistic+cost > rk.remaining/int64(parts) {
 		return false
 	}

@@ -162,7 +162,7 @@ func (r *replicator) handOver(p *peer) {
 		if *word&bit != 0 || !r.slots[at.slot].has(p) {
 			continue
 		}
-		//mutant:hand-over set false
+		//mutant:transfer-shards set false
 		if r.counts.LenOf(at.slot) > 0 {
 			if !r.streamSlot(p, wire.KindCopy, r.counts, at) {
 				return

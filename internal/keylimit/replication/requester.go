@@ -256,7 +256,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	}
 	// Tokens that arrive late would be spent in a different period than the one that the owner
 	// counted them in. Only a fixed window that is not strict tolerates that.
-	//mutant:tokens-in-time set false
+	//mutant:tokens-expire set false
 	if in.Tokens > 0 && now >= usable && (rk.rule.Strict || rk.rule.Kind != count.Window) {
 		rk.request.validFor, rk.final = min(2*time.Duration(now-rk.request.sent), time.Duration(requestTimeout)), false
 		rq.returnTokens(rk)
@@ -391,7 +391,7 @@ func (rq *requester) evict(rk *remoteKey) {
 func (rq *requester) worthKeeping(rk *remoteKey) bool {
 	owner, _ := rq.route(rk.id)
 	far := rq.far(owner)
-	//mutant:advance-part/remember set false at 3
+	//mutant:optimistic-fraction/cache set false at 3
 	return rq.now-rk.usedAt < leaseDuration(&rk.rule, far) || rq.expectsLate(rk) ||
 		far && rq.now < max(rk.resetAt, rk.retryAt) && rk.rule.HalfSpent(rk.remaining) && rq.cached.len() < maxRemoteKeys/2
 }
@@ -431,14 +431,14 @@ func (rq *requester) shouldRetry(request *inflightRequest, id uint64, to *peer) 
 		}
 		return false
 	}
-	//mutant:repeat-where-heard set true at 2
+	//mutant:retry-where-reachable set true at 2
 	return rq.now >= due && rq.confirmPath(to, due)
 }
 
 // confirmPath reports whether a packet from the peer has arrived since the given time. If not, it
 // makes sure that the peer has a packet to acknowledge, so that a working path is soon confirmed.
 //
-// A token request is retried only on a confirmed path (rule "repeat-where-heard"), because every
+// A token request is retried only on a confirmed path (rule "retry-where-reachable"), because every
 // node that receives the request charges the key, whether or not its response arrives. A node that
 // can send but not receive would otherwise charge the key at one peer after another.
 func (rq *requester) confirmPath(p *peer, since int64) bool {

@@ -92,7 +92,7 @@ func (vt *voter) describe(to *peer, h *wire.Hello) {
 // at this point, that voter might be unable to vote until an operator intervenes.
 func (vt *voter) transferPending() bool {
 	justRemoved := !vt.self.member && vt.now-vt.since < vt.heartbeat()*deadHeartbeats
-	//mutant:whole-vote/leaver set false
+	//mutant:catch-up-first/leaver set false
 	return slices.ContainsFunc(vt.peers, func(p *peer) bool {
 		if p == vt.self || !p.member || !p.live || p.silent {
 			return false

@@ -128,7 +128,7 @@ func (vt *voter) weight() wire.Weight {
 	wasCaughtUp := func(p *peer) bool { return p.member && (p.hello.WasCaughtUp || p == vt.self && vt.wasCaughtUp()) }
 	received := func(p *peer) bool { return p == vt.self || p.transferReceived }
 	for _, f := range vt.pastRosters {
-		//mutant:whole-vote/roster set false
+		//mutant:catch-up-first/roster set false
 		if vt.countPeers(f.names, wasCaughtUp) < blockingSetSize(len(f.names)) && vt.countPeers(f.names, received) < len(f.names) {
 			return wire.NoWeight // even all current members together may lack a count that a past member has
 		}
@@ -168,7 +168,7 @@ func (vt *voter) update() {
 			p.transferReceived = p.transferReceived || vt.hasTransferred(p)
 		}
 	}
-	//mutant:whole-vote set true at 3
+	//mutant:catch-up-first set true at 3
 	if !vt.caughtUp && vt.self.member && (vt.caughtUpFromPastRosters() || vt.caughtUpFromVoters() || vt.caughtUpFromEveryone() || vt.markerConfirmed()) {
 		if !vt.wasCaughtUp() && !vt.caughtUpFromVoters() && !vt.markerConfirmed() && vt.counts.Len() > 0 {
 			vt.counts.Seal() // all counts may have come from outdated disks, so count in new shards

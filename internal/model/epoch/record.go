@@ -65,7 +65,7 @@ type Edit struct {
 	// Document is the new content. It is sorted canonically and kept.
 	Document *Document
 	// Forced maps each node that the operator declared dead to the highest incarnation (process
-	// run) that the declaration covers (rule "force-one-life").
+	// run) that the declaration covers (rule "force-one-incarnation").
 	Forced map[string]uint64
 	// Canary names the node that tries the change first.
 	Canary string

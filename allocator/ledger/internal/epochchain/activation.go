@@ -132,10 +132,10 @@ func (c *Chain) HasAcked(now int64, k int) bool {
 }
 
 // ForcedOut reports whether the operator has declared every known incarnation of k dead (rule
-// "force-one-life").
+// "force-one-incarnation").
 func (c *Chain) ForcedOut(k int) bool {
 	inc, forced := c.cur.Forced[k]
-	//mutant:force-one-life set true at 2
+	//mutant:force-one-incarnation set true at 2
 	return forced && c.peers.Floor(k) <= inc
 }
 
@@ -147,7 +147,7 @@ func (c *Chain) ForceEnd() int64 { return c.adoptedAt + c.cfg.LeaseWait(c.peers.
 
 // incarnationsClosed reports whether the peers' gossip rows show no restart of a node in w since
 // that node acknowledged the config epoch or was declared dead (rules "stale-ack" and
-// "force-one-life").
+// "force-one-incarnation").
 func (c *Chain) incarnationsClosed(w model.Set) bool {
 	for x, in := range w {
 		if !in {
@@ -169,7 +169,7 @@ func (c *Chain) knownIncarnation(x int) uint64 {
 	if x == c.cfg.Self {
 		return c.peers.Own().Inc
 	}
-	//mutant:force-one-life set min(#, 1) << 63
+	//mutant:force-one-incarnation set min(#, 1) << 63
 	inc := c.cur.Forced[x]
 	if r := c.peers.Row(x); r != nil {
 		inc = max(inc, r.Inc)

@@ -126,7 +126,7 @@ func (d *Manager) RecordBorrowers(now int64) (save bool) {
 
 // Lend decides the loans of the next row and records them in b; b.Published then returns them. A
 // loan's expiry is counted from the arrival of the borrower's last row, so repeating the loan to an
-// unresponsive borrower does not prolong it (rule "term-from-hearing").
+// unresponsive borrower does not prolong it (rule "term-from-receipt").
 func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 	plan := d.feasible(now, b)
 	for _, x := range plan {

@@ -23,7 +23,7 @@ type Lease struct {
 func (b *Book) Borrow(lender int, amount allocator.Rate, s Lease) {
 	if c := &b.caps[lender]; c.Seq != 0 {
 		b.changed = true
-		//mutant:release/forgotten set true
+		//mutant:release/unrecorded set true
 		if s.Heard >= c.Seq {
 			*c = model.Release{}
 		} else {

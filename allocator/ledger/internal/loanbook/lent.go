@@ -45,7 +45,7 @@ func (b *Book) outTo(j int, now int64) allocator.Rate {
 // LentAt returns the maximum rate that borrower j may be using at the given time. It sums, over j's
 // incarnations, the largest unexpired loan to each. The largest counts rather than the newest,
 // because j may still receive any of the rows that listed those loans (rules "count-in-flight" and
-// "count-each-life").
+// "count-each-incarnation").
 func (b *Book) LentAt(at int64, j int) (total allocator.Rate) {
 	var inc uint64
 	var maximum allocator.Rate
@@ -53,7 +53,7 @@ func (b *Book) LentAt(at int64, j int) (total allocator.Rate) {
 		if e.end <= at {
 			continue
 		}
-		//mutant:count-each-life set false
+		//mutant:count-each-incarnation set false
 		if e.borrowerInc != inc {
 			total += maximum
 			inc, maximum = e.borrowerInc, 0
@@ -108,7 +108,7 @@ func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
 	} else {
 		renewed := &list[n]
 		renewed.seq, renewed.borrowerSeq, renewed.amount = e.seq, e.borrowerSeq, e.amount
-		//mutant:term-from-hearing drop
+		//mutant:term-from-receipt drop
 		renewed.end = e.end
 	}
 	b.out[x.To] = list[:n+1]
@@ -117,7 +117,7 @@ func (b *Book) Lend(x Planned, seq, heard uint64, end int64) {
 
 // Acknowledge records that incarnation inc of borrower j has merged this node's row seq, which ends
 // the loans in earlier rows. It also applies the borrower's release c (zero for none). Loans to
-// other incarnations of j are unaffected, and end only by expiring (rule "count-each-life").
+// other incarnations of j are unaffected, and end only by expiring (rule "count-each-incarnation").
 func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
 	list := b.out[j]
 	if len(list) == 0 {
@@ -126,7 +126,7 @@ func (b *Book) Acknowledge(j int, inc, seq uint64, c model.Release) {
 	before := maxAmount(list)
 	kept := list[:0]
 	for _, e := range list {
-		//mutant:count-each-life/ack set true
+		//mutant:count-each-incarnation/ack set true
 		if e.borrowerInc == inc {
 			if e.seq < seq {
 				continue

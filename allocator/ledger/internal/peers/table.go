@@ -76,9 +76,9 @@ func (t *Table) Sent(h Heard) (at int64, ok bool) {
 // Lease returns until when this node may use the loans in the peer's row r. The term starts when
 // this node sent the row that r acknowledges. current is set if that row belongs to this node's
 // current incarnation; otherwise its sequence number is meaningless, and the loans are unusable
-// (rule "same-life").
+// (rule "same-incarnation").
 func (t *Table) Lease(r *Row) (s loanbook.Lease, current bool) {
-	//mutant:same-life set true
+	//mutant:same-incarnation set true
 	if r.Echo.Inc == t.inc {
 		s.Heard, current = r.Echo.Seq, true
 		if at, ok := t.log.at(s.Heard); ok {

@@ -123,7 +123,7 @@ func (l *Incarnation) StartedAt() int64 { return l.startedAt }
 
 // Supersede checks h, the ID of a row published under this node's name. If neither this process nor
 // its state file accounts for that row, Supersede ends this incarnation and returns true (rule
-// "unique-life").
+// "unique-incarnation").
 //
 // Such a row has one of three sources: a later incarnation; this incarnation, before its machine
 // was restored from a snapshot; or an earlier incarnation that is newer than the state file. In the

@@ -45,7 +45,7 @@ func (l *Incarnation) isWitness(k int) bool {
 }
 
 func (l *Incarnation) confirms(r *peers.Row) bool {
-	//mutant:witness-remembers set true at 2
+	//mutant:witness-has-state set true at 2
 	return l.chain.KnowsThisIncarnation(r) && !r.Recovering
 }
 
@@ -131,7 +131,7 @@ func (l *Incarnation) quorumOf(roster, witnesses model.Set) bool {
 
 func (l *Incarnation) quorum(roster, others int) int {
 	if l.recovering {
-		//mutant:witness-remembers/none-needed set 0
+		//mutant:witness-has-state/none-needed set 0
 		return roster/2 + 1
 	}
 	//mutant:proof set 0

@@ -63,7 +63,7 @@ type candidate struct {
 	left      bool        // the peer's newest incarnation has handed over its base under the current epoch; persisted
 }
 
-// Persisted is the state that a Voter keeps across a restart (rule "votes-remembered").
+// Persisted is the state that a Voter keeps across a restart (rule "votes-saved").
 // ledger.StoredVotes explains the fields.
 type Persisted struct {
 	Term                          time.Duration
@@ -93,7 +93,7 @@ func (v *Voter) begin(now int64, term time.Duration, votesUnknown, returning boo
 func (v *Voter) beginWithoutState(now int64) {
 	restarted := v.incarnation.FormerTerm() > 0 // otherwise this is certainly the first incarnation
 	returning := restarted && (v.chain.Active() == model.EpochID{} || v.chain.IsActive())
-	//mutant:votes-remembered/no-memory set false at 3
+	//mutant:votes-saved/no-state set false at 3
 	v.begin(now, v.formerTerm, restarted, returning)
 }
 
@@ -120,13 +120,13 @@ func (v *Voter) Start(now int64, m *Persisted) {
 }
 
 func (v *Voter) resume(now int64, m *Persisted) {
-	//mutant:votes-remembered/twice set false at 3
+	//mutant:votes-saved/twice set false at 3
 	//mutant:handover-ends set false at 4
 	v.begin(now, m.Term, m.Forgotten, m.Returning)
 	for k := range v.nodes {
 		c := &v.nodes[k]
 		if c.left = m.Left.Has(k); m.Gone.Has(k) {
-			//mutant:votes-remembered drop
+			//mutant:votes-saved drop
 			c.gone, c.aliveFrom = true, v.formerEnd
 		}
 	}
