@@ -14,7 +14,7 @@ type Hold struct {
 }
 
 // HoldsMax is the maximum number of Hold entries in the profile that is passed to [Limiter.Carve].
-const HoldsMax = delegation.HoldsMax
+const HoldsMax = delegation.QuotasMax
 
 // Carve delegates part of a class's share to the proxy named carver. profile gives the delegated
 // rate over time, and replaces that proxy's previous profile. From one entry to the next, Until
@@ -25,7 +25,7 @@ const HoldsMax = delegation.HoldsMax
 // guarantees, is out of order or longer than HoldsMax, or if the class is unknown. The caller must
 // not remove a rate that the proxy may still be using, because the limit could then be exceeded.
 func (l *Limiter) Carve(now int64, class int, carver string, profile []Hold) bool {
-	return l.schedule.Delegate(now, class, carver, convert(profile, func(h Hold) delegation.Hold { return delegation.Hold(h) }))
+	return l.schedule.Delegate(now, class, carver, convert(profile, func(h Hold) delegation.Quota { return delegation.Quota(h) }))
 }
 
 // Carvable returns the highest rate of a class that can be delegated to the proxy named carver from
@@ -57,7 +57,7 @@ func (l *Limiter) Lapsed(now int64) bool { return l.schedule.Lapsed(now) }
 
 // CarvedProfile returns the total rate delegated to all proxies, as steps over time.
 func (l *Limiter) CarvedProfile(now int64) []Hold {
-	return convert(l.schedule.DelegatedProfile(now), func(h delegation.Hold) Hold { return Hold(h) })
+	return convert(l.schedule.DelegatedProfile(now), func(h delegation.Quota) Hold { return Hold(h) })
 }
 
 // Cover permits, until the given time, schedules whose total is below the rate delegated to

@@ -54,7 +54,7 @@ func TestFairTenantKeepsItsNameInAFullTable(t *testing.T) {
 	g.between("part counted by name", float64(named)/float64(sent), 0.9, 1)
 }
 
-func TestFairUnusedHoldIsChargedToTheTenant(t *testing.T) {
+func TestFairUnusedEarmarkIsChargedToTheTenant(t *testing.T) {
 	g := newHarness(t, fairClass(enforce.FairConfig{}), forever(allocator.Unit/3))
 	greedy, fickle := &sender{name: "greedy", rate: 20}, &sender{name: "fickle", rate: 1, flow: func(n int) enforce.Flow { return at(uint64(n), 0)(n) }}
 	g.measure(3000, greedy, fickle)
@@ -149,7 +149,7 @@ func TestFairPartsAreEqualBesideRequestsThatTurnOutHuge(t *testing.T) {
 	g.gets(50, 5, small)
 }
 
-func TestFairHoldGraceIsAtMostTheRefillTime(t *testing.T) {
+func TestFairEarmarkGraceIsAtMostTheRefillTime(t *testing.T) {
 	cfg := fairClass(enforce.FairConfig{})
 	cfg.Burst = 10 * time.Millisecond
 	g, all := newHarness(t, cfg, perSecond(100)), []*sender{{name: "greedy", rate: 1000}, {name: "rare", rate: 0.5}}

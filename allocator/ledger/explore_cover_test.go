@@ -67,7 +67,7 @@ func fieldTreatment() map[string]map[string]string {
 			"Epoch": "written as whether the incarnation is unconfirmed", "LentUnknown": "written as whether the incarnation is unconfirmed",
 		},
 		"persist.State": {
-			"incarnation": lower, "books": lower, "version": "written as whether the disk is up to date", "held": "no disk is full here", "lent": "", "saved": "",
+			"incarnation": lower, "books": lower, "version": "written as whether the disk is up to date", "failing": "no disk is full here", "lent": "", "saved": "",
 		},
 		"entitlement.Tenure": {
 			"cfg": constant, "peers": lower, "chain": lower, "incarnation": lower, "books": lower, "disk": lower,

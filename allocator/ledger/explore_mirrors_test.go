@@ -120,7 +120,7 @@ type diskMirror struct {
 	incarnation *restart.Incarnation
 	books       *loanbook.Books
 	version     uint64
-	held        bool
+	failing     bool
 	lent, saved model.Set
 }
 

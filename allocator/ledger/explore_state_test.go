@@ -296,7 +296,7 @@ func (x *encoder) standing(now int64, l *Ledger) {
 	x.set(in.disk.saved)
 	x.set(in.table.distrusted)
 	x.flag(in.frozen)
-	x.flag(in.disk.held)
+	x.flag(in.disk.failing)
 }
 
 func (x *encoder) pending(p *Pending) {

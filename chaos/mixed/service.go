@@ -171,7 +171,7 @@ func (w *world) String() string {
 		}
 		if p.agent != nil {
 			s := p.agent.Status(p.Reading())
-			fmt.Fprintf(&b, "; leader %q, obstacle %v, pledged %v, yielded %v, held %v, error %v", s.Leader, s.Obstacle, s.Pledged, s.Yielded, s.Held, s.Err)
+			fmt.Fprintf(&b, "; leader %q, obstacle %v, pledged %v, yielded %v, disk unused %v, error %v", s.Leader, s.Obstacle, s.Pledged, s.Yielded, s.DiskUnused, s.Err)
 		}
 		b.WriteByte('\n')
 	}

@@ -53,13 +53,13 @@ func (p *process) serve() {
 // (rates with an expiry) that its node assigns. It outlives the node's process, and never receives
 // a revocation.
 type proxy struct {
-	profile []enforce.Hold // the quotas that the current core has recorded
-	quotas  []held         // the quotas assigned by all cores, including earlier ones
+	profile []enforce.Hold  // the quotas that the current core has recorded
+	quotas  []assignedQuota // the quotas assigned by all cores, including earlier ones
 }
 
-// held is a quota that a proxy holds, with the node incarnation and the cluster lineage that
+// assignedQuota is a quota of a proxy, with the node incarnation and the cluster lineage that
 // assigned it.
-type held struct {
+type assignedQuota struct {
 	enforce.Hold
 	incarnation uint64
 	lineage     *lineageState
@@ -78,7 +78,7 @@ func (p *process) assignQuota(now int64, limiter *enforce.Limiter) {
 	profile := slices.DeleteFunc(slices.Clone(p.proxy.profile), func(x enforce.Hold) bool { return x.Until <= now || x.Rate <= h.Rate })
 	if profile = append(profile, h); limiter.Carve(now, 0, "proxy", profile) {
 		p.proxy.profile = profile
-		p.proxy.quotas = append(p.proxy.quotas, held{h, p.cores, p.lineage})
+		p.proxy.quotas = append(p.proxy.quotas, assignedQuota{h, p.cores, p.lineage})
 		p.w.checkSum()
 	}
 }
@@ -91,7 +91,7 @@ func (m *machine) quota(of *lineageState) (sum allocator.Rate) {
 		return 0
 	}
 	now := m.Reading()
-	m.proxy.quotas = slices.DeleteFunc(m.proxy.quotas, func(h held) bool { return h.Until <= now })
+	m.proxy.quotas = slices.DeleteFunc(m.proxy.quotas, func(h assignedQuota) bool { return h.Until <= now })
 	var most allocator.Rate
 	for i, h := range m.proxy.quotas {
 		if i > 0 && h.incarnation != m.proxy.quotas[i-1].incarnation {

@@ -28,7 +28,7 @@ type Estimator struct {
 	cut     int64 // One minus the factor
 	written int64 // the configured limit that cut refers to
 	reason  int64
-	held    int64 // for how long cut has been above 0
+	cutFor  int64 // for how long cut has been above 0
 	growth  int64
 	length  int64 // duration of the last step
 	cost    int64 // average cost of a request, in millionths of a unit
@@ -41,7 +41,7 @@ type Estimator struct {
 // fields appends pointers to the estimator's fields, in wire order. The list cannot be extended,
 // because [Report.fields] has more fields after it.
 func (e *Estimator) fields(dst []*int64) []*int64 {
-	return append(dst, &e.cut, &e.written, &e.reason, &e.held, &e.growth, &e.length, &e.cost,
+	return append(dst, &e.cut, &e.written, &e.reason, &e.cutFor, &e.growth, &e.length, &e.cost,
 		&e.throttled, &e.pendingThrottles, &e.accepted, &e.background, &e.runAccepted, &e.runFalls, &e.runThrottled, &e.pause, &e.resume, &e.unpaused,
 		&e.phase, &e.steps, &e.latency, &e.baseline, &e.floor, &e.lastMinLatency, &e.capacity, &e.rising, &e.highSteps, &e.before, &e.trusted, &e.suspect, &e.lastServed,
 		&e.left, &e.took, &e.firstMinLatency)
@@ -75,7 +75,7 @@ func (e *Estimator) State(now, stepped int64, set Settings) State {
 		reason = Throttling
 	}
 	if s.Factor < One {
-		s.Reason, s.Since = reason, stepped-int64(duration(e.held))
+		s.Reason, s.Since = reason, stepped-int64(duration(e.cutFor))
 	}
 	return s
 }
@@ -141,7 +141,7 @@ func (e *Estimator) Step(sums *Sums, set Settings) {
 		e.growth = 0
 	}
 	if e.cut > 0 {
-		e.held = min(e.held+s.length.Microseconds(), maxField)
+		e.cutFor = min(e.cutFor+s.length.Microseconds(), maxField)
 	}
 	factor := ratio(best.rate, s.Limit)
 	if e.growth >= trackGrowth { // otherwise rounding would cancel the growth of a factor of a few millionths
@@ -149,7 +149,7 @@ func (e *Estimator) Step(sums *Sums, set Settings) {
 	}
 	e.cut, e.reason = One-clamp(factor, set.minFactor(), One), int64(best.reason)
 	if e.cut == 0 || s.Limit <= 0 || best.rate >= s.Limit {
-		e.cut, e.held, e.growth = 0, 0, 0
+		e.cut, e.cutFor, e.growth = 0, 0, 0
 	}
 	if e.length, e.written = s.length.Microseconds(), 0; e.cut > 0 {
 		e.written = min(set.Written, maxField)

@@ -7,10 +7,10 @@ import "time"
 // only from measurements taken while the origin has spare capacity, and cannot creep up under
 // sustained overload.
 const (
-	calm     = iota // no queue is known
-	trying          // latency is high but steady; the rate is lowered to test whether latency falls
-	draining        // less is sent than the origin can serve, until its queue is gone
-	holding         // the rate is kept just below the point at which a queue forms
+	calm        = iota // no queue is known
+	trying             // latency is high but steady; the rate is lowered to test whether latency falls
+	draining           // less is sent than the origin can serve, until its queue is gone
+	maintaining        // the rate is kept just below the point at which a queue forms
 	phases
 )
 
@@ -33,12 +33,12 @@ const (
 	// fallen, the latency is accepted as normal. That holds even if the origin's throughput still
 	// shows no spare capacity.
 	drainSteps = 30
-	// holdRate is the fraction of its estimated capacity that an origin gets after its queue has
+	// maintainRate is the fraction of its estimated capacity that an origin gets after its queue has
 	// drained.
-	holdRate = 96 * percent
-	// After the rate has been held near the origin's capacity for holdSteps steps, it is lowered to
+	maintainRate = 96 * percent
+	// After the rate has been kept near the origin's capacity for maintainSteps steps, it is lowered to
 	// drain the queue again, so that the latency without a queue can be remeasured.
-	holdSteps = 90
+	maintainSteps = 90
 	// An abandoned request is overdue after overdueBaselines times the baseline latency, but not
 	// before overdueMin, because a short pause of a fast origin is no overload.
 	overdueBaselines, overdueMin = 3, 500 * time.Millisecond
@@ -100,8 +100,8 @@ func (e *Estimator) queueRule(s *step) (p proposal) {
 		p = e.try(s)
 	case draining:
 		p = e.drain(s)
-	case holding:
-		p = e.hold(s)
+	case maintaining:
+		p = e.maintain(s)
 	}
 	e.latency, e.lastMinLatency, e.lastServed = s.latency().Microseconds(), s.fastestLatency().Microseconds(), min(s.served, maxField)
 	return p
@@ -243,17 +243,17 @@ func (e *Estimator) drain(s *step) proposal {
 		if suspect := duration(e.suspect); suspect > 0 && s.latency() > suspect-suspect/8 {
 			return e.acceptLatency(s, 0)
 		}
-		e.enter(holding)
+		e.enter(maintaining)
 		e.suspect = 0
 		e.baseline, e.floor = s.latency().Microseconds(), s.fastestLatency().Microseconds()
-		return proposal{Scale(e.capacity, holdRate), Queueing}
+		return proposal{Scale(e.capacity, maintainRate), Queueing}
 	}
 	return e.drainage(s)
 }
 
-// hold keeps the rate near the origin's capacity after a queue has drained. It aims for a queueing
+// maintain keeps the rate near the origin's capacity after a queue has drained. It aims for a queueing
 // delay between a third and a half of the delay at which latency counts as high.
-func (e *Estimator) hold(s *step) proposal {
+func (e *Estimator) maintain(s *step) proposal {
 	e.steps++
 	atLeast, _ := s.bounds()
 	delay, tolerated := s.latency()-duration(e.baseline), e.tolerated(s)
@@ -276,12 +276,12 @@ func (e *Estimator) hold(s *step) proposal {
 		// The origin is saturated, so its throughput is its capacity.
 		weight := ratio(int64(min(s.length, time.Second)), int64(3*time.Second))
 		e.capacity = min(Scale(e.capacity, One-weight)+Scale(s.served, weight), maxField)
-		return proposal{max(Scale(e.capacity, holdRate+2*percent)-e.excess(s)/3, e.capacity/2), Queueing}
-	case e.steps >= holdSteps && e.growth < 4*percent:
+		return proposal{max(Scale(e.capacity, maintainRate+2*percent)-e.excess(s)/3, e.capacity/2), Queueing}
+	case e.steps >= maintainSteps && e.growth < 4*percent:
 		e.capacity = min(max(s.served, s.rate), maxField)
 		return e.beginDrain(s)
-	case delay > tolerated/3 || s.rate < Scale(e.capacity, holdRate-percent):
-		return proposal{max(s.rate, Scale(e.capacity, holdRate)), Queueing}
+	case delay > tolerated/3 || s.rate < Scale(e.capacity, maintainRate-percent):
+		return proposal{max(s.rate, Scale(e.capacity, maintainRate)), Queueing}
 	}
 	if s.latency() < duration(e.baseline)*3/4 {
 		e.updateBaseline(s)

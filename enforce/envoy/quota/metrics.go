@@ -4,7 +4,7 @@ import "github.com/prometheus/client_golang/prometheus"
 
 type collector struct {
 	services                                                              func() []*Service
-	streams, proxies, buckets, held                                       *prometheus.Desc
+	streams, proxies, buckets, outstanding                                *prometheus.Desc
 	reports, refused, unknown, assignments, late, postponed, resumed, cut *prometheus.Desc
 }
 
@@ -21,7 +21,7 @@ func NewCollector(services func() []*Service) prometheus.Collector {
 		streams:     desc("streams", "Data planes connected."),
 		proxies:     desc("proxies", "nginx and HAProxy instances that poll for quotas."),
 		buckets:     desc("buckets", "Buckets that data planes report."),
-		held:        desc("held_rate", "Units per second that data planes may be spending by their assignments.", "budget", "class"),
+		outstanding: desc("held_rate", "Units per second that data planes may be spending by their assignments.", "budget", "class"),
 		reports:     desc("reports_total", "Bucket usage reports received."),
 		refused:     desc("refused_total", "Streams and reports refused: too many, or a bucket id too large."),
 		unknown:     desc("unknown_total", "Buckets with an unlisted domain or no matching rule."),
@@ -34,7 +34,7 @@ func NewCollector(services func() []*Service) prometheus.Collector {
 }
 
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.streams, c.proxies, c.buckets, c.held, c.reports, c.refused, c.unknown, c.assignments, c.late, c.postponed, c.resumed, c.cut} {
+	for _, d := range []*prometheus.Desc{c.streams, c.proxies, c.buckets, c.outstanding, c.reports, c.refused, c.unknown, c.assignments, c.late, c.postponed, c.resumed, c.cut} {
 		ch <- d
 	}
 }
@@ -57,7 +57,7 @@ func (s *Service) collect(c *collector, ch chan<- prometheus.Metric) {
 	put(c.buckets, prometheus.GaugeValue, float64(p.buckets))
 	now := s.deps.Now()
 	for _, x := range p.pools {
-		put(c.held, prometheus.GaugeValue, float64(x.held(now))/float64(unit), x.budget, x.name)
+		put(c.outstanding, prometheus.GaugeValue, float64(x.outstanding(now))/float64(unit), x.budget, x.name)
 	}
 	for d, n := range map[*prometheus.Desc]uint64{
 		c.reports: p.counters.reports, c.refused: p.counters.refused, c.unknown: p.counters.unknown, c.late: p.counters.late, c.postponed: p.counters.postponed, c.resumed: p.counters.resumed,

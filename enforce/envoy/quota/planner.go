@@ -402,8 +402,8 @@ func (p *planner) send(now int64, s *sub, ttl, horizon int64) {
 		a.verb = deny
 		p.counters.denied++
 	}
-	s.credit.earn(now, s.holds)
-	s.holds = withHold(dropOver(s.holds, now), enforce.Hold{Until: horizon, Rate: s.current.rate(s.cost)})
+	s.credit.earn(now, s.rates)
+	s.rates = withRate(dropOver(s.rates, now), enforce.Hold{Until: horizon, Rate: s.current.rate(s.cost)})
 	p.out = append(p.out, a)
 }
 
@@ -444,7 +444,7 @@ func (p *planner) idle(now int64) bool {
 // outstanding returns the total rate that all data planes may be spending.
 func (p *planner) outstanding(now int64) (sum allocator.Rate) {
 	for _, x := range p.pools {
-		sum += x.held(now)
+		sum += x.outstanding(now)
 	}
 	return sum
 }

@@ -37,10 +37,10 @@ type credit struct {
 
 const creditMax = countMax * unit
 
-// earn adds the credit that has accrued up to now at the assigned rates in holds. Call it before
-// holds changes.
-func (c *credit) earn(now int64, holds []enforce.Hold) {
-	for _, h := range holds {
+// earn adds the credit that has accrued up to now at the assigned rates. Call it before they
+// change.
+func (c *credit) earn(now int64, rates []enforce.Hold) {
+	for _, h := range rates {
 		if until := min(h.Until, now); until > c.at {
 			c.add(earned(h.Rate, until-c.at))
 			c.at = until
@@ -73,7 +73,7 @@ func (p *planner) capReport(now int64, s *sub, count int, admitted int64, hadQuo
 	if s.pool == nil || p.limit == nil {
 		return admitted
 	}
-	s.credit.earn(now, s.holds)
+	s.credit.earn(now, s.rates)
 	window, left := s.unreportedFor(), &s.credit.left[count]
 	if at := s.credit.shadowAt; at != 0 && now-at < window || p.inShadow(s.pool) {
 		return admitted
@@ -81,7 +81,7 @@ func (p *planner) capReport(now int64, s *sub, count int, admitted int64, hadQuo
 	accepted := min(admitted, *left/unit)
 	// Cap the unused credit at what the data plane could have admitted but not yet reported, so
 	// that credit does not pile up while it is idle.
-	*left = min(*left-accepted*unit, earned(s.held(now), window)+s.cost*unit)
+	*left = min(*left-accepted*unit, earned(s.outstanding(now), window)+s.cost*unit)
 	if excess := admitted - accepted; excess > 0 && hadQuota {
 		limit, pending := p.limit(s.pool.budget), &s.pool.excess[count]
 		pending.micro, pending.at = max(0, pending.micro-earned(limit, now-pending.at)), now

@@ -105,10 +105,10 @@ func (p *pool) release(now int64) {
 // leave removes a subscription from the pool, but keeps counting its unexpired assignments.
 func (p *pool) leave(s *sub, now int64) {
 	p.departedCounts.add(s.meter.backlog)
-	s.held(now)
-	for i, h := range s.holds {
-		if i+1 < len(s.holds) {
-			h.Rate -= s.holds[i+1].Rate
+	s.outstanding(now)
+	for i, h := range s.rates {
+		if i+1 < len(s.rates) {
+			h.Rate -= s.rates[i+1].Rate
 		}
 		at, found := slices.BinarySearchFunc(p.departed, h, func(a, b enforce.Hold) int { return cmp.Compare(a.Until, b.Until) })
 		if found {
@@ -117,7 +117,7 @@ func (p *pool) leave(s *sub, now int64) {
 			p.departed = slices.Insert(p.departed, at, h)
 		}
 	}
-	s.holds = nil
+	s.rates = nil
 	p.subs = slices.DeleteFunc(p.subs, func(x *sub) bool { return x == s })
 }
 
@@ -130,11 +130,11 @@ func (p *pool) stranded(now int64) (sum allocator.Rate) {
 	return sum
 }
 
-// held returns the total rate that data planes may be spending from the pool.
-func (p *pool) held(now int64) allocator.Rate {
+// outstanding returns the total rate that data planes may be spending from the pool.
+func (p *pool) outstanding(now int64) allocator.Rate {
 	sum := p.stranded(now)
 	for _, s := range p.subs {
-		sum += s.held(now)
+		sum += s.outstanding(now)
 	}
 	return sum
 }
@@ -147,13 +147,13 @@ func (p *pool) profile(now, horizon int64) []enforce.Hold {
 		ends[h.Until] += h.Rate
 	}
 	for _, s := range p.subs {
-		holds := dropOver(s.holds, now)
+		rates := dropOver(s.rates, now)
 		if s.next.reserved > 0 {
-			holds = withHold(holds, enforce.Hold{Until: horizon, Rate: s.next.reserved})
+			rates = withRate(rates, enforce.Hold{Until: horizon, Rate: s.next.reserved})
 		}
-		for i, h := range holds {
-			if i+1 < len(holds) {
-				h.Rate -= holds[i+1].Rate
+		for i, h := range rates {
+			if i+1 < len(rates) {
+				h.Rate -= rates[i+1].Rate
 			}
 			ends[h.Until] += h.Rate
 		}
@@ -197,10 +197,10 @@ func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 	p.cut(now, live, share, over, t)
 	free := total - p.stranded(now)
 	for _, s := range p.subs {
-		free -= max(s.held(now), s.next.reserved)
+		free -= max(s.outstanding(now), s.next.reserved)
 	}
 	for i, s := range live {
-		if capacity := s.held(now) + free + share[len(live)]; s.reserved == 0 && s.next.reserved > max(0, capacity) {
+		if capacity := s.outstanding(now) + free + share[len(live)]; s.reserved == 0 && s.next.reserved > max(0, capacity) {
 			// No rate was reserved for this subscription while its renewals were paused. Resuming
 			// them therefore needs free capacity, so shrink the assignment to what is free.
 			s.shrink(max(0, capacity), s.overlap(now, t))
@@ -223,7 +223,7 @@ func (p *pool) plan(now int64, total allocator.Rate, t timing, stopped bool) {
 // raised to at most start out of the remaining free rate.
 func grow(now int64, live []*sub, lacks []allocator.Rate, free, start allocator.Rate) {
 	for i, s := range live {
-		own := min(lacks[i], max(0, s.held(now)-s.next.reserved+min(0, free)))
+		own := min(lacks[i], max(0, s.outstanding(now)-s.next.reserved+min(0, free)))
 		s.next.reserved += own
 		lacks[i] -= own
 	}
@@ -328,8 +328,8 @@ func (p *pool) cut(now int64, live []*sub, share []allocator.Rate, over allocato
 // overlap returns the time, in nanoseconds, from when a new assignment sent now reaches the Envoy
 // until the reservation for the current assignment ends.
 func (s *sub) overlap(now int64, t timing) int64 {
-	if len(s.holds) == 0 {
+	if len(s.rates) == 0 {
 		return 0
 	}
-	return max(0, s.holds[len(s.holds)-1].Until-now-t.transit)
+	return max(0, s.rates[len(s.rates)-1].Until-now-t.transit)
 }

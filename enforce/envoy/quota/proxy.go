@@ -76,7 +76,7 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 		s.meter.poll(now, units(b.Admitted, 1), units(b.Refused, 1), s.cost)
 		s.confirm(now, q.Got)
 		if q.Last {
-			s.holds = nil
+			s.rates = nil
 			p.drop(now, s)
 			continue
 		}
@@ -113,9 +113,9 @@ func (s *sub) confirm(now, got int64) {
 	a := s.poll
 	at := slices.IndexFunc(a.issued, func(x issuedQuota) bool { return x.number == got })
 	a.issued = slices.DeleteFunc(a.issued[max(at, 0):], func(x issuedQuota) bool { return x.Until <= now })
-	s.holds = nil
+	s.rates = nil
 	for _, x := range a.issued {
-		s.holds = withHold(s.holds, x.Hold)
+		s.rates = withRate(s.rates, x.Hold)
 	}
 }
 
@@ -131,7 +131,7 @@ func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 		if ttl < proxySilent {
 			rate, ttl = 0, proxyTTL
 		}
-		if highest := max(s.held(now), s.poll.target); rate < highest-highest/8 {
+		if highest := max(s.outstanding(now), s.poll.target); rate < highest-highest/8 {
 			out.Again = fastPollInterval.Seconds()
 		}
 		s.give(issuedQuota{out.Number, enforce.Hold{Until: p.t.horizon(now, ttl), Rate: rate}})
@@ -155,7 +155,7 @@ func (s *sub) give(x issuedQuota) {
 		a.issued = a.issued[1:]
 	}
 	a.issued = append(a.issued, x)
-	s.holds = withHold(s.holds, x.Hold)
+	s.rates = withRate(s.rates, x.Hold)
 }
 
 // evictProxies removes the proxies whose last bucket has been evicted.
@@ -219,6 +219,6 @@ func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator
 // share exactly.
 func (s *sub) aimAt(now int64, share allocator.Rate) (lack allocator.Rate) {
 	s.poll.target = share
-	s.next.reserved = min(share, s.reserved, s.held(now))
+	s.next.reserved = min(share, s.reserved, s.outstanding(now))
 	return share - s.next.reserved
 }

@@ -135,8 +135,8 @@ func (s *sub) assignment() Assignment {
 // the assignment after reconnecting.
 func (p *planner) orphan(now int64, s *sub) {
 	x := orphan{Assignment: s.assignment(), sentAt: s.sentAt, until: now, pool: s.pool}
-	if s.held(now) > 0 {
-		x.until = s.holds[len(s.holds)-1].Until
+	if s.outstanding(now) > 0 {
+		x.until = s.rates[len(s.rates)-1].Until
 	}
 	p.orphans.add(x, p.allBucketsMax())
 }
@@ -199,7 +199,7 @@ func (p *planner) resume(now int64, s *sub) {
 		alike[i].Rate = x.Rate
 	}
 	p.orphans.set(s.resumeAs, alike[1:])
-	s.current, s.assigned, s.ttl, s.holds = g, true, int64(x.TTL), []enforce.Hold{{Until: until, Rate: rate}}
+	s.current, s.assigned, s.ttl, s.rates = g, true, int64(x.TTL), []enforce.Hold{{Until: until, Rate: rate}}
 	s.reserved, s.saved = 0, 0
 	lasts := p.t.renewWithin(s.ttl) - freezeMargin
 	s.sentAt = max(x.sentAt, now-lasts)
@@ -226,14 +226,14 @@ func lowestOrphan(alike []orphan, subs []*sub) (x orphan, highest allocator.Rate
 	}
 	for _, s := range subs {
 		if s.sentAt != 0 && s.resumeAs == x.Key {
-			x.Rate = min(x.Rate, s.current.rate(s.cost), rateAt(s.holds, x.until-1))
+			x.Rate = min(x.Rate, s.current.rate(s.cost), rateAt(s.rates, x.until-1))
 		}
 	}
 	return x, highest
 }
 
-func rateAt(holds []enforce.Hold, t int64) allocator.Rate {
-	if rest := dropOver(holds, t); len(rest) > 0 {
+func rateAt(rates []enforce.Hold, t int64) allocator.Rate {
+	if rest := dropOver(rates, t); len(rest) > 0 {
 		return rest[0].Rate
 	}
 	return 0
@@ -250,7 +250,7 @@ func (p *pool) takeOver(now int64, x *orphan, rate allocator.Rate, last int64) (
 	if x.pool != p || i < 0 {
 		return 0, false
 	}
-	if last > x.until && p.held(now) > p.limiter.Carvable(now, p.class, p.delegator, last) {
+	if last > x.until && p.outstanding(now) > p.limiter.Carvable(now, p.class, p.delegator, last) {
 		return 0, false // the share is too small to reserve the rate for longer
 	}
 	if p.departed[i].Rate -= rate; p.departed[i].Rate == 0 {

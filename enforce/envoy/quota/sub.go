@@ -34,7 +34,7 @@ type sub struct {
 	assigned bool           // the data plane certainly still has an assignment
 	sentAt   int64          // when current was sent or renewed
 	ttl      int64          // of the last assignment sent, in nanoseconds
-	holds    []enforce.Hold // the rates that the data plane may be enforcing, by increasing Until and decreasing Rate
+	rates    []enforce.Hold // the rates that the data plane may be enforcing, by increasing Until and decreasing Rate
 	// reserved is the rate set aside for this subscription. It is at least the rate of the current
 	// assignment. Before a larger bucket is assigned, it is higher, so that the unused difference
 	// pays for that bucket's initial tokens.
@@ -56,14 +56,14 @@ type draft struct {
 	paybackTime int64 // nanoseconds until the rate freed by a reduction has accrued the smaller bucket's initial tokens
 }
 
-// held returns the highest rate that the data plane may be enforcing.
-func (s *sub) held(now int64) allocator.Rate {
-	s.credit.earn(now, s.holds)
-	s.holds = dropOver(s.holds, now)
-	if len(s.holds) == 0 {
+// outstanding returns the highest rate that the data plane may be enforcing.
+func (s *sub) outstanding(now int64) allocator.Rate {
+	s.credit.earn(now, s.rates)
+	s.rates = dropOver(s.rates, now)
+	if len(s.rates) == 0 {
 		return 0
 	}
-	return s.holds[0].Rate
+	return s.rates[0].Rate
 }
 
 // silent reports whether the data plane has stopped reporting the bucket.
@@ -78,7 +78,7 @@ func (s *sub) silent(now int64) bool {
 // polls.
 func (s *sub) idle(now int64, after time.Duration) bool {
 	if s.poll != nil {
-		return now-s.poll.polledAt > proxyTTL && s.held(now) == 0
+		return now-s.poll.polledAt > proxyTTL && s.outstanding(now) == 0
 	}
 	return now-s.meter.busy > int64(after)
 }
@@ -91,33 +91,33 @@ func (s *sub) lastSent(now int64) int64 {
 	return now
 }
 
-func dropOver(holds []enforce.Hold, now int64) []enforce.Hold {
+func dropOver(rates []enforce.Hold, now int64) []enforce.Hold {
 	n := 0
-	for n < len(holds) && holds[n].Until <= now {
+	for n < len(rates) && rates[n].Until <= now {
 		n++
 	}
-	return holds[n:]
+	return rates[n:]
 }
 
-// withHold appends h to a list of assigned rates. Earlier entries whose rate is at most h's are
+// withRate appends h to a list of assigned rates. Earlier entries whose rate is at most h's are
 // merged into h, so that the rates in the list keep decreasing.
-func withHold(holds []enforce.Hold, h enforce.Hold) []enforce.Hold {
-	n := len(holds)
-	for n > 0 && holds[n-1].Rate <= h.Rate {
-		h.Until = max(h.Until, holds[n-1].Until)
+func withRate(rates []enforce.Hold, h enforce.Hold) []enforce.Hold {
+	n := len(rates)
+	for n > 0 && rates[n-1].Rate <= h.Rate {
+		h.Until = max(h.Until, rates[n-1].Until)
 		n--
 	}
-	if h.Rate == 0 || n > 0 && holds[n-1].Until >= h.Until {
-		return holds[:n:n]
+	if h.Rate == 0 || n > 0 && rates[n-1].Until >= h.Until {
+		return rates[:n:n]
 	}
-	return append(holds[:n:n], h)
+	return append(rates[:n:n], h)
 }
 
 // accrue adds to s.saved the tokens from rate that was reserved for the subscription but certainly
 // not used since the last call. These tokens pay for the initial fill of the next bucket. s.saved
 // is capped so that, together with the current bucket, it fits in the budget's burst.
 func (s *sub) accrue(now int64) {
-	spare := s.reserved - s.held(s.at)
+	spare := s.reserved - s.outstanding(s.at)
 	if s.assigned && s.at >= s.paidAt {
 		// Only the current assignment's rate is in use, not that of older ones. A stream preserves
 		// order, so the current assignment reaches the Envoy before any bucket that these tokens

@@ -51,7 +51,7 @@ func (c *Schedule) Set(now int64, steps []bucket.Step) {
 
 // Delegate replaces the rates over time (profile) that a class delegates to a proxy. It fails if
 // the node's schedule does not have enough capacity for them.
-func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Hold) bool {
+func (c *Schedule) Delegate(now int64, class int, proxy string, profile []Quota) bool {
 	if uint(class) >= uint(c.buckets.Classes()) || !ordered(profile) {
 		return false
 	}
@@ -177,13 +177,13 @@ func (c *Schedule) Lapsed(now int64) bool {
 }
 
 // DelegatedProfile returns the sum of the rate profiles of all proxies.
-func (c *Schedule) DelegatedProfile(now int64) []Hold {
+func (c *Schedule) DelegatedProfile(now int64) []Quota {
 	if !c.Delegating() {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var out []Hold
+	var out []Quota
 	for _, t := range c.changeTimes(now, nil) {
 		r := c.sum(t)
 		if n := len(out); n > 0 {
@@ -195,7 +195,7 @@ func (c *Schedule) DelegatedProfile(now int64) []Hold {
 		if r == 0 {
 			break
 		}
-		out = append(out, Hold{math.MaxInt64, r})
+		out = append(out, Quota{math.MaxInt64, r})
 	}
 	return out
 }
@@ -214,7 +214,7 @@ func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
 	c.on.Store(true)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.put(grant{-1, previousIncarnation, dropExpired([]Hold{{until, min(max(rate, 0), bucket.MaxRate)}}, now)})
+	c.put(grant{-1, previousIncarnation, dropExpired([]Quota{{until, min(max(rate, 0), bucket.MaxRate)}}, now)})
 	c.reinstall(now)
 }
 
@@ -231,16 +231,16 @@ func (c *Schedule) TakeOver(now int64, class int, proxy string, rate allocator.R
 		return 0, false
 	}
 	had := c.profileOf(class, proxy)
-	var sum []Hold
+	var sum []Quota
 	for _, h := range had {
 		if h.Until < until {
-			sum = append(sum, Hold{h.Until, h.Rate + rate})
+			sum = append(sum, Quota{h.Until, h.Rate + rate})
 		}
 	}
-	sum = append(sum, Hold{until, rateAt(had, until-1) + rate})
+	sum = append(sum, Quota{until, rateAt(had, until-1) + rate})
 	sum = append(sum, dropExpired(slices.Clone(had), until)...)
 	c.put(grant{class, proxy, sum})
-	c.put(grant{-1, previousIncarnation, dropExpired([]Hold{{until, reserve[0].Rate - rate}}, now)})
+	c.put(grant{-1, previousIncarnation, dropExpired([]Quota{{until, reserve[0].Rate - rate}}, now)})
 	c.reinstall(now)
 	return until, true
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/subak-io/subak/enforce/internal/bucket"
 )
 
-// Hold is a rate that a proxy may spend until a given time; see enforce.Hold.
-type Hold struct {
+// Quota is a rate that a proxy may spend until a given time; see enforce.Hold.
+type Quota struct {
 	Until int64
 	Rate  allocator.Rate
 }
 
-// HoldsMax is the maximum number of Hold entries in the rate profile of one proxy.
-const HoldsMax = 128
+// QuotasMax is the maximum number of entries in the rate profile of one proxy.
+const QuotasMax = 128
 
 // grant is the rate profile that one class has delegated to one proxy.
 type grant struct {
 	class   int // -1 if the class was removed; the rate is then subtracted only from the budget's total
 	proxy   string
-	profile []Hold // from one entry to the next, Until rises and Rate falls
+	profile []Quota // from one entry to the next, Until rises and Rate falls
 }
 
 // rateAt returns the rate that a profile allows at time t.
-func rateAt(profile []Hold, t int64) allocator.Rate {
+func rateAt(profile []Quota, t int64) allocator.Rate {
 	for i := range profile {
 		if t < profile[i].Until {
 			return profile[i].Rate
@@ -35,20 +35,20 @@ func rateAt(profile []Hold, t int64) allocator.Rate {
 	return 0
 }
 
-func ordered(profile []Hold) bool {
+func ordered(profile []Quota) bool {
 	for i, h := range profile {
 		if h.Rate < 0 || h.Rate > bucket.MaxRate || i > 0 && (h.Until <= profile[i-1].Until || h.Rate >= profile[i-1].Rate) {
 			return false
 		}
 	}
-	return len(profile) <= HoldsMax
+	return len(profile) <= QuotasMax
 }
 
-func dropExpired(profile []Hold, now int64) []Hold {
-	return slices.DeleteFunc(profile, func(h Hold) bool { return h.Until <= now || h.Rate == 0 })
+func dropExpired(profile []Quota, now int64) []Quota {
+	return slices.DeleteFunc(profile, func(h Quota) bool { return h.Until <= now || h.Rate == 0 })
 }
 
-func (c *Schedule) profileOf(class int, proxy string) []Hold {
+func (c *Schedule) profileOf(class int, proxy string) []Quota {
 	for i := range c.grants {
 		if c.grants[i].class == class && c.grants[i].proxy == proxy {
 			return c.grants[i].profile
@@ -66,7 +66,7 @@ func (c *Schedule) put(x grant) {
 
 // changeTimes returns, in order, now and every later time at which a rate changes: in the schedule,
 // in an existing delegation, or in the proposed profile fresh.
-func (c *Schedule) changeTimes(now int64, fresh []Hold) []int64 {
+func (c *Schedule) changeTimes(now int64, fresh []Quota) []int64 {
 	ts := []int64{now}
 	add := func(t int64) {
 		if t > now && t != math.MaxInt64 {

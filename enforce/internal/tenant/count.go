@@ -20,7 +20,7 @@ func (t *Tenant) served(core int, dominant int64, offered bool) {
 	f, cost := t.fair, t.cost
 	f.serve(&t.position, cost, dominant)
 	f.recordRun(t.account, cost)
-	f.front.hold.release(t.sender)
+	f.front.earmark.release(t.sender)
 	u := f.registry.usageOf(t.account, core)
 	u.admit(cost)
 	if dominant != cost*bucket.Unit {
@@ -88,7 +88,7 @@ func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 	}
 	// Assign a retry time to early retries too. They may really be parallel calls from one client
 	// to one URL, each of which obeys Retry-After.
-	if !f.front.hold.isOf(st.sender, now) {
+	if !f.front.earmark.isOf(st.sender, now) {
 		f.scheduleRetry(st, now, now+int64(f.classWait(st, f.buckets.At(now), cost)), cost)
 	}
 }
@@ -105,7 +105,7 @@ func (f *Fair) recordShortage(st *position, now, cost int64) (starved bool) {
 	if st.lag >= st.window/deprivedParts {
 		f.front.recordRound(&f.front.deprivedAt)
 	}
-	f.placeHold(st, now, cost)
+	f.placeEarmark(st, now, cost)
 	return true
 }
 

@@ -93,7 +93,7 @@ func (f *Fair) Try(now int64, r *Request) bool {
 	if !leased && !bucket.ValidCost(r.Cost) || !f.plain || r.Client|r.Flow != 0 || now-v.began.Load() >= int64(f.cfg.Burst) {
 		return false
 	}
-	if v.hold.inForce(now) || !g.NearlyFull(now, f.class, r.Cost) {
+	if v.earmark.inForce(now) || !g.NearlyFull(now, f.class, r.Cost) {
 		return false
 	}
 	tag := f.tags.Find(r.Tenant)

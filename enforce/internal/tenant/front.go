@@ -57,7 +57,7 @@ type front struct {
 	deprivedAt atomic.Int64 // like refusedAt, for a tenant so far behind that it is losing its fair share
 	served     atomic.Int64 // total units served to all tenants; Fair.run compares a tenant's admissions with it
 	inside     atomic.Int64 // units admitted in this round to low-traffic flows of the most-served tenants
-	hold       hold
+	earmark    earmark
 
 	contending   atomic.Int64 // the total weight of the tenants refused in this round
 	waitingUntil atomic.Int64 // the round until which some client counts as obeying Retry-After; see waiting

@@ -17,7 +17,7 @@ import (
 // returns -1 if there is none.
 func (t *Tenant) Payer(v bucket.View) int {
 	f, now := t.fair, v.Now()
-	if t.lag >= t.window || !f.front.hold.inForce(now) && f.buckets.NearlyFull(now, f.class, t.cost) {
+	if t.lag >= t.window || !f.front.earmark.inForce(now) && f.buckets.NearlyFull(now, f.class, t.cost) {
 		return f.class // the tenant needs no reserve, or the buckets are too full for a reserve to matter
 	}
 	budget := v.Tokens(bucket.Budget)
@@ -71,7 +71,7 @@ func (f *Fair) required(st *position, now, size, need int64) int64 {
 	if f.buckets.HoldsPeriod() {
 		size = min(size, need+max(size/sharedReserveParts, sharedbucket.ReserveRequests*f.largest*bucket.Unit))
 	}
-	return need + max(f.reserve(st, size, need), f.front.hold.heldFrom(st, now))
+	return need + max(f.reserve(st, size, need), f.front.earmark.keptFrom(st, now))
 }
 
 // classWait returns the time until the class's bucket holds the request's cost plus its reserve.
@@ -81,8 +81,8 @@ func (f *Fair) classWait(st *position, v bucket.View, cost int64) (wait time.Dur
 		return 0
 	}
 	required := f.required(st, v.Now(), size, need)
-	if required > size && need <= size { // tokens are held for another sender
-		wait, required = time.Duration(f.front.hold.until.Load()-v.Now()), size
+	if required > size && need <= size { // tokens are earmarked for another sender
+		wait, required = time.Duration(f.front.earmark.until.Load()-v.Now()), size
 	}
 	return max(wait, v.TimeUntil(f.class, required))
 }
@@ -98,11 +98,11 @@ func (f *Fair) spendable(st *position, v bucket.View, cost int64) int64 {
 	return max(behind, spare/bucket.Unit)
 }
 
-// hold reserves the next tokens for one sender that was refused although it has received far less
-// than its fair share. Holds are used when the bucket is too small to keep a reserve. Without them,
+// earmark reserves the next tokens for one sender that was refused although it has received far
+// less than its fair share. It is used when the bucket is too small to keep a reserve. Without it,
 // the tenant that sends most often would get every token of such a bucket.
-type hold struct {
-	key    atomic.Uint64 // of the sender; 0 if there is no hold
+type earmark struct {
+	key    atomic.Uint64 // of the sender; 0 if there is no earmark
 	tenant atomic.Uint64
 	until  atomic.Int64
 	need   atomic.Int64 // micro-units
@@ -110,31 +110,33 @@ type hold struct {
 	step   atomic.Int64
 }
 
-// heldFrom returns the micro-units that a request must leave in the bucket because they are held
-// for another sender.
-func (c *hold) heldFrom(st *position, now int64) int64 {
+// keptFrom returns the micro-units that a request must leave in the bucket because they are
+// earmarked for another sender.
+func (c *earmark) keptFrom(st *position, now int64) int64 {
 	if key := c.key.Load(); key == 0 || key == st.sender || now >= c.until.Load() || st.lag >= c.lag.Load() {
 		return 0
 	}
 	return c.need.Load()
 }
 
-func (c *hold) inForce(now int64) bool { return c.key.Load() != 0 && now < c.until.Load() }
+func (c *earmark) inForce(now int64) bool { return c.key.Load() != 0 && now < c.until.Load() }
 
-func (c *hold) isOf(key uint64, now int64) bool { return c.key.Load() == key && now < c.until.Load() }
+func (c *earmark) isOf(key uint64, now int64) bool {
+	return c.key.Load() == key && now < c.until.Load()
+}
 
-// release ends the hold of a sender that was admitted.
-func (c *hold) release(key uint64) {
+// release ends the earmark of a sender that was admitted.
+func (c *earmark) release(key uint64) {
 	if c.key.Load() == key {
 		c.key.CompareAndSwap(key, 0)
 	}
 }
 
-// placeHold reserves the next tokens for a refused request, unless another hold is active. A hold
+// placeEarmark reserves the next tokens for a refused request, unless an earmark is in force. One
 // that expires unused wastes at most the request's cost, which is then charged to its tenant.
-func (f *Fair) placeHold(st *position, now, cost int64) {
-	c, v := &f.front.hold, f.buckets.At(now)
-	if cost*bucket.Unit <= v.Size(f.class)/holdParts {
+func (f *Fair) placeEarmark(st *position, now, cost int64) {
+	c, v := &f.front.earmark, f.buckets.At(now)
+	if cost*bucket.Unit <= v.Size(f.class)/earmarkParts {
 		return
 	}
 	old := c.key.Load()
@@ -151,5 +153,5 @@ func (f *Fair) placeHold(st *position, now, cost int64) {
 	c.need.Store(cost * bucket.Unit)
 	c.lag.Store(st.lag)
 	c.step.Store(st.step)
-	c.until.Store(now + int64(wait) + min(v.TimeToEarn(f.class, cost*bucket.Unit), holdGrace))
+	c.until.Store(now + int64(wait) + min(v.TimeToEarn(f.class, cost*bucket.Unit), earmarkGrace))
 }

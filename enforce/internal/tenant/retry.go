@@ -126,7 +126,7 @@ func (f *Fair) contenders(st *position) int64 {
 // ScheduledRetry returns the time from now until the last retry time assigned to the request's
 // sender, or 0.
 func (t *Tenant) ScheduledRetry(now int64) time.Duration {
-	if f := t.fair; f != nil && !f.front.hold.isOf(t.sender, now) {
+	if f := t.fair; f != nil && !f.front.earmark.isOf(t.sender, now) {
 		if scheduled := f.senders.Find(t.sender); scheduled != nil {
 			return time.Duration(max(int64(scheduled.Value.Load())-now, 0))
 		}

@@ -108,14 +108,14 @@ const (
 // depends on the tenant's lag.
 const shortRun, longRun, runSpareParts = 2, 4, 8
 
-// Tokens are held for a refused request (see hold) only if it costs more than 1/holdParts of the
+// Tokens are earmarked for a refused request only if it costs more than 1/earmarkParts of the
 // bucket. Smaller requests are protected by the reserve.
-const holdParts = reserveRequests
+const earmarkParts = reserveRequests
 
-// holdGrace is the maximum extra time for which tokens are held for a refused sender after they
-// become available. It allows for network latency and for a Retry-After that is rounded up to whole
-// seconds.
-const holdGrace = int64(time.Second + 250*time.Millisecond)
+// earmarkGrace is the maximum extra time for which tokens stay earmarked for a refused sender after
+// they become available. It allows for network latency and for a Retry-After that is rounded up to
+// whole seconds.
+const earmarkGrace = int64(time.Second + 250*time.Millisecond)
 
 // Early retries and retry scheduling.
 const (

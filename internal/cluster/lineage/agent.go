@@ -148,7 +148,7 @@ type retained struct {
 	snapshot snapshot
 	document *epoch.Document
 	at       int64 // when the process stopped
-	held     bool  // the state was loaded from disk, and its lineage may have been replaced since
+	unused   bool  // the state was loaded from disk, and its lineage may have been replaced since
 }
 
 // New returns the agent of a process that has just started, either with a core restored from disk
@@ -162,7 +162,7 @@ func New(now int64, cfg Config, p Process) *Agent {
 	//mutant:witness-disk set false
 	if c := p.Core(); c != nil && cfg.Mode == Witness && c.Document().Auto != nil {
 		a.stop(now)
-		a.retained.held = true
+		a.retained.unused = true
 	}
 	return a
 }

@@ -41,11 +41,11 @@ type Status struct {
 	Events
 	// Leader is the leader of the process's regrouping, or "" if there is none. Obstacle is what
 	// the leader is waiting for.
-	Leader   string
-	Obstacle Obstacle
-	Pledged  bool
-	Yielded  bool // the process has stopped in order to join another lineage
-	Held     bool // the process has not used its data directory, because that lineage may have been replaced
+	Leader     string
+	Obstacle   Obstacle
+	Pledged    bool
+	Yielded    bool // the process has stopped in order to join another lineage
+	DiskUnused bool // the process has not used its data directory, because that lineage may have been replaced
 	// MetCluster means that the process has seen a running cluster, so it ignores a request to
 	// bootstrap one.
 	MetCluster bool
@@ -61,7 +61,7 @@ type Status struct {
 func (a *Agent) Status(now int64) Status {
 	s := Status{
 		Events: a.events, Leader: a.group.leader, Obstacle: a.group.obstacle, Pledged: a.group.pledge != 0,
-		Yielded: a.rival.yielded != 0, Held: a.retained.held, MetCluster: a.founder.met,
+		Yielded: a.rival.yielded != 0, DiskUnused: a.retained.unused, MetCluster: a.founder.met,
 	}
 	if n := a.neighbours.byName[s.Leader]; n != nil && n.Obstacle != nil {
 		s.Obstacle = *n.Obstacle

@@ -17,7 +17,7 @@ type Explanation struct {
 	ForTenants allocator.Rate // the rate that the division by tenants added to Target; may be negative
 
 	// The following fields are set only for the local node.
-	Held allocator.Rate // the part of Demand that is not new requests, such as the base that a node demands after a refusal
+	NotNew allocator.Rate // the part of Demand that is not new requests, such as the base that a node demands after a refusal
 	// Reach is the rate that the class could obtain at this node. It is set only if the tenants'
 	// limits are computed from that rate instead of from the class's current share.
 	Reach allocator.Rate
@@ -46,7 +46,7 @@ func (s *Set) Explain(now int64, b *Budget, class, position int, frozen bool) (E
 	e.ForRepeats = min(above, e.Repeats)
 	e.Headroom, e.ToRepeats = above-e.ForRepeats, max(0, first.Target-e.Target)
 	if position == s.node.Pos && !frozen {
-		e.Held = max(0, b.Demand[class]-b.Fresh(class))
+		e.NotNew = max(0, b.Demand[class]-b.Fresh(class))
 		if b.reach != nil && b.Pressure.Tenants>>class&1 != 0 && b.reach[class] > max(e.Target, e.Base) {
 			e.Reach = b.reach[class]
 		}
@@ -63,10 +63,10 @@ func (e Explanation) Words(perSecond func(allocator.Rate) string) []string {
 			lines = append(lines, fmt.Sprintf(format, perSecond(amount)))
 		}
 	}
-	if e.Held == 0 && e.Repeats > 0 {
+	if e.NotNew == 0 && e.Repeats > 0 {
 		lines = append(lines, "Up to the node's own base, that figure includes repeats of refused requests.")
 	}
-	say(e.Held, "Of that, %s is not new requests: a node that refuses requests claims its own base for them.")
+	say(e.NotNew, "Of that, %s is not new requests: a node that refuses requests claims its own base for them.")
 	lines = append(lines, first[1:len(first)-1]...)
 	say(e.Repeats, "Repeats of refused requests asked for %s more, counted up to the limit.")
 	say(e.ForRepeats, "They got %s that no new request asked for.")

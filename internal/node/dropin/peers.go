@@ -30,10 +30,10 @@ const (
 	lostGrace      = 90 * time.Second
 	logInterval    = time.Minute
 	maxLoggedAddrs = 5
-	// maxStartupHold limits how long a starting replica fails its health check while it looks for
+	// maxStartupWait limits how long a starting replica fails its health check while it looks for
 	// peers. It is long enough for a second discovery attempt, and ends before typical liveness
 	// probes would restart the pod.
-	maxStartupHold = 10 * time.Second
+	maxStartupWait = 10 * time.Second
 )
 
 // peerFinder returns the gossip addresses of all replicas, possibly including the caller's own.
@@ -91,7 +91,7 @@ func (w *PeerWatch) unreadyReason(members int) string {
 	if members > 1 {
 		w.ready.Store(true)
 	}
-	if w.ready.Load() || time.Since(w.began) >= maxStartupHold {
+	if w.ready.Load() || time.Since(w.began) >= maxStartupWait {
 		return ""
 	}
 	return "starting: looking for the other replicas"

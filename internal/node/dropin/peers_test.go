@@ -66,7 +66,7 @@ func TestAReplicaThatStartsIsUnreadyForAWhileIfOthersMayHaveCounts(t *testing.T)
 		synctest.Test(t, func(t *testing.T) {
 			w := newPeerWatch(func(context.Context) ([]netip.AddrPort, error) { return row.found, row.err })
 			go w.run(t.Context(), slog.New(slog.DiscardHandler), func() clusterView { return clusterView{Self: self[0], Live: 1} })
-			time.Sleep(maxStartupHold - time.Second)
+			time.Sleep(maxStartupWait - time.Second)
 			if now, alone := w.unreadyReason(row.members), w.unreadyReason(1); (now != "") != row.waits || alone != now {
 				t.Errorf("%s: got %q, and %q once it is alone", row.name, now, alone)
 			}

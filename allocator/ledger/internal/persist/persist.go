@@ -27,7 +27,7 @@ type State struct {
 	books       *loanbook.Books
 
 	version uint64
-	held    bool      // saves currently fail
+	failing bool      // saves currently fail
 	lent    model.Set // nodes that may be using loans from this node
 	saved   model.Set // the value of lent at the last save
 }
@@ -66,10 +66,10 @@ func (s *State) Changed() {
 func (s *State) Saved() { s.saved = slices.Clone(s.lent) }
 
 // SetSavesFailing sets whether saves currently fail.
-func (s *State) SetSavesFailing(on bool) { s.held = on }
+func (s *State) SetSavesFailing(on bool) { s.failing = on }
 
 // SavesFailing reports whether saves currently fail.
-func (s *State) SavesFailing() bool { return s.held }
+func (s *State) SavesFailing() bool { return s.failing }
 
 // Borrowers returns the nodes that may be using loans. The set must not be changed.
 func (s *State) Borrowers() model.Set { return s.lent }

@@ -21,7 +21,7 @@ func fullDisk(t *testing.T) *fixture {
 	return f
 }
 
-func TestOnHoldOnlyNamesOnDiskGetLoans(t *testing.T) {
+func TestWhileSavesFailOnlyNamesOnDiskGetLoans(t *testing.T) {
 	f := fullDisk(t)
 	version := f.l.StoredVersion()
 	f.settle(4, 13, 13)
@@ -52,7 +52,7 @@ func TestRememberAddsTheNextBorrowersToStored(t *testing.T) {
 	}
 }
 
-func TestOnHoldANewIncarnationOfAPeerCountsAsLost(t *testing.T) {
+func TestWhileSavesFailANewIncarnationOfAPeerCountsAsLost(t *testing.T) {
 	f := fullDisk(t)
 	version := f.l.StoredVersion()
 	r := f.row(b, incB+1, 1, f.seq(), f.epoch)
@@ -64,11 +64,11 @@ func TestOnHoldANewIncarnationOfAPeerCountsAsLost(t *testing.T) {
 	}
 	f.l.Hold(false)
 	if got := f.l.Merge(f.now, r); got != Applied {
-		t.Errorf("after the hold: %v", got)
+		t.Errorf("once saves succeed: %v", got)
 	}
 }
 
-func TestOnHoldAnEpochWaitsAndItsRowsAreRead(t *testing.T) {
+func TestWhileSavesFailAnEpochWaitsAndItsRowsAreRead(t *testing.T) {
 	f := fullDisk(t)
 	next := epochOf(2, f.epoch, map[NodeID]allocator.Rate{a: 5, b: 15, c: 10})
 	if err := f.l.Adopt(f.now, next); !errors.Is(err, ErrHeld) {
@@ -81,11 +81,11 @@ func TestOnHoldAnEpochWaitsAndItsRowsAreRead(t *testing.T) {
 	f.l.Hold(false)
 	f.adopt(next)
 	if f.l.Epoch() != next {
-		t.Error("not adopted after the hold")
+		t.Error("not adopted once saves succeed")
 	}
 }
 
-func TestOnHoldARestartedNodeStaysInQuarantineAndUnproved(t *testing.T) {
+func TestWhileSavesFailARestartedNodeStaysInQuarantineAndUnproved(t *testing.T) {
 	f := fullDisk(t)
 	stored := store(t, f.l)
 	g := startFixture(t, func(cfg *Config) {
