@@ -19,8 +19,10 @@ type Request struct {
 	Cost  int64 // units, 1..MaxCost
 	// Tenant is the hash of the tenant's name, or 0 for none.
 	Tenant uint64
-	// Client is a hash of the sender and the request, by which retries of the request are
-	// recognised, or 0 for none.
+	// Client is a hash of the sender and the request, or 0 for none. It identifies early retries
+	// ("repeats"): a refused request that is sent again before its Retry-After is counted separately
+	// and gets only the tokens that new requests leave. The table of refusals is bounded, and an
+	// evicted client counts as new.
 	Client uint64
 	// Name is the tenant's name. A fair class uses it to look up the tenant's weight and to report
 	// usage. The limiter keeps no reference to the string.
@@ -68,16 +70,15 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 // LimiterConfig.CoarseClock is set.
 func (l *Limiter) Prepaid(class int, cost int64) bool { return l.admitter.Prepaid(class, cost) }
 
-// DecideClient is Decide with detection of early retries ("repeats"). client is a hash of the
-// sender and the request, or 0 if unknown. A refused request that is retried before its Retry-After
-// is counted separately and gets only the tokens that new requests leave. The table of refusals is
-// bounded, and an evicted client counts as new.
+// DecideClient is Decide with detection of early retries.
+//
+// Deprecated: Use [Limiter.DecideRequest] and set Request.Client.
 func (l *Limiter) DecideClient(now int64, class int, cost int64, client uint64) Verdict {
 	return verdict(l.admitter.DecideRequest(now, &admit.Request{Class: class, Cost: cost, Client: client}, nil))
 }
 
-// DecideRequest is DecideClient for a request that may have a tenant: tenant,
-// class and budget are charged, or none of them.
+// DecideRequest is Decide for a request that may have a tenant or a client. Tenant, class and
+// budget are charged, or none of them.
 func (l *Limiter) DecideRequest(now int64, r Request) Verdict {
 	return verdict(l.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
 }
@@ -86,6 +87,8 @@ func (l *Limiter) DecideRequest(now int64, r Request) Verdict {
 // tenant, class or limiter, the bucket is looked up as usual. A Place keeps the tenant table that
 // it last pointed into from being garbage collected. The zero value is ready to use, and is safe
 // for concurrent use.
+//
+// Deprecated: Use [Limiter.DecideRequest], or Class.For of package limit, which caches the location.
 type Place keyed.Place
 
 // Fetch prefetches the tenant's bucket into the CPU cache. Call it just before reading the clock,
@@ -96,20 +99,24 @@ func (p *Place) Fetch() { (*keyed.Place)(p).Fetch() }
 // just before reading the clock, so that the two delays overlap.
 func (l *Limiter) Fetch(r *Request) { l.admitter.Tenants(r.Class).Fetch(r.Tenant) }
 
-// DecideAt is a faster DecideRequest that caches the location of the tenant's bucket in p. p may be
-// nil.
+// DecideAt is DecideRequest that caches the location of the tenant's bucket in p, which may be nil.
+//
+// Deprecated: Use [Limiter.DecideRequest], or Class.For of package limit for a frequent tenant.
 func (l *Limiter) DecideAt(now int64, r Request, p *Place) Verdict {
 	return verdict(l.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), (*keyed.Place)(p)))
 }
 
 // TryAt is the fast path of DecideAt. It admits the request if p is up to date, the tenant has
 // enough tokens, and this core has leased tokens. False is not a refusal: call DecideAt next.
+//
+// Deprecated: Use [Limiter.DecideRequest], or Class.For of package limit for a frequent tenant.
 func (l *Limiter) TryAt(now int64, class int, cost int64, tenant uint64, p *Place) bool {
 	return l.admitter.Tenants(class).TryAt(now, cost, tenant, (*keyed.Place)(p))
 }
 
-// Handle caches the lookup of one tenant of one class, which makes its decisions faster. It is safe
-// for concurrent use, and small, so that many handles fit into a CPU cache.
+// Handle caches the lookup of one tenant of one class. It is safe for concurrent use.
+//
+// Deprecated: Use Tenant of package limit, which also follows configuration changes.
 type Handle struct {
 	admitter *admit.Limiter
 	tenant   uint64
@@ -119,6 +126,8 @@ type Handle struct {
 
 // Hold returns a handle for a tenant of a class. The handle does not protect the tenant's bucket
 // from eviction. After Succeed it refuses every request; get a new handle from the successor.
+//
+// Deprecated: Use Class.For of package limit, or [Limiter.DecideRequest].
 func (l *Limiter) Hold(class int, tenant uint64) *Handle {
 	if !l.admitter.Has(class) {
 		class = -1

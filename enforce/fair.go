@@ -116,13 +116,16 @@ func (l *Limiter) Fair(class int) *Fair {
 // Weight returns a tenant's configured weight.
 func (f *Fair) Weight(name string) Weight { return Weight(f.tenants.Fair().Weight(name)) }
 
-// Decide is [Limiter.DecideRequest].
+// Decide admits or refuses a request.
+//
+// Deprecated: Use [Limiter.DecideRequest], which does the same.
 func (f *Fair) Decide(now int64, r *Request) Verdict {
 	return verdict(f.admitter.DecideRequest(now, r.copyTo(new(admit.Request)), nil))
 }
 
-// Fetch prefetches a tenant's fair-queueing state into the CPU cache. Call it just before reading
-// the clock.
+// Fetch prefetches a tenant's fair-queueing state into the CPU cache.
+//
+// Deprecated: Use [Limiter.Fetch], which works for every class.
 func (f *Fair) Fetch(tenant uint64) { f.tenants.Fetch(tenant) }
 
 // TenantOf returns the hash of the tenant to which a request is charged. That is r.Tenant, unless

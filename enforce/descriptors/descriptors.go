@@ -1,6 +1,6 @@
 // Package descriptors keeps client traffic from exhausting the file descriptors of a process.
 //
-// It forwards to internal/base/fdlimit, and exists for programs that already import it.
+// Deprecated: A node does this itself. For other listeners, use golang.org/x/net/netutil.LimitListener.
 package descriptors
 
 import (

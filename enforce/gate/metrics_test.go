@@ -7,13 +7,14 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
 )
 
 func TestLimitCollectorReportsTheLimitersFigures(t *testing.T) {
 	w := newFixture(t, 10, 2)
 	for range 5 {
-		w.lim.DecideClient(w.now.Load(), 1, 1, 7)
+		w.lim.DecideRequest(w.now.Load(), enforce.Request{Class: 1, Cost: 1, Client: 7})
 	}
 	c := gate.NewLimitCollector(func() gate.Budgets { return w.limits })
 	for name, want := range map[string]float64{

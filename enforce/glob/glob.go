@@ -2,7 +2,7 @@
 // *, which matches any run of bytes, including slashes. Matching is case-sensitive and covers the
 // entire string. The empty pattern matches everything.
 //
-// It forwards to internal/base/glob, and exists for programs that already import it.
+// Deprecated: Rules take their patterns as strings. For other matching, use package regexp.
 package glob
 
 import "github.com/subak-io/subak/internal/base/glob"

@@ -1,6 +1,6 @@
 // Package wide multiplies and divides integers whose product needs 128 bits.
 //
-// It forwards to internal/base/wide, and exists for programs that already import it.
+// Deprecated: Use Mul64 and Div64 of package math/bits.
 package wide
 
 import (

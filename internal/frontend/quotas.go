@@ -86,7 +86,7 @@ func (ps *planners) next(present *planner, qc quota.Config) (*planner, error) {
 	if ps.countByName[qc.Name]++; ps.countByName[qc.Name] > 1 {
 		qc.Name = fmt.Sprintf("%s~%d", qc.Name, ps.countByName[qc.Name])
 	}
-	deps := quota.Deps{Limits: ps.deps.Budgets(), Now: ps.deps.Now, Hash: ps.deps.Tenant, Log: ps.deps.Log, Limit: ps.deps.Limit, OnCut: ps.deps.OnCut, OnFull: ps.deps.OnQuotasFull}
+	deps := quota.Deps{Limits: ps.deps.Budgets(), Now: ps.deps.Now, Hash: ps.deps.Tenant, Limit: ps.deps.Limit, OnCut: ps.deps.OnCut, OnFull: ps.deps.OnQuotasFull}
 	ps.recorder.connect(qc.Name, &deps)
 	s, err := quota.New(qc, deps)
 	if err != nil {

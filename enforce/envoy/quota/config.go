@@ -94,7 +94,7 @@ type Deps struct {
 	// Hash hashes a tenant's name in the same way as the node's other frontends. If nil, tenants
 	// are not counted.
 	Hash func(string) uint64
-	// Log is not used.
+	// Deprecated: The service does not log. Use OnCut and OnFull to report its events.
 	Log *slog.Logger
 	// Note, if set, persists the assignments so that they survive a restart of the node, and
 	// reports whether it succeeded. It is called before a changed assignment is sent, and once a

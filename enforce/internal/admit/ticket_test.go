@@ -56,7 +56,7 @@ func TestARefusalCarriesItsCause(t *testing.T) {
 	repeating := func() *enforce.Limiter {
 		l := plain(100, 100)
 		l.Decide(now-sec/50, 0, 100)
-		l.DecideClient(now-sec/50, 0, 1, 9)
+		l.DecideRequest(now-sec/50, enforce.Request{Cost: 1, Client: 9})
 		return l
 	}
 	for _, tc := range []struct {

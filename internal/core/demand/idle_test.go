@@ -27,7 +27,7 @@ func TestSkippingIdleReadingsChangesNoEstimate(t *testing.T) {
 			for range steps {
 				now += step
 				for range random.IntN(most + 1) {
-					l.DecideClient(now, 0, 1, random.Uint64N(4))
+					l.DecideRequest(now, enforce.Request{Cost: 1, Client: random.Uint64N(4)})
 				}
 				wantJump, wantBusy := awake.Read(now, l, nil, false)
 				awake.Claim(now, alloc, 0, false)
