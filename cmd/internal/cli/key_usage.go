@@ -34,7 +34,8 @@ Nodes store only hashes, so FILE lists the keys; - is standard input. It has one
 line, or is a CSV file with a column "key". It may have 1,000,000 keys and 256 MiB.
 
 If some of a key's usage may be missing, the key's cell "used" is empty, its note gives the
-reason, and the exit code is 1.`,
+reason, and the exit code is 1. The column "at_least" is then a lower bound that you can
+invoice, and the column "missing" lists the times whose usage it may lack.`,
 		Example: "  subak key usage plans customers.csv --month last > usage.csv\n  subak key usage plans export.csv --column Organisation",
 		Args:    cobra.ExactArgs(2),
 		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) (err error) {
@@ -83,7 +84,12 @@ func (p *program) printKeyUsage(usage *api.KeyUsage, keys []string) (err error) 
 	}
 	if n := usage.Incomplete(); err == nil && n > 0 {
 		what := append([]string{fmt.Sprintf("the usage of %d of %d keys may be incomplete", n, len(keys))}, usage.Gaps...)
-		return &failure{exitBroken, errors.New(strings.Join(what, "; ")), "see each key's note; at_least has the usage that was found"}
+		fix := "see each key's note"
+		if len(usage.Missing) > 0 {
+			what = append(what, "at_least is a lower bound, which may lack the usage of "+api.FormatIntervals(usage.Missing))
+			fix = "invoice at_least, or export again when the cause has ended"
+		}
+		return &failure{exitBroken, errors.New(strings.Join(what, "; ")), fix}
 	}
 	return err
 }

@@ -26,9 +26,9 @@ listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
 		fmt.Fprintln(&many, i)
 	}
 	for _, c := range []struct{ args, keys, want string }{
-		{"plans -", many.String() + "=1+1", `^exit 0\nkey,month,used.*\n5999,[\d-]+,0,[^\n]*\n'=1\+1,[\d-]+,2,requests,2,fp:\w+,\n$`},
+		{"plans -", many.String() + "=1+1", `^exit 0\nkey,month,used.*\n5999,[\d-]+,0,[^\n]*\n'=1\+1,[\d-]+,2,requests,2,fp:\w+,,\n$`},
 		{"plans -", "staff", `^exit 0.*no monthly amount`},
-		{"plans - --month last", "k", `^exit 1.*\nk,[\d-]+,,requests,0,.*1 of 1 keys may be incomplete`},
+		{"plans - --month last", "k", `^exit 1.*\nk,[\d-]+,,requests,0,[^\n]*lower bound[^\n]*,[\d-]+T00:00:00Z/[\d-]+T00:00:00Z\n.*1 of 1 keys may be incomplete.*lower bound.*invoice at_least`},
 		{"plans - --month 1999-01", "k", `^exit 5.*only this month and the last`},
 		{"hourly -", "k", `^exit 5.*does not count months`},
 		{"plans -", "a;b", `^exit 2.*--column`},

@@ -58,5 +58,8 @@ func (s *Server) serveKeyUsageCSV(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	w.Header().Set("X-Subak-Incomplete", strconv.Itoa(usage.Incomplete()))
+	if len(usage.Missing) > 0 {
+		w.Header().Set("X-Subak-Missing", api.FormatIntervals(usage.Missing))
+	}
 	_ = usage.WriteCSV(w, request.Keys) // fails only if the client has gone
 }

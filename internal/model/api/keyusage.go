@@ -49,18 +49,12 @@ type KeyUsage struct {
 	Keys    []KeyMonthly `json:"keys"` // in the order of the request
 }
 
-// Interval is a span of wall clock time.
-type Interval struct {
-	From time.Time `json:"from"`
-	To   time.Time `json:"to"`
-}
-
 // KeyMonthly is one key's usage in a month.
 type KeyMonthly struct {
 	Fingerprint string `json:"fingerprint,omitempty"`
 	// Used is absent if some of the key's usage may be missing.
 	Used *int64 `json:"used,omitempty"`
-	// AtLeast is the usage that was found.
+	// AtLeast is the usage that was found. It is a lower bound, so it can always be invoiced.
 	AtLeast int64  `json:"at_least"`
 	Note    string `json:"note,omitempty"`
 }
@@ -81,15 +75,18 @@ func (u *KeyUsage) WriteCSV(w io.Writer, keys []string) error {
 	if unit == "" {
 		unit = "requests"
 	}
-	gaps := strings.Join(u.Gaps, ". ")
-	_ = out.Write([]string{"key", "month", "used", "unit", "at_least", "fingerprint", "note"}) // out.Error returns the first error
+	gaps, missing := strings.Join(u.Gaps, ". "), FormatIntervals(u.Missing)
+	if missing != "" {
+		gaps = "at_least is a lower bound, which may lack the usage of the times in the column missing. " + gaps
+	}
+	_ = out.Write([]string{"key", "month", "used", "unit", "at_least", "fingerprint", "note", "missing"}) // out.Error returns the first error
 	for i, k := range u.Keys {
-		used, notes := "", []string{gaps, k.Note}
+		used, notes, times := "", []string{gaps, k.Note}, missing
 		if k.Used != nil {
-			used, notes = u.format(*k.Used), notes[1:]
+			used, notes, times = u.format(*k.Used), notes[1:], ""
 		}
 		note := strings.Join(slices.DeleteFunc(notes, func(s string) bool { return s == "" }), ". ")
-		_ = out.Write([]string{csvfile.Text(keys[i]), u.Month, used, unit, u.format(k.AtLeast), k.Fingerprint, csvfile.Text(note)})
+		_ = out.Write([]string{csvfile.Text(keys[i]), u.Month, used, unit, u.format(k.AtLeast), k.Fingerprint, csvfile.Text(note), times})
 	}
 	out.Flush()
 	return out.Error()
@@ -116,6 +113,7 @@ func (c *Client) KeyUsage(ctx context.Context, r KeyUsageRequest, progress func(
 		}
 		part.Keys = append(all.Keys, part.Keys...)
 		part.Gaps = slices.Compact(slices.Sorted(slices.Values(append(all.Gaps, part.Gaps...))))
+		part.Missing = MergeIntervals(append(all.Missing, part.Missing...))
 		all, r.Month = part, part.Month // the month may end during the export
 		if progress != nil {
 			progress(len(all.Keys), len(keys))

@@ -4,14 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/admin/web"
-	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -28,8 +25,6 @@ const (
 	// idsPerCall keeps a response below the size limit of an RPC, even if every count has the
 	// maximum number of shards.
 	idsPerCall = 2000
-	// settleAfter is how long after a month's end leased tokens may still be returned.
-	settleAfter = time.Minute
 )
 
 type monthRequest struct {
@@ -134,29 +129,10 @@ func logReset(limits *keylimit.Limits, e *keylimit.Entry, reset *overrides.Recor
 	}
 }
 
-// gaps explains why the counts that were read may be incomplete.
-func (r *monthReader) gaps(now time.Time) (gaps []string) {
-	add := func(applies bool, format string, args ...any) {
-		if applies {
-			gaps = append(gaps, fmt.Sprintf(format, args...))
-		}
-	}
-	missing := slices.DeleteFunc(slices.Clone(r.mgr.deps.Members()), func(name string) bool { return slices.Contains(r.nodes, name) })
-	ended := now.Sub(r.month.End)
-	add(len(missing) > 0, "no answer from %s (unreachable, starting, or of an older release)", strings.Join(missing, ", "))
-	add(ended >= 0 && ended < settleAfter, "the month ended less than a minute ago, and its counts are not final")
-	add(ended >= settleAfter && r.flags&replication.MonthArchived == 0, "the cluster has kept no counts of that month")
-	add(r.flags&replication.MonthOlderNode != 0, "a node of an older release discarded its counts when the month ended")
-	add(r.flags&replication.MonthTableFull != 0, "counts were dropped because node.key_table was full")
-	add(r.flags&replication.MonthMoved != 0, "the calendar or a node's clock was changed during the month")
-	for _, g := range r.mgr.deps.Gaps.List("") {
-		// Accepting a loss ends its alarm, but does not bring the counts back.
-		covers := g.To.After(r.month.Start) && g.Expires.After(r.month.Start) && g.From.Before(r.month.End)
-		// A key's counts cannot be found without the hash secret and the record of its last reset.
-		needed := g.Kind == durable.KeyCounts || g.Kind == durable.Secrets || g.Kind == durable.Overrides && !IsVoidGap(g.ID)
-		add(covers && needed, "counts may have been lost (%s in subak loss list)", g.ID)
-	}
-	return gaps
+// evidence returns what is known about the completeness of the counts that were read.
+func (r *monthReader) evidence(e *keylimit.Entry) *monthEvidence {
+	silent := slices.DeleteFunc(slices.Clone(r.mgr.deps.Members()), func(name string) bool { return slices.Contains(r.nodes, name) })
+	return &monthEvidence{month: r.month, strict: e.Strict, silent: silent, flags: r.flags, gaps: r.mgr.deps.Gaps.List("")}
 }
 
 // Usage implements web.KeyAdmin.
@@ -177,7 +153,8 @@ func (mgr *Manager) Usage(ctx context.Context, r api.KeyUsageRequest) (api.KeyUs
 	}
 	reader := monthReader{mgr: mgr, month: month, nodes: mgr.liveNodes()}
 	used := reader.used(ctx, e, keys)
-	out.Gaps = reader.gaps(time.Now())
+	lacks := shortfallOf(reader.evidence(e), time.Now())
+	out.Gaps, out.Missing = lacks.reasons, api.MergeIntervals(lacks.times)
 	tenants, uncountedPlans := mgr.deps.Tenants(), hasUncountedPlans(e)
 	for i, text := range r.Keys {
 		row := &out.Keys[i]

@@ -248,6 +248,42 @@ func TestUsageThatMayBeIncompleteSaysWhy(t *testing.T) {
 	}
 }
 
+func TestAnExportListsOnlyTheTimesThatItMayLack(t *testing.T) {
+	day := func(n int) time.Time { return time.Date(2000, time.January, n, 0, 0, 0, 0, time.UTC) }
+	const second = "2000-01-02T00:00:00Z/2000-01-03T00:00:00Z"
+	for _, c := range []struct {
+		name   string
+		strict bool
+		gaps   []durable.Gap
+		want   string
+	}{
+		{"a crash", false, []durable.Gap{{Kind: durable.KeyCounts, From: day(2), To: day(3), Crash: true}}, second},
+		{"a crash under a strict limit", true, []durable.Gap{{Kind: durable.KeyCounts, From: day(2), To: day(3), Crash: true}}, ""},
+		{"a loss under a strict limit", true, []durable.Gap{{Kind: durable.KeyCounts, From: day(2), To: day(3)}}, second},
+		{"another kind of state", false, []durable.Gap{{Kind: "other", From: day(2), To: day(3)}}, ""},
+		{"another month", false, []durable.Gap{{Kind: durable.KeyCounts, To: day(0)}}, ""},
+		{"an unknown start, and overlapping losses", false, []durable.Gap{
+			{Kind: durable.KeyCounts, To: day(3)},
+			{Kind: durable.KeyCounts, From: day(2), To: day(4)},
+			{Kind: durable.KeyCounts, From: day(8), To: day(9)},
+		}, "2000-01-01T00:00:00Z/2000-01-04T00:00:00Z 2000-01-08T00:00:00Z/2000-01-09T00:00:00Z"},
+	} {
+		inWorld(t, func(w *world) {
+			n := w.lateInJanuary(10, c.strict)[0]
+			n.send("k", 3)
+			for i, g := range c.gaps {
+				g.ID, g.Expires = fmt.Sprint("gap-", i), durable.Forever
+				n.driver.Report(g)
+			}
+			n.driver.Accept(nil)
+			usage, err := n.manager.Usage(w.t.Context(), api.KeyUsageRequest{Name: "api", Keys: []string{"k"}})
+			if got := api.FormatIntervals(usage.Missing); err != nil || got != c.want || usage.Keys[0].AtLeast != 3 || (usage.Incomplete() == 0) != (c.want == "") {
+				t.Errorf("%s: got %q, %+v, %v; want 3 requests, and %q", c.name, got, usage, err, c.want)
+			}
+		})
+	}
+}
+
 func countsDropped(nodes []fullNode) (dropped int64) {
 	for _, n := range nodes {
 		s, _ := n.Status()

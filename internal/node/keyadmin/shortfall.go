@@ -1,0 +1,87 @@
+package keyadmin
+
+import (
+	"strings"
+	"time"
+
+	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// This file decides whether an export is exact, and otherwise which times it may lack.
+
+// settleAfter is how long after a month's end leased tokens may still be returned.
+const settleAfter = time.Minute
+
+// monthEvidence is what a node knows about the completeness of one limit's counts in a month.
+type monthEvidence struct {
+	month  keylimit.Month
+	strict bool
+	silent []string // the members that did not respond
+	flags  replication.MonthFlags
+	gaps   []durable.Gap
+}
+
+// shortfall lists why an export is only a lower bound, and the times whose usage it may lack. Both
+// lists are empty if it is exact.
+type shortfall struct {
+	reasons []string
+	times   []api.Interval
+}
+
+func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
+	start, end, ended := v.month.Start, v.month.End, now.Sub(v.month.End)
+	soFar := v.within(start, now)
+	add := func(applies bool, times api.Interval, reason string) {
+		if applies {
+			s.reasons, s.times = append(s.reasons, reason), append(s.times, times)
+		}
+	}
+	add(len(v.silent) > 0, soFar, "no answer from "+strings.Join(v.silent, ", ")+" (unreachable, starting, or of an older release)")
+	add(ended >= 0 && ended < settleAfter, v.within(end.Add(-settleAfter), end), "the month ended less than a minute ago, and its counts are not final")
+	add(ended >= settleAfter && v.flags&replication.MonthArchived == 0, soFar, "the cluster has kept no counts of that month")
+	add(v.flags&replication.MonthOlderNode != 0, soFar, "a node of an older release discarded its counts when the month ended")
+	add(v.flags&replication.MonthTableFull != 0, soFar, "counts were dropped because node.key_table was full")
+	add(v.flags&replication.MonthMoved != 0, soFar, "the calendar or a node's clock was changed during the month")
+	crashed := false
+	for i := range v.gaps {
+		switch g := &v.gaps[i]; {
+		case !v.isAffectedBy(g):
+		case g.Crash:
+			crashed, s.times = true, append(s.times, v.within(g.From, g.To))
+		default:
+			add(true, v.within(g.From, g.To), "counts may have been lost ("+g.ID+" in subak loss list)")
+		}
+	}
+	if crashed {
+		s.reasons = append(s.reasons, "a node crashed, and may have lost its last counts")
+	}
+	return s
+}
+
+// isAffectedBy ignores whether the gap was accepted. That ends its alarm, but does not bring the
+// counts back.
+func (v *monthEvidence) isAffectedBy(g *durable.Gap) bool {
+	switch {
+	case !g.To.After(v.month.Start) || !g.Expires.After(v.month.Start) || !g.From.Before(v.month.End):
+		return false
+	case g.Crash: // a majority records a strict count before the request is admitted
+		return g.Kind == durable.KeyCounts && !v.strict
+	}
+	// A key's counts cannot be found without the hash secret and the record of its last reset.
+	return g.Kind == durable.KeyCounts || g.Kind == durable.Secrets || g.Kind == durable.Overrides && !IsVoidGap(g.ID)
+}
+
+// within returns the part of an interval that is in the month, in the zone of the calendar.
+func (v *monthEvidence) within(from, to time.Time) api.Interval {
+	if from.Before(v.month.Start) {
+		from = v.month.Start
+	}
+	if to.After(v.month.End) {
+		to = v.month.End
+	}
+	zone := v.month.Start.Location()
+	return api.Interval{From: from.In(zone), To: to.In(zone)}
+}
