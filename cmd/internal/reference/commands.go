@@ -20,6 +20,9 @@ func commands() *page {
 	for _, name := range []string{"admin", "config", "json", "timeout", "token-file"} {
 		common.AddFlag(status.Flags().Lookup(name))
 	}
+	apply, _, _ := root.Find([]string{"apply"})
+	common.AddFlag(apply.Flags().Lookup("wait"))
+	common.AddFlag(apply.Flags().Lookup("wait-max"))
 	p.command(root, common)
 	p.printf("\n## Common flags\n\nMany commands take some of these flags. Each command's section names the ones that it takes.\n")
 	p.printf("\n| Flag | Meaning |\n| --- | --- |\n")
@@ -30,9 +33,9 @@ func commands() *page {
 // command writes the section of cmd, and those of its subcommands.
 func (p *page) command(cmd *cobra.Command, common *pflag.FlagSet) {
 	path := cmd.CommandPath()
-	p.printf("\n## %s\n\n%s.\n", path, p.describe(path, cmd.Short))
-	long := strings.TrimLeft(strings.TrimPrefix(cmd.Long, cmd.Short+"."), " \n")
-	help := slices.DeleteFunc([]string{cmd.UseLine(), long, cmd.Example}, func(s string) bool { return s == "" })
+	p.printf("\n## %s\n", path)
+	// As in --help, the long description replaces the short one, which the parent's table shows.
+	help := slices.DeleteFunc([]string{cmd.UseLine(), cmp.Or(cmd.Long, cmd.Short+"."), cmd.Example}, func(s string) bool { return s == "" })
 	p.printf("\n```text\n%s\n```\n", strings.Join(help, "\n\n"))
 	p.flags(cmd, common)
 
@@ -41,7 +44,7 @@ func (p *page) command(cmd *cobra.Command, common *pflag.FlagSet) {
 		p.printf("\n| Command | Purpose |\n| --- | --- |\n")
 	}
 	for _, c := range below {
-		p.printf("| [`%s`](#%s) | %s |\n", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"), c.Short)
+		p.printf("| [`%s`](#%s) | %s |\n", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"), p.describe(c.CommandPath(), c.Short))
 	}
 	for _, c := range below {
 		p.command(c, common)
