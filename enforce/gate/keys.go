@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 )
 
@@ -18,7 +19,7 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 	if c.keyCheck = g.keys.Open(); c.keyCheck == nil {
 		return http.StatusOK
 	}
-	c.keyCheck.WillRetry = c.wait.mayWait
+	c.keyCheck.WillRetry, c.keyCheck.Remote = c.wait.mayWait, true
 	if proxied != nil {
 		c.keyCheck.HoldFor, c.keyCheck.ModelCall = keycheck.RenewedTTL, c.costMeter != nil
 		c.keyCheck.PaidWork = c.startsPaidWork()
@@ -32,6 +33,13 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 		g.prepareStatusWait(c)
 	}
 	if c.keyCheck.ProbeOnly = g.yields(c); c.keyCheck.Pay(ctx) {
+		// A check is refunded after its response. A proxied request must not be, because a client
+		// could then get the backend's work for free.
+		if proxied != nil && c.keyCheck.Late() && httpserver.Abandoned(ctx) {
+			c.keyCheck.Finish(false)
+			c.request.Problem = "the client closed the connection before the request was decided"
+			return http.StatusBadRequest
+		}
 		return http.StatusOK
 	}
 	c.keyRefused = true
@@ -43,6 +51,17 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 	}
 	c.budgetWaitsLonger = g.biller.RefusesLonger(&c.bill, &c.request, charging.Choice{Charges: c.choice.Charges, Order: c.backends.eligible}, &binding)
 	return http.StatusTooManyRequests
+}
+
+// refundUndelivered refunds the keys of an admitted check whose proxy has given up, and may have sent
+// the check to another node. Call it after the response is written.
+func (g *Gate) refundUndelivered(w http.ResponseWriter, r *http.Request, c *call) {
+	if c.verdict != http.StatusOK || c.keyCheck.Empty() || !c.viaServeAsk && !g.isCheck(r) {
+		return
+	}
+	if httpserver.Send(w); c.keyCheck.Late() && httpserver.Undelivered(r.Context(), w) {
+		c.keyCheck.Finish(false)
+	}
 }
 
 // keyTenant returns the request's tenant as key limits need it: either the tenant's name, or the

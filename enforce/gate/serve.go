@@ -21,6 +21,7 @@ func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 	} else {
 		g.serve(w, r, c)
 	}
+	g.refundUndelivered(w, r, c)
 	c.keyCheck.Close()
 	g.releaseRequest(w, r, c)
 }

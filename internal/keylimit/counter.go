@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/clock"
@@ -27,6 +28,8 @@ type Counter struct {
 	send  func(string, []byte)
 	wake  chan struct{}
 	waits sync.Pool
+
+	turnedAt, backlogUntil atomic.Int64 // see late.go
 
 	mu      sync.Mutex // guards the fields below
 	core    *replication.Core
@@ -56,6 +59,7 @@ type outgoing struct {
 func NewCounter(cfg Config) *Counter {
 	c := &Counter{now: cfg.Now, send: cfg.Send, wake: make(chan struct{}, 1), waits: sync.Pool{New: newWait}}
 	c.core = replication.New(replication.Config{Name: cfg.Name, Incarnation: rand.Uint64() | 1, Random: rand.Uint64, Send: c.queue, Tuning: cfg.Tuning}, cfg.Now(), cfg.Members)
+	c.turnedAt.Store(cfg.Now())
 	return c
 }
 
@@ -96,6 +100,7 @@ func (c *Counter) Run(ctx context.Context) {
 func (c *Counter) Turn() (now, next int64) {
 	c.mu.Lock()
 	now = c.nowLocked()
+	c.noteTurn(now)
 	next = c.core.Turn(now)
 	c.sending, c.out = c.out, outbox{c.sending.bytes[:0], c.sending.packets[:0]}
 	c.mu.Unlock()

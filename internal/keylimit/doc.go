@@ -20,6 +20,7 @@
 //
 //   - service.go, plans.go, periods.go: from configured limits and a key to charges
 //   - counter.go, decide.go, inspect.go: deciding, correcting and reading charges
+//   - late.go: detecting that a caller may have given up
 //   - direct.go: charges that the key's owner decides together, for concurrency limits and bans
 //   - hold.go, renewed.go, holdid.go: settling and renewing holds, and their IDs
 //   - failures.go: the known failures under count_status, which alone start a ban

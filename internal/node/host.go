@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -17,6 +18,10 @@ import (
 type Host struct {
 	// Clock is the lease clock.
 	Clock *clock.Boot
+	// Wall is the wall clock by which key limits tell days and months, and which peers compare.
+	Wall func() time.Time
+	// Awake blocks while the process is meant to be paused. The key counter calls it before it sends.
+	Awake func()
 	// Gossip carries all traffic between nodes, and Lookup resolves the names of the seeds.
 	Gossip memberlist.Transport
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)

@@ -82,6 +82,7 @@ type guarded struct {
 	last           atomic.Bool // a response was sent with Connection: close
 	muted          atomic.Bool // net/http's response to an incomplete request is not to be sent
 	finEndsRequest atomic.Bool // like finMeansGone, for the current request only
+	multiplexed    atomic.Bool // the connection has turned out to be HTTP/2
 	hijacked       atomic.Bool
 	closed         atomic.Bool
 	pausing        atomic.Bool
@@ -158,6 +159,7 @@ func (c *guarded) pass(p []byte) int {
 		}
 		c.complete.Store(true)
 	}
+	c.multiplexed.Store(c.framing.state == opaque)
 	c.surplus.Store(c.framing.state != opaque && (len(c.ahead) > 0 || !c.framing.between()))
 	return n
 }

@@ -37,11 +37,14 @@ type Check struct {
 	// PaidWork is for work at a model provider that has no hold of its own, such as a batch. Its
 	// estimated costs must fit beside what model calls hold.
 	PaidWork bool
+	// Remote is set if the caller is another process, which may give up and retry; see [Check.Late].
+	Remote bool
 
 	costs    []Cost
 	items    []item
 	charges  []keylimit.Charge
 	text     []byte // the concatenated text of all keys
+	began    int64  // when Pay was called, if Remote is set
 	ok       bool
 	calls    int  // the number of calls that AddCall has added
 	mayHold  bool // some limit has concurrent or count_status
@@ -158,7 +161,9 @@ func (h *Check) Pay(ctx context.Context) bool {
 	if h.Empty() {
 		return true
 	}
-	h.ok = true
+	if h.ok = true; h.Remote {
+		h.began = h.Now()
+	}
 	for i := range h.items {
 		it := &h.items[i]
 		h.addCharges(it)
@@ -240,6 +245,10 @@ func (h *Check) Finish(admitted bool) {
 		h.Refund(h.charges)
 	}
 }
+
+// Late reports whether Pay has admitted a remote caller's request so late that the caller may have
+// given up. If it has, the frontend refunds the check with Finish(false).
+func (h *Check) Late() bool { return !h.Empty() && h.Remote && h.ok && h.Counter.Late(h.began) }
 
 // Exhausted reports whether a key with a variable cost has used up its daily or monthly limit.
 // Shorter windows are ignored, because they may renew while the request runs, and the check's copy

@@ -68,7 +68,7 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 	retries := kind == firstAttempt || kind == queuedAttempt
 	q.bill.SetWaits(retries)
 	if c := q.check; c != nil {
-		c.HoldFor, c.HoldEstimates, c.WillRetry, c.ProbeOnly = q.ttl, true, retries, yields
+		c.HoldFor, c.HoldEstimates, c.WillRetry, c.ProbeOnly, c.Remote = q.ttl, true, retries, yields, true
 	}
 	switch q.outcome, q.keyRefused = refused, !q.check.Pay(ctx); {
 	case q.keyRefused:

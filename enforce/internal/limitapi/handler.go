@@ -148,9 +148,12 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	rt.counts[q.outcome].Add(1)
 	w.Header()["Content-Type"], q.out = jsonType, append(q.out, '\n')
 	w.WriteHeader(status)
-	_, _ = w.Write(q.out) // if the caller has left, its holds expire
+	_, _ = w.Write(q.out)
 	if !began.IsZero() {
 		q.log(r, rt, status, began)
+	}
+	if httpserver.Send(w); q.check.Late() && httpserver.Undelivered(r.Context(), w) {
+		q.check.Finish(false) // the caller has given up, and may have sent the call to another node
 	}
 	httpserver.Release(w)
 }

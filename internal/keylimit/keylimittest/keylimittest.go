@@ -37,13 +37,13 @@ func New(t testing.TB, alone bool, limits ...policy.Limit) *Node {
 		Name: "a", Members: members, Now: n.now.Load, Send: func(string, []byte) {},
 		Tuning: replication.Tuning{MaxShards: 1 << 16, Wait: 10 * time.Millisecond},
 	})
+	for range 100 { // a starting node waits for its peers before it serves
+		n.Advance(100 * time.Millisecond)
+		counter.Turn()
+	}
 	var running sync.WaitGroup
 	running.Go(func() { counter.Run(t.Context()) })
 	t.Cleanup(running.Wait)
-	for range 100 { // a starting node waits for its peers before it serves
-		n.Advance(100 * time.Millisecond)
-		counter.With(func(core *replication.Core, now int64) { core.Turn(now) })
-	}
 	began := n.now.Load()
 	wall := func() time.Time { return Start().Add(time.Duration(n.now.Load() - began)) }
 	n.Set(keylimit.NewLimits(limits, keylimit.Environment{Counter: counter, Wall: wall, Refusals: n}))

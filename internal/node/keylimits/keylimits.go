@@ -42,6 +42,8 @@ type Deps struct {
 	Mux           *peer.Mux
 	Gaps          durable.Gaps
 	Recovery      Recovery
+
+	Awake func() // see node.Host; may be nil
 }
 
 // Setting is the node's current configuration and membership, as far as key limits depend on them.

@@ -61,7 +61,7 @@ func (k *Keys) startLocked() {
 	}
 	counter := keylimit.NewCounter(keylimit.Config{
 		Name: k.deps.Name, Members: k.setting.Members, Tuning: k.setting.Tuning, Now: k.deps.Now,
-		Send: func(to string, packet []byte) { k.deps.Mux.Send(to, peer.Counts, packet) },
+		Send: k.sendCounts,
 	})
 	k.archiveMonthsLocked(counter)
 	if err := k.disk.consumeMarker(counter, k.setting.Lineage); err != nil { // must precede loadCounts, which would delete the marker file
@@ -86,6 +86,13 @@ func (k *Keys) startLocked() {
 	if k.admin != nil {
 		k.wg.Go(func() { k.admin.Run(ctx) })
 	}
+}
+
+func (k *Keys) sendCounts(to string, packet []byte) {
+	if k.deps.Awake != nil {
+		k.deps.Awake()
+	}
+	k.deps.Mux.Send(to, peer.Counts, packet)
 }
 
 // maintenanceLoop saves the secrets when they change, monitors this node's vote on strict counts,

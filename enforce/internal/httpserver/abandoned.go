@@ -1,0 +1,97 @@
+package httpserver
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"syscall"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/socket"
+)
+
+// This file finds out at once whether a client has given up on a request, which the watch in
+// guarded.go notices only after a second. A FIN alone does not prove it, because the client may have
+// closed only its sending half. A reset in reply to the response, or to its first byte, does.
+
+const (
+	// resetWait is how long a client that has sent a FIN gets to reply with a reset.
+	resetWait = 500 * time.Millisecond
+	// cancelWait is how long HTTP/2's reader gets to reach a cancellation that follows the request in
+	// the socket's buffer.
+	cancelWait = 5 * time.Millisecond
+)
+
+// Abandoned reports whether the client of a request is gone. Call it before responding. It also
+// accepts the context of a gRPC call. It may wait, unless the client uses HTTP/1 and is still connected.
+func Abandoned(request context.Context) bool {
+	canceled := func() bool { return errors.Is(request.Err(), context.Canceled) } // a deadline is this process's own
+	if c := http1Of(request); c != nil {
+		return canceled() || socket.HungUp(c.socket()) && c.awaitWriteError() != nil
+	}
+	if done := request.Done(); done != nil {
+		select {
+		case <-done:
+		case <-time.After(cancelWait):
+		}
+	}
+	return canceled()
+}
+
+// Send sends a complete response on the fast path now, instead of when the handler returns. Whatever
+// delays the process after Send cannot delay the response.
+func Send(w http.ResponseWriter) {
+	if w, ok := w.(*fastResponse); ok {
+		w.returned = true
+		w.Flush()
+	}
+}
+
+// Undelivered is Abandoned for a handler that has written its response and called [Send]. It is
+// false for a client that has read the response and then closed the connection.
+func Undelivered(request context.Context, w http.ResponseWriter) bool {
+	fast, ok := w.(*fastResponse)
+	if !ok {
+		return Abandoned(request) // net/http still has the response in its buffer
+	}
+	if fast.wire.Flush() != nil {
+		return true
+	}
+	// On a Unix socket, the write itself fails. On TCP, EPIPE means that the FIN preceded the reset.
+	// Some clients close with a bare reset after they have read the response, which gives ECONNRESET.
+	c := fast.conn.client
+	_, isTCP := c.LocalAddr().(*net.TCPAddr)
+	return isTCP && socket.HungUp(c.socket()) && errors.Is(c.awaitWriteError(), syscall.EPIPE)
+}
+
+// http1Of returns the connection of a request, or nil unless it is an HTTP/1 request of a Server.
+func http1Of(request context.Context) *guarded {
+	if c, ok := request.Value(connKey{}).(interface{ http1() *guarded }); ok {
+		return c.http1()
+	}
+	return nil
+}
+
+func (c *guarded) http1() *guarded {
+	if c.multiplexed.Load() {
+		return nil
+	}
+	return c
+}
+
+// awaitWriteError probes the client for up to resetWait.
+func (c *guarded) awaitWriteError() error {
+	for wait := time.Millisecond; ; wait *= 2 {
+		if err := c.probe(); err != nil || wait > resetWait {
+			return err
+		}
+		time.Sleep(wait)
+	}
+}
+
+// HungUp supports [socket.HungUp].
+func (c *conn) HungUp() bool { return socket.HungUp(c.Conn) }
+
+// HungUp supports [socket.HungUp].
+func (r *relayed) HungUp() bool { return socket.HungUp(r.Conn) }
