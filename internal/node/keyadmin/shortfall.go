@@ -1,6 +1,8 @@
 package keyadmin
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,13 +17,12 @@ import (
 // settleAfter is how long after a month's end leased tokens may still be returned.
 const settleAfter = time.Minute
 
-// monthEvidence is what a node knows about the completeness of one limit's counts in a month.
+// monthEvidence is what a node knows about the completeness of a month's counts.
 type monthEvidence struct {
 	month  keylimit.Month
-	strict bool
 	silent []string // the members that did not respond
 	flags  replication.MonthFlags
-	gaps   []durable.Gap
+	gaps   []durable.Gap // of all nodes that responded
 }
 
 // shortfall lists why an export is only a lower bound, and the times whose usage it may lack. Both
@@ -35,8 +36,11 @@ func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
 	start, end, ended := v.month.Start, v.month.End, now.Sub(v.month.End)
 	soFar := v.within(start, now)
 	add := func(applies bool, times api.Interval, reason string) {
-		if applies {
-			s.reasons, s.times = append(s.reasons, reason), append(s.times, times)
+		if !applies {
+			return
+		}
+		if s.times = append(s.times, times); !slices.Contains(s.reasons, reason) {
+			s.reasons = append(s.reasons, reason)
 		}
 	}
 	add(len(v.silent) > 0, soFar, "no answer from "+strings.Join(v.silent, ", ")+" (unreachable, starting, or of an older release)")
@@ -45,18 +49,13 @@ func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
 	add(v.flags&replication.MonthOlderNode != 0, soFar, "a node of an older release discarded its counts when the month ended")
 	add(v.flags&replication.MonthTableFull != 0, soFar, "counts were dropped because node.key_table was full")
 	add(v.flags&replication.MonthMoved != 0, soFar, "the calendar or a node's clock was changed during the month")
-	crashed := false
 	for i := range v.gaps {
-		switch g := &v.gaps[i]; {
-		case !v.isAffectedBy(g):
-		case g.Crash:
-			crashed, s.times = true, append(s.times, v.within(g.From, g.To))
-		default:
-			add(true, v.within(g.From, g.To), "counts may have been lost ("+g.ID+" in subak loss list)")
+		g := &v.gaps[i]
+		reason := "counts may have been lost (" + g.ID + " in subak loss list)"
+		if g.Crash { // which that command does not list
+			reason = cmp.Or(g.Cause, "a node crashed")
 		}
-	}
-	if crashed {
-		s.reasons = append(s.reasons, "a node crashed, and may have lost its last counts")
+		add(v.isAffectedBy(g), v.within(g.From, g.To), reason)
 	}
 	return s
 }
@@ -67,8 +66,8 @@ func (v *monthEvidence) isAffectedBy(g *durable.Gap) bool {
 	switch {
 	case !g.To.After(v.month.Start) || !g.Expires.After(v.month.Start) || !g.From.Before(v.month.End):
 		return false
-	case g.Crash: // a majority records a strict count before the request is admitted
-		return g.Kind == durable.KeyCounts && !v.strict
+	case g.Crash:
+		return g.Kind == durable.KeyCounts
 	}
 	// A key's counts cannot be found without the hash secret and the record of its last reset.
 	return g.Kind == durable.KeyCounts || g.Kind == durable.Secrets || g.Kind == durable.Overrides && !IsVoidGap(g.ID)

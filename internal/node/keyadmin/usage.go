@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/overrides"
 	"github.com/subak-io/subak/internal/keylimit/policy"
@@ -35,6 +36,8 @@ type monthRequest struct {
 type monthResponse struct {
 	Shards []replication.MonthShard `json:"shards"`
 	Flags  replication.MonthFlags   `json:"flags"`
+	// Gaps are those that the node knows. A new one may not have reached the other nodes yet.
+	Gaps []durable.Gap `json:"gaps,omitempty"`
 }
 
 func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
@@ -46,7 +49,7 @@ func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
 	if !ok {
 		return monthResponse{}, errors.New("this node does not keep that month")
 	}
-	return monthResponse{shards, flags}, nil
+	return monthResponse{shards, flags, mgr.deps.Gaps.List("")}, nil
 }
 
 // monthReader reads the counts of one month from all nodes.
@@ -55,6 +58,7 @@ type monthReader struct {
 	month keylimit.Month
 	nodes []string // those that have responded to every call
 	flags replication.MonthFlags
+	gaps  []durable.Gap
 }
 
 func (r *monthReader) read(ctx context.Context, ids []uint64) (shards []replication.MonthShard) {
@@ -63,6 +67,11 @@ func (r *monthReader) read(ctx context.Context, ids []uint64) (shards []replicat
 		r.nodes, responses = r.mgr.monthQuery.askAll(ctx, r.nodes, monthRequest{r.month.Number(), some})
 		for _, response := range responses {
 			shards, r.flags = append(shards, response.Shards...), r.flags|response.Flags
+			for _, g := range response.Gaps {
+				if !slices.ContainsFunc(r.gaps, func(k durable.Gap) bool { return k.ID == g.ID && k.From.Equal(g.From) && k.To.Equal(g.To) }) {
+					r.gaps = append(r.gaps, g)
+				}
+			}
 		}
 	}
 	return shards
@@ -130,9 +139,9 @@ func logReset(limits *keylimit.Limits, e *keylimit.Entry, reset *overrides.Recor
 }
 
 // evidence returns what is known about the completeness of the counts that were read.
-func (r *monthReader) evidence(e *keylimit.Entry) *monthEvidence {
+func (r *monthReader) evidence() *monthEvidence {
 	silent := slices.DeleteFunc(slices.Clone(r.mgr.deps.Members()), func(name string) bool { return slices.Contains(r.nodes, name) })
-	return &monthEvidence{month: r.month, strict: e.Strict, silent: silent, flags: r.flags, gaps: r.mgr.deps.Gaps.List("")}
+	return &monthEvidence{month: r.month, silent: silent, flags: r.flags, gaps: r.gaps}
 }
 
 // Usage implements web.KeyAdmin.
@@ -153,7 +162,7 @@ func (mgr *Manager) Usage(ctx context.Context, r api.KeyUsageRequest) (api.KeyUs
 	}
 	reader := monthReader{mgr: mgr, month: month, nodes: mgr.liveNodes()}
 	used := reader.used(ctx, e, keys)
-	lacks := shortfallOf(reader.evidence(e), time.Now())
+	lacks := shortfallOf(reader.evidence(), time.Now())
 	out.Gaps, out.Missing = lacks.reasons, api.MergeIntervals(lacks.times)
 	tenants, uncountedPlans := mgr.deps.Tenants(), hasUncountedPlans(e)
 	for i, text := range r.Keys {

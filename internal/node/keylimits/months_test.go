@@ -258,7 +258,7 @@ func TestAnExportListsOnlyTheTimesThatItMayLack(t *testing.T) {
 		want   string
 	}{
 		{"a crash", false, []durable.Gap{{Kind: durable.KeyCounts, From: day(2), To: day(3), Crash: true}}, second},
-		{"a crash under a strict limit", true, []durable.Gap{{Kind: durable.KeyCounts, From: day(2), To: day(3), Crash: true}}, ""},
+		{"a crash under a strict limit", true, []durable.Gap{{Kind: durable.KeyCounts, From: day(2), To: day(3), Crash: true}}, second},
 		{"a loss under a strict limit", true, []durable.Gap{{Kind: durable.KeyCounts, From: day(2), To: day(3)}}, second},
 		{"another kind of state", false, []durable.Gap{{Kind: "other", From: day(2), To: day(3)}}, ""},
 		{"another month", false, []durable.Gap{{Kind: durable.KeyCounts, To: day(0)}}, ""},
@@ -269,13 +269,14 @@ func TestAnExportListsOnlyTheTimesThatItMayLack(t *testing.T) {
 		}, "2000-01-01T00:00:00Z/2000-01-04T00:00:00Z 2000-01-08T00:00:00Z/2000-01-09T00:00:00Z"},
 	} {
 		inWorld(t, func(w *world) {
-			n := w.lateInJanuary(10, c.strict)[0]
+			nodes := w.lateInJanuary(10, c.strict)
+			n := nodes[0]
 			n.send("k", 3)
 			for i, g := range c.gaps {
 				g.ID, g.Expires = fmt.Sprint("gap-", i), durable.Forever
-				n.driver.Report(g)
+				nodes[1].driver.Report(g) // another node than the one that exports
 			}
-			n.driver.Accept(nil)
+			nodes[1].driver.Accept(nil)
 			usage, err := n.manager.Usage(w.t.Context(), api.KeyUsageRequest{Name: "api", Keys: []string{"k"}})
 			if got := api.FormatIntervals(usage.Missing); err != nil || got != c.want || usage.Keys[0].AtLeast != 3 || (usage.Incomplete() == 0) != (c.want == "") {
 				t.Errorf("%s: got %q, %+v, %v; want 3 requests, and %q", c.name, got, usage, err, c.want)
