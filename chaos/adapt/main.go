@@ -1,5 +1,5 @@
 // Command adapt simulates Subak's adaptive limit and competing algorithms against a changing
-// origin, in virtual time, and prints a comparison. The table is in docs/reference/measurements.md.
+// origin, in virtual time, and prints a comparison. The table is in docs/internals/benchmarks.md.
 //
 // scenarios.go lists the scenarios, world.go runs one of them, origin.go models the origin,
 // follower.go wraps the product's algorithm, and rules.go has the competing ones.

@@ -161,7 +161,7 @@ func TestANodeThatCrashesAgainAndAgainLeavesABoundedNumberOfShards(t *testing.T)
 	}
 }
 
-// The results are in docs/reference/measurements.md. Each day of the month is simulated as one
+// The results are in docs/internals/benchmarks.md. Each day of the month is simulated as one
 // deploy followed by 70 s, because nothing changes in an idle cluster after 70 s.
 func TestAMonthOfDeploysLeavesAKeyFewShards(t *testing.T) {
 	t.Parallel()
