@@ -34,8 +34,9 @@ func commands() *page {
 func (p *page) command(cmd *cobra.Command, common *pflag.FlagSet) {
 	path := cmd.CommandPath()
 	p.printf("\n## %s\n", path)
+	short := p.describe(path, cmd.Short)
 	// As in --help, the long description replaces the short one, which the parent's table shows.
-	help := slices.DeleteFunc([]string{cmd.UseLine(), cmp.Or(cmd.Long, cmd.Short+"."), cmd.Example}, func(s string) bool { return s == "" })
+	help := slices.DeleteFunc([]string{cmd.UseLine(), cmp.Or(cmd.Long, short+"."), cmd.Example}, func(s string) bool { return s == "" })
 	p.printf("\n```text\n%s\n```\n", strings.Join(help, "\n\n"))
 	p.flags(cmd, common)
 
@@ -44,7 +45,7 @@ func (p *page) command(cmd *cobra.Command, common *pflag.FlagSet) {
 		p.printf("\n| Command | Purpose |\n| --- | --- |\n")
 	}
 	for _, c := range below {
-		p.printf("| [`%s`](#%s) | %s |\n", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"), p.describe(c.CommandPath(), c.Short))
+		p.printf("| [`%s`](#%s) | %s |\n", c.Name(), strings.ReplaceAll(c.CommandPath(), " ", "-"), c.Short)
 	}
 	for _, c := range below {
 		p.command(c, common)
