@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -17,10 +18,11 @@ import (
 
 //nolint:gochecknoglobals // flags
 var (
-	from  = flag.Uint64("from", 1, "the first seed")
-	seeds = flag.Uint64("seeds", 5, "how many seeds to run")
-	match = flag.String("match", "", "run only the seeds whose plans match this regular expression")
-	logs  = flag.Bool("logs", false, "print the logs of the nodes")
+	from    = flag.Uint64("from", 1, "the first seed")
+	seeds   = flag.Uint64("seeds", 5, "how many seeds to run")
+	match   = flag.String("match", "", "run only the seeds whose plans match this regular expression")
+	logs    = flag.Bool("logs", false, "print the logs of the nodes")
+	routine = flag.Duration("routine", 2*time.Minute, "the virtual time of the test of deploys, scaling and pauses")
 )
 
 func TestMain(m *testing.M) {
@@ -38,13 +40,50 @@ func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			h := runVirtual(t, plan)
 			t.Logf("%v of virtual time, %d requests", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At).Round(time.Second), len(h.Requests))
-			for i, v := range h.Check() {
-				if i == 0 {
-					t.Logf("%s\nTo run it again: make sim-nodes FROM=%d SEEDS=1 ARGS='-test.count 20 -logs'", plan, seed)
-				}
-				t.Errorf("seed %d breaks the rule %s\n%s", seed, &v, h.Explain(v))
+			if check(t, plan, h); t.Failed() {
+				t.Logf("To run it again: make sim-nodes FROM=%d SEEDS=1 ARGS='-test.count 20 -logs'", seed)
 			}
 		})
+	}
+}
+
+func TestDeploysScalingAndPausesEndWithNoAlarmAndExactInvoices(t *testing.T) {
+	plan := GenerateRoutine(*from, *routine)
+	h := runVirtual(t, plan)
+	check(t, plan, h)
+	// The clients have stopped before the last export, so their own count is known.
+	told := map[key]float64{}
+	for _, r := range h.Requests {
+		if r.Outcome == history.Admitted {
+			told[key{r.Limit, r.Key}]++
+		}
+	}
+	for _, hold := range h.Holds {
+		if hold.Outcome == history.Admitted {
+			told[key{history.Held, hold.Key}] += history.HoldCost
+		}
+	}
+	exported, total := map[key]history.Export{}, 0.0
+	for _, x := range h.Exports {
+		exported[key{x.Limit, x.Key}] = x
+	}
+	for k, x := range exported {
+		if total += x.AtLeast; !x.Exact || x.AtLeast != told[k] {
+			t.Errorf("%s %s: clients count %g, and the export has %g, exact: %t %s", k.limit, k.name, told[k], x.AtLeast, x.Exact, x.Note)
+		}
+	}
+	if slices.ContainsFunc(h.Losses, func(l history.Loss) bool { return l.Lasting }) || !h.Bills[len(h.Bills)-1].Complete || total == 0 {
+		t.Errorf("the run ends with the losses %v, the bill %+v, and %g exported", h.Losses, h.Bills[len(h.Bills)-1], total)
+	}
+	t.Logf("%v, %d requests, %g exported for %d keys", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At), len(h.Requests), total, len(exported))
+}
+
+func check(t *testing.T, plan *Plan, h *history.History) {
+	for i, v := range h.Check() {
+		if i == 0 {
+			t.Log(plan)
+		}
+		t.Errorf("seed %d breaks the rule %s\n%s", plan.Seed, &v, h.Explain(v))
 	}
 }
 

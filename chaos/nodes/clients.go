@@ -20,27 +20,17 @@ import (
 )
 
 const (
-	model           = "model"
-	tokensPerDollar = 100_000
 	// patience is the timeout of every client and admin request.
 	patience = 4 * time.Second
 	// pace is the mean time between the starts of two client sessions.
 	pace = 350 * time.Millisecond
 	// largeKeys is the number of keys that the workload uses for the key limit [history.Large].
 	largeKeys = 4
+	// leasedKeys is the same for [history.Leased], [history.Called] and [history.Held].
+	leasedKeys = 3
+	// rushLead is how long before a fault a rush of requests begins.
+	rushLead = 150 * time.Millisecond
 )
-
-// provider is a fake model provider that serves as the nodes' backend. Each model call costs $1.
-type provider struct{ log *recorder }
-
-func (p provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.ContentLength == 0 {
-		return
-	}
-	p.log.add(func(h *history.History) { h.Served = append(h.Served, time.Now()) })
-	w.Header().Set("Content-Type", "application/json")
-	fmt.Fprintf(w, `{"choices": [], "usage": {"prompt_tokens": 1, "completion_tokens": %d}}`, tokensPerDollar)
-}
 
 type key struct {
 	limit history.Limit
@@ -54,11 +44,14 @@ type clients struct {
 	operator *operator
 	rand     *rand.Rand // used only by the goroutine that starts sessions
 	pace     atomic.Int64
+	serial   atomic.Int64 // numbers the batches and the retried calls
 	cancel   context.CancelFunc
 	sessions sync.WaitGroup
 
 	mu   sync.Mutex
 	used []key // in the order of their first sessions
+	// batches holds the IDs of the batches that were started since the cluster last settled.
+	batches []string
 }
 
 func newClients(p *Plan, o *operator) *clients {
@@ -96,9 +89,18 @@ func (c *clients) usedKeys() []key {
 	return slices.Clone(c.used)
 }
 
+func (c *clients) keysOf(l history.Limit) (names []string) {
+	for _, k := range c.usedKeys() {
+		if k.limit == l {
+			names = append(names, k.name)
+		}
+	}
+	return names
+}
+
 func (c *clients) begin() {
-	machine := c.rand.IntN(c.plan.Nodes)
-	switch n := c.rand.IntN(43) - 3; {
+	machine := c.operator.anyMember(c.rand)
+	switch n := c.rand.IntN(56) - 3; {
 	case n < 0:
 		c.session(key{history.Sliding, "k0"}, 1+c.rand.IntN(4), 0)
 	case n < 8:
@@ -114,7 +116,7 @@ func (c *clients) begin() {
 	case n < 29:
 		c.session(key{limit: history.Allowance}, 1+c.rand.IntN(10), 0)
 	case n < 30:
-		for range c.plan.Nodes {
+		for range c.operator.members().Len() {
 			c.session(key{limit: history.Rate}, 2*history.RatePerSecond, 40*time.Millisecond)
 		}
 	case n < 34: // half of the keys are never blocked
@@ -123,18 +125,35 @@ func (c *clients) begin() {
 	case c.plan.Mixed:
 	case n < 39:
 		c.session(c.keyOf(history.Dollars, 4), 1+c.rand.IntN(4), 300*time.Millisecond)
-	default:
+	case n < 40:
 		c.sessions.Go(func() { c.operator.readBill(machine) })
+	case n < 42:
+		l := pick(c.rand, history.Invoiced()...)
+		c.sessions.Go(func() { c.operator.export(machine, l, "this", c.keysOf(l)) })
+	case n < 43:
+		c.burst(c.rand)
+	case n < 44:
+		for range history.Slots.Amount() + 1 {
+			c.session(key{history.Slots, "k0"}, 1+c.rand.IntN(2), 0)
+		}
+	case n < 47:
+		c.session(c.keyOf(history.Login, 4), 1+c.rand.IntN(4), 0)
+	case n < 49:
+		c.hold(c.rand)
+	case n < 51:
+		c.retriedCall(c.rand)
+	default:
+		c.batch(c.rand)
 	}
 }
 
 // keyOf returns a new key with probability 1/newEvery, and otherwise a key that was used before.
 func (c *clients) keyOf(l history.Limit, newEvery int) key {
-	old := slices.DeleteFunc(c.usedKeys(), func(k key) bool { return k.limit != l })
+	old := c.keysOf(l)
 	if len(old) == 0 || c.rand.IntN(newEvery) == 0 {
 		return c.remember(key{l, "k" + strconv.Itoa(len(old))})
 	}
-	return pick(c.rand, old...)
+	return key{l, pick(c.rand, old...)}
 }
 
 func (c *clients) remember(k key) key {
@@ -151,7 +170,7 @@ func (c *clients) remember(k key) key {
 func (c *clients) session(k key, n int, gap time.Duration) {
 	machines := make([]int, n)
 	for i := range machines {
-		machines[i] = c.rand.IntN(c.plan.Nodes)
+		machines[i] = c.operator.anyMember(c.rand)
 	}
 	c.sessions.Go(func() {
 		for _, machine := range machines {
@@ -163,19 +182,50 @@ func (c *clients) session(k key, n int, gap time.Duration) {
 	})
 }
 
+// burst makes a key so busy at one node that the node leases tokens for it.
+func (c *clients) burst(r *rand.Rand) {
+	machine, k := c.operator.anyMember(r), c.remember(key{history.Leased, "k" + strconv.Itoa(r.IntN(leasedKeys))})
+	c.sessions.Go(func() {
+		for range 8 {
+			var pair sync.WaitGroup
+			pair.Go(func() { c.send(machine, k) })
+			c.send(machine, k)
+			pair.Wait()
+			time.Sleep(rushLead / 3)
+		}
+	})
+}
+
+// rush starts sessions of the kinds that a fault is most likely to upset, and returns when they are
+// under way.
+func (c *clients) rush(r *rand.Rand) {
+	for range 2 {
+		c.burst(r)
+		c.batch(r)
+	}
+	c.hold(r)
+	time.Sleep(rushLead)
+	c.retriedCall(r)
+}
+
 func (c *clients) send(machine int, k key) history.Request {
-	method, body := http.MethodPost, io.Reader(nil) // POST, because the transport would retry a GET automatically
+	body := io.Reader(nil)
 	if k.limit == history.Dollars {
 		body = strings.NewReader(`{"model": "` + model + `", "max_tokens": 10, "messages": [{"role": "user", "content": "hi"}]}`)
 	}
-	r := history.Request{Node: machine, Limit: k.limit, Key: k.name, Outcome: history.Unknown}
 	header := http.Header{"X-Key": {k.name}, "Content-Type": {"application/json"}}
-	a := c.operator.exchange(method, c.operator.cluster.Listener(machine), "/"+string(k.limit), header, body)
-	switch r.Span = a.Span; {
+	// POST, because the transport would retry a GET automatically.
+	return c.record(machine, k, c.operator.exchange(http.MethodPost, c.operator.cluster.Listener(machine), "/"+string(k.limit), header, body))
+}
+
+// record adds a listener's response to the history, unless the request has not reached the node.
+func (c *clients) record(machine int, k key, a answer) history.Request {
+	r := history.Request{Span: a.Span, Node: machine, Limit: k.limit, Key: k.name, Outcome: history.Unknown}
+	switch {
 	case errors.Is(a.err, syscall.ECONNREFUSED):
 		return r
 	case a.err != nil:
-	case a.status == http.StatusOK:
+	case a.status == http.StatusOK, a.status == http.StatusUnauthorized && k.limit == history.Login:
 		r.Outcome = history.Admitted
 	case a.status == http.StatusTooManyRequests:
 		var problem struct{ Cause string }

@@ -89,8 +89,18 @@ func (c *conn) Write(b []byte) (int, error) {
 	if c.closed || c.owner.dead {
 		return 0, net.ErrClosed
 	}
+	if c.other.closed && len(b) > 0 {
+		return 0, syscall.EPIPE
+	}
 	c.other.signal()
 	return c.other.in.Write(b)
+}
+
+// HungUp reports whether the other end is closed, which a node asks the kernel about a real socket.
+func (c *conn) HungUp() bool {
+	c.net.mu.Lock()
+	defer c.net.mu.Unlock()
+	return c.other.closed
 }
 
 func (c *conn) Close() error {

@@ -80,6 +80,18 @@ func (r *run) backUp() error {
 	return nil
 }
 
+// fillDisk fills or frees the disks of those of the nodes that are running.
+func (r *run) fillDisk(nodes history.Set, full bool) {
+	if full {
+		r.log.event(history.DiskFull, nodes, "")
+	} else {
+		r.log.event(history.Noted, nodes, "the disk has space again")
+	}
+	for machine := range (nodes & r.running).Each {
+		r.cluster.FillDisk(machine, full)
+	}
+}
+
 // harmDisk erases the disks of the step's stopped machines, replaces them with a backup, or
 // corrupts them.
 func (r *run) harmDisk(s Step) (err error) {

@@ -15,6 +15,7 @@ type generator struct {
 	plan      *Plan
 	faults    []func() (undo []Step)
 	disks     []Action    // the disk faults that may hit a stopped node
+	members   history.Set // the machines that are not scaled in
 	free      history.Set // the machines not affected by any current fault
 	snapshots bool        // whether the operator saves and restores snapshots
 	// mostDown is the maximum number of machines that one fault stops, kills or pauses.
@@ -34,10 +35,14 @@ func Generate(seed uint64) *Plan {
 		p.Auto, p.SeedsByName = g.IntN(2) == 0, g.IntN(2) == 0
 		p.Mode = pick(g.Rand, history.Refuse, history.Refuse, history.Regroup, history.Witness)
 	}
+	scales := p.Auto && g.IntN(4) == 0
+	if scales {
+		p.Nodes = pick(g.Rand, 3, 4, 4, 5)
+	}
 	if g.IntN(12) == 0 {
 		p.MonthEndsIn = g.between(15*time.Second, 45*time.Second)
 	}
-	g.mostDown, g.faults = p.Nodes, g.kinds()
+	g.mostDown, g.members, g.faults = p.Nodes, p.All(), g.kinds()
 	if p.Disks {
 		g.disks = some(g.Rand, []Action{LoseDisk, OldDisk, DamageDisk}, g.IntN(3))
 	}
@@ -53,10 +58,70 @@ func Generate(seed uint64) *Plan {
 		episodes = 3 + g.IntN(2)
 	}
 	for i := range episodes {
+		if scales && i < 2 {
+			g.scale()
+		}
 		g.episode(long && i == episodes-1)
 	}
+	g.rush()
 	p.Steps[len(p.Steps)-1].Wait = 0
 	return p
+}
+
+// GenerateRoutine returns a plan of deploys, scaling and pauses that lasts at least as long as given.
+func GenerateRoutine(seed uint64, length time.Duration) *Plan {
+	g := newGenerator(seed)
+	p := g.plan
+	p.Setup, p.SeedsByName, p.Lasts = history.Setup{Nodes: 5, Auto: true, Mode: history.Refuse, Disks: true}, true, length
+	g.mostDown, g.members = 1, p.All()
+	g.settle()
+	for range length / (20 * time.Second) { // more rounds than fit
+		g.scale()
+		g.single(g.deploy)
+		g.single(g.pause)
+		g.single(g.pause)
+	}
+	g.rush()
+	return p
+}
+
+// rush lets half of the faults hit a burst of requests.
+func (g *generator) rush() {
+	for i, s := range g.plan.Steps {
+		if slices.Contains([]Action{Stop, Kill, ScaleIn, Pause, Cut, CutIn, CutOut}, s.Action) && !g.plan.Mixed {
+			g.plan.Steps[i].Rush = g.IntN(2) == 0
+		}
+	}
+}
+
+// scale adds an episode that shrinks the cluster for good, or one that brings machines back with the
+// disks that they left with, or both. Machine 0 stays, because it is the founder.
+func (g *generator) scale() {
+	if g.members.Len() > 1 && (g.members == g.plan.All() || g.IntN(2) == 0) {
+		g.free = g.members &^ 1
+		for n := 1 + g.IntN(g.free.Len()); n > 0; {
+			nodes := g.take(min(n, pick(g.Rand, 1, 1, 2)))
+			g.add(Step{Action: ScaleIn, Nodes: nodes, Wait: g.between(0, 2*time.Second)})
+			g.members, n = g.members&^nodes, n-nodes.Len()
+		}
+		if g.settle(); g.IntN(3) == 0 {
+			return
+		}
+	}
+	g.free = g.plan.All() &^ g.members
+	nodes := g.take(1 + g.IntN(g.free.Len()))
+	g.members |= nodes
+	g.add(Step{Action: ScaleOut, Nodes: nodes, Wait: 9 * time.Second}) // a node reports absent holders after 10 s
+	g.settle()
+}
+
+// single adds an episode with one fault.
+func (g *generator) single(fault func() []Step) {
+	g.free = g.members
+	undo := fault()
+	g.wait(g.between(time.Second, 3*time.Second))
+	g.add(undo...)
+	g.settle()
 }
 
 // A plan for three nodes uses votersInTurn if its seed is a multiple of votersEvery.
@@ -88,18 +153,18 @@ func (g *generator) votersInTurn() {
 	g.add(Step{Action: Settle, Choice: g.Uint64()})
 }
 
-// kinds picks the kinds of fault for a plan: planned restarts only, unplanned failures only, or a
+// kinds picks the kinds of fault for a plan: routine events only, unplanned failures only, or a
 // random few of all kinds.
 func (g *generator) kinds() []func() []Step {
 	switch n := g.IntN(5); {
 	case g.plan.Nodes == 1:
-		return []func() []Step{g.crash, g.restart}
+		return []func() []Step{g.crash, g.crash, g.restart, g.restart, g.fullDisk}
 	case n == 0:
-		return []func() []Step{g.deploy, g.restart}
+		return []func() []Step{g.deploy, pick(g.Rand, g.restart, g.pause)}
 	case n == 1:
 		return []func() []Step{g.crash, pick(g.Rand, g.pause, g.partition)}
 	}
-	all := []func() []Step{g.crash, g.crash, g.restart, g.deploy, g.pause, g.partition, g.oneWay, g.lossy, g.rotateKey}
+	all := []func() []Step{g.crash, g.crash, g.restart, g.deploy, g.pause, g.partition, g.oneWay, g.lossy, g.rotateKey, g.fullDisk, g.stopInTurn}
 	if g.plan.Mode != history.Witness { // with a witness, the nodes bootstrap a new cluster without an operator
 		all = append(all, g.foundAgain)
 	}
@@ -113,18 +178,15 @@ func GenerateShort(seed uint64, mixed bool) *Plan {
 	g := newGenerator(seed)
 	p := g.plan
 	p.Setup, p.Mixed = history.Setup{Nodes: 3, Auto: g.IntN(2) == 0, Mode: history.Refuse, Disks: true}, mixed
-	g.mostDown, g.disks = 2, []Action{LoseDisk}
+	g.mostDown, g.members, g.disks = 2, p.All(), []Action{LoseDisk}
 	if mixed {
 		g.mostDown = 1
 	}
 	g.settle()
 	for _, fault := range some(g.Rand, []func() []Step{g.crash, g.pause, g.restart}, 3) {
-		g.free = p.All()
-		undo := fault()
-		g.wait(g.between(time.Second, 3*time.Second))
-		g.add(undo...)
-		g.settle()
+		g.single(fault)
 	}
+	g.rush()
 	return p
 }
 
@@ -169,7 +231,7 @@ func (g *generator) episode(long bool) {
 	if g.snapshots {
 		g.add(Step{Action: SaveSnapshot})
 	}
-	g.free = g.plan.All()
+	g.free = g.members
 	var undos [][]Step
 	for n := pick(g.Rand, 1, 1, 1, 2, 2, 3); g.free != 0 && (n > 0 || n == 0 && long && len(undos) < 2); n-- {
 		if undo := pick(g.Rand, g.faults...)(); undo != nil {
@@ -207,7 +269,7 @@ func (g *generator) take(n int) (taken history.Set) {
 
 // victims picks the machines that a fault hits: usually one, less often a majority or all.
 func (g *generator) victims() history.Set {
-	return g.take(min(g.mostDown, pick(g.Rand, 1, 1, 1, 1, g.plan.Nodes/2+1, g.plan.Nodes)))
+	return g.take(min(g.mostDown, pick(g.Rand, 1, 1, 1, 1, g.members.Len()/2+1, g.members.Len())))
 }
 
 func (g *generator) crash() []Step   { return g.down(Kill, g.victims()) }
@@ -232,6 +294,37 @@ func (g *generator) deploy() []Step {
 	return nil
 }
 
+// stopInTurn stops the nodes one after another. The last serves alone for a while, and then stops or
+// crashes, and may lose its disk.
+func (g *generator) stopInTurn() []Step {
+	all := g.free
+	for g.free.Len() > 1 {
+		g.add(Step{Action: Stop, Nodes: g.take(1), Wait: g.between(0, time.Second)})
+	}
+	g.wait(g.between(2*time.Second, 5*time.Second))
+	last := g.take(1)
+	g.add(Step{Action: pick(g.Rand, Stop, Kill), Nodes: last})
+	if g.plan.Disks && g.IntN(3) > 0 {
+		g.add(Step{Action: LoseDisk, Nodes: last})
+	}
+	return []Step{{Action: Start, Nodes: all}}
+}
+
+// fullDisk fills the disks of some nodes, which in half of the cases are then restarted.
+func (g *generator) fullDisk() []Step {
+	if !g.plan.Disks {
+		return g.restart()
+	}
+	nodes := g.victims()
+	g.add(Step{Action: FillDisk, Nodes: nodes})
+	if g.IntN(2) == 0 {
+		return []Step{{Action: FreeDisk, Nodes: nodes}}
+	}
+	g.wait(g.duration())
+	g.add(Step{Action: Stop, Nodes: nodes})
+	return []Step{{Action: Start, Nodes: nodes}}
+}
+
 func (g *generator) pause() []Step {
 	nodes := g.take(1)
 	g.add(Step{Action: Pause, Nodes: nodes})
@@ -249,8 +342,11 @@ func (g *generator) oneWay() []Step    { return g.cut(pick(g.Rand, CutOut, CutIn
 // cut disconnects a minority of the nodes from all other nodes or, less often, from just one other
 // node.
 func (g *generator) cut(how Action) []Step {
-	nodes := g.take(1 + g.IntN(g.plan.Nodes/2))
-	others := g.plan.All() &^ nodes
+	if g.members.Len() == 1 {
+		return g.pause()
+	}
+	nodes := g.take(1 + g.IntN(g.members.Len()/2))
+	others := g.members &^ nodes
 	if g.IntN(4) == 0 {
 		others = history.One(pick(g.Rand, slices.Collect(others.Each)...))
 	}
@@ -261,7 +357,7 @@ func (g *generator) cut(how Action) []Step {
 // rotateKey adds a rotation of the gossip key, unless a fault is in progress. An operator would not
 // start a rotation during a fault.
 func (g *generator) rotateKey() []Step {
-	if g.free == g.plan.All() {
+	if g.free == g.members {
 		g.add(Step{Action: RotateKey})
 	}
 	return nil
@@ -270,12 +366,12 @@ func (g *generator) rotateKey() []Step {
 // foundAgain adds steps that destroy the cluster and bootstrap it again, unless a fault is in
 // progress. The operator may overlook one machine, which boots later with its old disk.
 func (g *generator) foundAgain() []Step {
-	if g.free != g.plan.All() {
+	if g.free != g.members {
 		return nil
 	}
 	g.free = 0
-	if !g.plan.Disks || g.IntN(3) == 0 {
-		g.add(Step{Action: FoundAgain, Nodes: g.plan.All(), Choice: g.Uint64()})
+	if !g.plan.Disks || g.members != g.plan.All() || g.IntN(3) == 0 {
+		g.add(Step{Action: FoundAgain, Nodes: g.members, Choice: g.Uint64()})
 		return nil
 	}
 	late := history.One(1 + g.IntN(g.plan.Nodes-1)) // never machine 0, which bootstraps the cluster

@@ -7,9 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
 
@@ -34,6 +34,11 @@ type operator struct {
 	setup   history.Setup
 }
 
+// members returns the machines that are meant to run.
+func (o *operator) members() history.Set { return o.setup.All() &^ o.log.scaledIn() }
+
+func (o *operator) anyMember(r *rand.Rand) int { return pick(r, slices.Collect(o.members().Each)...) }
+
 type answer struct {
 	history.Span
 	status int
@@ -42,8 +47,12 @@ type answer struct {
 	err    error
 }
 
-func (o *operator) exchange(method, address, path string, header http.Header, body io.Reader) (a answer) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (o *operator) exchange(method, address, path string, header http.Header, body io.Reader) answer {
+	return o.exchangeWithin(patience, method, address, path, header, body)
+}
+
+func (o *operator) exchangeWithin(timeout time.Duration, method, address, path string, header http.Header, body io.Reader) (a answer) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+address+path, body)
 	if err != nil {
@@ -127,13 +136,14 @@ func (o *operator) awaitSettled() (why string) {
 
 func (o *operator) unsettled() string {
 	var first api.Epoch
-	for machine := range o.setup.All().Each {
+	members := o.members()
+	for machine := range members.Each {
 		var s status
 		_, err := o.call(machine, "/v1/status", nil, &s)
 		if machine == 0 {
 			first = s.Epoch
 		}
-		switch name, n := history.Name(machine), o.setup.Nodes; {
+		switch name, n := history.Name(machine), members.Len(); {
 		case err != nil:
 			return fmt.Sprintf("%s does not answer: %v", name, err)
 		case !s.Ready:
@@ -147,29 +157,6 @@ func (o *operator) unsettled() string {
 		}
 	}
 	return ""
-}
-
-// lookForAlarms records and returns the nodes whose status shows an alarm of kind "loss".
-func (o *operator) lookForAlarms(nodes history.Set) (alarmed history.Set) {
-	var words string
-	for machine := range nodes.Each {
-		var s status
-		_, _ = o.call(machine, "/v1/status", nil, &s) // a failed request counts as no alarm
-		if i := slices.IndexFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss }); i >= 0 {
-			alarmed, words = alarmed|history.One(machine), s.Alarms[i].Words
-		}
-	}
-	if alarmed != 0 {
-		o.log.event(history.LossAlarm, alarmed, fmt.Sprintf("%.150q", words))
-	}
-	return alarmed
-}
-
-func (o *operator) acceptLosses(at history.Set) {
-	machine := slices.Collect(at.Each)[0]
-	if _, err := o.call(machine, "/v1/losses/accept", map[string]bool{"all": true}, nil); err == nil {
-		o.log.event(history.LossAccepted, history.One(machine), "")
-	}
 }
 
 func (o *operator) showKey(machine int, l history.Limit, name string) {
@@ -191,6 +178,7 @@ func (o *operator) override(machine int, name string, block bool) {
 		action = api.KeyBlock
 	}
 	var change api.KeyChange
+	members := o.members()
 	span, err := o.call(machine, action.Path(), api.KeyRequest{Name: string(history.Large), Key: name}, &change)
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return
@@ -198,24 +186,10 @@ func (o *operator) override(machine int, name string, block bool) {
 	record := history.Override{Span: span, Node: machine, Key: name, Block: block, Unanswered: errors.Is(err, context.DeadlineExceeded)}
 	switch {
 	case err != nil || !change.Changed:
-	case change.Nodes == o.setup.Nodes:
-		record.Confirmed = o.setup.All()
+	case change.Nodes == members.Len() && members == o.members():
+		record.Confirmed = members
 	default: // change.Missing lists only current members, so only the contacted node is certain to have the change
 		record.Confirmed = history.One(machine)
 	}
 	o.log.add(func(h *history.History) { h.Overrides = append(h.Overrides, record) })
-}
-
-func (o *operator) readBill(machine int) {
-	var u api.Usage
-	span, err := o.call(machine, api.UsagePath, nil, &u)
-	if err != nil {
-		return
-	}
-	bill := history.Bill{Span: span, Node: machine, Complete: u.Complete}
-	bill.USD, _ = strconv.ParseFloat(u.USD, 64) // a parse error gives 0, which fails the check of the bill
-	for _, line := range u.Lines {
-		bill.Calls += int(line.Calls)
-	}
-	o.log.add(func(h *history.History) { h.Bills = append(h.Bills, bill) })
 }

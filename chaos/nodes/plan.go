@@ -19,8 +19,11 @@ type Plan struct {
 	// MonthEndsIn is the time from the start of the run to the end of the calendar month. It
 	// applies only to a [Cluster] that controls its clock.
 	MonthEndsIn time.Duration
-	// Mixed runs some nodes on a release, and uses neither prices nor bills.
+	// Mixed runs some nodes on a release, and uses only the features that all releases have.
 	Mixed bool
+	// Lasts, unless it is zero, ends the run at the first step [Settle] after that time. The
+	// clients then stop, and the operator reads everything once more.
+	Lasts time.Duration
 	Steps []Step
 }
 
@@ -31,7 +34,9 @@ type Step struct {
 	To     history.Set // for Cut and Heal
 	// Choice selects among the action's variants, such as the file to damage or the backup to use.
 	Choice uint64
-	Wait   time.Duration
+	// Rush starts a burst of requests just before the action, so that some are in progress during it.
+	Rush bool
+	Wait time.Duration
 }
 
 // Action is what a [Step] does.
@@ -43,6 +48,8 @@ const (
 	AwaitReady      Action = "wait until ready"
 	Stop            Action = "stop"
 	Kill            Action = "kill"
+	ScaleIn         Action = "scale in"  // stop the nodes, and expect the cluster to settle without them
+	ScaleOut        Action = "scale out" // start them again, with the disks that they left with
 	Pause           Action = "pause"
 	Resume          Action = "resume"
 	Cut             Action = "cut"        // both directions between Nodes and To
@@ -52,6 +59,8 @@ const (
 	DropPackets     Action = "lose packets"
 	DropNone        Action = "lose no more packets"
 	BackUp          Action = "back up the disks"
+	FillDisk        Action = "fill the disk"
+	FreeDisk        Action = "free the disk"
 	LoseDisk        Action = "lose the disk"
 	OldDisk         Action = "put back an old disk"
 	DamageDisk      Action = "damage the disk"
@@ -59,7 +68,8 @@ const (
 	RestoreSnapshot Action = "restore a snapshot"
 	RotateKey       Action = "rotate the gossip key"
 	FoundAgain      Action = "destroy the cluster, and found it again on"
-	// Settle waits until all nodes are ready together, and then reads every count and the bill.
+	// Settle waits until all nodes are ready together, and then reads the counts, the exports, the bill
+	// and the alarms.
 	Settle Action = "settle"
 )
 
@@ -75,6 +85,9 @@ func (p *Plan) String() string {
 		fmt.Fprintf(&text, "  %s", strings.TrimSpace(string(s.Action)+" "+s.Nodes.String()))
 		if s.To != 0 {
 			fmt.Fprintf(&text, " | %s", s.To)
+		}
+		if s.Rush {
+			text.WriteString(" in a burst")
 		}
 		if s.Wait > 0 {
 			fmt.Fprintf(&text, ", then %v", s.Wait)
@@ -95,7 +108,8 @@ func (p *Plan) term() time.Duration {
 }
 
 // config returns a node's configuration file, without the node's name, data directory, and gossip
-// and admin addresses. $LISTENER is a placeholder for the address of its listener.
+// and admin addresses. $LISTENER and $LIMIT_API are placeholders for the addresses of its listener
+// and its limit API.
 func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	var text strings.Builder
 	add := func(format string, args ...any) { fmt.Fprintf(&text, format+"\n", args...) }
@@ -130,7 +144,13 @@ func (p *Plan) config(keys []string, backend string, bootstrap bool) string {
 	add("  - {name: sliding, match: {path: /sliding}, per: {header: X-Key}, limit: %d/%v, window: sliding, strict: true}", history.Sliding.Amount(), history.SlidingPeriod)
 	if !p.Mixed {
 		keyLimit(history.Dollars, "$", "")
-		add("prices: {models: {%s: {input: 0, output: %d}}}", model, 1_000_000/tokensPerDollar)
+		keyLimit(history.Leased, "", "")
+		add("  - {name: %s, limit: %d/month}", history.Called, history.Called.Amount())
+		add("  - {name: %s, limit: %d/month}", history.Held, history.Held.Amount())
+		add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, concurrent: %d}", history.Slots, history.Slots.Amount())
+		add("  - {name: %s, match: {path: /%[1]s}, per: {header: X-Key}, limit: %d/3s, count_status: [401], ban: 48h}", history.Login, history.Login.Amount())
+		add("prices: {models: {%s: {input: 0, output: %d}, %s: {input: 0, output: %[2]d}}}", model, 1_000_000/tokensPerDollar, batchModel)
+		add(`limit_api: {listen: "$LIMIT_API"}`)
 	}
 	add(`budgets:
   - {name: rate, limit: %d/s, burst: 1s}
@@ -146,6 +166,7 @@ listeners:
       - {match: {path: /allowance}, budget: allowance}`, history.RatePerSecond, history.Allowance.Amount(), backend)
 	if !p.Mixed {
 		add("      - {match: {path: /dollars}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")
+		add("      - {match: {path: /v1/*}, budget: tokens, charges: [{budget: tokens, measure: llm-tokens}]}")
 	}
 	return text.String()
 }

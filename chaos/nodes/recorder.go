@@ -12,6 +12,7 @@ type recorder struct {
 	mu       sync.Mutex
 	history  history.History
 	starting history.Set // started, and not yet seen ready
+	retired  history.Set // scaled in
 }
 
 func (r *recorder) add(change func(*history.History)) {
@@ -28,6 +29,10 @@ func (r *recorder) event(kind history.EventKind, nodes history.Set, note string)
 			r.starting |= nodes
 		case history.Ready:
 			r.starting &^= nodes
+		case history.ScaledIn:
+			r.retired, r.starting = r.retired|nodes, r.starting&^nodes
+		case history.ScaledOut:
+			r.retired &^= nodes
 		default:
 		}
 	})
@@ -37,6 +42,12 @@ func (r *recorder) unready() history.Set {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.starting
+}
+
+func (r *recorder) scaledIn() history.Set {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.retired
 }
 
 func (r *recorder) result() *history.History {

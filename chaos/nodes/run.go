@@ -12,11 +12,11 @@ import (
 	"github.com/subak-io/subak/chaos/nodes/history"
 )
 
-// Cluster controls the machines on which a plan runs. Only Transport, Listener and Admin are called
-// concurrently.
+// Cluster controls the machines on which a plan runs. Only Transport and the methods that return
+// an address are called concurrently.
 type Cluster interface {
-	// Start starts a node, and returns once its ports are open. In config, $LISTENER is a
-	// placeholder for the address of the node's listener.
+	// Start starts a node, and returns once its ports are open. In config, $LISTENER and
+	// $LIMIT_API are placeholders for the node's addresses.
 	Start(machine int, config string)
 	// Reload makes a running node load a new configuration.
 	Reload(machine int, config string)
@@ -28,6 +28,9 @@ type Cluster interface {
 	Cut(from, to int, cut bool)
 	// Drop makes the network lose the given percentage of all datagrams.
 	Drop(percent int)
+	// FillDisk makes all writes to a running node's data directory fail, until it is called with
+	// false or the node ends.
+	FillDisk(machine int, full bool)
 	// DataDir returns the path of a machine's data directory. The path may change when the node is
 	// killed.
 	DataDir(machine int) string
@@ -36,6 +39,7 @@ type Cluster interface {
 	// fails with syscall.ECONNREFUSED if nothing listens on its address.
 	Transport() http.RoundTripper
 	Listener(machine int) (address string)
+	LimitAPI(machine int) (address string)
 	Admin(machine int) (address string)
 	// ServeBackend returns the URL at which the nodes reach the handler.
 	ServeBackend(h http.Handler) (url string)
@@ -51,6 +55,7 @@ type run struct {
 	operator *operator
 	backend  string
 	rand     *rand.Rand
+	began    time.Time
 
 	keys      []string            // the gossip keys in the nodes' configuration
 	backups   map[int][]diskImage // by machine, oldest first
@@ -74,7 +79,7 @@ func Run(p *Plan, c Cluster) (*history.History, error) {
 func startRun(p *Plan, c Cluster) *run {
 	log := &recorder{history: history.History{Setup: p.Setup}}
 	r := &run{
-		Plan: p, cluster: c, log: log, rand: rand.New(rand.NewPCG(p.Seed, 41)), operator: &operator{cluster: c, log: log, setup: p.Setup},
+		Plan: p, began: time.Now(), cluster: c, log: log, rand: rand.New(rand.NewPCG(p.Seed, 41)), operator: &operator{cluster: c, log: log, setup: p.Setup},
 		backend: c.ServeBackend(provider{log}), backups: map[int][]diskImage{}, probes: make([]context.CancelFunc, p.Nodes),
 	}
 	r.clients = newClients(p, r.operator)
@@ -92,8 +97,15 @@ func (r *run) end() {
 
 func (r *run) steps() error {
 	for i, s := range r.Steps {
+		if s.Rush {
+			r.clients.rush(r.rand)
+		}
 		if err := r.step(s); err != nil {
 			return fmt.Errorf("%s: %w", s.Action, err)
+		}
+		if s.Action == Settle && r.Lasts > 0 && time.Since(r.began) >= r.Lasts {
+			r.clients.stop()
+			return r.settle(1)
 		}
 		if i == 0 {
 			r.clients.start() // only after the first step, which waits for the cluster to settle
@@ -116,24 +128,32 @@ func (r *run) step(s Step) error {
 		r.stop(s.Nodes)
 	case Kill:
 		r.kill(s.Nodes)
+	case ScaleIn:
+		r.stop(s.Nodes)
+		r.log.event(history.ScaledIn, s.Nodes, "")
+	case ScaleOut:
+		r.log.event(history.ScaledOut, s.Nodes, "")
+		r.start(s.Nodes, false)
+	case FillDisk, FreeDisk:
+		r.fillDisk(s.Nodes, s.Action == FillDisk)
 	case Pause, Resume:
 		r.pause(s.Nodes, s.Action == Pause)
 	case Cut, CutOut, CutIn, Heal:
 		r.cut(s)
 	case DropPackets:
-		r.log.event(history.Separated, r.All(), "by the loss of packets")
+		r.log.event(history.Separated, r.operator.members(), "by the loss of packets")
 		r.cluster.Drop(5 + int(s.Choice%30))
 	case DropNone:
-		r.log.event(history.Rejoined, r.All(), "")
+		r.log.event(history.Rejoined, r.operator.members(), "")
 		r.cluster.Drop(0)
 	case BackUp:
 		return r.backUp()
 	case LoseDisk, OldDisk, DamageDisk:
 		return r.harmDisk(s)
 	case SaveSnapshot:
-		r.save(r.rand.IntN(r.Nodes))
+		r.save(r.anyMember())
 	case RestoreSnapshot:
-		r.restore(r.rand.IntN(r.Nodes), s.Choice)
+		r.restore(r.anyMember(), s.Choice)
 	case RotateKey:
 		r.rotateKey()
 	case FoundAgain:
@@ -143,6 +163,8 @@ func (r *run) step(s Step) error {
 	}
 	return nil
 }
+
+func (r *run) anyMember() int { return r.operator.anyMember(r.rand) }
 
 func (r *run) newKey() string {
 	key := make([]byte, 32)
@@ -194,7 +216,7 @@ func (r *run) kill(nodes history.Set) {
 func (r *run) pause(nodes history.Set, paused bool) {
 	if r.paused &^= nodes; paused {
 		r.paused |= nodes
-		r.log.event(history.Separated, nodes, "by a pause")
+		r.log.event(history.Paused, nodes, "")
 	} else {
 		r.log.event(history.Rejoined, nodes, "")
 	}
@@ -207,7 +229,7 @@ func (r *run) cut(s Step) {
 	switch note := fmt.Sprintf("(%s %s)", s.Action, s.To); {
 	case s.Action == Heal:
 		r.log.event(history.Rejoined, s.Nodes, note)
-	case s.Nodes|s.To == r.All():
+	case s.Nodes|s.To == r.operator.members():
 		r.log.event(history.Separated, s.Nodes, note)
 	default: // a partial cut has no minority side, so both ends count as separated
 		r.log.event(history.Separated, s.Nodes|s.To, note)
@@ -237,7 +259,8 @@ func (r *run) rotateKey() {
 	}
 }
 
-// foundAgain kills all nodes, and bootstraps a new cluster on the given machines, with empty disks.
+// foundAgain kills all nodes, and bootstraps a new cluster on the given machines. It empties
+// their disks, and those of the machines that were scaled in.
 // In half of the cases it also generates a new gossip key.
 func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 	r.kill(r.running)
@@ -246,7 +269,7 @@ func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 		r.keys, note = []string{r.newKey()}, "with a new gossip key"
 	}
 	r.log.event(history.FoundedAgain, nodes, note)
-	for machine := range nodes.Each {
+	for machine := range (nodes | r.log.scaledIn()).Each {
 		if err := diskImage(nil).write(r.cluster.DataDir(machine)); err != nil {
 			return err
 		}
@@ -260,7 +283,7 @@ func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 func (r *run) settle(choice uint64) error {
 	if why := r.operator.awaitSettled(); why != "" {
 		r.log.event(history.Stuck, 0, why)
-		if err := r.foundAgain(r.All(), choice); err != nil {
+		if err := r.foundAgain(r.operator.members(), choice); err != nil {
 			return err
 		}
 		if why := r.operator.awaitSettled(); why != "" {
@@ -268,20 +291,33 @@ func (r *run) settle(choice uint64) error {
 		}
 	}
 	r.log.event(history.Settled, 0, "")
+	if !r.Mixed { // a release may raise false alarms, and has no batches
+		r.operator.awaitNoFalseAlarm()
+		r.clients.pollAgain(r.rand)
+	}
 	r.readAll()
-	if alarmed := r.operator.lookForAlarms(r.All()); alarmed != 0 && choice%2 == 0 {
+	if alarmed := r.operator.lookForAlarms(r.operator.members()); alarmed != 0 && choice%2 == 0 {
 		r.operator.acceptLosses(alarmed)
 	}
 	return nil
 }
 
-// readAll reads the count of every used key, and the bill, each from a random node.
+// readAll reads the count of every used key, the exports and the bill, each from a random node.
 func (r *run) readAll() {
 	time.Sleep(time.Millisecond) // gives the readings a later timestamp than the preceding event
 	for _, k := range r.clients.usedKeys() {
-		r.operator.showKey(r.rand.IntN(r.Nodes), k.limit, k.name)
+		if k.limit.Small() {
+			r.operator.showKey(r.anyMember(), k.limit, k.name)
+		}
 	}
-	if !r.Mixed {
-		r.operator.readBill(r.rand.IntN(r.Nodes))
+	if r.Mixed {
+		return
+	}
+	r.operator.readBill(r.anyMember())
+	for _, l := range history.Invoiced() {
+		r.operator.export(r.anyMember(), l, "this", r.clients.keysOf(l))
+		if time.Now().UTC().Month() != r.began.UTC().Month() {
+			r.operator.export(r.anyMember(), l, "last", r.clients.keysOf(l))
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -60,6 +61,7 @@ type process struct {
 	terminate context.CancelFunc
 	reload    chan os.Signal
 	done      chan struct{}
+	diskFull  atomic.Bool    // the node cannot save, and says so in its exit status
 	file      *config.Config // guarded by virtual.mu
 	ports     []*port        // guarded by virtual.mu
 }
@@ -88,6 +90,7 @@ func (v *virtual) check(err error) {
 func (v *virtual) Transport() http.RoundTripper { return v.transport }
 func (v *virtual) DataDir(machine int) string   { return v.dirs[machine] }
 func (*virtual) Listener(machine int) string    { return fmt.Sprintf("127.0.0.%d:80", 1+machine) }
+func (*virtual) LimitAPI(machine int) string    { return apiAddress(machine) }
 func (*virtual) Admin(machine int) string       { return fmt.Sprintf("127.0.0.%d:81", 1+machine) }
 
 func (v *virtual) ServeBackend(h http.Handler) string {
@@ -110,6 +113,7 @@ func (v *virtual) parse(machine int, text string) *config.Config {
 	if v.plan.Disks {
 		text = strings.Replace(text, "cluster: {", fmt.Sprintf("cluster: {data_dir: %q, ", v.dirs[machine]), 1)
 	}
+	text = strings.Replace(text, "$LIMIT_API", v.LimitAPI(machine), 1)
 	text = strings.Replace(text, "$LISTENER", v.Listener(machine), 1) + fmt.Sprintf("node: {name: %s}\nadmin: {listen: %q}\n", history.Name(machine), v.Admin(machine))
 	cfg, err := config.Parse("subak.yaml", []byte(text))
 	v.check(err)
@@ -146,7 +150,7 @@ func (v *virtual) Start(machine int, text string) {
 	v.exited.Go(func() {
 		defer close(p.done)
 		defer p.kill()
-		if err := node.Run(ctx, cfg, options); err != nil && !errors.Is(err, errKilled) {
+		if err := node.Run(ctx, cfg, options); err != nil && !errors.Is(err, errKilled) && !p.diskFull.Load() {
 			v.t.Errorf("%s has failed: %v\n%s", p.pod, err, v.plan)
 		}
 	})
@@ -174,6 +178,7 @@ func (v *virtual) Stop(nodes history.Set) {
 		case <-time.After(3 * time.Minute):
 			v.t.Fatalf("%s does not stop\n%s", history.Name(machine), v.plan)
 		}
+		v.FillDisk(machine, false)
 	}
 }
 
@@ -183,6 +188,7 @@ func (v *virtual) Stop(nodes history.Set) {
 func (v *virtual) Kill(nodes history.Set) {
 	synctest.Wait() // afterwards a file is half written only if its writer is blocked
 	for machine := range nodes.Each {
+		v.FillDisk(machine, false)
 		image, err := readDisk(v.dirs[machine])
 		v.dirs[machine] += "+"
 		v.check(errors.Join(err, image.write(v.dirs[machine])))
@@ -200,6 +206,20 @@ func (v *virtual) discard(nodes history.Set) {
 				port.end(errKilled)
 			}
 		}
+	}
+}
+
+// FillDisk moves the data directory aside and puts a file in its place, so that every attempt to
+// create a file fails. A file system that is really full would need root.
+func (v *virtual) FillDisk(machine int, full bool) {
+	if v.processes[machine].diskFull.Swap(full) == full {
+		return
+	}
+	synctest.Wait()
+	if dir := v.dirs[machine]; full {
+		v.check(errors.Join(os.Rename(dir, dir+".full"), os.WriteFile(dir, nil, 0o600)))
+	} else {
+		v.check(errors.Join(os.Remove(dir), os.Rename(dir+".full", dir)))
 	}
 }
 
@@ -283,6 +303,9 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 	if d.handler.ServeHTTP(w, r); r.Body != nil {
 		_, _ = io.Copy(io.Discard, r.Body)
 		_ = r.Body.Close()
+	}
+	if !d.from.awaitAwake(r.Context()) { // the process was paused or killed while the handler ran
+		return nil, syscall.ECONNRESET
 	}
 	response := w.Result()
 	response.Request, response.ContentLength = r, int64(w.Body.Len())

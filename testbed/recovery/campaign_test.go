@@ -46,7 +46,7 @@ func runCampaign(t *testing.T, plan *nodes.Plan, release string) {
 	c := &processes{Fleet: fleet.New(t, ""), t: t, transport: &http.Transport{MaxIdleConnsPerHost: 8}, release: release, released: map[int]bool{}}
 	t.Cleanup(c.transport.CloseIdleConnections)
 	for machine := range plan.Nodes {
-		c.nodes = append(c.nodes, c.Node(history.Name(machine)))
+		c.nodes, c.limitAPIs = append(c.nodes, c.Node(history.Name(machine))), append(c.limitAPIs, c.FreeAddress())
 	}
 	pauses := c.WatchPauses()
 	h, err := nodes.Run(plan, c)
@@ -54,8 +54,8 @@ func runCampaign(t *testing.T, plan *nodes.Plan, release string) {
 	for _, p := range pauses.Seen() {
 		h.Stalls = append(h.Stalls, history.Span{Sent: p.From, Done: p.To})
 	}
-	t.Logf("%d requests, %d readings, %d overrides and %d bills; the machine caused %d pauses", len(h.Requests), len(h.Readings), len(h.Overrides), len(h.Bills), len(h.Stalls))
-	if len(h.Requests) == 0 || len(h.Readings) == 0 {
+	t.Logf("%d requests, %d readings, %d overrides, %d exports and %d bills; the machine caused %d pauses", len(h.Requests), len(h.Readings), len(h.Overrides), len(h.Exports), len(h.Bills), len(h.Stalls))
+	if len(h.Requests) == 0 || len(h.Readings) == 0 || len(h.Exports) == 0 && !plan.Mixed {
 		t.Error("the run has nothing to check")
 	}
 	for _, v := range h.Check() {
@@ -68,6 +68,7 @@ type processes struct {
 	*fleet.Fleet
 	t         *testing.T
 	nodes     []*fleet.Node
+	limitAPIs []string // addresses, by machine
 	transport *http.Transport
 	release   string       // the binary of a release, or "" to run only the current build
 	released  map[int]bool // for each machine, whether its last process ran the release
@@ -90,12 +91,12 @@ func (c *processes) Start(machine int, config string) {
 	if c.released[machine] = c.release != "" && (ran && !was || !ran && machine == 1); c.released[machine] {
 		o.Binary = c.release
 	}
-	c.Config = config
+	c.Config = strings.Replace(config, "$LIMIT_API", c.limitAPIs[machine], 1)
 	c.nodes[machine].Start(o)
 }
 
 func (c *processes) Reload(machine int, config string) {
-	c.nodes[machine].Configure(config)
+	c.nodes[machine].Configure(strings.Replace(config, "$LIMIT_API", c.limitAPIs[machine], 1))
 	c.check(c.nodes[machine].Process().Signal(syscall.SIGHUP))
 }
 
@@ -129,6 +130,9 @@ func (c *processes) Cut(int, int, bool) { c.t.Fatal("processes on loopback canno
 
 func (c *processes) Drop(int) { c.t.Fatal("loopback loses no packets") }
 
+func (c *processes) FillDisk(int, bool) { c.t.Fatal("the processes share one file system") }
+
+func (c *processes) LimitAPI(machine int) string  { return c.limitAPIs[machine] }
 func (c *processes) DataDir(machine int) string   { return c.nodes[machine].DataDir }
 func (c *processes) Transport() http.RoundTripper { return c.transport }
 func (c *processes) Listener(machine int) string  { return c.nodes[machine].Listener }

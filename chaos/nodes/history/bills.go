@@ -6,63 +6,62 @@ import "time"
 // replicated to two peers. The peers save it to their disks within a further billSave.
 const billLag, billSave = 6 * time.Second, 5 * time.Second
 
-// checkBills compares each bill with the calls that the provider has served, at $1 each.
+// checkBills compares each bill with the calls and batches that clients have made, at $1 each.
 func (c *checker) checkBills() {
-	k := durability{copies: 3, spread: billLag, save: billLag, relay: billSave}
+	var calls []charge
+	for _, charges := range c.charges(Dollars) {
+		calls = append(calls, charges...)
+	}
+	batches := c.batchCharges()
 	for _, b := range c.Bills {
-		month := monthOf(b.Sent)
-		if !b.within(month) {
+		f := figure{
+			Span: b.Span, document: "bill", node: b.Node, limit: Dollars, month: monthOf(b.Sent), found: b.USD, exact: b.Complete, missing: b.Missing,
+			kind: durability{copies: 3, spread: billLag, save: billLag, relay: billSave},
+		}
+		if !b.within(f.month) {
 			continue
 		}
-		served := 0
-		for _, at := range c.Served {
-			if _, last := (Span{at, at}).months(); !at.After(b.Done) && last == month {
-				served++
-			}
+		t := c.truthOf(f, calls)
+		if t.most = c.served(f); float64(b.Calls) > t.most {
+			f.found = float64(b.Calls)
 		}
-		var known, surviving int
-		for _, r := range c.Requests {
-			if r.Limit != Dollars || r.Outcome != Admitted || !r.within(month) || !r.Done.Add(copyLag).Before(b.Sent) {
-				continue
-			}
-			fate := c.faults.fate(k, r.Span, b.Done)
-			if fate == kept {
-				surviving++
-			}
-			if (fate == kept || !c.untraceable(r, b.Done)) && !c.faults.mayBeInOtherCluster(r, b) {
-				known++
-			}
-		}
-		c.checkBill(b, served, known, surviving)
+		c.checkFigure(f, t)
+		f.limit, f.found = Batch, b.BatchUSD
+		c.checkFigure(f, c.truthOf(f, batches))
 	}
 }
 
-func (c *checker) checkBill(b Bill, served, known, surviving int) {
-	v := Violation{At: b.Done, Limit: Dollars}
-	switch {
-	case b.Calls > served || b.USD > float64(served):
-		v.Rule = "the bill is not above the truth"
-		c.fail(v, "the bill of %s has %d calls and $%g, but the provider has served %d", Name(b.Node), b.Calls, b.USD, served)
-	case b.Complete && b.USD < float64(known) && !c.faults.mayBeNewCluster(b.Node, b.Span):
-		v.Rule = "a complete bill is whole"
-		c.fail(v, "the bill of %s says complete with %d calls and $%g, but clients have made %d", Name(b.Node), b.Calls, b.USD, known)
-	case c.faults.calm(b.Span) && b.USD < float64(surviving):
-		v.Rule = "the bill survives"
-		c.fail(v, "the bill of %s has %d calls and $%g, but %d have a copy", Name(b.Node), b.Calls, b.USD, surviving)
+// served returns the number of calls that the provider has served in the figure's month so far.
+func (c *checker) served(f figure) (n float64) {
+	for _, at := range c.Served {
+		if _, last := (Span{at, at}).months(); !at.After(f.Done) && last == f.month {
+			n++
+		}
 	}
+	return n
 }
 
-// untraceable reports whether a bill may omit the lost call r and still be marked complete. That is
-// allowed if the cluster was bootstrapped again, or if every node lost its state and no witness has
-// a record that state existed.
-func (c *checker) untraceable(r Request, now time.Time) bool {
-	for _, e := range c.faults.episodes {
-		if e.begin.After(now) || !e.end.After(r.Sent) {
+// batchCharges returns one charge for each batch that was polled. Any poll may settle the batch. A
+// poll must do so if there was no fault during it or the batch's start, and the batch's note survives.
+func (c *checker) batchCharges() (charges []charge) {
+	starts, index := map[string]Request{}, map[string]int{}
+	for _, r := range c.Requests {
+		if r.Limit == Batch {
+			starts[r.Key] = r
+		}
+		if r.Limit != Poll || r.Outcome == Refused {
 			continue
 		}
-		if d := e.until(now); d.refounded || d.emptied == c.All() && d.damaged == 0 && !c.faults.witnessKnows(d) {
-			return true
+		x, start := c.chargeOf(r), starts[r.Key].Span
+		if !c.faults.calm(r.Span) || !c.faults.calm(start) || c.faults.fate(durabilityOf(Batch), start, r.Done) != kept {
+			x.least = 0
+		}
+		switch i, polled := index[r.Key]; {
+		case !polled:
+			index[r.Key], charges = len(charges), append(charges, x)
+		case charges[i].least == 0:
+			charges[i].merge(x)
 		}
 	}
-	return false
+	return charges
 }

@@ -59,19 +59,19 @@ func (c *checker) overtaken(o Override, until time.Time) bool {
 // overrideFate returns kept if the node that decided r must have had the override o, and lostLoudly
 // if only an alarm, which no node raised, would excuse its absence.
 func (c *checker) overrideFate(o Override, r Request) fate {
-	k := durability{copies: c.Nodes, spread: 2 * time.Second}
+	k := durability{copies: everyNode, spread: 2 * time.Second}
 	if e := c.faults.during(r.Span); e != nil {
 		d := e.until(r.Done)
 		hadIt := e.replicated(k, o.Span) && !d.emptied.Has(r.Node) || o.Confirmed.Has(r.Node) && !d.ended.Has(r.Node)
-		fetched := e.replicated(k, o.Span) && d.touched.Len() == 1 && d.separated == 0 && c.Nodes > 1
-		if d.unready.Has(r.Node) || !hadIt && !fetched && (!d.orderly() || o.Confirmed != c.All() && !e.replicated(k, o.Span)) {
+		fetched := e.replicated(k, o.Span) && d.touched.Len() == 1 && d.separated == 0 && d.members.Len() > 1
+		if d.unready.Has(r.Node) || !hadIt && !fetched && (!d.orderly() || d.members&^o.Confirmed != 0 && !e.replicated(k, o.Span)) {
 			return lostSilently
 		}
 	} else if !o.Confirmed.Has(r.Node) && r.Sent.Sub(o.Done) < k.spread {
 		return lostSilently
 	}
 	result := c.faults.fate(k, o.Span, r.Done)
-	if result == lostLoudly && c.faults.saw(LossAlarm, o.Sent, monthEnd(r.Done)) {
+	if result == lostLoudly && c.reported(overridesKind, o.Span) {
 		return lostSilently
 	}
 	return result

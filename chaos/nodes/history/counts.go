@@ -24,12 +24,12 @@ const (
 	shortRetry = time.Minute
 )
 
-func (c *checker) durabilityOf(l Limit) durability {
+func durabilityOf(l Limit) durability {
 	switch l {
 	case Strict:
-		return durability{copies: c.Nodes, spread: copyLag, save: saveLag, quorum: true}
+		return durability{copies: everyNode, spread: copyLag, save: saveLag, quorum: true}
 	case Allowance:
-		return durability{copies: c.Nodes/2 + 1, spread: 2 * time.Second, quorum: true}
+		return durability{copies: aMajority, spread: 2 * time.Second, quorum: true}
 	default:
 		return durability{copies: 2, spread: copyLag, save: saveLag, moves: true}
 	}
@@ -50,12 +50,12 @@ func (c *checker) checkCounts() {
 	find := func(l Limit, key string) *counter {
 		i := slices.IndexFunc(counters, func(k *counter) bool { return k.limit == l && k.key == key })
 		if i < 0 {
-			i, counters = len(counters), append(counters, &counter{checker: c, limit: l, key: key, kind: c.durabilityOf(l)})
+			i, counters = len(counters), append(counters, &counter{checker: c, limit: l, key: key, kind: durabilityOf(l)})
 		}
 		return counters[i]
 	}
 	for _, r := range c.Requests {
-		if r.Limit != Rate && r.Limit != Sliding {
+		if r.Limit.Small() || r.Limit == Allowance || r.Limit == Leased || r.Limit == Called {
 			k := find(r.Limit, r.Key)
 			k.requests = append(k.requests, r)
 		}
@@ -139,7 +139,7 @@ func (k *counter) atLeast(answer Span, node int, requests []Request) (certain, u
 			certain++
 			unlessReported++
 		case lostLoudly:
-			if k.limit != Allowance && !k.faults.saw(LossAlarm, q.Sent, monthEnd(q.Sent)) {
+			if k.limit != Allowance && !k.reported(countsKind, q.Span) {
 				unlessReported++
 			}
 		case lostSilently:
@@ -310,7 +310,7 @@ func (k *counter) checkRefusal(r Request) {
 func (k *counter) mayAwaitOperator(t time.Time) bool {
 	return k.Mode == Refuse && slices.ContainsFunc(k.faults.episodes, func(e *episode) bool {
 		d := e.until(t)
-		return e.begin.Before(t) && 2*d.emptied.Len() >= k.Nodes-d.touched.Len()+d.emptied.Len() && d.destroyed != 0 &&
+		return e.begin.Before(t) && 2*d.emptied.Len() >= (d.members&^d.touched).Len()+d.emptied.Len() && d.destroyed != 0 &&
 			k.faults.saw(LossAlarm, e.begin, monthEnd(t)) && !k.faults.saw(LossAccepted, e.end, t.Add(-3*time.Second))
 	})
 }
@@ -323,7 +323,7 @@ func (k *counter) checkFraction(r Request, most int, said string) {
 		return
 	}
 	before := k.atMost(e.begin, nil)
-	if part := (k.limit.Amount() - before) / k.Nodes; most-before < part-1 {
+	if part := (k.limit.Amount() - before) / max(e.steps[0].members.Len(), e.until(r.Done).members.Len()); most-before < part-1 {
 		k.fail(k.violation("a minority gets its fraction", r.Done), "%s; it had %d when the faults began, so it may have %d more", said, before, part)
 	}
 }

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ func (h *History) Explain(v Violation) string {
 		add(s.Sent, "== a process stalled for %v", s.Done.Sub(s.Sent))
 	}
 	shown := func(s Span, l Limit, key string) bool {
-		return l == v.Limit && (key == v.Key || v.Key == "") && !s.Sent.After(v.At)
+		return (l == v.Limit || l == Poll && v.Limit == Batch) && (key == v.Key || v.Key == "") && !s.Sent.After(v.At)
 	}
 	for _, r := range h.Requests {
 		if shown(r.Span, r.Limit, r.Key) {
@@ -43,9 +44,26 @@ func (h *History) Explain(v Violation) string {
 			add(o.Sent, "%s: block of %s set to %t, confirmed by [%s]", Name(o.Node), o.Key, o.Block, o.Confirmed)
 		}
 	}
+	for _, hold := range h.Holds {
+		if shown(hold.Span, Held, hold.Key) {
+			add(hold.Sent, "%s; settling until %v later: %s", hold.Request, hold.Settling.Done.Sub(hold.Sent), hold.Result)
+		}
+	}
 	for _, b := range h.Bills {
-		if v.Key == "" && shown(b.Span, Dollars, "") {
-			add(b.Sent, "%s: the bill has %d calls and $%g, complete: %t", Name(b.Node), b.Calls, b.USD, b.Complete)
+		if v.Key == "" && (shown(b.Span, Dollars, "") || shown(b.Span, Batch, "")) {
+			add(b.Sent, "%s: the bill has %d calls for $%g, and batches for $%g, complete: %t%s %s", Name(b.Node), b.Calls, b.USD, b.BatchUSD, b.Complete, h.times(b.Missing...), b.Note)
+		}
+	}
+	for _, x := range h.Exports {
+		if shown(x.Span, x.Limit, x.Key) {
+			add(x.Sent, "%s: the export of %s has %g for %s, exact: %t%s %s", Name(x.Node), x.Month.Month(), x.AtLeast, x.Key, x.Exact, h.times(x.Missing...), x.Note)
+		}
+	}
+	listed := map[string]bool{}
+	for _, l := range h.Losses {
+		if text := fmt.Sprintf("the loss %s%s: %.200s", l.ID, h.times(l.Covers), l.Cause); !listed[text] {
+			listed[text] = true
+			add(l.Seen, "== %s lists %s", Name(l.Node), text)
 		}
 	}
 	add(v.At, "!! %s", &v)
@@ -57,8 +75,23 @@ func (h *History) Explain(v Violation) string {
 	return text.String()
 }
 
+// times formats spans in seconds since the start of the run.
+func (h *History) times(spans ...Span) (text string) {
+	for _, s := range spans {
+		from := "the start"
+		if since := s.Sent.Sub(h.Events[0].At); since >= 0 {
+			from = fmt.Sprintf("%.3f", since.Seconds())
+		}
+		text += fmt.Sprintf(" [from %s to %.3f]", from, s.Done.Sub(h.Events[0].At).Seconds())
+	}
+	return text
+}
+
 func (r Request) String() string {
 	text := fmt.Sprintf("%s: %s %s", Name(r.Node), r.Key, r.Outcome)
+	if r.Limit == Batch || r.Limit == Poll || r.Call != "" {
+		text += fmt.Sprintf(" (%s)", cmp.Or(r.Call, string(r.Limit)))
+	}
 	if r.Outcome == Refused {
 		text += fmt.Sprintf(" (%s, Retry-After %v)", r.Cause, r.RetryAfter)
 	}

@@ -14,6 +14,7 @@ import (
 // damage is the cumulative effect of an episode's faults on the nodes, up to the time at.
 type damage struct {
 	at      time.Time
+	members Set // the machines that are meant to run
 	running Set
 	unready Set // started, and not yet seen ready
 	leaving Set
@@ -21,8 +22,9 @@ type damage struct {
 	// to take over their state.
 	stranded Set
 
-	touched     Set // affected by any fault
-	separated   Set
+	touched     Set  // affected by any fault
+	separated   Set  // paused or cut off
+	cut         bool // a separation was not a pause
 	separations int
 	mostAway    int // the maximum number of nodes that were not serving at the same time
 	ended       Set // stopped or killed
@@ -33,13 +35,16 @@ type damage struct {
 	damaged     Set
 	old         Set // their disk was replaced by an old copy
 	oldDisk     bool
+	full        Set  // their disk was full
+	harmedDisk  bool // a disk was lost, outdated or corrupted
 	refounded   bool
+	scaled      bool
 	lastErasure time.Time // when a node last crashed or was added to destroyed
 }
 
 // orderly reports whether the only faults were graceful stops, of one node at a time.
 func (d *damage) orderly() bool {
-	return d.separated|d.crashed|d.stranded == 0 && d.mostAway <= 1
+	return d.separated|d.crashed|d.stranded|d.full == 0 && d.mostAway <= 1
 }
 
 func (d *damage) apply(e Event, s Setup) {
@@ -49,16 +54,22 @@ func (d *damage) apply(e Event, s Setup) {
 		d.running, d.unready = d.running|e.Nodes, d.unready|e.Nodes
 	case Ready:
 		d.unready &^= e.Nodes
-	case Separated:
-		d.touched, d.separated = d.touched|e.Nodes, d.separated|e.Nodes
+	case Separated, Paused:
+		d.touched, d.separated, d.cut = d.touched|e.Nodes, d.separated|e.Nodes, d.cut || e.Kind == Separated
 		d.separations++
+	case ScaledIn:
+		d.members, d.scaled = d.members&^e.Nodes, true
+	case ScaledOut:
+		d.members, d.scaled = d.members|e.Nodes, true
+	case DiskFull:
+		d.touched, d.full = d.touched|e.Nodes, d.full|e.Nodes
 	case Stopping:
 		d.touched, d.leaving = d.touched|e.Nodes, d.leaving|e.Nodes
 	case Stopped, Killed:
 		d.end(e, s)
 	case DiskLost, DiskOld, DiskDamaged:
 		d.empty(e.Nodes, e.At)
-		d.oldDisk = d.oldDisk || e.Kind == DiskOld
+		d.harmedDisk, d.oldDisk = true, d.oldDisk || e.Kind == DiskOld
 		d.damaged, d.old = d.damaged&^e.Nodes, d.old&^e.Nodes
 		switch e.Kind {
 		case DiskDamaged:
@@ -67,10 +78,10 @@ func (d *damage) apply(e Event, s Setup) {
 			d.old |= e.Nodes
 		}
 	case FoundedAgain:
-		d.refounded, d.destroyed, d.lastErasure = true, s.All(), e.At
+		d.refounded, d.destroyed, d.lastErasure = true, d.members, e.At
 	default:
 	}
-	d.mostAway = max(d.mostAway, s.Nodes-d.serving().Len())
+	d.mostAway = max(d.mostAway, (d.members &^ d.serving()).Len())
 }
 
 func (d *damage) serving() Set { return d.running &^ d.unready &^ d.leaving }
@@ -82,6 +93,9 @@ func (d *damage) end(e Event, s Setup) {
 		d.crashed, d.lastErasure = d.crashed|e.Nodes, e.At
 	} else if d.left |= e.Nodes; d.separated != 0 || d.serving() == 0 {
 		d.stranded |= e.Nodes
+	}
+	if unsaved := e.Nodes & d.full & d.stranded; unsaved != 0 { // neither a peer nor the disk got the last state, as in a crash
+		d.crashed, d.lastErasure = d.crashed|unsaved, e.At
 	}
 	if !s.Disks {
 		d.empty(e.Nodes, e.At)
@@ -118,14 +132,14 @@ type faults struct {
 func newFaults(h *History) *faults {
 	f := &faults{History: h}
 	var open *episode
-	var d damage
+	d := damage{members: h.All()}
 	var calmSince time.Time
 	for _, e := range h.Events {
 		switch e.Kind {
-		case Noted, LossAlarm, LossAccepted, SnapshotFailed:
+		case Noted, LossAlarm, LossAccepted, SnapshotFailed, ExportFailed:
 		case Settled:
 			if open != nil {
-				open.end, open, calmSince, d = e.At, nil, e.At, damage{running: h.All()}
+				open.end, open, calmSince, d = e.At, nil, e.At, damage{members: d.members, running: d.members}
 			}
 		default:
 			if open == nil {
@@ -166,7 +180,7 @@ func (f *faults) saw(kind EventKind, from, to time.Time) bool {
 // durability describes the documented replication and persistence of one kind of fact (replicated
 // state, such as a count or a block).
 type durability struct {
-	copies int           // number of copies while there is no fault
+	copies int           // number of copies while there is no fault, or everyNode or aMajority
 	spread time.Duration // time until a new fact has all its copies
 	save   time.Duration // time until a new fact is saved to disk
 	// relay is the time, in addition to save, until the fact is on the disks of nodes other than
@@ -180,6 +194,23 @@ type durability struct {
 	moves bool
 	// volatile is true if the fact is never written to disk.
 	volatile bool
+}
+
+// Values of durability.copies that depend on the size of the cluster.
+const (
+	everyNode = -1
+	aMajority = -2
+)
+
+// among returns the number of copies in a cluster of the given members.
+func (k durability) among(members Set) int {
+	switch k.copies {
+	case everyNode:
+		return members.Len()
+	case aMajority:
+		return members.Len()/2 + 1
+	}
+	return min(k.copies, members.Len())
 }
 
 // fate classifies whether the faults may have destroyed a fact (replicated state, such as a count).
@@ -244,14 +275,14 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	if d.destroyed != 0 {
 		k.save += k.relay
 	}
-	saved := k.save == 0 || replicated && made.Done.Add(k.save).Before(e.begin) && e.calmSince.Add(k.save).Before(e.begin)
+	saved := k.save == 0 && (d.full == 0 || replicated) || replicated && made.Done.Add(k.save).Before(e.begin) && e.calmSince.Add(k.save).Before(e.begin)
 	if !saved || k.moves && d.left != 0 { // a crashed node may have received its copy too recently to save it
 		erased |= d.crashed
 	}
 	if erased == 0 {
 		return kept
 	}
-	if erased |= d.emptied; k.moves {
+	if erased |= d.emptied | d.full&d.ended; k.moves {
 		erased |= d.left
 	}
 	if erased.Len() < f.copies(k, d, replicated) {
@@ -264,11 +295,30 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	if !saved && k.moves && d.crashed&^destroyed != 0 {
 		return lostSilently // a copy may have been at a node that kept its disk, but crashed before its next save
 	}
-	detectable := d.ended != f.All() || f.witnessKnows(d) || destroyed&^d.damaged == 0
-	if replicated && destroyed.Len() >= min(k.copies, f.Nodes) && detectable && !d.refounded {
+	if e.onlyCopyDestroyed(d, made) {
+		return lostLoudly
+	}
+	detectable := d.ended != d.members || f.witnessKnows(d) || destroyed&^d.damaged == 0
+	if replicated && destroyed.Len() >= k.among(d.members) && detectable && !d.refounded {
 		return lostLoudly
 	}
 	return lostSilently
+}
+
+// announceLag is the time within which a node announces that it holds state.
+const announceLag = 2 * time.Second
+
+// onlyCopyDestroyed reports whether a fact was written at the last running node, after all others
+// had stopped gracefully, and that node then lost its state. A disk of the others must have survived,
+// to show that the last node held the state.
+func (e *episode) onlyCopyDestroyed(d *damage, made Span) bool {
+	if made.Sent.Before(e.begin) || d.refounded || d.full != 0 || !made.Done.Add(announceLag).Before(d.lastErasure) {
+		return false
+	}
+	then := e.until(made.Sent)
+	last := then.running
+	return last.Len() == 1 && then.ended&last == 0 && d.separated == 0 && d.crashed&^last == 0 &&
+		d.destroyed&^d.damaged&^d.old&last != 0 && then.left&^d.emptied != 0
 }
 
 // removeAfter is the value of membership.remove_after in the plans with "nodes: auto".
@@ -279,7 +329,7 @@ const removeAfter = 3 * time.Second
 // removed nodes, so until those return, the effect is that of a crash of all nodes.
 func (f *faults) allMembersMayHaveCrashed(e *episode, d *damage) bool {
 	removable := d.lastErasure.Add(-removeAfter)
-	return f.Auto && 2*d.ended.Len() > f.Nodes && removable.After(e.begin) && d.ended|e.until(removable).separated == f.All()
+	return f.Auto && 2*d.ended.Len() > d.members.Len() && removable.After(e.begin) && d.ended|e.until(removable).separated == d.members
 }
 
 // mayBeNewCluster reports whether a node may have regrouped without any state, and without reaching
@@ -290,18 +340,18 @@ func (f *faults) mayBeNewCluster(node int, s Span) bool {
 		return false
 	}
 	d := e.until(s.Done)
-	return d.emptied.Has(node) && !d.orderly() && (d.separated.Has(node) || d.ended|d.separated == f.All())
+	return d.emptied.Has(node) && !d.orderly() && (d.separated.Has(node) || d.ended|d.separated == d.members)
 }
 
 // mayBeInOtherCluster reports whether the node that served r may have formed its own cluster after
-// it had left the roster, unknown to a node that was down or cut off and now computes the bill b.
-func (f *faults) mayBeInOtherCluster(r Request, b Bill) bool {
+// it had left the roster, unknown to a node that was down or cut off and now computes the figure b.
+func (f *faults) mayBeInOtherCluster(r charge, b figure) bool {
 	e := f.during(b.Span)
-	if e == nil || f.Mode != Regroup || !f.Auto || r.Node == b.Node || r.Sent.Before(e.begin) {
+	if e == nil || f.Mode != Regroup || !f.Auto || r.node == b.node || r.Sent.Before(e.begin) {
 		return false
 	}
 	d := e.until(r.Done)
-	return d.left.Has(r.Node) && !d.orderly() && (d.separated.Has(r.Node) || (d.ended | d.separated).Has(b.Node))
+	return d.left.Has(r.node) && !d.orderly() && (d.separated.Has(r.node) || (d.ended | d.separated).Has(b.node))
 }
 
 // witnessLag is the documented time within which the witness records that a cluster has begun to
@@ -312,8 +362,7 @@ const witnessLag = 2 * time.Second
 // the last node lost its state.
 func (f *faults) witnessKnows(d *damage) bool {
 	return f.Mode == Witness && slices.ContainsFunc(f.Requests, func(r Request) bool {
-		saved := r.Limit == Plain || r.Limit == Large || r.Limit == Strict || r.Limit == Dollars
-		return saved && r.Outcome == Admitted && r.Done.Add(witnessLag).Before(d.lastErasure)
+		return slices.Contains(Invoiced(), r.Limit) && r.Outcome == Admitted && r.Done.Add(witnessLag).Before(d.lastErasure)
 	})
 }
 
@@ -321,28 +370,34 @@ func (f *faults) witnessKnows(d *damage) bool {
 func (f *faults) copies(k durability, d *damage, replicated bool) int {
 	switch {
 	case replicated:
-		return min(k.copies, f.Nodes)
+		return k.among(d.members)
 	case !k.quorum:
 		return 1
 	case f.Auto || f.Mode != Refuse: // the membership may have shrunk to the nodes that no fault affected
-		return (f.Nodes-d.touched.Len())/2 + 1
+		return (d.members&^d.touched).Len()/2 + 1
 	}
-	return f.Nodes/2 + 1
+	return d.members.Len()/2 + 1
 }
+
+// requestMax is the longest that the operator waits for a response.
+const requestMax = 4 * time.Second
 
 // checkService checks that the cluster settles after the faults end. The exception is
 // "without_majority: refuse" after at least half of the nodes have lost their state: the cluster
-// may then need an operator. It also checks that snapshots fail only during faults.
+// may then need an operator. It also checks that snapshots and exports fail only during faults.
 func (c *checker) checkService() {
 	for _, e := range c.Events {
 		if e.Kind == SnapshotFailed && c.faults.calm(Span{e.At, e.At}) {
 			c.fail(Violation{Rule: "snapshots work", At: e.At}, "all nodes are well, but %s", e.Note)
 		}
+		if e.Kind == ExportFailed && c.faults.calm(Span{e.At.Add(-requestMax), e.At}) {
+			c.fail(Violation{Rule: "exports work", At: e.At}, "all nodes are well, but an export ends with %s", e.Note)
+		}
 		if e.Kind != Stuck {
 			continue
 		}
 		d := c.faults.during(Span{e.At, e.At}).until(e.At)
-		members := c.Nodes
+		members := d.members.Len()
 		if c.Auto {
 			members -= (d.touched &^ d.emptied).Len() // these nodes may have been removed from the membership before the loss
 		}

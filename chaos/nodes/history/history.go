@@ -29,7 +29,7 @@ const (
 
 // Setup is the part of a cluster's configuration that the guarantees depend on.
 type Setup struct {
-	Nodes int
+	Nodes int  // the number of machines; scaling may take some of them out of the cluster
 	Auto  bool // "nodes: auto" instead of a fixed list
 	Mode  Mode
 	Disks bool
@@ -82,21 +82,55 @@ const (
 	Strict    Limit = "strict"    // a strict monthly key limit
 	Sliding   Limit = "sliding"   // a strict sliding window of SlidingPeriod
 	Dollars   Limit = "dollars"   // a monthly key limit in dollars; each call costs $1, far above its estimate
+	Leased    Limit = "leased"    // a monthly key limit so large that the key's owner leases tokens to other nodes
+	Called    Limit = "called"    // a large monthly limit at the limit API, whose clients retry at another node
+	Held      Limit = "held"      // the same, but each call takes a [Hold]
+	Slots     Limit = "slots"     // a limit on concurrent requests, each of which takes SlotTime at the backend
+	Login     Limit = "login"     // a limit on failed logins, with a ban that outlasts the run
+	Batch     Limit = "batch"     // no limit: the request starts a batch, whose ID is the key
+	Poll      Limit = "poll"      // no limit: the request fetches a finished batch, which costs $1
 )
+
+// Invoiced returns the limits whose monthly usage the operator exports.
+func Invoiced() []Limit { return []Limit{Plain, Large, Strict, Dollars, Leased, Called, Held} }
 
 // RatePerSecond is the limit of the budget Rate.
 const RatePerSecond = 6
 
 // Amount returns how much a key, or the allowance, may use per month (per SlidingPeriod for
-// Sliding). No amount exceeds 500. For such small limits, the documentation guarantees that no node
-// holds spare tokens, and that counts are exact.
+// Sliding, at a time for Slots, and before a ban for Login).
 func (l Limit) Amount() int {
-	return map[Limit]int{Allowance: 80, Plain: 18, Large: 480, Strict: 10, Sliding: 4, Dollars: 6}[l]
+	switch l {
+	case Allowance:
+		return 80
+	case Plain:
+		return 18
+	case Large:
+		return 480
+	case Strict:
+		return 10
+	case Sliding:
+		return 4
+	case Dollars:
+		return 6
+	case Slots, Login:
+		return 2
+	default:
+		return 1_000_000
+	}
 }
+
+// Small reports whether the limit is a monthly key limit of at most 500. For those, the
+// documentation guarantees that no node holds spare tokens, so "subak key show" is exact.
+func (l Limit) Small() bool { return l == Plain || l == Large || l == Strict || l == Dollars }
 
 // Span is the interval from sending a request to its response or failure. If the operation took
 // effect, it did so in this interval.
 type Span struct{ Sent, Done time.Time }
+
+func (s Span) overlaps(other Span) bool {
+	return !s.Sent.After(other.Done) && !other.Sent.After(s.Done)
+}
 
 // Outcome is the result of a request, as the client observed it.
 type Outcome string
@@ -117,6 +151,24 @@ type Request struct {
 	Outcome    Outcome
 	Cause      string // set only for a refusal
 	RetryAfter time.Duration
+	// Call is the same for all attempts of one call that a client retries, and otherwise empty.
+	Call string
+}
+
+// The costs of a call under the limit [Held].
+const (
+	HoldEstimate = 10
+	HoldCost     = 1
+)
+
+// Hold is a call under the limit [Held] that was charged HoldEstimate, and the client's attempts to
+// settle it at HoldCost before it expires.
+type Hold struct {
+	Request
+	Settling Span
+	// Result is Admitted if a node settled the hold, Refused if the hold had ended without the
+	// client's doing, and Unknown if an attempt without a response may have settled it.
+	Result Outcome
 }
 
 // Reading is a key's usage, as reported by "subak key show".
@@ -147,8 +199,36 @@ type Bill struct {
 	Span
 	Node     int
 	Complete bool
-	Calls    int
-	USD      float64
+	Missing  []Span // the times whose calls an incomplete bill may lack
+	// Calls and USD cover the requests under the limit [Dollars], and BatchUSD the batches.
+	Calls         int
+	USD, BatchUSD float64
+	Note          string
+}
+
+// Export is one key's usage in a month, as reported by "subak key usage".
+type Export struct {
+	Span
+	Node    int
+	Limit   Limit
+	Key     string
+	Month   time.Time // the start of the month
+	AtLeast float64   // in requests or dollars
+	Exact   bool
+	Missing []Span // the times whose usage an inexact export may lack
+	Note    string
+}
+
+// Loss is an entry of "subak loss list" at one node.
+type Loss struct {
+	Seen     time.Time
+	Node     int
+	ID, Kind string
+	Covers   Span // the time whose records may be missing; Sent is zero if the start is unknown
+	Cause    string
+	// Lasting is true if the loss still raised the alarm when the cluster had settled, and the
+	// operator had waited for it to close.
+	Lasting bool
 }
 
 // Event is a fault or action applied to the cluster, or an observation by its operator.
@@ -168,8 +248,12 @@ const (
 	Stopping     EventKind = "got SIGTERM"
 	Stopped      EventKind = "stopped"
 	Killed       EventKind = "killed"
-	Separated    EventKind = "separated" // paused, or cut off from the other nodes in one or both directions
-	Rejoined     EventKind = "rejoined"
+	Paused       EventKind = "paused"
+	Separated    EventKind = "separated"  // cut off from the other nodes in one or both directions
+	Rejoined     EventKind = "rejoined"   // ends a pause or a separation
+	ScaledIn     EventKind = "scaled in"  // the stopped nodes are no longer expected to return
+	ScaledOut    EventKind = "scaled out" // the nodes are about to start and join
+	DiskFull     EventKind = "disk full"  // until the episode ends or the node stops
 	DiskLost     EventKind = "disk lost"
 	DiskOld      EventKind = "disk replaced by an old copy"
 	DiskDamaged  EventKind = "disk damaged"
@@ -184,6 +268,7 @@ const (
 	Stuck          EventKind = "stuck"      // all faults have ended, but the cluster did not settle in time
 	LossAlarm      EventKind = "alarm loss" // in the status of these nodes
 	SnapshotFailed EventKind = "snapshot failed"
+	ExportFailed   EventKind = "export failed"
 	LossAccepted   EventKind = "loss accepted" // by the operator
 )
 
@@ -198,7 +283,10 @@ type History struct {
 	Requests  []Request
 	Readings  []Reading
 	Overrides []Override
+	Holds     []Hold
 	Bills     []Bill
+	Exports   []Export
+	Losses    []Loss
 	Restores  []Restore
 	// Served holds the time of each call that the model provider served.
 	Served []time.Time
@@ -226,7 +314,12 @@ func (h *History) Check() []Violation {
 	c.checkCounts()
 	c.checkSliding()
 	c.checkBlocks()
+	c.checkSlots()
+	c.checkHolds()
+	c.checkBans()
 	c.checkBills()
+	c.checkExports()
+	c.checkAlarms()
 	return c.found
 }
 

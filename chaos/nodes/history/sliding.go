@@ -9,7 +9,7 @@ const SlidingPeriod = 20 * time.Second
 // SlidingPeriod. Such counts are never written to disk, so a node loses its copy whenever it stops
 // or crashes.
 func (c *checker) checkSliding() {
-	k := &counter{checker: c, limit: Sliding, kind: durability{copies: c.Nodes, spread: copyLag, quorum: true, volatile: true}}
+	k := &counter{checker: c, limit: Sliding, kind: durability{copies: everyNode, spread: copyLag, quorum: true, volatile: true}}
 	for _, r := range c.Requests {
 		if r.Limit != Sliding || r.Outcome != Admitted {
 			continue

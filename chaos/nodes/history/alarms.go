@@ -1,0 +1,88 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The kinds of loss, as "subak loss list" names them.
+const (
+	countsKind    = "key-counts"
+	overridesKind = "overrides"
+	secretsKind   = "secrets"
+	billKind      = "bill"
+	usageKind     = "usage"
+)
+
+// detectLag is the time within which nodes report a loss: the 10 s after which a holder counts as
+// absent, and a margin.
+const detectLag = 15 * time.Second
+
+// reported reports whether a node has raised the alarm for a loss of the given kind that covers the
+// time at which a fact was written. Without its hash secret, no count or override can be found.
+func (c *checker) reported(kind string, made Span) bool {
+	return c.faults.saw(LossAlarm, made.Sent, made.Sent.AddDate(1, 0, 0)) && slices.ContainsFunc(c.Losses, func(l Loss) bool {
+		return (l.Kind == kind || l.Kind == secretsKind) && l.Covers.overlaps(made)
+	})
+}
+
+// checkAlarms checks that no loss stays open if a copy of everything has survived.
+func (c *checker) checkAlarms() {
+	for _, l := range c.Losses {
+		if l.Lasting && !c.explainsLoss(l) {
+			v := Violation{Rule: fmt.Sprintf("no false alarm (%s)", l.Kind), At: l.Seen}
+			c.fail(v, "a copy of everything has survived, but %s keeps the loss %s open: %.200s", Name(l.Node), l.ID, l.Cause)
+		}
+	}
+}
+
+// Explains reports whether the faults may have destroyed the last copy of state of the loss's kind.
+func (h *History) Explains(l Loss) bool {
+	return (&checker{History: h, faults: newFaults(h)}).explainsLoss(l)
+}
+
+// explainsLoss looks for an episode that may have destroyed state of the loss's kind. The loss must
+// have appeared after that episode and before the next, or be dated to it. Restoring a snapshot may
+// also report what an earlier episode has destroyed.
+func (c *checker) explainsLoss(l Loss) bool {
+	appeared := l.Seen
+	if i := slices.IndexFunc(c.Losses, func(other Loss) bool { return other.ID == l.ID }); i >= 0 {
+		appeared = c.Losses[i].Seen
+	}
+	for i, e := range c.faults.episodes {
+		if e.begin.After(l.Seen) || !c.mayHaveLost(e.until(l.Seen), l.Kind) {
+			continue
+		}
+		next := c.faults.episodes[i+1:]
+		if !appeared.Before(e.begin) && (len(next) == 0 || appeared.Before(next[0].begin)) ||
+			(Span{e.begin, e.end.Add(detectLag)}).overlaps(Span{l.Covers.Done, l.Covers.Done}) ||
+			slices.ContainsFunc(c.Restores, func(r Restore) bool { return r.Restored.overlaps(Span{e.begin, appeared}) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayHaveLost reports whether an episode may have destroyed every copy of some state of a kind that
+// had been stored or replicated. What only a crashed node had in its memory does not count.
+func (c *checker) mayHaveLost(d *damage, kind string) bool {
+	switch gone := d.crashed | d.destroyed; {
+	case d.refounded, kind == countsKind && c.mayHaveRegrouped(d):
+		return true
+	case gone == 0:
+		return false
+	case gone&(d.separated|d.full) != 0: // the node may have held state that it could not copy or save
+		return d.destroyed|d.full != 0 || d.touched.Len() > 1 || d.members.Len() == 1
+	case kind == countsKind, kind == billKind, kind == usageKind:
+		return d.touched.Len() >= min(2, d.members.Len())
+	}
+	// All other kinds are saved at once, at every node that can be reached.
+	return d.destroyed|d.full != 0 && d.touched == d.members
+}
+
+// mayHaveRegrouped reports whether some nodes may have continued without a majority. Strict limits
+// may then have been exceeded, which the nodes report as a loss of counts.
+func (c *checker) mayHaveRegrouped(d *damage) bool {
+	return d.touched != 0 && (c.Mode == Regroup && d.separated != 0 || c.Mode != Refuse && 2*d.mostAway >= d.members.Len() && !d.scaled)
+}
