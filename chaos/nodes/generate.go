@@ -41,6 +41,8 @@ func Generate(seed uint64) *Plan {
 	}
 	if g.IntN(12) == 0 {
 		p.MonthEndsIn = g.between(15*time.Second, 45*time.Second)
+	} else if p.Nodes > 1 && seed%skewEvery == skewEvery-1 { // at the end of a month, a skew would put a request into either month
+		p.Skew = []time.Duration{-15 * time.Minute, 15 * time.Minute, -26 * time.Hour}[seed/skewEvery%3]
 	}
 	g.mostDown, g.members, g.faults = p.Nodes, p.All(), g.kinds()
 	if p.Disks {
@@ -123,6 +125,9 @@ func (g *generator) single(fault func() []Step) {
 	g.add(undo...)
 	g.settle()
 }
+
+// One plan in skewEvery has a node with a wrong clock.
+const skewEvery = 7
 
 // A plan for three nodes uses votersInTurn if its seed is a multiple of votersEvery.
 const votersEvery = 40

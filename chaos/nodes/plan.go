@@ -79,8 +79,8 @@ func (p *Plan) String() string {
 	if p.Auto {
 		roster = "auto"
 	}
-	fmt.Fprintf(&text, "seed %d: %d nodes, %s, without_majority: %s, disks: %t, seeds by name: %t, the month ends in %v\n",
-		p.Seed, p.Nodes, roster, p.Mode, p.Disks, p.SeedsByName, p.MonthEndsIn)
+	fmt.Fprintf(&text, "seed %d: %d nodes, %s, without_majority: %s, disks: %t, seeds by name: %t, the month ends in %v, skew: %v\n",
+		p.Seed, p.Nodes, roster, p.Mode, p.Disks, p.SeedsByName, p.MonthEndsIn, p.Skew)
 	for _, s := range p.Steps {
 		fmt.Fprintf(&text, "  %s", strings.TrimSpace(string(s.Action)+" "+s.Nodes.String()))
 		if s.To != 0 {

@@ -30,9 +30,7 @@ func (o *operator) readLosses(nodes history.Set) (alarmed history.Set, open []hi
 		if _, err := o.call(machine, api.LossesPath, nil, &list); err != nil || len(list.Losses) == 0 {
 			continue // a failed request counts as no alarm
 		}
-		var s status
-		_, _ = o.call(machine, "/v1/status", nil, &s)
-		if slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss }) {
+		if o.raises(machine, api.AlarmLoss) {
 			alarmed |= history.One(machine)
 		}
 		for _, l := range list.Losses {
@@ -64,6 +62,27 @@ func (o *operator) awaitNoFalseAlarm() {
 		}
 		return
 	}
+}
+
+// expectClockAlarm records it if a member's clock is wrong, and no node raises the alarm within closeMax.
+func (o *operator) expectClockAlarm() {
+	if o.setup.Skew == 0 || !o.members().Has(history.SkewedMachine) {
+		return
+	}
+	for deadline := time.Now().Add(closeMax); time.Now().Before(deadline); time.Sleep(closeMax / 5) {
+		for machine := range o.members().Each {
+			if o.raises(machine, api.AlarmClock) {
+				return
+			}
+		}
+	}
+	o.log.event(history.NoClockAlarm, 0, "")
+}
+
+func (o *operator) raises(machine int, kind api.AlarmKind) bool {
+	var s status
+	_, _ = o.call(machine, "/v1/status", nil, &s) // a failed request counts as no alarm
+	return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == kind })
 }
 
 func (o *operator) acceptLosses(at history.Set) {

@@ -293,6 +293,7 @@ func (r *run) settle(choice uint64) error {
 	r.log.event(history.Settled, 0, "")
 	if !r.Mixed { // a release may raise false alarms, and has no batches
 		r.operator.awaitNoFalseAlarm()
+		r.operator.expectClockAlarm()
 		r.clients.pollAgain(r.rand)
 	}
 	r.readAll()

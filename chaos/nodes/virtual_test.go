@@ -141,6 +141,7 @@ func (v *virtual) Start(machine int, text string) {
 		},
 		Host: node.Host{
 			Clock: clock.NewVirtual(time.Duration(1+machine)*time.Hour + time.Since(v.began)), Gossip: p.endpoint, Lookup: v.lookup,
+			Wall: v.wallClock(machine), Awake: func() { p.awaitAwake(context.Background()) },
 			Listen:   func(address string) (net.Listener, error) { return v.listen(p, address), nil },
 			Backends: direct{p.endpoint, v.backend}, Witness: witness.OpenVia(direct{p.endpoint, v.kube}, cfg.Cluster.Name, p.pod, v.root),
 		},
@@ -158,6 +159,14 @@ func (v *virtual) Start(machine int, text string) {
 	case <-started:
 	case <-p.done:
 	}
+}
+
+// wallClock returns the clock by which a machine's key limits tell the month.
+func (v *virtual) wallClock(machine int) func() time.Time {
+	if machine != history.SkewedMachine {
+		return time.Now
+	}
+	return func() time.Time { return time.Now().Add(v.plan.Skew) }
 }
 
 func (v *virtual) Reload(machine int, text string) {

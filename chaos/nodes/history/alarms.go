@@ -27,8 +27,14 @@ func (c *checker) reported(kind string, made Span) bool {
 	})
 }
 
-// checkAlarms checks that no loss stays open if a copy of everything has survived.
+// checkAlarms checks that no loss stays open if a copy of everything has survived, and that a wrong
+// clock raises an alarm.
 func (c *checker) checkAlarms() {
+	for _, e := range c.Events {
+		if e.Kind == NoClockAlarm {
+			c.fail(Violation{Rule: "a wrong clock is reported", At: e.At}, "the clock of %s is %v ahead, but %s", Name(SkewedMachine), c.Skew, e.Kind)
+		}
+	}
 	for _, l := range c.Losses {
 		if l.Lasting && !c.explainsLoss(l) {
 			v := Violation{Rule: fmt.Sprintf("no false alarm (%s)", l.Kind), At: l.Seen}

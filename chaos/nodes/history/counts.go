@@ -290,7 +290,7 @@ func (k *counter) checkRefusal(r Request) {
 	}
 	said := fmt.Sprintf("%s refused %q (%s, Retry-After %v), which has used at most %d of %d", Name(r.Node), k.key, r.Cause, r.RetryAfter, most, amount)
 	switch {
-	case r.RetryAfter > monthEnd(r.Sent).Sub(r.Sent)+shortRetry && most < 2*amount:
+	case r.RetryAfter > monthEnd(r.Sent).Sub(r.Sent)+shortRetry+k.Skew.Abs() && most < 2*amount:
 		k.fail(k.violation("Retry-After is honest", r.Done), "%s, for longer than the month", said)
 	case most >= amount:
 	case r.RetryAfter > shortRetry:

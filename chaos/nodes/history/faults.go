@@ -136,7 +136,7 @@ func newFaults(h *History) *faults {
 	var calmSince time.Time
 	for _, e := range h.Events {
 		switch e.Kind {
-		case Noted, LossAlarm, LossAccepted, SnapshotFailed, ExportFailed:
+		case Noted, LossAlarm, LossAccepted, SnapshotFailed, ExportFailed, NoClockAlarm:
 		case Settled:
 			if open != nil {
 				open.end, open, calmSince, d = e.At, nil, e.At, damage{members: d.members, running: d.members}

@@ -33,7 +33,12 @@ type Setup struct {
 	Auto  bool // "nodes: auto" instead of a fixed list
 	Mode  Mode
 	Disks bool
+	// Skew is how far the wall clock of SkewedMachine is ahead, throughout the run.
+	Skew time.Duration
 }
+
+// SkewedMachine is the machine whose clock may be wrong.
+const SkewedMachine = 1
 
 // All returns the set of all machines.
 func (s Setup) All() Set { return 1<<s.Nodes - 1 }
@@ -268,6 +273,7 @@ const (
 	Stuck          EventKind = "stuck"      // all faults have ended, but the cluster did not settle in time
 	LossAlarm      EventKind = "alarm loss" // in the status of these nodes
 	SnapshotFailed EventKind = "snapshot failed"
+	NoClockAlarm   EventKind = "no node raises the alarm clock"
 	ExportFailed   EventKind = "export failed"
 	LossAccepted   EventKind = "loss accepted" // by the operator
 )
