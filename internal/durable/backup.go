@@ -98,7 +98,12 @@ func (d *Driver) save(ctx context.Context, kind int, final bool) error {
 	} else {
 		defer signal(d.saveTurns[kind])
 	}
-	return d.kinds[kind].Save(final)
+	began := time.Now()
+	err := d.kinds[kind].Save(final)
+	if err == nil && !d.kinds[kind].Progress().SaveFails {
+		d.update(func(t *tracker) { t.kinds[kind].savedAt = began })
+	}
+	return err
 }
 
 // Items implements [Countable] for the log of gaps.

@@ -43,9 +43,11 @@
 //	kind.go      the Kind interface, and the names of the kinds
 //	driver.go    the stages and their deadlines
 //	tracker.go   the driver's decisions, without I/O
-//	holders.go   how lost copies are detected, with examples
+//	holders.go   how lost copies are detected, with examples; verdict.go turns them into gaps
+//	vouch.go     how a node with outdated lists relies on its peers
+//	crashes.go   gaps for the last moments of a process
 //	manifest.go  the file that records which state should exist
-//	exchange.go  reports between nodes
+//	report.go    reports between nodes; exchange.go sends and receives them
 //	gap.go       Gap; gaplog.go merges gaps, and losses.go has the driver's methods for them
 //	backup.go    support for snapshots
 package durable

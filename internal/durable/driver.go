@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/clock"
@@ -29,7 +30,15 @@ const (
 	savePauseFactor = 100
 	SaveEveryMax    = 5 * time.Minute
 
+	// Facts that have moved here from another node are saved early, after a shorter pause.
+	earlySavePauseFactor = 10
+
 	stepEvery = 500 * time.Millisecond
+	// quickStep replaces stepEvery for discoveryTime after the start and after each stage of the
+	// shutdown, when the peers need to know of changes at once.
+	quickStep = 100 * time.Millisecond
+	// doubtMax is how long [Driver.Missing] waits for overdue reports.
+	doubtMax = 4 * time.Second
 )
 
 // ErrNobodyStays is the result of a handover when all other nodes are down, or are leaving too.
@@ -57,20 +66,27 @@ type Config struct {
 }
 
 // Driver loads, saves and hands over all kinds of durable state at one node. Call Load, Start, Run,
-// Leave, HandOver and Close, in that order. The other methods are safe for concurrent use at any
-// time.
+// Leave, StopAdmitting, HandOver and Close, in that order. The other methods are safe for concurrent
+// use at any time.
 type Driver struct {
 	cfg   Config
 	kinds []Kind // fixed after Load
 	// saveTurns has a semaphore for each kind. It holds a token while the kind is not being saved.
 	saveTurns []chan struct{}
+	saveSoon  []chan struct{} // for each kind; capacity 1
 	inbox     chan inbound
 	wake      chan struct{} // capacity 1
 
-	mu       sync.Mutex // guards the next three fields
-	tracker  *tracker
-	logged   map[string]bool // by gap ID: whether the gap was open when it was last logged
-	reportAt time.Time
+	wasUnready atomic.Bool
+	stepping   sync.Mutex // held during a step, so that reports are sent in order
+
+	mu         sync.Mutex // guards the fields of this group
+	tracker    *tracker
+	logged     map[string]bool // by gap ID: whether the gap was open when it was last logged
+	reportAt   time.Time
+	lastReport *report
+	lastLive   int // the number of live peers at the last step
+	quickUntil time.Time
 
 	saving sync.Mutex // held while the manifest is written; guards saved
 	saved  savedManifest
@@ -99,7 +115,7 @@ func (d *Driver) Load(kinds ...Kind) error {
 	now := time.Now()
 	t := newTracker(now, d.cfg.Node, &m)
 	for i, kind := range kinds {
-		d.saveTurns = append(d.saveTurns, make(chan struct{}, 1))
+		d.saveTurns, d.saveSoon = append(d.saveTurns, make(chan struct{}, 1)), append(d.saveSoon, make(chan struct{}, 1))
 		signal(d.saveTurns[i])
 		about := kind.Describe()
 		if k := t.addKind(about, m.Kinds[about.Name], found[i], rand.Uint64()|2); k.damage != nil {
@@ -110,7 +126,7 @@ func (d *Driver) Load(kinds ...Kind) error {
 		for _, g := range before.gaps {
 			t.gaps.add(g)
 		}
-		d.tracker, d.kinds = t, kinds
+		d.tracker, d.kinds, d.quickUntil = t, kinds, now.Add(discoveryTime)
 	})
 	if damaged != nil {
 		d.Report(Gap{
@@ -122,7 +138,11 @@ func (d *Driver) Load(kinds ...Kind) error {
 }
 
 // Start runs the first check for losses, so that the node's first status already reports them.
-func (d *Driver) Start() { d.step() }
+// It also records on disk that a process is running. Call it before the first request is admitted.
+func (d *Driver) Start() {
+	d.step()
+	_ = d.saveManifest(false)
+}
 
 // Kinds returns the kinds of state in the order in which they were passed to Load. Snapshots
 // restore them in the same order.
@@ -132,8 +152,12 @@ func (d *Driver) Kinds() []Kind { return d.kinds }
 func (d *Driver) Unready() string {
 	for _, k := range d.kinds {
 		if p := k.Progress(); p.Waiting != "" && !p.Background {
+			d.wasUnready.Store(true)
 			return p.Waiting
 		}
+	}
+	if d.wasUnready.Swap(false) {
+		signal(d.wake) // a deploy may now stop the next node, so the peers must know at once
 	}
 	return ""
 }
@@ -160,12 +184,21 @@ func (d *Driver) Run(ctx context.Context) error {
 			continue
 		case <-d.wake:
 		case <-timer.C:
-			timer.Reset(clock.UntilBeat(stepEvery))
 		}
+		timer.Reset(d.untilNextStep())
 		if d.step() {
 			signal(dirty)
 		}
 	}
+}
+
+func (d *Driver) untilNextStep() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if time.Now().Before(d.quickUntil) {
+		return clock.UntilBeat(quickStep)
+	}
+	return clock.UntilBeat(stepEvery)
 }
 
 func signal(c chan<- struct{}) {
@@ -184,10 +217,16 @@ func (d *Driver) keepSaving(ctx context.Context, kind int) {
 		case <-ctx.Done():
 			return
 		case <-time.After(rest):
+		case <-d.saveSoon[kind]:
 		}
 		start := time.Now()
 		_ = d.save(ctx, kind, false)
-		rest = min(max(every, savePauseFactor*time.Since(start)), SaveEveryMax)
+		took := time.Since(start)
+		select {
+		case <-ctx.Done():
+		case <-time.After(min(earlySavePauseFactor*took, every)):
+		}
+		rest = min(max(every, savePauseFactor*took), SaveEveryMax) - (time.Since(start) - took)
 	}
 }
 
@@ -195,22 +234,27 @@ func (d *Driver) keepSaving(ctx context.Context, kind int) {
 // report to the peers if one is due. It reports whether any node has unexpired data or records of
 // loss (gaps).
 func (d *Driver) step() (active bool) {
+	d.stepping.Lock()
+	defer d.stepping.Unlock()
 	progress, view := d.progress(), d.cfg.View()
 	var overdue []int
 	var packet []byte
 	d.update(func(t *tracker) {
 		now := time.Now()
+		overdue, active = t.step(now, view, progress), t.active(now)
 		for i, k := range t.kinds {
-			if p := progress[i]; p.Until.IsZero() != k.progress.Until.IsZero() || p.Waiting != k.progress.Waiting {
-				d.reportAt = now
+			if k.CopyDelay > 0 && k.savedAt.Before(k.movedAt) && !k.progress.SaveFails {
+				signal(d.saveSoon[i])
 			}
-			k.progress = progress[i]
 		}
-		overdue, active = t.step(now, view), t.active(now)
+		if !t.shouldReport(now) {
+			return
+		}
 		// Send up to half a step early, since timers are not exact.
-		if t.shouldReport(now) && d.reportAt.Sub(now) < stepEvery/2 {
-			d.reportAt, packet = now.Add(reportEvery(len(view.Live))), encode(reportMessage, t.report(now))
+		if r := t.report(now); d.reportAt.Sub(now) < stepEvery/2 || r.differs(d.lastReport) || len(view.Live) > d.lastLive {
+			d.reportAt, d.lastReport, packet = now.Add(reportEvery(len(view.Live))), r, encode(reportMessage, r)
 		}
+		d.lastLive = len(view.Live)
 	})
 	for _, i := range overdue {
 		d.kinds[i].StopWaiting()
@@ -252,8 +296,24 @@ func (d *Driver) update(f func(*tracker)) {
 // Leave announces to the peers that this node will stop, so that they do not rely on it for their
 // own handover.
 func (d *Driver) Leave() {
-	d.update(func(t *tracker) { t.leaving, d.reportAt = true, time.Time{} })
 	d.step()
+	d.enter(func(t *tracker) { t.leave(time.Now()) })
+}
+
+// StopAdmitting records that the frontends admit no more requests. From then on, a process whose
+// handover is complete can be killed without leaving a gap.
+func (d *Driver) StopAdmitting() {
+	d.enter(func(t *tracker) { t.stage = draining })
+}
+
+// enter begins a stage of the shutdown, and announces it.
+func (d *Driver) enter(stage func(*tracker)) {
+	d.update(func(t *tracker) {
+		stage(t)
+		d.reportAt, d.quickUntil = time.Time{}, time.Now().Add(discoveryTime)
+	})
+	d.step()
+	signal(d.wake)
 }
 
 // InUse reports whether any node has unexpired durable data or records of loss (gaps).
@@ -285,16 +345,17 @@ func (d *Driver) HandOver() {
 	})
 	saved := d.cfg.SaveOutside != nil && d.cfg.SaveOutside(errors.Join(errs...) == nil)
 	var gaps gapLog
-	d.update(func(t *tracker) {
+	d.enter(func(t *tracker) {
 		for i, k := range t.kinds {
 			d.handedOver(t, k, errs[i], saved)
 		}
-		d.reportAt, gaps = time.Time{}, slices.Clone(t.gaps)
+		t.stage, gaps = left, slices.Clone(t.gaps)
 	})
-	d.step()
 	for _, name := range live {
 		d.sendGaps(name, gaps)
 	}
+	_ = d.saveManifest(false)
+	d.enter(func(*tracker) {}) // the last report may be lost, and no periodic one follows
 }
 
 // handedOver records the result of handing one kind of state over to the peers at shutdown. A
@@ -302,10 +363,17 @@ func (d *Driver) HandOver() {
 // of nodes with a copy, and report a loss only if that copy turns out to be needed.
 func (d *Driver) handedOver(t *tracker, k *trackedKind, err error, savedOutside bool) {
 	now := time.Now()
-	switch k.handedOver = err == nil; {
+	if k.handedOver, k.finished = err == nil, err == nil; err == nil && len(k.reported) == 0 {
+		t.recordCrashes(now, k, now.Add(-t.silence/4)) // the successors may never have known those writers
+	}
+	var from time.Time
+	if k.CopyDelay > 0 && !errors.Is(err, ErrNobodyStays) && len(k.list) > 1 {
+		from = k.copied // the older facts have replicas
+	}
+	switch {
 	case err == nil || !now.Before(k.progress.Until):
 	case d.cfg.Dir == "" && !savedOutside:
-		t.timedOut(now, k, fmt.Sprintf("%s had no data directory, and stopped before another node had them all (%v)", t.self, err))
+		t.timedOut(now, k, from, fmt.Sprintf("%s had no data directory, and stopped before another node had them all (%v)", t.self, err))
 	case !errors.Is(err, ErrNobodyStays):
 		d.cfg.Log.Warn("leaving: the other nodes have not confirmed all of "+k.Noun+"; they go on from their copies", "err", err)
 	}
@@ -322,6 +390,7 @@ func (d *Driver) Close() error {
 		for i, k := range t.kinds {
 			k.progress, k.until = progress[i], later(k.until, progress[i].Until)
 		}
+		t.stage = closed
 		t.listSelfAtStop(time.Now())
 	})
 	if len(d.kinds) > 0 {

@@ -228,7 +228,7 @@ func TestTheLargestGapsReachAllNodesAndTheLogStaysBounded(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		time.Sleep(5 * time.Second)
-		if got := a.List(""); len(got) != maxGaps || !reflect.DeepEqual(got, b.List("")) || !strings.HasPrefix(got[0].ID, "128") {
+		if got := a.List(""); len(got) != maxGaps || !reflect.DeepEqual(got, b.List("")) || !isSummary(got[0]) || !strings.HasPrefix(got[1].ID, "129") {
 			t.Errorf("a has %d gaps and b %d, or other ones", len(got), len(b.List("")))
 		}
 	})

@@ -56,6 +56,10 @@ func (d *Driver) receive(in inbound) {
 	switch kind, body := in.packet[0], in.packet[1:]; {
 	case kind == reportMessage && decode.Msgpack(body, &r) == nil:
 		d.update(func(t *tracker) {
+			if last, seen := t.peers[in.from]; !seen || r.isStartStep(last.report) {
+				d.reportAt = time.Time{}
+				signal(d.wake)
+			}
 			if t.receive(time.Now(), in.from, &r); r.Gaps != t.gaps.digest() {
 				lacking = slices.Clone(t.gaps)
 			}

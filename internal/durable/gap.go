@@ -1,6 +1,9 @@
 package durable
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // Gap is a record of possible data loss: some data of one kind may be missing. The same field names
 // are used in the manifest and on the wire. Times are wall clock times.
@@ -24,9 +27,10 @@ type Gap struct {
 	// fewer are absent.
 	Missing []Copy `json:"missing,omitempty"`
 	Fatal   int    `json:"fatal,omitempty"`
-	// Crash marks the last moments of a process that ended without saving, while other nodes kept
-	// running. Such a gap makes an export a lower bound, but raises no alarm.
-	Crash bool `json:"crash,omitempty"`
+	// Crash marks the last moments of a process that ended without a handover or a final save. Such
+	// a gap makes an export a lower bound, but raises no alarm: it is recorded as accepted. On the
+	// wire the prefix of the ID stands for the field, so that older releases pass it on.
+	Crash bool `json:"crash,omitempty" msgpack:"-"`
 }
 
 // Open reports whether the gap still needs an operator's attention: it is not expired, accepted or
@@ -39,7 +43,7 @@ func (g *Gap) Open(now time.Time) bool {
 func (g *Gap) Closed() bool { return !g.Recovered.Before(g.To) }
 
 // Gaps lets a [Kind] report a data loss that the [Driver] cannot detect by itself. Driver
-// implements it. The methods are cheap and safe for concurrent use.
+// implements it. The methods are safe for concurrent use.
 type Gaps interface {
 	// Report records a gap. A zero To means the current time. A second report with the same ID
 	// extends the first, and reopens it if it was accepted or recovered before the new To.
@@ -50,4 +54,8 @@ type Gaps interface {
 	Accepted(id string) bool
 	// List returns the gaps of a kind, or of all kinds for "", oldest first. It leaves out the recovered ones.
 	List(kind string) []Gap
+	// Missing returns the gaps of all kinds, and adds provisional ones for the nodes whose fate is
+	// undecided. Use it to find out whether data is exact. While there are such nodes, it first waits
+	// a few seconds for their reports.
+	Missing(ctx context.Context) []Gap
 }

@@ -40,6 +40,9 @@ func normalized(g Gap) Gap {
 			*t = t.UTC().Truncate(time.Millisecond)
 		}
 	}
+	if g.Crash = g.Crash || strings.HasPrefix(g.ID, crashPrefix); g.Crash {
+		g.Accepted = later(g.Accepted, g.To)
+	}
 	g.Missing = append([]Copy(nil), g.Missing[:min(len(g.Missing), maxMissing)]...)
 	g.Fatal = max(0, min(g.Fatal, len(g.Missing)))
 	return g
@@ -47,6 +50,13 @@ func normalized(g Gap) Gap {
 
 func later(a, b time.Time) time.Time {
 	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
 		return b
 	}
 	return a
@@ -61,9 +71,7 @@ func mergeGaps(a, b Gap) Gap {
 	if cmp.Or(a.To.Compare(b.To), bytes.Compare(description(a), description(b))) < 0 {
 		a, b = b, a
 	}
-	if b.From.Before(a.From) {
-		a.From = b.From
-	}
+	a.From, a.Crash = earlier(a.From, b.From), a.Crash || b.Crash
 	a.Expires, a.Accepted, a.Recovered = later(a.Expires, b.Expires), later(a.Accepted, b.Accepted), later(a.Recovered, b.Recovered)
 	return a
 }
@@ -81,17 +89,54 @@ func (l *gapLog) add(g Gap) (changed bool) {
 		return false
 	}
 	before := l.digest()
+	l.insert(g)
+	for len(*l) > maxGaps {
+		i := l.leastImportant()
+		evicted := (*l)[i]
+		if *l = slices.Delete(*l, i, i+1); !evicted.Closed() && !isSummary(evicted) {
+			l.insert(summaryOf(evicted))
+		}
+	}
+	return l.digest() != before
+}
+
+func (l *gapLog) insert(g Gap) {
 	if known := l.find(g.ID); known != nil {
 		*known = mergeGaps(*known, g)
 	} else {
 		*l = append(*l, g)
 	}
 	slices.SortFunc(*l, func(a, b Gap) int { return cmp.Or(a.To.Compare(b.To), cmp.Compare(a.ID, b.ID)) })
-	if len(*l) > maxGaps {
-		i := l.leastImportant()
-		*l = slices.Delete(*l, i, i+1)
+}
+
+// recover records that the missing facts of a gap have come back, and reports whether that is news.
+func (l *gapLog) recover(now time.Time, id string) (changed bool) {
+	known := l.find(id)
+	if known == nil || known.Closed() {
+		return false
 	}
-	return l.digest() != before
+	g := *known
+	g.Recovered = later(now, g.To)
+	return l.add(g)
+}
+
+const summaryPrefix = "earlier-"
+
+// summaryOf returns the record that stands for an evicted gap. The records of one kind merge into
+// one that covers all their times, so a full log never makes an export look exact.
+func summaryOf(g Gap) Gap {
+	id := summaryPrefix + g.Kind
+	if g.Crash {
+		id = crashPrefix + id
+	}
+	return normalized(Gap{
+		ID: id, Kind: g.Kind, From: g.From, To: g.To, Expires: g.Expires, Accepted: g.To,
+		Cause: "several earlier losses or crashes, for whose records there was no room",
+	})
+}
+
+func isSummary(g Gap) bool {
+	return strings.HasPrefix(strings.TrimPrefix(g.ID, crashPrefix), summaryPrefix)
 }
 
 // leastImportant returns the index of the gap to evict: the oldest recovered gap, or else the
@@ -101,7 +146,10 @@ func (l gapLog) leastImportant() int {
 	if i := slices.IndexFunc(l, func(g Gap) bool { return g.Closed() }); i >= 0 {
 		return i
 	}
-	return max(0, slices.IndexFunc(l, func(g Gap) bool { return !g.Accepted.Before(g.To) }))
+	if i := slices.IndexFunc(l, func(g Gap) bool { return !isSummary(g) && !g.Accepted.Before(g.To) }); i >= 0 {
+		return i
+	}
+	return max(0, slices.IndexFunc(l, func(g Gap) bool { return !isSummary(g) }))
 }
 
 // digest is equal for equal logs, and 0 for an empty one.

@@ -25,6 +25,11 @@ type fileKind struct {
 	waiting atomic.Bool
 	stuck   atomic.Bool // no peer confirms its handover
 	stored  atomic.Bool
+	// billed makes the kind behave like key counts, of which a crash loses the latest.
+	billed   bool
+	hasPeers func() bool
+	moved    atomic.Bool // its handover is complete before the node stops
+	full     atomic.Bool // its disk is full
 }
 
 const fileText = "facts"
@@ -32,7 +37,11 @@ const fileText = "facts"
 var discard = slog.New(slog.DiscardHandler)
 
 func (k *fileKind) Describe() Description {
-	return Description{Name: "facts", Noun: "the facts", Copies: k.copies, SaveEvery: time.Second}
+	d := Description{Name: "facts", Noun: "the facts", Copies: k.copies, SaveEvery: time.Second}
+	if k.billed {
+		d.SaveEvery, d.CopyDelay = 10*time.Second, time.Second
+	}
+	return d
 }
 
 func (k *fileKind) Load() (Loaded, error) {
@@ -47,7 +56,7 @@ func (k *fileKind) Load() (Loaded, error) {
 }
 
 func (k *fileKind) Save(bool) error {
-	if k.path == "" || k.until.IsZero() {
+	if k.path == "" || k.until.IsZero() || k.full.Load() {
 		return nil
 	}
 	k.stored.Store(true)
@@ -55,7 +64,10 @@ func (k *fileKind) Save(bool) error {
 }
 
 func (k *fileKind) Progress() Progress {
-	p := Progress{Until: k.until, Stored: k.stored.Load()}
+	p := Progress{Until: k.until, Stored: k.stored.Load(), SaveFails: k.full.Load()}
+	if k.billed {
+		p.Billed, p.Copied, p.HandedOver, p.Flushed = true, k.hasPeers(), k.moved.Load(), k.moved.Load()
+	}
 	if k.waiting.Load() {
 		p.Waiting = "fetching"
 	}
@@ -80,6 +92,7 @@ type cluster struct {
 	root    string // "" for nodes without disks
 	copies  int
 	until   time.Time
+	billed  bool
 	size    int
 	packets atomic.Int64
 
@@ -149,7 +162,9 @@ func (c *cluster) reaches(from, to string) bool {
 
 func (c *cluster) start(names string) {
 	for name := range strings.SplitSeq(names, "") {
-		kind := &fileKind{copies: c.copies, until: c.until}
+		kind := &fileKind{copies: c.copies, until: c.until, billed: c.billed, hasPeers: func() bool {
+			return slices.ContainsFunc(c.running(), func(peer string) bool { return c.reaches(name, peer) })
+		}}
 		if dir := c.dir(name); dir != "" {
 			kind.path = filepath.Join(dir, "facts")
 			c.check(os.MkdirAll(dir, 0o700))

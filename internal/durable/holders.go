@@ -2,12 +2,8 @@ package durable
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 )
 
 // This file detects data loss. A node cannot detect it from its own state, because a table that was
@@ -17,7 +13,8 @@ import (
 // Each node's state of a kind has a random generation number. It is preserved across restarts while
 // the files are intact, and is replaced when they are missing or damaged. Nodes report their
 // generations to each other. A holder is absent if it has been silent for a while, reports another
-// generation, or has started from a disk that is older than its last report.
+// generation, has started from a disk that is older than its last report, or has restarted without
+// the facts since its last save.
 //
 // A few absent holders are harmless, because the other nodes have their facts and replicate them
 // again. The absent holder is then removed from the list. But if as many holders are absent at once
@@ -31,6 +28,10 @@ import (
 //   - b and c lose their disks together. Two holders are absent, so a reports a gap.
 //   - a is the only node, and its file is deleted. The manifest lists one holder, the old a, which
 //     is absent. So a reports a gap.
+//   - All three are killed, and restart. Three holders are absent, so they report a gap that begins
+//     at the oldest of their last saves.
+//   - c stops, then b, and then a loses its disk. A node that hands over saves only its successors
+//     as holders, so b's manifest lists only a. b reports a gap when it returns.
 
 const (
 	// silentReports is the number of report intervals after which a silent holder counts as absent.
@@ -47,31 +48,23 @@ type Copy struct {
 	Version int64 `json:"version" msgpack:"v"`
 }
 
-// observation is the information about one kind of state in one node's report.
-type observation struct {
-	node string
-	Copy
-	// loaded is the manifest version that the reporting process found on disk at startup. started
-	// is the first manifest version that the process wrote itself. Together they show whether it
-	// restarted from an old disk.
-	loaded, started int64
-	holds           bool // the node has facts of the kind, and has caught up
-	handedOver      bool
-}
-
-// continues reports whether the observed node still has all data of the earlier copy c. That
-// requires the same generation, and either the same process or a disk that is at least as recent as
-// c.
-func (s *observation) continues(c Copy) bool {
-	return s.Generation == c.Generation && (s.started <= c.Version || s.loaded >= c.Version)
-}
-
 // holder is a node that has data of one kind.
 type holder struct {
 	Node string `json:"node"`
 	Copy
-	lastSeen time.Time
-	replaced bool // the node is running, but has lost this copy
+	// Unsaved is set if the node has restarted with files that lack this copy's facts since then.
+	Unsaved     time.Time `json:"unsaved,omitzero"`
+	restartedAs int64     // the first manifest version of the process that reported Unsaved
+	lastSeen    time.Time
+	saved       bool // the entry comes from the manifest
+	replaced    bool // the node is running, but has lost this copy
+}
+
+// restarted reports whether the copy has survived, except for its last facts.
+func (x holder) restarted() bool { return !x.replaced && !x.Unsaved.IsZero() }
+
+func (x holder) absent(silentSince time.Time) bool {
+	return x.replaced || !x.Unsaved.IsZero() || x.lastSeen.Before(silentSince)
 }
 
 // holders tracks which nodes have data of one kind. It does no I/O. Callers pass in the time, which
@@ -93,6 +86,8 @@ func (h *holders) observe(now time.Time, s *observation) {
 	listed := false
 	for i := range h.list {
 		switch x := &h.list[i]; {
+		case s.continues(x.Copy) && (s.lacksEndOf(x.Copy) || !x.Unsaved.IsZero()):
+			x.Node, x.Unsaved, x.restartedAs, x.replaced = s.node, cmp.Or(x.Unsaved, s.unsaved), s.started, false
 		case s.continues(x.Copy):
 			x.Node, x.Version, x.lastSeen, x.replaced, listed = s.node, max(x.Version, s.Version), now, false, true
 		case x.Node == s.node:
@@ -100,7 +95,7 @@ func (h *holders) observe(now time.Time, s *observation) {
 		}
 	}
 	if s.handedOver {
-		h.list = slices.DeleteFunc(h.list, func(x holder) bool { return s.continues(x.Copy) })
+		h.list = slices.DeleteFunc(h.list, func(x holder) bool { return s.continues(x.Copy) && x.Unsaved.IsZero() })
 	}
 	i := slices.IndexFunc(h.candidates, func(x holder) bool { return x.Node == s.node })
 	wanted := !listed && s.holds && !s.handedOver
@@ -121,6 +116,17 @@ func (h *holders) fatal() int {
 	return min(h.copies, all)
 }
 
+// manyAbsent reports whether so many holders are absent that data may be lost.
+func (h *holders) manyAbsent(silentSince time.Time) bool {
+	n := 0
+	for _, x := range h.list {
+		if x.absent(silentSince) {
+			n++
+		}
+	}
+	return n > 0 && n >= h.fatal()
+}
+
 // safeAt reports whether enough nodes have reported since t to prove that all data still had a copy
 // at t.
 func (h *holders) safeAt(t time.Time) bool {
@@ -135,10 +141,10 @@ func (h *holders) safeAt(t time.Time) bool {
 
 // step updates the list of nodes that hold the data. If so many are absent at once that data may be
 // lost, it removes them and returns them as lost. It also returns the number of absent nodes at
-// which that happens.
-func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fatal int) {
+// which that happens. With wait, it returns none as lost yet.
+func (h *holders) step(now time.Time, silence time.Duration, wait bool) (lost []holder, fatal int) {
 	silentBefore := now.Add(-silence)
-	absent := func(x holder) bool { return x.replaced || x.lastSeen.Before(silentBefore) }
+	absent := func(x holder) bool { return x.absent(silentBefore) }
 	for _, x := range slices.Clone(h.list) {
 		switch {
 		case !absent(x):
@@ -148,46 +154,17 @@ func (h *holders) step(now time.Time, silence time.Duration) (lost []holder, fat
 			lost = append(lost, x)
 		}
 	}
-	if fatal = h.fatal(); len(lost) < fatal {
+	if fatal = h.fatal(); len(lost) < fatal || wait {
 		lost = nil
 	} else {
 		h.list = slices.DeleteFunc(h.list, absent)
 	}
 	h.candidates = slices.DeleteFunc(h.candidates, func(c holder) bool {
-		if !h.safeAt(c.lastSeen) {
+		if len(lost) == 0 && !h.safeAt(c.lastSeen) { // after a loss, the candidates have all that is left
 			return c.lastSeen.Before(silentBefore) // its next report makes it a candidate again
 		}
 		h.list = append(slices.DeleteFunc(h.list, func(x holder) bool { return x.Node == c.Node }), c)
 		return true
 	})
 	return lost, fatal
-}
-
-// gapOf returns the record of possible data loss for nodes whose copies are gone. damage is the
-// error, if any, that this node found in its own files.
-func gapOf(d Description, lost []holder, fatal int, self string, damage error) Gap {
-	slices.SortFunc(lost, func(a, b holder) int {
-		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Generation, b.Generation))
-	})
-	g, id := Gap{Kind: d.Name, Fatal: fatal}, xxhash.New()
-	var causes, silent []string
-	for _, x := range lost {
-		g.Missing = append(g.Missing, x.Copy)
-		fmt.Fprintln(id, x.Generation)
-		switch {
-		case !x.replaced:
-			silent = append(silent, x.Node)
-		case x.Node == self && damage != nil:
-			causes = append(causes, fmt.Sprintf("at %s, %v", self, damage))
-		default:
-			causes = append(causes, x.Node+" has restarted without its data, or with an old disk")
-		}
-	}
-	causes = causes[:min(len(causes), 3)]
-	if len(silent) > 0 {
-		causes = append(causes, "there is no answer from "+strings.Join(silent[:min(len(silent), 5)], ", "))
-	}
-	g.ID = fmt.Sprintf("%s-%08x", d.Name, uint32(id.Sum64()))
-	g.Cause = fmt.Sprintf("%s may be incomplete, because no copy of some is left here: %s", d.Noun, strings.Join(causes, "; "))
-	return g
 }

@@ -81,6 +81,9 @@ type Description struct {
 	// SaveEvery is the minimum interval between periodic saves, and therefore how much recent data
 	// is lost if all nodes crash.
 	SaveEvery time.Duration
+	// CopyDelay is set if a process that crashes loses its latest facts, and the kind cannot detect
+	// that itself. It is how long a healthy node may take to copy a new fact to another node.
+	CopyDelay time.Duration
 }
 
 // Loaded is the result of loading a kind from disk.
@@ -117,6 +120,19 @@ type Progress struct {
 	Stored bool
 	// Extent is the minimum file length that the next Load must find.
 	Extent Extent
+	// SaveFails is true while the files lack facts because the last write failed.
+	SaveFails bool
+
+	// The remaining fields are for kinds with a CopyDelay.
+
+	// Billed is true if the facts are used for invoices, so that the loss of even the latest one
+	// must be recorded. It is set before the first fact exists.
+	Billed bool
+	// Copied is true if the node's facts currently reach another node within the CopyDelay.
+	Copied bool
+	// HandedOver is true once other nodes have taken over the facts of this stopping node. Flushed
+	// is true if they also have all that it has recorded since.
+	HandedOver, Flushed bool
 }
 
 // Forever is the value of [Progress].Until for data that never expires.

@@ -32,15 +32,7 @@ func (d *Driver) Report(g Gap) {
 
 // Recover implements [Gaps].
 func (d *Driver) Recover(id string) {
-	d.change(func(now time.Time, log *gapLog) bool {
-		known := log.find(id)
-		if known == nil || known.Closed() {
-			return false
-		}
-		g := *known
-		g.Recovered = later(now, g.To)
-		return log.add(g)
-	})
+	d.change(func(now time.Time, log *gapLog) bool { return log.recover(now, id) })
 }
 
 // Accepted implements [Gaps].
@@ -56,6 +48,32 @@ func (d *Driver) List(kind string) []Gap {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(d.tracker.gaps), func(g Gap) bool { return g.Closed() || kind != "" && g.Kind != kind })
+}
+
+// Missing implements [Gaps].
+func (d *Driver) Missing(ctx context.Context) []Gap {
+	ctx, cancel := context.WithTimeout(ctx, doubtMax)
+	defer cancel()
+	for {
+		live := d.cfg.View().Live
+		d.mu.Lock()
+		t, now := d.tracker, time.Now()
+		doubts := t.doubts(now)
+		// A node that has just started may not have received the peers' gaps yet.
+		starting := now.Sub(t.began) < discoveryTime && t.active(now) && slices.ContainsFunc(live, func(name string) bool {
+			p, seen := t.peers[name]
+			return !seen || p.Gaps != t.gaps.digest()
+		})
+		lasting := slices.ContainsFunc(t.kinds, func(k *trackedKind) bool { return len(k.reported) > 0 && now.Sub(k.reportedAt) > t.silence })
+		d.mu.Unlock()
+		if len(doubts) == 0 && !starting || lasting || ctx.Err() != nil {
+			return append(d.List(""), doubts...)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(quickStep):
+		}
+	}
 }
 
 // Accept records that an operator accepts the open gaps with these IDs, or all open gaps if ids is

@@ -1,10 +1,12 @@
 package durable
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -18,6 +20,8 @@ import (
 const (
 	manifestFile   = "manifest.json"
 	manifestFormat = 1
+	// manifestSpare is the least number of spaces that follow the manifest in its file.
+	manifestSpare = 4096
 )
 
 // manifest is the node's record of what durable state exists, here and at its peers.
@@ -38,6 +42,17 @@ type manifestKind struct {
 	Extent     Extent    `json:"extent,omitzero"`
 	Until      time.Time `json:"until,omitzero"` // when the last fact at any node expires
 	Holders    []holder  `json:"holders,omitempty"`
+	// HandedOver is true if Holders lists this node's successors. See trackedKind for Whole.
+	HandedOver bool      `json:"handed_over,omitempty"`
+	Whole      time.Time `json:"whole,omitzero"`
+	// Unsaved is set while the files may lack the facts since that time. A final save clears it.
+	// Copied is set with it if the process is a writer; see crashes.go.
+	Unsaved time.Time `json:"unsaved,omitzero"`
+	Copied  time.Time `json:"copied,omitzero"`
+	Writers []writer  `json:"writers,omitempty"`
+	// See history for these two.
+	Origin   int64    `json:"origin,omitempty"`
+	Reported []string `json:"reported,omitempty"`
 }
 
 // readManifest reads the manifest in dir. It returns an empty one if the file belongs to another
@@ -66,6 +81,9 @@ func readManifest(dir, cluster string) (manifest, error) {
 	return m, nil
 }
 
+// writeManifest replaces the manifest. On a full disk it overwrites the file instead, which needs no
+// new space because of the padding. The manifest must then record that the other files are behind.
+// A write that is torn by a crash is reported as damage at the next start.
 func writeManifest(dir string, m *manifest) error {
 	text, err := json.Marshal(m)
 	if err == nil {
@@ -74,12 +92,37 @@ func writeManifest(dir string, m *manifest) error {
 	if err != nil {
 		return err
 	}
-	return atomicfile.Replace(atomicfile.File{Path: filepath.Join(dir, manifestFile), Data: append(text, '\n')})
+	path := filepath.Join(dir, manifestFile)
+	if err = atomicfile.Replace(atomicfile.File{Path: path, Data: padded(text, len(text)+manifestSpare)}); err == nil || overwrite(path, text) == nil {
+		return nil
+	}
+	return err
+}
+
+func padded(text []byte, size int) []byte {
+	return slices.Concat(text, bytes.Repeat([]byte{' '}, size-len(text)-1), []byte{'\n'})
+}
+
+func overwrite(path string, text []byte) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if info.Size() <= int64(len(text)) {
+		return io.ErrShortWrite
+	}
+	_, err = file.Write(padded(text, int(info.Size())))
+	return errors.Join(err, file.Sync())
 }
 
 // manifestEvery is the interval at which even an unchanged manifest is saved again. Each save
 // raises the version, which lets peers detect a restart from an old disk. That is needed only while
-// the node has files of a kind that is not replicated to all nodes.
+// the node has or expects files of a kind that is not replicated to all nodes.
 const manifestEvery = 10 * time.Second
 
 // savedManifest describes the driver's last attempt to save the manifest.
@@ -95,8 +138,12 @@ func (m *manifest) fingerprint() string {
 	for _, name := range slices.Sorted(maps.Keys(m.Kinds)) {
 		k := m.Kinds[name]
 		text = fmt.Appendln(text, name, k.Generation, k.Stored, k.Extent, k.Until.Truncate(time.Hour).Unix())
+		text = fmt.Appendln(text, k.HandedOver, k.Unsaved.UnixMilli(), k.Copied.IsZero(), k.Origin, k.Reported)
 		for _, x := range k.Holders {
-			text = fmt.Appendln(text, x.Generation)
+			text = fmt.Appendln(text, x.Generation, x.Unsaved.IsZero())
+		}
+		for _, w := range k.Writers {
+			text = fmt.Appendln(text, w.Generation)
 		}
 	}
 	return string(text)
@@ -126,10 +173,10 @@ func (d *Driver) saveManifest(force bool) error {
 		if d.cfg.Dir == "" || !t.active(now) && t.version == 0 {
 			return
 		}
-		m = t.manifest(d.cfg.Cluster)
+		m = t.manifest(now, d.cfg.Cluster)
 		m.Version = max(now.UnixMilli(), t.started, t.version+1)
 		refresh = d.saved.failed || slices.ContainsFunc(t.kinds, func(k *trackedKind) bool {
-			return k.Copies > 0 && k.progress.Stored && now.Before(k.progress.Until)
+			return k.writes() || k.Copies > 0 && k.progress.Stored && now.Before(k.progress.Until)
 		})
 	})
 	if m == nil {

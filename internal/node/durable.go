@@ -99,8 +99,11 @@ func (n *Node) lossAlarms() []api.Alarm {
 // losses implements web.Losses with the durable driver's log of gaps.
 type losses struct{ node *Node }
 
-// List implements web.Losses.
-func (l losses) List() api.Losses { return lossesOf(l.node.durable.List("")) }
+// List implements web.Losses. It leaves out the last moments of crashed processes, for which an
+// operator can do nothing. The export of usage states their times.
+func (l losses) List() api.Losses {
+	return lossesOf(slices.DeleteFunc(l.node.durable.List(""), func(g durable.Gap) bool { return g.Crash }))
+}
 
 // Accept implements web.Losses.
 func (l losses) Accept(r api.AcceptLosses) (api.Losses, error) {

@@ -58,10 +58,10 @@ func (n *Node) leave() {
 		n.frontends.Drain()
 	}()
 	go n.reportDrain(drained, time.Now().Add(drain))
+	await(drained, lastRequests)
+	n.durable.StopAdmitting()
 	if longer := drain - config.DefaultDrain; longer > lastRequests && n.pacesBodies() {
-		await(drained, longer)
-	} else {
-		await(drained, lastRequests)
+		await(drained, longer-lastRequests)
 	}
 	n.saveTokens()
 	n.returnCapacity()

@@ -77,6 +77,7 @@ func (r *Replicator) Progress() (p durable.Progress) {
 	if months := r.store.Counted(); len(months) > 0 {
 		_, end := r.store.Window(months[0])
 		p.Until, p.Stored = end.AddDate(0, r.store.monthsKept()-1, 0), r.store.Stored()
+		p.SaveFails = r.SaveError() != nil
 	}
 	if !r.caughtUp.Load() && len(r.cluster.Peers()) > 0 {
 		p.Waiting, p.Background = "fetching "+r.cfg.Noun+" from the other nodes", r.background.Load()

@@ -189,7 +189,8 @@ func (r *replicator) sweep(slot int) {
 		return
 	}
 	// While the owner runs a release without commands, this node may be executing them in its place.
-	if o := &r.slots[slot]; o[0] != nil && r.takesCommands(o[0]) && !o.has(r.self) && r.now-r.changedAt > dropAfter && r.done() {
+	// A stopping node keeps its counts, so that its disk has them if its successors are lost.
+	if o := &r.slots[slot]; !r.leaving && o[0] != nil && r.takesCommands(o[0]) && !o.has(r.self) && r.now-r.changedAt > dropAfter && r.done() {
 		r.counts.Drop(slot)
 	} else {
 		r.counts.Sweep(r.now, slot)

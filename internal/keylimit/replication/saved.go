@@ -97,6 +97,18 @@ func (c *Core) HasSuccessor() bool {
 	})
 }
 
+// Copied reports whether other nodes have this node's counts, except for the latest changes.
+func (c *Core) Copied() bool {
+	return c.HasSuccessor() && c.replicator.done() && !c.replicator.shouldDelayCopies() &&
+		!slices.ContainsFunc(c.cluster.peers, func(p *peer) bool { return p.live && p.silent })
+}
+
+// HandedOver reports whether this node is stopping, and other nodes have taken over its slots. It
+// may still hold tokens, or owe reports of requests; see [Core.Left].
+func (c *Core) HandedOver() bool {
+	return c.leaving && c.cluster.state() == wire.Guest && c.HasSuccessor() && c.replicator.done()
+}
+
 // Placement returns a digest of the nodes assigned to all slots, the time at which that assignment
 // was computed, and whether some of those nodes may still lack counts that this node has.
 func (c *Core) Placement() (holders uint64, rankedAt int64, moving bool) {

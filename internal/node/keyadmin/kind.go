@@ -53,7 +53,7 @@ func (k kind) Save(final bool) error {
 
 func (k kind) Progress() durable.Progress {
 	d := k.manager
-	p := durable.Progress{Background: d.deps.Served()}
+	p := durable.Progress{Background: d.deps.Served(), SaveFails: d.DiskProblem() != ""}
 	if extent := d.stored.Load(); extent != nil {
 		p.Stored, p.Extent = true, *extent
 	}

@@ -49,7 +49,7 @@ func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
 	if !ok {
 		return monthResponse{}, errors.New("this node does not keep that month")
 	}
-	return monthResponse{shards, flags, mgr.deps.Gaps.List("")}, nil
+	return monthResponse{shards, flags, mgr.deps.Gaps.Missing(context.Background())}, nil
 }
 
 // monthReader reads the counts of one month from all nodes.

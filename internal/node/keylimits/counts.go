@@ -10,11 +10,16 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/durable"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
 
 var errNoCounter = errors.New("this node has no key limits, so it cannot take counts of keys; fix: apply the configuration with the key limits first")
+
+// copyDelay is how long a count may exist only at the node that admitted the request. Counts are
+// copied every 100 ms; the rest allows for a retransmission and for a busy machine.
+const copyDelay = 2 * time.Second
 
 // countsKind implements durable.Kind for the key counts. A chunk has the same format as the counts
 // file.
@@ -24,7 +29,7 @@ type countsKind struct{ keys *Keys }
 func (k *Keys) CountsKind() durable.Kind { return countsKind{k} }
 
 func (countsKind) Describe() durable.Description {
-	return durable.Description{Name: durable.KeyCounts, Noun: "the counts of keys", Copies: 2, SaveEvery: saveEvery}
+	return durable.Description{Name: durable.KeyCounts, Noun: "the counts of keys", Copies: 2, SaveEvery: saveEvery, CopyDelay: copyDelay}
 }
 
 func (c countsKind) Load() (durable.Loaded, error) {
@@ -51,7 +56,7 @@ func (c countsKind) Save(final bool) error {
 
 func (c countsKind) Progress() durable.Progress {
 	k := c.keys
-	p, r := durable.Progress{Stored: k.disk.stored.Load()}, k.running.Load()
+	p, r := durable.Progress{Stored: k.disk.stored.Load(), SaveFails: k.disk.failed() != nil}, k.running.Load()
 	if r == nil {
 		return p
 	}
@@ -60,10 +65,13 @@ func (c countsKind) Progress() durable.Progress {
 		if caughtUp = core.Ready(); core.Horizon() > now {
 			p.Until = time.Now().Add(time.Duration(core.Horizon() - now))
 		}
+		p.Copied, p.HandedOver = core.Copied(), core.HandedOver()
+		p.Flushed = p.HandedOver && core.Left()
 	})
 	hasOverrides := k.admin == nil || k.admin.Ready()
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	p.Billed = slices.ContainsFunc(k.setting.Limits, keylimit.HasMonthlyAmount) || slices.ContainsFunc(k.setting.Outgoing, keylimit.HasMonthlyAmount)
 	if !caughtUp || !k.secrets.current().settled() {
 		p.Waiting = "starting: taking over its part of the keys' counts from the other nodes"
 	} else if hasOverrides && slices.Contains(k.setting.Members, k.deps.Name) {

@@ -1,0 +1,289 @@
+package durable
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/vmihailenco/msgpack/v5"
+)
+
+func billed(c *cluster) { c.billed = true }
+
+// inTurn applies an action to one node after the other, with a pause after each.
+func inTurn(names string, pause time.Duration, action func(name string)) {
+	for name := range strings.SplitSeq(names, "") {
+		action(name)
+		time.Sleep(pause)
+	}
+}
+
+// expectExact checks that the cluster settles without any gap, whether open or not.
+func (c *cluster) expectExact() {
+	c.t.Helper()
+	time.Sleep(25 * time.Second)
+	for _, name := range c.running() {
+		if gaps := c.node(name).Missing(c.t.Context()); len(gaps) > 0 {
+			c.t.Errorf("%s has the gaps %+v", name, gaps)
+		}
+	}
+}
+
+// expectMissing checks that the nodes' gaps together, as an export reads them, cover the time from
+// from to to, and begin at most slack earlier.
+func (c *cluster) expectMissing(from, to time.Time, slack time.Duration) {
+	c.t.Helper()
+	var gaps []Gap
+	for _, name := range c.running() {
+		gaps = append(gaps, c.node(name).Missing(c.t.Context())...)
+	}
+	slices.SortFunc(gaps, func(a, b Gap) int { return a.From.Compare(b.From) })
+	covered := from
+	for _, g := range gaps {
+		if !g.From.After(covered) {
+			covered = later(covered, g.To)
+		}
+	}
+	if len(gaps) == 0 || gaps[0].From.After(from) || gaps[0].From.Before(from.Add(-slack)) || covered.Before(to) {
+		c.t.Errorf("the gaps are %+v, want %v to %v", gaps, from, to)
+	}
+}
+
+// killInDrain kills a node whose handover is complete, before its drain has ended.
+func (c *cluster) killInDrain(names string) {
+	inTurn(names, 0, func(name string) {
+		c.node(name).Leave()
+		c.node(name).kind.moved.Store(true)
+		c.node(name).StopAdmitting()
+	})
+	time.Sleep(time.Second)
+	c.crash(names)
+}
+
+func TestScalingLeavesNoGap(t *testing.T) {
+	for name, scenario := range map[string]func(*cluster){
+		"an old disk returns": func(c *cluster) {
+			inTurn("def", time.Second, c.stop)
+			c.start("d")
+			c.expectNoLoss()
+		},
+		"an old disk returns after all others were replaced": func(c *cluster) {
+			c.stop("def")
+			inTurn("abc", 3*time.Second, func(name string) { c.stop(name); c.wipe(name); c.start(name) })
+			c.start("d")
+			c.expectNoLoss()
+		},
+		"an old disk starts first after a full stop": func(c *cluster) {
+			inTurn("def", time.Second, c.stop)
+			c.stop("abc")
+			inTurn("dcab", 15*time.Second, c.start)
+		},
+		"all stop in turn, and start in the same order": func(c *cluster) {
+			inTurn("abcdef", time.Second, c.stop)
+			inTurn("abcdef", 15*time.Second, c.start)
+		},
+		"nodes are killed after their handover": func(c *cluster) {
+			c.killInDrain("def")
+			c.expectNoLoss()
+			c.start("d")
+		},
+		"nodes leave behind a partition": func(c *cluster) {
+			c.partition("a")
+			time.Sleep(15 * time.Second)
+			c.stop("def")
+			c.partition("")
+		},
+		"a node misses a handover": func(c *cluster) {
+			c.partition("a")
+			c.stop("f")
+			time.Sleep(time.Second)
+			c.partition("")
+		},
+		"a partition ends": func(c *cluster) {
+			c.partition("abc")
+			time.Sleep(time.Minute)
+			c.partition("")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, "abcdef", billed, func(c *cluster) {
+				scenario(c)
+				c.expectExact()
+			})
+		})
+	}
+}
+
+func TestTheLossOfTheOnlyCopyIsReported(t *testing.T) {
+	for name, others := range map[string]func(*cluster, string){"stop": (*cluster).stop, "crash": (*cluster).crash} {
+		for _, order := range []string{"abc", "cba", "bc"} {
+			t.Run(name+" "+order, func(t *testing.T) {
+				inCluster(t, "abc", billed, func(c *cluster) {
+					others(c, "c")
+					time.Sleep(15 * time.Second)
+					alone := time.Now()
+					others(c, "b")
+					time.Sleep(time.Minute)
+					lost := time.Now()
+					c.crash("a")
+					c.wipe("a")
+					inTurn(order, 12*time.Second, c.start)
+					c.expectLoss(30*time.Second, "no copy of some is left")
+					c.expectMissing(alone, lost, 30*time.Second)
+				})
+			})
+		}
+	}
+}
+
+func TestNodesWithEmptyOrOutdatedDisksDoNotHideALoss(t *testing.T) {
+	inCluster(t, "ab", billed, func(c *cluster) {
+		c.stop("b")
+		c.start("cd")
+		time.Sleep(15 * time.Second)
+		c.stop("acd")
+		c.wipe("cd")
+		c.start("abcd")
+		c.expectLoss(time.Minute, "c has restarted without its data")
+	})
+}
+
+func TestACrashOfAllCopiesIsALossSinceTheLastSave(t *testing.T) {
+	for _, x := range []struct {
+		all, crashed string
+		pause        time.Duration
+	}{{"a", "a", 0}, {"abc", "abc", 0}, {"abc", "abc", 15 * time.Second}, {"abc", "bc", 0}, {"abc", "bc", 15 * time.Second}} {
+		t.Run(fmt.Sprint(x), func(t *testing.T) {
+			inCluster(t, x.all, billed, func(c *cluster) {
+				time.Sleep(5 * time.Second)
+				crash := time.Now()
+				c.crash(x.crashed)
+				time.Sleep(x.pause)
+				inTurn(x.crashed, x.pause, c.start)
+				c.expectMissing(crash.Add(-4*time.Second), crash, 10*time.Second)
+				c.expectLoss(30*time.Second, "ended without saving")
+				c.expectMissing(crash.Add(-4*time.Second), crash, 10*time.Second)
+			})
+		})
+	}
+}
+
+func TestAFullDiskIsALossOnlyIfNoOtherNodeTookOver(t *testing.T) {
+	for _, copies := range []int{0, 2} {
+		inCluster(t, "ab", func(c *cluster) { c.copies, c.billed = copies, copies > 0 }, func(c *cluster) {
+			c.node("b").kind.full.Store(true)
+			time.Sleep(15 * time.Second)
+			c.stop("b")
+			c.start("b")
+			c.expectExact()
+			c.stop("b")
+			time.Sleep(15 * time.Second)
+			filled := time.Now()
+			c.node("a").kind.full.Store(true)
+			time.Sleep(time.Minute)
+			c.stop("a")
+			c.start("a")
+			c.expectLoss(5*time.Second, "a ended without saving")
+			c.expectMissing(filled, filled.Add(time.Minute), 11*time.Second)
+		})
+	}
+}
+
+func TestOneCrashLeavesItsLastMomentsMissingWithoutAnAlarm(t *testing.T) {
+	for name, then := range map[string]func(*cluster){
+		"it never returns":    func(*cluster) {},
+		"it restarts at once": func(c *cluster) { c.start("c") },
+		"it restarts later":   func(c *cluster) { time.Sleep(time.Minute); c.start("c") },
+		"it returns empty":    func(c *cluster) { c.wipe("c"); c.start("c") },
+		"the others restart":  func(c *cluster) { c.stop("ab"); c.start("ab") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, "abc", billed, func(c *cluster) {
+				crash := time.Now()
+				c.crash("c")
+				then(c)
+				time.Sleep(3 * time.Second)
+				c.expectMissing(crash.Add(-time.Second), crash, 15*time.Second)
+				c.expectNoLoss()
+				c.expectMissing(crash.Add(-time.Second), crash, 15*time.Second)
+				for _, g := range c.node("a").List("") {
+					if !g.Crash || g.To.After(crash.Add(manifestLag)) {
+						t.Errorf("the crash at %v left %+v", crash, g)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestANodeThatWasCutOffBeforeItLostItsDiskLeavesAllThatTimeMissing(t *testing.T) {
+	inCluster(t, "abc", billed, func(c *cluster) {
+		cut := time.Now()
+		c.partition("c")
+		time.Sleep(time.Minute)
+		c.crash("c")
+		c.wipe("c")
+		c.partition("")
+		c.start("c")
+		c.expectNoLoss()
+		c.expectMissing(cut, cut.Add(time.Minute), 5*time.Second)
+	})
+}
+
+func TestAFullLogStillCoversTheTimeOfEveryGap(t *testing.T) {
+	var log gapLog
+	day := func(i int) time.Time { return time.Unix(int64(i+1)*86400, 0) }
+	for i := range 3 * maxGaps {
+		log.add(Gap{ID: fmt.Sprint(i), Kind: []string{KeyCounts, Bill}[i%2], Crash: i%4 == 0, From: day(i), To: day(i).Add(time.Second), Expires: Forever})
+	}
+	for i := range 3 * maxGaps {
+		if !slices.ContainsFunc(log, func(g Gap) bool {
+			return g.Kind == []string{KeyCounts, Bill}[i%2] && !g.From.After(day(i)) && g.To.After(day(i))
+		}) {
+			t.Errorf("no gap covers day %d", i)
+		}
+	}
+	if len(log) != maxGaps {
+		t.Errorf("the log has %d gaps", len(log))
+	}
+}
+
+// An older release has no field Crash. It must see no open loss, and compute the same digest.
+func TestACrashGapPassesThroughAnOlderRelease(t *testing.T) {
+	var older struct {
+		ID, Kind, Cause                        string
+		From, To, Expires, Accepted, Recovered time.Time
+		Missing                                []Copy
+		Fatal                                  int
+	}
+	g := normalized(crashGap(&trackedKind{until: Forever}, "a", Copy{1, 2}, time.Unix(1, 0), time.Unix(2, 0)))
+	sent, _ := msgpack.Marshal(g)
+	if err := msgpack.Unmarshal(sent, &older); err != nil || older.Accepted.Before(older.To) {
+		t.Fatalf("the older release reads %+v, %v", older, err)
+	}
+	passed, _ := msgpack.Marshal(older)
+	var back Gap
+	if err := msgpack.Unmarshal(passed, &back); err != nil || !slices.Equal(sent, passed) || !normalized(back).Crash {
+		t.Errorf("it passes on %+v, %v", back, err)
+	}
+}
+
+func TestAnOldDiskOfAnOlderReleaseRaisesNoAlarm(t *testing.T) {
+	inCluster(t, "a", billed, func(c *cluster) {
+		c.crash("a")
+		c.size = 2
+		for name, holders := range map[string]string{"a": `{"node":"a","generation":"7","version":5}`, "d": `{"node":"e","generation":"9","version":5},{"node":"f","generation":"11","version":5}`} {
+			c.check(os.MkdirAll(c.dir(name), 0o700))
+			c.check(os.WriteFile(filepath.Join(c.dir(name), "facts"), []byte(fileText), 0o600))
+			c.check(os.WriteFile(filepath.Join(c.dir(name), manifestFile), fmt.Appendf(nil, `{"format":1,"cluster":"test","version":5,"since":1,
+				"kinds":{"facts":{"generation":"%d","stored":true,"until":"2000-02-01T00:00:00Z","holders":[%s]}}}`, 7+name[0]-'a', holders), 0o600))
+		}
+		c.start("ad")
+		c.expectNoLoss()
+		c.expectExact()
+	})
+}

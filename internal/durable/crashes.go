@@ -1,0 +1,118 @@
+package durable
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// This file records the last moments of a process that ended without a handover or a final save.
+// Key counts are copied and saved only after the request has been admitted, so such a process takes
+// a few of them with it, even though all older counts have another copy. The record is a gap with
+// Crash set. It has two sources:
+//
+//   - The node itself, if it restarts from a manifest that was written while the process ran.
+//   - Its peers, which keep a list of the writers: the processes that may have uncopied facts. A
+//     writer leaves the list when it reports that it has handed everything over. If it becomes
+//     absent instead, the peers record a gap. That gap is recovered if the node reports again with
+//     its files. It was then only paused or cut off, or it has recorded the crash itself.
+
+const (
+	crashPrefix = "crash-"
+	// manifestLag bounds how long a process runs on after the last save of its manifest.
+	manifestLag = 3 * manifestEvery
+	// cutOffMax is how long an absent writer is assumed to have admitted requests out of reach of
+	// its peers, if it then returns without its files. Without a bound, a node name that is used
+	// again after weeks would make all those weeks uncertain.
+	cutOffMax = time.Hour
+)
+
+// writer is a peer's process that may have facts without another copy.
+type writer struct {
+	Node string `json:"node"`
+	Copy
+	// Copied is the time before which all facts of the process have another copy.
+	Copied   time.Time `json:"copied"`
+	lastSeen time.Time
+	replaced time.Time // when a process without its files first reported under its name
+}
+
+// writes reports whether this process may have facts that no other node has.
+func (k *trackedKind) writes() bool { return k.progress.Billed && !k.finished }
+
+// observeWriter updates the list of writers from a peer's report.
+func (k *trackedKind) observeWriter(now time.Time, s *observation) {
+	writes, copied := s.writes, s.copied
+	if s.began.IsZero() { // an older release
+		writes, copied = k.progress.Billed && s.holds && !s.handedOver, now.Add(-k.CopyDelay)
+	}
+	k.writers = slices.DeleteFunc(k.writers, func(w writer) bool { return s.continues(w.Copy) })
+	for i := range k.writers {
+		if w := &k.writers[i]; w.Node == s.node && w.replaced.IsZero() {
+			w.replaced = now
+		}
+	}
+	if writes {
+		k.writers = append(k.writers, writer{Node: s.node, Copy: s.Copy, Copied: copied, lastSeen: now})
+	}
+}
+
+// recordCrashes turns the writers that have been silent since a given time into gaps.
+func (t *tracker) recordCrashes(now time.Time, k *trackedKind, silentSince time.Time) {
+	k.writers = slices.DeleteFunc(k.writers, func(w writer) bool {
+		if !w.lastSeen.Before(silentSince) {
+			return false
+		}
+		t.gaps.add(t.crashOf(now, k, w))
+		return true
+	})
+}
+
+// crashOf returns the gap for an absent writer.
+func (t *tracker) crashOf(now time.Time, k *trackedKind, w writer) Gap {
+	g := crashGap(k, w.Node, w.Copy, w.Copied, later(w.replaced, earlier(now, w.lastSeen.Add(t.silence))))
+	if w.replaced.IsZero() {
+		g.Missing, g.Fatal = []Copy{w.Copy}, 1
+	}
+	return g
+}
+
+// recordOwnCrash records the last moments of this node's previous process, if it needs a gap.
+func (t *tracker) recordOwnCrash(k *trackedKind, saved manifestKind) {
+	if saved.Unsaved.IsZero() || saved.Copied.IsZero() {
+		return
+	}
+	from, to := later(saved.Unsaved, saved.Copied), earlier(t.began, time.UnixMilli(t.loaded).Add(manifestLag))
+	// The ID differs from that of the peers' gap, which is about to be recovered.
+	t.gaps.add(crashGap(k, t.self, Copy{saved.Generation, -t.loaded}, earlier(from, to), later(from, to)))
+}
+
+func crashGap(k *trackedKind, node string, c Copy, from, to time.Time) Gap {
+	return Gap{
+		ID: fmt.Sprintf("%s%08x", crashIDPrefix(node), uint32(xxhash.Sum64(fmt.Appendln(nil, c)))), Kind: k.Name, Crash: true,
+		From: from, To: to, Expires: later(k.until, to),
+		Cause: fmt.Sprintf("%s may lack the last requests of %s, which ended or became unreachable before it had saved them or handed them over", k.Noun, node),
+	}
+}
+
+func crashIDPrefix(node string) string {
+	return fmt.Sprintf("%s%08x-", crashPrefix, uint32(xxhash.Sum64String(node)))
+}
+
+// extendCrash moves the end of a writer's gap to the present if the node has just returned without
+// its files, because it may have admitted requests until then.
+func (t *tracker) extendCrash(now time.Time, g Gap) {
+	if now.Sub(g.To) > cutOffMax {
+		return
+	}
+	for name, p := range t.peers {
+		if s := p.observation(name, g.Kind); s != nil && strings.HasPrefix(g.ID, crashIDPrefix(name)) && !s.continues(g.Missing[0]) {
+			g.To, g.Missing, g.Fatal = later(now, g.To.Add(time.Millisecond)), nil, 0
+			t.gaps.add(g)
+			return
+		}
+	}
+}
