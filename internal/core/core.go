@@ -160,7 +160,9 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c.disk = local.NewDisk(node, out.Save)
 	c.identity = local.NewIdentity(node, cfg.NewIncarnation)
 	c.changes = change.New(node, c.lineage, c.disk, c.rows, c.prepare)
-	c.members = membership.New(now, node, c.changes, membership.Config{Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayLeave: c.accounts.allowances.MayBeRemoved})
+	c.members = membership.New(now, node, c.changes, membership.Config{
+		Weight: cfg.Weight, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard, MayLeave: c.accounts.allowances.MayBeRemoved, SavesFail: c.disk.Failing,
+	})
 
 	budgets, err := c.shares.Draft(now, rec)
 	if err != nil {

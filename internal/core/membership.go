@@ -52,6 +52,9 @@ func (c *Core) StandAside(now int64, aside bool) {
 // Membership calls [membership.Manager.Status].
 func (c *Core) Membership(now int64) membership.Status { return c.members.Status(now) }
 
+// UnsavedPeers calls [membership.Manager.UnsavedPeers].
+func (c *Core) UnsavedPeers(now int64) []string { return c.members.UnsavedPeers(now) }
+
 // LeaseEnd returns when this incarnation's membership lease expires unless peers renew it;
 // math.MaxInt64 for never.
 func (c *Core) LeaseEnd() int64 { return c.node.Until }

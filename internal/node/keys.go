@@ -28,6 +28,7 @@ type keysSource struct {
 	bootstrapped    bool
 	unconfirmed     bool
 	tags            bool
+	starting        bool // no epoch has been in force at this node since it started, or joined this lineage
 }
 
 // limits returns a Setting with the key limits and the calendar that currently apply.
@@ -75,30 +76,31 @@ func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), n.loadedConfig.LimitAPI != nil,
 		replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved,
-		n.loadedConfig.TagsObjects()}
+		n.loadedConfig.TagsObjects(), false}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}
-	replicas := n.replicas()
-	if from == n.keysFrom && (replicas == nil || slices.Equal(replicas, n.keys.Members())) {
+	newLineage := from.lineage != n.keysFrom.lineage
+	from.starting = from.active != from.adopted && (n.keysFrom.starting || n.keysFrom.provisional || newLineage)
+	members := n.replicas()
+	if unsaved, _ := t.Core.Unsaved(); n.opts.Replica == nil && !from.provisional && (from.starting || unsaved) {
+		members = t.Core.RosterInForce()
+	}
+	if from == n.keysFrom && (members == nil || slices.Equal(members, n.keys.Members())) {
 		return
 	}
-	newLineage := from.lineage != n.keysFrom.lineage
 	n.keysFrom = from
 	s := from.limits(n.keys.InForce)
 	s.Sums, s.Stated, s.Members, s.Tuning = from.sums, from.stated, n.keys.Members(), from.tuning
 	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
 	s.Merges, s.Unconfirmed, s.Group, s.Tags = from.merges, from.unconfirmed, n.group, from.tags
-	if from.provisional || from.active == from.adopted || newLineage {
-		s.Members = nil
-	}
-	if !from.provisional && s.Members == nil {
-		for _, node := range from.doc.Nodes {
-			s.Members = append(s.Members, node.Name)
-		}
-	}
-	if n.opts.Replica != nil {
-		s.Members, s.Lineage, s.Unconfirmed = replicas, replicaLineage, false
+	switch {
+	case n.opts.Replica != nil:
+		s.Members, s.Lineage, s.Unconfirmed = members, replicaLineage, false
+	case members != nil || from.provisional || from.starting && newLineage:
+		s.Members = members
+	case from.active == from.adopted:
+		s.Members = t.Core.RosterInForce()
 	}
 	n.keys.Apply(s)
 }

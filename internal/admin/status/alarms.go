@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -30,6 +31,9 @@ type alarmKey struct {
 func (v *view) alarms() (list []api.Alarm) {
 	list = []api.Alarm{{Kind: api.AlarmDuplicateNode, Words: v.duplicateWords()}, {Kind: api.AlarmStaleState, Words: v.staleStateWords()}, {Kind: api.AlarmDisk, Words: v.diskWords()}}
 	list = slices.DeleteFunc(list, func(a api.Alarm) bool { return a.Words == "" })
+	for _, name := range v.Core.UnsavedPeers(v.Now) {
+		list = append(list, api.Alarm{Kind: api.AlarmDisk, Peer: name, Words: PeerDiskWords([]string{name})})
+	}
 	return slices.Concat(list, v.Alarms, v.clockAlarms(), v.throttledAlarms())
 }
 
@@ -115,14 +119,31 @@ func DiskWords(c *core.Core, cfg *config.Config) string {
 	return fmt.Sprintf("cannot save the durable state in %s: %s; fix: free or replace the disk of cluster.data_dir", cfg.Cluster.DataDir, does)
 }
 
+// PeerDiskWords explains what waits for the named peers, which cannot save their state. It returns
+// "" if there are none.
+func PeerDiskWords(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the disk of %s is full or broken, so new configurations, changes of members and the confirmation of restarts may have to wait; "+
+		"fix: free or replace the disk of cluster.data_dir at %[1]s", Names(names))
+}
+
+// blockingDiskWords names the failing disk of this node or else those of its peers, or returns "". A
+// node that cannot save ignores new incarnations, and may send no rows, so running nodes look
+// unreachable. Advice on unreachable nodes would then be wrong.
+func (v *view) blockingDiskWords() string {
+	return cmp.Or(v.diskWords(), PeerDiskWords(v.Core.UnsavedPeers(v.Now)))
+}
+
 func (v *view) diskWords() string { return DiskWords(v.Core, v.Config) }
 
 // logAlarms logs new, continuing and ended alarms.
 func (b *Reporter) logAlarms(v *view) {
 	active := map[alarmKey]int64{} // when each active alarm was last logged
 	for _, a := range v.alarms() {
-		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmApart {
-			continue // logged elsewhere: disk alarms by the node's outbox, and split replicas by dropin.PeerWatch
+		if a.Kind == api.AlarmDisk && a.Peer == "" || a.Kind == api.AlarmApart {
+			continue // logged elsewhere: the node's own disk by its outbox, and split replicas by dropin.PeerWatch
 		}
 		key := alarmKey{a.Kind, a.Peer, a.Kind == api.AlarmDuplicateNode && v.Core.Duplicate().Yielded}
 		at, known := b.alarmed[key]

@@ -86,7 +86,9 @@ func (v *view) describeMembership(s *api.Status) {
 		crash += "; the last change removed " + Names(names)
 	}
 	m.Words = []string{fmt.Sprintf("automatic, %d of at most %d nodes; %s", m.Nodes, m.MaxNodes, crash)}
-	if !m.Majority && s.Uptime > 2*v.Config.LiveFor().Seconds() {
+	if disks := v.blockingDiskWords(); disks != "" {
+		m.Words = append(m.Words, disks)
+	} else if !m.Majority && s.Uptime > 2*v.Config.LiveFor().Seconds() {
 		m.Words = append(m.Words, "half of the members or more are unreachable from this node, and no node can join or leave without them. "+api.RepairWords+v.remedyWords())
 	}
 	if m.NeedForget = state.NeedForget; m.NeedForget != nil {

@@ -2,9 +2,11 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -96,6 +98,8 @@ func (v *view) outsideWords() string {
 	}
 	nodes, state := len(v.Core.Epoch().Roster), v.Core.Membership(v.Now)
 	switch _, remedy := v.silent(); {
+	case v.blockingDiskWords() != "":
+		return prefix + v.blockingDiskWords()
 	case remedy == core.Return:
 		return prefix + "too few members answer" + v.silentWords()
 	case remedy != core.NobodySilent:
@@ -104,8 +108,6 @@ func (v *view) outsideWords() string {
 		return prefix + fmt.Sprintf("the cluster has %d nodes; raise membership.max_nodes, or stop another node", nodes)
 	case v.Core.Progress(v.Now).Canary != "":
 		return prefix + "no node can join during a canary trial, and " + v.Change.Words
-	case v.diskWords() != "":
-		return prefix + v.diskWords()
 	case state.Unready != nil:
 		return prefix + "these members must first have their base shares; run subak health on them: " + Names(state.Unready)
 	}
@@ -120,6 +122,9 @@ func (v *view) pendingWords() string {
 // silentWords returns sentences to append to a readiness message, which name the unresponsive nodes
 // and suggest a fix. It returns "" if all nodes respond.
 func (v *view) silentWords() string {
+	if disks := v.blockingDiskWords(); disks != "" {
+		return "; " + disks
+	}
 	names, _ := v.silent()
 	if names == nil {
 		return ""
@@ -131,6 +136,9 @@ func (v *view) silentWords() string {
 // "" if all nodes respond.
 func (v *view) remedyWords() string {
 	names, remedy := v.silent()
+	if disks := v.blockingDiskWords(); disks != "" && remedy != core.NobodySilent {
+		return "First of all, " + disks
+	}
 	switch remedy {
 	case core.NobodySilent:
 		return ""
@@ -146,9 +154,22 @@ func (v *view) remedyWords() string {
 	if len(names) == 1 && len(v.Core.Epoch().Roster) == 2 && v.Core.Position() >= 0 && !v.Core.Ledger().Standing().Recovering {
 		return fmt.Sprintf("One node of two cannot be removed. If %s is gone, start a node with that name, on any machine", names[0])
 	}
+	if running := v.stillRunning(names); running != nil {
+		return "These nodes run, but send no state, as when their disk is full: " + Names(running) + ". Run subak health on them"
+	}
 	return "Half of the nodes or more cannot be removed. If they are gone, start them again with their data directories; " +
 		"or stop all nodes, empty their data directories and repeat the first start. " +
 		"Restarting or adding other nodes does not help. With membership.without_majority: regroup or witness, a cluster recovers from this by itself"
+}
+
+// stillRunning returns those of the named nodes whose process responds to the probes of gossip.
+func (v *view) stillRunning(names []string) (running []string) {
+	for _, m := range v.Gossip.Members() {
+		if m.State == gossip.Alive && m.Refused == "" && !m.Provisional && slices.Contains(names, m.Name) {
+			running = append(running, m.Name)
+		}
+	}
+	return running
 }
 
 // servingWords returns the readiness message of a ready node, which describes the capacity that it

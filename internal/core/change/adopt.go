@@ -46,6 +46,10 @@ func (c *Tracker) Record(id ledger.EpochID) *epoch.Record { return c.lineage.kno
 // Document returns the configuration of the adopted epoch. The caller must not modify it.
 func (c *Tracker) Document() *epoch.Document { return c.lineage.cur.Doc }
 
+// Newest returns the newest epoch that this node has received. The node has not adopted it if it is
+// on trial elsewhere, or if saves are failing.
+func (c *Tracker) Newest() *ledger.Epoch { return c.lineage.top.Epoch }
+
 // ForJoiner returns the epoch to send to a node that has none: the adopted epoch, or its parent
 // while this node is the canary of a trial.
 func (c *Tracker) ForJoiner() *ledger.Epoch {

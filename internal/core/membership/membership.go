@@ -14,6 +14,7 @@ package membership
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
@@ -30,9 +31,12 @@ type Config struct {
 	// over. A node that has requested its removal announces that to its peers only once MayLeave
 	// returns true.
 	MayLeave func() bool
+	// SavesFail reports whether this node cannot save its state.
+	SavesFail func() bool
 }
 
-// Manager runs automatic membership at one node. With a static node list it does nothing.
+// Manager runs automatic membership at one node. With a static node list it only reports
+// failing saves.
 type Manager struct {
 	node    *local.Node
 	changes *change.Tracker
@@ -122,6 +126,19 @@ func (m *Manager) Status(now int64) Status {
 		}
 	}
 	return s
+}
+
+// UnsavedPeers returns the other members, of the adopted epoch or its parent, that announce that they
+// cannot save their state. Such a node adopts no epoch, and confirms no start of another node.
+func (m *Manager) UnsavedPeers(now int64) (names []string) {
+	e := m.node.Epoch
+	for id := range ledger.NodeID(m.node.Dir.Len()) {
+		if n, _ := m.stateOf(now, id); n.has(unsaved) && id != m.node.ID && (e.Position(id) >= 0 || slices.Contains(e.ParentRoster, id)) {
+			names = append(names, m.node.Dir.Name(id))
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // Majority reports whether the reachable nodes can keep the cluster running on their own. That

@@ -32,6 +32,12 @@ func (m *Manager) changeRoster(now int64) {
 		return
 	}
 	dead := m.dead(now)
+	if m.someMember(now, unsaved) {
+		// That member could not adopt the next epoch. A change that stays pending would lower the
+		// members' bases, and keep a member that restarts meanwhile from serving.
+		m.task = task{}
+		return
+	}
 	if m.changes.OnTrial() && m.missesMember(now) {
 		// End the canary trial first. The canary gossips under a different config epoch, so its
 		// messages cannot count as evidence that an unreachable node is dead.

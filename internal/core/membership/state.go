@@ -19,6 +19,7 @@ const (
 	mayForce
 	leaving
 	fenced
+	unsaved // the node cannot save its state
 )
 
 const weightMax = 1_000_000_000
@@ -57,18 +58,21 @@ func (m *Manager) ownState() nodeState {
 	if m.leaving && m.cfg.MayLeave() {
 		n.flags |= leaving
 	}
+	if m.cfg.SavesFail() {
+		n.flags |= unsaved
+	}
 	return n
 }
 
 func (m *Manager) appendState(_ int64, dst []byte) []byte {
-	if !m.node.Epoch.Auto {
+	if !m.node.Epoch.Auto && !m.cfg.SavesFail() {
 		return dst
 	}
 	return m.ownState().append(dst)
 }
 
 // stateOf returns the membership state of a node that has recently sent a row. If that row belongs
-// to another epoch, all flags except leaving are cleared.
+// to another epoch, all flags except leaving and unsaved are cleared.
 func (m *Manager) stateOf(now int64, id ledger.NodeID) (nodeState, bool) {
 	if id == m.node.ID {
 		return m.ownState(), true
@@ -79,7 +83,7 @@ func (m *Manager) stateOf(now int64, id ledger.NodeID) (nodeState, bool) {
 	}
 	n, ok := parseState(row.Tagged.Part(ledger.TagMembership))
 	if row.Epoch != m.node.Epoch.ID {
-		n.flags &= leaving
+		n.flags &= leaving | unsaved
 	}
 	return n, ok
 }

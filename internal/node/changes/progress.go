@@ -76,6 +76,9 @@ func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 			out.State = api.ChangeInForce
 		} else {
 			out.State, out.Reason = api.ChangeSpreading, "waits for "+strings.Join(waits, ", ")
+			if disks := status.PeerDiskWords(t.Core.UnsavedPeers(t.Now)); disks != "" {
+				out.Reason += "; " + disks
+			}
 		}
 	}
 	return out
