@@ -69,10 +69,9 @@ func (s *sharedState) sendDatagram(b []byte, to *memberlist.Node) error {
 	if socket := s.sockets.Load(); socket != nil {
 		return socket.send(b, to)
 	}
-	custom := s.custom.Load()
-	if custom == nil {
+	if s.cfg.Transport == nil {
 		return ErrClosed
 	}
-	_, err := custom.WriteToAddress(slices.Clone(b), to.FullAddress()) // a transport may keep the bytes
+	_, err := s.transport.Load().WriteToAddress(slices.Clone(b), to.FullAddress()) // a transport may keep the bytes
 	return err
 }

@@ -3,16 +3,17 @@ package gossip
 import (
 	"fmt"
 	"log/slog"
-	"runtime/debug"
+	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/coordinate"
 )
 
-// delegate receives memberlist's callbacks. Its methods run on memberlist's goroutines,
-// several of them with memberlist's lock held: they copy, enqueue and return,
-// and never call memberlist.
+// delegate passes memberlist's callbacks and incoming datagrams to the components of a Gossip. Its
+// methods run on memberlist's goroutines, several of them with memberlist's lock held: they copy,
+// enqueue and return, and never call memberlist.
 type delegate struct{ g *Gossip }
 
 // NodeMeta returns the metadata that memberlist announces with this node's name and address.
@@ -26,7 +27,7 @@ func (d delegate) NodeMeta(limit int) []byte {
 func (d delegate) NotifyMsg(buf []byte) {
 	g := d.g
 	defer g.recoverPanic()
-	f, ok := g.open(buf, MaxLong)
+	f, ok := g.receiver.open(buf, MaxLong)
 	if !ok {
 		return
 	}
@@ -34,9 +35,9 @@ func (d delegate) NotifyMsg(buf []byte) {
 	case kindState: // valid only in a push/pull
 		g.metrics.dropped.WithLabelValues(reasonMalformed).Inc()
 	case kindUnicast:
-		g.enqueue(&f, Direct)
+		g.receiver.enqueue(&f, Direct)
 	case kindGreeting:
-		g.takeGreeting(&f)
+		g.receiver.takeGreeting(&f)
 	case kindLeave:
 		g.peers.leaves(f.from, time.Now())
 	case kindReach:
@@ -46,107 +47,18 @@ func (d delegate) NotifyMsg(buf []byte) {
 			g.metrics.dropped.WithLabelValues(reasonOversize).Inc()
 			return
 		}
-		g.takeRow(&f)
-	}
-}
-
-// takeRow handles a peer's periodic state packet (its row). Unless the packet is a duplicate,
-// takeRow delivers it to the inbox and queues it for relay.
-func (g *Gossip) takeRow(f *frame) {
-	via, now := Relay, time.Now()
-	if f.kind == kindRow {
-		via = Direct
-		if f.from != g.cfg.Name && g.peers.rowArrived(f.from, f.counter, f.copied, now) {
-			g.joiner.requestReconnect(f.from)
-		}
-	}
-	key, order, ok := g.cfg.Key(f.packet)
-	if !ok || f.only {
-		g.enqueue(f, via)
-		return
-	}
-	switch g.seen.admit(key, order, now, func() bool { return g.enqueue(f, via) }) {
-	case verdictDuplicate:
-		g.metrics.duplicates.WithLabelValues(via.String()).Inc()
-	case verdictRevived:
-		if via != Relay { // relaying it again could loop forever
-			g.queueRelay(key, f)
-		}
-	case verdictFresh:
-		g.queueRelay(key, f)
-	}
-}
-
-// queueRelay queues a published packet so that memberlist passes it on to other peers.
-func (g *Gossip) queueRelay(key string, f *frame) {
-	r := frame{kind: kindRelay, fingerprint: f.fingerprint, counter: f.counter, from: f.from, packet: f.packet}
-	g.relay.add(key, r.encode())
-}
-
-// open parses and checks a frame. Its packet still aliases b.
-func (g *Gossip) open(b []byte, limit int) (frame, bool) {
-	f, err := parseFrame(b)
-	related := relate(g.Fingerprint(), f.fingerprint)
-	if related == provisional && f.fingerprint != 0 {
-		g.overheard.Store(true)
-	}
-	reason := ""
-	switch {
-	case err != nil:
-		reason = reasonMalformed
-	case f.kind == kindGreeting && len(f.packet) <= limit:
-		return f, true
-	case related == foreign:
-		reason = reasonFingerprint
-		if f.kind != kindRelay && f.from != g.cfg.Name {
-			g.refuse(f.from, nil, f.fingerprint, reasonFingerprint)
-		}
-	case !related.carries(f.kind): // expected, because peers also relay rows to members that have no fingerprint yet
-		g.metrics.dropped.WithLabelValues(reasonProvisional).Inc()
-		return frame{}, false
-	case len(f.packet) > limit:
-		reason = reasonOversize
-	default:
-		return f, true
-	}
-	g.metrics.dropped.WithLabelValues(reason).Inc()
-	g.logEvery("drop "+reason, time.Minute, slog.LevelWarn, "dropped an incoming packet", "reason", reason, "from", f.from, "bytes", len(b))
-	return frame{}, false
-}
-
-// enqueue puts a copy of the packet into the inbox, unless the inbox is full.
-func (g *Gossip) enqueue(f *frame, via Via) bool {
-	select {
-	case g.inbox <- Message{From: f.from, Fingerprint: f.fingerprint, Packet: append([]byte(nil), f.packet...), Via: via}:
-		g.metrics.received.WithLabelValues(via.String()).Inc()
-		return true
-	default:
-		g.metrics.dropped.WithLabelValues(reasonFull).Inc()
-		g.logEvery("inbox", 10*time.Second, slog.LevelWarn, "inbox full: packet dropped", "length", g.cfg.QueueLen)
-		return false
-	}
-}
-
-// recoverPanic keeps a bug in parsing untrusted bytes from killing the process.
-func (g *Gossip) recoverPanic() {
-	r := recover()
-	if r == nil {
-		return
-	}
-	g.metrics.dropped.WithLabelValues(reasonPanic).Inc()
-	if ok, suppressed := g.limit.allow("panic", time.Minute); ok {
-		g.log.Error("panic while reading a message; it is dropped", "panic", fmt.Sprint(r), "stack", string(debug.Stack()), "suppressed", suppressed)
+		g.rows.takeRow(&f)
 	}
 }
 
 // GetBroadcasts returns the queued frames for memberlist to relay.
 func (d delegate) GetBroadcasts(overhead, limit int) [][]byte {
-	return d.g.relay.take(overhead, limit)
+	return d.g.rows.relay.take(overhead, limit)
 }
 
 // LocalState returns the state blob for a push/pull.
 func (d delegate) LocalState(bool) []byte {
-	p, fp := d.g.state.Load(), d.g.Fingerprint()
+	p, fp := d.g.rows.state.Load(), d.g.Fingerprint()
 	if p == nil || fp == 0 {
 		return nil
 	}
@@ -158,7 +70,7 @@ func (d delegate) LocalState(bool) []byte {
 func (d delegate) MergeRemoteState(buf []byte, _ bool) {
 	g := d.g
 	defer g.recoverPanic()
-	f, ok := g.open(buf, MaxState)
+	f, ok := g.receiver.open(buf, MaxState)
 	if !ok {
 		return
 	}
@@ -166,7 +78,7 @@ func (d delegate) MergeRemoteState(buf []byte, _ bool) {
 		g.metrics.dropped.WithLabelValues(reasonMalformed).Inc()
 		return
 	}
-	g.enqueue(&f, Sync)
+	g.receiver.enqueue(&f, Sync)
 }
 
 // NotifyAlive decides whether a node is accepted as a member.
@@ -181,35 +93,14 @@ func (d delegate) NotifyAlive(n *memberlist.Node) error {
 	}
 	fp, ok := parseMeta(n.Meta)
 	if !ok {
-		g.refuse(n.Name, n, 0, reasonMeta)
+		g.membership.refuse(n.Name, n, 0, reasonMeta)
 		return fmt.Errorf("metadata cannot be read")
 	}
 	if relate(g.Fingerprint(), fp) == foreign {
-		g.refuse(n.Name, n, fp, reasonFingerprint)
+		g.membership.refuse(n.Name, n, fp, reasonFingerprint)
 		return fmt.Errorf("fingerprint %016x is not ours", fp)
 	}
 	return nil
-}
-
-// refuse counts and records the refusal of a peer, and logs it the first time.
-func (g *Gossip) refuse(name string, n *memberlist.Node, fp uint64, reason string) {
-	g.metrics.refused.WithLabelValues(reason).Inc()
-	text := "peer refused: it was bootstrapped with a different configuration"
-	switch g.peers.refuse(name, n, fp, reason, time.Now()) {
-	case refusedKnown:
-		return
-	case refusedClash:
-		if ok, _ := g.limit.allow("clash "+name, refuseEvery); !ok {
-			return
-		}
-		text = "unknown node refused: it uses a member's name but was bootstrapped with a different configuration"
-	}
-	addr := ""
-	if n != nil {
-		addr = n.Address()
-	}
-	g.log.Warn(text, "peer", name, "addr", addr, "reason", reason,
-		"fingerprint", fmt.Sprintf("%016x", fp), "ours", fmt.Sprintf("%016x", g.Fingerprint()))
 }
 
 // NotifyJoin and NotifyUpdate put a node into the table.
@@ -272,11 +163,94 @@ func (d delegate) NotifyConflict(existing, other *memberlist.Node) {
 	g := d.g
 	g.metrics.conflicts.Inc()
 	c := Conflict{Name: existing.Name, Addr: existing.Address(), Other: other.Address(), Last: time.Now()}
-	g.conflicts.note(c)
+	g.membership.conflicts.note(c)
 	g.joiner.queueConflict(existing, other)
 	level := slog.LevelWarn
 	if c.Name == g.cfg.Name {
 		level = slog.LevelError
 	}
 	g.logEvery("conflict "+c.Name, time.Minute, level, "two nodes claim one name", "name", c.Name, "addr", c.Addr, "other", c.Other)
+}
+
+// takeDatagram handles an untrusted datagram without memberlist if it can, and reports whether it
+// did.
+func (d delegate) takeDatagram(b []byte, from netip.AddrPort) bool {
+	if b[0] == expressMark {
+		d.g.express.receive(b, from)
+		return true
+	}
+	frame := d.g.sender.shortcut.open(b)
+	if frame != nil {
+		d.NotifyMsg(frame)
+	}
+	return frame != nil
+}
+
+// receiver checks the frames that arrive, and queues their packets for the caller.
+type receiver struct {
+	*sharedState
+	membership *membership
+	inbox      chan Message
+	overheard  atomic.Bool // see Overheard
+}
+
+// Inbox delivers packets from other nodes. It is never closed.
+func (r *receiver) Inbox() <-chan Message { return r.inbox }
+
+// Overheard reports whether this node received a frame from an existing cluster while it had no
+// cluster fingerprint of its own. That is evidence of a running cluster even before any peer has
+// joined: peers that have not noticed this node's restart keep sending it rows, but do not start a
+// push/pull.
+func (r *receiver) Overheard() bool { return r.overheard.Load() }
+
+// open parses and checks a frame. Its packet still aliases b.
+func (r *receiver) open(b []byte, limit int) (frame, bool) {
+	f, err := parseFrame(b)
+	related := relate(r.Fingerprint(), f.fingerprint)
+	if related == provisional && f.fingerprint != 0 {
+		r.overheard.Store(true)
+	}
+	reason := ""
+	switch {
+	case err != nil:
+		reason = reasonMalformed
+	case f.kind == kindGreeting && len(f.packet) <= limit:
+		return f, true
+	case related == foreign:
+		reason = reasonFingerprint
+		if f.kind != kindRelay && f.from != r.cfg.Name {
+			r.membership.refuse(f.from, nil, f.fingerprint, reasonFingerprint)
+		}
+	case !related.carries(f.kind): // expected, because peers also relay rows to members that have no fingerprint yet
+		r.metrics.dropped.WithLabelValues(reasonProvisional).Inc()
+		return frame{}, false
+	case len(f.packet) > limit:
+		reason = reasonOversize
+	default:
+		return f, true
+	}
+	r.metrics.dropped.WithLabelValues(reason).Inc()
+	r.logEvery("drop "+reason, time.Minute, slog.LevelWarn, "dropped an incoming packet", "reason", reason, "from", f.from, "bytes", len(b))
+	return frame{}, false
+}
+
+// enqueue puts a copy of the packet into the inbox, unless the inbox is full.
+func (r *receiver) enqueue(f *frame, via Via) bool {
+	if offer(r.inbox, Message{From: f.from, Fingerprint: f.fingerprint, Packet: append([]byte(nil), f.packet...), Via: via}) {
+		r.metrics.received.WithLabelValues(via.String()).Inc()
+		return true
+	}
+	r.metrics.dropped.WithLabelValues(reasonFull).Inc()
+	r.logEvery("inbox", 10*time.Second, slog.LevelWarn, "inbox full: packet dropped", "length", r.cfg.QueueLen)
+	return false
+}
+
+// takeGreeting delivers a packet sent with Greet to the inbox. If the greeting shows that the peer
+// table has missed a change of cluster fingerprint, by the sender or by this node, it also requests
+// a push/pull to update the table.
+func (r *receiver) takeGreeting(f *frame) {
+	if f.from != r.cfg.Name && r.peers.greeted(f.from, f.fingerprint, time.Now()) {
+		r.membership.joiner.requestReconnect(f.from)
+	}
+	r.enqueue(f, Greeting)
 }

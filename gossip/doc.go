@@ -1,6 +1,6 @@
 // Package gossip carries opaque packets between the nodes of one cluster, on top of
 // hashicorp/memberlist. It does not interpret them: package wire encodes and decodes the packets,
-// and package ledger applies their content.
+// and package ledger applies their content. The package's Example shows the caller's loop.
 //
 // # Model
 //
@@ -56,10 +56,11 @@
 //
 // # Files
 //
-// gossip.go starts and stops a node, send.go sends, and delegate.go receives from memberlist.
-// frame.go has the framing, peers.go the peer table, and keys.go key rotation. loops.go, seeds.go
-// and replaced.go repair the membership. transport.go, sockets.go and shortcut.go are the network
-// layer, and reach.go is the connectivity test.
+// gossip.go connects the components of a node, and starts and stops them. rows.go publishes and
+// relays rows, send.go sends frames (frame.go), and delegate.go receives them. membership.go
+// announces the node, peers.go lists its peers, and joiner.go and replaced.go repair the membership.
+// keys.go rotates keys, and ping.go and reach.go test the paths to peers. network.go opens the
+// network layer: transport.go, sockets.go and shortcut.go.
 //
 // # Units and bounds
 //

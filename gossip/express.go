@@ -78,13 +78,13 @@ type express struct {
 	in        []byte
 }
 
-func newExpress(s *sharedState) *express {
-	e := &express{
-		sharedState: s, fromPeers: make(chan []byte, maxUnopened), fromOthers: make(chan []byte, maxUnopened),
+func newExpress(s *sharedState) express {
+	var first salt
+	_, _ = rand.Read(first[:sessionBytes]) // it never fails
+	return express{
+		sharedState: s, salt: first, fromPeers: make(chan []byte, maxUnopened), fromOthers: make(chan []byte, maxUnopened),
 		openers: map[salt]*sealKey{}, sessions: map[sessionID]*session{}, began: time.Now(), checks: make(chan *pathCheck, maxPeers),
 	}
-	_, _ = rand.Read(e.salt[:sessionBytes]) // it never fails
-	return e
 }
 
 // sealKey is the cipher derived for one salt. aead is nil if gossip is not encrypted.
@@ -109,8 +109,8 @@ func deriveKey(key, salt []byte, purpose string) sealKey {
 // OnExpress sets the handler for packets that peers send with [Gossip.SendExpress]. Calls do not
 // overlap, and most are made on the goroutine that reads the socket, so the handler must be fast.
 // It must not keep the bytes. It gets only packets of live peers, and each at most once.
-func (g *Gossip) OnExpress(receive func(from string, packet []byte)) {
-	g.express.handler.Store(&receive)
+func (e *express) OnExpress(receive func(from string, packet []byte)) {
+	e.handler.Store(&receive)
 }
 
 // SendExpress sends a packet of at most MaxPacket bytes in one datagram, at little more than the
@@ -119,17 +119,16 @@ func (g *Gossip) OnExpress(receive func(from string, packet []byte)) {
 //
 // If the peer stops responding directly but another peer can reach it, packets are relayed through
 // that peer.
-func (g *Gossip) SendExpress(name string, packet []byte) bool {
-	t, ok := findTarget(*g.peers.targets.Load(), name)
-	return ok && metaHas(t.node.Meta, flagExpress) && g.fits(packet, MaxPacket) && g.sendData(t, packet)
+func (e *express) SendExpress(name string, packet []byte) bool {
+	t, ok := findTarget(*e.peers.targets.Load(), name)
+	return ok && metaHas(t.node.Meta, flagExpress) && e.fits(packet, MaxPacket) && e.sendData(t, packet)
 }
 
-func (g *Gossip) sendExpress(t target, kind expressKind, packet []byte) bool {
-	e := g.express
+func (e *express) sendDirect(t target, kind expressKind, packet []byte) bool {
 	e.sendMu.Lock()
 	defer e.sendMu.Unlock()
 	if err := e.sendDatagram(e.sealLocked(kind, packet), t.node); err != nil {
-		g.count(t, viaUnicastOut, nil, err)
+		e.count(t, viaUnicastOut, nil, err)
 		return false
 	}
 	return true

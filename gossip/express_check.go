@@ -68,7 +68,7 @@ type probeEvent struct {
 
 // startCheck starts probing for a working path to the peer, direct or through a relay, unless such
 // a check is already running. It never blocks.
-func (g *Gossip) startCheck(t target) {
+func (e *express) startCheck(t target) {
 	if t.route.check.Load() != nil || !t.relays() {
 		return
 	}
@@ -76,100 +76,88 @@ func (g *Gossip) startCheck(t target) {
 	if !t.route.check.CompareAndSwap(nil, c) {
 		return
 	}
-	select {
-	case g.express.checks <- c:
-	default: // the queue is full; the next packet sent to the peer starts the check again
+	if !offer(e.checks, c) { // the next packet sent to the peer starts the check again
 		t.route.check.Store(nil)
 	}
 }
 
 func (r *route) report(s probeEvent) {
 	if c := r.check.Load(); c != nil {
-		select {
-		case c.events <- s:
-		default: // the queue is full, so drop the event as if the probe had been lost
-		}
+		offer(c.events, s) // if the queue is full, the probe counts as lost
 	}
 }
 
-func (g *Gossip) replyToProbe(from target, relay string, probe []byte) {
-	g.sendVia(relay, from, expressProbeReply, probe)
+func (e *express) replyToProbe(from target, relay string, probe []byte) {
+	e.sendVia(relay, from, expressProbeReply, probe)
 	if silent := probe[0] != 0; silent && relay != "" {
 		//mutant:relay-around-cut/one-way drop
-		g.startCheck(from)
+		e.startCheck(from)
 		from.route.report(probeEvent{relay: relay})
 	}
 }
 
-func (g *Gossip) takeProbeReply(from target, relay string, reply []byte) {
-	if rtt := g.express.now() - time.Duration(binary.BigEndian.Uint64(reply[1:])); rtt >= 0 && rtt <= maxRTT {
+func (e *express) takeProbeReply(from target, relay string, reply []byte) {
+	if rtt := e.now() - time.Duration(binary.BigEndian.Uint64(reply[1:])); rtt >= 0 && rtt <= maxRTT {
 		from.route.report(probeEvent{relay: relay, reply: true, rtt: rtt})
 	}
 }
 
-func (g *Gossip) sendProbe(relay string, t target) {
-	probe := binary.BigEndian.AppendUint64(make([]byte, 1, probeBytes), uint64(g.express.now()))
+func (e *express) sendProbe(relay string, t target) {
+	probe := binary.BigEndian.AppendUint64(make([]byte, 1, probeBytes), uint64(e.now()))
 	if t.route.silent() {
 		probe[0] = 1
 	}
-	if g.sendVia(relay, t, expressProbe, probe) {
-		g.metrics.pathProbes.Inc()
+	if e.sendVia(relay, t, expressProbe, probe) {
+		e.metrics.pathProbes.Inc()
 	}
 }
 
 // checkLoop starts a goroutine for each path check.
-func (g *Gossip) checkLoop() {
-	for {
-		select {
-		case <-g.ctx.Done():
-			return
-		case c := <-g.express.checks:
-			g.wg.Go(func() { g.runCheck(c) })
-		}
-	}
+func (e *express) checkLoop() {
+	consume(e.ctx, e.checks, func(c *pathCheck) { e.wg.Go(func() { e.runCheck(c) }) })
 }
 
-func (g *Gossip) runCheck(c *pathCheck) {
+func (e *express) runCheck(c *pathCheck) {
 	name, r := c.target.name, c.target.route
 	s := &pathSearch{
-		directRTT: time.Duration(r.rtt.Load()), usedAt: g.express.now(),
-		rank: func() []string { return g.relaysTo(name) }, random: func(n int) int { return int(g.random(time.Duration(n - 1))) },
+		directRTT: time.Duration(r.rtt.Load()), usedAt: e.now(),
+		rank: func() []string { return e.relaysTo(name) }, random: func(n int) int { return int(e.random(time.Duration(n - 1))) },
 	}
 	round := time.NewTimer(0)
 	defer round.Stop()
 	for !s.done {
 		select {
-		case <-g.ctx.Done():
+		case <-e.ctx.Done():
 			return
 		case seen := <-c.events:
-			s.observe(g.express.now(), seen)
+			s.observe(e.now(), seen)
 		case <-round.C:
-			t, live := findTarget(*g.peers.targets.Load(), name)
+			t, live := findTarget(*e.peers.targets.Load(), name)
 			if !live || !t.relays() || t.route != r {
 				s.end()
 				break
 			}
-			paths, next := s.round(g.express.now(), c.used.Swap(false))
+			paths, next := s.round(e.now(), c.used.Swap(false))
 			for _, relay := range paths {
-				g.sendProbe(relay, t)
+				e.sendProbe(relay, t)
 			}
 			round.Reset(next)
 		}
-		g.setRelay(c.target, s.relay)
+		e.setRelay(c.target, s.relay)
 	}
 	r.unanswered.Store(0)
 	r.check.Store(nil)
 }
 
-func (g *Gossip) setRelay(t target, relay string) {
+func (e *express) setRelay(t target, relay string) {
 	switch relay {
 	case t.route.relayName():
 	case "":
 		t.route.relay.Store(nil)
-		g.logEvery("direct "+t.name, time.Minute, slog.LevelInfo, "packets of key limits to a peer are no longer relayed", "peer", t.name)
+		e.logEvery("direct "+t.name, time.Minute, slog.LevelInfo, "packets of key limits to a peer are no longer relayed", "peer", t.name)
 	default:
 		t.route.relay.Store(new(relay))
-		g.logEvery("relay "+t.name, time.Minute, slog.LevelWarn,
+		e.logEvery("relay "+t.name, time.Minute, slog.LevelWarn,
 			"a peer does not answer directly, so packets of key limits are relayed; check the network and firewalls between the two nodes", "peer", t.name, "relay", relay)
 	}
 }

@@ -21,34 +21,30 @@ const (
 	derivePause = time.Millisecond
 )
 
-// receiveExpress handles an untrusted datagram that begins with expressMark. It runs on the
+// receive handles an untrusted datagram that begins with expressMark. It runs on the
 // goroutine that reads the socket and must be fast. So if the datagram's key has yet to be derived,
 // it queues the datagram for deriveLoop.
-func (g *Gossip) receiveExpress(b []byte, from netip.AddrPort) {
-	e := g.express
+func (e *express) receive(b []byte, from netip.AddrPort) {
 	switch {
 	case len(b) < expressHeader || len(b) > expressMax:
-		g.dropExpress(reasonMalformed)
-	case !g.receiveKnownSalt(b):
+		e.drop(reasonMalformed)
+	case !e.receiveKnownSalt(b):
 		queue := e.fromOthers
-		if g.isPeerAddress(from) {
+		if e.isPeerAddress(from) {
 			queue = e.fromPeers
 		}
 		if len(queue) == cap(queue) {
-			g.dropExpress(reasonBusy)
+			e.drop(reasonBusy)
 			return
 		}
-		select {
-		case queue <- slices.Clone(b):
-		default:
-		}
+		offer(queue, slices.Clone(b))
 	}
 }
 
-func (g *Gossip) dropExpress(reason string) { g.metrics.dropped.WithLabelValues(reason).Inc() }
+func (e *express) drop(reason string) { e.metrics.dropped.WithLabelValues(reason).Inc() }
 
-func (g *Gossip) isPeerAddress(at netip.AddrPort) bool {
-	return slices.ContainsFunc(*g.peers.targets.Load(), func(t target) bool {
+func (e *express) isPeerAddress(at netip.AddrPort) bool {
+	return slices.ContainsFunc(*e.peers.targets.Load(), func(t target) bool {
 		if t.node.Port != at.Port() {
 			return false
 		}
@@ -59,9 +55,8 @@ func (g *Gossip) isPeerAddress(at netip.AddrPort) bool {
 
 // receiveKnownSalt decrypts and handles a datagram. It returns false, and does nothing, if the key
 // for the datagram's salt has not been derived yet.
-func (g *Gossip) receiveKnownSalt(b []byte) (known bool) {
-	defer g.recoverPanic()
-	e := g.express
+func (e *express) receiveKnownSalt(b []byte) (known bool) {
+	defer e.recoverPanic()
 	e.receiveMu.Lock()
 	defer e.receiveMu.Unlock()
 	if known = e.openers[salt(b[1:])] != nil; !known {
@@ -71,33 +66,32 @@ func (g *Gossip) receiveKnownSalt(b []byte) (known bool) {
 	if reason == "" {
 		number := binary.BigEndian.Uint32(b[1+saltBytes:])
 		sequence := uint64(binary.BigEndian.Uint32(b[1+sessionBytes:]))<<32 | uint64(number%(1<<kindShift))
-		reason = g.admitLocked(s, expressKind(number>>kindShift), sequence, packet)
+		reason = e.admitLocked(s, expressKind(number>>kindShift), sequence, packet)
 	}
 	if reason != "" {
-		g.dropExpress(reason)
+		e.drop(reason)
 	}
 	return true
 }
 
 // deriveLoop derives the keys for datagrams that arrived with an unknown salt, and then handles
 // those datagrams.
-func (g *Gossip) deriveLoop() {
-	e := g.express
+func (e *express) deriveLoop() {
 	for {
 		var b []byte
 		select {
-		case <-g.ctx.Done():
+		case <-e.ctx.Done():
 			return
 		case b = <-e.fromPeers:
 		case b = <-e.fromOthers:
 		}
 		switch {
-		case g.receiveKnownSalt(b):
+		case e.receiveKnownSalt(b):
 		case e.derive(b):
-			g.receiveKnownSalt(b)
+			e.receiveKnownSalt(b)
 		default:
-			g.dropExpress(reasonKey)
-			g.pause(derivePause)
+			e.drop(reasonKey)
+			e.pause(derivePause)
 		}
 	}
 }

@@ -63,80 +63,82 @@ func (r *route) silent() bool { return r.unanswered.Load() >= suspectAfterPacket
 func (e *express) now() time.Duration { return time.Since(e.began) }
 
 // sendData sends a packet of SendExpress on the peer's present path.
-func (g *Gossip) sendData(t target, packet []byte) bool {
+func (e *express) sendData(t target, packet []byte) bool {
 	r := t.route
 	switch n := r.unanswered.Add(1); {
 	case n == 1:
-		r.firstSent.Store(int64(g.express.now()))
-	case n >= suspectAfterPackets && g.express.now() > time.Duration(r.firstSent.Load()+2*r.rtt.Load())+suspectDelay:
-		g.startCheck(t)
+		r.firstSent.Store(int64(e.now()))
+	case n >= suspectAfterPackets && e.now() > time.Duration(r.firstSent.Load()+2*r.rtt.Load())+suspectDelay:
+		e.startCheck(t)
 	}
 	check := r.check.Load()
 	if check == nil {
-		return g.sendExpress(t, expressData, packet)
+		return e.sendDirect(t, expressData, packet)
 	}
 	check.used.Store(true)
 	relay := r.relayName()
 	if relay != "" {
-		g.metrics.relayedSent.Inc()
+		e.metrics.relayedSent.Inc()
 	}
 	//mutant:relay-around-cut set "" at 1
-	return g.sendVia(relay, t, expressData, packet)
+	return e.sendVia(relay, t, expressData, packet)
 }
 
 // sendVia sends a packet through the named relay, or directly if relay is "".
-func (g *Gossip) sendVia(relay string, t target, kind expressKind, packet []byte) bool {
+func (e *express) sendVia(relay string, t target, kind expressKind, packet []byte) bool {
 	if relay == "" {
-		return g.sendExpress(t, kind, packet)
+		return e.sendDirect(t, kind, packet)
 	}
-	via, live := findTarget(*g.peers.targets.Load(), relay)
-	return live && via.relays() && g.sendWrapped(via, expressToRelay, t.id, kind, packet)
+	via, live := findTarget(*e.peers.targets.Load(), relay)
+	return live && via.relays() && e.sendWrapped(via, expressToRelay, t.id, kind, packet)
 }
 
-func (g *Gossip) sendWrapped(to target, outer expressKind, id nodeID, inner expressKind, packet []byte) bool {
+func (e *express) sendWrapped(to target, outer expressKind, id nodeID, inner expressKind, packet []byte) bool {
 	var buffer [relayHeader + MaxPacket]byte
-	return g.sendExpress(to, outer, append(append(binary.BigEndian.AppendUint64(buffer[:0], uint64(id)), byte(inner)), packet...))
+	return e.sendDirect(to, outer, append(append(binary.BigEndian.AppendUint64(buffer[:0], uint64(id)), byte(inner)), packet...))
 }
 
 // relays reports whether the peer's release supports relayed packets and probes.
 func (t target) relays() bool { return metaHas(t.node.Meta, flagRelays) }
 
 // acceptLocked handles a packet that came directly from a peer and has passed the replay checks.
-func (g *Gossip) acceptLocked(from target, kind expressKind, packet []byte) (reason string) {
+func (e *express) acceptLocked(from target, kind expressKind, packet []byte) (reason string) {
 	from.route.unanswered.Store(0)
 	if kind != expressToRelay && kind != expressFromRelay {
-		return g.dispatchLocked(from, "", kind, packet)
+		return e.dispatchLocked(from, "", kind, packet)
 	}
 	if len(packet) < relayHeader || len(packet) > relayHeader+MaxPacket {
 		return reasonMalformed
 	}
 	id, inner, content := nodeID(binary.BigEndian.Uint64(packet)), expressKind(packet[8]), packet[relayHeader:]
-	targets := *g.peers.targets.Load()
+	targets := *e.peers.targets.Load()
 	i := slices.IndexFunc(targets, func(t target) bool { return t.id == id })
 	switch {
 	case i < 0 || !targets[i].relays():
 		return reasonUnknownPeer
 	case kind == expressFromRelay:
 		if inner == expressData {
-			g.metrics.relayedReceived.Inc()
+			e.metrics.relayedReceived.Inc()
 		}
-		return g.dispatchLocked(targets[i], from.name, inner, content)
+		return e.dispatchLocked(targets[i], from.name, inner, content)
 	}
-	if g.sendWrapped(targets[i], expressFromRelay, from.id, inner, content) && inner == expressData {
-		g.metrics.relayedForwarded.Inc()
+	if e.sendWrapped(targets[i], expressFromRelay, from.id, inner, content) && inner == expressData {
+		e.metrics.relayedForwarded.Inc()
 	}
 	return ""
 }
 
 // dispatchLocked handles a packet addressed to this node. relay is "" if it came directly.
-func (g *Gossip) dispatchLocked(from target, relay string, kind expressKind, packet []byte) (reason string) {
+func (e *express) dispatchLocked(from target, relay string, kind expressKind, packet []byte) (reason string) {
 	switch {
 	case kind == expressData:
-		g.express.deliver(from.name, packet)
+		if handler := e.handler.Load(); handler != nil {
+			(*handler)(from.name, packet)
+		}
 	case kind == expressProbe && len(packet) >= probeBytes:
-		g.replyToProbe(from, relay, packet)
+		e.replyToProbe(from, relay, packet)
 	case kind == expressProbeReply && len(packet) >= probeBytes:
-		g.takeProbeReply(from, relay, packet)
+		e.takeProbeReply(from, relay, packet)
 	default:
 		return reasonMalformed
 	}
@@ -147,22 +149,22 @@ func (g *Gossip) dispatchLocked(from target, relay string, kind expressKind, pac
 // round trip through each. The round trip from this node to a relay is measured. The round trip
 // from the relay to the target is estimated from Vivaldi coordinates (Dabek et al., SIGCOMM 2004)
 // or, without coordinates, as the maximum that the triangle inequality allows.
-func (g *Gossip) relaysTo(name string) []string {
+func (e *express) relaysTo(name string) []string {
 	type candidate struct {
 		name string
 		rtt  time.Duration
 	}
 	var candidates []candidate
-	direct, _ := g.peers.roundTrip(name, g.distance)
-	for _, t := range *g.peers.targets.Load() {
+	direct, _ := e.peers.roundTrip(name, e.distance)
+	for _, t := range *e.peers.targets.Load() {
 		if t.name == name || !t.relays() || t.route.relay.Load() != nil {
 			continue
 		}
-		first, known := g.peers.roundTrip(t.name, g.distance)
+		first, known := e.peers.roundTrip(t.name, e.distance)
 		if !known || t.route.silent() && t.route.check.Load() != nil {
 			first = maxRTT
 		}
-		second, known := g.peers.between(t.name, name)
+		second, known := e.peers.between(t.name, name)
 		if !known {
 			second = first + direct
 		}

@@ -22,9 +22,9 @@ const (
 	// windowSize is the replay window: by how many sequence numbers a packet may be reordered. A
 	// sender uses one sequence for all its peers.
 	windowSize = 4096
-	// maxHeld is how many packets from a new sender process (session) are buffered until that
+	// maxBuffered is how many packets from a new sender process (session) are buffered until that
 	// process responds to the anti-replay challenge, which takes one round trip.
-	maxHeld = 32
+	maxBuffered = 32
 	// An unanswered anti-replay challenge is resent when another packet of the session arrives, at
 	// most once per challengeEvery. It expires after challengeFor.
 	challengeEvery = 50 * time.Millisecond
@@ -47,10 +47,10 @@ type session struct {
 type challenge struct {
 	nonce      [16]byte
 	made, sent time.Time
-	held       []heldPacket
+	buffered   []bufferedPacket
 }
 
-type heldPacket struct {
+type bufferedPacket struct {
 	sequence uint64
 	kind     expressKind
 	packet   []byte
@@ -75,8 +75,8 @@ func (e *express) sessionLocked(id sessionID, name []byte) *session {
 
 // admitLocked applies the replay checks to an authentic packet and handles it. It returns the
 // reason for dropping the packet, or "".
-func (g *Gossip) admitLocked(s *session, kind expressKind, sequence uint64, packet []byte) (reason string) {
-	peer, live := findTarget(*g.peers.targets.Load(), s.name)
+func (e *express) admitLocked(s *session, kind expressKind, sequence uint64, packet []byte) (reason string) {
+	peer, live := findTarget(*e.peers.targets.Load(), s.name)
 	switch {
 	case !live:
 		return reasonUnknownPeer
@@ -85,41 +85,35 @@ func (g *Gossip) admitLocked(s *session, kind expressKind, sequence uint64, pack
 	// Respond even if the sender has not passed this node's challenge, or two new peers would
 	// deadlock.
 	case kind == expressChallenge:
-		g.sendExpress(peer, expressProof, packet)
+		e.sendDirect(peer, expressProof, packet)
 	case kind == expressProof:
-		g.takeProofLocked(s, peer, packet)
+		e.takeProofLocked(s, peer, packet)
 	case kind > expressFromRelay:
 		return reasonMalformed
 	case s.proven || !metaHas(peer.node.Meta, flagProves):
-		return g.acceptLocked(peer, kind, packet)
+		return e.acceptLocked(peer, kind, packet)
 	default:
-		g.holdLocked(s, peer, heldPacket{sequence, kind, slices.Clone(packet)})
+		e.bufferLocked(s, peer, bufferedPacket{sequence, kind, slices.Clone(packet)})
 	}
 	return ""
 }
 
-func (e *express) deliver(from string, packet []byte) {
-	if handler := e.handler.Load(); handler != nil {
-		(*handler)(from, packet)
-	}
-}
-
-// holdLocked buffers a packet from a sender process that has not yet passed the anti-replay
+// bufferLocked buffers a packet from a sender process that has not yet passed the anti-replay
 // challenge, and sends the challenge. If the buffer is full, the oldest packet is dropped.
-func (g *Gossip) holdLocked(s *session, peer target, p heldPacket) {
+func (e *express) bufferLocked(s *session, peer target, p bufferedPacket) {
 	now := time.Now()
 	if s.pending == nil || now.Sub(s.pending.made) > challengeFor {
 		s.pending = &challenge{made: now}
 		_, _ = rand.Read(s.pending.nonce[:]) // it never fails
 	}
 	c := s.pending
-	if c.held = append(c.held, p); len(c.held) > maxHeld {
-		c.held = slices.Delete(c.held, 0, 1)
-		g.dropExpress(reasonUnproven)
+	if c.buffered = append(c.buffered, p); len(c.buffered) > maxBuffered {
+		c.buffered = slices.Delete(c.buffered, 0, 1)
+		e.drop(reasonUnproven)
 	}
 	if now.Sub(c.sent) >= challengeEvery {
 		c.sent = now
-		g.sendExpress(peer, expressChallenge, c.nonce[:])
+		e.sendDirect(peer, expressChallenge, c.nonce[:])
 	}
 }
 
@@ -127,20 +121,20 @@ func (g *Gossip) holdLocked(s *session, peer target, p heldPacket) {
 // packets that are still within the replay window. It deletes the peer's other sessions, because a
 // peer runs only one process at a time. Further packets of those sessions would need a new
 // challenge.
-func (g *Gossip) takeProofLocked(s *session, peer target, nonce []byte) {
+func (e *express) takeProofLocked(s *session, peer target, nonce []byte) {
 	c := s.pending
 	if c == nil || !bytes.Equal(nonce, c.nonce[:]) || time.Since(c.made) > challengeFor {
 		return
 	}
-	maps.DeleteFunc(g.express.sessions, func(_ sessionID, other *session) bool { return other != s && other.name == s.name })
+	maps.DeleteFunc(e.sessions, func(_ sessionID, other *session) bool { return other != s && other.name == s.name })
 	s.proven, s.pending = true, nil
-	for _, p := range c.held {
+	for _, p := range c.buffered {
 		reason := reasonReplay
 		if s.seen.covers(p.sequence) {
-			reason = g.acceptLocked(peer, p.kind, p.packet)
+			reason = e.acceptLocked(peer, p.kind, p.packet)
 		}
 		if reason != "" {
-			g.dropExpress(reason)
+			e.drop(reason)
 		}
 	}
 }

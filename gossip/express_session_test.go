@@ -115,7 +115,7 @@ func TestUnknownSaltsCostTheSocketNoKeyAndDoNotCrowdOutAPeer(t *testing.T) {
 	noise := sealedBy(a, "noise")
 	flood := func() {
 		_, _ = rand.Read(noise[1 : 1+saltBytes])
-		b.receiveExpress(noise, netip.MustParseAddrPort("192.0.2.1:1"))
+		b.express.receive(noise, netip.MustParseAddrPort("192.0.2.1:1"))
 	}
 	for range maxUnopened {
 		flood()
@@ -123,8 +123,8 @@ func TestUnknownSaltsCostTheSocketNoKeyAndDoNotCrowdOutAPeer(t *testing.T) {
 	if n := testing.AllocsPerRun(100, flood); n > 1 { // deriving a key would take over ten allocations
 		t.Errorf("a datagram with an unknown salt takes %v allocations", n)
 	}
-	b.receiveExpress(sealedBy(a, "hello"), netip.MustParseAddrPort(a.Addr()))
-	if e := b.express; len(e.fromOthers) != maxUnopened || len(e.fromPeers) != 1 {
+	b.express.receive(sealedBy(a, "hello"), netip.MustParseAddrPort(a.Addr()))
+	if e := &b.express; len(e.fromOthers) != maxUnopened || len(e.fromPeers) != 1 {
 		t.Errorf("%d datagrams of strangers and %d of peers wait", len(e.fromOthers), len(e.fromPeers))
 	}
 }

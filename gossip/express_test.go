@@ -27,7 +27,7 @@ func sealedBy(g *Gossip, text string) []byte {
 
 // openedBy decrypts a datagram, without the replay checks.
 func openedBy(g *Gossip, b []byte) (from string, packet []byte, reason string) {
-	e := g.express
+	e := &g.express
 	if len(b) < expressHeader {
 		return "", nil, reasonMalformed
 	}

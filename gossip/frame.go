@@ -28,7 +28,7 @@ const (
 	kindState                    // the blob of a push/pull
 	kindLeave                    // the sender is shutting down; no packet
 	kindReach                    // a network test, see reach.go
-	kindGreeting                 // a packet that is delivered even between separately bootstrapped clusters; see greeting.go
+	kindGreeting                 // a packet that is delivered even between separately bootstrapped clusters; see Gossip.Greet
 )
 
 var (

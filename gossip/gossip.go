@@ -5,11 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"math/rand/v2"
-	"net/netip"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,23 +23,6 @@ var (
 	ErrOversize    = errors.New("gossip: packet over the limit")
 	ErrUnknownPeer = errors.New("gossip: no such live peer")
 	ErrRunning     = errors.New("gossip: Run called twice")
-)
-
-const (
-	// resendAfter is the delay after which a changed gossip row is sent a second time to peers with
-	// high packet loss.
-	resendAfter = 25 * time.Millisecond
-	maxResends  = 64
-	// reconnectEvery is the minimum interval between contacts to a peer that is marked dead but is
-	// still sending gossip.
-	reconnectEvery = 2 * time.Second
-	// reconnectRetry is the shorter interval that applies instead of reconnectEvery after an
-	// attempt to reconnect has failed.
-	reconnectRetry = 200 * time.Millisecond
-	maxReconnects  = 32
-	// maxStreams bounds SendReliable calls in flight.
-	maxStreams   = 64
-	defaultLeave = 2 * time.Second
 )
 
 // Via is the path by which a message arrived.
@@ -72,70 +53,21 @@ type Message struct {
 // Gossip is one node's membership and packet exchange. Create it with New, then
 // call Run; or Close it.
 type Gossip struct {
-	*sharedState
-	joiner   *joiner
-	reach    *reach
-	express  *express
-	shortcut *shortcut
+	// Each component has one job, and provides the exported methods for it. See connect.
+	sharedState
+	network
+	membership
+	joiner
+	pinger
+	sender
+	receiver
+	rows
+	express
+	streams
+	rotation
+	reach
 
-	transport      atomic.Pointer[transport] // replaced when the advertised address changes
-	relayedStreams atomic.Int64
-	streamHandler  atomic.Pointer[func(from string, stream io.ReadWriteCloser)]
-
-	seen      *seenTable
-	relay     *relayQueue
-	conflicts conflictTable
-	overheard atomic.Bool // see Overheard
-
-	inbox   chan Message
-	state   atomic.Pointer[[]byte]
-	resends chan resend
-	streams chan struct{} // semaphore that bounds SendReliable calls in flight
-
-	moveMu     sync.Mutex     // guards bound and adv once New is done
-	bound      netip.AddrPort // invalid with a custom transport
-	adv        netip.AddrPort // the advertised address
-	offline    atomic.Bool    // memberlist is shut down for an address change; see move
-	running    atomic.Bool
-	announcing chan struct{} // a lock, held while metadata is announced
-}
-
-// sharedState is the state that all components of a Gossip share: memberlist, the peer table, the keys,
-// and the lifetime of the goroutines.
-type sharedState struct {
-	cfg     Config
-	log     *slog.Logger
-	metrics *metrics
-	limit   *logLimit
-	lookup  lookupFunc
-	peers   *peerTable
-	keys    keyring
-	coords  *coordinate.Client
-
-	rngMu sync.Mutex
-	rng   *rand.Rand
-
-	ml      atomic.Pointer[memberlist.Memberlist] // replaced when the advertised address changes
-	sockets atomic.Pointer[sockets]               // replaced together with ml; nil with a custom transport
-	custom  atomic.Pointer[transport]             // nil without a custom transport
-	self    atomic.Pointer[string]                // the advertised address
-	leaving atomic.Bool
-
-	ctx        context.Context // cancelled by Close
-	cancel     context.CancelFunc
-	shutdownMu sync.RWMutex // read-held while memberlist must not be shut down
-	closed     bool         // guarded by shutdownMu
-	wg         sync.WaitGroup
-	pingWG     sync.WaitGroup // waits for pings, which must end before the network is shut down
-}
-
-// joiner contacts the nodes that memberlist does not contact by itself: seeds, members marked dead,
-// and nodes with conflicting names.
-type joiner struct {
-	*sharedState
-	seeds      seedTable
-	reconnects chan string
-	conflicts  chan nameConflict
+	running atomic.Bool
 }
 
 // New validates cfg, opens the sockets and starts listening. It contacts no peer before
@@ -155,22 +87,17 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 	}
 	seed := cmp.Or(cfg.Seed, rand.Uint64())
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &sharedState{
+	g := &Gossip{sharedState: sharedState{
 		cfg: cfg, log: logger.With("subsystem", "gossip"), metrics: newMetrics(), limit: newLogLimit(), lookup: lookup,
 		peers: newPeerTable(cfg.Fingerprint), coords: coords, rng: rand.New(rand.NewPCG(seed, 0x5ba4)), ctx: ctx, cancel: cancel,
-	}
-	k := &joiner{sharedState: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
-	g := &Gossip{
-		sharedState: s, joiner: k, reach: newReach(s, k), seen: newSeenTable(maxSeen), inbox: make(chan Message, cfg.QueueLen),
-		resends: make(chan resend, maxResends), streams: make(chan struct{}, maxStreams), announcing: make(chan struct{}, 1),
-	}
-	g.express, g.shortcut = newExpress(s), newShortcut(s)
+	}}
+	g.connect()
 	g.registerGauges()
 	if err := g.metrics.register(reg); err != nil {
 		cancel()
 		return nil, fmt.Errorf("gossip metrics: %w", err)
 	}
-	if err := g.listen(); err != nil {
+	if err := g.network.listen(); err != nil {
 		cancel()
 		g.metrics.unregister()
 		return nil, err
@@ -178,70 +105,21 @@ func newGossip(cfg Config, logger *slog.Logger, reg prometheus.Registerer, looku
 	return g, nil
 }
 
-// listen opens the network and memberlist for the first time.
-func (g *Gossip) listen() (err error) {
-	if err := g.keys.open(g.cfg.Keys); err != nil {
-		return err
+// connect creates the components, and gives each the others that it uses.
+func (g *Gossip) connect() {
+	s := &g.sharedState
+	g.network = network{sharedState: s, delegate: delegate{g}, streams: &g.streams, membership: &g.membership}
+	g.membership = membership{sharedState: s, joiner: &g.joiner, sender: &g.sender, announcing: make(chan struct{}, 1)}
+	g.joiner = joiner{sharedState: s, reconnects: make(chan string, maxReconnects), conflicts: make(chan nameConflict, maxQueuedConflicts)}
+	g.sender = sender{sharedState: s, shortcut: newShortcut(s), reliable: make(chan struct{}, maxReliable)}
+	g.receiver = receiver{sharedState: s, membership: &g.membership, inbox: make(chan Message, s.cfg.QueueLen)}
+	g.rows = rows{
+		sharedState: s, sender: &g.sender, receiver: &g.receiver, joiner: &g.joiner,
+		seen: newSeenTable(maxSeen), resends: make(chan resend, maxResends),
+		relay: newRelayQueue(s.cfg.memberlist().RetransmitMult, func() int { return int(s.peers.members.Load()) + 1 }, s.metrics),
 	}
-	g.relay = newRelayQueue(g.cfg.memberlist().RetransmitMult, func() int { return int(g.peers.members.Load()) + 1 }, g.metrics)
-	if g.cfg.Transport == nil {
-		if g.bound, err = bindAddress(g.ctx, g.lookup, g.cfg.Listen); err != nil {
-			return err
-		}
-		if len(g.cfg.Keys) == 0 && !g.bound.Addr().IsLoopback() {
-			g.log.Warn("GOSSIP IS NOT ENCRYPTED: anyone who reaches this address can read and change the shares; set gossip.keys",
-				"listen", g.bound.String())
-		}
-	}
-	return g.start()
-}
-
-// start creates memberlist on a new transport, and updates g.bound and g.adv.
-func (g *Gossip) start() error {
-	mc := g.cfg.memberlist()
-	mc.Keyring = g.keys.ring
-	logger := log.New(&logBridge{log: g.log, metrics: g.metrics, limit: g.limit}, "", 0)
-	var inner memberlist.Transport
-	var custom *customTransport
-	if g.cfg.Transport != nil {
-		custom = newCustomTransport(g.cfg.Transport)
-		inner = custom
-	} else {
-		nt, bound, err := listen(g.bound, logger)
-		if err != nil {
-			return err
-		}
-		inner, g.bound = nt, bound
-		if g.adv, err = advertised(g.ctx, g.lookup, g.cfg.Advertise, bound); err != nil {
-			_ = newTransport(nt, bound, g.metrics).Shutdown()
-			return err
-		}
-		mc.BindPort = int(bound.Port())
-		nt.sent = g.metrics.wireBytes.WithLabelValues("out", "udp")
-		nt.first.Store(new(g.takeDatagram))
-		g.sockets.Store(nt)
-	}
-	d := delegate{g}
-	mc.Logger = logger
-	mc.Delegate, mc.Events, mc.Alive, mc.Ping, mc.Conflict, mc.Merge = d, d, d, d, d, d
-	tr := newTransport(inner, g.adv, g.metrics)
-	tr.serveStream.Store(new(g.serveStream))
-	g.transport.Store(tr)
-	mc.Transport = tr
-	if custom != nil {
-		g.custom.Store(tr)
-		custom.wg.Go(func() { custom.receive(g.takeDatagram) })
-	}
-	ml, err := memberlist.Create(mc)
-	if err != nil {
-		_ = tr.Shutdown()
-		return fmt.Errorf("gossip: %w", err)
-	}
-	self := ml.LocalNode().Address()
-	g.self.Store(&self)
-	g.ml.Store(ml)
-	g.offline.Store(false)
-	return nil
+	g.pinger, g.streams, g.rotation = pinger{s}, streams{sharedState: s}, rotation{s, &g.membership}
+	g.express, g.reach = newExpress(s), newReach(s, &g.joiner)
 }
 
 // Run keeps the node in the cluster until ctx ends, then stops everything that
@@ -255,10 +133,13 @@ func (g *Gossip) Run(ctx context.Context) error {
 		g.shutdownMu.RUnlock()
 		return ErrClosed
 	}
-	for _, loop := range []func(){g.joiner.rejoinLoop, g.joiner.callLoop, g.joiner.reconnectLoop, g.joiner.conflictLoop, g.repeatArrival, g.resendLoop, g.watchLoop, g.moveLoop, g.keysLoop, g.deriveLoop, g.checkLoop} {
+	for _, loop := range []func(){
+		g.joiner.rejoinLoop, g.joiner.callLoop, g.joiner.reconnectLoop, g.joiner.conflictLoop, g.membership.repeatArrival, g.rows.resendLoop,
+		g.membership.watchLoop, g.network.moveLoop, g.rotation.keysLoop, g.express.deriveLoop, g.express.checkLoop,
+	} {
 		g.wg.Go(loop)
 	}
-	g.pingWG.Go(g.pingLoop)
+	g.pingWG.Go(g.pinger.pingLoop)
 	g.shutdownMu.RUnlock()
 	select {
 	case <-ctx.Done():
@@ -289,38 +170,132 @@ func (g *Gossip) Close() error {
 	return err
 }
 
+// sharedState is the state that all components of a Gossip share: memberlist, the peer table, the keys,
+// and the lifetime of the goroutines.
+type sharedState struct {
+	cfg     Config
+	log     *slog.Logger
+	metrics *metrics
+	limit   *logLimit
+	lookup  lookupFunc
+	peers   *peerTable
+	keys    keyring
+	coords  *coordinate.Client
+
+	rngMu sync.Mutex
+	rng   *rand.Rand
+
+	ml        atomic.Pointer[memberlist.Memberlist] // replaced when the advertised address changes
+	sockets   atomic.Pointer[sockets]               // replaced together with ml; nil with a custom transport
+	transport atomic.Pointer[transport]             // replaced together with ml
+	self      atomic.Pointer[string]                // the advertised address
+	leaving   atomic.Bool
+	offline   atomic.Bool // memberlist is shut down for an address change; see move
+
+	ctx        context.Context // cancelled by Close
+	cancel     context.CancelFunc
+	shutdownMu sync.RWMutex // read-held while memberlist must not be shut down
+	closed     bool         // guarded by shutdownMu
+	wg         sync.WaitGroup
+	pingWG     sync.WaitGroup // waits for pings, which must end before the network is shut down
+}
+
 // Addr is the address announced to peers.
-func (g *Gossip) Addr() string { return *g.self.Load() }
+func (s *sharedState) Addr() string { return *s.self.Load() }
 
-// Inbox delivers packets from other nodes. It is never closed.
-func (g *Gossip) Inbox() <-chan Message { return g.inbox }
+// Fingerprint returns the fingerprint that this node currently announces, see Config.Fingerprint.
+func (s *sharedState) Fingerprint() uint64 { return s.peers.own.Load() }
 
-// Leave announces to the peers that this node is leaving, and stops rejoining. It returns when the
-// message has been sent, or with an error after timeout (zero or less means 2 s). It does not wait
-// if no peer responds to a ping. The node still sends and receives until Close.
-func (g *Gossip) Leave(timeout time.Duration) error {
-	if timeout <= 0 {
-		timeout = defaultLeave
+func (s *sharedState) fits(packet []byte, limit int) bool {
+	if len(packet) <= limit {
+		return true
 	}
-	g.shutdownMu.RLock() // memberlist panics on a leave after its shutdown
-	defer g.shutdownMu.RUnlock()
-	if g.closed || g.offline.Load() {
-		return ErrClosed
+	s.metrics.sendFailed.WithLabelValues(reasonOversize).Inc()
+	s.logEvery("oversize", time.Minute, slog.LevelError, "packet not sent: it is over the size limit", "bytes", len(packet), "limit", limit)
+	return false
+}
+
+// count updates the metrics for a sent frame, and logs a failure.
+func (s *sharedState) count(to target, via string, frame []byte, err error) {
+	if err == nil {
+		s.metrics.sent(via, len(frame))
+		return
 	}
-	g.leaving.Store(true)
-	f := frame{kind: kindLeave, fingerprint: g.Fingerprint(), from: g.cfg.Name}
-	g.sendAll(f.encode(), *g.peers.reach.Load(), viaUnicastOut)
-	var peers []*memberlist.Node
-	for _, t := range *g.peers.reach.Load() {
-		peers = append(peers, t.node)
+	s.metrics.sendFailed.WithLabelValues(reasonError).Inc()
+	s.logEvery("send", 10*time.Second, slog.LevelWarn, "cannot send", "peer", to.name, "error", err)
+}
+
+// recoverPanic keeps a bug in parsing untrusted bytes from killing the process.
+func (s *sharedState) recoverPanic() {
+	r := recover()
+	if r == nil {
+		return
 	}
-	start := time.Now()
-	if timeout > pingGrace && !g.anyResponds(pingGrace, 1, peers...) {
-		_ = g.ml.Load().Leave(announceWait) // the timeout is expected: no peer is listening
-		return nil
+	s.metrics.dropped.WithLabelValues(reasonPanic).Inc()
+	if ok, suppressed := s.limit.allow("panic", time.Minute); ok {
+		s.log.Error("panic while reading a message; it is dropped", "panic", fmt.Sprint(r), "stack", string(debug.Stack()), "suppressed", suppressed)
 	}
-	if err := g.ml.Load().Leave(max(timeout-time.Since(start), announceWait)); err != nil {
-		return fmt.Errorf("gossip leave: %w", err)
+}
+
+// background runs f on a goroutine that Close waits for. It returns false, without running f, once
+// Close has begun.
+func (s *sharedState) background(group *sync.WaitGroup, f func()) bool {
+	if !s.shutdownMu.TryRLock() { // callbacks of memberlist must not wait
+		return false
 	}
-	return nil
+	defer s.shutdownMu.RUnlock()
+	if s.closed {
+		return false
+	}
+	group.Go(f)
+	return true
+}
+
+// jitter draws from 2/3 to 4/3 of mean.
+func (s *sharedState) jitter(mean time.Duration) time.Duration {
+	return mean*2/3 + s.random(mean*2/3)
+}
+
+func (s *sharedState) random(below time.Duration) time.Duration {
+	s.rngMu.Lock()
+	defer s.rngMu.Unlock()
+	return time.Duration(s.rng.Int64N(int64(below) + 1))
+}
+
+func (s *sharedState) shuffled(n int) []int {
+	s.rngMu.Lock()
+	defer s.rngMu.Unlock()
+	return s.rng.Perm(n)
+}
+
+// pause waits for d, and returns false if Gossip is closed first.
+func (s *sharedState) pause(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-s.ctx.Done():
+		return false
+	}
+}
+
+// consume calls f with each value of queue until ctx ends.
+func consume[T any](ctx context.Context, queue <-chan T, f func(T)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case v := <-queue:
+			f(v)
+		}
+	}
+}
+
+// offer adds v to queue unless that would block, and reports whether it did.
+func offer[T any](queue chan<- T, v T) bool {
+	select {
+	case queue <- v:
+		return true
+	default:
+		return false
+	}
 }

@@ -16,16 +16,14 @@ func offlineGossip(t testing.TB) *Gossip {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := newMetrics()
-	s := &sharedState{
+	g := &Gossip{sharedState: sharedState{
 		cfg: Config{Cluster: "c", Name: "self", Fingerprint: 42, Key: rowKey, QueueLen: 16}.withDefaults(),
-		log: discard(), ctx: t.Context(), metrics: m, limit: newLogLimit(), peers: newPeerTable(42), coords: coords,
+		log: discard(), ctx: t.Context(), metrics: newMetrics(), limit: newLogLimit(), peers: newPeerTable(42), coords: coords,
 		rng:    rand.New(rand.NewPCG(1, 1)),
 		closed: true, // nothing is sent
-	}
-	k := &joiner{sharedState: s, reconnects: make(chan string, 1)}
-	g := &Gossip{sharedState: s, joiner: k, reach: newReach(s, k), seen: newSeenTable(64), inbox: make(chan Message, 16)}
-	g.relay = newRelayQueue(4, func() int { return 3 }, m)
+	}}
+	g.connect()
+	g.seen = newSeenTable(64)
 	return g
 }
 

@@ -139,12 +139,7 @@ func (k *keyring) metaLocked() *keyMeta {
 }
 
 // changed wakes keysLoop. It never blocks, so that memberlist's callbacks can call it.
-func (k *keyring) changed() {
-	select {
-	case k.review <- struct{}{}:
-	default:
-	}
-}
+func (k *keyring) changed() { offer(k.review, struct{}{}) }
 
 // replace installs keys, which must be valid. It ignores the ring's errors, which occur only for
 // unknown or invalid keys.
@@ -206,69 +201,70 @@ func (k *keyring) tryOthers(try func() bool) {
 	}
 }
 
+// rotation replaces the keys of a running node, and announces which ones it has.
+type rotation struct {
+	*sharedState
+	membership *membership
+}
+
 // Keys returns the current gossip keys, which the caller must not modify. Decrypt with any of them.
 // Encrypt with the first, which is the key that the live peers also have. Call Keys for each use,
 // because a configuration reload replaces the keys.
-func (g *Gossip) Keys() [][]byte { return g.keys.inUse() }
+func (r *rotation) Keys() [][]byte { return r.keys.inUse() }
 
 // SetKeys replaces Config.Keys at a running node.
-func (g *Gossip) SetKeys(keys [][]byte) error {
+func (r *rotation) SetKeys(keys [][]byte) error {
 	if err := errors.Join(keyErrors(keys)...); err != nil {
 		return err
 	}
-	if (len(keys) == 0) != (g.keys.ring == nil) {
+	if (len(keys) == 0) != (r.keys.ring == nil) {
 		return ErrEncryption
 	}
 	if len(keys) > 0 {
-		g.keys.replace(slices.Clone(keys), *g.peers.reach.Load())
-		g.keys.changed()
-		g.warnOfPeersWithoutKey()
+		r.keys.replace(slices.Clone(keys), *r.peers.reach.Load())
+		r.keys.changed()
+		r.warnOfPeersWithoutKey()
 	}
 	return nil
 }
 
 // warnOfPeersWithoutKey logs the live peers that lack the key with which this node encrypts.
-func (g *Gossip) warnOfPeersWithoutKey() {
+func (r *rotation) warnOfPeersWithoutKey() {
 	var names []string
-	sealing := idOf(g.Keys()[0])
-	for _, p := range *g.peers.reach.Load() {
+	sealing := idOf(r.Keys()[0])
+	for _, p := range *r.peers.reach.Load() {
 		if theirs := parseKeyMeta(p.node.Meta).keys; theirs != nil && !slices.Contains(theirs, sealing) {
 			names = append(names, p.name)
 		}
 	}
 	if names != nil {
-		g.log.Warn("these peers lack the gossip key, and are cut off until they get it; keep an old key in the list until subak members shows the new one at all nodes",
+		r.log.Warn("these peers lack the gossip key, and are cut off until they get it; keep an old key in the list until subak members shows the new one at all nodes",
 			"peers", strings.Join(names, ","))
 	}
 }
 
 // SetStamp announces a short hash (ID) of a secret that is used outside gossip, so that an operator
 // can see which nodes have the same secret. For an empty secret, no ID is announced.
-func (g *Gossip) SetStamp(secret []byte) {
-	g.keys.mu.Lock()
-	defer g.keys.mu.Unlock()
-	if g.keys.stamp = (keyID{}); len(secret) > 0 {
-		g.keys.stamp = idOf(secret)
+func (r *rotation) SetStamp(secret []byte) {
+	r.keys.mu.Lock()
+	defer r.keys.mu.Unlock()
+	if r.keys.stamp = (keyID{}); len(secret) > 0 {
+		r.keys.stamp = idOf(secret)
 	}
-	g.keys.changed()
+	r.keys.changed()
 }
 
 // Held returns the IDs of the secrets that this node announces.
-func (g *Gossip) Held() Held { return g.keys.announced.Load().export() }
+func (r *rotation) Held() Held { return r.keys.announced.Load().export() }
 
 // keysLoop chooses the encryption key again whenever the peers or the keys change, and announces
 // any change to the peers.
-func (g *Gossip) keysLoop() {
-	for {
-		select {
-		case <-g.ctx.Done():
-			return
-		case <-g.keys.review:
+func (r *rotation) keysLoop() {
+	consume(r.ctx, r.keys.review, func(struct{}) {
+		if r.keys.update(*r.peers.reach.Load()) && !r.leaving.Load() && !r.offline.Load() {
+			r.membership.announce()
 		}
-		if g.keys.update(*g.peers.reach.Load()) && !g.leaving.Load() && !g.offline.Load() {
-			g.announce()
-		}
-	}
+	})
 }
 
 func keyErrors(keys [][]byte) (errs []error) {

@@ -1,9 +1,9 @@
 package gossip
 
 import (
-	"fmt"
-	"strings"
 	"time"
+
+	"github.com/hashicorp/memberlist"
 )
 
 // relation says whether two nodes belong to the same cluster, according to their cluster
@@ -37,40 +37,38 @@ func (r relation) carries(k kind) bool {
 	return r == sameLineage || r == provisional && (k == kindUnicast || k == kindLeave || k == kindReach)
 }
 
-// announceWait is a minimal timeout for memberlist broadcasts whose completion the caller need not
-// wait for. A broadcast that times out stays queued and is still sent.
-const announceWait = time.Millisecond
-
-// Fingerprint returns the fingerprint that this node currently announces, see Config.Fingerprint.
-func (g *Gossip) Fingerprint() uint64 { return g.peers.own.Load() }
-
-// SetFingerprint sets and announces the node's lineage (cluster identity). While the node had no
-// fingerprint, it accepted members of any cluster. From now on, it refuses those whose fingerprint
-// differs from fp.
-func (g *Gossip) SetFingerprint(fp uint64) {
-	foreignPeers, changed := g.peers.setOwn(fp)
-	if !changed {
-		return
+func (t *peerTable) greetable(name string) *memberlist.Node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.byName[name]; p != nil && p.endpoint() != nil && metaGreets(p.endpoint().Meta) {
+		return p.endpoint()
 	}
-	g.metrics.refused.WithLabelValues(reasonFingerprint).Add(float64(len(foreignPeers)))
-	if len(foreignPeers) > 0 {
-		g.log.Warn("members refused: they were bootstrapped with a different configuration", "peers", strings.Join(foreignPeers, ","), "ours", fmt.Sprintf("%016x", fp))
-	}
-	g.shutdownMu.RLock()
-	defer g.shutdownMu.RUnlock()
-	if !g.closed && !g.offline.Load() {
-		g.announce()
-		// The broadcast may miss some foreign peers, and the others do not relay what they refuse.
-		for _, name := range foreignPeers {
-			g.joiner.requestReconnect(name)
-		}
-	}
+	return nil
 }
 
-// announce broadcasts the current metadata. The only possible error is the expected timeout. Calls
-// are serialized, or older metadata could overtake newer.
-func (g *Gossip) announce() {
-	g.announcing <- struct{}{}
-	_ = g.ml.Load().UpdateNode(announceWait)
-	<-g.announcing
+// greeted records a greeting, and reports whether the sender's entry is outdated and needs a
+// push/pull.
+func (t *peerTable) greeted(name string, fingerprint uint64, now time.Time) (reconnect bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.byName[name]
+	switch {
+	case p == nil:
+	case relate(t.own.Load(), fingerprint) == foreign:
+		if p.refused != "" {
+			p.refusedAt = now
+		}
+	case p.member && p.refused == "" && p.fingerprint != fingerprint && announces(p.node, fingerprint):
+		p.fingerprint = fingerprint // a delayed row had set an outdated fingerprint
+		t.publishLocked()
+	case (!p.member || p.refused != "" || p.fingerprint != fingerprint) && now.Sub(p.reconnectedAt) >= reconnectEvery:
+		p.reconnectedAt = now
+		return true
+	}
+	return false
+}
+
+func announces(n *memberlist.Node, fingerprint uint64) bool {
+	announced, ok := parseMeta(n.Meta)
+	return ok && announced == fingerprint
 }

@@ -2,10 +2,15 @@ package gossip
 
 import (
 	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+	"github.com/hashicorp/serf/coordinate"
 )
 
 const (
@@ -14,7 +19,42 @@ const (
 	pingGrace = 300 * time.Millisecond
 	// pingPause separates pings to the same node, so that they are not lost together.
 	pingPause = 300 * time.Millisecond
+	pingTick  = 500 * time.Millisecond
+	maxPings  = 16
 )
+
+// pinger measures the round trip and the loss on the direct path to each peer.
+type pinger struct{ *sharedState }
+
+// pingLoop pings every peer in turn, with at most maxPings in flight.
+func (p *pinger) pingLoop() {
+	var pings sync.WaitGroup
+	defer pings.Wait()
+	slots := make(chan struct{}, maxPings)
+	every := p.cfg.Profile.pingEvery()
+	for p.pause(pingTick) && !p.leaving.Load() {
+		for _, t := range p.peers.duePings(time.Now(), every, maxPings-len(slots)) {
+			slots <- struct{}{}
+			pings.Go(func() {
+				defer func() { <-slots }()
+				p.ping(t)
+			})
+		}
+	}
+}
+
+func (p *pinger) ping(t target) {
+	rtt, err := p.pingAt(p.ctx, t.name, udpAddr(t.node))
+	if p.ctx.Err() != nil {
+		return // this node is stopping, so the failure is not the peer's
+	}
+	if err != nil {
+		p.metrics.pings.WithLabelValues(resultFailed).Inc()
+	} else {
+		p.metrics.pings.WithLabelValues(resultOK).Inc()
+	}
+	p.peers.pinged(t.name, rtt, err == nil)
+}
 
 // pingAt calls memberlist's Ping, and returns early when ctx ends. memberlist cannot cancel a ping,
 // so its goroutine stays idle until the probe timeout, at most 3 s.
@@ -65,4 +105,53 @@ func (s *sharedState) anyResponds(within time.Duration, times int, nodes ...*mem
 		}
 	}
 	return false
+}
+
+// The payload of a ping response is this node's Vivaldi network coordinate: version(1), then
+// big-endian float64: 8 dimensions, error, adjustment, height. Later versions may append fields.
+// Units are seconds, as in serf.
+const (
+	coordVersion = 1
+	coordDims    = 8
+	coordFloats  = coordDims + 3
+	coordBytes   = 1 + 8*coordFloats
+	// maxCoord bounds each component: 10 s is also serf's bound for a round trip.
+	maxCoord = 10.0
+	// maxRTT is the longest round trip accepted.
+	maxRTT = 10 * time.Second
+)
+
+func encodeCoord(c *coordinate.Coordinate) []byte {
+	b := make([]byte, 0, coordBytes)
+	b = append(b, coordVersion)
+	for _, v := range c.Vec {
+		b = binary.BigEndian.AppendUint64(b, math.Float64bits(v))
+	}
+	for _, v := range [3]float64{c.Error, c.Adjustment, c.Height} {
+		b = binary.BigEndian.AppendUint64(b, math.Float64bits(v))
+	}
+	return b
+}
+
+// parseCoord reads untrusted bytes. The result is finite, bounded and of
+// the right dimension, so that serf's arithmetic cannot panic on it.
+func parseCoord(b []byte) (*coordinate.Coordinate, error) {
+	if len(b) < coordBytes {
+		return nil, fmt.Errorf("coordinate: %d bytes, want %d", len(b), coordBytes)
+	}
+	if b[0] < coordVersion {
+		return nil, fmt.Errorf("coordinate: version %d", b[0])
+	}
+	var v [coordFloats]float64
+	for i := range v {
+		v[i] = math.Float64frombits(binary.BigEndian.Uint64(b[1+8*i:]))
+		if !(math.Abs(v[i]) <= maxCoord) { // also refuses NaN
+			return nil, fmt.Errorf("coordinate: component %d out of range", i)
+		}
+	}
+	c := &coordinate.Coordinate{Vec: v[:coordDims], Error: v[coordDims], Adjustment: v[coordDims+1], Height: v[coordDims+2]}
+	if c.Error < 0 || c.Height < 0 {
+		return nil, fmt.Errorf("coordinate: negative error or height")
+	}
+	return c, nil
 }

@@ -11,9 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/hashicorp/memberlist"
+	"golang.org/x/time/rate"
 )
 
 // This file tests the network in both directions. Behind NAT, outgoing traffic may work
@@ -112,8 +111,8 @@ type reach struct {
 	next   int
 }
 
-func newReach(s *sharedState, k *joiner) *reach {
-	return &reach{
+func newReach(s *sharedState, k *joiner) reach {
+	return reach{
 		sharedState: s, joiner: k, waiting: map[uint64]chan reachMessage{}, slots: make(chan struct{}, maxDialBacks),
 		pace: rate.NewLimiter(rate.Every(dialBackEvery), maxDialBacks),
 	}
@@ -128,9 +127,7 @@ func (x *reach) admit(nonce uint64) (fresh, ok bool) {
 	if slices.Contains(x.served[:], nonce) {
 		return false, false
 	}
-	select {
-	case x.slots <- struct{}{}:
-	default:
+	if !offer(x.slots, struct{}{}) {
 		return true, false
 	}
 	if !x.pace.Allow() {
@@ -144,32 +141,18 @@ func (x *reach) admit(nonce uint64) (fresh, ok bool) {
 
 // Reach pings and joins the seeds, and asks up to three peers to connect back. It takes
 // up to 11 s, and returns ErrBusy while another call is in progress.
-func (g *Gossip) Reach(ctx context.Context) (Reach, error) {
-	if !g.reach.testMu.TryLock() {
+func (x *reach) Reach(ctx context.Context) (Reach, error) {
+	if !x.testMu.TryLock() {
 		return Reach{}, ErrBusy
 	}
-	defer g.reach.testMu.Unlock()
+	defer x.testMu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(g.ctx, cancel)()
-	r := Reach{Advertised: g.Addr(), Seeds: g.reach.reachSeeds(ctx)}
-	r.Peers = g.reach.reachPeers(ctx)
+	defer context.AfterFunc(x.ctx, cancel)()
+	r := Reach{Advertised: x.Addr(), Seeds: x.reachSeeds(ctx)}
+	r.Peers = x.reachPeers(ctx)
 	// AfterFunc cancels ctx on another goroutine, which may run after Close has ended the pings.
-	return r, cmp.Or(ctx.Err(), g.ctx.Err())
-}
-
-// background runs f on a goroutine that Close waits for. It returns false, without running f, once
-// Close has begun.
-func (s *sharedState) background(group *sync.WaitGroup, f func()) bool {
-	if !s.shutdownMu.TryRLock() { // callbacks of memberlist must not wait
-		return false
-	}
-	defer s.shutdownMu.RUnlock()
-	if s.closed {
-		return false
-	}
-	group.Go(f)
-	return true
+	return r, cmp.Or(ctx.Err(), x.ctx.Err())
 }
 
 func (x *reach) reachSeeds(ctx context.Context) []SeedReach {
@@ -327,10 +310,7 @@ func (x *reach) unregisterRequest(nonce uint64) {
 	delete(x.waiting, nonce)
 }
 
-func (x *reach) reachFrame(n reachMessage) []byte {
-	f := frame{kind: kindReach, fingerprint: x.peers.own.Load(), from: x.cfg.Name, packet: n.encode()}
-	return f.encode()
-}
+func (x *reach) reachFrame(n reachMessage) []byte { return x.encodeFrame(kindReach, n.encode()) }
 
 // takeReach handles a request or a response of the network test. It runs on one of memberlist's
 // goroutines.
@@ -344,10 +324,7 @@ func (x *reach) takeReach(f *frame) {
 	default:
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		select {
-		case x.waiting[n.nonce] <- n: // the channel is nil, and so never ready, for an unknown nonce
-		default:
-		}
+		offer(x.waiting[n.nonce], n) // the channel is nil, and so never ready, for an unknown nonce
 	}
 }
 

@@ -2,6 +2,8 @@ package gossip
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,10 +52,7 @@ func (k *joiner) queueConflict(holder, other *memberlist.Node) {
 	if ok, _ := k.limit.allow("claim "+holder.Name+" "+other.Address(), conflictCheckEvery); !ok {
 		return
 	}
-	select {
-	case k.conflicts <- nameConflict{copyNode(holder), copyNode(other)}:
-	default: // the new node will make contact again
-	}
+	offer(k.conflicts, nameConflict{copyNode(holder), copyNode(other)}) // if the queue is full, the new node makes contact again
 }
 
 // NotifyMerge runs before a join merges a peer's member list. It checks whether that list has this
@@ -73,18 +72,13 @@ func (d delegate) NotifyMerge(nodes []*memberlist.Node) error {
 func (k *joiner) conflictLoop() {
 	var looks sync.WaitGroup
 	defer looks.Wait()
-	for {
-		select {
-		case <-k.ctx.Done():
+	consume(k.ctx, k.conflicts, func(c nameConflict) {
+		if c.holder.Name == k.cfg.Name {
+			looks.Go(k.introduce)
 			return
-		case c := <-k.conflicts:
-			if c.holder.Name == k.cfg.Name {
-				looks.Go(k.introduce)
-				continue
-			}
-			looks.Go(func() { k.resolveConflict(c) })
 		}
-	}
+		looks.Go(func() { k.resolveConflict(c) })
+	})
 }
 
 // introduce does a push/pull with every member, so that each sees this node's address.
@@ -147,4 +141,40 @@ func (t *peerTable) replace(n *memberlist.Node, now time.Time) (changed bool) {
 // endpoint returns the node to which traffic for the peer is sent, or nil if it is unknown.
 func (p *peer) endpoint() *memberlist.Node {
 	return cmp.Or(p.successor, p.node)
+}
+
+// Conflict describes two nodes that use the same name.
+type Conflict struct {
+	Name  string
+	Addr  string // the node that holds the name in this node's member list
+	Other string // the second node that claims it
+	Count int    // how often that was noticed
+	Last  time.Time
+}
+
+const maxConflicts = 64
+
+// conflictTable keeps the latest conflict per name. The zero value is ready.
+type conflictTable struct {
+	mu     sync.Mutex
+	byName map[string]Conflict
+}
+
+func (t *conflictTable) note(c Conflict) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byName == nil {
+		t.byName = map[string]Conflict{}
+	}
+	old, known := t.byName[c.Name]
+	if known || len(t.byName) < maxConflicts { // if the table is full, the caller still counts and logs the conflict
+		c.Count = old.Count + 1
+		t.byName[c.Name] = c
+	}
+}
+
+func (t *conflictTable) list() []Conflict {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.SortedFunc(maps.Values(t.byName), func(a, b Conflict) int { return cmp.Compare(a.Name, b.Name) })
 }

@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"hash/crc32"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -105,18 +104,4 @@ func (s *shortcut) open(b []byte) (frame []byte) {
 		return nil
 	}
 	return plain[checkedAt+1:]
-}
-
-// takeDatagram handles an untrusted datagram without memberlist if it can, and reports whether it
-// did.
-func (g *Gossip) takeDatagram(b []byte, from netip.AddrPort) bool {
-	if b[0] == expressMark {
-		g.receiveExpress(b, from)
-		return true
-	}
-	frame := g.shortcut.open(b)
-	if frame != nil {
-		delegate{g}.NotifyMsg(frame)
-	}
-	return frame != nil
 }

@@ -15,7 +15,7 @@ import (
 func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
 	a, b := expressPair(t)
 	to, _ := a.peers.nodeOf("b")
-	frame := a.unicast([]byte("hello"))
+	frame := a.encodeFrame(kindUnicast, []byte("hello"))
 
 	opened := make(chan []byte, 1)
 	b.sockets.Load().first.Store(new(func(datagram []byte, _ netip.AddrPort) bool {
@@ -40,9 +40,9 @@ func TestTheShortcutAndMemberlistReadEachOther(t *testing.T) {
 func TestTheShortcutTakesOnlyWholeDatagramsUnderTheKeyInUse(t *testing.T) {
 	a, b := expressNode(t, "a", "o", 1), expressNode(t, "b", "o", 1)
 	seal := func(frame []byte) []byte { return a.shortcut.seal(nil, a.shortcut.aead(), frame) }
-	frame := a.unicast([]byte("hello"))
+	frame := a.encodeFrame(kindUnicast, []byte("hello"))
 	old := seal(frame)
-	if !b.takeDatagram(old, netip.AddrPort{}) || len(b.Inbox()) != 1 || bytes.Contains(old, []byte("hello")) || bytes.Equal(old, seal(frame)) {
+	if !(delegate{b}).takeDatagram(old, netip.AddrPort{}) || len(b.Inbox()) != 1 || bytes.Contains(old, []byte("hello")) || bytes.Equal(old, seal(frame)) {
 		t.Fatal("a frame must arrive, unreadable on its way and sealed differently each time")
 	}
 	for i := range old {
@@ -56,7 +56,7 @@ func TestTheShortcutTakesOnlyWholeDatagramsUnderTheKeyInUse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if b.takeDatagram(old, netip.AddrPort{}) || !b.takeDatagram(seal(frame), netip.AddrPort{}) {
+	if (delegate{b}).takeDatagram(old, netip.AddrPort{}) || !(delegate{b}).takeDatagram(seal(frame), netip.AddrPort{}) {
 		t.Error("only the new key may open datagrams")
 	}
 }

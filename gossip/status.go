@@ -1,18 +1,16 @@
 package gossip
 
-import (
-	"time"
-)
+import "time"
 
 // Members lists every peer known, sorted by name: live, gone for less than ten
 // minutes, and refused ones.
-func (g *Gossip) Members() []Member { return g.peers.list(g.distance) }
+func (m *membership) Members() []Member { return m.peers.list(m.distance) }
 
 // RTTMillis is the round trip to a peer in milliseconds: the median of the last
 // five direct pings, else the estimate by coordinates; ok is false if nothing
 // is known.
-func (g *Gossip) RTTMillis(name string) (ms float64, ok bool) {
-	d, ok := g.peers.roundTrip(name, g.distance)
+func (p *pinger) RTTMillis(name string) (ms float64, ok bool) {
+	d, ok := p.peers.roundTrip(name, p.distance)
 	return float64(d) / float64(time.Millisecond), ok
 }
 
@@ -45,9 +43,7 @@ type Join struct {
 }
 
 // Joined says whether this node has peers.
-func (g *Gossip) Joined() Join { return g.joined() }
-
-func (s *sharedState) joined() Join {
+func (s *sharedState) Joined() Join {
 	j := Join{Live: len(*s.peers.targets.Load()), Health: s.ml.Load().GetHealthScore()}
 	switch {
 	case j.Live > 0:
@@ -60,7 +56,7 @@ func (s *sharedState) joined() Join {
 }
 
 // Conflicts lists names that two nodes claimed, sorted by name.
-func (g *Gossip) Conflicts() []Conflict { return g.conflicts.list() }
+func (m *membership) Conflicts() []Conflict { return m.conflicts.list() }
 
 func (g *Gossip) registerGauges() {
 	g.metrics.gauge("peers_live", "Peers that rows are exchanged with.", func() float64 { return float64(len(*g.peers.targets.Load())) })
@@ -83,7 +79,7 @@ func (g *Gossip) registerGauges() {
 		return 0
 	})
 	g.metrics.gauge("health_score", "memberlist's score of this node's own timing, 0 is healthy.", func() float64 { return float64(g.Joined().Health) })
-	g.metrics.gauge("inbox_length", "Packets waiting in the inbox.", func() float64 { return float64(len(g.inbox)) })
-	g.metrics.gauge("relay_length", "Packets waiting for relay.", func() float64 { return float64(g.relay.q.NumQueued()) })
-	g.metrics.gauge("seen_length", "Keys in the duplicate table.", func() float64 { return float64(g.seen.len()) })
+	g.metrics.gauge("inbox_length", "Packets waiting in the inbox.", func() float64 { return float64(len(g.receiver.inbox)) })
+	g.metrics.gauge("relay_length", "Packets waiting for relay.", func() float64 { return float64(g.rows.relay.q.NumQueued()) })
+	g.metrics.gauge("seen_length", "Keys in the duplicate table.", func() float64 { return float64(g.rows.seen.len()) })
 }

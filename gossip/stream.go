@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -52,11 +53,18 @@ var (
 	errRevoked   = errors.New("gossip stream: its key was removed, or this node has changed its lineage")
 )
 
+// streams opens, accepts and relays streams.
+type streams struct {
+	*sharedState
+	serve          atomic.Pointer[func(from string, stream io.ReadWriteCloser)]
+	relayedStreams atomic.Int64
+}
+
 // OnStream sets the function that serves the streams that peers open with [Gossip.OpenStream]. Each
 // call has its own goroutine, and the stream is closed when it returns. It must return once the stream
 // fails, because Close waits for it.
-func (g *Gossip) OnStream(serve func(from string, stream io.ReadWriteCloser)) {
-	g.streamHandler.Store(&serve)
+func (x *streams) OnStream(serve func(from string, stream io.ReadWriteCloser)) {
+	x.serve.Store(&serve)
 }
 
 // OpenStream opens an encrypted, reliable byte stream to a live peer of this lineage. ctx bounds only
@@ -64,8 +72,8 @@ func (g *Gossip) OnStream(serve func(from string, stream io.ReadWriteCloser)) {
 // the peer runs an older release. A peer that refuses the stream closes it.
 //
 // One goroutine may read while another writes, and any may close the stream.
-func (g *Gossip) OpenStream(ctx context.Context, name string) (io.ReadWriteCloser, error) {
-	t, live := findTarget(*g.peers.targets.Load(), name)
+func (x *streams) OpenStream(ctx context.Context, name string) (io.ReadWriteCloser, error) {
+	t, live := findTarget(*x.peers.targets.Load(), name)
 	switch {
 	case !live:
 		return nil, ErrUnknownPeer
@@ -75,15 +83,15 @@ func (g *Gossip) OpenStream(ctx context.Context, name string) (io.ReadWriteClose
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	hops := []target{t}
-	if relay, live := findTarget(*g.peers.targets.Load(), t.route.relayName()); live {
+	if relay, live := findTarget(*x.peers.targets.Load(), t.route.relayName()); live {
 		hops = []target{relay, t}
 	}
-	conn, err := g.transport.Load().dialStream(ctx, hops[0].node.Address())
+	conn, err := x.transport.Load().dialStream(ctx, hops[0].node.Address())
 	if err != nil {
 		return nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	s, err := g.introduceAlong(conn, hops)
+	s, err := x.introduceAlong(conn, hops)
 	if !stop() {
 		err = ctx.Err()
 	}
@@ -97,20 +105,20 @@ func (g *Gossip) OpenStream(ctx context.Context, name string) (io.ReadWriteClose
 // introduceAlong performs the stream handshake on conn. If hops has two entries, the first is a
 // relay: it does one handshake with the relay, and then a second with the target, inside the
 // relayed stream.
-func (g *Gossip) introduceAlong(conn io.ReadWriteCloser, hops []target) (*secureStream, error) {
+func (x *streams) introduceAlong(conn io.ReadWriteCloser, hops []target) (*secureStream, error) {
 	if len(hops) == 1 {
-		return g.introduce(conn, hops[0].name, "")
+		return x.introduce(conn, hops[0].name, "")
 	}
-	outer, err := g.introduce(conn, hops[0].name, " "+hops[1].name)
+	outer, err := x.introduce(conn, hops[0].name, " "+hops[1].name)
 	if err != nil {
 		return nil, err
 	}
-	return g.introduce(outer, hops[1].name, "")
+	return x.introduce(outer, hops[1].name, "")
 }
 
 // introduce performs the connecting side of the stream handshake. suffix is appended to the
 // introduction: it is empty, or a space and the name of the node to which the callee should relay.
-func (g *Gossip) introduce(conn io.ReadWriteCloser, callee, suffix string) (*secureStream, error) {
+func (x *streams) introduce(conn io.ReadWriteCloser, callee, suffix string) (*secureStream, error) {
 	var ours, theirs salt
 	_, _ = rand.Read(ours[:]) // it never fails
 	if _, err := conn.Write(append([]byte{streamMark}, ours[:]...)); err != nil {
@@ -122,43 +130,43 @@ func (g *Gossip) introduce(conn io.ReadWriteCloser, callee, suffix string) (*sec
 	if theirs == ours { // both directions would use the same key, so this node's own records could be reflected back to it
 		return nil, errOwnSalt
 	}
-	s := g.newStream(conn, g.keys.orPlaintext()[0], ours, theirs)
-	_, err := s.Write(append(g.introductionTo(callee, s.fingerprint), g.cfg.Name+suffix...))
+	s := x.newStream(conn, x.keys.orPlaintext()[0], ours, theirs)
+	_, err := s.Write(append(x.introductionTo(callee, s.fingerprint), x.cfg.Name+suffix...))
 	return s, err
 }
 
 // introductionTo returns the first part of a stream's opening record: the fingerprint, the cluster
 // name and the callee's name. The caller's name is appended to it. Spaces can separate the fields
 // because names contain none.
-func (s *sharedState) introductionTo(callee string, fingerprint uint64) []byte {
-	return fmt.Appendf(binary.BigEndian.AppendUint64(nil, fingerprint), "%s %s ", s.cfg.Cluster, callee)
+func (x *streams) introductionTo(callee string, fingerprint uint64) []byte {
+	return fmt.Appendf(binary.BigEndian.AppendUint64(nil, fingerprint), "%s %s ", x.cfg.Cluster, callee)
 }
 
 // serveStream handles an untrusted connection whose first byte, streamMark, has been read.
-func (g *Gossip) serveStream(conn *trackedConn) {
+func (x *streams) serveStream(conn *trackedConn) {
 	defer func() { _ = conn.Close() }()
 	timeout := time.AfterFunc(handshakeTimeout, func() { _ = conn.Close() })
-	s, names, reason := g.authenticate(conn)
+	s, names, reason := x.authenticate(conn)
 	if timeout.Stop(); reason != "" {
-		g.metrics.dropped.WithLabelValues(reason).Inc()
+		x.metrics.dropped.WithLabelValues(reason).Inc()
 		return
 	}
 	conn.trust()
 	if from, to, relayed := strings.Cut(names, " "); relayed {
-		g.relayStream(s, to)
-	} else if serve := g.streamHandler.Load(); serve != nil && validName(from) {
+		x.relayStream(s, to)
+	} else if serve := x.serve.Load(); serve != nil && validName(from) {
 		(*serve)(from, s)
 	}
 }
 
 // relayStream connects a stream to a live peer until either side closes.
-func (g *Gossip) relayStream(s *secureStream, name string) {
-	defer g.relayedStreams.Add(-1)
-	t, live := findTarget(*g.peers.targets.Load(), name)
-	if g.relayedStreams.Add(1) > maxRelayedStreams || !live || !t.relays() {
+func (x *streams) relayStream(s *secureStream, name string) {
+	defer x.relayedStreams.Add(-1)
+	t, live := findTarget(*x.peers.targets.Load(), name)
+	if x.relayedStreams.Add(1) > maxRelayedStreams || !live || !t.relays() {
 		return
 	}
-	conn, err := g.transport.Load().dialStream(g.ctx, t.node.Address())
+	conn, err := x.transport.Load().dialStream(x.ctx, t.node.Address())
 	if err != nil {
 		return
 	}
@@ -178,7 +186,7 @@ func (g *Gossip) relayStream(s *secureStream, name string) {
 //
 // The connecting node need not be a live peer. The handshake proves that it is running, and a node
 // that has announced its leave may still need to hand over state.
-func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, names, reason string) {
+func (x *streams) authenticate(conn net.Conn) (s *secureStream, names, reason string) {
 	var ours, theirs salt
 	_, _ = rand.Read(ours[:]) // it never fails
 	if _, err := io.ReadFull(conn, theirs[:]); err != nil {
@@ -191,13 +199,13 @@ func (g *Gossip) authenticate(conn net.Conn) (s *secureStream, names, reason str
 	if err != nil {
 		return nil, "", reasonMalformed
 	}
-	for _, key := range g.keys.orPlaintext() {
-		s = g.newStream(conn, key, ours, theirs)
+	for _, key := range x.keys.orPlaintext() {
+		s = x.newStream(conn, key, ours, theirs)
 		introduction, err := s.in.open(slices.Clone(record))
 		if err != nil {
 			continue
 		}
-		caller, forUs := bytes.CutPrefix(introduction, g.introductionTo(g.cfg.Name, s.fingerprint))
+		caller, forUs := bytes.CutPrefix(introduction, x.introductionTo(x.cfg.Name, s.fingerprint))
 		if !forUs || s.fingerprint == 0 {
 			return nil, "", reasonFingerprint
 		}
@@ -222,11 +230,11 @@ type direction struct {
 	buffer  []byte
 }
 
-func (s *sharedState) newStream(conn io.ReadWriteCloser, key []byte, ours, theirs salt) *secureStream {
+func (x *streams) newStream(conn io.ReadWriteCloser, key []byte, ours, theirs salt) *secureStream {
 	keyOf := func(sender, receiver salt) direction {
-		return direction{sealKey: deriveKey(key, slices.Concat(sender[:], receiver[:]), "subak stream "+s.cfg.Cluster)}
+		return direction{sealKey: deriveKey(key, slices.Concat(sender[:], receiver[:]), "subak stream "+x.cfg.Cluster)}
 	}
-	return &secureStream{conn: conn, shared: s, fingerprint: s.peers.own.Load(), out: keyOf(ours, theirs), in: keyOf(theirs, ours)}
+	return &secureStream{conn: conn, shared: x.sharedState, fingerprint: x.Fingerprint(), out: keyOf(ours, theirs), in: keyOf(theirs, ours)}
 }
 
 // revoked reports whether the stream's key was removed or this node's fingerprint has changed since

@@ -83,7 +83,7 @@ func TestAStreamIsConfinedToItsKeyLineageAndPeer(t *testing.T) {
 			return &recordingConn{Conn: conn}
 		}
 		answered := func(from *node, conn net.Conn, callee string) bool {
-			s, err := from.introduce(conn, callee, "")
+			s, err := from.streams.introduce(conn, callee, "")
 			return err == nil && len(exchangeOn(s, request)) > 0
 		}
 		recorded := dial()
@@ -149,7 +149,7 @@ func TestACallerRefusesItsOwnSalt(t *testing.T) {
 			mirror.Write(opening[1:])
 			io.Copy(io.Discard, mirror)
 		}()
-		if _, err := a.introduce(caller, nameOf(1), ""); err == nil {
+		if _, err := a.streams.introduce(caller, nameOf(1), ""); err == nil {
 			t.Error("the handshake succeeded, so the caller would take its own records for the answer")
 		}
 	})

@@ -85,18 +85,11 @@ func newTransport(inner memberlist.Transport, adv netip.AddrPort, m *metrics) *t
 
 // forward tracks each accepted connection and dispatches it.
 func (t *transport) forward() {
-	for {
-		select {
-		case c := <-t.inner.StreamCh():
-			tracked, err := t.track(c, true)
-			if err != nil {
-				continue // closed by track
-			}
+	consume(t.ctx, t.inner.StreamCh(), func(c net.Conn) {
+		if tracked, err := t.track(c, true); err == nil { // otherwise track has closed it
 			t.wg.Go(func() { t.dispatch(tracked) })
-		case <-t.ctx.Done():
-			return
 		}
-	}
+	})
 }
 
 // dispatch gives a connection to serveStream or to memberlist, depending on its first byte.

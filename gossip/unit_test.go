@@ -299,7 +299,7 @@ func TestProfilesHaveNamesAndNoCompression(t *testing.T) {
 // The relay queue must be able to send the largest packet under the longest names: memberlist
 // silently keeps a message that does not fit queued forever.
 func TestLargestRelayFrameFitsADatagram(t *testing.T) {
-	g := &Gossip{sharedState: &sharedState{cfg: Config{Cluster: strings.Repeat("c", MaxName), Name: strings.Repeat("n", MaxName), Keys: [][]byte{nil}}}}
+	g := &sender{sharedState: &sharedState{cfg: Config{Cluster: strings.Repeat("c", MaxName), Name: strings.Repeat("n", MaxName), Keys: [][]byte{nil}}}}
 	const compound = 2 + 2 // memberlist's header and its overhead per message
 	if got := MaxPacket + g.Overhead() - 5 + compound; got > datagramBytes {
 		t.Errorf("%d bytes, limit %d", got, datagramBytes)

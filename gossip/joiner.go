@@ -2,7 +2,9 @@ package gossip
 
 import (
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -24,37 +26,22 @@ const (
 	seedTimeout = time.Second
 	// isolatedEvery is how often isolation is logged.
 	isolatedEvery = time.Minute
-	watchEvery    = time.Second
-	pingTick      = 500 * time.Millisecond
-	maxPings      = 16
-	moveEvery     = 30 * time.Second
+	// reconnectEvery is the minimum interval between contacts to a peer that is marked dead but is
+	// still sending gossip.
+	reconnectEvery = 2 * time.Second
+	// reconnectRetry is the shorter interval that applies instead of reconnectEvery after an
+	// attempt to reconnect has failed.
+	reconnectRetry = 200 * time.Millisecond
+	maxReconnects  = 32
 )
 
-// jitter draws from 2/3 to 4/3 of mean.
-func (s *sharedState) jitter(mean time.Duration) time.Duration {
-	return mean*2/3 + s.random(mean*2/3)
-}
-
-func (s *sharedState) random(below time.Duration) time.Duration {
-	s.rngMu.Lock()
-	defer s.rngMu.Unlock()
-	return time.Duration(s.rng.Int64N(int64(below) + 1))
-}
-
-func (s *sharedState) shuffled(n int) []int {
-	s.rngMu.Lock()
-	defer s.rngMu.Unlock()
-	return s.rng.Perm(n)
-}
-
-// pause waits for d, and returns false if Gossip is closed first.
-func (s *sharedState) pause(d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-s.ctx.Done():
-		return false
-	}
+// joiner contacts the nodes that memberlist does not contact by itself: seeds, members marked dead,
+// and nodes with conflicting names.
+type joiner struct {
+	*sharedState
+	seeds      seedTable
+	reconnects chan string
+	conflicts  chan nameConflict
 }
 
 // rejoinLoop keeps contacting one random seed and one member marked dead. It does so even when no
@@ -67,7 +54,7 @@ func (k *joiner) rejoinLoop() {
 			k.rejoinLost()
 		}
 		wait = k.jitter(k.cfg.RejoinInterval)
-		if try < eagerTries || k.joined().State != Joined {
+		if try < eagerTries || k.Joined().State != Joined {
 			wait = min(wait, k.jitter(eagerEvery))
 		}
 	}
@@ -87,7 +74,7 @@ func (k *joiner) rejoinSeed() {
 		if len(addrs) == 0 {
 			continue // the seed is this node
 		}
-		if k.contactSeed(seed, addrs) || k.joined().State == Joined {
+		if k.contactSeed(seed, addrs) || k.Joined().State == Joined {
 			return
 		}
 	}
@@ -204,150 +191,130 @@ func joinHint(text string) string {
 // requestReconnect schedules a push/pull with a peer that is marked dead but is still sending
 // gossip, or that may not know this node's fingerprint.
 func (k *joiner) requestReconnect(name string) {
-	select {
-	case k.reconnects <- name:
-	default: // the queue is full; the peer's next packet triggers another request
-	}
+	offer(k.reconnects, name) // if the queue is full, the peer's next packet triggers another request
 }
 
 // reconnectLoop contacts peers that are marked dead but still send rows. From the push/pull, such a
 // peer sees that it was declared dead, and refutes that with a higher memberlist incarnation.
 func (k *joiner) reconnectLoop() {
-	for {
-		select {
-		case <-k.ctx.Done():
-			return
-		case name := <-k.reconnects:
-			if addr, ok := k.peers.address(name); ok && !k.leaving.Load() && !k.contact(name, []string{addr}) {
-				k.peers.reconnectFailed(name, time.Now())
+	consume(k.ctx, k.reconnects, func(name string) {
+		if addr, ok := k.peers.address(name); ok && !k.leaving.Load() && !k.contact(name, []string{addr}) {
+			k.peers.reconnectFailed(name, time.Now())
+		}
+	})
+}
+
+// A seed that has just restarted may have no record of any other node, and may be about to
+// bootstrap a new cluster. To prevent that, every node contacts a seed every 1 to 2 s while that
+// seed is not a live member.
+
+// maxCalls bounds the concurrent contacts to missing seeds.
+const maxCalls = 8
+
+// seedTable holds the addresses that each seed had when it last resolved.
+type seedTable struct {
+	mu    sync.Mutex
+	addrs map[string][]netip.AddrPort
+	// skipped holds the seed addresses that need no extra contact: those with a contact in
+	// progress, and those that responded but belong to no member, such as a load balancer's. For
+	// the latter, the regular contacts of rejoinLoop are enough.
+	skipped map[netip.AddrPort]bool
+	calls   int
+}
+
+func (t *seedTable) resolved(seed string, addrs []netip.AddrPort) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.addrs == nil {
+		t.addrs, t.skipped = map[string][]netip.AddrPort{}, map[netip.AddrPort]bool{}
+	}
+	t.addrs[seed] = addrs
+	maps.DeleteFunc(t.skipped, func(a netip.AddrPort, _ bool) bool {
+		for _, known := range t.addrs {
+			if slices.Contains(known, a) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// missing returns the addresses of a seed at which no live node is known.
+func (t *seedTable) missing(seed string, live map[string]bool) (addrs []netip.AddrPort) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, a := range t.addrs[seed] {
+		if live[a.String()] {
+			delete(t.skipped, a)
+		} else if !t.skipped[a] {
+			addrs = append(addrs, a)
+		}
+	}
+	return addrs
+}
+
+func (t *seedTable) beginCall(a netip.AddrPort) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.calls == maxCalls {
+		return false
+	}
+	t.calls, t.skipped[a] = t.calls+1, true
+	return true
+}
+
+func (t *seedTable) endCall(a netip.AddrPort, answered bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.calls--; !answered {
+		delete(t.skipped, a)
+	}
+}
+
+// SeedAddrs returns, for each seed, the addresses to which it last resolved, including this node's
+// own. It omits addresses of the other IP version.
+func (k *joiner) SeedAddrs() (all [][]string) {
+	self, _ := netip.ParseAddrPort(k.Addr())
+	k.seeds.mu.Lock()
+	defer k.seeds.mu.Unlock()
+	for _, seed := range k.cfg.Seeds {
+		var addrs []string
+		for _, a := range k.seeds.addrs[seed] {
+			if a.Addr().Is4() == self.Addr().Is4() {
+				addrs = append(addrs, a.String())
+			}
+		}
+		all = append(all, addrs)
+	}
+	return all
+}
+
+func (k *joiner) callLoop() {
+	for k.pause(k.jitter(eagerEvery)) && !k.leaving.Load() {
+		live := map[string]bool{*k.self.Load(): true}
+		for _, m := range k.peers.list(k.distance) {
+			if m.State == Alive && (m.Refused == "" || time.Since(m.RefusedAt) < refusedFor) {
+				live[m.Addr] = true
+			}
+		}
+		for _, seed := range k.cfg.Seeds {
+			if len(k.seeds.missing(seed, live)) > 0 {
+				k.callMissing(seed, live)
 			}
 		}
 	}
 }
 
-// pingLoop pings every peer in turn, with at most maxPings in flight.
-func (g *Gossip) pingLoop() {
-	var pings sync.WaitGroup
-	defer pings.Wait()
-	slots := make(chan struct{}, maxPings)
-	every := g.cfg.Profile.pingEvery()
-	for g.pause(pingTick) && !g.leaving.Load() {
-		for _, t := range g.peers.duePings(time.Now(), every, maxPings-len(slots)) {
-			slots <- struct{}{}
-			pings.Go(func() {
-				defer func() { <-slots }()
-				g.ping(t)
+func (k *joiner) callMissing(seed string, live map[string]bool) {
+	if _, err := k.resolveSeed(seed); err != nil { // resolve again, since the seed's address may have changed
+		return
+	}
+	for _, a := range k.seeds.missing(seed, live) {
+		if k.seeds.beginCall(a) {
+			k.wg.Go(func() {
+				_, err := k.ml.Load().Join([]string{a.String()}) // rejoinLoop reports failures
+				k.seeds.endCall(a, err == nil)
 			})
 		}
 	}
-}
-
-func (g *Gossip) ping(t target) {
-	rtt, err := g.pingAt(g.ctx, t.name, udpAddr(t.node))
-	if g.ctx.Err() != nil {
-		return // this node is stopping, so the failure is not the peer's
-	}
-	if err != nil {
-		g.metrics.pings.WithLabelValues(resultFailed).Inc()
-	} else {
-		g.metrics.pings.WithLabelValues(resultOK).Inc()
-	}
-	g.peers.pinged(t.name, rtt, err == nil)
-}
-
-// resendLoop sends the second copy of changed rows to peers with high packet loss. All copies have
-// the same delay, so the queue is already ordered by due time.
-func (g *Gossip) resendLoop() {
-	for {
-		select {
-		case <-g.ctx.Done():
-			return
-		case r := <-g.resends:
-			if !g.pause(time.Until(r.due)) {
-				return
-			}
-			g.sendAgain(r)
-		}
-	}
-}
-
-// watchLoop logs changes of the join state and expires old peers.
-func (g *Gossip) watchLoop() {
-	was := NeverJoined
-	var logged time.Time
-	for g.pause(watchEvery) {
-		now := time.Now()
-		for _, name := range g.peers.expire(now) {
-			g.coords.ForgetNode(name)
-		}
-		j := g.Joined()
-		if j.State != was {
-			g.log.Info("membership state", "was", was.String(), "now", j.State.String(), "live", j.Live)
-			was, logged = j.State, now
-		}
-		if j.Isolated && now.Sub(logged) >= isolatedEvery {
-			logged = now
-			g.log.Warn("isolated: no peer can be reached", "state", j.State.String(), "seeds", strings.Join(g.cfg.Seeds, ","))
-		}
-	}
-}
-
-// moveLoop periodically resolves the advertised host name. When the address changes, the node
-// leaves and rejoins under the new one, because memberlist cannot change the address of a live
-// node.
-func (g *Gossip) moveLoop() {
-	if g.cfg.Advertise == "" || g.cfg.Transport != nil || isLiteral(g.cfg.Advertise) {
-		return
-	}
-	for g.pause(g.jitter(moveEvery)) {
-		if g.follow() {
-			g.joiner.rejoinSeed()
-		}
-	}
-}
-
-// follow resolves the advertised host name, restarts memberlist if the address has changed, and
-// reports whether it did.
-func (g *Gossip) follow() bool {
-	g.moveMu.Lock()
-	defer g.moveMu.Unlock()
-	adv, err := advertised(g.ctx, g.lookup, g.cfg.Advertise, g.bound)
-	if err != nil {
-		if ok, suppressed := g.limit.allow("advertise", isolatedEvery); ok && g.ctx.Err() == nil {
-			g.log.Warn("advertised address cannot be resolved; keeping the old one", "error", err, "suppressed", suppressed)
-		}
-		return false
-	}
-	return (adv != g.adv || g.offline.Load()) && g.move(adv)
-}
-
-func isLiteral(hostport string) bool {
-	host, _, err := splitHostPort(hostport, 0)
-	_, notIP := netip.ParseAddr(host)
-	return err == nil && notIP == nil
-}
-
-// move restarts memberlist with the address adv. If that fails the node is
-// offline until the next try.
-func (g *Gossip) move(adv netip.AddrPort) bool {
-	g.shutdownMu.RLock() // Close waits until memberlist has restarted
-	defer g.shutdownMu.RUnlock()
-	if g.closed || g.leaving.Load() {
-		return false
-	}
-	g.log.Warn("advertised address has changed: rejoining under the new one", "was", g.adv.String(), "now", adv.String())
-	if !g.offline.Load() {
-		old := g.ml.Load()
-		_ = old.Leave(time.Second) // if the leave message is lost, peers only wait for a timeout
-		g.offline.Store(true)
-		_ = old.Shutdown()
-		g.peers.allGone(time.Now())
-	}
-	if err := g.start(); err != nil {
-		g.log.Error("cannot start under the new address; trying again", "error", err)
-		return false
-	}
-	g.announce() // the fingerprint may have changed since memberlist read the metadata
-	g.metrics.moves.Inc()
-	return true
 }

@@ -1,0 +1,148 @@
+package gossip
+
+import (
+	"fmt"
+	"log"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+)
+
+// moveEvery is the mean interval at which the advertised host name is resolved again.
+const moveEvery = 30 * time.Second
+
+// network opens the sockets and memberlist, and replaces both when the advertised address changes.
+type network struct {
+	*sharedState
+	delegate   delegate
+	streams    *streams
+	membership *membership
+
+	moveMu sync.Mutex     // guards bound and adv once New is done
+	bound  netip.AddrPort // invalid with a custom transport
+	adv    netip.AddrPort // the advertised address
+}
+
+// listen opens the network and memberlist for the first time.
+func (n *network) listen() (err error) {
+	if err := n.keys.open(n.cfg.Keys); err != nil {
+		return err
+	}
+	if n.cfg.Transport == nil {
+		if n.bound, err = bindAddress(n.ctx, n.lookup, n.cfg.Listen); err != nil {
+			return err
+		}
+		if len(n.cfg.Keys) == 0 && !n.bound.Addr().IsLoopback() {
+			n.log.Warn("GOSSIP IS NOT ENCRYPTED: anyone who reaches this address can read and change the shares; set gossip.keys",
+				"listen", n.bound.String())
+		}
+	}
+	return n.start()
+}
+
+// start creates memberlist on a new transport, and updates n.bound and n.adv.
+func (n *network) start() error {
+	mc := n.cfg.memberlist()
+	mc.Keyring, mc.Logger = n.keys.ring, log.New(&logBridge{log: n.log, metrics: n.metrics, limit: n.limit}, "", 0)
+	var inner memberlist.Transport
+	var custom *customTransport
+	if n.cfg.Transport != nil {
+		custom = newCustomTransport(n.cfg.Transport)
+		inner = custom
+	} else {
+		nt, bound, err := listen(n.bound, mc.Logger)
+		if err != nil {
+			return err
+		}
+		inner, n.bound = nt, bound
+		if n.adv, err = advertised(n.ctx, n.lookup, n.cfg.Advertise, bound); err != nil {
+			_ = newTransport(nt, bound, n.metrics).Shutdown()
+			return err
+		}
+		mc.BindPort = int(bound.Port())
+		nt.sent = n.metrics.wireBytes.WithLabelValues("out", "udp")
+		nt.first.Store(new(n.delegate.takeDatagram))
+		n.sockets.Store(nt)
+	}
+	d := n.delegate
+	mc.Delegate, mc.Events, mc.Alive, mc.Ping, mc.Conflict, mc.Merge = d, d, d, d, d, d
+	tr := newTransport(inner, n.adv, n.metrics)
+	tr.serveStream.Store(new(n.streams.serveStream))
+	n.transport.Store(tr)
+	mc.Transport = tr
+	if custom != nil {
+		custom.wg.Go(func() { custom.receive(n.delegate.takeDatagram) })
+	}
+	ml, err := memberlist.Create(mc)
+	if err != nil {
+		_ = tr.Shutdown()
+		return fmt.Errorf("gossip: %w", err)
+	}
+	self := ml.LocalNode().Address()
+	n.self.Store(&self)
+	n.ml.Store(ml)
+	n.offline.Store(false)
+	return nil
+}
+
+// moveLoop periodically resolves the advertised host name. When the address changes, the node
+// leaves and rejoins under the new one, because memberlist cannot change the address of a live
+// node.
+func (n *network) moveLoop() {
+	if n.cfg.Advertise == "" || n.cfg.Transport != nil || isLiteral(n.cfg.Advertise) {
+		return
+	}
+	for n.pause(n.jitter(moveEvery)) {
+		if n.follow() {
+			n.membership.joiner.rejoinSeed()
+		}
+	}
+}
+
+// follow resolves the advertised host name, restarts memberlist if the address has changed, and
+// reports whether it did.
+func (n *network) follow() bool {
+	n.moveMu.Lock()
+	defer n.moveMu.Unlock()
+	adv, err := advertised(n.ctx, n.lookup, n.cfg.Advertise, n.bound)
+	if err != nil {
+		if ok, suppressed := n.limit.allow("advertise", isolatedEvery); ok && n.ctx.Err() == nil {
+			n.log.Warn("advertised address cannot be resolved; keeping the old one", "error", err, "suppressed", suppressed)
+		}
+		return false
+	}
+	return (adv != n.adv || n.offline.Load()) && n.move(adv)
+}
+
+func isLiteral(hostport string) bool {
+	host, _, err := splitHostPort(hostport, 0)
+	_, notIP := netip.ParseAddr(host)
+	return err == nil && notIP == nil
+}
+
+// move restarts memberlist with the address adv. If that fails the node is
+// offline until the next try.
+func (n *network) move(adv netip.AddrPort) bool {
+	n.shutdownMu.RLock() // Close waits until memberlist has restarted
+	defer n.shutdownMu.RUnlock()
+	if n.closed || n.leaving.Load() {
+		return false
+	}
+	n.log.Warn("advertised address has changed: rejoining under the new one", "was", n.adv.String(), "now", adv.String())
+	if !n.offline.Load() {
+		old := n.ml.Load()
+		_ = old.Leave(time.Second) // if the leave message is lost, peers only wait for a timeout
+		n.offline.Store(true)
+		_ = old.Shutdown()
+		n.peers.allGone(time.Now())
+	}
+	if err := n.start(); err != nil {
+		n.log.Error("cannot start under the new address; trying again", "error", err)
+		return false
+	}
+	n.membership.announce() // the fingerprint may have changed since memberlist read the metadata
+	n.metrics.moves.Inc()
+	return true
+}
