@@ -5,7 +5,7 @@
 // a target rate for each cell, which is one class at one location (node). Package ledger then moves
 // capacity between nodes towards those targets, and [Allocator.Split] divides a node's current
 // share among its classes. Package steer is independent, and divides a node's traffic among
-// backends.
+// backends. The package's Example shows the caller's loop.
 //
 // # Where a class borrows
 //

@@ -4,7 +4,8 @@
 // its [Counts] into an [Estimator] to measure demand. [Limiter.Decide] admits or refuses a request,
 // and [Reason] lists the outcomes. A [Request] can name a tenant, which may have its own rate limit
 // ([TenantConfig]) or a fair share ([FairConfig]). [DecideAll] charges several budgets atomically,
-// and [AdjustAll] corrects costs that are known only afterwards.
+// and [AdjustAll] corrects costs that are known only afterwards. The package's Example shows the
+// caller's loop.
 //
 // A frontend turns one kind of request into decisions. It finds the limiter through [Limits], which
 // the node supplies. The frontends are the subpackages gate (reverse proxy, forward-auth), envoy

@@ -48,7 +48,7 @@
 // docs/internals/protocol.md states all rules and their assumptions. Comments here cite the rules
 // by name, and a "mutant" marker precedes the statement that enforces each rule.
 //
-// # Example
+// # A loan, step by step
 //
 // Nodes A and B share 100/s, with a base of 50 each and targets of 20 and 80. The term is 3000 ms,
 // the allowance for clock drift 1 % and the guard 25 ms. A row takes 100 ms to arrive.
@@ -78,6 +78,8 @@
 // or the machine is suspended (CLOCK_BOOTTIME). Readings of different machines are never compared.
 //
 // # Order of calls
+//
+// The package's Example shows the caller's loop for two nodes.
 //
 // After Publish and before it sends the row, the caller lowers the data plane (the rate limiters)
 // to Steps, and saves [Stored] if [Ledger.StoredVersion] has changed (rules "lower-first" and
