@@ -18,8 +18,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/subak-io/subak/testbed/peers/bare"
 	"github.com/subak-io/subak/testbed/peers/drive"
-	"github.com/subak-io/subak/testbed/peers/floor"
 	"github.com/subak-io/subak/testbed/peers/place"
 	"github.com/subak-io/subak/testbed/peers/store"
 )
@@ -84,22 +84,22 @@ func serveCommand(out io.Writer) *cobra.Command {
 			fmt.Fprintln(out, l.Addr())
 			switch backend := args[len(args)-1]; args[0] {
 			case "allow":
-				return floor.Allow(l)
+				return bare.Allow(l)
 			case "always-ok":
-				return floor.AlwaysOK(l)
+				return bare.AlwaysOK(l)
 			case "redis", "redis-batched":
 				return store.Serve(l, backend, args[0] == "redis-batched")
 			case "uncounted":
 				return store.ServeUncounted(l)
 			case "backend":
-				return floor.Backend(l, size)
+				return bare.Backend(l, size)
 			case "proxy", "proxy-tuned":
-				return floor.Proxy(l, backend, args[0] == "proxy-tuned")
+				return bare.Proxy(l, backend, args[0] == "proxy-tuned")
 			}
 			return fmt.Errorf("serve: no server %q", args[0])
 		},
 	}
-	c.Flags().IntVar(&size, "size", floor.SmallResponse, "bytes in each response of a backend")
+	c.Flags().IntVar(&size, "size", bare.SmallResponse, "bytes in each response of a backend")
 	c.Flags().IntVar(&collect, "gogc", 0, "as the variable GOGC; 0 is Go's own")
 	return c
 }

@@ -40,8 +40,8 @@ func TestTheListNamesTheMainExpectations(t *testing.T) {
 		"library/decision             <= 0.450", "library/coarse               <= 0.200", "library/cores                <= 0.200",
 		"library/refusal              <= 1.100", "library/allocs-admitted      <= 0 allocs",
 		"library/tenants              <= 0.620", "library/tenants-handle       <= 0.350", "counters/one                 <= 8 ns",
-		"doors/rls                    >= 0.850", "doors/rls-cpu                <= 1.150", "doors/check                  >= 0.950",
-		"doors/proxy                  >= 0.950", "doors/proxy-p99              <= 1.200", "doors/proxy-tuned            >= 1.600",
+		"frontend/rls                 >= 0.850", "frontend/rls-cpu             <= 1.150", "frontend/check               >= 0.950",
+		"frontend/proxy               >= 0.950", "frontend/proxy-p99           <= 1.200", "frontend/proxy-tuned         >= 1.600",
 		"stress/precise               <= ", "keys/rls-series              <= 0 series", "keys/check-memory            <= ",
 	} {
 		if !strings.Contains(out, "  "+want) {
@@ -83,7 +83,7 @@ func TestASmokeRunWritesItsReport(t *testing.T) {
 
 // A case that cannot be measured must fail the run instead of being skipped.
 func TestAServerThatIsNotThereFailsTheRun(t *testing.T) {
-	code, out, errs := call(t, "--smoke", "--only", "doors/check", "--node", filepath.Join(t.TempDir(), "none"))
+	code, out, errs := call(t, "--smoke", "--only", "frontend/check", "--node", filepath.Join(t.TempDir(), "none"))
 	if code != exitShort || !strings.Contains(out, "MISSING") || !strings.Contains(out, "bench-peers: FAILED") {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
@@ -101,13 +101,13 @@ func TestMain(m *testing.M) {
 
 // This runs frontend cases with baseline servers on both sides, using the real load generator,
 // server processes and CPU pinning.
-func TestFloorsAreServedAndDriven(t *testing.T) {
+func TestBaselinesAreServedAndDriven(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	b := &frontends.Bench{Self: self, Node: "/none", Place: place.Find(), Scale: frontends.Scale{Batch: 20 * time.Millisecond, Batches: 1}}
-	for _, c := range b.Floors() {
+	for _, c := range b.Noise() {
 		f, err := c.Run(t.Context(), 1, nil)
 		if err != nil {
 			t.Error(err)

@@ -33,7 +33,7 @@ type options struct {
 	smoke  bool
 	json   bool
 	list   bool
-	floors bool
+	noise  bool
 	out    string
 	node   string
 	repo   string
@@ -57,8 +57,10 @@ func rootCommand(out, errs io.Writer, code *int) *cobra.Command {
 	f.IntVar(&o.rounds, "rounds", 9, "rounds of every case; at least 5 for a verdict")
 	f.BoolVar(&o.smoke, "smoke", false, "see in a few seconds that everything runs; no verdict on speed")
 	f.BoolVar(&o.json, "json", false, "print the report as JSON; the tables go to standard error")
-	f.BoolVar(&o.floors, "floors", false, "measure each floor beside itself instead: how far from 1 noise makes a ratio")
-	f.BoolVar(&o.list, "list", false, "list cases and claims, measure nothing")
+	f.BoolVar(&o.noise, "noise", false, "compare each baseline with itself instead, to show how far noise moves a ratio from 1")
+	f.BoolVar(&o.noise, "floors", false, "")
+	_ = f.MarkDeprecated("floors", "use --noise") // it fails only for an unknown flag
+	f.BoolVar(&o.list, "list", false, "list cases and expectations, measure nothing")
 	f.StringVar(&o.out, "out", "", "directory for report.txt, report.json and report.svg")
 	f.StringVar(&o.node, "node", "bin/subak", "the subak program whose frontends are measured")
 	f.StringVar(&o.repo, "repo", ".", "the source of Subak, for the build without counters")
@@ -132,8 +134,8 @@ func (o *options) cases() ([]measure.Case, place.Place, error) {
 		return nil, place.Place{}, err
 	}
 	b := &frontends.Bench{Self: self, Node: node, Repo: o.repo, Place: place.Find(), Scale: frontendScale}
-	if o.floors {
-		return b.Floors(), b.Place, nil
+	if o.noise {
+		return b.Noise(), b.Place, nil
 	}
 	all := append(lib.Cases(), counters.Scale(lib).Cases(o.repo)...)
 	all = append(all, library.Stress(span)...)

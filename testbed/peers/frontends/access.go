@@ -18,9 +18,9 @@ func (b *Bench) accessLog() measure.Case {
 	}
 	target := proxyTarget()
 	target.Request = request(proxyPath, "X-Api-Key: 3f9a1c7e5b2d4f6081a3c5e7", "Traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01")
-	return b.frontendCase("doors/access-log", fmt.Sprintf("reverse proxy: every request logged to a file, %d connections", httpConns), target, []measure.Expectation{
-		atLeast("doors/access-log", "access log: the proxy's requests/s beside those without it", 0, 1, 0.95),
-		reportOnly(atMost("doors/access-log-cpu", "its CPU for each request", measure.CPU, 0)),
+	return b.frontendCase("frontend/access-log", fmt.Sprintf("reverse proxy: every request logged to a file, %d connections", httpConns), target, []measure.Expectation{
+		atLeast("frontend/access-log", "access log: the proxy's requests/s beside those without it", 0, 1, 0.95),
+		reportOnly(atMost("frontend/access-log-cpu", "its CPU for each request", measure.CPU, 0)),
 	}, logging("subak run, access log", "all"), logging("subak run", "none"))
 }
 

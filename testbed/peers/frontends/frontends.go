@@ -1,5 +1,5 @@
 // Package frontends benchmarks the frontends of a real node (HTTP listeners and Envoy's rate limit
-// service) against the bare servers of package floor.
+// service) against the bare servers of package bare.
 //
 // # Model
 //
@@ -60,9 +60,9 @@ type contender struct {
 	start func(context.Context, *harness) (server, error)
 }
 
-// ofFloor returns a contender that is a baseline server run by this program.
-func ofFloor(name, kind string, more ...string) contender {
-	return contender{name, func(ctx context.Context, r *harness) (server, error) { return r.floor(ctx, kind, more...) }}
+// ofBaseline returns a contender that is a baseline server run by this program.
+func ofBaseline(name, kind string, more ...string) contender {
+	return contender{name, func(ctx context.Context, r *harness) (server, error) { return r.baseline(ctx, kind, more...) }}
 }
 
 // nodeGCFlag makes a baseline server collect garbage as rarely as a busy Subak node. Pass/fail

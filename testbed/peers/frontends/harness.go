@@ -101,8 +101,8 @@ func (b *Bench) cores(backend bool) []int {
 	return b.Place.Server
 }
 
-// floor starts one of this program's baseline servers and reads its listen address.
-func (r *harness) floor(ctx context.Context, kind string, args ...string) (s server, err error) {
+// baseline starts one of this program's baseline servers and reads its listen address.
+func (r *harness) baseline(ctx context.Context, kind string, args ...string) (s server, err error) {
 	b := r.bench
 	s.process, s.addr, err = r.rig.StartAndReadLine(ctx, b.launch(kind, b.cores(kind == "backend"), b.Self, append([]string{"serve", kind}, args...)...))
 	return s, err

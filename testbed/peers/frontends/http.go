@@ -57,18 +57,18 @@ func proxyTarget() drive.Target {
 
 // check benchmarks the forward-auth endpoint.
 func (b *Bench) check() measure.Case {
-	return b.frontendCase("doors/check", fmt.Sprintf("forward-auth: one check, %d connections", httpConns), checkTarget(), []measure.Expectation{
-		atLeast("doors/check", "forward-auth: requests/s beside a bare handler's that answers 204", 0, 1, 0.95),
-		reportOnly(atMost("doors/check-cpu", "its CPU for each request", measure.CPU, 0)),
-		reportOnly(atMost("doors/check-p99", "its p99", measure.Tail, 0)),
-		reportOnly(atLeast("doors/check-roomy", "its requests/s beside that handler's with a node's collector", 0, 2, 0)),
-	}, append(checks(), ofFloor("net/http, roomy heap", "allow", nodeGCFlag))...)
+	return b.frontendCase("frontend/check", fmt.Sprintf("forward-auth: one check, %d connections", httpConns), checkTarget(), []measure.Expectation{
+		atLeast("frontend/check", "forward-auth: requests/s beside a bare handler's that answers 204", 0, 1, 0.95),
+		reportOnly(atMost("frontend/check-cpu", "its CPU for each request", measure.CPU, 0)),
+		reportOnly(atMost("frontend/check-p99", "its p99", measure.Tail, 0)),
+		reportOnly(atLeast("frontend/check-same-gc", "its requests/s beside that handler's with the same GC setting", 0, 2, 0)),
+	}, append(checks(), ofBaseline("net/http, GC as in a node", "allow", nodeGCFlag))...)
 }
 
 // behind returns a contender that starts its own backend.
 func behind(name string, start func(ctx context.Context, r *harness, backend string) (server, error)) contender {
 	return contender{name, func(ctx context.Context, r *harness) (server, error) {
-		back, err := r.floor(ctx, "backend")
+		back, err := r.baseline(ctx, "backend")
 		if err != nil {
 			return server{}, err
 		}
@@ -78,13 +78,13 @@ func behind(name string, start func(ctx context.Context, r *harness, backend str
 
 // proxy benchmarks the reverse proxy.
 func (b *Bench) proxy() measure.Case {
-	return b.frontendCase("doors/proxy", fmt.Sprintf("reverse proxy: one small GET, %d connections", httpConns), proxyTarget(), []measure.Expectation{
-		atLeast("doors/proxy", "reverse proxy: requests/s beside a pooled, tuned ReverseProxy's", 0, 1, 0.95),
-		atMost("doors/proxy-p99", "reverse proxy: p99 beside that one's", measure.Tail, 1.2),
-		reportOnly(atMost("doors/proxy-cpu", "its CPU for each request", measure.CPU, 0)),
-		atLeast("doors/proxy-tuned", "that the floor is tuned: its requests/s beside an untuned one's", 1, 2, 1.6),
-		reportOnly(atLeast("doors/proxy-roomy", "its requests/s beside the tuned one's with a node's collector", 0, 3, 0)),
-	}, append(proxies(), proxyFloor("ReverseProxy, untuned", "proxy"), proxyFloor("tuned, roomy heap", "proxy-tuned", nodeGCFlag))...)
+	return b.frontendCase("frontend/proxy", fmt.Sprintf("reverse proxy: one small GET, %d connections", httpConns), proxyTarget(), []measure.Expectation{
+		atLeast("frontend/proxy", "reverse proxy: requests/s beside a pooled, tuned ReverseProxy's", 0, 1, 0.95),
+		atMost("frontend/proxy-p99", "reverse proxy: p99 beside that one's", measure.Tail, 1.2),
+		reportOnly(atMost("frontend/proxy-cpu", "its CPU for each request", measure.CPU, 0)),
+		atLeast("frontend/proxy-tuned", "that the baseline is tuned: its requests/s beside an untuned one's", 1, 2, 1.6),
+		reportOnly(atLeast("frontend/proxy-same-gc", "its requests/s beside the tuned one's with the same GC setting", 0, 3, 0)),
+	}, append(proxies(), proxyBaseline("ReverseProxy, untuned", "proxy"), proxyBaseline("tuned, GC as in a node", "proxy-tuned", nodeGCFlag))...)
 }
 
 // proxies returns a Subak node and the tuned baseline proxy, each with a backend.
@@ -93,33 +93,33 @@ func proxies() []contender {
 		behind("subak run", func(ctx context.Context, r *harness, back string) (server, error) {
 			return r.node(ctx, "", proxyListener(back))
 		}),
-		proxyFloor("ReverseProxy, tuned", "proxy-tuned"),
+		proxyBaseline("ReverseProxy, tuned", "proxy-tuned"),
 	}
 }
 
-func proxyFloor(name, kind string, more ...string) contender {
+func proxyBaseline(name, kind string, more ...string) contender {
 	return behind(name, func(ctx context.Context, r *harness, back string) (server, error) {
-		return r.floor(ctx, kind, append([]string{"http://" + back}, more...)...)
+		return r.baseline(ctx, kind, append([]string{"http://" + back}, more...)...)
 	})
 }
 
 // checks returns a Subak node with its forward-auth endpoint, and the baseline HTTP server.
 func checks() []contender {
-	return []contender{ofNode("", checkListener), ofFloor("net/http, 204", "allow")}
+	return []contender{ofNode("", checkListener), ofBaseline("net/http, 204", "allow")}
 }
 
-// Floors compares each baseline server with itself. Any deviation of the ratio from 1 is
+// Noise compares each baseline server with itself. Any deviation of the ratio from 1 is
 // measurement noise.
-func (b *Bench) Floors() []measure.Case {
+func (b *Bench) Noise() []measure.Case {
 	tuned := proxies()[1]
-	allow, ok := ofFloor("net/http, 204", "allow"), ofFloor("grpc-go, always OK", "always-ok")
+	allow, ok := ofBaseline("net/http, 204", "allow"), ofBaseline("grpc-go, always OK", "always-ok")
 	same := func(id string) []measure.Expectation {
-		return []measure.Expectation{reportOnly(atLeast(id, "a floor beside itself", 0, 1, 0))}
+		return []measure.Expectation{reportOnly(atLeast(id, "a baseline beside itself", 0, 1, 0))}
 	}
 	return []measure.Case{
-		b.frontendCase("floors/check", "net/http twice", checkTarget(), same("floors/check"), allow, allow),
-		b.frontendCase("floors/rls", "grpc-go twice", rpcTarget(256), same("floors/rls"), ok, ok),
-		b.frontendCase("floors/proxy", "ReverseProxy twice", proxyTarget(), same("floors/proxy"), tuned, tuned),
+		b.frontendCase("noise/check", "net/http twice", checkTarget(), same("noise/check"), allow, allow),
+		b.frontendCase("noise/rls", "grpc-go twice", rpcTarget(256), same("noise/rls"), ok, ok),
+		b.frontendCase("noise/proxy", "ReverseProxy twice", proxyTarget(), same("noise/proxy"), tuned, tuned),
 	}
 }
 

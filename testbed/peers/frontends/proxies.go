@@ -11,8 +11,8 @@ import (
 	"strconv"
 
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/peers/bare"
 	"github.com/subak-io/subak/testbed/peers/drive"
-	"github.com/subak-io/subak/testbed/peers/floor"
 	"github.com/subak-io/subak/testbed/peers/measure"
 )
 
@@ -106,7 +106,7 @@ func (t *traffic) prepare(ctx context.Context, r *harness) (pemFile string, err 
 	if pemFile = filepath.Join(r.rig.Dir, "site.pem"); r.backend != "" {
 		return pemFile, nil
 	}
-	backend, err := r.floor(ctx, "backend", "--size", strconv.Itoa(cmp.Or(t.size, floor.SmallResponse)))
+	backend, err := r.baseline(ctx, "backend", "--size", strconv.Itoa(cmp.Or(t.size, bare.SmallResponse)))
 	r.backend = backend.addr
 	return pemFile, cmp.Or(err, os.WriteFile(pemFile, t.pem, 0o600))
 }

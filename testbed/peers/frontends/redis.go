@@ -61,7 +61,7 @@ func nodesAndRedis() []contender {
 // withoutCounting repeats versusRedis with servers that count nothing. It shows the p99 that three
 // busy processes on one core have without any limiter.
 func (b *Bench) withoutCounting() measure.Case {
-	const id = "perkey/floor"
+	const id = "perkey/no-counting"
 	t := zipfTarget()
 	c := measure.Case{
 		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Mid, measure.Tail},
@@ -194,7 +194,7 @@ const keyOwnerGCFlag = "--gogc=1600"
 func uncounted(ctx context.Context, r *harness) (_ server, err error) {
 	all := make([]server, replicas)
 	for i := 0; i < replicas && err == nil; i++ {
-		all[i], err = r.floor(ctx, "uncounted", keyOwnerGCFlag)
+		all[i], err = r.baseline(ctx, "uncounted", keyOwnerGCFlag)
 	}
 	return together(all), err
 }
@@ -205,7 +205,7 @@ func ofRedis(name, kind string) contender {
 		all := make([]server, replicas+1)
 		all[replicas], err = r.redis(ctx)
 		for i := 0; i < replicas && err == nil; i++ {
-			all[i], err = r.floor(ctx, kind, keyOwnerGCFlag, all[replicas].addr)
+			all[i], err = r.baseline(ctx, kind, keyOwnerGCFlag, all[replicas].addr)
 		}
 		return together(all), err
 	}}

@@ -58,10 +58,10 @@ func rpcFrontend(tenant string) string {
 func (b *Bench) rls() measure.Case {
 	const keys = 256
 	what := fmt.Sprintf("RLS: one call, %d connections with %d calls in flight on each", rpcConns, rpcStreams)
-	return b.frontendCase("doors/rls", what, rpcTarget(keys), []measure.Expectation{
-		atLeast("doors/rls", "RLS: requests/s beside a bare grpc-go server's that always says OK", 0, 1, 0.85),
-		atMost("doors/rls-cpu", "RLS: server CPU for each request beside that one's", measure.CPU, 1.15),
-		reportOnly(atMost("doors/rls-p99", "its p99", measure.Tail, 0)),
-		reportOnly(atLeast("doors/rls-roomy", "its requests/s beside that server's with a node's collector", 0, 2, 0)),
-	}, ofNode("", rpcFrontend("")), ofFloor("grpc-go, always OK", "always-ok"), ofFloor("grpc-go, roomy heap", "always-ok", nodeGCFlag))
+	return b.frontendCase("frontend/rls", what, rpcTarget(keys), []measure.Expectation{
+		atLeast("frontend/rls", "RLS: requests/s beside a bare grpc-go server's that always says OK", 0, 1, 0.85),
+		atMost("frontend/rls-cpu", "RLS: server CPU for each request beside that one's", measure.CPU, 1.15),
+		reportOnly(atMost("frontend/rls-p99", "its p99", measure.Tail, 0)),
+		reportOnly(atLeast("frontend/rls-same-gc", "its requests/s beside that server's with the same GC setting", 0, 2, 0)),
+	}, ofNode("", rpcFrontend("")), ofBaseline("grpc-go, always OK", "always-ok"), ofBaseline("grpc-go, GC as in a node", "always-ok", nodeGCFlag))
 }

@@ -156,9 +156,9 @@ func Verdict(all []Result) (line string, ok bool) {
 		count[r.State]++
 	}
 	if count[Short]+count[Missing] > 0 {
-		return fmt.Sprintf("FAILED, %d claims short, %d not measured, %d ok", count[Short], count[Missing], count[OK]), false
+		return fmt.Sprintf("FAILED, %d expectations not met, %d not measured, %d ok", count[Short], count[Missing], count[OK]), false
 	}
-	return fmt.Sprintf("ok, %d claims hold", count[OK]), true
+	return fmt.Sprintf("ok, %d expectations met", count[OK]), true
 }
 
 // IsTiming reports whether the expectation is about speed. A smoke run is too short to check such

@@ -16,12 +16,12 @@ import (
 // sample returns a case with its figures and the results of its expectations.
 func sample() (*measure.Case, measure.Figures, []measure.Result) {
 	c := &measure.Case{
-		ID: "doors/x", What: "one <request>", Show: []measure.Metric{measure.Rate, measure.CPU, measure.Tail},
+		ID: "frontend/x", What: "one <request>", Show: []measure.Metric{measure.Rate, measure.CPU, measure.Tail},
 		Sides: []measure.Side{{Name: "ours"}, {Name: "theirs"}},
 		Expectations: []measure.Expectation{
-			{ID: "doors/x", What: "rate", Metric: measure.Rate, Other: 1, Sense: measure.AtLeast, Bound: 0.95},
-			{ID: "doors/x-cpu", What: "CPU", Metric: measure.CPU, Other: 1, Sense: measure.NoBound},
-			{ID: "doors/x-p99", What: "p99", Metric: measure.Tail, Other: 1, Bound: 1.2},
+			{ID: "frontend/x", What: "rate", Metric: measure.Rate, Other: 1, Sense: measure.AtLeast, Bound: 0.95},
+			{ID: "frontend/x-cpu", What: "CPU", Metric: measure.CPU, Other: 1, Sense: measure.NoBound},
+			{ID: "frontend/x-p99", What: "p99", Metric: measure.Tail, Other: 1, Bound: 1.2},
 		},
 	}
 	f := make(measure.Figures, 3)
@@ -45,9 +45,9 @@ func TestACaseIsATableOfItsSidesAndExpectations(t *testing.T) {
 	want := `              rate  CPU each  p99
   ours     9100 /s    110 us    ?
   theirs  10000 /s    100 us    ?
-  SHORT    doors/x      0.910  >= 0.950  (0.900 to 0.920)  rate
-  -        doors/x-cpu  1.099            (1.087 to 1.111)  CPU
-  MISSING  doors/x-p99      ?  <= 1.200                    p99: no figure
+  SHORT    frontend/x      0.910  >= 0.950  (0.900 to 0.920)  rate
+  -        frontend/x-cpu  1.099            (1.087 to 1.111)  CPU
+  MISSING  frontend/x-p99      ?  <= 1.200                    p99: no figure
 `
 	if b.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
@@ -58,7 +58,7 @@ func TestTheSummaryHasOnlyBoundedExpectations(t *testing.T) {
 	_, _, results := sample()
 	var b strings.Builder
 	Summary(&b, results)
-	if s := b.String(); strings.Contains(s, "doors/x-cpu") || !strings.Contains(s, "doors/x-p99") || strings.Count(s, "\n") != 2 {
+	if s := b.String(); strings.Contains(s, "frontend/x-cpu") || !strings.Contains(s, "frontend/x-p99") || strings.Count(s, "\n") != 2 {
 		t.Errorf("%s", s)
 	}
 }
@@ -118,7 +118,7 @@ func TestTheChartIsXMLWithABarForEveryBoundedRatio(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got, want := strings.Contains(text, "doors/x<"), len(all) > 0; got != want || strings.Contains(text, "doors/x-p99") {
+		if got, want := strings.Contains(text, "frontend/x<"), len(all) > 0; got != want || strings.Contains(text, "frontend/x-p99") {
 			t.Errorf("%d results, a bar: %v, want %v and none for what is missing", len(all), got, want)
 		}
 	}

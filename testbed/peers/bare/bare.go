@@ -1,12 +1,12 @@
-// Package floor provides bare servers that respond without any rate limiting. Each is the baseline
-// ("floor") against which the cost of one Subak frontend is measured.
+// Package bare provides bare servers that respond without any rate limiting. Each is the baseline
+// against which the cost of one Subak frontend is measured.
 //
 //   - [Allow]: net/http with a handler that returns 204
 //   - [AlwaysOK]: grpc-go with a RateLimitService that always returns OK
 //   - [Proxy]: httputil.ReverseProxy, with default or tuned settings
 //   - [Backend]: the server behind the proxies; not a baseline, but cheap enough not to be the
 //     bottleneck
-package floor
+package bare
 
 import (
 	"bytes"
@@ -54,7 +54,7 @@ func (alwaysOK) ShouldRateLimit(context.Context, *ratelimit.RateLimitRequest) (*
 func Proxy(l net.Listener, backend string, tuned bool) error {
 	u, err := url.Parse(backend)
 	if err != nil {
-		return fmt.Errorf("floor: %w", err)
+		return fmt.Errorf("bare server: %w", err)
 	}
 	if !tuned {
 		return http.Serve(l, httputil.NewSingleHostReverseProxy(u))
@@ -102,7 +102,7 @@ func Backend(l net.Listener, responseSize int) error {
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("floor: %w", err)
+			return fmt.Errorf("bare server: %w", err)
 		}
 		go respondToAll(c, answer)
 	}
