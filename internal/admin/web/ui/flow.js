@@ -57,7 +57,7 @@ function sideLabels(nodes, x, anchor, sign, unit, column) {
     const middle = n.top + n.thick / 2;
     const full = label(n);
     const letters = Array.from(full);
-    const shown = letters.length > most ? letters.slice(0, most - 1).join('') + '\u2026' : full;
+    const shown = letters.length > most ? `${letters.slice(0, most - 1).join('')}\u2026` : full;
     return [
       svg('text', { class: 'flow-name', x, y: middle - 2, 'text-anchor': anchor }, svg('title', {}, full), shown),
       svg('text', { class: 'flow-amount', x, y: middle + 13, 'text-anchor': anchor }, sign + shortRate(n.amount, unit)),

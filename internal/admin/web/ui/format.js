@@ -62,22 +62,23 @@ export const axisTitle = (unit) => `${isBytes(unit) ? 'bytes' : unit.split('/')[
 // span writes a length of time in milliseconds: 240 ms, 3.2 s, 4 min, 3 h 20 min, 5 d 3 h.
 export function span(ms) {
   if (!Number.isFinite(ms) || ms < 0) return '?';
-  if (ms < 999.5) return Math.round(ms) + NBSP + 'ms';
+  if (ms < 999.5) return `${Math.round(ms)}${NBSP}ms`;
   const s = ms / 1000;
-  if (s < 60) return (s < 9.95 ? s.toFixed(1) : Math.round(s)) + NBSP + 's';
+  if (s < 60) return `${s < 9.95 ? s.toFixed(1) : Math.round(s)}${NBSP}s`;
   const min = Math.floor(s / 60);
-  if (min < 60) return min + NBSP + 'min';
+  if (min < 60) return `${min}${NBSP}min`;
   const h = Math.floor(min / 60);
-  if (h < 48) return h + NBSP + 'h' + (min % 60 ? ' ' + (min % 60) + NBSP + 'min' : '');
-  return Math.floor(h / 24) + NBSP + 'd' + (h % 24 ? ' ' + (h % 24) + NBSP + 'h' : '');
+  if (h < 48) return `${h}${NBSP}h${min % 60 ? ` ${min % 60}${NBSP}min` : ''}`;
+  return `${Math.floor(h / 24)}${NBSP}d${h % 24 ? ` ${h % 24}${NBSP}h` : ''}`;
 }
 
 // name makes an untrusted name safe to display: control and direction-changing
 // characters show as a box, and overlong names are cut.
 export function name(s, most = 80) {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: names are untrusted, and these characters are what it replaces
   const clean = String(s ?? '').replace(/[\u0000-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g, '\u25a1');
   const parts = Array.from(clean);
-  return parts.length > most ? parts.slice(0, most - 1).join('') + '\u2026' : clean || '(no name)';
+  return parts.length > most ? `${parts.slice(0, most - 1).join('')}\u2026` : clean || '(no name)';
 }
 
 // names joins names for a sentence, the first few only.

@@ -133,7 +133,7 @@ function createAmount(a) {
 
 function updateAmount(tr, a) {
   const units = (n) => (!(n >= 0) ? '?' : a.unit === 'USD' ? `$${(n / 1e6).toLocaleString('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 6 })}` : grouped(n));
-  [units(a.used), units(a.left), a.renews_seconds ? span(1000 * a.renews_seconds) : '\u2013'].forEach((value, i) => text(tr.children[i + 1], value));
+  [units(a.used), units(a.left), a.renews_seconds ? span(1000 * a.renews_seconds) : '\u2013'].forEach((value, i) => { text(tr.children[i + 1], value); });
   tr.querySelector('button').hidden = !mayChange;
   attr(tr.children[2], 'data-level', a.left === 0 ? 'hot' : null);
 }

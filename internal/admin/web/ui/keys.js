@@ -81,7 +81,7 @@ function updateKey(tr, k) {
   const [who, ...cells] = tr.children;
   text(who.querySelector('code'), name(k.address || k.fingerprint));
   text(who.lastElementChild, k.empty ? ' no key' : '');
-  [k.limit ? name(k.limit) : '\u2013', grouped(k.nodes), grouped(k.refusals)].forEach((value, i) => text(cells[i], value));
+  [k.limit ? name(k.limit) : '\u2013', grouped(k.nodes), grouped(k.refusals)].forEach((value, i) => { text(cells[i], value); });
 }
 
 segments(byId('keys-time'), [['60000', '1 min'], ['300000', '5 min']], String(timeSpan), (value) => {

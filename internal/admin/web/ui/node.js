@@ -53,7 +53,7 @@ function showClasses(b) {
   keyed(byId('node-classes'), b?.classes ?? [], (c) => c.name,
     () => el('tr', {}, el('th', { scope: 'row' }), ...COLUMNS.slice(1).map(() => el('td', { class: 'num' }))),
     (tr, c) => {
-      COLUMNS.forEach(([, show], i) => text(tr.children[i], show(c, b.unit)));
+      COLUMNS.forEach(([, show], i) => { text(tr.children[i], show(c, b.unit)); });
       attr(tr.children[2], 'data-level', c.refused_rate > 0 ? 'hot' : null);
       attr(tr, 'title', `offered ${grouped(c.offered_total)}, admitted ${grouped(c.admitted_total)} (${grouped(c.borrowed_total)} on another class's unused tokens), refused ${grouped(c.refused_total)}`);
     });

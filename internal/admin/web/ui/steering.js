@@ -62,5 +62,5 @@ function row(tr, b) {
   text(sign.lastElementChild, name(b.name) + (b.up ? '' : ' (down)'));
   attr(tr, 'title', b.problem ? name(b.problem, 400) : null);
   [rate(b.load, '/s'), rate(b.capacity, '/s'), (b.reports ? 'reports ' : '') + percent(b.utilization), time(b.price_ms), time(b.latency_ms), percent(b.weight)]
-    .forEach((value, i) => text(tr.children[i + 1], value));
+    .forEach((value, i) => { text(tr.children[i + 1], value); });
 }

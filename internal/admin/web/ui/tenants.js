@@ -76,7 +76,7 @@ function updateRow(tr, { c, t }) {
   const its = (n) => rateIn(n, periodOf(c, t));
   const fair = (words) => (c.refusals_only ? '\u2013' : words);
   [name(c.class), fair(its(t.rate)), its(t.refused_rate) + (c.refusals_only ? ' here' : ''), fair(grouped(t.nodes)), fair(grouped(t.weight)), t.blocked ? 'blocked' : t.limit ? its(t.limit) : '\u2013',
-    fair(amount(t.total.used, c.unit)), grouped(t.total.refusals)].forEach((value, i) => text(cells[i], value));
+    fair(amount(t.total.used, c.unit)), grouped(t.total.refusals)].forEach((value, i) => { text(cells[i], value); });
 }
 
 function updateAllowance(row, a) {
