@@ -1,7 +1,8 @@
 version: "2"
 run:
   timeout: 10m
-  build-tags: [adapting, clients, figures, joint, kube, overload, pages, recorded, recovery, relaychoice, release, sdks, sidebyside]
+  # The tags baseline and subak_portable replace shipped files, so make baseline lints them separately.
+  build-tags: [adapting, clients, figures, floods, joint, kube, overload, pages, recorded, recovery, relaychoice, release, sdks, sidebyside]
 linters:
   default: none
   enable:

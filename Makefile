@@ -9,9 +9,6 @@ GOLANGCI    := bin/golangci-lint
 # A count of runs: with a duration, the fuzzer may report its own deadline as a failure.
 FUZZTIME    ?= 20000x
 BENCHTIME   ?= 300ms
-# Seeds of make sim and make sim-timed.
-SEEDS       ?= 20000
-TIMEDSEEDS  ?= 200
 # Scenarios of make testbed, all when empty, and where the report goes.
 SCENARIO    ?=
 REPORTS     ?= bin/reports
@@ -110,8 +107,8 @@ IS_PURE = '^(github.com/subak-io/subak|\.)/($(subst $() ,|,$(PURE)))$$'
 race: ## run the tests of all packages that start goroutines under the race detector
 	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 scripts/check.sh race $(GO_TEST) -short -race $$($(GO) list $(SLOW_FIRST) | grep -vE $(IS_PURE))
 
-baseline: ## test the comparison build, whose code is not in the shipped binary
-	@$(GO) vet -tags baseline ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node
+baseline: $(GOLANGCI) ## lint and test the comparison build, whose code is not in the shipped binary
+	@$(GOLANGCI) run --build-tags baseline,subak_portable ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node ./enforce/internal/bucket
 	@scripts/check.sh baseline $(GO) test -tags baseline -run Baseline ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node
 
 fuzz-smoke: ## each fuzz target FUZZTIME times (or e.g. FUZZTIME=60s)
@@ -148,58 +145,49 @@ golden: ## golden hashes on amd64 v1, amd64 v3, 386, and arm64 (emulated where p
 bin/sim: $(shell git ls-files '*.go' go.mod go.sum)
 	@$(GO) build -ldflags '-s -w' -o $@ ./chaos/sim
 
-sim: bin/sim ## run the fault campaign against the ledger, with messages in any order; SEEDS=n
-	@bin/sim --seeds $(SEEDS)
+# Each campaign has a command, which takes the first seed and the number of seeds. It also has three
+# numbers of seeds: the default, that of SIZE=ci-full and that of SIZE=ci.
+CAMPAIGNS = ledger timed takeover takeover-timed mixed keys nodes
+SIM_RUN.ledger         = bin/sim --first $1 --seeds $2
+SIM_RUN.timed          = $(SIM_RUN.ledger) --adversary timed
+SIM_RUN.takeover       = $(SIM_RUN.ledger) --takeover
+SIM_RUN.takeover-timed = $(SIM_RUN.timed) --takeover --faults 12
+SIM_RUN.mixed          = $(SIM_RUN.ledger) --adversary mixed
+SIM_RUN.keys           = scripts/check.sh sim-keys $(GO) test -count 1 -timeout 0 -v -run NoFault ./chaos/keylimits -first $(if $(SIZE),101,$1) -seeds $2
+SIM_RUN.nodes          = $(GO) test -c -o bin/nodes.test ./chaos/nodes; scripts/sim-nodes.sh bin/nodes.test $1 $2 $(or $(JOBS),$$(nproc))
+SIM_SEEDS.ledger         = 20000 36000 8000
+SIM_SEEDS.timed          = 200 140 30
+SIM_SEEDS.takeover       = 20000 10000 2500
+SIM_SEEDS.takeover-timed = 200 40 10
+SIM_SEEDS.mixed          = 20000 3000 750
+SIM_SEEDS.keys           = 20000 2000 500
+SIM_SEEDS.nodes          = 500 100 25
+SIM_CHOSEN = $(if $(filter all,$(CAMPAIGN)),$(CAMPAIGNS),$(or $(CAMPAIGN),ledger))
+SIM_COLUMN = $(if $(SIZE),$(if $(filter ci-full,$(SIZE)),2,$(if $(filter ci,$(SIZE)),3,$(error SIZE must be ci or ci-full))),1)
+SIM_COUNT  = $(or $(if $(SIZE),,$(SEEDS)),$(word $(SIM_COLUMN),$(SIM_SEEDS.$1)))
 
-sim-timed: bin/sim ## run the fault campaign with a simulated clock and network; TIMEDSEEDS=n
-	@bin/sim --adversary timed --seeds $(TIMEDSEEDS)
+sim: $(if $(filter-out keys nodes,$(SIM_CHOSEN)),bin/sim) ## run a simulated fault campaign: CAMPAIGN=ledger SEEDS=n FROM=seed; see docs/internals/campaign.md
+	$(if $(filter-out $(CAMPAIGNS),$(SIM_CHOSEN)),$(error CAMPAIGN must be all, or any of: $(CAMPAIGNS)))
+	@$(foreach c,$(SIM_CHOSEN),$(call SIM_RUN.$c,$(or $(if $(SIZE),,$(or $(FROM),$(FIRST))),1),$(call SIM_COUNT,$c)) $(ARGS);)
 
-.PHONY: sim-takeover
-sim-takeover: bin/sim ## both campaigns with takeover and planned stops: SEEDS=n TIMEDSEEDS=n
-	@bin/sim --takeover --seeds $(SEEDS)
-	@bin/sim --takeover --adversary timed --faults 12 --seeds $(TIMEDSEEDS)
-
-.PHONY: sim-mixed sim-mixed-smoke
-sim-mixed: bin/sim ## run the fault campaign that combines features; SEEDS=n, from the seed FIRST
-	@bin/sim --adversary mixed --first $(or $(FIRST),1) --seeds $(SEEDS)
-
-sim-mixed-smoke: bin/sim ## the part of sim-mixed that ci-full runs
-	@bin/sim --adversary mixed --seeds 3000
-
-.PHONY: sim-keys sim-keys-smoke
-sim-keys: ## the campaign against strict key limits: SEEDS=n runs from the seed FIRST
-	@scripts/check.sh $@ $(GO) test -count 1 -timeout 0 -v -run NoFault ./chaos/keylimits -first $(or $(FIRST),1) -seeds $(SEEDS)
-
-sim-keys-smoke: ## the part of sim-keys that ci-full runs
-	@$(MAKE) --no-print-directory sim-keys FIRST=101 SEEDS=2000
-
-.PHONY: sim-nodes sim-nodes-smoke
-sim-nodes: ## the campaign of whole nodes with their files: SEEDS=n runs from the seed FROM, in JOBS processes
-	@$(GO) test -c -o bin/nodes.test ./chaos/nodes
-	@scripts/sim-nodes.sh bin/nodes.test $(or $(FROM),1) $(if $(filter file,$(origin SEEDS)),500,$(SEEDS)) $(or $(JOBS),$$(nproc)) $(ARGS)
-
-sim-nodes-smoke: ## a slice of it, as in ci-full
-	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=100
-
-sim-smoke: bin/sim ## the part of sim and sim-timed that ci-full runs
-	@bin/sim --seeds 36000
-	@bin/sim --adversary timed --seeds 140
-
-.PHONY: sim-takeover-smoke
-sim-takeover-smoke: bin/sim ## a slice of sim-takeover, as in ci-full
-	@bin/sim --takeover --seeds 10000
-	@bin/sim --takeover --adversary timed --faults 12 --seeds 40
-
-# The first seeds of each of the targets that end in -smoke.
-.PHONY: sim-slices
-sim-slices: bin/sim ## a slice of each simulated campaign, as in make ci
-	@bin/sim --seeds 8000
-	@bin/sim --adversary timed --seeds 30
-	@bin/sim --takeover --seeds 2500
-	@bin/sim --takeover --adversary timed --faults 12 --seeds 10
-	@bin/sim --adversary mixed --seeds 750
-	@$(MAKE) --no-print-directory sim-keys FIRST=101 SEEDS=500
-	@$(MAKE) --no-print-directory sim-nodes FROM=1 SEEDS=25
+# Aliases of make sim.
+SIM = $(MAKE) --no-print-directory sim
+.PHONY: sim-takeover sim-mixed sim-keys sim-nodes sim-takeover-smoke sim-mixed-smoke sim-keys-smoke sim-nodes-smoke sim-slices
+sim-mixed sim-keys sim-nodes:
+	@+$(SIM) CAMPAIGN=$(@:sim-%=%)
+sim-timed:
+	@+$(SIM) CAMPAIGN=timed SEEDS=$(TIMEDSEEDS)
+sim-takeover:
+	@+$(SIM) CAMPAIGN=takeover
+	@+$(SIM) CAMPAIGN=takeover-timed SEEDS=$(TIMEDSEEDS)
+sim-mixed-smoke sim-keys-smoke sim-nodes-smoke:
+	@+$(SIM) SIZE=ci-full CAMPAIGN=$(@:sim-%-smoke=%)
+sim-smoke:
+	@+$(SIM) SIZE=ci-full CAMPAIGN='ledger timed'
+sim-takeover-smoke:
+	@+$(SIM) SIZE=ci-full CAMPAIGN='takeover takeover-timed'
+sim-slices:
+	@+$(SIM) SIZE=ci CAMPAIGN=all
 
 mutants: ## disable each protocol rule in turn, and check that a test or simulator notices
 	@$(GO) run ./chaos/mutants
