@@ -1,6 +1,7 @@
 package keylimit
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -94,6 +95,33 @@ func (e *Entry) AppendMonthIDs(to []uint64, key Key, resets func(hash uint64) []
 // ResetLogID returns the ID under which a month's archive lists the earlier resets of a key hash.
 // Each reset moves the key to new count IDs, which could not be found again without this list.
 func ResetLogID(hash uint64) uint64 { return countID(hash, 0) }
+
+// ReportUsage sends the monthly usage that this node has admitted to the keys' owners, and waits until
+// they have acknowledged it or ctx ends. It returns the age of the oldest usage that an owner may
+// still lack, or 0.
+func (c *Counter) ReportUsage(ctx context.Context) (unreported time.Duration) {
+	var began int64
+	c.With(func(core *replication.Core, now int64) {
+		began = now
+		core.ReportUsage(now)
+	})
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for {
+		c.With(func(core *replication.Core, now int64) {
+			if unreported = 0; core.UnreportedSince() <= began {
+				unreported = time.Duration(now-core.UnreportedSince()) + replication.ReportDelay
+			}
+		})
+		if unreported == 0 || ctx.Err() != nil {
+			return unreported
+		}
+		select {
+		case <-ctx.Done():
+		case <-tick.C:
+		}
+	}
+}
 
 // ReadMonth is [replication.Core.ReadMonth]. It holds the lock for only a few IDs at a time.
 func (c *Counter) ReadMonth(month int, ids []uint64) (shards []replication.MonthShard, flags replication.MonthFlags, ok bool) {

@@ -24,13 +24,14 @@ type Key struct {
 	last   int64 // the latest expiry of a counted shard
 
 	unrestricted int64 // Remaining without the effect of Restrict
+	withheld     int64 // see Withhold
 	some, all    int   // the fraction some/all that was passed to Restrict, or 0
 }
 
 // Open initializes k with the current state of the key id under the rule r.
 func (k *Key) Open(c *Counts, now int64, id uint64, r *Rule) {
 	k.counts, k.rule, k.id, k.now, k.shards = c, r, id, now, c.Find(id)
-	k.ended, k.some, k.all = now, 0, 0
+	k.ended, k.withheld, k.some, k.all = now, 0, 0, 0
 	//mutant:window-by-calendar set false
 	if r.WindowLeft > 0 {
 		k.ended = r.endedBy(now)
@@ -58,7 +59,11 @@ func (k *Key) add() {
 	if k.unrestricted = k.Remaining; k.restricted() {
 		k.restrict()
 	}
+	k.Remaining -= k.withheld
 }
+
+// Withhold subtracts n units from Remaining without counting them, until the next Open.
+func (k *Key) Withhold(n int64) { k.withheld, k.Remaining = k.withheld+n, k.Remaining-n }
 
 // sum computes Remaining and the expiry range from the shards.
 func (k *Key) sum() {
@@ -75,7 +80,7 @@ func (k *Key) sum() {
 		case end <= k.ended:
 		case IsRefund(l):
 			if from := withTag(k.shards, l.Tag&^refundBit); from != nil && from.End() > k.ended {
-				k.Remaining += min(l.Used(), from.Used())
+				k.Remaining += k.refunded(from, l)
 			}
 		default:
 			k.Remaining -= l.Used()
@@ -84,14 +89,23 @@ func (k *Key) sum() {
 			}
 		}
 	}
+	k.Remaining = min(k.Remaining, k.rule.Capacity())
 }
 
 // net returns a shard's amount minus its refunds.
 func (k *Key) net(l *table.Shard) int64 {
 	if refund := withTag(k.shards, l.Tag|refundBit); refund != nil && refund.End() > k.now {
-		return max(0, l.Used()-refund.Used())
+		return l.Used() - k.refunded(l, refund)
 	}
 	return l.Used()
+}
+
+// refunded returns the units that a shard's refund shard takes off the count.
+func (k *Key) refunded(l, refund *table.Shard) int64 {
+	if k.refundsAcrossShards() {
+		return refund.Used()
+	}
+	return min(refund.Used(), l.Used())
 }
 
 // Started reports whether the key has a window in progress, or a bucket that is not full.

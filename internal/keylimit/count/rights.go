@@ -111,6 +111,25 @@ func GiveUpRights(now int64, shards []table.Shard, keepOne bool, visit func(Copy
 	}
 }
 
+// HasSeveralShards reports whether a key has more than one counter shard.
+func HasSeveralShards(shards []table.Shard) bool {
+	n := 0
+	for i := range shards {
+		if !IsRefund(&shards[i]) {
+			n++
+		}
+	}
+	return n > 1
+}
+
+// RefundsOf returns the refund shard that belongs to a counter shard, or false if it has none.
+func RefundsOf(now int64, shards []table.Shard, tag uint32) (Copy, bool) {
+	if l := withTag(shards, tag|refundBit); l != nil && l.End() > now {
+		return CopyOf(now, l), true
+	}
+	return Copy{}, false
+}
+
 // TakeRight merges a counter shard that another node has released, and acquires the exclusive right
 // to increment it. It must not be called twice for the same message.
 func (c *Counts) TakeRight(now int64, shard Copy) {

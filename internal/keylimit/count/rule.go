@@ -7,7 +7,7 @@
 // the only one counting a key creates its own shard, so no increment is lost when the nodes
 // reconnect.
 //
-// rule.go defines limits, key.go reads a key's state, take.go charges and refunds it, and counts.go
+// rule.go defines limits, key.go reads a key's state, take.go charges it, refund.go refunds it, and counts.go
 // merges copies. rights.go decides which node may increment a shard, and minority.go restricts a
 // minority partition to its share. holds.go stores holds and bans, and reset.go deletes counts.
 // Package replication decides what is sent where.
@@ -79,6 +79,13 @@ func (r Rule) Counted() Rule {
 		return Rule{Kind: Sliding, Strict: true, Limit: r.Burst, Period: min(time.Duration(r.timeFor(r.Burst)+1), MaxPeriod)}
 	}
 	return r
+}
+
+// Monthly reports whether the rule is a limit for each calendar month. Invoices are written from
+// such counts.
+func (r *Rule) Monthly() bool {
+	const shortestMonth = 27 * 24 * time.Hour
+	return r.WindowLeft > 0 && r.Period >= shortestMonth && r.Kind == Window && !r.Sum
 }
 
 // Capacity returns the maximum number of units that can be taken at once.

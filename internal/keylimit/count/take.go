@@ -97,9 +97,12 @@ func (k *Key) takeSliding(n int64, t TakeOptions) (Taken, bool) {
 }
 
 // takeWindow counts as many units as fit in the current window, and carries the excess into the
-// following windows.
+// following windows. A calendar month keeps its excess, because its count is invoiced.
 func (k *Key) takeWindow(n int64, t TakeOptions) (Taken, bool) {
 	end := k.windowEnd()
+	if k.rule.Monthly() {
+		return k.takeIn(end, n, t)
+	}
 	fits := min(n, max(0, k.unrestricted))
 	got, ok := k.takeIn(end, fits, t)
 	//mutant:carry-debt set 0
@@ -122,13 +125,20 @@ func (k *Key) takeWindow(n int64, t TakeOptions) (Taken, bool) {
 }
 
 func (k *Key) takeIn(end, n int64, t TakeOptions) (Taken, bool) {
-	l := k.writable(t, func(e int64) bool { return e == end || k.near(e, end) })
+	l := k.shardIn(end, t)
 	if l == nil {
-		if l = k.open(k.counts.newTag(), end); l == nil {
-			return Taken{}, false
-		}
+		return Taken{}, false
 	}
 	return k.spend(l, n, l.End()), true
+}
+
+// shardIn returns a shard of the window with the given end that this node may increment, or nil if
+// the table is full.
+func (k *Key) shardIn(end int64, t TakeOptions) *table.Shard {
+	if l := k.writable(t, func(e int64) bool { return e == end || k.near(e, end) }); l != nil {
+		return l
+	}
+	return k.open(k.counts.newTag(), end)
 }
 
 func (k *Key) remainingIn(end int64) int64 {
@@ -166,59 +176,6 @@ func (k *Key) raise(l *table.Shard, n, until int64) Taken {
 	l.SetUsed(from + n)
 	k.counts.touch(l)
 	return Taken{Tag: l.Tag, From: from, Used: l.Used(), Net: k.net(l), Until: until}
-}
-
-// AnyShard is passed to Refund if the counter shard that was charged is unknown, because the units
-// were spent first and counted later. Such a refund may be credited to a later window than the one
-// that was charged, so strict limits ignore it.
-const AnyShard = bucketTag
-
-// Refund returns n unused units that were counted in the shard with the given tag. It does nothing
-// if that shard has expired.
-func (k *Key) Refund(tag uint32, n int64) {
-	if tag == AnyShard && k.rule.Kind != Bucket && !k.rule.Strict {
-		k.refundLatest(n)
-		return
-	}
-	l := withTag(k.shards, tag)
-	switch {
-	case l == nil || l.End() <= k.now || tag&refundBit != 0:
-		if k.counts.OnLateRefund != nil && k.rule.WindowLeft > 0 && tag&refundBit == 0 {
-			k.counts.OnLateRefund(k.id, tag, n)
-		}
-		return
-	case tag == bucketTag:
-		setFullAt(l, max(k.now, fullAt(l)-k.rule.timeFor(n)))
-		k.chargeMinority(-n)
-	default:
-		refund, end := withTag(k.shards, tag|refundBit), l.End()
-		if refund == nil {
-			refund = k.open(tag|refundBit, end)
-		}
-		if refund != nil {
-			refund.SetEnd(max(refund.End(), end))
-			k.raise(refund, n, 0)
-		}
-	}
-	k.add()
-}
-
-// refundLatest refunds n units to the shards that expire last, so that debts are cancelled first.
-func (k *Key) refundLatest(n int64) {
-	for range len(k.shards) {
-		var last *table.Shard
-		for i := range k.shards {
-			if l := &k.shards[i]; l.Tag != AnyShard && !IsRefund(l) && l.End() > k.ended && k.net(l) > 0 && (last == nil || l.End() >= last.End()) {
-				last = l
-			}
-		}
-		if last == nil || n == 0 {
-			return
-		}
-		part := min(n, k.net(last))
-		k.Refund(last.Tag, part)
-		n -= part
-	}
 }
 
 // Copy returns a copy of the key's shard with the given tag, or false if there is no such unexpired

@@ -1,8 +1,11 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 // This file reads a month's counts for invoices, and stores what is needed to bill a key whose
@@ -13,8 +16,11 @@ type MonthShard struct {
 	ID   uint64 `json:"i"` // of the count, even if the shard is archived
 	Tag  uint32 `json:"t"`
 	Used int64  `json:"u"`
-	// Net is set by the owner of a count that is still in use. Used then excludes refunds and
-	// unspent leased tokens, which only the owner can read together with the shard.
+	// Of is the strict count whose bill or doubtful units the shard holds, or 0.
+	Of uint64 `json:"o,omitempty"`
+	// Net is set by an owner that has counted tokens in advance, for a lessee of an earlier release.
+	// Used then excludes refunds and unspent tokens, which only the owner can read together with the
+	// shard.
 	Net bool `json:"n,omitempty"`
 }
 
@@ -38,39 +44,67 @@ func (c *Core) ReadMonth(now int64, month int, ids []uint64, to []MonthShard) (_
 	a.now = now
 	a.flush()
 	for _, id := range ids {
-		for _, l := range a.counts.Find(archiveID(id, month)) {
-			to = append(to, MonthShard{ID: id, Tag: l.Tag, Used: l.Used()})
-		}
-		for _, counts := range [...]*count.Counts{a.counts, a.strict} {
-			for _, l := range counts.Find(id) {
-				if !nearMonthEnd(l.End(), m.End) {
-					continue
-				}
-				s := MonthShard{ID: id, Tag: l.Tag, Used: l.Used()}
-				if counts == a.counts && a.owned(id) != 0 && l.End() > now && !count.IsRefund(&l) {
-					refunded, _ := a.find(id, count.RefundTag(l.Tag))
-					s.Used, s.Net = max(0, s.Used-refunded-c.owner.unspent(id, l.Tag)), true
-				}
-				to = append(to, s)
-			}
-		}
+		to = c.appendMonth(to, m, id, 0)
+		to = c.appendMonth(to, m, billID(id), id)
+		to = c.appendMonth(to, m, doubtID(id), id)
 	}
+	to = c.appendUndelivered(to, m, ids)
 	for _, l := range a.counts.Find(flagsID(month)) {
 		flags |= MonthFlags(l.Tag)
 	}
 	return to, flags, true
 }
 
-// unspent returns the leased tokens of a shard that the lessees last reported as unspent.
-func (o *owner) unspent(id uint64, tag uint32) (tokens int64) {
-	if l := o.leases[id]; l != nil {
-		for _, d := range l.lessees {
-			if d.tag == tag {
-				tokens += d.tokens
+func (c *Core) appendMonth(to []MonthShard, m *archiveMonth, id, of uint64) []MonthShard {
+	a := c.archive
+	for _, l := range a.counts.Find(archiveID(id, m.Number)) {
+		to = append(to, MonthShard{ID: id, Of: of, Tag: l.Tag, Used: l.Used()})
+	}
+	for _, counts := range [...]*count.Counts{a.counts, a.strict} {
+		for _, l := range counts.Find(id) {
+			if !nearMonthEnd(l.End(), m.End) {
+				continue
+			}
+			s := MonthShard{ID: id, Of: of, Tag: l.Tag, Used: l.Used()}
+			if unspent := c.owner.unspent(id, l.Tag); unspent > 0 && counts == a.counts && a.owned(id) != 0 && l.End() > a.now {
+				refunded, _ := a.find(id, count.RefundTag(l.Tag))
+				s.Used, s.Net = s.Used-refunded-unspent, true
+			}
+			to = append(to, s)
+		}
+	}
+	return to
+}
+
+// appendUndelivered appends the refunds that are waiting for an unreachable peer. Without them, an
+// export during a failure could be too high.
+func (c *Core) appendUndelivered(to []MonthShard, m *archiveMonth, ids []uint64) []MonthShard {
+	cl := c.cluster
+	for _, p := range cl.peers {
+		if p.live && !p.silent {
+			continue
+		}
+		for since, items := range p.link.Fallbacks {
+			for _, a := range adjustmentsIn(items) {
+				if a.Units < 0 && slices.Contains(ids, a.ID) && nearMonthEnd(since+int64(a.Rule.WindowLeft), m.End) {
+					to = append(to, MonthShard{ID: a.ID, Tag: uint32(cl.Random()), Used: a.Units, Net: true})
+				}
 			}
 		}
 	}
-	return tokens
+	return to
+}
+
+func adjustmentsIn(items []byte) (all []wire.Adjustment) {
+	in := wire.NewReader()
+	in.Load(items)
+	for kind, ok := in.Next(); ok; kind, ok = in.Next() {
+		if kind == wire.KindAdjustment {
+			all = append(all, wire.Adjustment{})
+			all[len(all)-1].Code(in)
+		}
+	}
+	return all
 }
 
 // SumMonth merges the shards that the nodes have read, and returns the usage of each count.
@@ -79,19 +113,29 @@ func SumMonth(shards []MonthShard) map[uint64]int64 {
 		id  uint64
 		tag uint32
 	}
-	merged := map[name]MonthShard{}
+	merged, used, strict := map[name]MonthShard{}, map[uint64]int64{}, map[uint64]bool{}
 	for _, s := range shards {
 		if known := merged[name{s.ID, s.Tag}]; s.Net && !known.Net || s.Net == known.Net && s.Used >= known.Used {
 			merged[name{s.ID, s.Tag}] = s
 		}
+		if s.Of != 0 {
+			strict[s.Of] = true
+		}
 	}
-	used := map[uint64]int64{}
 	for _, s := range merged {
 		if refund := count.RefundTag(s.Tag); s.Net {
 			used[s.ID] += s.Used
 		} else if s.Tag != refund {
-			used[s.ID] += max(0, s.Used-merged[name{s.ID, refund}].Used)
+			used[s.ID] += s.Used - merged[name{s.ID, refund}].Used
 		}
+	}
+	for id := range strict {
+		used[id] = max(used[billID(id)], used[id]-used[doubtID(id)]) // see strict_bill.go
+		delete(used, billID(id))
+		delete(used, doubtID(id))
+	}
+	for id, units := range used {
+		used[id] = max(0, units)
 	}
 	return used
 }

@@ -79,14 +79,17 @@ type cluster struct {
 	numbers    uint64 // the last sequence number given to a token request or a voting round
 	swept      int
 
+	unconfirmed []sentAdjustment
+
 	items, head *wire.Coder
+	fallbacks   *wire.Coder
 	packet      []byte
 	pending     bool
 	stats       Stats
 }
 
 func newCluster(cfg Config, now int64) *cluster {
-	c := &cluster{Config: cfg, now: now, began: now, byName: map[string]*peer{}, items: wire.NewWriter(), head: wire.NewWriter()}
+	c := &cluster{Config: cfg, now: now, began: now, byName: map[string]*peer{}, items: wire.NewWriter(), head: wire.NewWriter(), fallbacks: wire.NewWriter()}
 	c.slots = make([]placement, cmp.Or(cfg.Slots, table.Slots))
 	c.successors = make([]*peer, len(c.slots))
 	c.self = c.peerNamed(cfg.Name)
@@ -152,12 +155,15 @@ func (c *cluster) begin(k wire.Kind) *wire.Coder { return c.items.Begin(k) }
 func (c *cluster) enqueue(peers ...*peer) {
 	item := c.items.Take()
 	for _, p := range peers {
-		if p != nil && p.live && p.link.Backlog() < backlogMax {
+		if p.accepts() {
 			p.link.Add(item)
 			c.pending = true
 		}
 	}
 }
+
+// accepts reports whether items for the peer, which may be nil, are queued rather than dropped.
+func (p *peer) accepts() bool { return p != nil && p.live && p.link.Backlog() < backlogMax }
 
 func (c *cluster) emit(p *peer, h wire.Header, body []byte) {
 	// Until the handshake has identified the peer's current process, name the last one that this
@@ -209,6 +215,7 @@ func (c *cluster) handleHello(p *peer, h wire.Hello, sentAt int64) bool {
 
 func (c *cluster) handleRestart(p *peer) {
 	c.setLive(p, false)
+	p.link.MoveFallbacks(c.self.link)
 	p.restarts++
 	p.features = 0
 	p.hello, p.hasHello, p.helloDue, p.liveAt = wire.Hello{}, false, 0, c.now
@@ -219,7 +226,9 @@ func (c *cluster) setLive(p *peer, live bool) {
 	c.stale = c.stale || p.live != live
 	p.live, p.silent, p.session = live, false, c.sessions
 	p.handover, p.transfer = handover{}, transfer{}
-	if !live {
+	if live {
+		p.link.Resume(c.now)
+	} else {
 		p.link.Abandon()
 	}
 }
@@ -231,7 +240,11 @@ func (c *cluster) checkPeers() {
 		switch {
 		case p == c.self:
 		case !p.live:
-			if !p.member && c.now-p.liveAt > evictPeerAfter {
+			evict := !p.member && c.now-p.liveAt > evictPeerAfter
+			if (evict || c.leaving || p.hasHello && p.hello.State == wire.Guest) && p.link.AllExpired(c.now, c.heartbeat()) {
+				p.link.MoveFallbacks(c.self.link)
+			}
+			if evict {
 				delete(c.byName, p.name)
 				return true
 			}
@@ -264,7 +277,7 @@ func (c *cluster) receivedAllHandovers() bool {
 }
 
 func (c *cluster) delivered() bool {
-	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.link.Backlog() > 0 && !p.silent })
+	return !slices.ContainsFunc(c.peers, func(p *peer) bool { return p.link.Busy() && !p.silent })
 }
 
 // sweepsDue returns how many slots of the table are due to be scanned for expired counts.

@@ -91,7 +91,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.archive = &archive{cluster: c.cluster, counts: c.counts, strict: strict, replicator: c.replicator}
 	c.voter = &voter{cluster: c.cluster, counts: strict}
 	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, keys: map[uint64]*strictKey{}, quorumAt: now}
-	c.requester = &requester{cluster: c.cluster, counts: c.counts, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
+	c.requester = &requester{cluster: c.cluster, counts: c.counts, strict: strict, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
 	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
 	c.owner.archive = c.archive
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}}
@@ -164,7 +164,7 @@ func (c *Core) Timeout(now int64, id uint64, w *Waiter) {
 // the request's verdict. An increase is always counted, as a debt if necessary.
 func (c *Core) Correct(now int64, r *Request, tag uint32) {
 	c.cluster.now = now
-	if to, substitute := c.cluster.route(r.ID); to == c.cluster.self && !r.Rule.Strict {
+	if to, substitute := c.cluster.route(r.ID); to == c.cluster.self && !r.Rule.Strict && !c.requester.grantedElsewhere(r, tag) {
 		c.owner.correct(r, tag, substitute)
 	} else if !r.Rule.Strict && c.requester.flooded(r.ID, to) {
 		c.owner.correct(r, tag, true)
@@ -208,7 +208,7 @@ func (c *Core) Left() bool {
 	cl := c.cluster
 	return c.leaving && cl.state() == wire.Guest && cl.now-cl.stateAt > silenceTimeout && // lets packets that are in flight to this node arrive
 		!c.counts.Changed() && c.replicator.rights.done() && c.requester.drained() && !c.owner.relaying() && cl.delivered() &&
-		len(c.commander.calls) == 0 && !c.voter.transferPending()
+		cl.oldestAdjustment() == never && len(c.commander.calls) == 0 && !c.voter.transferPending()
 }
 
 // Ready reports whether the node has received the counts of the keys that it owns, and the counts

@@ -96,6 +96,7 @@
 //   - cluster.go, link.go: heartbeats, failure detection and reliable delivery
 //   - fastpath.go, probe.go: the common request, and checks that take no tokens
 //   - flood.go, deferred.go: floods of new keys, and requests from peers that are not live yet
+//   - adjustments.go, strict_bill.go: keeping monthly counts exact, for invoices
 //   - archive.go, archive_read.go: keeping and reading last month's counts
 //   - saved.go: exporting and importing counts for disks and snapshots
 package replication

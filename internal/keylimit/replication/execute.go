@@ -251,6 +251,10 @@ func (o *owner) settle(p *wire.Part, substitute bool) bool {
 	//mutant:settle-once/strict set true
 	case own: // two owners could both find the hold open, and strict tokens must never be refunded twice
 		o.proposer.refund(p.ID, &p.Rule, p.Tag, -by.Cost)
+		o.requester.correctStrictBill(&by, p.Tag, false)
+	default:
+		o.noteStrictDoubt(p.ID, &p.Rule, -by.Cost)
+		o.requester.correctStrictBill(&by, p.Tag, false)
 	}
 	return open
 }

@@ -34,6 +34,7 @@ type lessee struct {
 	number          uint64 // the number of the request that obtained the tokens
 	tag             uint32
 	tokens          int64 // unspent, as of the node's last report
+	uncounted       bool  // the tokens are not in the count; see adjustments.go
 }
 
 func (l *lessee) restarted() bool { return l.restartsAtGrant != l.restarts }
@@ -94,9 +95,33 @@ func (o *owner) leaseFor(a *pendingRequest) *lease {
 	return l
 }
 
-func (o *owner) recordLease(a *pendingRequest, tokens int64, tag uint32) {
+func (o *owner) recordLease(a *pendingRequest, tokens int64, tag uint32, uncounted bool) {
 	l := o.leaseFor(a)
-	l.lessees = append(l.lessees, lessee{a.from, a.from.restarts, a.Number, tag, tokens})
+	l.lessees = append(l.lessees, lessee{a.from, a.from.restarts, a.Number, tag, tokens, uncounted})
+}
+
+// uncounted returns the leased tokens of a key that are neither in its count nor available.
+func (o *owner) uncounted(id uint64) (tokens int64) {
+	if l := o.leases[id]; l != nil {
+		for i := range l.lessees {
+			if d := &l.lessees[i]; d.uncounted {
+				tokens += d.tokens
+			}
+		}
+	}
+	return tokens
+}
+
+// unspent returns the leased tokens in a shard that the lessees last reported as unspent.
+func (o *owner) unspent(id uint64, tag uint32) (tokens int64) {
+	if l := o.leases[id]; l != nil {
+		for i := range l.lessees {
+			if d := &l.lessees[i]; d.tag == tag && !d.uncounted {
+				tokens += d.tokens
+			}
+		}
+	}
+	return tokens
 }
 
 func (o *owner) handleLeaseReport(from *peer, in *wire.LeaseReport) {
@@ -139,7 +164,7 @@ func (o *owner) release(l *lease, p *peer) {
 // writeOff refunds to the key the leased tokens that an unreachable node last reported as unspent.
 func (o *owner) writeOff(l *lease, d lessee) {
 	//mutant:write-off set true
-	if d.tokens == 0 {
+	if d.tokens == 0 || d.uncounted {
 		return
 	}
 	o.correct(&Request{ID: l.id, Rule: l.rule, Cost: -d.tokens}, d.tag, false)

@@ -19,6 +19,11 @@ import (
 // packets pass in both directions. A link accepts a new incarnation (process run) of its peer only
 // with a recent echo, so a delayed packet from an earlier incarnation has no effect.
 //
+// When a peer is declared dead, its packets are abandoned, and the sender never learns whether they
+// arrived. An item that must take effect exactly once therefore has a fallback item. An abandoned
+// packet keeps its number, and carries the fallback from then on. The peer thus processes either the
+// item or its fallback, however long it was unreachable.
+//
 // Callers pass in the time, in nanoseconds. A Link is not safe for concurrent use.
 
 const (
@@ -52,7 +57,7 @@ const (
 type Link struct {
 	self, peerIncarnation uint64 // the incarnations of this node and of the peer (0 until known)
 
-	queue   [][]byte // unsent packet bodies; items may be appended to the last one
+	queue   []packet // unsent packets; items may be appended to the last one
 	flight  []packet // unacknowledged packets, by sequence number
 	free    [][]byte
 	nextSeq uint64
@@ -71,7 +76,8 @@ type Link struct {
 
 type packet struct {
 	seq             uint64
-	body            []byte
+	body, fallback  []byte
+	fallbackAt      int64 // when the first fallback item was added
 	first, resendAt int64 // the first transmission, and the next retransmission
 }
 
@@ -81,17 +87,41 @@ type packet struct {
 func NewLink(self uint64, now int64) *Link { return &Link{self: self, nextSeq: 1 + uint64(now)>>12} }
 
 // Add queues an item of at most MaxLinkBody bytes.
-func (l *Link) Add(item []byte) {
+func (l *Link) Add(item []byte) { l.add(item, 0) }
+
+// AddWithFallback queues an item, and another that replaces it if the packet is abandoned. The
+// packet expires if it is not received within maxEchoAge; see Expired.
+func (l *Link) AddWithFallback(now int64, item, fallback []byte) {
+	p := l.add(item, len(fallback))
+	if len(p.fallback) == 0 {
+		p.body = slices.Insert(p.body, 0, byte(wire.KindExpiring))
+		p.fallback, p.fallbackAt = append(l.buffer(), byte(wire.KindExpiring)), now
+	}
+	p.fallback = append(p.fallback, fallback...)
+}
+
+func (l *Link) add(item []byte, fallbackSize int) *packet {
 	last := len(l.queue) - 1
-	if last < 0 || len(l.queue[last])+len(item) > MaxLinkBody {
-		var body []byte
-		if n := len(l.free); n > 0 {
-			body, l.free = l.free[n-1], l.free[:n-1]
-		}
-		l.queue = append(l.queue, body)
+	if last < 0 || len(l.queue[last].body)+len(item) > MaxLinkBody || len(l.queue[last].fallback)+fallbackSize > MaxLinkBody {
+		l.queue = append(l.queue, packet{body: l.buffer()})
 		last++
 	}
-	l.queue[last] = append(l.queue[last], item...)
+	p := &l.queue[last]
+	p.body = append(p.body, item...)
+	return p
+}
+
+func (l *Link) buffer() (b []byte) {
+	if n := len(l.free); n > 0 {
+		b, l.free = l.free[n-1], l.free[:n-1]
+	}
+	return b
+}
+
+func (l *Link) recycle(b []byte) {
+	if b != nil && len(l.free) < window {
+		l.free = append(l.free, b[:0])
+	}
 }
 
 // Pop removes and returns the oldest queued packet body, or nil if there is none. A node uses it to
@@ -100,13 +130,67 @@ func (l *Link) Pop() []byte {
 	if len(l.queue) == 0 {
 		return nil
 	}
-	body := l.queue[0]
-	l.queue = slices.Delete(l.queue, 0, 1)
-	return body
+	return l.pop().body
 }
 
-// Abandon drops all unacknowledged items.
-func (l *Link) Abandon() { l.queue, l.flight = nil, nil }
+func (l *Link) pop() packet {
+	p := l.queue[0]
+	l.queue = slices.Delete(l.queue, 0, 1)
+	return p
+}
+
+// Abandon replaces all unacknowledged items by their fallbacks, and drops those that have none.
+func (l *Link) Abandon() {
+	for _, packets := range [...]*[]packet{&l.flight, &l.queue} {
+		*packets = slices.DeleteFunc(*packets, func(p packet) bool { return len(p.fallback) == 0 })
+		for i := range *packets {
+			p := &(*packets)[i]
+			p.body = append(p.body[:0], p.fallback...)
+		}
+	}
+}
+
+// Fallbacks yields the fallback items of each unacknowledged packet that has some, oldest first,
+// with the time at which the first was added.
+func (l *Link) Fallbacks(yield func(since int64, items []byte) bool) {
+	for _, packets := range [...][]packet{l.flight, l.queue} {
+		for i := range packets {
+			if p := &packets[i]; len(p.fallback) > 0 && !yield(p.fallbackAt, p.fallback) {
+				return
+			}
+		}
+	}
+}
+
+// MoveFallbacks drops all unacknowledged items, and queues their fallbacks on another link.
+func (l *Link) MoveFallbacks(to *Link) {
+	for _, items := range l.Fallbacks {
+		to.Add(items)
+	}
+	l.queue, l.flight = nil, nil
+}
+
+// Expired reports whether a received packet that begins with wire.KindExpiring must be ignored. That
+// is the case if it waited in the socket of a paused process.
+func (l *Link) Expired(now int64, h *wire.Header) bool {
+	return now-h.Echo > maxEchoAge
+}
+
+// AllExpired reports whether the peer would ignore every packet with fallbacks that it has not
+// processed yet. heartbeat is the longest interval between the peer's packets.
+func (l *Link) AllExpired(now, heartbeat int64) bool {
+	return now-l.echoed > maxEchoAge+2*(heartbeat+l.Distance())
+}
+
+// Resume ends the backoff of retransmissions, once the peer is reachable again.
+func (l *Link) Resume(now int64) {
+	for i := range l.flight {
+		l.flight[i].first, l.flight[i].resendAt = now, now
+	}
+}
+
+// AckSoon makes the next Send acknowledge the received packets.
+func (l *Link) AckSoon() { l.ackDue = 0 }
 
 // Backlog returns the number of packets that have not been acknowledged.
 func (l *Link) Backlog() int { return len(l.queue) + len(l.flight) }
@@ -139,7 +223,8 @@ func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 		}
 	}
 	for len(l.queue) > 0 && l.nextSeq-l.floor() < window {
-		p := packet{l.nextSeq, l.Pop(), now, now + timeout}
+		p := l.pop()
+		p.seq, p.first, p.resendAt = l.nextSeq, now, now+timeout
 		l.flight = append(l.flight, p)
 		l.nextSeq++
 		emit(l.Header(now, p.seq), p.body)
@@ -165,7 +250,7 @@ func (l *Link) Header(now int64, seq uint64) wire.Header {
 // LinkArrival classifies a received packet.
 type LinkArrival struct {
 	Unverified bool // the sender's incarnation is not verified: respond with Link.Reply, and ignore the packet's items
-	Restarted  bool // the first packet of a new incarnation; items queued for the old one were dropped
+	Restarted  bool // the first packet of a new incarnation; call MoveFallbacks before the next Send
 	New        bool // the packet is not a duplicate
 }
 
@@ -181,7 +266,6 @@ func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
 		return LinkArrival{Unverified: true}
 	}
 	if a.Restarted = h.From != l.peerIncarnation; a.Restarted {
-		l.Abandon()
 		l.peerIncarnation, l.ack, l.ackSet, l.stamp = h.From, 0, 0, 0
 	}
 	l.receivedAt = now
@@ -193,9 +277,10 @@ func (l *Link) Receive(now int64, h *wire.Header) (a LinkArrival) {
 		l.measure(now, max(1, now-h.Echo-int64(h.EchoDelay)))
 	}
 	l.flight = slices.DeleteFunc(l.flight, func(p packet) bool {
-		done := p.seq < h.Ack || h.AckSet>>(p.seq-h.Ack)&1 != 0
-		if done && len(l.free) < window {
-			l.free = append(l.free, p.body[:0])
+		done := !a.Restarted && (p.seq < h.Ack || h.AckSet>>(p.seq-h.Ack)&1 != 0)
+		if done {
+			l.recycle(p.body)
+			l.recycle(p.fallback)
 		}
 		return done
 	})

@@ -50,7 +50,12 @@ func newOwner(c *cluster, replicator *replicator, r *proposer, rq *requester) *o
 	return &owner{cluster: c, counts: replicator.counts, replicator: replicator, proposer: r, requester: rq, leases: map[uint64]*lease{}}
 }
 
-func (o *owner) open(k *count.Key, id uint64, r *count.Rule) { o.openKey(k, o.counts, id, r) }
+func (o *owner) open(k *count.Key, id uint64, r *count.Rule) {
+	if o.openKey(k, o.counts, id, r); r.Monthly() {
+		//mutant:bill-spent/withhold drop
+		k.Withhold(o.uncounted(id))
+	}
+}
 
 // charge counts n units for a key. It may increment a counter shard that another node created only
 // if no other node can be counting the key. If the table is full, the units go uncounted, and the
@@ -132,17 +137,23 @@ func (o *owner) grant(k *count.Key, a *pendingRequest) {
 		n = min(a.Need, k.Remaining)
 		spare = o.spare(a, k.Remaining-n)
 	}
+	counted, monthly := n+spare, o.adjustable(a.from, &a.Rule)
+	if monthly {
+		counted = n
+		k.Withhold(spare)
+	}
 	var got count.Taken
 	if n+spare > 0 {
-		got = o.charge(k, n+spare, a.Forwarded, a.ValidFor)
+		got = o.charge(k, counted, a.Forwarded, a.ValidFor)
 	}
 	if spare > 0 {
-		o.recordLease(a, spare, got.Tag)
+		o.recordLease(a, spare, got.Tag, monthly)
 		// Replicate the charge at once, or after a crash the next owner could refund leased tokens
 		// that it never counted.
 		o.replicator.copyNow(a.ID)
 	}
 	response := responseFor(a, k, n+spare, got)
+	response.Monthly, response.Counted = monthly, counted
 	response.Leased = o.leasedOut(a.ID, &a.Rule, a.from)
 	//mutant:held-not-spent/cache drop
 	o.noteHolds(a, k, &response)
@@ -158,9 +169,15 @@ func responseFor(a *pendingRequest, k *count.Key, tokens int64, got count.Taken)
 }
 
 func (c *cluster) respond(to *pendingRequest, a *wire.TokenResponse) {
-	if to.from.session == to.session { // a restarted peer would mistake the response for one to its own request
-		a.Number, a.ID = to.Number, to.ID
-		a.Code(c.begin(wire.KindTokenResponse))
+	a.Number, a.ID = to.Number, to.ID
+	if to.from.session != to.session || !to.from.accepts() { // a restarted peer would mistake the response for one to its own request
+		c.undoGrant(a)
+		return
+	}
+	a.Monthly = a.Monthly && c.takesAdjustments(to.from)
+	if a.Code(c.begin(a.Kind())); a.Monthly && a.Counted > 0 {
+		c.enqueueWithFallback(to.from, refundOf(a))
+	} else {
 		c.enqueue(to.from)
 	}
 }

@@ -246,6 +246,8 @@ func (pr *proposer) fail(d *strictKey) {
 	if d.taken.From == 0 {
 		rule := d.grants[0].Rule
 		pr.refund(d.id, &rule, d.taken.Tag, d.taken.Used)
+	} else {
+		pr.noteStrictDoubt(d.id, &d.grants[0].Rule, d.taken.Used-d.taken.From)
 	}
 	for i := len(d.grants) - 1; i >= 0; i-- {
 		d.queue = slices.Insert(d.queue, 0, d.grants[i].pendingRequest)
@@ -256,7 +258,9 @@ func (pr *proposer) fail(d *strictKey) {
 func (pr *proposer) refund(id uint64, rule *count.Rule, tag uint32, n int64) {
 	var k count.Key
 	k.Open(pr.counts, pr.now, id, rule)
-	k.Refund(tag, n)
+	if k.Refund(tag, n); pr.inherits(id) { // another owner may be raising the same refund shard
+		pr.noteStrictDoubt(id, rule, n)
+	}
 	pr.announce(id)
 }
 

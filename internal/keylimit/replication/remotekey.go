@@ -84,6 +84,7 @@ type remoteKey struct {
 	leaseNumber uint64 // the number of the request that obtained the tokens
 	reported    int64  // the unspent tokens as last reported to source
 	reporting   bool   // the key is in requester.leasing
+	uncounted   bool   // the reported tokens are not in the count; see adjustments.go
 
 	admittedOptimistically bool // a client request was admitted without tokens since the last token request
 

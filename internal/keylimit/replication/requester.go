@@ -40,6 +40,7 @@ const (
 type requester struct {
 	*cluster
 	counts       *count.Counts // the local table, which may have a replicated copy of a key's count
+	strict       *count.Counts
 	keys         map[uint64]*remoteKey
 	balanceCache balanceCache
 	cached       ring[*remoteKey] // all keys except the transient ones
@@ -69,6 +70,7 @@ func (rq *requester) take(r *Request, owner *peer) (v Verdict, decided bool) {
 	case now < rk.until && rk.spend(r.Cost):
 		rq.stats.FromTokens++
 		rq.balanceCache.put(rk.balance)
+		rq.billStrict(rk.id, &rk.rule, r.Cost)
 		return rk.admit(now), true
 	case rk.refuses(now, r.Cost):
 		if now-rk.respondedAt > recheckAfter {
@@ -167,6 +169,7 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 		return
 	}
 	rq.returnTokens(rk)
+	rq.reportDebt(rk)
 	// Mark a retry as forwarded, so that its receiver serves it. That node may not have noticed the
 	// owner's failure yet, and would otherwise forward the retry to the failed owner.
 	repeated := rk.resentNumber != 0 && rk.resentNumber == rk.request.number
@@ -228,18 +231,11 @@ func (rk *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 }
 
 // handleResponse applies an owner's response to the key's state, and completes the waiting client
-// requests. A late response to an abandoned request is refunded, so that the key is not charged twice.
+// requests.
 func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	rk, now := rq.keys[in.ID], rq.now
 	if rk == nil || rk.request.to == nil || rk.request.number != in.Number {
-		if rk != nil && in.Tokens > 0 { // a late response to an abandoned request
-			rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: in.Tokens, Rule: rk.rule, Tag: in.Tag, Forwarded: true})
-			rq.sendLeaseReport(from, &wire.LeaseReport{Number: in.Number, ID: rk.id})
-		}
-		if rk != nil && rk.resentNumber == in.Number && rk.resentDebt > 0 && !rk.rule.Strict {
-			rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: rk.resentDebt, Rule: rk.rule, Tag: count.AnyShard, Forwarded: true})
-			rk.resentDebt = 0
-		}
+		rq.handleLateResponse(from, rk, in)
 		return
 	}
 	short, usable := in.Tokens < rk.request.need, rk.request.sent+int64(in.ValidFor)
@@ -252,7 +248,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	if rk.tokens, rk.used = in.Tokens, in.Used; in.Tokens > 0 {
 		rk.tag, rk.source, rk.until = in.Tag, from, min(usable, now+leaseDuration(&rk.rule, rq.far(from)))
 		rk.usedUntil = rk.request.sent + int64(in.Reset)
-		rq.recordLease(rk, in.Number, in.Tokens-rk.request.need)
+		rq.recordLease(rk, in)
 	}
 	// Tokens that arrive late would be spent in a different period than the one that the owner
 	// counted them in. Only a fixed window that is not strict tolerates that.
@@ -267,11 +263,28 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		rq.serve(rk, in.Cause)
 	}
 	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal if a refund was sent after the token request
-	if short || now >= rk.until {
+	if short || now >= rk.until || rk.uncounted && rk.reported == 0 {
 		rq.returnTokens(rk)
 	}
 	if len(rk.waiters) > 0 || rk.debt > 0 && !rk.floods(now) {
 		rq.sendRequest(rk)
+	}
+}
+
+// handleLateResponse refunds what an owner has counted for an abandoned request, so that the key is
+// not charged twice. rk is nil if the key is no longer cached.
+func (rq *requester) handleLateResponse(from *peer, rk *remoteKey, in *wire.TokenResponse) {
+	if in.Monthly {
+		rq.undoGrant(in)
+	} else if rk != nil && in.Tokens > 0 {
+		rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: in.Tokens, Rule: rk.rule, Tag: in.Tag, Forwarded: true})
+	}
+	if in.Tokens > 0 {
+		rq.sendLeaseReport(from, &wire.LeaseReport{Number: in.Number, ID: in.ID})
+	}
+	if rk != nil && rk.resentNumber == in.Number && rk.resentDebt > 0 && !rk.rule.Strict {
+		rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: rk.resentDebt, Rule: rk.rule, Tag: count.AnyShard, Forwarded: true})
+		rk.resentDebt = 0
 	}
 }
 
@@ -285,6 +298,7 @@ func (rq *requester) serve(rk *remoteKey, cause wire.Cause) {
 		case cause != wire.Spent:
 			w.Done(rk.refuse(rq.now, cause))
 		case rk.spend(w.cost) || w.cost == 0 && rk.remaining > 0:
+			rq.billStrict(rk.id, &rk.rule, w.cost)
 			w.Done(rk.admit(rq.now))
 		case (rk.final || w.cost == 0) && max(w.cost, 1) > rk.tokens+rk.remaining:
 			w.Done(rk.refuse(rq.now, wire.Spent))
@@ -322,6 +336,7 @@ func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 		w.Done(rk.refuse(rq.now, wire.Unreachable))
 	case rq.refreshEstimate(rk).spendOptimistically(w.cost, 1):
 		w.Done(rk.admitOnDebt(rq.now))
+		rq.reportDebt(rk)
 	default:
 		w.Done(rk.refuse(rq.now, wire.Spent))
 	}
@@ -329,7 +344,8 @@ func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 
 func (rq *requester) correct(r *Request, tag uint32) {
 	rk := rq.remoteKeyFor(rq.keys[r.ID], r)
-	if r.Cost > 0 {
+	current := tag == rk.tag && rq.now < rk.usedUntil
+	if rq.correctStrictBill(r, tag, current); r.Cost > 0 {
 		rk.rule.Estimated = true // also set here, for a frontend that makes no estimate and reports costs only after the response
 		var paid int64
 		if rq.now < rk.until {
@@ -349,7 +365,11 @@ func (rq *requester) correct(r *Request, tag uint32) {
 		rk.tokens += n
 	default:
 		rk.remaining, rk.refunded = rk.remaining+n, rk.request.to != nil
-		rq.sendReturn(nil, &wire.TokenReturn{ID: r.ID, Tokens: n, Rule: r.Rule, Tag: tag})
+		if to, _ := rq.route(r.ID); rq.adjustable(to, &r.Rule) {
+			rq.adjust(&wire.Adjustment{ID: r.ID, Rule: r.Rule, Units: -n, Tag: tag, Current: current})
+		} else {
+			rq.sendReturn(nil, &wire.TokenReturn{ID: r.ID, Tokens: n, Rule: r.Rule, Tag: tag})
+		}
 	}
 }
 
@@ -410,6 +430,7 @@ func (rq *requester) watch(rk *remoteKey) {
 	}
 	to, _ := rq.route(rk.id)
 	if request := &rk.request; request.to != nil && rq.shouldRetry(request, rk.id, to) {
+		rq.noteStrictDoubt(rk.id, &rk.rule, request.need+request.debt)
 		rk.debt, rk.resentNumber, rk.resentDebt = rk.debt+request.debt, request.number, request.debt
 		request.to, request.debt = nil, 0
 	}
@@ -455,5 +476,5 @@ func (rk *remoteKey) busy() bool { return rk.request.to != nil || len(rk.waiters
 
 // drained reports whether this node has no open token requests, debts or leased tokens.
 func (rq *requester) drained() bool {
-	return len(rq.active) == 0 && !slices.ContainsFunc(rq.cached.items[rq.cached.head:], func(rk *remoteKey) bool { return rk.tokens > 0 })
+	return len(rq.active) == 0 && !slices.ContainsFunc(rq.cached.items[rq.cached.head:], func(rk *remoteKey) bool { return rk.tokens+rk.reported > 0 })
 }

@@ -14,8 +14,12 @@ type pendingReturn struct {
 }
 
 // recordLease records the leased tokens in a response, and schedules reports on them.
-func (rq *requester) recordLease(rk *remoteKey, number uint64, spare int64) {
-	if rk.leaseNumber, rk.reported = number, max(0, spare); spare > 0 && !rk.reporting {
+func (rq *requester) recordLease(rk *remoteKey, in *wire.TokenResponse) {
+	spare := in.Tokens - rk.request.need
+	if rk.uncounted = in.Monthly; in.Monthly {
+		spare = in.Tokens - in.Counted
+	}
+	if rk.leaseNumber, rk.reported = in.Number, max(0, spare); spare > 0 && !rk.reporting {
 		rk.reporting, rq.leasing = true, append(rq.leasing, rk)
 	}
 }
@@ -28,7 +32,12 @@ func (rq *requester) reportLeases() {
 	}
 	rq.reportDue = rq.now + copyEvery
 	rq.leasing = slices.DeleteFunc(rq.leasing, func(rk *remoteKey) bool {
-		if rk.reported > 0 && rk.tokens != rk.reported {
+		switch {
+		case rk.reported == 0:
+		case rk.uncounted && rk.source.silent: // its substitute does not know of these tokens
+			rq.returnTokens(rk)
+		case rk.tokens != rk.reported:
+			rq.reportSpent(rk, nil)
 			rk.reported = rk.tokens
 			rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id, Tokens: rk.tokens})
 		}
@@ -49,22 +58,23 @@ func (rq *requester) returnTokens(rk *remoteKey) { rq.returnTokensTo(rk, rk.sour
 // for the key's owner. In that case the node that granted the tokens is told that the lease has
 // ended, or it would later refund the same tokens again.
 func (rq *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
-	if rk.tokens > 0 {
-		rk.remaining += rk.tokens
+	rk.remaining += rk.tokens
+	if rq.reportSpent(rk, nil); rk.tokens > 0 && !rk.uncounted {
 		to = rq.sendReturn(to, &wire.TokenReturn{ID: rk.id, Tokens: rk.tokens, Rule: rk.rule, Tag: rk.tag, All: true, Forwarded: substitute})
 	}
-	if rk.reported > 0 && (rk.tokens == 0 || to != rk.source) {
+	if rk.reported > 0 && (rk.tokens == 0 || rk.uncounted || to != rk.source) {
 		rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id})
 	}
 	rk.tokens, rk.until, rk.reported = 0, 0, 0
 }
 
 // sendReturn is like sendReturnOnce, but resends the tokens if they are not acknowledged. Strict
-// tokens are sent only once, since they must never be refunded twice.
+// tokens are sent only once, since they must never be refunded twice; those of a monthly limit are
+// still tracked, because its invoice must allow for their loss.
 func (rq *requester) sendReturn(to *peer, b *wire.TokenReturn) *peer {
 	to = rq.sendReturnOnce(to, b)
 	//mutant:return-again set false
-	if b.Tokens > 0 && !b.Rule.Strict && to != nil && to != rq.self && len(rq.returning) < maxRemoteKeys {
+	if b.Tokens > 0 && (!b.Rule.Strict || b.Rule.Monthly()) && to != nil && to != rq.self && len(rq.returning) < maxRemoteKeys {
 		rq.returning = append(rq.returning, pendingReturn{to, to.session, to.link.Mark(), *b})
 	}
 	return to
@@ -107,6 +117,8 @@ func (rq *requester) takeReturns(isLost func(*pendingReturn) bool) (lost []wire.
 	for i := range rq.returning {
 		switch r := &rq.returning[i]; {
 		case r.session == r.to.session && r.to.link.Delivered(r.mark):
+		case r.Rule.Strict && isLost(r):
+			rq.noteStrictDoubt(r.ID, &r.Rule, r.Tokens)
 		case isLost(r):
 			r.All = false // the resent return must not end a new lease that this node has taken since
 			lost = append(lost, r.TokenReturn)
@@ -129,7 +141,13 @@ func (rq *requester) handleRecall(from *peer, id uint64) {
 			rq.sendReturn(from, &lost[i])
 		}
 	}
-	if rk := rq.keys[id]; rk != nil && rk.tokens > 0 && (rk.source == from || nodes.has(from) && !rk.rule.Strict) {
+	rk := rq.keys[id]
+	if rk != nil && rk.uncounted { // the node that recalls must have the spent tokens before it decides
+		rq.reportSpent(rk, from)
+		rk.reported = rk.tokens
+		rq.returnTokens(rk)
+	}
+	if rk != nil && rk.tokens > 0 && (rk.source == from || nodes.has(from) && !rk.rule.Strict) {
 		rq.returnTokensTo(rk, from, rk.source != from)
 	} else {
 		rq.sendReturn(from, &wire.TokenReturn{ID: id, All: true})

@@ -30,6 +30,9 @@ const (
 // spare right is sent while the owner still serves, and the other right follows afterwards. The key
 // then gains a shard only if a request reaches a node that has no right at that moment, such as a
 // previous owner.
+//
+// Between handovers, the slot's replica keeps the spare right. Otherwise the key would gain a shard
+// whenever the replica stands in for a paused owner.
 type rights struct {
 	*cluster
 	counts *count.Counts
@@ -56,6 +59,14 @@ func (r *rights) take(shard count.Copy) {
 // the nodes that will own those shards next.
 func (r *rights) done() bool { return r.at.slot == len(r.slots) }
 
+// recipient returns the node that gets this node's spare rights in a slot, or nil.
+func (r *rights) recipient(slot int) *peer {
+	if o := &r.slots[slot]; r.successors[slot] == r.self && o[0] == r.self && o[1] != nil && o[1].hello.State == wire.Serving {
+		return o[1]
+	}
+	return r.successors[slot]
+}
+
 // send queues write rights for their next owners, and reports whether it has more work that is
 // ready.
 func (r *rights) send() (more bool) {
@@ -64,24 +75,28 @@ func (r *rights) send() (more bool) {
 	}
 	for keys := 0; !r.done(); r.at = (cursor{slot: r.at.slot + 1}) {
 		slot := r.at.slot
-		word, bit, to := &r.held[slot/64], uint64(1)<<(slot%64), r.successors[slot]
+		word, bit, to := &r.held[slot/64], uint64(1)<<(slot%64), r.recipient(slot)
 		//mutant:pass-right set true at 1
 		if *word&bit == 0 || to == nil || to == r.self || !to.live || to.silent || to.features&wire.TakesRights == 0 {
 			continue
 		}
 		serves := r.slots[slot][0] == r.self
+		replicates := r.slots[slot][1] == r.self && !r.leaving
 		for shards := r.counts.Next(slot, max(r.at.id, table.First(slot))); shards != nil; shards = r.counts.After(shards[0].ID) {
 			if keys++; keys > rightsKeys || !to.link.HasBulkCapacity() {
 				r.at.id = shards[0].ID
 				return keys > rightsKeys
 			}
-			count.GiveUpRights(r.now, shards, serves, func(shard count.Copy) {
+			count.GiveUpRights(r.now, shards, serves || replicates && count.HasSeveralShards(shards), func(shard count.Copy) {
+				if refunds, ok := count.RefundsOf(r.now, shards, shard.Tag); ok { // the right covers them too
+					r.begin(wire.KindCopy).Copy(&refunds)
+				}
 				r.begin(wire.KindRight).Copy(&shard)
 				r.enqueue(to)
 				to.handover.mark = to.link.Mark()
 			})
 		}
-		if !serves {
+		if !serves && !replicates {
 			*word &^= bit
 		}
 	}

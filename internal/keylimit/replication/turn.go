@@ -35,6 +35,9 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	if !c.voter.checkMarker(p, &h) {
 		return
 	}
+	if in.BeginsWith(wire.KindExpiring) && p.link.Expired(now, &h) {
+		return
+	}
 	a := p.link.Receive(now, &h)
 	if a.Unverified {
 		if _, any := in.Next(); any { // a handshake reply has no items, and must not be replied to
@@ -69,8 +72,13 @@ func (c *Core) read(from *peer, sentAt int64) {
 			if c.request.Code(in); in.OK() && (from.live || !c.deferRequest(pendingRequest{from: from, arrived: now, TokenRequest: c.request})) {
 				c.owner.handleRequest(from, &c.request)
 			}
-		case wire.KindTokenResponse:
-			var a wire.TokenResponse
+		case wire.KindAdjustment:
+			var a wire.Adjustment
+			if a.Code(in); in.OK() {
+				c.owner.handleAdjustment(from, &a)
+			}
+		case wire.KindTokenResponse, wire.KindMonthlyResponse:
+			a := wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse}
 			if a.Code(in); in.OK() && !c.owner.relay(&a) {
 				c.requester.handleResponse(from, &a)
 				c.commander.sendPostponed()
@@ -143,10 +151,7 @@ func (c *Core) Turn(now int64) (next int64) {
 		c.tick(gap)
 	}
 	c.owner.resumeCommands()
-	for body := cl.self.link.Pop(); body != nil; body = cl.self.link.Pop() {
-		c.reader.Load(body)
-		c.read(cl.self, now)
-	}
+	c.readOwnItems()
 	more := c.replicator.send() || len(c.owner.resumed) > 0
 	c.voter.sendTransfers()
 	cl.pending = false
@@ -159,7 +164,7 @@ func (c *Core) Turn(now int64) (next int64) {
 		// Send the hello after the copied counts. The hello may make the peer their owner, and the
 		// peer should have them by then.
 		cl.sendHello(p, c.helloTo(p))
-		busy = busy || p.link.Busy()
+		busy = busy || p.live && p.link.Busy()
 	}
 	switch {
 	case more:
@@ -170,6 +175,14 @@ func (c *Core) Turn(now int64) (next int64) {
 	return c.tickedAt + idleTick
 }
 
+func (c *Core) readOwnItems() {
+	self := c.cluster.self
+	for body := self.link.Pop(); body != nil; body = self.link.Pop() {
+		c.reader.Load(body)
+		c.read(self, c.cluster.now)
+	}
+}
+
 // Pending reports whether queued items are waiting for Turn to send them.
 func (c *Core) Pending() bool { return c.cluster.pending }
 
@@ -177,6 +190,7 @@ func (c *Core) tick(gap int64) {
 	c.cluster.checkPeers()
 	c.advanceState()
 	c.processDeferred()
+	c.cluster.redirectAdjustments()
 	c.requester.tick(gap)
 	c.commander.tick()
 	c.owner.tick()

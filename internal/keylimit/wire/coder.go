@@ -44,6 +44,9 @@ func (c *Coder) Next() (k Kind, ok bool) {
 	return k, !c.bad
 }
 
+// BeginsWith reports whether the next item has the given kind, without reading it.
+func (c *Coder) BeginsWith(k Kind) bool { return len(c.bytes) > 0 && c.bytes[0] == byte(k) }
+
 // Begin writes the kind of an item, and returns c for its fields.
 func (c *Coder) Begin(k Kind) *Coder {
 	choice(c, &k, kinds)

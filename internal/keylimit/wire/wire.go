@@ -61,6 +61,12 @@ const (
 	KindRight   // a counter shard and the right to increment it; only for a peer that has announced TakesRights
 	KindCommand // only for a peer that has announced TakesCommands
 	KindResult
+	// The next three are only for a peer that has announced TakesAdjustments.
+	KindAdjustment
+	KindMonthlyResponse // a TokenResponse with Monthly set
+	// KindExpiring has no fields. It begins a packet that its receiver must ignore if it is old,
+	// because the sender may since have sent the packet's adjustments to another node.
+	KindExpiring
 	kinds
 )
 
@@ -172,10 +178,25 @@ type TokenResponse struct {
 	Reset, Retry      time.Duration // see count.Key; Retry is the wait for the request's Minimum, or for one more unit
 	Leased            bool          // other nodes hold leased tokens, so Remaining may grow
 	Cause             Cause
+	// Monthly is set if only Counted of the tokens are in the count. The requester reports in
+	// adjustments how many it spends beyond those. The flag is sent as the item's kind.
+	Monthly bool
+	Counted int64
 }
 
-// Code reads or writes the item.
+// Kind returns the kind of the item.
+func (r *TokenResponse) Kind() Kind {
+	if r.Monthly {
+		return KindMonthlyResponse
+	}
+	return KindTokenResponse
+}
+
+// Code reads or writes the item. A reader must set Monthly first.
 func (r *TokenResponse) Code(c *Coder) {
+	if r.Monthly {
+		c.amount(&r.Counted)
+	}
 	c.word(&r.Number)
 	c.id(&r.ID)
 	c.amount(&r.Tokens)
@@ -210,6 +231,35 @@ func (r *TokenReturn) Code(c *Coder) {
 	}
 }
 
+// Adjustment changes a monthly count. It takes effect exactly once; see replication/adjustments.go.
+type Adjustment struct {
+	ID    uint64
+	Rule  count.Rule
+	Units int64  // negative for a refund
+	Tag   uint32 // of a refund: the shard that was charged
+	// Current is set for a refund of units that are known to be in the rule's month. It applies even
+	// if the charge has not reached the receiver yet.
+	Current   bool
+	Forwarded bool
+}
+
+// Code reads or writes the item.
+func (a *Adjustment) Code(c *Coder) {
+	units, refund := max(a.Units, -a.Units), a.Units < 0
+	c.id(&a.ID)
+	c.rule(&a.Rule)
+	c.flag(&a.Forwarded)
+	c.amount(&units)
+	if c.flag(&refund); refund {
+		units = -units
+		c.tag(&a.Tag)
+		c.flag(&a.Current)
+	}
+	if a.Units = units; !a.Rule.Monthly() || a.Rule.Strict {
+		c.fail()
+	}
+}
+
 // LeaseReport reports to an owner how many leased tokens are still unspent.
 type LeaseReport struct {
 	Number, ID uint64 // of the request that obtained the tokens
@@ -233,8 +283,9 @@ const (
 	TakesRights    Features = 1 << iota
 	TakesCommands           // and knows the causes Held and Banned
 	ArchivesMonths          // adds no item, but announces that the node keeps the counts of last month
+	TakesAdjustments
 
-	AllFeatures = TakesRights | TakesCommands | ArchivesMonths
+	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.

@@ -23,6 +23,8 @@ type monthEvidence struct {
 	silent []string // the members that did not respond
 	flags  replication.MonthFlags
 	gaps   []durable.Gap // of all nodes that responded
+	// unreportedSince is the time from which a node has usage that no owner has acknowledged, or zero.
+	unreportedSince time.Time
 }
 
 // shortfall lists why an export is only a lower bound, and the times whose usage it may lack. Both
@@ -44,6 +46,7 @@ func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
 		}
 	}
 	add(len(v.silent) > 0, soFar, "no answer from "+strings.Join(v.silent, ", ")+" (unreachable, starting, or of an older release)")
+	add(!v.unreportedSince.IsZero() && v.unreportedSince.Before(end), v.within(v.unreportedSince, now), "a node cannot reach the owner of a key that it has admitted")
 	add(ended >= 0 && ended < settleAfter, v.within(end.Add(-settleAfter), end), "the month ended less than a minute ago, and its counts are not final")
 	add(ended >= settleAfter && v.flags&replication.MonthArchived == 0, soFar, "the cluster has kept no counts of that month")
 	add(v.flags&replication.MonthOlderNode != 0, soFar, "a node of an older release discarded its counts when the month ended")

@@ -23,6 +23,8 @@ import (
 const (
 	monthMethod  = "keys.month"
 	monthTimeout = 10 * time.Second
+	// reportTimeout is how long a node waits for the keys' owners to acknowledge its usage.
+	reportTimeout = time.Second
 	// idsPerCall keeps a response below the size limit of an RPC, even if every count has the
 	// maximum number of shards.
 	idsPerCall = 2000
@@ -31,6 +33,8 @@ const (
 type monthRequest struct {
 	Month int      `json:"month"`
 	IDs   []uint64 `json:"ids"`
+	// Report makes the node first send the usage that it has admitted to the keys' owners.
+	Report bool `json:"report,omitempty"`
 }
 
 type monthResponse struct {
@@ -38,6 +42,8 @@ type monthResponse struct {
 	Flags  replication.MonthFlags   `json:"flags"`
 	// Gaps are those that the node knows. A new one may not have reached the other nodes yet.
 	Gaps []durable.Gap `json:"gaps,omitempty"`
+	// Unreported is the age of the oldest usage that the keys' owners have not acknowledged, or 0.
+	Unreported time.Duration `json:"unreported,omitempty"`
 }
 
 func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
@@ -45,11 +51,17 @@ func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
 	if limits == nil {
 		return monthResponse{}, errNoLimits
 	}
+	var unreported time.Duration
+	if r.Report {
+		ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
+		defer cancel()
+		unreported = limits.ReportUsage(ctx)
+	}
 	shards, flags, ok := limits.ReadMonth(r.Month, r.IDs)
 	if !ok {
 		return monthResponse{}, errors.New("this node does not keep that month")
 	}
-	return monthResponse{shards, flags, mgr.deps.Gaps.Missing(context.Background())}, nil
+	return monthResponse{Shards: shards, Flags: flags, Gaps: mgr.deps.Gaps.Missing(context.Background()), Unreported: unreported}, nil
 }
 
 // monthReader reads the counts of one month from all nodes.
@@ -59,12 +71,32 @@ type monthReader struct {
 	nodes []string // those that have responded to every call
 	flags replication.MonthFlags
 	gaps  []durable.Gap
+	// unreportedSince is the time from which a node has usage that no owner has acknowledged, or zero.
+	unreportedSince time.Time
+}
+
+// collect makes all nodes report their usage to the keys' owners. It asks twice, because a report
+// can cause another: a node refunds a grant that arrives too late, and a former owner forwards.
+func (r *monthReader) collect(ctx context.Context) {
+	for range 2 {
+		asked := time.Now()
+		var responses []monthResponse
+		r.nodes, responses = r.mgr.monthQuery.askAll(ctx, r.nodes, monthRequest{Month: r.month.Number(), Report: true})
+		var oldest time.Duration
+		for _, response := range responses {
+			oldest = max(oldest, response.Unreported)
+		}
+		if oldest > 0 {
+			r.unreportedSince = asked.Add(-oldest)
+			return
+		}
+	}
 }
 
 func (r *monthReader) read(ctx context.Context, ids []uint64) (shards []replication.MonthShard) {
 	for some := range slices.Chunk(ids, idsPerCall) {
 		var responses []monthResponse
-		r.nodes, responses = r.mgr.monthQuery.askAll(ctx, r.nodes, monthRequest{r.month.Number(), some})
+		r.nodes, responses = r.mgr.monthQuery.askAll(ctx, r.nodes, monthRequest{Month: r.month.Number(), IDs: some})
 		for _, response := range responses {
 			shards, r.flags = append(shards, response.Shards...), r.flags|response.Flags
 			for _, g := range response.Gaps {
@@ -141,7 +173,7 @@ func logReset(limits *keylimit.Limits, e *keylimit.Entry, reset *overrides.Recor
 // evidence returns what is known about the completeness of the counts that were read.
 func (r *monthReader) evidence() *monthEvidence {
 	silent := slices.DeleteFunc(slices.Clone(r.mgr.deps.Members()), func(name string) bool { return slices.Contains(r.nodes, name) })
-	return &monthEvidence{month: r.month, silent: silent, flags: r.flags, gaps: r.gaps}
+	return &monthEvidence{month: r.month, unreportedSince: r.unreportedSince, silent: silent, flags: r.flags, gaps: r.gaps}
 }
 
 // Usage implements web.KeyAdmin.
@@ -161,6 +193,7 @@ func (mgr *Manager) Usage(ctx context.Context, r api.KeyUsageRequest) (api.KeyUs
 		}
 	}
 	reader := monthReader{mgr: mgr, month: month, nodes: mgr.liveNodes()}
+	reader.collect(ctx)
 	used := reader.used(ctx, e, keys)
 	lacks := shortfallOf(reader.evidence(), time.Now())
 	out.Gaps, out.Missing = lacks.reasons, api.MergeIntervals(lacks.times)

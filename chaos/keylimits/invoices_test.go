@@ -1,0 +1,245 @@
+package keylimits
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+)
+
+// customer is a key with a monthly limit, and the count that its client keeps.
+type customer struct {
+	replication.Request
+	admitted   int64
+	unanswered int64
+}
+
+// shop is a cluster whose customers send bursts of requests. Some of the admitted ones are refunded
+// or cost more than their estimate.
+type shop struct {
+	*World
+	customers []*customer
+	monthEnd  time.Duration
+	open      bool
+	slow      time.Duration // the one-way delay between nodes
+}
+
+const thisMonth = 2
+
+func newShop(seed uint64, nodes int, far bool) *shop {
+	s := &shop{World: NewWorld(seed, nodes), monthEnd: 9 * 24 * time.Hour, open: true, slow: 250 * time.Microsecond}
+	if s.Slots = 16; far {
+		s.slow = 40 * time.Millisecond
+	}
+	s.cutLinks(func(_, _ int) bool { return false })
+	for _, n := range s.Nodes {
+		s.start(n)
+	}
+	s.Run(4 * second)
+	for i := range 6 {
+		limit := []int64{1_000_000, 1_000_000, 400}[i%3]
+		c := &customer{Request: replication.Request{ID: s.NewID(), Cost: 1, Rule: count.Rule{Strict: i >= 4, Limit: limit, Period: 31 * 24 * time.Hour}}}
+		s.customers = append(s.customers, c)
+		s.burst(c)
+	}
+	return s
+}
+
+func (s *shop) cutLinks(apart func(from, to int) bool) {
+	s.Delay = func(from, to *Node) time.Duration {
+		if apart(from.Index, to.Index) {
+			return -1
+		}
+		return s.slow
+	}
+}
+
+func (s *shop) start(n *Node) {
+	n.Start()
+	n.With(func(core *replication.Core, now int64) {
+		end := now + int64(s.monthEnd-s.Now)
+		core.SetMonths(now, replication.Month{Number: thisMonth, End: end, NextEnd: end + int64(31*24*time.Hour)})
+	})
+}
+
+func (s *shop) burst(c *customer) {
+	if !s.open {
+		return
+	}
+	if n := s.Nodes[s.Rand.IntN(len(s.Nodes))]; n.Core != nil && n.Core.Ready() {
+		for range 1 + s.Rand.IntN(6) {
+			s.send(c, n)
+		}
+	}
+	s.After(time.Duration(s.Rand.Int64N(int64(second/8))), func() { s.burst(c) })
+}
+
+func (s *shop) send(c *customer, n *Node) {
+	r, core := c.Request, n.Core
+	r.Rule.WindowLeft = s.monthEnd - s.Now
+	c.unanswered++
+	n.Request(r, func(v replication.Verdict, _ bool) {
+		if c.unanswered--; !v.OK {
+			return
+		}
+		c.admitted++
+		if r.Cost = []int64{-1, 2, 0, 0, 0, 0, 0, 0}[s.Rand.IntN(8)]; r.Cost != 0 {
+			c.unanswered += 2
+			s.After(0, func() {
+				n.With(func(same *replication.Core, now int64) {
+					if same == core {
+						c.admitted, c.unanswered = c.admitted+r.Cost, c.unanswered-2
+						core.Correct(now, &r, v.Tag)
+					}
+				})
+			})
+		}
+	})
+}
+
+// invoices stops the traffic, and exports the month once the cluster has had the given time to recover.
+func (s *shop) invoices(after time.Duration) map[uint64]int64 {
+	s.open = false
+	s.Run(after)
+	var ids []uint64
+	var shards []replication.MonthShard
+	for _, c := range s.customers {
+		ids = append(ids, c.ID)
+	}
+	for _, n := range s.Nodes {
+		n.With(func(core *replication.Core, now int64) { core.ReportUsage(now) })
+	}
+	s.Run(3 * s.slow)
+	for _, n := range s.Nodes {
+		n.With(func(core *replication.Core, now int64) { shards, _, _ = core.ReadMonth(now, thisMonth, ids, shards) })
+	}
+	return replication.SumMonth(shards)
+}
+
+func (s *shop) wantExact(t *testing.T, billed map[uint64]int64, what string) {
+	t.Helper()
+	for i, c := range s.customers {
+		if got := billed[c.ID]; got != c.admitted || c.unanswered != 0 {
+			failChecker(t, int(got), int(c.admitted), "%s: customer %d is billed %d for %d, with %d unanswered, under %+v", what, i, got, c.admitted, c.unanswered, c.Rule)
+		}
+	}
+}
+
+// disturb starts one fault other than a crash, and returns how long it lasts.
+func (s *shop) disturb(n *Node) (what string, lasts time.Duration) {
+	lasts = []time.Duration{100 * time.Millisecond, 400 * time.Millisecond, 1500 * time.Millisecond, 3 * second, 8 * second}[s.Rand.IntN(5)]
+	switch s.Rand.IntN(6) {
+	case 0:
+		s.cutLinks(func(from, to int) bool { return from == n.Index || to == n.Index })
+		what = "isolation"
+	case 1:
+		s.cutLinks(func(from, _ int) bool { return from == n.Index })
+		what = "no packets from"
+	case 2:
+		s.cutLinks(func(_, _ int) bool { return s.Rand.IntN(4) == 0 })
+		what = "packet loss"
+	default:
+		n.Pause(lasts)
+		return fmt.Sprintf("pause of %s for %v", n.Name, lasts), lasts
+	}
+	s.After(lasts, func() { s.cutLinks(func(_, _ int) bool { return false }) })
+	return fmt.Sprintf("%s %s for %v", what, n.Name, lasts), lasts
+}
+
+// deploy restarts a node gracefully. It first takes the node out of the load balancer.
+func (s *shop) deploy(n *Node, disk bool) {
+	n.Stop(disk)
+	for n.Core != nil {
+		s.Run(10 * time.Millisecond)
+	}
+	s.Run(time.Duration(s.Rand.Int64N(int64(2 * second))))
+	s.start(n)
+	for !n.Core.Ready() {
+		s.Run(10 * time.Millisecond)
+	}
+}
+
+func TestRuleAdjustOnce_InvoicesStayExactThroughPausesPartitionsAndDeploys(t *testing.T) {
+	t.Parallel()
+	for seed := *first; seed < *first+*seeds; seed++ {
+		s := newShop(seed, 3+int(seed%2)*2, seed%5 == 0)
+		var faults []string
+		for range 4 {
+			s.Run(time.Duration(s.Rand.Int64N(int64(2 * second))))
+			n := s.Nodes[s.Rand.IntN(len(s.Nodes))]
+			if s.Rand.IntN(4) == 0 {
+				faults = append(faults, "deploy of "+n.Name)
+				s.deploy(n, s.Rand.IntN(2) == 0)
+				continue
+			}
+			what, lasts := s.disturb(n)
+			faults = append(faults, what)
+			s.Run(lasts + second)
+		}
+		s.wantExact(t, s.invoices(4*second), fmt.Sprintf("seed %d, %q", seed, faults))
+	}
+}
+
+// The node that stops cannot wait for its paused peer, which reads its packets later.
+func TestInvoicesStayExactWhenANodeStopsWhileAnotherIsPaused(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(12) {
+		s := newShop(seed, 3, false)
+		s.Run(2 * second)
+		s.Nodes[0].Pause(time.Duration(2+seed) * second)
+		s.Run(time.Duration(seed) * 40 * time.Millisecond)
+		s.deploy(s.Nodes[1], true)
+		s.wantExact(t, s.invoices(15*second), fmt.Sprint("seed ", seed))
+	}
+}
+
+func TestRuleRefundOwnShard_ManyPausesLeaveAKeyExactAndSmall(t *testing.T) {
+	t.Parallel()
+	s := newShop(1, 3, false)
+	for i := range 120 {
+		s.Nodes[i%3].Pause(time.Duration(1+i%2) * 700 * time.Millisecond)
+		s.Run(2 * second)
+	}
+	s.wantExact(t, s.invoices(4*second), "after 120 pauses")
+	for _, n := range s.Nodes {
+		n.With(func(core *replication.Core, now int64) {
+			shards, _, _ := core.ReadMonth(now, thisMonth, []uint64{s.customers[0].ID}, nil)
+			if shards = slices.DeleteFunc(shards, func(s replication.MonthShard) bool { return s.Tag == count.RefundTag(s.Tag) }); len(shards) > 6 {
+				t.Errorf("%s has %d shards of one key", n.Name, len(shards))
+			}
+		})
+	}
+}
+
+// All nodes save, with tokens on lease, and crash. No node is left that knows of those leases.
+func TestRuleBillSpent_UnspentLeasesAreNotBilledAfterACrash(t *testing.T) {
+	t.Parallel()
+	s := newShop(1, 3, false)
+	s.Run(3 * second)
+	s.open = false
+	s.Run(second / 4)
+	for _, n := range s.Nodes {
+		n.Save()
+		n.Kill()
+	}
+	for _, n := range s.Nodes {
+		s.start(n)
+	}
+	s.wantExact(t, s.invoices(4*second), "after the crash")
+}
+
+func TestRuleBillSpent_AMonthlyLimitHoldsWhileTokensAreLeased(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	keys := w.clients(6, count.Rule{Limit: lent, Period: 31 * 24 * time.Hour, WindowLeft: 9 * 24 * time.Hour})
+	for _, c := range keys {
+		c.spread(2*lent, second/10)
+	}
+	w.Run(2 * second)
+	for _, c := range keys {
+		c.want(t, lent, lent)
+	}
+}

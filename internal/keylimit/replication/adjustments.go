@@ -1,0 +1,221 @@
+package replication
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// Invoices are written from monthly counts, so such a count must equal what the nodes have admitted.
+// Counts of other periods may err in either direction around a failure, until their window ends.
+//
+// Only the node that admits a request knows that it did. It tells the key's owner in an adjustment:
+// a signed change of the count, which takes effect exactly once (rule "adjust-once").
+//
+//   - Leased tokens are not counted. The owner withholds them from other requests, and the lessee
+//     reports ten times a second how many it has spent (rule "bill-spent"). A lease that is lost,
+//     recalled or written off therefore changes nothing.
+//   - Debts, corrections and refunds are adjustments.
+//   - The tokens for waiting requests are counted when they are granted, which saves a message for
+//     most keys. If the requester has given up, it refunds them. If the response cannot be
+//     delivered, the link delivers that refund in its place.
+//
+// An adjustment stays on the link to the process that it was sent to, through pauses and partitions,
+// since only that process can recognise a duplicate. If that process is silent, the key's substitute
+// needs the adjustment too. The sender then repeats it there, and queues its opposite for the silent
+// process, so that the sum is right whenever the first one arrives.
+//
+// A link gives its adjustments up only if the receiving process has ended, or if the sender must stop
+// waiting; by then their packets have expired (see Link.Expired). The sender then routes them anew.
+// An adjustment can thus count twice only if its receiver applied it, every acknowledgement was lost,
+// and one of the two processes then ended or was removed from the cluster.
+//
+// For example, c has a lease of 40 tokens from the owner a, whose count is 300.
+//
+//  1. a pauses. c spends 12 tokens, and sends the adjustment +12, which a does not acknowledge.
+//  2. c spends 5 more, notices that a is silent, and ends the lease. It sends +12 and +5 to the
+//     replica b, and -12 to a. At b, the count is 317.
+//  3. a resumes, and receives +12 and -12. The count is still 317, and no node had to return the
+//     other 23 tokens.
+
+// ReportDelay is the longest time between the admission of a request and its adjustment, at a node
+// that is not paused.
+const ReportDelay = time.Duration(requestTimeout)
+
+// never is later than any time.
+const never = math.MaxInt64
+
+func (c *cluster) takesAdjustments(p *peer) bool {
+	return p != nil && (p == c.self || p.features&wire.TakesAdjustments != 0)
+}
+
+// adjustable reports whether this node and the peer keep a count under the rule exact.
+func (c *cluster) adjustable(p *peer, r *count.Rule) bool {
+	//mutant:bill-spent set false
+	return r.Monthly() && !r.Strict && c.takesAdjustments(p)
+}
+
+// adjust sends an adjustment to the node that serves its key.
+func (c *cluster) adjust(a *wire.Adjustment) {
+	to, substitute := c.route(a.ID)
+	a.Forwarded = a.Forwarded || substitute
+	c.adjustAt(to, a)
+}
+
+// adjustAt sends an adjustment to a node. If that is not possible, this node applies it to a shard
+// of its own, which replication takes to the owner.
+func (c *cluster) adjustAt(to *peer, a *wire.Adjustment) {
+	if a.Units == 0 {
+		return
+	}
+	if !to.accepts() || !c.takesAdjustments(to) {
+		to, a.Forwarded = c.self, true
+	}
+	a.Code(c.begin(wire.KindAdjustment))
+	c.enqueueWithFallback(to, a)
+	if to != c.self && (a.Units > 0 || a.Current) { // another refund may have no effect, so it has no opposite
+		c.unconfirmed = append(c.unconfirmed, sentAdjustment{to, to.restarts, to.link.Mark(), *a})
+	}
+}
+
+// sentAdjustment is an adjustment that its receiver has not acknowledged yet.
+type sentAdjustment struct {
+	to       *peer
+	restarts int
+	mark     uint64
+	wire.Adjustment
+}
+
+// redirectAdjustments repeats at the keys' substitutes what unresponsive nodes have not acknowledged.
+func (c *cluster) redirectAdjustments() {
+	var stuck []sentAdjustment
+	c.unconfirmed = slices.DeleteFunc(c.unconfirmed, func(s sentAdjustment) bool {
+		if s.restarts != s.to.restarts || s.to.link.Delivered(s.mark) || s.to.link.Backlog() >= backlogMax {
+			return true
+		}
+		if to, _ := c.route(s.ID); to == s.to || s.to.live && !s.to.silent {
+			return false
+		}
+		stuck = append(stuck, s)
+		return true
+	})
+	for i := range stuck {
+		a, opposite := stuck[i].Adjustment, stuck[i].Adjustment
+		opposite.Units, opposite.Current = -a.Units, true
+		opposite.Code(c.begin(wire.KindAdjustment))
+		c.enqueueWithFallback(stuck[i].to, &opposite)
+		c.adjust(&a)
+	}
+}
+
+// enqueueWithFallback is like enqueue. If the item cannot be delivered, the fallback takes effect.
+func (c *cluster) enqueueWithFallback(to *peer, fallback *wire.Adjustment) {
+	c.pending = true
+	//mutant:adjust-once set true
+	if to == c.self {
+		to.link.Add(c.items.Take())
+		return
+	}
+	fallback.Code(c.fallbacks.Begin(wire.KindAdjustment))
+	to.link.AddWithFallback(c.now, c.items.Take(), c.fallbacks.Take())
+}
+
+// monthlyRule returns a rule that is good for adjusting a count of the month with so much time left.
+func monthlyRule(left time.Duration) count.Rule {
+	return count.Rule{Limit: count.MaxLimit, Period: 30 * 24 * time.Hour, WindowLeft: max(1, left)}
+}
+
+func refundOf(in *wire.TokenResponse) *wire.Adjustment {
+	return &wire.Adjustment{ID: in.ID, Rule: monthlyRule(min(in.Reset, count.MaxPeriod)), Units: -in.Counted, Tag: in.Tag, Current: true}
+}
+
+// undoGrant refunds the counted tokens of a response that no client request will use.
+func (c *cluster) undoGrant(in *wire.TokenResponse) {
+	if in.Monthly {
+		c.adjust(refundOf(in))
+	}
+}
+
+func (o *owner) handleAdjustment(from *peer, a *wire.Adjustment) {
+	// If this node crashed after replicating the change but before acknowledging it, the sender would
+	// repeat it.
+	from.link.AckSoon()
+	switch to, _ := o.route(a.ID); {
+	case to != nil && to != o.self && !a.Forwarded:
+		a.Forwarded = true
+		o.adjustAt(to, a)
+	case a.Units < 0 && a.Current:
+		var k count.Key
+		o.open(&k, a.ID, &a.Rule)
+		k.RefundCurrent(a.Tag, -a.Units)
+	default:
+		o.correct(&Request{a.ID, a.Rule, a.Units}, a.Tag, a.Forwarded)
+	}
+}
+
+// reportSpent reports the uncounted tokens that were spent since the last report, to the given node
+// or, if that is nil, to the one that serves the key. The caller must then update rk.reported.
+func (rq *requester) reportSpent(rk *remoteKey, to *peer) {
+	if !rk.uncounted || rk.reported == rk.tokens {
+		return
+	}
+	a := &wire.Adjustment{ID: rk.id, Rule: rk.rule, Units: rk.reported - rk.tokens, Tag: rk.tag, Current: true, Forwarded: to != nil}
+	a.Rule.WindowLeft = time.Duration(max(1, rk.usedUntil-rq.now)) // the month in which the tokens were valid
+	if to == nil {
+		rq.adjust(a)
+	} else {
+		rq.adjustAt(to, a)
+	}
+}
+
+// reportDebt sends a key's debt as an adjustment, if possible. Otherwise the next token request
+// carries it.
+func (rq *requester) reportDebt(rk *remoteKey) {
+	if rk.debt == 0 {
+		return
+	}
+	if to, _ := rq.route(rk.id); rq.adjustable(to, &rk.rule) {
+		rq.adjust(&wire.Adjustment{ID: rk.id, Rule: rk.rule, Units: rk.debt})
+		rk.debt = 0
+	}
+}
+
+// grantedElsewhere reports whether a correction refunds tokens of a monthly limit that this node got
+// from another. Their charge may not have been replicated to this node yet.
+func (rq *requester) grantedElsewhere(r *Request, tag uint32) bool {
+	if r.Cost >= 0 || !r.Rule.Monthly() {
+		return false
+	}
+	rk := rq.keys[r.ID]
+	return rk != nil && rk.tag == tag && rk.source != rq.self
+}
+
+// oldestAdjustment returns when the oldest adjustment that is not known to have taken effect was
+// sent, or never. A response that may still need its fallback counts as one.
+func (c *cluster) oldestAdjustment() int64 {
+	oldest := int64(never)
+	for _, p := range c.peers {
+		for since := range p.link.Fallbacks {
+			oldest = min(oldest, since)
+		}
+	}
+	return oldest
+}
+
+// ReportUsage sends all monthly usage that this node has not reported yet.
+func (c *Core) ReportUsage(now int64) {
+	rq := c.requester
+	rq.now, rq.reportDue = now, 0
+	rq.reportLeases()
+	for _, rk := range rq.active {
+		rq.reportDebt(rk)
+	}
+	c.readOwnItems()
+}
+
+// UnreportedSince returns the time of the oldest report of monthly usage that no owner has
+// acknowledged. It is in the far future if there is none.
+func (c *Core) UnreportedSince() int64 { return c.cluster.oldestAdjustment() }
