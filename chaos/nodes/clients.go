@@ -141,9 +141,9 @@ func (c *clients) begin() {
 	case n < 49:
 		c.hold(c.rand)
 	case n < 51:
-		c.retriedCall(c.rand)
+		c.retriedCall(c.rand, 0)
 	default:
-		c.batch(c.rand)
+		c.batch(c.rand, 0)
 	}
 }
 
@@ -196,16 +196,17 @@ func (c *clients) burst(r *rand.Rand) {
 	})
 }
 
-// rush starts sessions of the kinds that a fault is most likely to upset, and returns when they are
-// under way.
-func (c *clients) rush(r *rand.Rand) {
-	for range 2 {
-		c.burst(r)
-		c.batch(r)
+// rush starts sessions of the kinds that a fault of the victims is most likely to upset, and returns
+// when they are under way.
+func (c *clients) rush(r *rand.Rand, victims history.Set) {
+	c.burst(r)
+	c.burst(r)
+	for range 4 {
+		c.batch(r, victims)
 	}
 	c.hold(r)
 	time.Sleep(rushLead)
-	c.retriedCall(r)
+	c.retriedCall(r, victims)
 }
 
 func (c *clients) send(machine int, k key) history.Request {

@@ -26,9 +26,10 @@ const (
 	retryFor = 8 * time.Second
 )
 
-// attempts yields the members in a random order, repeatedly, for retryFor.
-func (c *clients) attempts(r *rand.Rand) iter.Seq[int] {
-	order := some(r, slices.Collect(c.operator.members().Each), c.plan.Nodes)
+// attempts yields the members in a random order, repeatedly, for retryFor. It begins with those in first.
+func (c *clients) attempts(r *rand.Rand, first history.Set) iter.Seq[int] {
+	shuffled := func(s history.Set) []int { return some(r, slices.Collect(s.Each), s.Len()) }
+	order := append(shuffled(first), shuffled(c.operator.members()&^first)...)
 	return func(yield func(int) bool) {
 		for deadline := time.Now().Add(retryFor); time.Now().Before(deadline); time.Sleep(attemptTimeout) {
 			for _, machine := range order {
@@ -41,8 +42,8 @@ func (c *clients) attempts(r *rand.Rand) iter.Seq[int] {
 }
 
 // batch starts a batch, and polls it until a node responds.
-func (c *clients) batch(r *rand.Rand) {
-	id, machine, attempts := fmt.Sprint("batch_", c.serial.Add(1)), c.operator.anyMember(r), c.attempts(r)
+func (c *clients) batch(r *rand.Rand, first history.Set) {
+	id, machine, attempts := fmt.Sprint("batch_", c.serial.Add(1)), c.operator.anyMember(r), c.attempts(r, first)
 	c.sessions.Go(func() {
 		header := http.Header{"X-Key": {id}, "Content-Type": {"application/json"}}
 		a := c.operator.exchange(http.MethodPost, c.operator.cluster.Listener(machine), batchesPath, header, strings.NewReader(`{"input_file_id": "file-1"}`))
@@ -74,7 +75,7 @@ func (c *clients) pollAgain(r *rand.Rand) {
 	c.mu.Unlock()
 	var polls sync.WaitGroup
 	for _, id := range ids {
-		attempts := c.attempts(r)
+		attempts := c.attempts(r, 0)
 		polls.Go(func() { c.poll(id, attempts) })
 	}
 	polls.Wait()
@@ -113,8 +114,8 @@ func (c *clients) decide(machine int, k key, more string) (request history.Reque
 }
 
 // retriedCall asks for one decision until a node responds.
-func (c *clients) retriedCall(r *rand.Rand) {
-	k, attempts := c.remember(key{history.Called, "k" + strconv.Itoa(r.IntN(leasedKeys))}), c.attempts(r)
+func (c *clients) retriedCall(r *rand.Rand, first history.Set) {
+	k, attempts := c.remember(key{history.Called, "k" + strconv.Itoa(r.IntN(leasedKeys))}), c.attempts(r, first)
 	call := fmt.Sprint("call ", c.serial.Add(1))
 	c.sessions.Go(func() {
 		for machine := range attempts {
@@ -132,7 +133,7 @@ func (c *clients) retriedCall(r *rand.Rand) {
 // hold takes an estimate, and a while later settles it at any node.
 func (c *clients) hold(r *rand.Rand) {
 	k, machine := c.remember(key{history.Held, "k" + strconv.Itoa(r.IntN(leasedKeys))}), c.operator.anyMember(r)
-	work, attempts := time.Duration(r.Int64N(int64(2*time.Second))), c.attempts(r)
+	work, attempts := time.Duration(r.Int64N(int64(2*time.Second))), c.attempts(r, 0)
 	c.sessions.Go(func() {
 		request, id, reached := c.decide(machine, k, fmt.Sprintf(`, "estimate": true, "cost": %d`, history.HoldEstimate))
 		if !reached {

@@ -98,7 +98,7 @@ func (r *run) end() {
 func (r *run) steps() error {
 	for i, s := range r.Steps {
 		if s.Rush {
-			r.clients.rush(r.rand)
+			r.clients.rush(r.rand, s.Nodes)
 		}
 		if err := r.step(s); err != nil {
 			return fmt.Errorf("%s: %w", s.Action, err)
