@@ -313,9 +313,6 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		_ = r.Body.Close()
 	}
-	if !d.from.awaitAwake(r.Context()) { // the process was paused or killed while the handler ran
-		return nil, syscall.ECONNRESET
-	}
 	response := w.Result()
 	response.Request, response.ContentLength = r, int64(w.Body.Len())
 	return response, nil
