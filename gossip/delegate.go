@@ -71,14 +71,11 @@ func (d delegate) MergeRemoteState(buf []byte, _ bool) {
 	g := d.g
 	defer g.recoverPanic()
 	f, ok := g.receiver.open(buf, MaxState)
-	if !ok {
-		return
-	}
-	if f.kind != kindState {
+	if ok && f.kind == kindState {
+		g.receiver.enqueue(&f, Sync)
+	} else if ok {
 		g.metrics.dropped.WithLabelValues(reasonMalformed).Inc()
-		return
 	}
-	g.receiver.enqueue(&f, Sync)
 }
 
 // NotifyAlive decides whether a node is accepted as a member.

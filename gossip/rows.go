@@ -186,12 +186,8 @@ func (x *rows) resendLoop() {
 }
 
 func (x *rows) sendAgain(r resend) {
-	if len(r.frames) == 1 {
-		x.sender.sendAll(r.frames[0], r.to, viaCopyOut)
-		return
-	}
-	for i, f := range r.frames {
-		x.sender.sendAll(f, r.to[i:i+1], viaCopyOut)
+	for i := range r.to {
+		x.sender.sendAll(r.frames[i%len(r.frames)], r.to[i:i+1], viaCopyOut)
 	}
 }
 
@@ -209,10 +205,7 @@ type relayQueue struct {
 }
 
 func newRelayQueue(mult int, nodes func() int, m *metrics) *relayQueue {
-	return &relayQueue{
-		q:       memberlist.TransmitLimitedQueue{NumNodes: nodes, RetransmitMult: mult},
-		metrics: m,
-	}
+	return &relayQueue{q: memberlist.TransmitLimitedQueue{NumNodes: nodes, RetransmitMult: mult}, metrics: m}
 }
 
 // add queues an encoded relay frame; it replaces the one of the same key.

@@ -103,17 +103,14 @@ func (x *streams) OpenStream(ctx context.Context, name string) (io.ReadWriteClos
 }
 
 // introduceAlong performs the stream handshake on conn. If hops has two entries, the first is a
-// relay: it does one handshake with the relay, and then a second with the target, inside the
-// relayed stream.
-func (x *streams) introduceAlong(conn io.ReadWriteCloser, hops []target) (*secureStream, error) {
-	if len(hops) == 1 {
-		return x.introduce(conn, hops[0].name, "")
+// relay, and the handshake with the target runs inside the stream to that relay.
+func (x *streams) introduceAlong(conn io.ReadWriteCloser, hops []target) (s *secureStream, err error) {
+	if len(hops) > 1 {
+		if conn, err = x.introduce(conn, hops[0].name, " "+hops[1].name); err != nil {
+			return nil, err
+		}
 	}
-	outer, err := x.introduce(conn, hops[0].name, " "+hops[1].name)
-	if err != nil {
-		return nil, err
-	}
-	return x.introduce(outer, hops[1].name, "")
+	return x.introduce(conn, hops[len(hops)-1].name, "")
 }
 
 // introduce performs the connecting side of the stream handshake. suffix is appended to the
