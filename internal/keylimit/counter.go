@@ -150,7 +150,11 @@ func (c *Counter) Leave(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		var left bool
-		c.With(func(core *replication.Core, _ int64) { core.Leave(); left = core.Left() })
+		c.With(func(core *replication.Core, now int64) {
+			core.Leave()
+			core.StoreTotals(now)
+			left = core.Left()
+		})
 		if left {
 			return nil
 		}

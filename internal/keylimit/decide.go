@@ -58,6 +58,7 @@ func (c *Counter) Decide(ctx context.Context, charges []Charge) bool {
 			return ok
 		}
 		ch.paid, ch.pending = true, false
+		c.addTotalLocked(&ch.Rule, ch.Cost)
 	}
 	c.mu.Unlock() // the fast path queues no packets, so the goroutine that sends packets need not be woken
 	return true
@@ -75,7 +76,9 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, charges []Charge, f
 		var decided bool
 		c.longestLifetime = max(c.longestLifetime, ch.Rule.Lifetime())
 		ch.Verdict, decided = c.core.Take(now, &ch.Request)
-		ch.paid, ch.pending = ch.OK, !decided
+		if ch.paid, ch.pending = ch.OK, !decided; ch.paid && decided {
+			c.addTotalLocked(&ch.Rule, ch.Cost)
+		}
 		ok, waits = ok && (!decided || !ch.Refuses()), waits || !decided
 	}
 	if waits && ok {
@@ -203,6 +206,9 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 				c.core.Timeout(c.nowLocked(), ch.ID, &w.slots[i].Waiter)
 			}
 			ch.Verdict, ch.paid, ch.pending = w.slots[i].verdict, w.slots[i].verdict.OK && !probe, false
+			if ch.paid {
+				c.addTotalLocked(&ch.Rule, ch.Cost)
+			}
 		}
 		ok = ok && !ch.Refuses()
 	}
@@ -284,6 +290,7 @@ func (c *Counter) ChargeCompleted(ch *Charge, units int64) {
 	by.Rule, by.Cost = ch.debtRule(), min(units, count.MaxLimit)
 	c.mu.Lock()
 	c.core.Correct(c.nowLocked(), &by, count.AnyShard)
+	c.addTotalLocked(&ch.Rule, by.Cost)
 	c.unlock()
 }
 
@@ -301,5 +308,6 @@ func (c *Counter) correctLocked(ch *Charge, cost int64) {
 func (c *Counter) addLocked(ch *Charge, units int64) {
 	if units != 0 {
 		c.core.Correct(c.nowLocked(), &replication.Request{ID: ch.ID, Rule: ch.debtRule(), Cost: units}, ch.Tag)
+		c.addTotalLocked(&ch.Rule, units)
 	}
 }

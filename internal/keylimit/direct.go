@@ -156,6 +156,9 @@ func (c *Counter) run(ctx context.Context, commands []*command, maxWait time.Dur
 	waiting := true // guarded by the lock
 	for _, m := range commands {
 		m.Done = func(result *wire.Result) {
+			if result != nil && result.OK && (waiting || m.Op == wire.Settle) {
+				c.addCommandLocked(&m.Command)
+			}
 			if waiting {
 				m.result = result
 				w.completeOne()

@@ -31,6 +31,7 @@
 //   - sums.go: plain counters for the frontend that replaces envoyproxy/ratelimit
 //   - stated.go, statements.go: limits that callers of the limit API state, and their record for operators
 //   - months.go: this and last month's usage, for invoices
+//   - totals.go: the usage of all keys of a limit in a month
 //   - report.go: request counts for metrics
 //
 // # Related packages

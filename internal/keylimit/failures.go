@@ -19,6 +19,9 @@ import (
 // sliding one, because two fixed windows would begin at different times, and the second could then
 // lack failures that the first still has.
 func failuresOf(id uint64, r count.Rule) (uint64, count.Rule) {
+	if r.Total() != 0 {
+		r.Burst = 0 // failures are not usage
+	}
 	if r.Kind == count.Window && r.WindowLeft == 0 {
 		r.Kind = count.Sliding
 	}

@@ -36,6 +36,15 @@ func (m Month) String() string { return m.Start.Format("2006-01") }
 // Months returns the months whose usage can be read.
 func (e *Entry) Months() (last, this Month) { return monthsAt(e.env.Calendar, e.env.Wall()) }
 
+// Wall is [Limits.Wall].
+func (e *Entry) Wall() time.Time { return e.env.Wall() }
+
+// Wall returns the time by which this node tells days and months.
+func (l *Limits) Wall() time.Time { return l.env.Wall() }
+
+// MonthAt returns the month that contains t.
+func (l *Limits) MonthAt(t time.Time) Month { return monthAt(l.env.Calendar, t) }
+
 // ArchiveMonths makes the counter keep last month's counts if any of the limits has a monthly
 // amount. Call it before counts are loaded, and then about once a second.
 func (c *Counter) ArchiveMonths(limits []policy.Limit, days calendar.Calendar, wall time.Time) {
@@ -48,8 +57,8 @@ func (c *Counter) ArchiveMonths(limits []policy.Limit, days calendar.Calendar, w
 	c.With(func(core *replication.Core, now int64) {
 		at := func(t time.Time) int64 { return now + int64(t.Sub(wall)) }
 		core.SetMonths(now,
-			replication.Month{Number: last.Number(), End: at(last.End), NextEnd: at(this.End)},
-			replication.Month{Number: this.Number(), End: at(this.End), NextEnd: at(next.End)})
+			replication.Month{Number: last.Number(), End: at(last.End), NextEnd: at(this.End), Date: last.End.Unix()},
+			replication.Month{Number: this.Number(), End: at(this.End), NextEnd: at(next.End), Date: this.End.Unix()})
 	})
 }
 
@@ -129,6 +138,7 @@ func (c *Counter) ReadMonth(month int, ids []uint64) (shards []replication.Month
 	for more := true; more; more = ok && len(ids) > 0 {
 		n := min(len(ids), idsPerLock)
 		c.With(func(core *replication.Core, now int64) {
+			core.StoreTotals(now)
 			shards, flags, ok = core.ReadMonth(now, month, ids[:n], shards)
 		})
 		ids = ids[n:]

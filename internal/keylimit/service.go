@@ -105,6 +105,7 @@ type Entry struct {
 	Use        *StatedUse
 
 	statement     *statedLimit // nil unless this node's callers have stated the limit
+	total         int64        // see count.Rule.Total
 	env           Environment
 	hasher                 // for the current secret
 	former        []hasher // for the former secrets
@@ -129,7 +130,7 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 	l := &Limits{Counter: s.Counter, env: s}
 	for _, limit := range limits {
 		e := &Entry{Limit: limit, Counts: s.Registry.Of(limit.Name), env: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
-		e.unknownPlans = s.Registry.UnknownPlans(limit.Name)
+		e.unknownPlans, e.total = s.Registry.UnknownPlans(limit.Name), totalNumber(&limit)
 		e.hasher, e.former = s.Secret.hasher(limit.Name, limit.Unit), s.Former.hashers(limit.Name, limit.Unit)
 		for text, allowed := range limit.Keys {
 			e.keys[e.hash([]byte(text))] = &allowed
@@ -263,7 +264,9 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 	switch kind = uint64(a.Period); {
 	case a.Calendar != "":
 		e.byCalendar(r, a.Calendar)
-		kind = uint64(len(a.Calendar))
+		if kind = uint64(len(a.Calendar)); a.Calendar == calendar.Month && !e.Stated && !e.Sum {
+			r.Burst = e.total
+		}
 	case e.Burst > 0 && *a == shortest(allowed):
 		r.Kind, r.Burst = count.Bucket, e.burstOf(*a)
 	case e.Sliding:

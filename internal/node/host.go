@@ -33,6 +33,13 @@ type Host struct {
 	Witness *witness.Client
 }
 
+func (h *Host) wall() time.Time {
+	if h.Wall != nil {
+		return h.Wall()
+	}
+	return time.Now()
+}
+
 func (h *Host) leaseClock() *clock.Boot {
 	if h.Clock != nil {
 		return h.Clock

@@ -78,6 +78,7 @@ import (
 	"github.com/subak-io/subak/internal/model/state"
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/changes"
+	"github.com/subak-io/subak/internal/node/clocks"
 	"github.com/subak-io/subak/internal/node/joining"
 	"github.com/subak-io/subak/internal/node/keylimits"
 )
@@ -145,6 +146,7 @@ type Node struct {
 	reloader     *changes.Reloader
 	bills        *accounts.Bills
 	digests      fileDigests
+	clocks       *clocks.Comparer
 	accounts     *accounts.Accounts
 	keys         *keylimits.Keys
 	durable      *durable.Driver
@@ -224,6 +226,7 @@ func (n *Node) run(ctx context.Context) error {
 	part(n.accounts.Run)
 	part(n.bills.Run)
 	part(n.compareFiles)
+	part(func(ctx context.Context) error { n.clocks.Run(ctx, n.runningPeers); return nil })
 	part(n.gossip.Run)
 	if n.web != nil {
 		part(n.web.Run)

@@ -25,6 +25,7 @@ import (
 	"github.com/subak-io/subak/internal/frontend"
 	"github.com/subak-io/subak/internal/node/accounts"
 	"github.com/subak-io/subak/internal/node/changes"
+	"github.com/subak-io/subak/internal/node/clocks"
 	"github.com/subak-io/subak/internal/node/joining"
 )
 
@@ -51,6 +52,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.incidents = status.NewIncidents(n.clock.Now)
 	n.outbox = &outbox{log: n.log, drops: &n.drops}
 	n.durable = n.newDriver()
+	n.clocks = clocks.New(&n.mux, n.opts.Host.wall)
 	n.keys = n.newKeys(secrets)
 	n.wireKeyAdmin()
 	n.digests.comparison.grace = fileGrace

@@ -35,7 +35,10 @@ line, or is a CSV file with a column "key". It may have 1,000,000 keys and 256 M
 
 If some of a key's usage may be missing, the key's cell "used" is empty, its note gives the
 reason, and the exit code is 1. The column "at_least" is then a lower bound that you can
-invoice, and the column "missing" lists the times whose usage it may lack.`,
+invoice, and the column "missing" lists the times whose usage it may lack.
+
+Usage that belongs to none of the listed keys is reported on standard error. That alone leaves
+the exit code at 0, because a list may name only some customers.`,
 		Example: "  subak key usage plans customers.csv --month last > usage.csv\n  subak key usage plans export.csv --column Organisation",
 		Args:    cobra.ExactArgs(2),
 		RunE: a.runWithClient(func(ctx context.Context, c *api.Client, args []string) (err error) {
@@ -81,6 +84,9 @@ func (p *program) printKeyUsage(usage *api.KeyUsage, keys []string) (err error) 
 		err = printJSON(p.out, usage)
 	} else {
 		err = usage.WriteCSV(p.out, keys)
+	}
+	if text := usage.DescribeUnclaimed(); text != "" && !p.json {
+		fmt.Fprintln(p.err, text)
 	}
 	if n := usage.Incomplete(); err == nil && n > 0 {
 		what := append([]string{fmt.Sprintf("the usage of %d of %d keys may be incomplete", n, len(keys))}, usage.Gaps...)

@@ -21,12 +21,15 @@ listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
 	for range 3 {
 		n.call("=1+1")
 	}
+	n.call("acme")
 	var many strings.Builder
 	for i := range 6000 { // more than one request takes
 		fmt.Fprintln(&many, i)
 	}
 	for _, c := range []struct{ args, keys, want string }{
-		{"plans -", many.String() + "=1+1", `^exit 0\nkey,month,used.*\n5999,[\d-]+,0,[^\n]*\n'=1\+1,[\d-]+,2,requests,2,fp:\w+,,\n$`},
+		{"plans -", "ACME\n" + many.String() + "acme\n=1+1", `^exit 0\nkey,month,used.*\n5999,[\d-]+,0,[^\n]*\n'=1\+1,[\d-]+,2,requests,2,fp:\w+,,\n$`},
+		{"plans -", "=1+1\n" + many.String(), `^exit 0.*\n5999,[^\n]*check this key's spelling.*\n1 of the month's 3 requests belong to no listed key\n$`},
+		{"plans -", "ACME", `^exit 1.*\nACME,[\d-]+,,requests,0,[^\n]*differs only in case.*3 of the month's 3 requests`},
 		{"plans -", "staff", `^exit 0.*no monthly amount`},
 		{"plans - --month last", "k", `^exit 1.*\nk,[\d-]+,,requests,0,[^\n]*lower bound[^\n]*,[\d-]+T00:00:00Z/[\d-]+T00:00:00Z\n.*1 of 1 keys may be incomplete.*lower bound.*invoice at_least`},
 		{"plans - --month 1999-01", "k", `^exit 5.*only this month and the last`},

@@ -58,6 +58,7 @@ func (s *Server) serveKeyUsageCSV(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	w.Header().Set("X-Subak-Incomplete", strconv.Itoa(usage.Incomplete()))
+	w.Header().Set("X-Subak-Unclaimed", usage.FormatUnclaimed())
 	if len(usage.Missing) > 0 {
 		w.Header().Set("X-Subak-Missing", api.FormatIntervals(usage.Missing))
 	}

@@ -22,6 +22,7 @@ const (
 	Secrets                  // the secrets of the key hash
 	Overrides                // overrides, and the most refused keys
 	Durable                  // which nodes hold durable state, and the gaps in it
+	Clocks                   // the nodes' wall clock times
 	channels
 )
 

@@ -70,6 +70,9 @@ type Counts struct {
 	// OnLateRefund, if set, is called with each refund to a calendar window that has ended. It must
 	// not use the counts.
 	OnLateRefund func(id uint64, tag uint32, units int64)
+	// OnMonthly, if set, is called with the expiry time of each new shard of a monthly rule. It must
+	// not use the counts.
+	OnMonthly func(end int64)
 }
 
 // New returns empty counts; see [table.New].

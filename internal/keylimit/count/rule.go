@@ -46,7 +46,7 @@ type Rule struct {
 	Estimated bool
 
 	Limit      int64         // units in a period, 1 to MaxLimit
-	Burst      int64         // of a Bucket, 1 to MaxLimit
+	Burst      int64         // of a Bucket, 1 to MaxLimit; a Window uses the field for Total
 	Period     time.Duration // up to MaxPeriod; for a calendar window, the length of the next window
 	WindowLeft time.Duration // for a calendar window, the time until it ends; otherwise 0
 }
@@ -97,6 +97,15 @@ func (r *Rule) Capacity() int64 {
 		return MaxLimit
 	}
 	return r.Limit
+}
+
+// Total identifies the monthly total to which the rule's units are added, or is 0. It is stored in
+// Burst, which every release passes on in messages and in the IDs of holds, and ignores for a Window.
+func (r *Rule) Total() int64 {
+	if r.Kind != Window {
+		return 0
+	}
+	return r.Burst
 }
 
 // Lifetime returns how long a unit that is taken now can count against the limit, ignoring debts.

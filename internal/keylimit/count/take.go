@@ -157,6 +157,9 @@ func (k *Key) open(tag uint32, end int64) (l *table.Shard) {
 		if k.rule.Period >= PersistentPeriod {
 			l.Set(table.Persistent)
 		}
+		if k.rule.Monthly() && k.counts.OnMonthly != nil {
+			k.counts.OnMonthly(end)
+		}
 	} else if k.rule.WindowLeft > 0 {
 		k.counts.reportNoSpace(k.now, k.id, end)
 	}

@@ -26,7 +26,7 @@ import (
 
 const (
 	// monthEndTolerance is how far a monthly shard's expiry may be from the end of its month. Clock
-	// skew and delayed messages cause the difference.
+	// skew and delayed messages cause the difference. archive_spread.go widens it when that is too little.
 	monthEndTolerance = int64(10 * time.Minute)
 	// archiveGrace delays the expiry of archived shards, so that they are not archived again.
 	archiveGrace = int64(time.Hour)
@@ -39,9 +39,10 @@ const (
 type Month struct {
 	Number       int   // the same at all nodes, and never 0
 	End, NextEnd int64 // of this month and of the following one
+	Date         int64 // the end in Unix seconds, which changes with the calendar, but not with the clock
 }
 
-func (m *Month) keptUntil() int64 { return m.NextEnd + archiveGrace }
+func (m *archiveMonth) keptUntil() int64 { return m.NextEnd + archiveGrace + m.spread }
 
 // MonthFlags records events that affect whether a month's counts are complete. Each flag is stored
 // as a shard, so it lasts as long as those counts.
@@ -52,7 +53,8 @@ const (
 	MonthArchived  MonthFlags = 2 << iota // a node has archived its counts of the month
 	MonthTableFull                        // a full table dropped a count of the month
 	MonthOlderNode                        // a node that does not archive was live when the month ended
-	MonthMoved                            // the month's end was moved, so earlier counts expire at another time
+	MonthMoved                            // the calendar was changed, or a clock was wrong by over a week, so counts may be in another month
+	MonthNoTotals                         // a node that keeps no totals has counted in the month
 )
 
 // archive keeps the counts of the last month.
@@ -66,11 +68,14 @@ type archive struct {
 	// The tables report these while they are being modified, so they wait for flush.
 	expired []table.Shard
 	refunds []lateRefund
+
+	totals totals
 }
 
 type archiveMonth struct {
 	Month
 	flags     MonthFlags // raised by this process
+	spread    int64      // how much wider than monthEndTolerance the expiry times of its shards are spread
 	collected [table.Slots]bool
 }
 
@@ -88,30 +93,31 @@ func (c *Core) SetMonths(now int64, months ...Month) {
 	a := c.archive
 	a.now = now
 	a.flush()
-	moved := len(a.months) > 0 && len(months) > 0 && now < a.current().End &&
-		!slices.ContainsFunc(months, func(m Month) bool { return nearMonthEnd(m.End, a.current().End) })
+	before := slices.Clone(a.months)
 	if len(a.months) != len(months) {
 		a.months, a.since = make([]archiveMonth, len(months)), now
 		a.observe(a.counts)
 		a.observe(a.strict)
 	}
 	for i, m := range months {
-		if a.months[i].Number != m.Number {
-			a.months[i] = archiveMonth{}
+		a.months[i] = archiveMonth{}
+		if k := slices.IndexFunc(before, func(b archiveMonth) bool { return b.Number == m.Number }); k >= 0 {
+			a.months[i] = before[k]
 		}
 		a.months[i].Month = m
 	}
-	if moved && c.Horizon() > now {
-		a.current().flags |= MonthMoved
+	if a.noteNodesWithoutTotals(); len(before) > 0 && len(months) > 0 && c.Horizon() > now {
+		a.noteMove(&before[len(before)-1])
 	}
 }
 
 func (a *archive) current() *archiveMonth { return &a.months[len(a.months)-1] }
 
 func (a *archive) observe(counts *count.Counts) {
-	if counts.OnDiscard, counts.OnLateRefund = nil, nil; len(a.months) == 0 {
+	if counts.OnDiscard, counts.OnLateRefund, counts.OnMonthly = nil, nil, nil; len(a.months) == 0 {
 		return
 	}
+	counts.OnMonthly = a.noteExpiry
 	counts.OnLateRefund = func(id uint64, tag uint32, units int64) { a.refunds = append(a.refunds, lateRefund{id, tag, units}) }
 	counts.OnDiscard = func(now int64, l table.Shard) {
 		if a.isDue(now, &l) {
@@ -122,18 +128,6 @@ func (a *archive) observe(counts *count.Counts) {
 	}
 }
 
-func nearMonthEnd(a, b int64) bool { return max(a-b, b-a) <= monthEndTolerance }
-
-// endingAt returns the month that ends at about the given time, or nil.
-func (a *archive) endingAt(end int64) *archiveMonth {
-	for i := range a.months {
-		if nearMonthEnd(end, a.months[i].End) {
-			return &a.months[i]
-		}
-	}
-	return nil
-}
-
 // isDue reports whether a shard has expired at the end of a month.
 func (a *archive) isDue(now int64, l *table.Shard) bool {
 	return l.End() <= now && l.Is(table.Persistent) && a.endingAt(l.End()) != nil
@@ -142,7 +136,7 @@ func (a *archive) isDue(now int64, l *table.Shard) bool {
 // noteDropped records that the table had no space for a shard with this expiry time.
 func (a *archive) noteDropped(end int64) {
 	for i := range a.months {
-		if m := &a.months[i]; nearMonthEnd(end, m.End) || nearMonthEnd(end, m.keptUntil()) {
+		if m := &a.months[i]; m.near(end, m.End) || m.near(end, m.keptUntil()) {
 			m.flags |= MonthTableFull
 		}
 	}
@@ -152,10 +146,10 @@ func (a *archive) noteDropped(end int64) {
 func (a *archive) collect(now int64, slot int) {
 	for i := range a.months {
 		m := &a.months[i]
-		if m.collected[slot] || now < m.End-monthEndTolerance {
+		if a.shareSpread(now, m, slot); m.collected[slot] || now < m.End-m.tolerance() {
 			continue
 		}
-		a.now, m.collected[slot] = now, now > m.End+monthEndTolerance
+		a.now, m.collected[slot] = now, now > m.End+m.tolerance()
 		a.noteEnd(m)
 		for _, counts := range [...]*count.Counts{a.counts, a.strict} {
 			for shards := counts.Next(slot, table.First(slot)); shards != nil; {
@@ -287,7 +281,7 @@ func (a *archive) storeFlags(m *archiveMonth) {
 
 // extend returns how long counts that expire by horizon are still needed.
 func (a *archive) extend(horizon int64) int64 {
-	if len(a.months) > 0 && horizon >= a.current().End-monthEndTolerance {
+	if len(a.months) > 0 && horizon >= a.current().End-a.current().tolerance() {
 		return max(horizon, a.current().keptUntil())
 	}
 	return horizon

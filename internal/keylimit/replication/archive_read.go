@@ -62,7 +62,7 @@ func (c *Core) appendMonth(to []MonthShard, m *archiveMonth, id, of uint64) []Mo
 	}
 	for _, counts := range [...]*count.Counts{a.counts, a.strict} {
 		for _, l := range counts.Find(id) {
-			if !nearMonthEnd(l.End(), m.End) {
+			if a.monthOf(l.End()) != m {
 				continue
 			}
 			s := MonthShard{ID: id, Of: of, Tag: l.Tag, Used: l.Used()}
@@ -86,7 +86,7 @@ func (c *Core) appendUndelivered(to []MonthShard, m *archiveMonth, ids []uint64)
 		}
 		for since, items := range p.link.Fallbacks {
 			for _, a := range adjustmentsIn(items) {
-				if a.Units < 0 && slices.Contains(ids, a.ID) && nearMonthEnd(since+int64(a.Rule.WindowLeft), m.End) {
+				if a.Units < 0 && slices.Contains(ids, a.ID) && c.archive.monthOf(since+int64(a.Rule.WindowLeft)) == m {
 					to = append(to, MonthShard{ID: a.ID, Tag: uint32(cl.Random()), Used: a.Units, Net: true})
 				}
 			}

@@ -98,5 +98,7 @@
 //   - flood.go, deferred.go: floods of new keys, and requests from peers that are not live yet
 //   - adjustments.go, strict_bill.go: keeping monthly counts exact, for invoices
 //   - archive.go, archive_read.go: keeping and reading last month's counts
+//   - archive_spread.go: finding the month of a count when clocks differ
+//   - archive_totals.go: each limit's usage by all keys in a month
 //   - saved.go: exporting and importing counts for disks and snapshots
 package replication

@@ -64,7 +64,7 @@ func (c *Core) ExportStrict(now int64, slot int, to []Saved) []Saved {
 	for shards := counts.Next(slot, table.First(slot)); shards != nil; shards = counts.After(shards[0].ID) {
 		for i := range shards {
 			if l := &shards[i]; l.End() > now {
-				to = append(to, Saved{count.CopyOf(now, l), true})
+				to = append(to, Saved{Copy: count.CopyOf(now, l), Strict: true})
 			}
 		}
 	}

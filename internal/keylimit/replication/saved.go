@@ -13,10 +13,13 @@ import (
 type Saved struct {
 	count.Copy
 	Strict bool
+	// WithoutTotals is set if the shard was saved by a release that keeps no monthly totals.
+	WithoutTotals bool
 }
 
 // Export appends the persistent counts of one slot.
 func (c *Core) Export(now int64, slot int, to []Saved) []Saved {
+	c.StoreTotals(now)
 	c.archive.collect(now, slot)
 	return appendSaved(appendSaved(to, now, slot, c.counts, false), now, slot, c.proposer.counts, true)
 }
@@ -36,7 +39,7 @@ func appendSaved(to []Saved, now int64, slot int, counts *count.Counts, strict b
 	for shards := counts.Next(slot, table.First(slot)); shards != nil; shards = counts.After(shards[0].ID) {
 		for i := range shards {
 			if l := &shards[i]; l.Is(table.Persistent) && l.End() > now {
-				to = append(to, Saved{count.CopyOf(now, l), strict})
+				to = append(to, Saved{Copy: count.CopyOf(now, l), Strict: strict})
 			}
 		}
 	}
@@ -72,7 +75,7 @@ func (c *Core) merge(now int64, s Saved) bool {
 	if s.ID == 0 {
 		return true
 	}
-	if s.TTL <= 0 {
+	if c.archive.noteSaved(now, &s); s.TTL <= 0 {
 		c.cluster.now = now
 		shard, keep := c.archive.archived(s.Copy)
 		return !keep || c.counts.Merge(now, shard, false)

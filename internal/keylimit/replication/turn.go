@@ -195,6 +195,7 @@ func (c *Core) tick(gap int64) {
 	c.commander.tick()
 	c.owner.tick()
 	c.proposer.tick()
+	c.storeTotalsIfDue()
 	for range c.cluster.sweepsDue() {
 		slot := c.cluster.swept % table.Slots
 		c.cluster.swept++

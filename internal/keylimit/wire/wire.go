@@ -284,8 +284,9 @@ const (
 	TakesCommands           // and knows the causes Held and Banned
 	ArchivesMonths          // adds no item, but announces that the node keeps the counts of last month
 	TakesAdjustments
+	KeepsTotals // adds no item, but announces that the node adds what it admits to the monthly totals
 
-	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments
+	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.

@@ -15,7 +15,7 @@ type AlarmKind string
 // The kinds of alarm.
 const (
 	AlarmDuplicateNode AlarmKind = "twin"   // another process uses this node's name
-	AlarmClock         AlarmKind = "clock"  // a peer's clock drifts by more than protocol.eps
+	AlarmClock         AlarmKind = "clock"  // a peer's clock drifts by more than protocol.eps, or is over a minute off
 	AlarmDisk          AlarmKind = "disk"   // the durable state cannot be saved
 	AlarmStaleState    AlarmKind = "memory" // the persisted state was an outdated copy
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/csv"
 	"fmt"
@@ -45,8 +46,13 @@ type KeyUsage struct {
 	// Gaps explains why usage may be missing for any key.
 	Gaps []string `json:"gaps,omitempty"`
 	// Missing lists the times whose usage may be missing, oldest first. Usage at other times is exact.
-	Missing []Interval   `json:"missing,omitempty"`
-	Keys    []KeyMonthly `json:"keys"` // in the order of the request
+	Missing []Interval `json:"missing,omitempty"`
+	// Total is the usage of all keys, listed or not. It is absent if nodes of an earlier release have
+	// counted in the month.
+	Total *int64 `json:"total,omitempty"`
+	// Unclaimed is the part of Total that none of the listed keys has. It is absent if Total is.
+	Unclaimed *int64       `json:"unclaimed,omitempty"`
+	Keys      []KeyMonthly `json:"keys"` // in the order of the request
 }
 
 // KeyMonthly is one key's usage in a month.
@@ -57,6 +63,9 @@ type KeyMonthly struct {
 	// AtLeast is the usage that was found. It is a lower bound, so it can always be invoiced.
 	AtLeast int64  `json:"at_least"`
 	Note    string `json:"note,omitempty"`
+	// Resembles is the fingerprint of a key that has usage, is not listed, and differs from this one
+	// only in case, quotation marks or invisible characters.
+	Resembles string `json:"resembles,omitempty"`
 }
 
 // Incomplete returns the number of keys whose usage may be missing.
@@ -69,6 +78,50 @@ func (u *KeyUsage) Incomplete() (n int) {
 	return n
 }
 
+// Claim compares the keys with each other and with the total. It sets Unclaimed, and withdraws the
+// suspicion of a misspelling if the similar key is listed too.
+func (u *KeyUsage) Claim() {
+	listed, claimed := make(map[string]bool, len(u.Keys)), int64(0)
+	for _, k := range u.Keys {
+		if !listed[k.Fingerprint] { // two spellings of one key have the same fingerprint
+			listed[k.Fingerprint], claimed = true, claimed+k.AtLeast
+		}
+	}
+	for i := range u.Keys {
+		if k := &u.Keys[i]; k.Resembles != "" && listed[k.Resembles] {
+			if k.Resembles, k.Note = "", ""; len(u.Gaps) == 0 {
+				k.Used = new(k.AtLeast)
+			}
+		}
+	}
+	if u.Unclaimed = nil; u.Total != nil {
+		u.Unclaimed = new(max(0, *u.Total-claimed))
+	}
+}
+
+// FormatUnclaimed returns Unclaimed as the CSV file would show it, or "unknown".
+func (u *KeyUsage) FormatUnclaimed() string {
+	if u.Unclaimed == nil {
+		return "unknown"
+	}
+	return u.format(*u.Unclaimed)
+}
+
+// DescribeUnclaimed returns a sentence on the usage of keys that are not listed, or "" if there is none.
+func (u *KeyUsage) DescribeUnclaimed() string {
+	switch {
+	case u.Total == nil || u.Unclaimed == nil:
+		return "the usage of keys that are not listed is unknown, because nodes of an earlier release have counted in this month"
+	case *u.Unclaimed == 0:
+		return ""
+	}
+	text := fmt.Sprintf("%s of the month's %s %s belong to no listed key", u.FormatUnclaimed(), u.format(*u.Total), cmp.Or(u.Unit, "requests"))
+	if len(u.Gaps) > 0 {
+		text += ", or to the missing times"
+	}
+	return text
+}
+
 // WriteCSV writes a header and one row for each key. keys are those of the request.
 func (u *KeyUsage) WriteCSV(w io.Writer, keys []string) error {
 	out, unit := csv.NewWriter(w), csvfile.Text(u.Unit)
@@ -79,8 +132,15 @@ func (u *KeyUsage) WriteCSV(w io.Writer, keys []string) error {
 	if missing != "" {
 		gaps = "at_least is a lower bound, which may lack the usage of the times in the column missing. " + gaps
 	}
+	idle := ""
+	if u.Unclaimed != nil && *u.Unclaimed > 0 {
+		idle = "no usage, while " + u.DescribeUnclaimed() + "; check this key's spelling"
+	}
 	_ = out.Write([]string{"key", "month", "used", "unit", "at_least", "fingerprint", "note", "missing"}) // out.Error returns the first error
 	for i, k := range u.Keys {
+		if k.AtLeast == 0 {
+			k.Note = cmp.Or(k.Note, idle)
+		}
 		used, notes, times := "", []string{gaps, k.Note}, missing
 		if k.Used != nil {
 			used, notes, times = u.format(*k.Used), notes[1:], ""
@@ -111,6 +171,10 @@ func (c *Client) KeyUsage(ctx context.Context, r KeyUsageRequest, progress func(
 		if len(part.Keys) != len(r.Keys) {
 			return all, &Garbled{c.address, fmt.Errorf("it has %d keys instead of %d", len(part.Keys), len(r.Keys))}
 		}
+		// The first total was read before all keys, so requests during the export cannot look unclaimed.
+		if len(all.Keys) > 0 && part.Total != nil {
+			part.Total = all.Total
+		}
 		part.Keys = append(all.Keys, part.Keys...)
 		part.Gaps = slices.Compact(slices.Sorted(slices.Values(append(all.Gaps, part.Gaps...))))
 		part.Missing = MergeIntervals(append(all.Missing, part.Missing...))
@@ -119,6 +183,7 @@ func (c *Client) KeyUsage(ctx context.Context, r KeyUsageRequest, progress func(
 			progress(len(all.Keys), len(keys))
 		}
 	}
+	all.Claim()
 	return all, nil
 }
 

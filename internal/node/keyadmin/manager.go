@@ -17,6 +17,7 @@
 //   - traffic.go, used.go, usage.go: the requests of each limit, the usage of one key, and a month's
 //     usage of many keys, which query.go fetches from other nodes
 //   - shortfall.go: the times that a month's usage may lack
+//   - unclaimed.go: the usage that the listed keys do not account for
 //
 // A plaintext key is hashed immediately. It is stored, sent or shown only if it is known not to be
 // a secret.

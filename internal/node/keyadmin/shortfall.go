@@ -21,6 +21,7 @@ const settleAfter = time.Minute
 type monthEvidence struct {
 	month  keylimit.Month
 	silent []string // the members that did not respond
+	open   bool     // the month has ended here, but by some node's clock not settleAfter ago
 	flags  replication.MonthFlags
 	gaps   []durable.Gap // of all nodes that responded
 	// unreportedSince is the time from which a node has usage that no owner has acknowledged, or zero.
@@ -47,11 +48,11 @@ func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
 	}
 	add(len(v.silent) > 0, soFar, "no answer from "+strings.Join(v.silent, ", ")+" (unreachable, starting, or of an older release)")
 	add(!v.unreportedSince.IsZero() && v.unreportedSince.Before(end), v.within(v.unreportedSince, now), "a node cannot reach the owner of a key that it has admitted")
-	add(ended >= 0 && ended < settleAfter, v.within(end.Add(-settleAfter), end), "the month ended less than a minute ago, and its counts are not final")
+	add(v.open, v.within(end.Add(-settleAfter), end), "by some node's clock the month ended less than a minute ago, and its counts are not final")
 	add(ended >= settleAfter && v.flags&replication.MonthArchived == 0, soFar, "the cluster has kept no counts of that month")
 	add(v.flags&replication.MonthOlderNode != 0, soFar, "a node of an older release discarded its counts when the month ended")
 	add(v.flags&replication.MonthTableFull != 0, soFar, "counts were dropped because node.key_table was full")
-	add(v.flags&replication.MonthMoved != 0, soFar, "the calendar or a node's clock was changed during the month")
+	add(v.flags&replication.MonthMoved != 0, soFar, "the calendar was changed during the month, or a node's clock was wrong by over a week")
 	for i := range v.gaps {
 		g := &v.gaps[i]
 		reason := "counts may have been lost (" + g.ID + " in subak loss list)"

@@ -44,6 +44,8 @@ type monthResponse struct {
 	Gaps []durable.Gap `json:"gaps,omitempty"`
 	// Unreported is the age of the oldest usage that the keys' owners have not acknowledged, or 0.
 	Unreported time.Duration `json:"unreported,omitempty"`
+	// Open is set unless the month ended at least settleAfter ago by the node's clock.
+	Open bool `json:"open,omitempty"`
 }
 
 func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
@@ -61,7 +63,8 @@ func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
 	if !ok {
 		return monthResponse{}, errors.New("this node does not keep that month")
 	}
-	return monthResponse{Shards: shards, Flags: flags, Gaps: mgr.deps.Gaps.Missing(context.Background()), Unreported: unreported}, nil
+	open := limits.MonthAt(limits.Wall().Add(-settleAfter)).Number() <= r.Month
+	return monthResponse{Shards: shards, Flags: flags, Gaps: mgr.deps.Gaps.Missing(context.Background()), Unreported: unreported, Open: open}, nil
 }
 
 // monthReader reads the counts of one month from all nodes.
@@ -71,6 +74,7 @@ type monthReader struct {
 	nodes []string // those that have responded to every call
 	flags replication.MonthFlags
 	gaps  []durable.Gap
+	open  bool
 	// unreportedSince is the time from which a node has usage that no owner has acknowledged, or zero.
 	unreportedSince time.Time
 }
@@ -99,6 +103,7 @@ func (r *monthReader) read(ctx context.Context, ids []uint64) (shards []replicat
 		r.nodes, responses = r.mgr.monthQuery.askAll(ctx, r.nodes, monthRequest{Month: r.month.Number(), IDs: some})
 		for _, response := range responses {
 			shards, r.flags = append(shards, response.Shards...), r.flags|response.Flags
+			r.open = r.open || response.Open
 			for _, g := range response.Gaps {
 				if !slices.ContainsFunc(r.gaps, func(k durable.Gap) bool { return k.ID == g.ID && k.From.Equal(g.From) && k.To.Equal(g.To) }) {
 					r.gaps = append(r.gaps, g)
@@ -171,9 +176,10 @@ func logReset(limits *keylimit.Limits, e *keylimit.Entry, reset *overrides.Recor
 }
 
 // evidence returns what is known about the completeness of the counts that were read.
-func (r *monthReader) evidence() *monthEvidence {
+func (r *monthReader) evidence(e *keylimit.Entry) *monthEvidence {
 	silent := slices.DeleteFunc(slices.Clone(r.mgr.deps.Members()), func(name string) bool { return slices.Contains(r.nodes, name) })
-	return &monthEvidence{month: r.month, unreportedSince: r.unreportedSince, silent: silent, flags: r.flags, gaps: r.gaps}
+	open := r.open && !e.Wall().Before(r.month.End)
+	return &monthEvidence{month: r.month, unreportedSince: r.unreportedSince, silent: silent, flags: r.flags, gaps: r.gaps, open: open}
 }
 
 // Usage implements web.KeyAdmin.
@@ -193,9 +199,14 @@ func (mgr *Manager) Usage(ctx context.Context, r api.KeyUsageRequest) (api.KeyUs
 		}
 	}
 	reader := monthReader{mgr: mgr, month: month, nodes: mgr.liveNodes()}
+	total := reader.total(ctx, e) // before the keys, so that requests during the export cannot look unclaimed
 	reader.collect(ctx)
 	used := reader.used(ctx, e, keys)
-	lacks := shortfallOf(reader.evidence(), time.Now())
+	similar := reader.similarKeys(ctx, e, r.Keys, used)
+	if reader.flags&replication.MonthNoTotals == 0 {
+		out.Total = &total
+	}
+	lacks := shortfallOf(reader.evidence(e), time.Now())
 	out.Gaps, out.Missing = lacks.reasons, api.MergeIntervals(lacks.times)
 	tenants, uncountedPlans := mgr.deps.Tenants(), hasUncountedPlans(e)
 	for i, text := range r.Keys {
@@ -203,10 +214,14 @@ func (mgr *Manager) Usage(ctx context.Context, r api.KeyUsageRequest) (api.KeyUs
 		if row.AtLeast = used[i]; row.Note == "" && used[i] == 0 {
 			row.Note = cmp.Or(tenants.TeamKey(text), e.LikelyMistake(text))
 		}
+		if row.Note == "" && similar[i] != "" {
+			row.Resembles, row.Note = similar[i], misspelledNote
+		}
 		if row.Note == "" && len(out.Gaps) == 0 {
 			row.Used, row.Note = &used[i], usageNote(e, keys[i], uncountedPlans && used[i] == 0)
 		}
 	}
+	out.Claim()
 	return out, ctx.Err()
 }
 

@@ -120,7 +120,7 @@ func (c countsKind) Export(ctx context.Context, scope durable.Scope) iter.Seq2[[
 				chunk = appendBlock(chunk, time.Now(), saved)
 			}
 			if len(chunk) >= durable.ChunkSize || slot == table.Slots-1 && len(chunk) > len(firstLine) {
-				if !yield(appendBlock(chunk, time.Now(), nil), nil) {
+				if !yield(appendEnd(chunk), nil) {
 					return
 				}
 				chunk = []byte(firstLine)
@@ -137,11 +137,12 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 	if r == nil {
 		return errNoCounter
 	}
+	withoutTotals := !hasTotals(bytes.NewReader(chunk), int64(len(chunk)))
 	_ = readAllCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // the chunk was validated above
 		r.counter.With(func(core *replication.Core, now int64) {
 			evicted := core.Stats().Evicted
 			for _, s := range saved {
-				if !core.Restore(now, s) {
+				if s.WithoutTotals = withoutTotals; !core.Restore(now, s) {
 					dropped++
 				}
 			}
@@ -202,7 +203,7 @@ func (countsKind) Prune(old, newer [][]byte) [][]byte {
 		if shards, err := decode(chunk); err != nil {
 			pruned[i] = chunk
 		} else if shards = slices.DeleteFunc(shards, covered); len(shards) > 0 {
-			pruned[i] = appendBlock(appendBlock([]byte(firstLine), now, shards), now, nil)
+			pruned[i] = append(appendBlock([]byte(firstLine), now, shards), chunk[len(chunk)-blockHead-clockBytes:]...)
 		}
 	}
 	return pruned

@@ -77,9 +77,12 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 		return
 	}
 	defer file.Close()
+	info, err := file.Stat()
+	withoutTotals := err != nil || !hasTotals(file, info.Size())
 	_ = readAllCounts(file, time.Now, func(saved []replication.Saved) { // checkCounts has reported any damage
 		counter.With(func(core *replication.Core, now int64) {
 			for _, s := range saved {
+				s.WithoutTotals = withoutTotals
 				core.Import(now, s)
 			}
 		})
@@ -114,7 +117,7 @@ func (d *disk) saveCounts(counter *keylimit.Counter) {
 			for more := some; more && err == nil; more = next() {
 				_, err = out.Write(appendBlock(out.AvailableBuffer(), time.Now(), saved))
 			}
-			_, _ = out.Write(appendBlock(nil, time.Now(), nil)) // Flush returns the first error
+			_, _ = out.Write(appendEnd(nil)) // Flush returns the first error
 			return out.Flush()
 		})
 	}

@@ -20,7 +20,8 @@ import (
 //	block: length(4) CRC-32(4) of the rest; wall clock in ms(8); counts
 //	count: ID(8) tag(4) used(8) ms left(8) level(1) strict(1)
 //
-// Corruption within a block's counts loses only that block.
+// Corruption within a block's counts loses only that block. The clock of the final block is 1 if the
+// writer keeps monthly totals. Releases that do not, write the time there, and ignore it when reading.
 const (
 	firstLine  = "subak key counts 1\n"
 	blockHead  = 4 + 4
@@ -48,6 +49,17 @@ func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 	le.PutUint32(b[start:], uint32(len(body)))
 	le.PutUint32(b[start+4:], crc32.ChecksumIEEE(body))
 	return b
+}
+
+// appendEnd appends the final block.
+func appendEnd(b []byte) []byte { return appendBlock(b, time.UnixMilli(1), nil) }
+
+// hasTotals reports whether a file of the given size was written by a release that keeps monthly totals.
+func hasTotals(file io.ReaderAt, size int64) bool {
+	want := appendEnd(nil)
+	got := make([]byte, len(want))
+	n, _ := file.ReadAt(got, max(0, size-int64(len(got))))
+	return slices.Equal(got[:n], want)
 }
 
 // readCounts calls take with the counts of each intact block. It reduces their remaining lifetimes

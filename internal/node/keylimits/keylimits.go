@@ -43,7 +43,10 @@ type Deps struct {
 	Gaps          durable.Gaps
 	Recovery      Recovery
 
-	Awake func() // see node.Host; may be nil
+	// These may be nil.
+	Wall        func() time.Time     // the clock of calendar days and months
+	ClockSpread func() time.Duration // the largest offset of a peer's wall clock
+	Awake       func()               // see node.Host
 }
 
 // Setting is the node's current configuration and membership, as far as key limits depend on them.
@@ -135,6 +138,9 @@ type Keys struct {
 
 // New returns a Keys that is inactive until Apply is called.
 func New(deps Deps) *Keys {
+	if deps.Wall == nil {
+		deps.Wall = time.Now
+	}
 	k := &Keys{InForce: NewInForce(deps), deps: deps, disk: disk{deps: deps}, secretFile: secretFile{deps: deps}}
 	deps.Mux.Handle(peer.Counts, k.receiveCounts)
 	deps.Mux.Handle(peer.Secrets, k.receiveSecrets)
@@ -256,7 +262,7 @@ func (k *Keys) publishLocked() {
 // environmentLocked returns the environment of the limits, without a counter.
 func (k *Keys) environmentLocked(former *keylimit.Former) keylimit.Environment {
 	days, _ := k.setting.Calendar.Load() // the epoch was validated
-	env := keylimit.Environment{Secret: k.secrets.current().Value, Former: former, Calendar: days, Wall: time.Now, Registry: &k.registry}
+	env := keylimit.Environment{Secret: k.secrets.current().Value, Former: former, Calendar: days, Wall: k.deps.Wall, Registry: &k.registry}
 	if k.admin != nil {
 		env.Overrides, env.Refusals = k.admin, k.admin
 	}

@@ -125,7 +125,11 @@ func (k *Keys) archiveMonthsLocked(counter *keylimit.Counter) {
 	if k.days.Spec() != k.setting.Calendar {
 		k.days, _ = k.setting.Calendar.Load() // the epoch was validated
 	}
-	counter.ArchiveMonths(slices.Concat(k.setting.Limits, k.setting.Outgoing), k.days, time.Now())
+	counter.ArchiveMonths(slices.Concat(k.setting.Limits, k.setting.Outgoing), k.days, k.deps.Wall())
+	if k.deps.ClockSpread != nil {
+		spread := k.deps.ClockSpread()
+		counter.With(func(core *replication.Core, _ int64) { core.NoteClockSpread(spread) })
+	}
 }
 
 func (k *Keys) save(r *run) {
