@@ -47,7 +47,7 @@ func (s *keysSource) limits(inForce *keylimits.InForce) keylimits.Setting {
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
 	deps := keylimits.Deps{Cluster: n.cfg.Cluster.Name, Name: n.cfg.Node.Name, DataDir: n.keysDir(), Log: n.log, Now: n.clock.Relaxed, Mux: &n.mux, Gaps: n.durable}
-	deps.Wall, deps.ClockSpread, deps.Awake = n.opts.Host.Wall, n.clocks.Spread, n.opts.Host.Awake
+	deps.Wall, deps.ClockSpread, deps.Awake = n.opts.Host.wall, n.clocks.Spread, n.opts.Host.Awake
 	if m := n.cfg.Membership; m.WithoutMajority.Recovers() {
 		deps.Recovery = keylimits.Recovery{Mode: string(m.WithoutMajority), After: m.RemoveAfter, Partitions: m.WithoutMajority == config.Regroup}
 	}

@@ -27,7 +27,7 @@ listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
 		fmt.Fprintln(&many, i)
 	}
 	for _, c := range []struct{ args, keys, want string }{
-		{"plans -", "ACME\n" + many.String() + "acme\n=1+1", `^exit 0\nkey,month,used.*\n5999,[\d-]+,0,[^\n]*\n'=1\+1,[\d-]+,2,requests,2,fp:\w+,,\n$`},
+		{"plans -", "ACME\n" + many.String() + "acme\n=1+1", `^exit 0\nkey,month,used.*\n5999,[\d-]+,0,[^\n]*\nacme,[^\n]*\n'=1\+1,[\d-]+,2,requests,2,fp:\w+,,\n$`},
 		{"plans -", "=1+1\n" + many.String(), `^exit 0.*\n5999,[^\n]*check this key's spelling.*\n1 of the month's 3 requests belong to no listed key\n$`},
 		{"plans -", "ACME", `^exit 1.*\nACME,[\d-]+,,requests,0,[^\n]*differs only in case.*3 of the month's 3 requests`},
 		{"plans -", "staff", `^exit 0.*no monthly amount`},

@@ -64,14 +64,19 @@ func TestUsageAtANodeWithAWrongClockIsBilledAfterTheClockIsSet(t *testing.T) {
 
 func TestAMonthIsFinalWhenItHasEndedByTheSlowestClock(t *testing.T) {
 	inWorld(t, func(w *world) {
-		sleepUntil(time.February, -time.Minute)
+		sleepUntil(time.February, -20*time.Second)
 		var wrong atomic.Int64
 		wrong.Store(int64(-11 * time.Minute))
 		nodes := w.withWrongClock(&wrong, false)
 		sendAtEveryNode(nodes)
-		sleepUntil(time.February, 2*time.Minute)
+		sleepUntil(time.February, 61*time.Second)
 		nodes[0].expectUsage("last", "9", "27?", "not final")
-		sleepUntil(time.February, 13*time.Minute)
+		closeAll(nodes)
+		sleepUntil(time.February, 11*time.Minute-10*time.Second)
+		for i, n := range nodes {
+			nodes[i] = w.startFull(Deps{Name: n.deps.Name, DataDir: n.deps.DataDir})
+		}
+		time.Sleep(75 * time.Second) // the slow node's counts expire, and every slot is swept
 		nodes[0].expectUsage("last", customers, tripled)
 	})
 }
@@ -83,6 +88,6 @@ func TestAClockThatIsWrongByWeeksMakesTheExportALowerBound(t *testing.T) {
 		wrong.Store(int64(14 * 24 * time.Hour))
 		nodes := w.withWrongClock(&wrong, false)
 		sendAtEveryNode(nodes)
-		nodes[0].expectUsage("this", customers, strings.ReplaceAll(tripled+" ", " ", "? ")[:len(tripled)+10], "wrong by over a week")
+		nodes[0].expectUsage("this", customers, strings.ReplaceAll(tripled, " ", "? ")+"?", "wrong by over a week")
 	})
 }
