@@ -57,3 +57,27 @@ func TestALongPauseCountsNoRequestTwice(t *testing.T) {
 		}
 	}
 }
+
+// A node whose view is outdated forwards a request to an owner that it then declares dead. The
+// requester still hears from that node, so it has no reason to retry.
+func TestARequestThatIsForwardedToAFailedOwnerIsAnsweredSoon(t *testing.T) {
+	t.Parallel()
+	w := running(3)
+	owner := w.Nodes[0]
+	keys := make([]*client, 8)
+	for i := range keys {
+		keys[i] = w.clientOf(owner, perHour(20))
+	}
+	w.cut(func(a, b int) bool { return a+b == 2 && a != b })
+	w.Run(2 * second) // the third node declares the owner dead, and sends its requests to the second
+	w.isolate(0)
+	for _, c := range keys {
+		c.call(w.Nodes[2])
+	}
+	w.Run(4 * second)
+	for _, c := range keys {
+		if c.want(t, 1, 0); c.slowest > second/2 {
+			t.Errorf("a request waited for %v", c.slowest)
+		}
+	}
+}

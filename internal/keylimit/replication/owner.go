@@ -26,10 +26,7 @@ type owner struct {
 	recalling  []*lease
 	resumed    []pendingRequest // commands whose recall has completed
 
-	// The requests that this node forwarded, by the number that it gave them; two generations,
-	// newer first.
-	relays   [2]map[uint64]relayed
-	relaysAt int64
+	relays map[uint64]relayed // the requests that this node forwarded, by the number that it gave them
 }
 
 // pendingRequest is a token request or a command that has not been responded to yet.
@@ -41,13 +38,8 @@ type pendingRequest struct {
 	command *wire.Command // if set, the token request only names the count whose tokens are being recalled
 }
 
-type relayed struct {
-	from            *peer
-	session, number uint64
-}
-
 func newOwner(c *cluster, replicator *replicator, r *proposer, rq *requester) *owner {
-	return &owner{cluster: c, counts: replicator.counts, replicator: replicator, proposer: r, requester: rq, leases: map[uint64]*lease{}}
+	return &owner{cluster: c, counts: replicator.counts, replicator: replicator, proposer: r, requester: rq, leases: map[uint64]*lease{}, relays: map[uint64]relayed{}}
 }
 
 func (o *owner) open(k *count.Key, id uint64, r *count.Rule) {
@@ -206,36 +198,6 @@ func (o *owner) handleReturn(from *peer, b *wire.TokenReturn) {
 	}
 }
 
-// forward passes a token request on to the owner, for a requester that has an outdated view or
-// cannot reach the owner.
-func (o *owner) forward(from, to *peer, a *wire.TokenRequest) {
-	if o.relays[0] == nil {
-		o.relays[0] = map[uint64]relayed{}
-	}
-	number := o.number()
-	o.relays[0][number] = relayed{from, from.session, a.Number}
-	a.Number, a.Forwarded, a.Spare = number, true, 0 // no lease, since a recall would not reach the original requester
-	a.Code(o.begin(wire.KindTokenRequest))
-	o.enqueue(to)
-}
-
-// relay passes the response to a forwarded request back to the requester. It reports false if the
-// request was this node's own.
-func (o *owner) relay(a *wire.TokenResponse) bool {
-	for _, relays := range o.relays {
-		if r, ok := relays[a.Number]; ok {
-			delete(relays, a.Number)
-			o.respond(&pendingRequest{from: r.from, session: r.session, TokenRequest: wire.TokenRequest{Number: r.number, ID: a.ID}}, a)
-			return true
-		}
-	}
-	return false
-}
-
-// relaying reports whether a forwarded request still awaits its response. If this node stopped now,
-// the requester would retry, and the key would be charged twice.
-func (o *owner) relaying() bool { return len(o.relays[0])+len(o.relays[1]) > 0 }
-
 func (o *owner) tick() {
 	o.checkLeases()
 	// After a partition has healed and both sides have exchanged their counts, delete the markers
@@ -245,7 +207,5 @@ func (o *owner) tick() {
 	if !o.minority() && !o.viewChangedRecently() && o.replicator.done() {
 		o.counts.DeleteMarkers(markerSlots)
 	}
-	if o.now-o.relaysAt > requestTimeout {
-		o.relays, o.relaysAt = [2]map[uint64]relayed{nil, o.relays[0]}, o.now
-	}
+	o.watchRelays()
 }

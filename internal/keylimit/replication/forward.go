@@ -1,0 +1,70 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// relayed is a token request that this node has forwarded, and that has no response yet.
+type relayed struct {
+	pendingRequest
+	to        *peer
+	toSession uint64
+	repeated  bool // the request has been handled again, so a response to it must be refunded
+}
+
+// forward passes a token request on to the owner, for a requester that has an outdated view or
+// cannot reach the owner.
+func (o *owner) forward(from, to *peer, a *wire.TokenRequest) {
+	number := o.number()
+	o.relays[number] = relayed{pendingRequest{from, from.session, o.now, *a, nil}, to, to.session, false}
+	a.Number, a.Forwarded, a.Spare = number, true, 0 // no lease, since a recall would not reach the original requester
+	a.Code(o.begin(wire.KindTokenRequest))
+	o.enqueue(to)
+}
+
+// relay passes the response to a forwarded request back to the requester. It reports false if the
+// request was this node's own.
+func (o *owner) relay(a *wire.TokenResponse) bool {
+	r, ok := o.relays[a.Number]
+	if !ok {
+		return false
+	}
+	switch delete(o.relays, a.Number); {
+	case !r.repeated:
+		o.respond(&r.pendingRequest, a)
+	case a.Monthly:
+		o.undoGrant(a)
+	case a.Tokens > 0:
+		o.requester.sendReturnOnce(r.to, &wire.TokenReturn{ID: r.ID, Tokens: a.Tokens, Rule: r.Rule, Tag: a.Tag, Forwarded: true})
+	}
+	return true
+}
+
+// relaying reports whether a forwarded request still awaits its response. If this node stopped now,
+// the requester would retry, and the key would be charged twice.
+func (o *owner) relaying() bool { return len(o.relays) > 0 }
+
+// watchRelays handles a forwarded request again if its receiver has failed. The requester cannot see
+// that failure, and would wait until its client times out.
+func (o *owner) watchRelays() {
+	var failed []uint64
+	for number, r := range o.relays {
+		switch to, _ := o.route(r.ID); {
+		case o.now-r.arrived > 2*requestTimeout:
+			delete(o.relays, number)
+		case r.repeated || r.Debt > 0: // a repeated debt could not be refunded
+		case o.now-r.arrived < maxWait && r.from.session == r.session && (r.to.session != r.toSession || r.to.silent && to != r.to):
+			failed = append(failed, number)
+		}
+	}
+	slices.Sort(failed) // keeps simulations deterministic
+	for _, number := range failed {
+		r := o.relays[number]
+		r.repeated = true
+		o.relays[number] = r
+		o.noteStrictDoubt(r.ID, &r.Rule, r.Need)
+		o.handleRequest(r.from, &r.TokenRequest)
+	}
+}
