@@ -103,6 +103,11 @@ func TestScalingLeavesNoGap(t *testing.T) {
 			time.Sleep(time.Second)
 			c.partition("")
 		},
+		"one manifest is damaged": func(c *cluster) {
+			c.stop("a")
+			c.check(os.Truncate(filepath.Join(c.dir("a"), manifestFile), 9))
+			c.start("a")
+		},
 		"a partition ends": func(c *cluster) {
 			c.partition("abc")
 			time.Sleep(time.Minute)

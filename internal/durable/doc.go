@@ -20,7 +20,8 @@
 //
 // A stage that times out produces a [Gap]: a record that some facts may be missing. Gaps are saved
 // and replicated. They raise the alarm "loss" and mark a bill as incomplete, until the facts
-// expire, the missing copy returns, or an operator accepts the loss.
+// expire, the missing copy returns, or an operator accepts the loss. A process that ends without
+// the last two stages leaves a gap too, which raises the alarm only if all copies ended that way.
 //
 // # Adding a new kind of stored state
 //

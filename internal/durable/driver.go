@@ -37,8 +37,6 @@ const (
 	// quickStep replaces stepEvery for discoveryTime after the start and after each stage of the
 	// shutdown, when the peers need to know of changes at once.
 	quickStep = 100 * time.Millisecond
-	// doubtMax is how long [Driver.Missing] waits for overdue reports.
-	doubtMax = 4 * time.Second
 )
 
 // ErrNobodyStays is the result of a handover when all other nodes are down, or are leaving too.

@@ -55,7 +55,7 @@ type Gaps interface {
 	// List returns the gaps of a kind, or of all kinds for "", oldest first. It leaves out the recovered ones.
 	List(kind string) []Gap
 	// Missing returns the gaps of all kinds, and adds provisional ones for the nodes whose fate is
-	// undecided. Use it to find out whether data is exact. While there are such nodes, it first waits
-	// a few seconds for their reports.
+	// undecided. Use it to find out whether data is exact. In the first seconds after a start
+	// or a pause, it may wait for the peers' reports.
 	Missing(ctx context.Context) []Gap
 }

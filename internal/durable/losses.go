@@ -52,22 +52,14 @@ func (d *Driver) List(kind string) []Gap {
 
 // Missing implements [Gaps].
 func (d *Driver) Missing(ctx context.Context) []Gap {
-	ctx, cancel := context.WithTimeout(ctx, doubtMax)
-	defer cancel()
 	for {
 		live := d.cfg.View().Live
 		d.mu.Lock()
-		t, now := d.tracker, time.Now()
-		doubts := t.doubts(now)
-		// A node that has just started may not have received the peers' gaps yet.
-		starting := now.Sub(t.began) < discoveryTime && t.active(now) && slices.ContainsFunc(live, func(name string) bool {
-			p, seen := t.peers[name]
-			return !seen || p.Gaps != t.gaps.digest()
-		})
-		lasting := slices.ContainsFunc(t.kinds, func(k *trackedKind) bool { return len(k.reported) > 0 && now.Sub(k.reportedAt) > t.silence })
+		doubts, wait := d.tracker.missing(time.Now(), live)
+		gaps := slices.DeleteFunc(slices.Clone(d.tracker.gaps), func(g Gap) bool { return g.Closed() })
 		d.mu.Unlock()
-		if len(doubts) == 0 && !starting || lasting || ctx.Err() != nil {
-			return append(d.List(""), doubts...)
+		if !wait || ctx.Err() != nil {
+			return append(gaps, doubts...)
 		}
 		select {
 		case <-ctx.Done():

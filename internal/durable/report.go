@@ -68,7 +68,7 @@ type observation struct {
 	// restarted from an old disk.
 	loaded, started int64
 	began           time.Time // zero for an older release
-	holds           bool      // the node has facts of the kind, and has caught up
+	holds           bool      // the node has or expects facts of the kind, and has caught up
 	handedOver      bool
 	// writes is true if the process may record facts that have no copy yet. Those that it recorded
 	// before copied are at another node too.
@@ -89,7 +89,7 @@ func (r receivedReport) observation(node, kind string) *observation {
 	}
 	return &observation{
 		node: node, Copy: Copy{k.Generation, r.Version}, loaded: r.Loaded, started: r.Started, began: r.Began.before(r.at),
-		holds: k.CaughtUp && k.Until != 0, handedOver: k.HandedOver,
+		holds: k.CaughtUp && (k.Until != 0 || k.Writes), handedOver: k.HandedOver,
 		writes: k.Writes, copied: k.Copied.before(r.at), unsaved: k.Unsaved.before(r.at),
 		origin: k.Origin, complete: k.Complete.before(r.at), vouches: k.Vouches,
 	}

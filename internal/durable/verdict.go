@@ -78,6 +78,9 @@ func (t *tracker) gapOf(k *trackedKind, lost []holder, fatal int) Gap {
 // If those files lack the last facts, a narrower gap replaces it.
 func (t *tracker) recoverGaps(now time.Time) {
 	for _, g := range slices.Clone(t.gaps) {
+		if g.Kind == GapLog && t.knowsHistoryBefore(g.To) {
+			t.gaps.recover(now, g.ID) // one node's manifest was damaged, but this node's lists replace it
+		}
 		if g.Fatal == 0 || g.Closed() {
 			continue
 		}
@@ -116,6 +119,18 @@ func (t *tracker) stillLost(g Gap) (lost []holder, gone int) {
 		}
 	}
 	return lost, gone
+}
+
+// missing returns the provisional gaps. It also reports whether the caller should wait, because this
+// process has just started or resumed, and its peers' reports are about to settle the matter.
+func (t *tracker) missing(now time.Time, live []string) (doubts []Gap, wait bool) {
+	doubts = t.doubts(now)
+	lacksGaps := t.active(now) && slices.ContainsFunc(live, func(name string) bool {
+		p, seen := t.peers[name]
+		return !seen || p.Gaps != t.gaps.digest()
+	})
+	starting := now.Sub(t.began) < discoveryTime
+	return doubts, starting && lacksGaps || len(doubts) > 0 && (starting || now.Before(t.stalledUntil))
 }
 
 // doubts returns the gaps that would result if the nodes whose reports are overdue never returned.

@@ -61,6 +61,17 @@ func (t *tracker) completeAt(k *trackedKind) (oldest time.Time) {
 	return oldest
 }
 
+// knowsHistoryBefore reports whether this node's lists are complete, and go back to before a time.
+func (t *tracker) knowsHistoryBefore(at time.Time) (knows bool) {
+	for _, k := range t.kinds {
+		if !t.accounted(k) {
+			return false
+		}
+		knows = knows || k.origin != 0 && k.origin < at.Add(-time.Second).UnixMilli()
+	}
+	return knows
+}
+
 // observeHistory applies what a peer's report says about the peer's own lists.
 func (t *tracker) observeHistory(now time.Time, k *trackedKind, s *observation) {
 	if since, ok := k.awaited[s.node]; ok && (s.complete.After(since) || s.began.IsZero()) {
