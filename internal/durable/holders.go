@@ -55,6 +55,7 @@ type holder struct {
 	// Unsaved is set if the node has restarted with files that lack this copy's facts since then.
 	Unsaved     time.Time `json:"unsaved,omitzero"`
 	restartedAs int64     // the first manifest version of the process that reported Unsaved
+	caughtUp    time.Time // when the node became a candidate
 	lastSeen    time.Time
 	saved       bool // the entry comes from the manifest
 	replaced    bool // the node is running, but has lost this copy
@@ -103,7 +104,9 @@ func (h *holders) observe(now time.Time, s *observation) {
 		h.candidates, i = slices.Delete(h.candidates, i, i+1), -1
 	}
 	if wanted && i < 0 {
-		h.candidates = append(h.candidates, holder{Node: s.node, Copy: s.Copy, lastSeen: now})
+		h.candidates = append(h.candidates, holder{Node: s.node, Copy: s.Copy, lastSeen: now, caughtUp: now})
+	} else if wanted {
+		h.candidates[i].Copy, h.candidates[i].lastSeen = s.Copy, now
 	}
 }
 
@@ -160,8 +163,8 @@ func (h *holders) step(now time.Time, silence time.Duration, wait bool) (lost []
 		h.list = slices.DeleteFunc(h.list, absent)
 	}
 	h.candidates = slices.DeleteFunc(h.candidates, func(c holder) bool {
-		if len(lost) == 0 && !h.safeAt(c.lastSeen) { // after a loss, the candidates have all that is left
-			return c.lastSeen.Before(silentBefore) // its next report makes it a candidate again
+		if len(lost) == 0 && !h.safeAt(c.caughtUp) { // after a loss, the candidates have all that is left
+			return c.caughtUp.Before(silentBefore) // its next report makes it a candidate again
 		}
 		h.list = append(slices.DeleteFunc(h.list, func(x holder) bool { return x.Node == c.Node }), c)
 		return true
