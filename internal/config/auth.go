@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/credential"
 	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 	"github.com/subak-io/subak/internal/gateway/teams"
@@ -101,7 +102,7 @@ func (c *Config) TagsObjects() bool {
 // accepted any header, so a name that merely contains "key" is still allowed.
 func isSecret(name, value string) bool {
 	name = http.CanonicalHeaderKey(name)
-	return teams.IsKeyHeader(name) || name == "Proxy-Authorization" || strings.HasSuffix(name, "-Api-Key") || strings.HasSuffix(name, "-Subscription-Key") ||
+	return credential.IsKeyHeader(name) || name == "Proxy-Authorization" || strings.HasSuffix(name, "-Api-Key") || strings.HasSuffix(name, "-Subscription-Key") ||
 		strings.HasSuffix(name, "-Authorization") || strings.HasPrefix(value, "sk-") || strings.HasPrefix(value, "Bearer ") && !strings.HasSuffix(name, "-Authenticate")
 }
 
@@ -119,20 +120,20 @@ func (k frontendChecker) auth(path string, l *Listener) {
 	for i, r := range l.Rules {
 		at := fmt.Sprintf("%s.rules[%d]", path, i)
 		k.tenantOfTeam(at+".tenant", r.Tenant)
-		if slices.ContainsFunc(slices.Collect(maps.Keys(r.Match.Header)), teams.IsKeyHeader) {
+		if slices.ContainsFunc(slices.Collect(maps.Keys(r.Match.Header)), credential.IsKeyHeader) {
 			k.Fault(at+".match.header", gone, "give the team its own limit: in tenants.named, or in the keys of a key limit")
 		}
 	}
 	k.tenantOfTeam(path+".tenant", l.Tenant)
-	if l.Sticky != nil && teams.IsKeyHeader(l.Sticky.Header) {
+	if l.Sticky != nil && credential.IsKeyHeader(l.Sticky.Header) {
 		k.Fault(path+".sticky.header", gone, "name another header")
 	}
 	onlyFrontend := len(k.c.Listeners)+len(k.c.Envoy) == 1
 	for i, limit := range k.c.KeyLimits {
-		if slices.ContainsFunc(limit.Match, func(m KeyMatch) bool { return slices.ContainsFunc(m.WithoutHeader, teams.IsKeyHeader) }) {
+		if slices.ContainsFunc(limit.Match, func(m KeyMatch) bool { return slices.ContainsFunc(m.WithoutHeader, credential.IsKeyHeader) }) {
 			k.Warn(fmt.Sprintf("key_limits[%d].match", i), fmt.Sprintf("%s; so without_header matches every request at listener %s", gone, l.Name))
 		}
-		if !slices.ContainsFunc(limit.Per.parts(), func(s policy.Source) bool { return s.From == policy.Header && teams.IsKeyHeader(s.Name) }) {
+		if !slices.ContainsFunc(limit.Per.parts(), func(s policy.Source) bool { return s.From == policy.Header && credential.IsKeyHeader(s.Name) }) {
 			continue
 		}
 		if at := fmt.Sprintf("key_limits[%d].per", i); onlyFrontend {
@@ -150,7 +151,7 @@ func (k frontendChecker) tenantOfTeam(path string, t *TenantSource) {
 	case t == nil:
 	case t.Header != "" || t.Client:
 		k.Fault(path, "names a tenant, but with auth the tenant is the team whose key a request shows", "remove it, or keep only key and priority")
-	case teams.IsKeyHeader(t.Key):
+	case credential.IsKeyHeader(t.Key):
 		k.Fault(path+".key", "reads a header that auth removes", "remove it: the keys of a team share its part equally anyway")
 	}
 }
@@ -165,7 +166,7 @@ func (k frontendChecker) setHeaders(path string, b *Backend) (hasKey bool) {
 	k.headers(path+".set_headers", b.SetHeaders)
 	for name, value := range b.SetHeaders {
 		at := yamlfile.Join(path+".set_headers", name)
-		switch hasKey = hasKey || teams.IsKeyHeader(name) && value != ""; http.CanonicalHeaderKey(name) {
+		switch hasKey = hasKey || credential.IsKeyHeader(name) && value != ""; http.CanonicalHeaderKey(name) {
 		case "Host":
 			k.Fault(at, "cannot be set here", "remove it; rewrite_host: true on the listener sends the backend's own name")
 		case "Connection", "Content-Length", "Content-Encoding", "Accept-Encoding", "Expect", "Keep-Alive", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Via":
@@ -202,7 +203,7 @@ func (c *Config) warnGateway(l *Listener, warnf func(string, ...any)) {
 	}
 	if l.Auth == nil {
 		for _, b := range l.eachBackend("") {
-			if open && l.TLS.ClientCAFile == "" && slices.ContainsFunc(slices.Collect(maps.Keys(b.SetHeaders)), teams.IsKeyHeader) {
+			if open && l.TLS.ClientCAFile == "" && slices.ContainsFunc(slices.Collect(maps.Keys(b.SetHeaders)), credential.IsKeyHeader) {
 				warnf("listener %s: anyone who reaches %v can use the key in set_headers: add auth: {key_file: teams.txt}", l.Name, l.Listen)
 				break
 			}

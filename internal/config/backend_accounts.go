@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/credential"
 	"github.com/subak-io/subak/internal/base/yamlfile"
-	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // valueSource matches the start of a reference, without its default, which may be a secret.
@@ -21,7 +21,7 @@ func (k frontendChecker) keySource(path string, b *Backend) string {
 	var sources []string
 	for _, name := range slices.Sorted(maps.Keys(b.SetHeaders)) {
 		written, _ := k.References().Written(yamlfile.Join(path+".set_headers", name))
-		if found := valueSource.FindStringSubmatch(written); found != nil && teams.IsKeyHeader(name) {
+		if found := valueSource.FindStringSubmatch(written); found != nil && credential.IsKeyHeader(name) {
 			sources = append(sources, found[1])
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/credential"
 	"github.com/subak-io/subak/internal/base/yamlfile"
-	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // GuardedFile is a file that controls access, such as a key or token file.
@@ -60,7 +60,7 @@ func (k *checker) noteSecret(path, holds string) {
 // noteCredentials calls noteSecret for each credential among a backend's headers.
 func (k *checker) noteCredentials(path string, headers map[string]string) {
 	for name, value := range headers {
-		if value != "" && teams.IsCredential(name) {
+		if value != "" && credential.IsSecretHeader(name) {
 			k.noteSecret(yamlfile.Join(path, name), "a backend's key")
 		}
 	}

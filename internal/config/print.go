@@ -8,8 +8,8 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/subak-io/subak/internal/base/credential"
 	"github.com/subak-io/subak/internal/base/yamlfile"
-	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // redacted replaces secrets in all printed output.
@@ -50,7 +50,7 @@ func withoutCredentials(listeners []Listener) []Listener {
 		probe := *l.Probe
 		probe.Headers = maps.Clone(probe.Headers)
 		for name := range probe.Headers {
-			if teams.IsCredential(name) {
+			if credential.IsSecretHeader(name) {
 				probe.Headers[name] = redacted
 			}
 		}

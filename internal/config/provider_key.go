@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/subak-io/subak/internal/base/credential"
 	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
@@ -17,7 +18,7 @@ var assignedKey = regexp.MustCompile(`(?i)^(export\s+|set\s+|\$env:)?["']?[a-z]+
 // other than Bearer, whose values may legitimately contain quotes and assignments.
 func cutBearer(header, value string) (scheme, key string, ok bool) {
 	if http.CanonicalHeaderKey(header) != "Authorization" {
-		return "", value, teams.IsKeyHeader(header)
+		return "", value, credential.IsKeyHeader(header)
 	}
 	word, rest, _ := strings.Cut(value, " ")
 	return word + " ", rest, strings.EqualFold(word, "Bearer")

@@ -18,6 +18,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/subak-io/subak/internal/base/apierror"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -273,7 +274,7 @@ func TestOnlyAFirstEventThatIsAnErrorCounts(t *testing.T) {
 		var p llm.Progress
 		p.Write([]byte(text))
 		p.End()
-		if got := p.Fault != llm.NoFault && !p.Output; got != want {
+		if got := p.Fault != apierror.NoFault && !p.Output; got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}
@@ -286,7 +287,7 @@ func TestTheWaitForAnotherBackendIsNoIdleStream(t *testing.T) {
 		defer x.idle.stop()
 		s := &eventStream{x: x, from: strings.NewReader("event: error\n\n")}
 		s.withhold(withholdFor)
-		failed := s.fault() != llm.NoFault
+		failed := s.fault() != apierror.NoFault
 		if time.Sleep(time.Minute); !failed || x.idle.expired() {
 			t.Errorf("failed: %v, cut: %v", failed, x.idle.expired())
 		}

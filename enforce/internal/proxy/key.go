@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/subak-io/subak/internal/base/apierror"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -67,13 +68,13 @@ type keyHealth struct {
 	outage outageLog
 
 	mu      sync.Mutex // guards what follows
-	fault   llm.Fault
+	fault   apierror.Fault
 	failed  keyTest // the strongest test that has failed; only as strong a test ends the fault
 	senders []uint64
 	trialAt int64
 }
 
-func (k *keyHealth) refused(now int64, fault llm.Fault, test keyTest, sender uint64) {
+func (k *keyHealth) refused(now int64, fault apierror.Fault, test keyTest, sender uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.fault, k.failed, k.trialAt = fault, max(k.failed, test), now+int64(keyTrialEvery)
@@ -94,7 +95,7 @@ func (k *keyHealth) accepted(test keyTest) bool {
 	if test < k.failed {
 		return false
 	}
-	k.fault, k.failed, k.senders = llm.NoFault, testsNothing, nil
+	k.fault, k.failed, k.senders = apierror.NoFault, testsNothing, nil
 	return k.out.Swap(false)
 }
 
@@ -117,11 +118,11 @@ func (k *keyHealth) problem() (why, fix string) {
 	return describeKeyFault(k.fault)
 }
 
-func describeKeyFault(fault llm.Fault) (why, fix string) {
+func describeKeyFault(fault apierror.Fault) (why, fix string) {
 	switch fault {
-	case llm.KeyRejected:
+	case apierror.KeyRejected:
 		return "the provider rejects its key", "check the account, or replace the key in its set_headers"
-	case llm.NoCredit:
+	case apierror.NoCredit:
 		return "its key is out of credit", "add credit, or raise the spending limit at the provider"
 	}
 	return "", ""

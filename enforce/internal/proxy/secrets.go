@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/credential"
 	"github.com/subak-io/subak/internal/base/methodoverride"
-	"github.com/subak-io/subak/internal/gateway/teams"
 )
 
 // The headers configured for a backend usually hold a provider's API key. They are written into a
@@ -47,9 +47,9 @@ func newBackendHeaders(h *http.Header) *backendHeaders {
 	for name, values := range *h {
 		value := strings.Join(values, ", ")
 		o.header.Set(name, value)
-		o.hasKey = o.hasKey || teams.IsKeyHeader(name) && value != ""
+		o.hasKey = o.hasKey || credential.IsKeyHeader(name) && value != ""
 		for word := range strings.FieldsSeq(value) {
-			if teams.IsCredential(name) && len(word) >= secretMin {
+			if credential.IsSecretHeader(name) && len(word) >= secretMin {
 				o.secrets = append(o.secrets, word)
 			}
 		}
@@ -70,7 +70,9 @@ func (o *backendHeaders) writeTo(h http.Header) {
 		// Remove the client's own API keys and account selection headers. A client must not be able
 		// to bill another provider account, whether its own or one that the backend's key can
 		// access.
-		maps.DeleteFunc(h, func(name string, _ []string) bool { return teams.IsKeyHeader(name) || namesAccount(name) })
+		maps.DeleteFunc(h, func(name string, _ []string) bool {
+			return credential.IsKeyHeader(name) || credential.NamesAccount(name)
+		})
 		// Restrict the response to encodings that peekError can read.
 		if accepted := h["Accept-Encoding"]; hasToken(accepted, "gzip") && !strings.Contains(accepted[0], "gzip;q=0") {
 			h["Accept-Encoding"] = []string{"gzip"}
@@ -85,19 +87,10 @@ func (o *backendHeaders) writeTo(h http.Header) {
 	}
 }
 
-// namesAccount reports whether a header says whose account a call is billed to.
-func namesAccount(name string) bool {
-	switch name {
-	case "Openai-Organization", "Openai-Project", "Anthropic-Organization-Id", "Anthropic-Workspace-Id", "X-Goog-User-Project":
-		return true
-	}
-	return false
-}
-
 // AboutAccount reports whether a response header names the provider's account, or reports the rate
 // limits that all teams share there.
 func AboutAccount(name string) bool {
-	return namesAccount(name) || strings.Contains(name, "Ratelimit") || strings.Contains(name, "Rate-Limit") || strings.HasPrefix(name, "Anthropic-Priority-")
+	return credential.NamesAccount(name) || strings.Contains(name, "Ratelimit") || strings.Contains(name, "Rate-Limit") || strings.HasPrefix(name, "Anthropic-Priority-")
 }
 
 // HasKey reports whether any backend is configured with its own API key.
@@ -207,7 +200,7 @@ func (o *backendHeaders) hide(text string) string {
 // id that OpenAI includes in its refusals.
 func withoutAccount(text string, h http.Header) string {
 	for name, values := range h {
-		if namesAccount(name) && len(values[0]) >= secretMin {
+		if credential.NamesAccount(name) && len(values[0]) >= secretMin {
 			text = strings.ReplaceAll(text, values[0], hidden)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/apierror"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -80,7 +81,7 @@ func (s *eventStream) withhold(atMost time.Duration) {
 	timeout := time.NewTimer(atMost)
 	defer timeout.Stop()
 	buf, reads := make([]byte, withholdStep), make(chan piece, 1)
-	for !s.underWay() && s.progress.Fault == llm.NoFault && s.end == nil && s.reserve() {
+	for !s.underWay() && s.progress.Fault == apierror.NoFault && s.end == nil && s.reserve() {
 		go func() { // a body has no read deadline; closing it ends the read
 			n, err := s.from.Read(buf)
 			reads <- piece{buf[:n], err}
@@ -107,7 +108,7 @@ func (x *Exchange) meterWithheld() {
 
 // underWay reports whether the stream has delivered something that the client is waiting for.
 func (s *eventStream) underWay() bool {
-	return s.progress.Output || !s.ofModel && s.progress.Began && s.progress.Fault == llm.NoFault
+	return s.progress.Output || !s.ofModel && s.progress.Began && s.progress.Fault == apierror.NoFault
 }
 
 // reserve reports whether there is memory to withhold one more read.
@@ -142,12 +143,12 @@ func (s *eventStream) observe(got piece) {
 
 // fault returns the stream's failure so far: an error event, a broken connection, or an end without
 // output.
-func (s *eventStream) fault() llm.Fault {
+func (s *eventStream) fault() apierror.Fault {
 	complete := errors.Is(s.end, io.EOF) && s.underWay()
 	if s.end == nil || complete || s.x.in.Context().Err() != nil || s.x.idle.expired() || s.x.body.failure() != nil {
 		return s.progress.Fault
 	}
-	return cmp.Or(s.progress.Fault, llm.ServerFault)
+	return cmp.Or(s.progress.Fault, apierror.ServerFault)
 }
 
 func (s *eventStream) Read(p []byte) (n int, err error) {
@@ -187,7 +188,7 @@ func (s *eventStream) judge(ended bool) {
 		x.verdict.keyWasOut = false
 	}
 	switch x.verdict.fault = s.fault(); {
-	case x.verdict.fault != llm.NoFault:
+	case x.verdict.fault != apierror.NoFault:
 		x.verdict.inStream = true
 		x.recordStatus(statusOf(x.verdict.fault), 0)
 	case !ended:
@@ -199,11 +200,11 @@ func (s *eventStream) judge(ended bool) {
 }
 
 // statusOf returns the status that a provider would send for a fault before it starts a stream.
-func statusOf(fault llm.Fault) int {
+func statusOf(fault apierror.Fault) int {
 	switch {
-	case fault == llm.CallerFault:
+	case fault == apierror.CallerFault:
 		return http.StatusBadRequest
-	case fault == llm.RateLimited:
+	case fault == apierror.RateLimited:
 		return http.StatusTooManyRequests
 	case fault.OfKey():
 		return http.StatusForbidden

@@ -11,6 +11,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/subak-io/subak/internal/base/apierror"
 	"github.com/subak-io/subak/internal/base/fdlimit"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
@@ -19,10 +20,10 @@ import (
 
 // verdict is what an attempt has shown beyond its status.
 type verdict struct {
-	keyWasOut bool      // the backend's key counted as refused when the attempt began
-	fault     llm.Fault // from an error's body, or from a stream
-	inStream  bool      // the fault came after status 200
-	served    bool      // the attempt counts as a success of its address
+	keyWasOut bool           // the backend's key counted as refused when the attempt began
+	fault     apierror.Fault // from an error's body, or from a stream
+	inStream  bool           // the fault came after status 200
+	served    bool           // the attempt counts as a success of its address
 }
 
 // effectiveStatus returns the response's HTTP status. For a gRPC call that failed before its first
@@ -115,11 +116,11 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 	var stream *eventStream
 	switch status = effectiveStatus(res); {
 	case status == http.StatusOK:
-		if stream = x.followStream(res); stream != nil && !stream.underWay() && stream.fault() != llm.NoFault {
+		if stream = x.followStream(res); stream != nil && !stream.underWay() && stream.fault() != apierror.NoFault {
 			x.verdict.fault, x.verdict.inStream = stream.fault(), true
 			status = statusOf(x.verdict.fault)
 		}
-	case llm.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.sentKey() && x.keyTest() != testsNothing):
+	case apierror.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.sentKey() && x.keyTest() != testsNothing):
 		x.verdict.fault = llm.FaultOf(status, x.peekError(res))
 	case status == http.StatusUnauthorized && x.sentKey():
 		x.warn("backend refuses its key", "it answers 401; check the key in its set_headers", nil)

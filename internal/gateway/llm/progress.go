@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/apierror"
 	"github.com/subak-io/subak/internal/base/jsonscan"
 )
 
@@ -12,9 +13,9 @@ import (
 // its first error. An event of unknown form counts as output, so that it is never delayed. The zero
 // value is ready for use, and must not be copied afterwards.
 type Progress struct {
-	Began  bool  // an event or a comment is complete
-	Output bool  // the model has produced something, before any error
-	Fault  Fault // of the first error
+	Began  bool           // an event or a comment is complete
+	Output bool           // the model has produced something, before any error
+	Fault  apierror.Fault // of the first error
 
 	line    []byte // the start of the current line, unless inData
 	inData  bool
@@ -39,7 +40,7 @@ const eventLineMax = 64
 
 // Write reads the next piece of the stream.
 func (p *Progress) Write(text []byte) {
-	for len(text) > 0 && p.Fault == NoFault {
+	for len(text) > 0 && p.Fault == apierror.NoFault {
 		c, n := text[0], 1
 		switch {
 		case c == '\n' && p.afterCR:

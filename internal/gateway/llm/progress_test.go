@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/subak-io/subak/internal/base/apierror"
 )
 
 func progressOf(text string, step int) *Progress {
@@ -16,7 +18,7 @@ func progressOf(text string, step int) *Progress {
 }
 
 func TestWhichEventsAreOutputAndWhichAreErrors(t *testing.T) {
-	check := func(output bool, fault Fault, events ...string) {
+	check := func(output bool, fault apierror.Fault, events ...string) {
 		for _, event := range events {
 			for _, end := range []string{"\n", "\r\n", "\r"} {
 				if p := progressOf(strings.ReplaceAll("\ufeff"+event+"\n\n: ping\n", "\n", end), 1); p.Output != output || p.Fault != fault {
@@ -25,17 +27,17 @@ func TestWhichEventsAreOutputAndWhichAreErrors(t *testing.T) {
 			}
 		}
 	}
-	check(false, NoFault, ": wait", " ", "id: 1\nretry: 5\ndata", "data: ", "event: ping\ndata: {}", `data: {"type":"message_start","message":{"usage":{"output_tokens":1}}}`,
+	check(false, apierror.NoFault, ": wait", " ", "id: 1\nretry: 5\ndata", "data: ", "event: ping\ndata: {}", `data: {"type":"message_start","message":{"usage":{"output_tokens":1}}}`,
 		`data: {"type":"response.created","response":{"error":null,"metadata":{"error":"x"}}}`, `data: {"type":"response.output_item.added","item":{"type":"reasoning"}}`,
 		`data: {"type":"content_block_start","content_block":{"type":"text","text":""}}`, `data: {"choices":[],"prompt_filter_results":[{"prompt_index":0}]}`,
 		`data: {"choices":[{"index":0,"delta":{"role":"assistant","content":"","refusal":null},"finish_reason":null}]}`)
-	check(true, NoFault, "data: [DONE]", `data: {"type":"new"}`, `data: {"choices":[{"delta":{"content":"\"error\""}}]}`, `data: {"choices":[{"finish_reason":"stop"}]}`,
+	check(true, apierror.NoFault, "data: [DONE]", `data: {"type":"new"}`, `data: {"choices":[{"delta":{"content":"\"error\""}}]}`, `data: {"choices":[{"finish_reason":"stop"}]}`,
 		`data: {"type":"response.output_item.added","item":{"type":"mcp_call"}}`, `data: {"candidates":[{"content":{"parts":[{"text":"a"}]}}]}`)
-	check(false, ServerFault, "event: error", `data: {"error":"busy"}`, `data: {"type":"error","error":{"type":"overloaded_error"}}`,
+	check(false, apierror.ServerFault, "event: error", `data: {"error":"busy"}`, `data: {"type":"error","error":{"type":"overloaded_error"}}`,
 		`data: {"error":{"type":"invalid_request_error","code":"server_is_overloaded"}}`, `data: {"type":"response.failed","response":{"error":{"code":"server_error"}}}`)
-	check(false, CallerFault, `data: {"type":"error","code":"context_length_exceeded"}`, `data: {"error":{"code":400}}`, `data: {"response":{"error":{"code":"invalid_prompt"}}}`)
-	check(false, NoCredit, `data: {"type":"error","error":{"code":"insufficient_quota"}}`)
-	check(true, RateLimited, "data: 1\n\ndata: {\"error\":\ndata: {\"type\":\"rate_limit_error\"}}")
+	check(false, apierror.CallerFault, `data: {"type":"error","code":"context_length_exceeded"}`, `data: {"error":{"code":400}}`, `data: {"response":{"error":{"code":"invalid_prompt"}}}`)
+	check(false, apierror.NoCredit, `data: {"type":"error","error":{"code":"insufficient_quota"}}`)
+	check(true, apierror.RateLimited, "data: 1\n\ndata: {\"error\":\ndata: {\"type\":\"rate_limit_error\"}}")
 }
 
 func FuzzProgress(f *testing.F) {

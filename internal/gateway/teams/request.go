@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/base/credential"
 )
 
 // Authentication errors. Their texts are sent to the client.
@@ -23,18 +25,6 @@ const Parameter = "key"
 // triesMax limits the keys checked per request, which bounds both the work and an attacker's
 // guesses.
 const triesMax = 4
-
-// headers returns the headers in which the SDKs of OpenAI, Anthropic, Google and Azure send their
-// key.
-func headers() [4]string {
-	return [...]string{"Authorization", "X-Api-Key", "X-Goog-Api-Key", "Api-Key"}
-}
-
-// IsKeyHeader reports whether a header, in any letter case, is one that carries keys.
-func IsKeyHeader(name string) bool {
-	all := headers()
-	return slices.Contains(all[:], http.CanonicalHeaderKey(name))
-}
 
 // Keys holds a listener's current key list. The zero value rejects every request.
 type Keys struct{ list atomic.Pointer[List] }
@@ -55,7 +45,7 @@ func (k *Keys) Digest() uint64 {
 // sufficient, because some SDKs add a second key header from their environment.
 func (k *Keys) Take(r *http.Request) (Member, error) {
 	s := keySearch{list: k.list.Load()}
-	for i, name := range headers() {
+	for i, name := range credential.KeyHeaders() {
 		for _, value := range r.Header[name] {
 			if scheme, rest, _ := strings.Cut(value, " "); i == 0 && strings.EqualFold(scheme, "Bearer") {
 				value = rest
@@ -113,11 +103,4 @@ func (s *keySearch) takeFromQuery(r *http.Request) {
 		return is && err == nil && s.try(key)
 	})
 	setQuery(r, strings.Join(pairs, "&"))
-}
-
-// IsCredential reports whether a header of this name usually holds a secret.
-func IsCredential(name string) bool {
-	name = strings.ToLower(name)
-	return slices.ContainsFunc([]string{"auth", "key", "token", "secret", "cookie", "passw", "signature", "credential"},
-		func(word string) bool { return strings.Contains(name, word) })
 }
