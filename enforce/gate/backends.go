@@ -193,6 +193,7 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 		request: c.request, body: c.body, bodyRead: true, backends: c.backends, matchedRule: true, exempt: true, failingOver: true,
 		choice: charging.Choice{Charges: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0), never: c.wait.never || c.wait.took > 0},
 	}
+	next.bill.Model = c.bill.Model
 	next.bill.NoRepeat()
 	g.biller.SetBackend(&next.bill, &next.request, c.backends.charges[others[0]])
 	c.releaseSeat()
@@ -205,8 +206,6 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 		failure.Header = res.Header
 	}
 	c.measurement, c.chosen = c.bill.Move(c.measurement, failure, &next.bill, next.measurement), next.chosen
-	// The failed attempt may have had no measured cost, so the cost meter may not be attached yet.
-	c.measurement.AttachKeys(nil, c.costMeter)
 	return x.Again() // cannot fail, because x.Others has kept the request body for resending
 }
 

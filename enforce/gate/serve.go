@@ -163,6 +163,10 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 		return false
 	}
 	if c.request.Problem == "" {
+		c.bill.Model = charging.ModelCall{Request: c.request.LLM, NoTokens: c.request.NoTokens}
+		if c.costMeter != nil {
+			c.bill.Model.Pricer = c.costMeter
+		}
 		g.writeBill(c, charges)
 	}
 	return c.problem == nil
@@ -310,7 +314,7 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 		return http.StatusTooManyRequests
 	}
 	if !c.background {
-		c.measurement.AttachKeys(c.keyCheck, c.costMeter)
+		c.measurement.AttachKeys(c.keyCheck)
 	}
 	return http.StatusOK
 }

@@ -64,10 +64,10 @@ func (bill *Bill) QueueCall() (c queue.Call) {
 // attempt.
 func (bill *Bill) weight(i int) int64 {
 	charge := bill.charges[i]
-	if bill.llmRequest == nil || !charge.byModel() || charge.Variable.terms.Measure == cost.OutputTokens {
+	if bill.Model.Request == nil || !charge.byModel() || charge.Variable.terms.Measure == cost.OutputTokens {
 		return bill.tickets()[i].Request.Cost
 	}
-	return min(max(bill.llmRequest.Reserved(bill.llmRequest.Provider, 0), charge.Variable.terms.Cost), charge.Variable.terms.Max)
+	return min(max(bill.Model.Request.Reserved(bill.Model.Request.Provider, 0), charge.Variable.terms.Cost), charge.Variable.terms.Max)
 }
 
 // Check stores in the bill the decision that Pay would make, without taking tokens or updating

@@ -17,7 +17,7 @@ import (
 
 // SetBackend replaces the backend charges of an unpaid bill.
 func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
-	own = payable(f, own)
+	own = bill.Model.payable(own)
 	charges := slices.Concat(bill.charges[:len(bill.charges)-bill.backendCharges], own)
 	bill.one, bill.several, bill.primary, bill.backendCharges = [1]admit.Ticket{}, nil, 0, len(own)
 	b.Prepare(bill, f, charges)

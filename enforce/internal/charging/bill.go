@@ -8,13 +8,11 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/binding"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/keyed"
-	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // Charge is the cost of a request to one class of a budget.
@@ -25,11 +23,6 @@ type Charge struct {
 	Tenant   TenantSource
 	Egress   *Class // the class that is charged for the response bytes; nil for none
 }
-
-// CountsTokens reports whether the charge is for the tokens of a language model.
-func (c Charge) CountsTokens() bool { return c.Variable != nil && countsTokens(&c.Variable.terms) }
-
-func (c Charge) byModel() bool { return c.Variable != nil && c.Variable.terms.Estimate == cost.ByModel }
 
 // TenantSource is a gate.TenantSource with the names in canonical form.
 type TenantSource struct {
@@ -65,9 +58,9 @@ func (c Charge) sameBucket(other Charge) bool {
 // Bill holds all charges of one request, with an admission ticket for each. It is kept on the
 // handler's stack, and a single fixed charge needs no allocation. The zero Bill has no charges.
 type Bill struct {
-	Decided int64 // when Pay was called, on the node's monotonic lease clock
+	Decided int64     // when Pay was called, on the node's monotonic lease clock
+	Model   ModelCall // zero unless the request calls a language model; set it before Prepare
 
-	llmRequest     *llm.Request // nil unless the request was parsed as a language model call
 	charges        []Charge
 	one            [1]admit.Ticket
 	several        []admit.Ticket // replaces the field one if there are several charges
@@ -85,11 +78,11 @@ func (bill *Bill) tickets() []admit.Ticket {
 	return bill.one[:len(bill.charges)]
 }
 
-// Prepare fills a zero bill with the charges of a request, without paying them. It sets each
+// Prepare fills an empty bill with the charges of a request, without paying them. It sets each
 // ticket's Client to the hash that identifies repeats, which are refused requests that the client
 // retries too early.
 func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
-	bill.llmRequest, charges = f.LLM, payable(f, charges)
+	charges = bill.Model.payable(charges)
 	if bill.charges = charges; len(charges) > 1 {
 		bill.several = make([]admit.Ticket, len(charges))
 	}
@@ -99,18 +92,6 @@ func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
 		t.Limiter, t.Request = c.To.limiter, admit.Request{Class: c.To.index, Cost: c.Cost, Client: client}
 		b.identifyTenant(f, c, &t.Request)
 	}
-}
-
-// payable drops the token charges of a request that uses no tokens, so that the request is admitted
-// even if the token budget is exhausted.
-func payable(f *match.Request, charges []Charge) []Charge {
-	if f.NoTokens {
-		return slices.DeleteFunc(slices.Clone(charges), Charge.CountsTokens)
-	}
-	if f.LLM != nil && f.LLM.Free && slices.ContainsFunc(charges, Charge.byModel) {
-		return slices.DeleteFunc(slices.Clone(charges), Charge.byModel)
-	}
-	return charges
 }
 
 // repeatKey returns the hash that identifies retries of a request, or 0 if they cannot be
@@ -138,7 +119,7 @@ func (b *Biller) repeatKey(f *match.Request) uint64 {
 func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) {
 	t, fair := &c.Tenant, c.To.limiter.Fair(c.To.index)
 	var named bool
-	if to.Name, named = t.nameIn(f); !named {
+	if to.Name, named = t.NameIn(f); !named {
 		if !fair {
 			return
 		}
@@ -161,13 +142,14 @@ func (b *Biller) identifyTenant(f *match.Request, c *Charge, to *admit.Request) 
 // TenantOf returns the hash of the request's tenant according to t, or 0 if neither t nor a team
 // key identifies a tenant.
 func (b *Biller) TenantOf(f *match.Request, t *TenantSource) uint64 {
-	if name, named := t.nameIn(f); named {
+	if name, named := t.NameIn(f); named {
 		return b.hash(name)
 	}
 	return 0
 }
 
-func (t *TenantSource) nameIn(f *match.Request) (name string, named bool) {
+// NameIn returns the name of the request's team, or else the name of its tenant according to t.
+func (t *TenantSource) NameIn(f *match.Request) (name string, named bool) {
 	switch {
 	case f.Team != "":
 		return f.Team, true

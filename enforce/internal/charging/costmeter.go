@@ -1,7 +1,6 @@
 package charging
 
 import (
-	"net/url"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/keycheck"
@@ -13,8 +12,8 @@ import (
 )
 
 // CostMeter converts the tokens of one call into money, for key limits in dollars and for the
-// monthly bill. It uses the prices that were current when the call arrived. It is nil for a request
-// that calls no model, and its methods then do nothing.
+// monthly bill. It uses the prices that were current when the call arrived. A nil
+// CostMeter reports and checks nothing.
 type CostMeter struct {
 	store      *spending.Store
 	list       *pricing.List  // nil if no prices are configured
@@ -62,20 +61,21 @@ func (t *CostMeter) CheckPrice(keys *keycheck.Check) (err error) {
 	return err
 }
 
-// settle adds the usage of a call to the monthly bill, and replaces the estimate on its key limits
-// with the actual cost.
-func (t *CostMeter) settle(keys *keycheck.Check, tenant string, u llm.Usage) {
-	if t == nil {
-		return
-	}
+// Settle implements charging.Pricer.
+func (t *CostMeter) Settle(keys *keycheck.Check, tenant string, u llm.Usage) {
 	c := spending.CallOf(t.list, t.price, &t.llmRequest, &u)
 	c.Team, c.Tenant = t.team, tenant
 	keys.Settle(policy.Priced, t.store.Add(time.Now(), &c))
 }
 
-// sentTo records the backend's URL, because a regional endpoint may cost more.
-func (t *CostMeter) sentTo(backend *url.URL) {
-	if t != nil && backend != nil {
-		t.llmRequest.Region = llm.RegionOf(backend.Hostname())
+// SentTo implements charging.Pricer.
+func (t *CostMeter) SentTo(host string) { t.llmRequest.Region = llm.RegionOf(host) }
+
+// PriceOf implements charging.Pricer.
+func (t *CostMeter) PriceOf(u llm.Usage) int64 {
+	if t.price == nil {
+		return 0
 	}
+	c := spending.CallOf(t.list, t.price, &t.llmRequest, &u)
+	return c.Cost().CeilMicro()
 }

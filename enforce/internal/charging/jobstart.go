@@ -42,10 +42,10 @@ func (a Accounts) StartJob(who Caller, charges []Charge) *JobStart {
 			continue
 		}
 		w := j.budgets[c.To.Budget]
-		if c.Variable.terms.Measure != cost.OutputTokens {
+		if c.Measure() != cost.OutputTokens {
 			w.Input++
 		}
-		if c.Variable.terms.Measure != cost.InputTokens {
+		if c.Measure() != cost.InputTokens {
 			w.Output++
 		}
 		j.budgets[c.To.Budget] = w

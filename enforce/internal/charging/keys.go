@@ -58,14 +58,9 @@ func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Result) (longer bool) {
 }
 
 // AttachKeys makes the key limits in keys pay the same costs as the measured charges: the estimates
-// now, and the true costs at the end. costMeter receives the final token usage.
-func (m *Measurement) AttachKeys(keys *keycheck.Check, costMeter *CostMeter) {
-	if m == nil {
-		return
-	}
-	m.mu.Lock() // after a failover, the booking timer is running
-	defer m.mu.Unlock()
-	if m.costMeter = costMeter; !keys.Empty() {
+// now, and the true costs at the end. Call it before Begin.
+func (m *Measurement) AttachKeys(keys *keycheck.Check) {
+	if m != nil && !keys.Empty() {
 		m.keys = keys
 		eachBudget(m.charges, func(i int) int64 { return m.tickets[i].Request.Cost }, keys.Estimate)
 	}

@@ -37,7 +37,7 @@ type Measurement struct {
 	common         int             // how many of the leading tickets do not belong to a backend
 	backendTickets []admit.Ticket  // the tickets of the backend that currently serves the request
 	keys           *keycheck.Check // nil unless key limits are charged too
-	costMeter      *CostMeter      // nil unless the request calls a language model
+	pricer         Pricer          // nil unless the request calls a language model
 	now            func() int64
 	log            *slog.Logger
 	x              *proxy.Exchange
@@ -51,7 +51,7 @@ type Measurement struct {
 	mu          sync.Mutex // guards meters and the fields below, which the timers and the transport also access
 	prompt      cost.Prompt
 	timers      []*time.Timer
-	booking     *time.Timer // nil unless key limits hold the estimate; see booking.go
+	booking     *time.Timer // nil unless key limits hold the estimate; see model.go
 	ended       bool
 	turns       llm.Usage // the usage of a WebSocket session that has been charged to its key limits
 	overdrawn   bool      // the WebSocket session's usage has exhausted a key limit
@@ -71,7 +71,7 @@ type chargeMeter struct {
 // handler reads the bill's tickets.
 func (b *Biller) measure(bill *Bill, r *http.Request) *Measurement {
 	own, tickets := &cost.Bill{Tariffs: make([]*cost.Tariff, len(bill.charges))}, slices.Clone(bill.tickets())
-	*billstate.Tickets(own), billstate.CallOf(own).Request = tickets, bill.llmRequest
+	*billstate.Tickets(own), billstate.CallOf(own).Request = tickets, bill.Model.Request
 	for i, c := range bill.charges {
 		if c.Variable != nil {
 			own.Tariffs[i] = c.Variable.estimates
@@ -81,7 +81,7 @@ func (b *Biller) measure(bill *Bill, r *http.Request) *Measurement {
 	if copy(bill.tickets(), tickets); !admitted {
 		return nil
 	}
-	m := &Measurement{charges: bill.charges, tickets: tickets, llmRequest: bill.llmRequest, client: r.Context(), now: b.now, log: b.cfg.Log}
+	m := &Measurement{charges: bill.charges, tickets: tickets, llmRequest: bill.Model.Request, pricer: bill.Model.Pricer, client: r.Context(), now: b.now, log: b.cfg.Log}
 	m.common = len(tickets) - bill.backendCharges
 	m.backendTickets = tickets[m.common:]
 	for i, meter := range own.Meters {
@@ -164,8 +164,9 @@ func (m *Measurement) OnResponse(res *http.Response) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.response = res
-	m.costMeter.sentTo(m.x.Out().URL)
+	if m.response = res; m.pricer != nil {
+		m.pricer.SentTo(m.x.Out().URL.Hostname())
+	}
 	for _, one := range m.meters {
 		one.Head(res.StatusCode, res.Header)
 	}

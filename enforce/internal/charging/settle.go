@@ -35,7 +35,9 @@ func (m *Measurement) settleLocked(e cost.Ending) {
 		m.keys.Waive()
 	}
 	eachBudget(m.charges, func(i int) int64 { return spent[i] }, m.keys.Settle)
-	m.costMeter.settle(m.keys, m.tickets[0].Request.Name, used)
+	if m.pricer != nil {
+		m.pricer.Settle(m.keys, m.tickets[0].Request.Name, used)
+	}
 }
 
 func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.Outcome {

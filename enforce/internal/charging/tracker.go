@@ -49,7 +49,7 @@ func CallerOf(f *match.Request, source *TenantSource) Caller {
 	if f.Team != "" {
 		return Caller{Team: f.Team}
 	}
-	name, _ := source.nameIn(f)
+	name, _ := source.NameIn(f)
 	return Caller{Tenant: name}
 }
 
