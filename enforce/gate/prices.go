@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 )
@@ -23,7 +24,7 @@ func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
 		return true
 	}
 	var err error
-	c.costMeter, err = charging.NewCostMeter(g.deps.Spending, g.prices(), &c.request)
+	c.costMeter, err = modelcall.NewCostMeter(g.deps.Spending, g.prices(), &c.request)
 	return c.checkPrice(err)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/objects"
 )
@@ -116,15 +117,15 @@ type call struct {
 	bodyRead          bool                  // no more of the body will be read
 	problem           *proxy.Problem        // the error that ended a proxied request before its limits were checked
 	seat              *proxy.Seat           // nil unless the listener limits concurrency
-	costMeter         *charging.CostMeter   // nil unless the request calls a language model
+	costMeter         *modelcall.CostMeter  // nil unless the request calls a language model
 	measurement       *charging.Measurement // nil if all costs are fixed
 	watch             *charging.Watch       // nil unless some budget has an adaptive limit
 	verdict           int                   // the result of decide; 0 if the request did not get that far
 	backend           string                // the host of the last backend tried
 	wait              waitState
 
-	tracker    charging.Tracker // set in place of costMeter, or nil
-	background bool             // the measurement sees no final usage, so it must leave the key limits to the tracker
+	tracker    modelcall.Tracker // set in place of costMeter, or nil
+	background bool              // the measurement sees no final usage, so it must leave the key limits to the tracker
 
 	failingOver bool // the call admits a forwarded request to its next backend, so the request has its slots
 

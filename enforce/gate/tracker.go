@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/jobs"
 	"github.com/subak-io/subak/internal/gateway/llm"
@@ -23,7 +24,7 @@ func (g *Gate) anyCountsTokens() bool {
 	return slices.ContainsFunc(all, charging.Charge.CountsTokens)
 }
 
-// openTracker sets c.tracker if the request needs one; see [charging.Tracker]. It returns false if it
+// openTracker sets c.tracker if the request needs one; see [modelcall.Tracker]. It returns false if it
 // has set c.problem.
 func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, charges []charging.Charge) bool {
 	if !g.billsModels || c.request.Problem != "" || g.denies(c) {
@@ -39,7 +40,7 @@ func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, char
 	if !measured && c.request.LLM == nil && !c.readUnmeasured(g.proxy, w, r) {
 		return false
 	}
-	accounts := charging.Accounts{Spending: g.deps.Spending, Prices: g.prices(), Keys: g.deps.Keys, Log: g.log}
+	accounts := modelcall.Accounts{Spending: g.deps.Spending, Prices: g.prices(), Keys: g.deps.Keys, Log: g.log}
 	var missing error
 	switch req := c.request.LLM; {
 	case req != nil && req.Free:
@@ -73,11 +74,11 @@ func (c *call) readUnmeasured(p *proxy.Proxy, w http.ResponseWriter, r *http.Req
 	return r.ContentLength > proxy.BodyMax || c.readModelRequest(p, w, r, bodyParsed)
 }
 
-func (c *call) startJob(accounts charging.Accounts, charges []charging.Charge) *charging.JobStart {
+func (c *call) startJob(accounts modelcall.Accounts, charges []charging.Charge) *modelcall.JobStart {
 	if set := c.backends; len(set.eligible) > 0 && !c.exempt {
 		charges = slices.Concat(charges, set.charges[set.eligible[0]])
 	}
-	return accounts.StartJob(charging.CallerOf(&c.request, &c.backends.tenant), charges)
+	return accounts.StartJob(modelcall.CallerOf(&c.request, &c.backends.tenant), charges)
 }
 
 // startsPaidWork reports whether the request needs money even if its rule has Allow.

@@ -6,7 +6,8 @@
 //   - named.go adds the charges of the limit API, whose callers name them.
 //   - measure.go and settle.go correct the charges from the response. Package cost has the
 //     arithmetic.
-//   - keys.go applies the same costs to key limits, and costmeter.go converts tokens into money.
+//   - keys.go applies the same costs to key limits.
+//   - model.go and streamusage.go apply only to calls to a language model.
 //   - egress.go charges the bytes of the response.
 //   - watch.go reports the backend's responses to adaptive limits.
 //

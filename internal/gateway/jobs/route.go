@@ -4,7 +4,7 @@
 //
 // [RouteOf] finds what a request does with a job. [NewStateReader] finds the state of jobs in a
 // response, and a [ResultReader] the usage in a batch's results.
-// enforce/internal/charging/job.go explains how jobs are billed.
+// enforce/internal/modelcall/job.go explains how jobs are billed.
 //
 // The package reads no clock and has no global state. Its readers use constant memory, and are not
 // safe for concurrent use.

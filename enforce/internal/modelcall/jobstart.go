@@ -1,4 +1,4 @@
-package charging
+package modelcall
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/jobs"
@@ -32,7 +33,7 @@ type JobStart struct {
 }
 
 // StartJob returns the tracker for a job without any calls. charges are those of the request.
-func (a Accounts) StartJob(who Caller, charges []Charge) *JobStart {
+func (a Accounts) StartJob(who Caller, charges []charging.Charge) *JobStart {
 	a.Spending.Expect()
 	j := &JobStart{accounts: a, budgets: map[string]jobs.Weights{policy.Priced: {}}}
 	j.estimate.note = &jobs.Note{Started: time.Now().Unix(), Team: who.Team, Tenant: a.Spending.DisplayName(who.Tenant)}

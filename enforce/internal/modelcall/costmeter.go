@@ -1,4 +1,4 @@
-package charging
+package modelcall
 
 import (
 	"time"
@@ -61,17 +61,17 @@ func (t *CostMeter) CheckPrice(keys *keycheck.Check) (err error) {
 	return err
 }
 
-// Settle implements charging.Pricer.
+// Settle implements [charging.Pricer].
 func (t *CostMeter) Settle(keys *keycheck.Check, tenant string, u llm.Usage) {
 	c := spending.CallOf(t.list, t.price, &t.llmRequest, &u)
 	c.Team, c.Tenant = t.team, tenant
 	keys.Settle(policy.Priced, t.store.Add(time.Now(), &c))
 }
 
-// SentTo implements charging.Pricer.
+// SentTo implements [charging.Pricer].
 func (t *CostMeter) SentTo(host string) { t.llmRequest.Region = llm.RegionOf(host) }
 
-// PriceOf implements charging.Pricer.
+// PriceOf implements [charging.Pricer].
 func (t *CostMeter) PriceOf(u llm.Usage) int64 {
 	if t.price == nil {
 		return 0

@@ -1,4 +1,4 @@
-package charging
+package modelcall
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 
+	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/base/jsonscan"
@@ -19,7 +20,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Tracker replaces the [CostMeter] of a request whose price a [Measurement] cannot supply: one that
+// Tracker replaces the [CostMeter] of a request whose price a [charging.Measurement] cannot supply: one that
 // starts a job (jobstart.go), fetches a job (jobfetch.go), or has no charge that measures tokens
 // (unmeasured.go). Its methods run on the handler's goroutine, in this order.
 type Tracker interface {
@@ -45,7 +46,7 @@ type Accounts struct {
 type Caller struct{ Team, Tenant string }
 
 // CallerOf returns the team of a request, or else its tenant.
-func CallerOf(f *match.Request, source *TenantSource) Caller {
+func CallerOf(f *match.Request, source *charging.TenantSource) Caller {
 	if f.Team != "" {
 		return Caller{Team: f.Team}
 	}
