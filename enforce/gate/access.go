@@ -62,7 +62,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 	if c.explain(&e, w.problem); !g.deps.Access.Records(e.Decision) {
 		return
 	}
-	f := &c.request
+	f := &c.Parsed
 	if f.Method == "" { // the request was rejected before it was parsed
 		f.Read(r, &g.trust)
 	}
@@ -81,7 +81,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 // explain fills in the log entry's budget, class, tenant and cost, and the decision with its cause.
 // problem may be nil.
 func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
-	if e.Tenant = c.request.Team; !c.bill.Free() {
+	if e.Tenant = c.Parsed.Team; !c.bill.Free() {
 		charge, ticket := c.bill.PrimaryForLog()
 		e.Budget, e.Class, e.Tenant, e.Cost = charge.To.Budget, charge.To.Name, ticket.Request.Name, ticket.Request.Cost
 		if why := ticket.Cause(); why != cause.None && !c.keyRefused {
@@ -89,7 +89,7 @@ func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 		}
 	}
 	c.keyCheck.Log(e)
-	e.Decision, e.Detail = accesslog.Refused, c.request.Problem
+	e.Decision, e.Detail = accesslog.Refused, c.Parsed.Problem
 	if problem != nil {
 		e.Detail = problem.Detail
 	}

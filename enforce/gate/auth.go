@@ -14,7 +14,7 @@ import (
 // the key's team. If the request is not authorized, it sends a 401 and returns false.
 func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) bool {
 	member, err := g.cfg.Teams.Take(r)
-	c.request.Team, c.request.KeyID = member.Team, member.KeyID
+	c.Parsed.Team, c.Parsed.KeyID = member.Team, member.KeyID
 	if err == nil {
 		return true
 	}

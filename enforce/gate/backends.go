@@ -12,6 +12,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
@@ -20,24 +21,6 @@ import (
 type BackendBudgets struct {
 	Target  Target // may be zero
 	Charges []Charge
-}
-
-// backendSet is the set of backends that serves the requests of one rule.
-type backendSet struct {
-	proxy   *proxy.Proxy
-	several bool
-	// accounts is set if the listener is a gateway, and several backends bring their own headers,
-	// which hold their API keys.
-	accounts bool
-	tenant   charging.TenantSource // the rule's tenant setting, or else the listener's
-	// charges holds the charges of each backend. It is nil if no backend has budgets.
-	charges [][]charging.Charge
-	// eligible lists the indices of the backends whose budgets all exist on this node. Requests
-	// that are charged go only to these backends.
-	eligible []int
-	// poolID is a hash of the budget and class names of all the backends. The wait queue uses it to
-	// group the requests that wait for these budgets.
-	poolID uint64
 }
 
 var errNoBudget = &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the budgets of the backends are not in force; try again later", Retry: true}
@@ -58,16 +41,16 @@ func (g *Gate) compileBackendSets() error {
 	var errs []error
 	for _, r := range append(slices.Clone(g.cfg.Rules), Rule{}) {
 		backends, tenant := g.cfg.backendsOf(&r), cmp.Or(r.Tenant, g.cfg.Tenant)
-		w := backendSet{several: len(backends) > 1, tenant: tenant.canonical()}
-		w.accounts = w.several && g.cfg.style() == answer.WithError && slices.ContainsFunc(backends, func(b Backend) bool { return b.SetHeaders != nil })
+		w := charging.BackendSet{Several: len(backends) > 1, Tenant: tenant.canonical()}
+		w.Accounts = w.Several && g.cfg.style() == answer.WithError && slices.ContainsFunc(backends, func(b Backend) bool { return b.SetHeaders != nil })
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
 			own, err := g.compileCharges(b.Target, b.Charges, tenant)
-			if w.charges, errs = append(w.charges, own), append(errs, err); own != nil {
-				w.eligible = append(w.eligible, i)
+			if w.Charges, errs = append(w.Charges, own), append(errs, err); own != nil {
+				w.Eligible = append(w.Eligible, i)
 			}
 			for _, c := range own {
-				w.poolID += xxhash.Sum64String(c.To.Budget + "/" + c.To.Name)
+				w.PoolID += xxhash.Sum64String(c.To.Budget + "/" + c.To.Name)
 			}
 		}
 		g.backendSets, g.readsModels = append(g.backendSets, w), g.readsModels || r.Match.Model != ""
@@ -80,11 +63,11 @@ func (g *Gate) compileBackendSets() error {
 
 // attachProxies gives each backend set the proxy that sends its requests: the rule's own if the
 // rule lists backends, and otherwise the listener's. Call it after Proxy.Renew.
-func attachProxies(sets []backendSet, rules []Rule, listeners *proxy.Proxy) {
+func attachProxies(sets []charging.BackendSet, rules []Rule, listeners *proxy.Proxy) {
 	group := 0
 	for i := range sets {
-		if sets[i].proxy = listeners; i < len(rules) && len(rules[i].Backends) > 0 {
-			sets[i].proxy = listeners.Group(group)
+		if sets[i].Proxy = listeners; i < len(rules) && len(rules[i].Backends) > 0 {
+			sets[i].Proxy = listeners.Group(group)
 			group++
 		}
 	}
@@ -97,16 +80,16 @@ func (c *call) paysBackend() bool { return c.choice.Charges != nil }
 // writeBill fills in the bill (the list of charges) of a proxied request. Until a backend is
 // chosen, the charges of the first eligible backend serve as a placeholder.
 func (g *Gate) writeBill(c *call, charges []charging.Charge) {
-	g.biller.Prepare(&c.bill, &c.request, charges)
-	if c.backends.charges == nil || c.exempt || g.freePreflight(&c.request) || g.denies(c) {
+	g.biller.Prepare(&c.bill, &c.Parsed, charges)
+	if c.Backends.Charges == nil || c.Exempt || g.freePreflight(&c.Parsed) || c.Denied {
 		return
 	}
-	if index, pinned := c.placement.Pinned(); len(c.backends.eligible) == 0 || pinned && !slices.Contains(c.backends.eligible, index) {
-		c.problem = errNoBudget
+	if index, pinned := c.Placement.Pinned(); len(c.Backends.Eligible) == 0 || pinned && !slices.Contains(c.Backends.Eligible, index) {
+		c.Problem = errNoBudget
 		return
 	}
-	c.choice.Charges = c.backends.charges
-	g.biller.SetBackend(&c.bill, &c.request, c.backends.charges[c.backends.eligible[0]])
+	c.choice.Charges = c.Backends.Charges
+	g.biller.SetBackend(&c.bill, &c.Parsed, c.Backends.Charges[c.Backends.Eligible[0]])
 }
 
 // pay charges the request to its budgets. If the backends have their own budgets, pay also chooses
@@ -117,44 +100,40 @@ func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted boo
 		return admitted
 	}
 	among := c.choice
-	among.AwaitFirst = time.Until(c.preferUntil) > 0
+	among.AwaitFirst = time.Until(c.PreferUntil) > 0
 	if among.Order == nil {
-		if among.Order = c.backends.filterEligible(c.backends.proxy.Order(proxied, &c.request, c.placement)); len(among.Order) == 0 {
-			among.Order = c.backends.eligible
+		if among.Order = c.Backends.FilterEligible(c.Backends.Proxy.Order(proxied, &c.Parsed, c.Placement)); len(among.Order) == 0 {
+			among.Order = c.Backends.Eligible
 		}
-		if c.noOverflow {
+		if c.NoOverflow {
 			among.Order = among.Order[:1]
 		}
 	}
-	c.measurement, c.chosen, admitted = biller.PayFirstAvailable(&c.bill, &c.request, proxied, among)
+	c.measurement, c.chosen, admitted = biller.PayFirstAvailable(&c.bill, &c.Parsed, proxied, among)
 	return admitted
 }
 
-func (w *backendSet) filterEligible(backends []int) []int {
-	return slices.DeleteFunc(backends, func(i int) bool { return !slices.Contains(w.eligible, i) })
-}
-
 func (c *call) options(r *http.Request) proxy.Call {
-	o := proxy.Call{Seat: c.seat, Body: c.body, Placement: c.placement, Failover: c.failsOver(), Cuttable: c.measurement != nil || c.paysBackend()}
+	o := proxy.Call{Seat: c.seat, Body: c.Body, Placement: c.Placement, Failover: c.failsOver(), Cuttable: c.measurement != nil || c.paysBackend()}
 	_, o.Class, _ = c.bill.Rank()
-	o.Repeatable = o.Failover && c.backends.several && llm.Repeatable(r, c.request.LLM, c.body.Bytes())
+	o.Repeatable = o.Failover && c.Backends.Several && llm.Repeatable(r, c.Parsed.LLM, c.Body.Bytes())
 	return o
 }
 
 // failsOver reports whether the request may be retried at another backend even after one has
 // responded.
 func (c *call) failsOver() bool {
-	ask := c.request.LLM
-	return c.paysBackend() || c.backends.accounts || c.backends.several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
+	ask := c.Parsed.LLM
+	return c.paysBackend() || c.Backends.Accounts || c.Backends.Several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
 }
 
 // keepForFailover buffers a body that no limit has needed, so that the request can go to another
-// provider account. It returns false if it has set c.problem.
+// provider account. It returns false if it has set c.Problem.
 func (g *Gate) keepForFailover(w http.ResponseWriter, r *http.Request, c *call) bool {
-	if c.request.Problem != "" || !c.backends.accounts || g.denies(c) || r.ContentLength > proxy.BodyMax || mayBeUnbounded(r) {
+	if c.Parsed.Problem != "" || !c.Backends.Accounts || c.Denied || r.ContentLength > proxy.BodyMax || mayBeUnbounded(r) {
 		return true
 	}
-	return c.bufferBody(g.proxy, w, r)
+	return c.BufferBody(g.proxy, w, r)
 }
 
 // send forwards the request, and returns the first successful response or else the last failure. If
@@ -166,7 +145,7 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 			x.Aim(c.chosen)
 		}
 		c.measurement.Begin(x, r.URL.Path)
-		c.watch = c.bill.Watch(c.watch, x, &c.request, moved)
+		c.watch = c.bill.Watch(c.watch, x, &c.Parsed, moved)
 		res, problem := x.Send()
 		if c.measurement.RetryWithoutUsageOption(res) {
 			res, problem = x.Send()
@@ -174,7 +153,7 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 		var others []int
 		if c.paysBackend() {
 			c.bill.OnBackendResponse(c.watch, res, g.deps.Now)
-			others = c.backends.filterEligible(x.Others())
+			others = c.Backends.FilterEligible(x.Others())
 		}
 		if len(others) == 0 || !g.failOver(w, r, c, x, res, others) {
 			if c.bill.OnResponse(c.watch, res, g.deps.Now); len(others) > 0 {
@@ -190,12 +169,12 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 // may wait for their capacity for the rest of its allowed wait time.
 func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Exchange, res *http.Response, others []int) bool {
 	next := call{
-		request: c.request, body: c.body, bodyRead: true, backends: c.backends, matchedRule: true, exempt: true, failingOver: true,
-		choice: charging.Choice{Charges: c.backends.charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0), never: c.wait.never || c.wait.took > 0},
+		Request: incoming.Request{Parsed: c.Parsed, Body: c.Body, BodyRead: true, Backends: c.Backends, Exempt: true}, matchedRule: true, failingOver: true,
+		choice: charging.Choice{Charges: c.Backends.Charges, Order: others}, wait: waitState{limit: max(c.wait.limit-c.wait.took, 0), never: c.wait.never || c.wait.took > 0},
 	}
 	next.bill.Model = c.bill.Model
 	next.bill.NoRepeat()
-	g.biller.SetBackend(&next.bill, &next.request, c.backends.charges[others[0]])
+	g.biller.SetBackend(&next.bill, &next.Parsed, c.Backends.Charges[others[0]])
 	c.releaseSeat()
 	g.admit(w, r, &next)
 	if c.seat, c.wait.took = next.seat, c.wait.took+next.wait.took; next.verdict != http.StatusOK {

@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -38,12 +37,12 @@ func (c Config) KeepsBodies() bool {
 // bodyModeOf returns the body handling that a request's charges and backends require.
 func (g *Gate) bodyModeOf(c *call, charges []charging.Charge) bodyMode {
 	switch {
-	case c.exempt || g.denies(c):
+	case c.Exempt || c.Denied:
 	case c.countsTokens(charges) && g.prices() != nil:
 		return bodyRequired
 	case c.countsTokens(charges):
 		return bodyParsed
-	case c.backends.several && c.backends.charges != nil:
+	case c.Backends.Several && c.Backends.Charges != nil:
 		return bodyBuffered
 	}
 	return bodyStreamed
@@ -53,46 +52,34 @@ func (g *Gate) bodyModeOf(c *call, charges []charging.Charge) bodyMode {
 // in model tokens.
 func (c *call) countsTokens(charges []charging.Charge) bool {
 	some := func(list []charging.Charge) bool { return slices.ContainsFunc(list, charging.Charge.CountsTokens) }
-	return some(charges) || slices.ContainsFunc(c.backends.charges, some)
-}
-
-// bufferBody reads the request body into memory and keeps it until the response arrives. It blocks
-// while the memory for bodies is exhausted, and does nothing if called again. As a side effect,
-// net/http can detect that an HTTP/1 client has disconnected, which it can do only after the body
-// has been read.
-func (c *call) bufferBody(p *proxy.Proxy, w http.ResponseWriter, r *http.Request) bool {
-	if c.body == nil && c.problem == nil {
-		c.body, c.problem = p.Keep(w, r, cmp.Or(c.request.Team, c.request.ClientName()))
-		c.bodyRead = c.body != nil || c.problem != nil
-	}
-	return c.problem == nil
+	return some(charges) || slices.ContainsFunc(c.Backends.Charges, some)
 }
 
 // readModelRequest parses the request as a call to a language model. It returns false if it has set
-// c.problem.
+// c.Problem.
 func (c *call) readModelRequest(p *proxy.Proxy, w http.ResponseWriter, r *http.Request, how bodyMode) bool {
 	if how == bodyRequired && proxy.IsCall(r) {
-		c.request.Problem = "the limits here depend on the model, which cannot be read from a call of gRPC or Connect"
+		c.Parsed.Problem = "the limits here depend on the model, which cannot be read from a call of gRPC or Connect"
 		return true
 	}
 	if mayBeUnbounded(r) {
 		if llm.UsesNoTokens(r) { // for example, a file upload for the provider to store
 			if ask, _ := llm.Read(r, nil); ask.Free {
-				c.request.LLM = new(ask)
+				c.Parsed.LLM = new(ask)
 			}
 		}
-		if c.request.LLM != nil || how != bodyRequired {
+		if c.Parsed.LLM != nil || how != bodyRequired {
 			return true
 		}
 	}
-	if !c.bufferBody(p, w, r) || how == bodyBuffered {
-		return c.problem == nil
+	if !c.BufferBody(p, w, r) || how == bodyBuffered {
+		return c.Problem == nil
 	}
-	ask, err := llm.Read(r, c.body.Bytes())
+	ask, err := llm.Read(r, c.Body.Bytes())
 	if err == nil {
-		c.request.LLM = &ask
+		c.Parsed.LLM = &ask
 	} else if how == bodyRequired {
-		c.request.Problem = err.Error()
+		c.Parsed.Problem = err.Error()
 	}
 	return true
 }

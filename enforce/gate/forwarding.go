@@ -36,7 +36,7 @@ type proxyWatch struct {
 // request's key limits have been matched. Only peers with private addresses count, so that a client
 // on the internet cannot trigger a report by sending X-Forwarded-For.
 func (g *Gate) watchForwarding(c *call) {
-	if f := &c.request; !f.Trusted && !c.viaServeAsk && (g.tenantByClient || c.keyCheck.ReadsClient()) && isInternal(f.Client) {
+	if f := &c.Parsed; !f.Trusted && !c.viaServeAsk && (g.tenantByClient || c.keyCheck.ReadsClient()) && isInternal(f.Client) {
 		if client := match.LastForwarded(f.Header); client.IsValid() {
 			g.proxies.record(f.Client, client, g.deps.Now())
 		}

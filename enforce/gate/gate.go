@@ -31,10 +31,10 @@ type Gate struct {
 
 	trust       match.Trust
 	rules       match.Rules
-	charges     [][]charging.Charge // indexed by rule
-	fallback    []charging.Charge   // for requests that no rule matches; nil without a default
-	backendSets []backendSet        // indexed by rule; the last entry is for the default
-	readsModels bool                // some rule matches by model
+	charges     [][]charging.Charge   // indexed by rule
+	fallback    []charging.Charge     // for requests that no rule matches; nil without a default
+	backendSets []charging.BackendSet // indexed by rule; the last entry is for the default
+	readsModels bool                  // some rule matches by model
 	keys        *keycheck.Checker
 	tenant      charging.TenantSource // the listener's setting
 

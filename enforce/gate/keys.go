@@ -13,7 +13,7 @@ import (
 // payKeys charges the request's key limits, and returns the result as an HTTP status. proxied is
 // nil for a forward-auth check.
 func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (status int) {
-	if c.exempt && !c.startsPaidWork() {
+	if c.Exempt && !c.startsPaidWork() {
 		return http.StatusOK
 	}
 	if c.keyCheck = g.keys.Open(); c.keyCheck == nil {
@@ -37,7 +37,7 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 		// could then get the backend's work for free.
 		if proxied != nil && c.keyCheck.Late() && httpserver.Abandoned(ctx) {
 			c.keyCheck.Finish(false)
-			c.request.Problem = "the client closed the connection before the request was decided"
+			c.Parsed.Problem = "the client closed the connection before the request was decided"
 			return http.StatusBadRequest
 		}
 		return http.StatusOK
@@ -46,10 +46,10 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 	binding := c.keyCheck.Result()
 	if binding.Limit.Cause == cause.BadKey {
 		g.counters.malformed.Add(1)
-		c.request.Problem = binding.Problem
+		c.Parsed.Problem = binding.Problem
 		return http.StatusBadRequest
 	}
-	c.budgetWaitsLonger = g.biller.RefusesLonger(&c.bill, &c.request, charging.Choice{Charges: c.choice.Charges, Order: c.backends.eligible}, &binding)
+	c.budgetWaitsLonger = g.biller.RefusesLonger(&c.bill, &c.Parsed, charging.Choice{Charges: c.choice.Charges, Order: c.Backends.Eligible}, &binding)
 	return http.StatusTooManyRequests
 }
 
@@ -69,12 +69,12 @@ func (g *Gate) refundUndelivered(w http.ResponseWriter, r *http.Request, c *call
 func (g *Gate) keyTenant(c *call) keycheck.Tenant {
 	source := g.tenantSource(c)
 	switch {
-	case c.request.Team != "":
-		return keycheck.Tenant{Name: c.request.Team}
+	case c.Parsed.Team != "":
+		return keycheck.Tenant{Name: c.Parsed.Team}
 	case source == nil:
 		return c.bill.KeyTenant()
 	case source.Client:
-		return keycheck.Tenant{Name: c.request.ClientName()}
+		return keycheck.Tenant{Name: c.Parsed.ClientName()}
 	}
 	return keycheck.Tenant{Header: source.Header}
 }

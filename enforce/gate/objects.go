@@ -46,22 +46,22 @@ func (c *Config) objectPolicy() *objects.Policy {
 }
 
 // readObjects checks the request's route and the IDs in it, and removes their tags. It returns false
-// if it has set c.problem.
+// if it has set c.Problem.
 func (g *Gate) readObjects(w http.ResponseWriter, r *http.Request, c *call) bool {
-	if g.objects == nil || c.request.Problem != "" || g.freePreflight(&c.request) {
+	if g.objects == nil || c.Parsed.Problem != "" || g.freePreflight(&c.Parsed) {
 		return true
 	}
-	c.objects = &objects.Call{Policy: g.objects, Keys: noTagKeys, Team: c.request.Team}
+	c.objects = &objects.Call{Policy: g.objects, Keys: noTagKeys, Team: c.Parsed.Team}
 	if g.deps.TagKeys != nil {
 		c.objects.Keys = cmp.Or(g.deps.TagKeys.Load(), noTagKeys)
 	}
-	if !c.passes(g.readTarget(r, c)) || !c.passes(c.objects.ReadHeader(c.request.Header)) ||
+	if !c.passes(g.readTarget(r, c)) || !c.passes(c.objects.ReadHeader(c.Parsed.Header)) ||
 		!g.readBodyIDs(w, r, c) || !c.passes(c.objects.Ready()) {
 		return false
 	}
-	h := c.request.Header
+	h := c.Parsed.Header
 	if c.objects.HasLinks() {
-		c.objects.Origin = originOf(r, c.request.Host)
+		c.objects.Origin = originOf(r, c.Parsed.Host)
 	}
 	if c.objects.Rewrites() || c.objects.ListsModels() {
 		h["Accept-Encoding"] = []string{"identity"}
@@ -74,17 +74,17 @@ func (g *Gate) readObjects(w http.ResponseWriter, r *http.Request, c *call) bool
 	return true
 }
 
-// passes returns true if there is no refusal, and otherwise sets c.problem.
+// passes returns true if there is no refusal, and otherwise sets c.Problem.
 func (c *call) passes(no *objects.Refusal) bool {
 	if no != nil {
-		c.isolated, c.problem = true, &proxy.Problem{Status: no.Status, Detail: no.Detail, Retry: no.Status == http.StatusServiceUnavailable}
+		c.isolated, c.Problem = true, &proxy.Problem{Status: no.Status, Detail: no.Detail, Retry: no.Status == http.StatusServiceUnavailable}
 	}
 	return no == nil
 }
 
 // readTarget handles the request's method, path and query.
 func (g *Gate) readTarget(r *http.Request, c *call) *objects.Refusal {
-	f, o := &c.request, c.objects
+	f, o := &c.Parsed, c.objects
 	path, no := o.ReadPath(r.Method, f.Path, func() (patterns []string) {
 		for i := range g.rules {
 			if _, unmatched := g.rules[i:i+1].Match(f, nil); !unmatched {
@@ -125,20 +125,20 @@ func (c *call) withFallback(r *http.Request, p *proxy.Problem) *proxy.Problem {
 }
 
 func (g *Gate) readBodyIDs(w http.ResponseWriter, r *http.Request, c *call) bool {
-	if r.ContentLength == 0 || !g.mayNameObjects(w, r, c) || !c.bufferBody(g.proxy, w, r) || c.body == nil {
-		return c.problem == nil
+	if r.ContentLength == 0 || !g.mayNameObjects(w, r, c) || !c.BufferBody(g.proxy, w, r) || c.Body == nil {
+		return c.Problem == nil
 	}
-	n, no := c.objects.ReadBody(c.request.Header, c.body.Bytes())
-	if n < len(c.body.Bytes()) {
-		c.body.Truncate(n)
+	n, no := c.objects.ReadBody(c.Parsed.Header, c.Body.Bytes())
+	if n < len(c.Body.Bytes()) {
+		c.Body.Truncate(n)
 		r.ContentLength = min(r.ContentLength, int64(n))
 	}
 	return c.passes(no)
 }
 
-// mayNameObjects reports whether the request's body must be read. It may set c.problem.
+// mayNameObjects reports whether the request's body must be read. It may set c.Problem.
 func (g *Gate) mayNameObjects(w http.ResponseWriter, r *http.Request, c *call) bool {
-	o, types := c.objects, c.request.Header["Content-Type"]
+	o, types := c.objects, c.Parsed.Header["Content-Type"]
 	is := func(kind string) bool { return len(types) == 1 && strings.HasPrefix(types[0], kind) }
 	switch {
 	case o.IsUpload() && is("multipart/form-data"):
@@ -146,8 +146,8 @@ func (g *Gate) mayNameObjects(w http.ResponseWriter, r *http.Request, c *call) b
 			return false
 		}
 		var head []byte
-		head, c.problem = g.proxy.Peek(w, r, uploadPeek)
-		c.bodyRead = c.problem != nil
+		head, c.Problem = g.proxy.Peek(w, r, uploadPeek)
+		c.BodyRead = c.Problem != nil
 		return objects.MayBeBatch(head)
 	case o.Isolate:
 		return true
@@ -171,14 +171,14 @@ func originOf(r *http.Request, host string) string {
 }
 
 // placeObjects directs a request to the backend that has its objects, or that should store them. It
-// returns false if it has set c.problem.
+// returns false if it has set c.Problem.
 func (g *Gate) placeObjects(c *call) bool {
 	if c.objects == nil {
 		return true
 	}
 	p, no := c.objects.Place(func(a, b uint64) bool { return proxy.BackendID(a).SameURL(proxy.BackendID(b)) })
 	id := proxy.BackendID(p.Backend)
-	_, inRule := c.backends.proxy.Find(id, false)
+	_, inRule := c.Backends.Proxy.Find(id, false)
 	switch {
 	case !c.passes(no):
 	case p.Named && !inRule && (!p.Only || !p.Signed): // a made-up tag must not lead to another rule's backend
@@ -186,11 +186,11 @@ func (g *Gate) placeObjects(c *call) bool {
 		c.prefer(proxy.Prefer(id))
 	case p.Named:
 		if !g.pin(c, id) && g.cfg.Isolate && !p.Portable {
-			c.isolated, c.problem = true, errBackendGone
+			c.isolated, c.Problem = true, errBackendGone
 		}
-	case p.Home && c.backends.several:
-		c.prefer(proxy.Affinity(xxhash.Sum64String(c.request.Team)))
-		c.noOverflow = p.Only // a budget that is empty for a moment must not scatter a team's files
+	case p.Home && c.Backends.Several:
+		c.prefer(proxy.Affinity(xxhash.Sum64String(c.Parsed.Team)))
+		c.NoOverflow = p.Only // a budget that is empty for a moment must not scatter a team's files
 	}
-	return c.problem == nil
+	return c.Problem == nil
 }

@@ -15,18 +15,18 @@ import (
 // the model that created it. A call to a model never leaves its rule's backends, since it would
 // evade their budgets. It stays unpinned, and succeeds if they share the object's account.
 func (g *Gate) pin(c *call, id proxy.BackendID) bool {
-	callsModel := c.request.LLM != nil && !c.request.LLM.Free && c.request.LLM.Model != ""
+	callsModel := c.Parsed.LLM != nil && !c.Parsed.LLM.Free && c.Parsed.LLM.Model != ""
 	for _, byURL := range [...]bool{false, true} {
-		if index, ok := c.backends.proxy.Find(id, byURL); ok {
-			c.placement = proxy.Pin(index)
+		if index, ok := c.Backends.Proxy.Find(id, byURL); ok {
+			c.Placement = proxy.Pin(index)
 			return true
 		}
 		for i := range g.backendSets {
-			if index, ok := g.backendSets[i].proxy.Find(id, byURL); ok {
+			if index, ok := g.backendSets[i].Proxy.Find(id, byURL); ok {
 				if !callsModel {
 					other := g.backendSets[i]
-					other.tenant = c.backends.tenant
-					c.backends, c.placement = &other, proxy.Pin(index)
+					other.Tenant = c.Backends.Tenant
+					c.Backends, c.Placement = &other, proxy.Pin(index)
 				}
 				return true
 			}
@@ -42,14 +42,14 @@ const affinityWait = time.Second
 // followConversation makes a request that has no placement prefer the backend whose prompt cache holds
 // its conversation.
 func (c *call) followConversation(r *http.Request) {
-	if c.body == nil || c.request.Problem != "" || !c.backends.several || c.placement != (proxy.Placement{}) {
+	if c.Body == nil || c.Parsed.Problem != "" || !c.Backends.Several || c.Placement != (proxy.Placement{}) {
 		return
 	}
-	if conversation := llm.Conversation(r, c.request.Team, c.body.Bytes()); conversation != 0 {
+	if conversation := llm.Conversation(r, c.Parsed.Team, c.Body.Bytes()); conversation != 0 {
 		c.prefer(proxy.Affinity(conversation))
 	}
 }
 
 func (c *call) prefer(at proxy.Placement) {
-	c.placement, c.preferUntil = at, time.Now().Add(affinityWait)
+	c.Placement, c.PreferUntil = at, time.Now().Add(affinityWait)
 }

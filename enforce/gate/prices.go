@@ -18,21 +18,21 @@ func (g *Gate) prices() *pricing.List {
 }
 
 // openCostMeter sets c.costMeter, which prices the model tokens of a request, if those tokens will
-// be measured. It returns false, and sets c.problem, if a required price is missing.
+// be measured. It returns false, and sets c.Problem, if a required price is missing.
 func (g *Gate) openCostMeter(c *call, charges []charging.Charge) bool {
-	if g.deps.Spending == nil || c.tracker != nil || c.request.Problem != "" || c.exempt || g.denies(c) || !c.countsTokens(charges) {
+	if g.deps.Spending == nil || c.tracker != nil || c.Parsed.Problem != "" || c.Exempt || c.Denied || !c.countsTokens(charges) {
 		return true
 	}
 	var err error
-	c.costMeter, err = modelcall.NewCostMeter(g.deps.Spending, g.prices(), &c.request)
+	c.costMeter, err = modelcall.NewCostMeter(g.deps.Spending, g.prices(), &c.Parsed)
 	return c.checkPrice(err)
 }
 
 // checkPrice returns true if missing is nil. Otherwise it stores that missing-price error in
-// c.problem with status 403, which no SDK retries.
+// c.Problem with status 403, which no SDK retries.
 func (c *call) checkPrice(missing error) bool {
 	if missing != nil {
-		c.problem = &proxy.Problem{Status: http.StatusForbidden, Detail: missing.Error()}
+		c.Problem = &proxy.Problem{Status: http.StatusForbidden, Detail: missing.Error()}
 	}
 	return missing == nil
 }

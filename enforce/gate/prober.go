@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/enforce/orca"
 	"github.com/subak-io/subak/enforce/route"
@@ -52,7 +53,7 @@ func (p *Prober) Run(ctx context.Context) {
 		// Feed probe results to budgets with adaptive limits only if all rules use these backends
 		// and no backend has its own budget. Otherwise a probe of one backend could change the
 		// limit of a budget that protects a different backend.
-		if !slices.ContainsFunc(g.backendSets, func(w backendSet) bool { return w.charges != nil || w.proxy != g.proxy }) {
+		if !slices.ContainsFunc(g.backendSets, func(w charging.BackendSet) bool { return w.Charges != nil || w.Proxy != g.proxy }) {
 			probe.Saw = g.biller.Probed
 		}
 		g.proxy.Watch(ctx, probe)

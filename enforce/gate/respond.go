@@ -23,7 +23,7 @@ var errNoRule = &proxy.Problem{Status: http.StatusForbidden, Detail: "no rule ma
 
 // refuse sends the 429 response to a request that a rate limit has refused.
 func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, c *call) {
-	if !c.bodyRead {
+	if !c.BodyRead {
 		g.limitDrain(w, r)
 	}
 	g.addConfiguredHeaders(w.Header(), r)
@@ -60,14 +60,14 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	holds := proxiedHolds{open: c.keyCheck.Start()}
 	defer holds.end()
 	if c.tracker != nil {
-		c.tracker.Begin(r.Context(), c.request.Header, c.keyCheck)
+		c.tracker.Begin(r.Context(), c.Parsed.Header, c.keyCheck)
 	}
-	pacer := g.biller.Pacer(&c.bill, &c.request) // reads the tenant before the proxy edits the headers
+	pacer := g.biller.Pacer(&c.bill, &c.Parsed) // reads the tenant before the proxy edits the headers
 	options := c.options(r)
 	if holds.open != nil && c.keyCheck.CountsStatus() {
 		options.Context = holds.outliveClient(r.Context())
 	}
-	x := c.backends.proxy.Prepare(w, r, &c.request, options)
+	x := c.Backends.Proxy.Prepare(w, r, &c.Parsed, options)
 	defer x.End()
 	defer func() { // a closure, because failover may replace c.measurement and c.watch
 		c.measurement.End()
@@ -187,7 +187,7 @@ func (g *Gate) reject(w http.ResponseWriter, r *http.Request, p *proxy.Problem) 
 
 // rejectProxied is like reject, for a request whose body may already have been buffered.
 func (g *Gate) rejectProxied(w http.ResponseWriter, r *http.Request, c *call, p *proxy.Problem) {
-	if !c.bodyRead {
+	if !c.BodyRead {
 		g.limitDrain(w, r)
 	}
 	g.writeProblem(w, r, c.withFallback(r, p))

@@ -3,11 +3,10 @@ package gate
 import (
 	"context"
 	"net/http"
-	"time"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/objects"
@@ -55,7 +54,7 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	defer g.proxy.Depart()
 
-	if c.request.Read(r, &g.trust); c.request.Team != "" && c.request.Path == teamLimitsPath {
+	if c.Parsed.Read(r, &g.trust); c.Parsed.Team != "" && c.Parsed.Path == teamLimitsPath {
 		g.serveTeamLimits(w, r, c)
 		return
 	}
@@ -64,8 +63,8 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 		c.followConversation(r)
 		g.admit(w, r, c)
 	}
-	if c.problem != nil {
-		g.rejectProxied(w, r, c, c.problem)
+	if c.Problem != nil {
+		g.rejectProxied(w, r, c, c.Problem)
 		return
 	}
 	switch c.verdict {
@@ -76,13 +75,13 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	case http.StatusForbidden:
 		g.rejectProxied(w, r, c, errNoRule)
 	default:
-		g.rejectProxied(w, r, c, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.request.Problem})
+		g.rejectProxied(w, r, c, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.Parsed.Problem})
 	}
 }
 
 // serveCheck decides the original request that a forward-auth request describes.
 func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
-	if !c.request.ReadCheck(r, &g.trust) {
+	if !c.Parsed.ReadCheck(r, &g.trust) {
 		g.counters.forged.Add(1)
 		g.refuseCheck(w, r, http.StatusForbidden)
 		return
@@ -94,17 +93,16 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 
 // call is the state of one request in the gate. It does not escape to the heap.
 type call struct {
+	incoming.Request
 	viaServeAsk, mayKeep bool // the request came through ServeAsk; the proxy that sent it may cache a refusal
 
 	objects  *objects.Call // nil unless the listener is a gateway
 	isolated bool          // problem is a refusal under Config.Isolate
 
-	request match.Request
-	bill    charging.Bill
+	bill charging.Bill
 	// A path may have several normalized forms, so both flags can be set. unmatched means that some
 	// form matches no rule, and matchedRule that some form matches a rule.
 	unmatched, matchedRule bool
-	exempt                 bool // only rules with Allow match
 	// onlyOverridePays is set if all of the request's charges come from a method override such as
 	// X-HTTP-Method-Override, and no Allow rule exempts its actual method.
 	onlyOverridePays bool
@@ -113,9 +111,6 @@ type call struct {
 	// Set with keyRefused if a budget would also refuse the request, with a longer wait than the
 	// key limit.
 	budgetWaitsLonger bool
-	body              *proxy.Body           // nil unless the body is buffered
-	bodyRead          bool                  // no more of the body will be read
-	problem           *proxy.Problem        // the error that ended a proxied request before its limits were checked
 	seat              *proxy.Seat           // nil unless the listener limits concurrency
 	costMeter         *modelcall.CostMeter  // nil unless the request calls a language model
 	measurement       *charging.Measurement // nil if all costs are fixed
@@ -129,30 +124,26 @@ type call struct {
 
 	failingOver bool // the call admits a forwarded request to its next backend, so the request has its slots
 
-	backends *backendSet     // the backends of the first matching rule
-	choice   charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
-	chosen   int             // index of the backend whose budgets were charged
+	choice charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
+	chosen int             // index of the backend whose budgets were charged
 
-	placement   proxy.Placement // see pin.go
-	preferUntil time.Time       // see affinityWait; zero unless the request is part of a conversation
-	noOverflow  bool            // the request leaves its preferred backend if that fails, but not if it is busy
 }
 
 // match fills in c.bill from the matching rules, without reading the request body.
 func (g *Gate) match(c *call) {
-	if c.request.Problem == "" {
-		g.biller.Prepare(&c.bill, &c.request, g.chargesFor(c))
+	if c.Parsed.Problem == "" {
+		g.biller.Prepare(&c.bill, &c.Parsed, g.chargesFor(c))
 	}
 }
 
 // matchProxied finds the rules that match a proxied request and fills in its charges (c.bill).
 // Unlike match, it reads the body if the rules or charges need it. It returns false if it has set
-// c.problem.
+// c.Problem.
 func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) bool {
-	if c.request.Problem != "" {
+	if c.Parsed.Problem != "" {
 		return true
 	}
-	byModel := g.readsModels && g.rules.TurnsOnModel(&c.request)
+	byModel := g.readsModels && g.rules.TurnsOnModel(&c.Parsed)
 	if byModel && !c.readModelRequest(g.proxy, w, r, bodyRequired) {
 		return false
 	}
@@ -163,36 +154,37 @@ func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) boo
 	if !g.placeObjects(c) || !g.openTracker(w, r, c, charges) || !g.openCostMeter(c, charges) {
 		return false
 	}
-	if c.request.Problem == "" {
-		c.bill.Model = charging.ModelCall{Request: c.request.LLM, NoTokens: c.request.NoTokens}
+	if c.Parsed.Problem == "" {
+		c.bill.Model = charging.ModelCall{Request: c.Parsed.LLM, NoTokens: c.Parsed.NoTokens}
 		if c.costMeter != nil {
 			c.bill.Model.Pricer = c.costMeter
 		}
 		g.writeBill(c, charges)
 	}
-	return c.problem == nil
+	return c.Problem == nil
 }
 
 // chargesFor returns the precompiled charges of all rules that match the request. The default's
 // charges come last if they apply, so that a rule's class determines the request's priority.
 func (g *Gate) chargesFor(c *call) (charges []charging.Charge) {
-	rules, unmatched := g.rules.Match(&c.request, make([]int, 0, 4)) // avoids a heap allocation
-	c.exempt = !unmatched
+	rules, unmatched := g.rules.Match(&c.Parsed, make([]int, 0, 4)) // avoids a heap allocation
+	c.Exempt = !unmatched
 	c.wait.set(g.cfg.waitOf(rules, unmatched))
-	if c.backends = &g.backendSets[len(g.rules)]; len(rules) > 0 {
-		c.backends = &g.backendSets[rules[0]]
+	if c.Backends = &g.backendSets[len(g.rules)]; len(rules) > 0 {
+		c.Backends = &g.backendSets[rules[0]]
 	}
 	for _, i := range rules {
-		charges, c.exempt = charging.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
+		charges, c.Exempt = charging.Merge(charges, g.charges[i]), c.Exempt && g.cfg.Rules[i].Allow
 	}
 	if c.unmatched, c.matchedRule = unmatched, len(rules) > 0; unmatched {
 		charges = charging.Merge(charges, g.fallback)
 	}
 	if g.readsMethods {
-		free := len(charges) == 0 && !c.exempt
+		free := len(charges) == 0 && !c.Exempt
 		charges = g.addOverrides(c, charges)
 		c.onlyOverridePays = free && len(charges) > 0
 	}
+	c.Denied = c.unmatched && g.fallback == nil && g.cfg.OnUnknown != UnknownAllow
 	return charges
 }
 
@@ -200,13 +192,13 @@ func (g *Gate) chargesFor(c *call) (charges []charging.Charge) {
 // X-HTTP-Method-Override. They come last, so that the actual method determines the request's
 // priority, tenant and backends.
 func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charge {
-	for _, method := range g.rules.OtherMethods(&c.request) {
-		rules, unmatched := g.rules.MatchAs(&c.request, method, nil)
+	for _, method := range g.rules.OtherMethods(&c.Parsed) {
+		rules, unmatched := g.rules.MatchAs(&c.Parsed, method, nil)
 		for _, i := range rules {
-			charges, c.exempt = charging.Merge(charges, g.charges[i]), c.exempt && g.cfg.Rules[i].Allow
+			charges, c.Exempt = charging.Merge(charges, g.charges[i]), c.Exempt && g.cfg.Rules[i].Allow
 		}
 		if unmatched {
-			charges, c.exempt, c.unmatched = charging.Merge(charges, g.fallback), false, true
+			charges, c.Exempt, c.unmatched = charging.Merge(charges, g.fallback), false, true
 		}
 	}
 	return charges
@@ -217,20 +209,15 @@ func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charg
 // method override header, because a client could then choose its tenant by sending that header.
 func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	switch {
-	case c.onlyOverridePays, c.exempt && c.tracker != nil:
-		return &c.backends.tenant
-	case c.bill.Free() && !c.exempt:
+	case c.onlyOverridePays, c.Exempt && c.tracker != nil:
+		return &c.Backends.Tenant
+	case c.bill.Free() && !c.Exempt:
 		return &g.tenant
 	}
 	return nil
 }
 
-// denies reports whether a request must be refused because no rule matches it.
-func (g *Gate) denies(c *call) bool {
-	return c.unmatched && g.fallback == nil && g.cfg.OnUnknown != UnknownAllow
-}
-
-// admit decides a proxied request. It stores the result in c.verdict, or in c.problem if the
+// admit decides a proxied request. It stores the result in c.verdict, or in c.Problem if the
 // request got no concurrency slot.
 func (g *Gate) admit(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.mayWait(g.deps.Room) {
@@ -247,16 +234,16 @@ func (g *Gate) admitOnce(r *http.Request, c *call) {
 	c.keyCheck.Close()
 	c.keyCheck, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
 	tenant, class, classes := c.bill.Rank()
-	if c.request.Problem == "" && !c.failingOver {
-		if c.problem = c.backends.proxy.CheckSlots(class); c.problem != nil {
+	if c.Parsed.Problem == "" && !c.failingOver {
+		if c.Problem = c.Backends.Proxy.CheckSlots(class); c.Problem != nil {
 			return
 		}
 	}
-	if g.proxy.HasSeats() && c.request.Problem == "" {
+	if g.proxy.HasSeats() && c.Parsed.Problem == "" {
 		if source := g.tenantSource(c); source != nil { // concurrency.per_tenant applies without a budget too
-			tenant = g.biller.TenantOf(&c.request, source)
+			tenant = g.biller.TenantOf(&c.Parsed, source)
 		}
-		if c.seat, c.problem = g.proxy.TakeSeat(r.Context(), tenant, class, classes); c.problem != nil {
+		if c.seat, c.Problem = g.proxy.TakeSeat(r.Context(), tenant, class, classes); c.Problem != nil {
 			return
 		}
 	}
@@ -275,22 +262,22 @@ func (c *call) releaseSeat() {
 // release frees the concurrency slot and the buffered body of a proxied request.
 func (c *call) release() {
 	c.releaseSeat()
-	c.body.Free()
+	c.Body.Free()
 }
 
 // decide admits or refuses a request, and returns the result as an HTTP status. proxied is nil for
 // a forward-auth check.
 func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (status int) {
-	if c.request.Problem != "" {
+	if c.Parsed.Problem != "" {
 		g.counters.malformed.Add(1)
 		return http.StatusBadRequest
 	}
-	if g.freePreflight(&c.request) {
+	if g.freePreflight(&c.Parsed) {
 		g.counters.preflights.Add(1)
 		c.bill = charging.Bill{}
 		return http.StatusOK
 	}
-	if g.denies(c) {
+	if c.Denied {
 		g.counters.unknown.Add(1)
 		c.bill = charging.Bill{}
 		return http.StatusForbidden

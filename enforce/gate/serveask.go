@@ -80,7 +80,7 @@ func parseDescribedRequest(lines []string) *http.Request {
 }
 
 func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
-	c.request.Read(r, &match.Trust{})
+	c.Parsed.Read(r, &match.Trust{})
 	g.match(c)
 	c.verdict = g.decide(r.Context(), c, nil)
 	r.Header.Del("Content-Type") // the proxy treats status 200 as an admission, so a refused gRPC call must get 429 too
@@ -96,7 +96,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	case http.StatusForbidden:
 		g.writeProblem(w, r, errNoRule)
 	default:
-		g.writeProblem(w, r, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.request.Problem})
+		g.writeProblem(w, r, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.Parsed.Problem})
 	}
 }
 

@@ -116,14 +116,14 @@ func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) 
 		g.reject(w, r, &proxy.Problem{Status: http.StatusMethodNotAllowed, Detail: "ask for " + teamLimitsPath + " with GET"})
 		return
 	}
-	figures := teamLimits{Team: c.request.Team, Limits: []teamLimit{}, Month: g.monthOf(c.request.Team)}
+	figures := teamLimits{Team: c.Parsed.Team, Limits: []teamLimit{}, Month: g.monthOf(c.Parsed.Team)}
 	add := func(t keyapi.Result) { figures.Limits = append(figures.Limits, teamLimitOf(&t)) }
-	if c.keyCheck = g.keys.Open(); !c.keyCheck.Inspect(r.Context(), c.request.Team, add) {
+	if c.keyCheck = g.keys.Open(); !c.keyCheck.Inspect(r.Context(), c.Parsed.Team, add) {
 		g.reject(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
 		return
 	}
 	var all charging.Bill
-	g.biller.Prepare(&all, &c.request, g.eachClass())
+	g.biller.Prepare(&all, &c.Parsed, g.eachClass())
 	all.EachRemaining(g.deps.Now(), add)
 
 	c.verdict = http.StatusOK
@@ -164,7 +164,7 @@ func (g *Gate) monthOf(team string) *teamMonth {
 func (g *Gate) eachClass() (list []charging.Charge) {
 	lists := append([][]charging.Charge{g.fallback}, g.charges...)
 	for _, w := range g.backendSets {
-		lists = append(lists, w.charges...)
+		lists = append(lists, w.Charges...)
 	}
 	for _, c := range slices.Concat(lists...) {
 		if !slices.ContainsFunc(list, func(have charging.Charge) bool { return have.To == c.To }) {

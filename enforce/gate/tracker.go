@@ -19,37 +19,37 @@ var errNoPrices = errors.New("a limit in dollars applies, but this node has no p
 func (g *Gate) anyCountsTokens() bool {
 	all := slices.Concat(g.fallback, slices.Concat(g.charges...))
 	for _, set := range g.backendSets {
-		all = append(all, slices.Concat(set.charges...)...)
+		all = append(all, slices.Concat(set.Charges...)...)
 	}
 	return slices.ContainsFunc(all, charging.Charge.CountsTokens)
 }
 
 // openTracker sets c.tracker if the request needs one; see [modelcall.Tracker]. It returns false if it
-// has set c.problem.
+// has set c.Problem.
 func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, charges []charging.Charge) bool {
-	if !g.billsModels || c.request.Problem != "" || g.denies(c) {
+	if !g.billsModels || c.Parsed.Problem != "" || c.Denied {
 		return true
 	}
 	route := jobs.RouteOf(r.Method, r.URL.Path)
-	measured := !c.exempt && c.countsTokens(charges)
-	noModel := c.request.LLM != nil && c.request.LLM.Model == "" && llm.PaidWithoutModel(r.URL.Path)
-	unmeasured := (!measured || noModel) && c.request.Team != "" && g.prices() != nil
+	measured := !c.Exempt && c.countsTokens(charges)
+	noModel := c.Parsed.LLM != nil && c.Parsed.LLM.Model == "" && llm.PaidWithoutModel(r.URL.Path)
+	unmeasured := (!measured || noModel) && c.Parsed.Team != "" && g.prices() != nil
 	if route.Action == jobs.None && !unmeasured {
 		return true
 	}
-	if !measured && c.request.LLM == nil && !c.readUnmeasured(g.proxy, w, r) {
+	if !measured && c.Parsed.LLM == nil && !c.readUnmeasured(g.proxy, w, r) {
 		return false
 	}
 	accounts := modelcall.Accounts{Spending: g.deps.Spending, Prices: g.prices(), Keys: g.deps.Keys, Log: g.log}
 	var missing error
-	switch req := c.request.LLM; {
+	switch req := c.Parsed.LLM; {
 	case req != nil && req.Free:
 		if route.Action != jobs.None {
-			c.tracker, c.request.NoTokens = accounts.FetchJob(route), true
+			c.tracker, c.Parsed.NoTokens = accounts.FetchJob(route), true
 		}
 	case route.Fetches() && accounts.Prices != nil && (measured || unmeasured):
 		// As an ordinary call, it would get the result at the price of a model of its choice.
-		c.problem = &proxy.Problem{Status: http.StatusBadRequest, Detail: "a request for a stored result must have no body, method override or prompt"}
+		c.Problem = &proxy.Problem{Status: http.StatusBadRequest, Detail: "a request for a stored result must have no body, method override or prompt"}
 		return false
 	case route.Action == jobs.StartResponse && req != nil && req.Background:
 		job := c.startJob(accounts, charges)
@@ -57,9 +57,9 @@ func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, char
 	case route.Action == jobs.StartBatch:
 		// Providers do not count batches against the rate limits that token budgets mirror.
 		job := c.startJob(accounts, charges)
-		c.tracker, c.request.NoTokens, missing = job, true, job.AddBatch(c.body.Bytes())
+		c.tracker, c.Parsed.NoTokens, missing = job, true, job.AddBatch(c.Body.Bytes())
 	case unmeasured:
-		c.tracker, c.request.NoTokens = accounts.Unmeasured(c.request.Team, req), true
+		c.tracker, c.Parsed.NoTokens = accounts.Unmeasured(c.Parsed.Team, req), true
 	}
 	return !measured || accounts.Prices == nil || c.checkPrice(missing)
 }
@@ -68,17 +68,17 @@ func (g *Gate) openTracker(w http.ResponseWriter, r *http.Request, c *call, char
 // hinder it.
 func (c *call) readUnmeasured(p *proxy.Proxy, w http.ResponseWriter, r *http.Request) bool {
 	if llm.UsesNoTokens(r) {
-		c.request.LLM = &llm.Request{Free: true}
+		c.Parsed.LLM = &llm.Request{Free: true}
 		return true
 	}
 	return r.ContentLength > proxy.BodyMax || c.readModelRequest(p, w, r, bodyParsed)
 }
 
 func (c *call) startJob(accounts modelcall.Accounts, charges []charging.Charge) *modelcall.JobStart {
-	if set := c.backends; len(set.eligible) > 0 && !c.exempt {
-		charges = slices.Concat(charges, set.charges[set.eligible[0]])
+	if set := c.Backends; len(set.Eligible) > 0 && !c.Exempt {
+		charges = slices.Concat(charges, set.Charges[set.Eligible[0]])
 	}
-	return accounts.StartJob(modelcall.CallerOf(&c.request, &c.backends.tenant), charges)
+	return accounts.StartJob(modelcall.CallerOf(&c.Parsed, &c.Backends.Tenant), charges)
 }
 
 // startsPaidWork reports whether the request needs money even if its rule has Allow.
@@ -92,7 +92,7 @@ func (g *Gate) addKeys(c *call) error {
 			c.keyCheck.AddCost(cost)
 		}
 	}
-	if c.keyCheck.AddRequest(&c.request, g.keyTenant(c)); c.exempt {
+	if c.keyCheck.AddRequest(&c.Parsed, g.keyTenant(c)); c.Exempt {
 		c.keyCheck.KeepOnly(policy.Priced)
 	}
 	if c.startsPaidWork() && g.prices() == nil && c.keyCheck.Enforces(policy.Priced) {

@@ -160,8 +160,8 @@ func (g *Gate) yields(c *call) bool {
 func (c *call) queueEntry() queue.Call {
 	in := c.bill.QueueCall()
 	if c.paysBackend() {
-		pinned, _ := c.placement.Pinned() // a request that waits for one backend must not block those for the others
-		in.Pool += c.backends.poolID + uint64(pinned+1)
+		pinned, _ := c.Placement.Pinned() // a request that waits for one backend must not block those for the others
+		in.Pool += c.Backends.PoolID + uint64(pinned+1)
 	}
 	in.Keys = c.keyCheck.Identity()
 	in.Tenant = cmp.Or(in.Tenant, in.Keys)
@@ -174,7 +174,7 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 	began := time.Now()
 	// Read the body first, because net/http detects a client's disconnect only after that. Skip
 	// bodies of unknown size, which may be bidirectional streams.
-	if c.wait.limit > 0 && r.ContentLength > 0 && r.ContentLength <= proxy.BodyMax && !c.bufferBody(g.proxy, w, r) {
+	if c.wait.limit > 0 && r.ContentLength > 0 && r.ContentLength <= proxy.BodyMax && !c.BufferBody(g.proxy, w, r) {
 		c.verdict = 0
 		return false
 	}
@@ -197,9 +197,9 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 		g.counters.waits.ended[queue.Done].Add(1)
 		return !c.refuseFor(g, short)
 	case ending == queue.Canceled:
-		c.verdict, c.problem = 0, errLeftQueue
+		c.verdict, c.Problem = 0, errLeftQueue
 	case ending == queue.Stopped:
-		c.verdict, c.problem = 0, errStopping
+		c.verdict, c.Problem = 0, errStopping
 	}
 	g.counters.waits.ended[ending].Add(1)
 	return c.verdict == http.StatusTooManyRequests

@@ -9,11 +9,35 @@ import (
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/enforce/internal/proxy"
 )
 
 // A backend may have its own charges. They come last in a bill, and are the only charges that
 // change when the request fails over to another backend. A tenant therefore pays the other charges
 // only once.
+
+// BackendSet is the set of backends that serves the requests of one rule.
+type BackendSet struct {
+	Proxy   *proxy.Proxy
+	Several bool
+	// Accounts is set if the listener is a gateway, and several backends bring their own headers,
+	// which hold their API keys.
+	Accounts bool
+	Tenant   TenantSource // the rule's tenant setting, or else the listener's
+	// Charges holds the charges of each backend. It is nil if no backend has budgets.
+	Charges [][]Charge
+	// Eligible lists the indices of the backends whose budgets all exist on this node. Requests
+	// that are charged go only to these backends.
+	Eligible []int
+	// PoolID is a hash of the budget and class names of all the backends. The wait queue uses it to
+	// group the requests that wait for these budgets.
+	PoolID uint64
+}
+
+// FilterEligible removes the backends that are not eligible.
+func (s *BackendSet) FilterEligible(backends []int) []int {
+	return slices.DeleteFunc(backends, func(i int) bool { return !slices.Contains(s.Eligible, i) })
+}
 
 // SetBackend replaces the backend charges of an unpaid bill.
 func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
