@@ -105,7 +105,7 @@ func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
 		e.Cause = accesslog.NoRule
 	case problem != nil && problem.Retry:
 		e.Cause = accesslog.Busy
-	case c.isolated:
+	case c.model.Isolated:
 		e.Cause = accesslog.Isolation
 	default:
 		e.Cause = accesslog.BadRequest

@@ -14,7 +14,6 @@ import (
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // BackendBudgets are the charges that a request pays only if it goes to a particular backend.
@@ -53,7 +52,7 @@ func (g *Gate) compileBackendSets() error {
 				w.PoolID += xxhash.Sum64String(c.To.Budget + "/" + c.To.Name)
 			}
 		}
-		g.backendSets, g.readsModels = append(g.backendSets, w), g.readsModels || r.Match.Model != ""
+		g.backendSets = append(g.backendSets, w)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("budgets of backends: %w", err)
@@ -113,27 +112,10 @@ func (c *call) pay(biller *charging.Biller, proxied *http.Request) (admitted boo
 	return admitted
 }
 
-func (c *call) options(r *http.Request) proxy.Call {
-	o := proxy.Call{Seat: c.seat, Body: c.Body, Placement: c.Placement, Failover: c.failsOver(), Cuttable: c.measurement != nil || c.paysBackend()}
+func (c *call) options() proxy.Call {
+	o := proxy.Call{Seat: c.seat, Body: c.Body, Placement: c.Placement, Failover: c.paysBackend(), Cuttable: c.measurement != nil || c.paysBackend()}
 	_, o.Class, _ = c.bill.Rank()
-	o.Repeatable = o.Failover && c.Backends.Several && llm.Repeatable(r, c.Parsed.LLM, c.Body.Bytes())
 	return o
-}
-
-// failsOver reports whether the request may be retried at another backend even after one has
-// responded.
-func (c *call) failsOver() bool {
-	ask := c.Parsed.LLM
-	return c.paysBackend() || c.Backends.Accounts || c.Backends.Several && ask != nil && !ask.Free && (ask.API != llm.Other || ask.Model != "")
-}
-
-// keepForFailover buffers a body that no limit has needed, so that the request can go to another
-// provider account. It returns false if it has set c.Problem.
-func (g *Gate) keepForFailover(w http.ResponseWriter, r *http.Request, c *call) bool {
-	if c.Parsed.Problem != "" || !c.Backends.Accounts || c.Denied || r.ContentLength > proxy.BodyMax || mayBeUnbounded(r) {
-		return true
-	}
-	return c.BufferBody(g.proxy, w, r)
 }
 
 // send forwards the request, and returns the first successful response or else the last failure. If

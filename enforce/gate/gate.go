@@ -15,37 +15,32 @@ import (
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/queue"
 )
 
 // Gate is the handler of one listener.
 type Gate struct {
-	cfg           Config
-	deps          Deps
-	bodyStall     time.Duration // 0 means no limit
-	added         http.Header   // headers added to the gate's own responses, by canonical name
-	style         answer.Style
-	sharedAccount bool // all clients use one model provider account, whose own limits are hidden from them; see teamlimits.go
+	cfg       Config
+	deps      Deps
+	bodyStall time.Duration // 0 means no limit
+	added     http.Header   // headers added to the gate's own responses, by canonical name
+	style     answer.Style
 
 	trust       match.Trust
 	rules       match.Rules
 	charges     [][]charging.Charge   // indexed by rule
 	fallback    []charging.Charge     // for requests that no rule matches; nil without a default
 	backendSets []charging.BackendSet // indexed by rule; the last entry is for the default
-	readsModels bool                  // some rule matches by model
 	keys        *keycheck.Checker
 	tenant      charging.TenantSource // the listener's setting
-
-	billsModels bool // some charge measures model tokens, and the node keeps a bill
-	log         *slog.Logger
 
 	readsMethods   bool // some rule matches by method
 	tenantByClient bool // the listener or some rule identifies tenants by client address
 	proxies        proxyWatch
 
-	objects *objects.Policy // nil unless the listener is a gateway
+	models *modelcall.Listener // nil for a plain listener
 
 	// Renew derives the following fields from those of the previous gate.
 	biller   *charging.Biller
@@ -70,7 +65,7 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 	}
 	empty := &Gate{
 		deps: deps, counters: &counters{}, biller: charging.New(deps.Now, deps.Hash),
-		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver, Slots: deps.Slots}),
+		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver, Slots: deps.Slots, Classifier: modelcall.Classifier{}}),
 	}
 	return empty.Renew(cfg, deps.Limits)
 }
@@ -105,9 +100,7 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	}
 	next.proxy = g.proxy.Renew(cfg.proxy(), log)
 	attachProxies(next.backendSets, cfg.Rules, next.proxy)
-	next.billsModels, next.log = g.deps.Spending != nil && next.anyCountsTokens(), log
-	next.sharedAccount = cfg.Teams != nil || next.proxy.HasKey()
-	next.objects = cfg.objectPolicy()
+	next.models = next.newModels(log)
 	return next, nil
 }
 
@@ -214,27 +207,6 @@ func (g *Gate) class(t Target) (*charging.Class, error) {
 func (t TenantSource) canonical() charging.TenantSource {
 	t.Header, t.Key, t.Priority = http.CanonicalHeaderKey(t.Header), http.CanonicalHeaderKey(t.Key), http.CanonicalHeaderKey(t.Priority)
 	return charging.TenantSource(t)
-}
-
-// style returns the format of the listener's error bodies: the one that language model SDKs parse
-// if the listener fronts a model provider, and otherwise the plain one.
-func (c *Config) style() answer.Style {
-	if c.Teams != nil || c.callsModels() {
-		return answer.WithError
-	}
-	return answer.Plain
-}
-
-// callsModels reports whether the listener counts tokens or matches models.
-func (c *Config) callsModels() bool {
-	forModel := func(list []Charge) bool {
-		return slices.ContainsFunc(list, func(c Charge) bool { return c.Measure.CountsTokens() })
-	}
-	atModel := func(list []Backend) bool {
-		return slices.ContainsFunc(list, func(b Backend) bool { return b.Budgets != nil && forModel(b.Budgets.Charges) })
-	}
-	return forModel(c.Charges) || atModel(c.Backends) ||
-		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Match.Model != "" || forModel(r.Charges) || atModel(r.Backends) })
 }
 
 // InFlight returns the number of requests that the listener is forwarding.

@@ -8,12 +8,13 @@ import (
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // payKeys charges the request's key limits, and returns the result as an HTTP status. proxied is
 // nil for a forward-auth check.
 func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (status int) {
-	if c.Exempt && !c.startsPaidWork() {
+	if c.Exempt && !c.model.PaidWork {
 		return http.StatusOK
 	}
 	if c.keyCheck = g.keys.Open(); c.keyCheck == nil {
@@ -21,12 +22,15 @@ func (g *Gate) payKeys(ctx context.Context, c *call, proxied *http.Request) (sta
 	}
 	c.keyCheck.WillRetry, c.keyCheck.Remote = c.wait.mayWait, true
 	if proxied != nil {
-		c.keyCheck.HoldFor, c.keyCheck.ModelCall = keycheck.RenewedTTL, c.costMeter != nil
-		c.keyCheck.PaidWork = c.startsPaidWork()
+		c.keyCheck.HoldFor = keycheck.RenewedTTL
 	}
-	c.costMeter.ReportTo(c.keyCheck)
-	c.bill.ReportTo(c.keyCheck)
-	if !c.checkPrice(g.addKeys(c)) || !c.checkPrice(c.costMeter.CheckPrice(c.keyCheck)) {
+	if c.bill.ReportTo(c.keyCheck); c.model.On() {
+		c.model.ReportTo(c.keyCheck)
+	}
+	if c.keyCheck.AddRequest(&c.Parsed, g.keyTenant(c)); c.Exempt {
+		c.keyCheck.KeepOnly(policy.Priced)
+	}
+	if c.model.On() && !c.model.HasPrices(&c.Request, c.keyCheck) {
 		return http.StatusForbidden
 	}
 	if proxied != nil {

@@ -27,8 +27,9 @@ func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, c *call) {
 		g.limitDrain(w, r)
 	}
 	g.addConfiguredHeaders(w.Header(), r)
-	g.explain(w.Header(), c)
-	g.addTeamHeaders(w.Header(), r, c)
+	if g.explain(w.Header(), c); c.model.On() && c.model.SharedAccount {
+		g.addTeamHeaders(w.Header(), r, c)
+	}
 	answers, no := g.refusal(c)
 	no.Request = r
 	answers.Refuse(w, no)
@@ -59,51 +60,64 @@ func reasonOf(t *admit.Ticket) enforce.Reason { return enforce.Reason(t.Cause().
 func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	holds := proxiedHolds{open: c.keyCheck.Start()}
 	defer holds.end()
-	if c.tracker != nil {
-		c.tracker.Begin(r.Context(), c.Parsed.Header, c.keyCheck)
+	options := c.options()
+	if c.model.On() {
+		c.model.Begin(r, &c.Request, c.keyCheck, &options)
 	}
 	pacer := g.biller.Pacer(&c.bill, &c.Parsed) // reads the tenant before the proxy edits the headers
-	options := c.options(r)
 	if holds.open != nil && c.keyCheck.CountsStatus() {
 		options.Context = holds.outliveClient(r.Context())
 	}
 	x := c.Backends.Proxy.Prepare(w, r, &c.Parsed, options)
 	defer x.End()
-	defer func() { // a closure, because failover may replace c.measurement and c.watch
-		c.measurement.End()
-		c.keyCheck.KeepEstimates() // an aborted response panics, and so never closes the check
-		c.watch.End(c.measurement)
-		if c.tracker != nil {
-			c.tracker.End(x.Sent())
-		}
-	}()
+	defer c.settle(x)
 	res, problem := g.send(w, r, c, x)
 	if to := x.Out().URL; to != r.URL {
 		c.backend = to.Host
 	}
 	if problem == nil {
-		if c.tracker != nil {
-			c.tracker.OnResponse(res, x.Out().URL.Hostname())
-		}
-		c.measurement.OnResponse(res)
-		holds.onResponse(r, res)
-		if problem = c.tagResponse(x, res); problem != nil {
-			g.writeProblem(w, r, problem)
-			return
-		}
-		h := x.Head()
-		if g.hideAccount(h); !g.cfg.QuietAdmitted {
-			g.addQuota(h, res, c, g.deps.Now())
-			g.addTeamHeaders(h, r, c)
-		}
-		g.explain(h, c)
-		problem = x.Relay(pacer)
+		problem = c.onResponse(r, x, res, &holds)
 	} else if !x.Connected() {
 		holds.onUnsent(problem)
+	}
+	if problem == nil {
+		g.addRelayedHeaders(x.Head(), r, res, c)
+		problem = x.Relay(pacer)
 	}
 	if problem != nil {
 		g.writeProblem(w, r, problem)
 	}
+}
+
+// onResponse passes the final response to everything that observes it, or wraps its body.
+func (c *call) onResponse(r *http.Request, x *proxy.Exchange, res *http.Response, holds *proxiedHolds) *proxy.Problem {
+	if c.model.On() {
+		c.model.OnResponse(x, res)
+	}
+	c.measurement.OnResponse(res)
+	if holds.onResponse(r, res); c.model.On() {
+		return c.model.TagResponse(x, res)
+	}
+	return nil
+}
+
+// settle makes the final charges of a forwarded request.
+func (c *call) settle(x *proxy.Exchange) {
+	c.measurement.End()
+	c.keyCheck.KeepEstimates() // an aborted response panics, and so never closes the check
+	if c.watch.End(c.measurement); c.model.On() {
+		c.model.End(x)
+	}
+}
+
+// addRelayedHeaders completes h, the headers of a backend's response res.
+func (g *Gate) addRelayedHeaders(h http.Header, r *http.Request, res *http.Response, c *call) {
+	if c.model.On() && c.model.SharedAccount {
+		g.replaceAccountHeaders(h, r, c)
+	} else if !g.cfg.QuietAdmitted {
+		g.addQuota(h, res, c, g.deps.Now())
+	}
+	g.explain(h, c)
 }
 
 // addQuota writes the rate limit headers of an admitted request. res is the backend's response,
@@ -115,7 +129,7 @@ func (g *Gate) addQuota(h http.Header, res *http.Response, c *call, now int64) {
 	}
 	switch binding := c.binding(now); {
 	case binding.Answers == nil:
-	case res == nil || g.sharedAccount: // teams see their own limits, never those of the provider account that they share
+	case res == nil:
 		binding.Answers.Tell(h, g.cfg.Headers, binding.Limit)
 	default:
 		addQuotaBeside(h, res.StatusCode, g.cfg.Headers, &binding)
@@ -190,7 +204,10 @@ func (g *Gate) rejectProxied(w http.ResponseWriter, r *http.Request, c *call, p 
 	if !c.BodyRead {
 		g.limitDrain(w, r)
 	}
-	g.writeProblem(w, r, c.withFallback(r, p))
+	if c.model.On() {
+		p = c.model.WithFallback(r, p)
+	}
+	g.writeProblem(w, r, p)
 }
 
 // writeProblem sends an error response other than a rate limit refusal.

@@ -7,16 +7,16 @@ import (
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/gateway/objects"
 )
 
 // ServeHTTP checks one request against the limits, and then forwards or refuses it.
 func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.handle(w, r, &call{}) }
 
 func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
-	if g.deps.Access.On() {
+	if c.model.Listener = g.models; g.deps.Access.On() {
 		g.serveLogged(w, r, c)
 	} else {
 		g.serve(w, r, c)
@@ -54,13 +54,17 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	defer g.proxy.Depart()
 
-	if c.Parsed.Read(r, &g.trust); c.Parsed.Team != "" && c.Parsed.Path == teamLimitsPath {
+	if c.Parsed.Read(r, &g.trust); c.Parsed.Team != "" && c.Parsed.Path == modelcall.TeamLimitsPath {
 		g.serveTeamLimits(w, r, c)
 		return
 	}
 	defer c.release()
-	if g.readObjects(w, r, c) && g.matchProxied(w, r, c) && g.keepForFailover(w, r, c) {
-		c.followConversation(r)
+	if c.model.On() {
+		g.matchModelCall(w, r, c)
+	} else {
+		g.match(c)
+	}
+	if c.Problem == nil {
 		g.admit(w, r, c)
 	}
 	if c.Problem != nil {
@@ -94,10 +98,8 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 // call is the state of one request in the gate. It does not escape to the heap.
 type call struct {
 	incoming.Request
-	viaServeAsk, mayKeep bool // the request came through ServeAsk; the proxy that sent it may cache a refusal
-
-	objects  *objects.Call // nil unless the listener is a gateway
-	isolated bool          // problem is a refusal under Config.Isolate
+	model                modelcall.Call // zero at a plain listener
+	viaServeAsk, mayKeep bool           // the request came through ServeAsk; the proxy that sent it may cache a refusal
 
 	bill charging.Bill
 	// A path may have several normalized forms, so both flags can be set. unmatched means that some
@@ -112,15 +114,11 @@ type call struct {
 	// key limit.
 	budgetWaitsLonger bool
 	seat              *proxy.Seat           // nil unless the listener limits concurrency
-	costMeter         *modelcall.CostMeter  // nil unless the request calls a language model
 	measurement       *charging.Measurement // nil if all costs are fixed
 	watch             *charging.Watch       // nil unless some budget has an adaptive limit
 	verdict           int                   // the result of decide; 0 if the request did not get that far
 	backend           string                // the host of the last backend tried
 	wait              waitState
-
-	tracker    modelcall.Tracker // set in place of costMeter, or nil
-	background bool              // the measurement sees no final usage, so it must leave the key limits to the tracker
 
 	failingOver bool // the call admits a forwarded request to its next backend, so the request has its slots
 
@@ -134,34 +132,6 @@ func (g *Gate) match(c *call) {
 	if c.Parsed.Problem == "" {
 		g.biller.Prepare(&c.bill, &c.Parsed, g.chargesFor(c))
 	}
-}
-
-// matchProxied finds the rules that match a proxied request and fills in its charges (c.bill).
-// Unlike match, it reads the body if the rules or charges need it. It returns false if it has set
-// c.Problem.
-func (g *Gate) matchProxied(w http.ResponseWriter, r *http.Request, c *call) bool {
-	if c.Parsed.Problem != "" {
-		return true
-	}
-	byModel := g.readsModels && g.rules.TurnsOnModel(&c.Parsed)
-	if byModel && !c.readModelRequest(g.proxy, w, r, bodyRequired) {
-		return false
-	}
-	charges := g.chargesFor(c)
-	if how := g.bodyModeOf(c, charges); !byModel && how != bodyStreamed && !c.readModelRequest(g.proxy, w, r, how) {
-		return false
-	}
-	if !g.placeObjects(c) || !g.openTracker(w, r, c, charges) || !g.openCostMeter(c, charges) {
-		return false
-	}
-	if c.Parsed.Problem == "" {
-		c.bill.Model = charging.ModelCall{Request: c.Parsed.LLM, NoTokens: c.Parsed.NoTokens}
-		if c.costMeter != nil {
-			c.bill.Model.Pricer = c.costMeter
-		}
-		g.writeBill(c, charges)
-	}
-	return c.Problem == nil
 }
 
 // chargesFor returns the precompiled charges of all rules that match the request. The default's
@@ -209,7 +179,7 @@ func (g *Gate) addOverrides(c *call, charges []charging.Charge) []charging.Charg
 // method override header, because a client could then choose its tenant by sending that header.
 func (g *Gate) tenantSource(c *call) *charging.TenantSource {
 	switch {
-	case c.onlyOverridePays, c.Exempt && c.tracker != nil:
+	case c.onlyOverridePays, c.Exempt && c.model.Tracked():
 		return &c.Backends.Tenant
 	case c.bill.Free() && !c.Exempt:
 		return &g.tenant
@@ -301,8 +271,14 @@ func (g *Gate) decide(ctx context.Context, c *call, proxied *http.Request) (stat
 	if c.keyCheck.Finish(admitted); !admitted {
 		return http.StatusTooManyRequests
 	}
-	if !c.background {
+	if !c.model.Background {
 		c.measurement.AttachKeys(c.keyCheck)
 	}
 	return http.StatusOK
+}
+
+// freePreflight reports whether a request is a CORS preflight that passes uncharged. An
+// authenticated request is always charged, because it is forwarded with the backend's API key.
+func (g *Gate) freePreflight(f *match.Request) bool {
+	return g.cfg.FreePreflights && f.AnonymousPreflight()
 }

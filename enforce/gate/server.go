@@ -5,7 +5,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 
+	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
 	"github.com/subak-io/subak/internal/base/capacity"
 )
@@ -82,4 +84,11 @@ func (s *Server) ReloadTLS() error {
 	}
 	_, err := s.server.Files().Reload()
 	return err
+}
+
+// KeepsBodies reports whether the listener may buffer entire request bodies in memory. A reload
+// that changes the result needs a new Server.
+func (c Config) KeepsBodies() bool {
+	return len(c.Backends) > 0 && (c.style() == answer.WithError || c.Wait > 0 || haveBudgets(c.Backends) ||
+		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Wait > 0 || haveBudgets(r.Backends) }))
 }

@@ -63,11 +63,7 @@ func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved boo
 // callerID identifies a caller as a backend's rate limiter might, by tenant and model, so that the
 // throttling of one caller does not slow down the others.
 func callerID(tenant string, f *match.Request) uint64 {
-	model := ""
-	if f.LLM != nil {
-		model = f.LLM.Model
-	}
-	return adapt.HashCaller(cmp.Or(tenant, f.ClientName()), model)
+	return adapt.HashCaller(cmp.Or(tenant, f.ClientName()), f.Model)
 }
 
 // OnBackendResponse reports a backend's response status and headers to that backend's own budgets.

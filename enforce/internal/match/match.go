@@ -16,7 +16,6 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/base/glob"
-	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // Request has the properties by which a request is classified.
@@ -30,10 +29,8 @@ type Request struct {
 	// Team is the team whose API key the request presented, and KeyID distinguishes that key from
 	// the team's others. Neither is a secret. Both are empty at a listener that requires no key.
 	Team, KeyID string
-	// LLM is the parsed language model request, or nil if the body was not read.
-	LLM *llm.Request
-	// NoTokens is set if the request pays no charge that measures model tokens, whatever its estimate.
-	NoTokens bool
+	// Model is the language model that the request names. It is empty if the body was not read.
+	Model string
 
 	anyModel bool // see TurnsOnModel
 	vouched  bool // the peer is trusted, so rules may match on the values in Header
@@ -272,9 +269,9 @@ func (f *Request) TrustedValue(name string) string {
 	return ""
 }
 
-// Preflight reports whether a request is a CORS preflight. A request with a method override is not,
-// because a backend may treat it as any other method.
-func (f *Request) Preflight() bool {
-	return f.Method == http.MethodOptions && len(f.Header["Origin"]) > 0 && len(f.Header["Access-Control-Request-Method"]) > 0 &&
+// AnonymousPreflight reports whether a request is a CORS preflight without a team's key. A request
+// with a method override is not, because a backend may treat it as any other method.
+func (f *Request) AnonymousPreflight() bool {
+	return f.Team == "" && f.Method == http.MethodOptions && len(f.Header["Origin"]) > 0 && len(f.Header["Access-Control-Request-Method"]) > 0 &&
 		len(f.overrides()) == 0
 }

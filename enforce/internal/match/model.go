@@ -5,7 +5,7 @@ import "strings"
 // matchesModel ignores letter case, as Azure and Ollama do. A request that names no model matches
 // no pattern.
 func (r *Rule) matchesModel(f *Request) bool {
-	return f.anyModel || f.LLM != nil && f.LLM.Model != "" && r.model.Matches(strings.ToLower(f.LLM.Model))
+	return f.anyModel || f.Model != "" && r.model.Matches(strings.ToLower(f.Model))
 }
 
 // TurnsOnModel reports whether the rules that match a request depend on its language model, so that

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -24,10 +23,10 @@ type CostMeter struct {
 
 // NewCostMeter looks up the price for a request whose tokens will be measured. If prices are
 // configured and the model has none, it returns an error that is meant for the client.
-func NewCostMeter(store *spending.Store, list *pricing.List, f *match.Request) (t *CostMeter, err error) {
-	t = &CostMeter{store: store, list: list, team: f.Team}
-	if f.LLM != nil {
-		t.llmRequest = *f.LLM
+func NewCostMeter(store *spending.Store, list *pricing.List, team string, req *llm.Request) (t *CostMeter, err error) {
+	t = &CostMeter{store: store, list: list, team: team}
+	if req != nil {
+		t.llmRequest = *req
 	}
 	if t.llmRequest.Free {
 		return nil, nil

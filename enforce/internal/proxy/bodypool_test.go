@@ -19,7 +19,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/internal/base/apierror"
-	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // upload is a client that sends a number of bytes, pausing before each step, and then ends or
@@ -261,23 +260,11 @@ func TestACopyIsTheBodyWithItsSplice(t *testing.T) {
 	})
 }
 
-func TestOnlyAFirstEventThatIsAnErrorCounts(t *testing.T) {
-	for text, want := range map[string]bool{
-		"event: error\rdata: {}\r\r":                         true,
-		"event: error\ndata: {\"type\":\"error\"}\n\n":       true,
-		"\ufeffdata: {\"error\":\r\ndata: {\"code\":5}}\r\n": true,
-		"data: {\"error\":null,\"choices\":[]}\n\n":          false,
-		"data: {\"choices\":[{\"error\":1}]}\n\n":            false,
-		"data: {\"text\":\"error\"}\n\nevent: error\n\n":     false,
-		": error\n\n": false,
-	} {
-		var p llm.Progress
-		p.Write([]byte(text))
-		p.End()
-		if got := p.Fault != apierror.NoFault && !p.Output; got != want {
-			t.Errorf("%q: %v", text, got)
-		}
-	}
+// errorEvents takes any data for an error event.
+type errorEvents struct{}
+
+func (errorEvents) Scan([]byte, bool) Progress {
+	return Progress{Began: true, Fault: apierror.ServerFault}
 }
 
 func TestTheWaitForAnotherBackendIsNoIdleStream(t *testing.T) {
@@ -285,7 +272,7 @@ func TestTheWaitForAnotherBackendIsNoIdleStream(t *testing.T) {
 		x := &Exchange{}
 		x.idle, _ = newIdleTimer(t.Context(), time.Second, &x.body)
 		defer x.idle.stop()
-		s := &eventStream{x: x, from: strings.NewReader("event: error\n\n")}
+		s := &eventStream{x: x, events: errorEvents{}, from: strings.NewReader("event: error\n\n")}
 		s.withhold(withholdFor)
 		failed := s.fault() != apierror.NoFault
 		if time.Sleep(time.Minute); !failed || x.idle.expired() {

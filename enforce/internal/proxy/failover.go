@@ -93,7 +93,7 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 // address has recovered.
 func (p *pool) trialDue(b *backend, r *request) bool {
 	if b.addresses.state() == keyIsRefused {
-		return b.addresses.key.trial(p.Now(), r, false)
+		return b.addresses.key.trial(p.Now(), p.keyTest(r), r.sender(), false)
 	}
 	return slices.ContainsFunc(b.addresses.list(), func(e *endpoint) bool {
 		return (e.state() != unreachable || b.addresses.watchers.Load() == 0) && (e.trialDue(p.Now()) || e.untried(p.Now(), r, false))

@@ -10,7 +10,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/internal/base/apierror"
-	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 const (
@@ -32,14 +31,14 @@ const (
 	testsInference
 )
 
-func (r *request) keyTest() keyTest {
+func (p *pool) keyTest(r *request) keyTest {
 	query := r.in.URL.Query()
 	switch {
 	case slices.ContainsFunc([]string{"key", "$key", "api-key", "api_key", "access_token", "subscription-key", "$userProject"}, query.Has):
 		return testsNothing // the provider may be judging the caller's own credentials
-	case llm.RunsModel(r.in):
+	case p.Classifier.RunsModel(r.in):
 		return testsInference
-	case llm.ListsModels(r.in):
+	case p.Classifier.ListsModels(r.in):
 		return testsListing
 	}
 	return testsNothing
@@ -99,9 +98,9 @@ func (k *keyHealth) accepted(test keyTest) bool {
 	return k.out.Swap(false)
 }
 
-// trial reports whether r may test the refused key. If claim is set, the trial is recorded as used.
-func (k *keyHealth) trial(now int64, r *request, claim bool) bool {
-	test, sender := r.keyTest(), r.sender()
+// trial reports whether a request may test the refused key. If claim is set, the trial is recorded as
+// used.
+func (k *keyHealth) trial(now int64, test keyTest, sender uint64, claim bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	due := test >= k.failed && (k.trialAt <= now || k.isNewLocked(sender))
@@ -139,7 +138,7 @@ func (x *Exchange) recordKeyRefused() {
 	if !x.sentKey() {
 		return
 	}
-	p, key, test := x.proxy.pool, &x.backend.addresses.key, x.keyTest()
+	p, key, test := x.proxy.pool, &x.backend.addresses.key, x.proxy.pool.keyTest(&x.request)
 	if !x.verdict.fault.OfAccount() || test == testsNothing {
 		if !key.out.Load() && key.outage.failed(p.Now(), "one request") {
 			p.log.Warn("backend refuses its key for a request, and stays in use", "backend", p.described(x.backend),
@@ -157,7 +156,7 @@ func (x *Exchange) recordKeyRefused() {
 // nothing, because providers check a key only at the start of a call.
 func (x *Exchange) recordKeyAccepted() {
 	p, key := x.proxy.pool, &x.backend.addresses.key
-	if x.verdict.keyWasOut && x.sentKey() && key.accepted(x.keyTest()) && key.outage.recovered() {
+	if x.verdict.keyWasOut && x.sentKey() && key.accepted(p.keyTest(&x.request)) && key.outage.recovered() {
 		p.log.Info("backend accepts its key again", "backend", p.described(x.backend))
 	}
 }

@@ -63,7 +63,7 @@ func (x *Exchange) accepts(b, skip *backend) bool {
 func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
 	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, never) // the backend may have new addresses
 	if b.addresses.state() == keyIsRefused {
-		return b.addresses.key.trial(x.proxy.pool.Now()-overdue, &x.request, true)
+		return b.addresses.key.trial(x.proxy.pool.Now()-overdue, x.proxy.pool.keyTest(&x.request), x.sender(), true)
 	}
 	for _, e := range b.addresses.list() {
 		if x.tries(b, e, overdue) {

@@ -41,6 +41,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/shed"
+	"github.com/subak-io/subak/internal/base/apierror"
 	"github.com/subak-io/subak/internal/base/capacity"
 )
 
@@ -76,6 +77,17 @@ type Deps struct {
 	Transport http.RoundTripper // nil means a tuned one for each address
 	Resolver  *net.Resolver     // nil means the system's
 	Slots     *capacity.Pool    // nil means a new pool, sized for this process
+	// Classifier is used only with Config.Gateway or Call.Failover.
+	Classifier Classifier
+}
+
+// Classifier interprets the requests and responses of a model provider's API.
+type Classifier interface {
+	RunsModel(*http.Request) bool   // the request asks for a model's output
+	ListsModels(*http.Request) bool // the request asks for the list of models
+	// FaultOf returns the cause of an error response. body is its start, without compression.
+	FaultOf(status int, body []byte) apierror.Fault
+	NewEventReader() EventReader
 }
 
 // Proxy is a listener's backends under one configuration.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/adapt"
-	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // quotas determines whether a backend address's 429 responses come from a quota that applies to
@@ -79,21 +78,18 @@ type request struct {
 	path   string // as the client sent it
 	client netip.Addr
 	team   string
-	ask    *llm.Request // nil unless the body was read
+	model  string // empty unless the body was read
 	Placement
 }
 
 func requestOf(r *http.Request, f *match.Request, at Placement) request {
-	return request{in: r, path: f.Path, client: f.Client, team: f.Team, ask: f.LLM, Placement: at}
+	return request{in: r, path: f.Path, client: f.Client, team: f.Team, model: f.Model, Placement: at}
 }
 
 func (r *request) scope(tenant string) adapt.Scope {
 	all := adapt.Request{
-		Tenant: tenant, Key: r.team, Client: r.client,
+		Tenant: tenant, Key: r.team, Client: r.client, Model: r.model,
 		Method: r.in.Method, Host: r.in.Host, Path: r.path, Query: r.in.URL.RawQuery, Header: r.in.Header,
-	}
-	if r.ask != nil {
-		all.Model = r.ask.Model
 	}
 	return all.Scope()
 }

@@ -87,12 +87,6 @@ func (o *backendHeaders) writeTo(h http.Header) {
 	}
 }
 
-// AboutAccount reports whether a response header names the provider's account, or reports the rate
-// limits that all teams share there.
-func AboutAccount(name string) bool {
-	return credential.NamesAccount(name) || strings.Contains(name, "Ratelimit") || strings.Contains(name, "Rate-Limit") || strings.HasPrefix(name, "Anthropic-Priority-")
-}
-
 // HasKey reports whether any backend is configured with its own API key.
 func (p *Proxy) HasKey() bool {
 	return slices.ContainsFunc(p.pool.backends, func(b *backend) bool { return b.headers != nil && b.headers.hasKey }) ||

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/base/apierror"
-	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 const (
@@ -25,13 +24,27 @@ const (
 	withholdStep = 4 << 10
 )
 
+// EventReader follows one stream of server-sent events.
+type EventReader interface {
+	// Scan reads the next piece of the stream. last is set if the stream is then complete.
+	Scan(data []byte, last bool) Progress
+}
+
+// Progress is what a stream's events have shown so far.
+type Progress struct {
+	Began  bool           // an event or a comment is complete
+	Output bool           // the model has produced something, before any error
+	Fault  apierror.Fault // of the first error
+}
+
 // eventStream is the body of a response with server-sent events. A stream has status 200 even if
 // it fails, so its events decide on failover and on the backend's health.
 type eventStream struct {
 	x *Exchange
 	io.Closer
 	from     io.Reader
-	progress llm.Progress
+	events   EventReader
+	progress Progress
 	ofModel  bool // otherwise only the first event matters
 	// judging is set while the attempt's result is still to be recorded.
 	judging  bool
@@ -57,16 +70,16 @@ func (x *Exchange) followStream(res *http.Response) *eventStream {
 	if !mayMove && !x.proxy.cfg.Gateway || !IsEventStream(res.Header) || x.in.Method == http.MethodHead {
 		return nil
 	}
-	s := &eventStream{x: x, Closer: res.Body, from: res.Body, ofModel: llm.RunsModel(x.in), wasInUse: x.endpoint.state() == inUse}
+	s := &eventStream{x: x, Closer: res.Body, from: res.Body, ofModel: x.proxy.pool.Classifier.RunsModel(x.in), wasInUse: x.endpoint.state() == inUse}
 	switch coding := strings.ToLower(res.Header.Get("Content-Encoding")); {
 	case coding == "gzip" && s.ofModel && f != nil:
-		s.from, res.ContentLength = &gunzipper{from: res.Body}, -1
+		s.from, res.ContentLength = Gunzip(res.Body), -1
 		res.Header.Del("Content-Encoding")
 		res.Header.Del("Content-Length")
 	case coding != "" && coding != "identity", !mayMove && !s.ofModel:
 		return nil
 	}
-	if res.Body = s; mayMove {
+	if res.Body, s.events = s, x.proxy.pool.Classifier.NewEventReader(); mayMove {
 		began := time.Now()
 		s.withhold(withholdFor - f.withheld)
 		f.withheld += time.Since(began)
@@ -135,10 +148,7 @@ func (s *eventStream) keep(got piece) {
 }
 
 func (s *eventStream) observe(got piece) {
-	s.progress.Write(got.data)
-	if s.end = got.err; errors.Is(s.end, io.EOF) {
-		s.progress.End()
-	}
+	s.progress, s.end = s.events.Scan(got.data, errors.Is(got.err, io.EOF)), got.err
 }
 
 // fault returns the stream's failure so far: an error event, a broken connection, or an end without
@@ -212,7 +222,9 @@ func statusOf(fault apierror.Fault) int {
 	return http.StatusBadGateway
 }
 
-// gunzipper decompresses a body. Unlike gzip.NewReader, it does not block before the first Read.
+// Gunzip decompresses a body. Unlike gzip.NewReader, it does not block before the first Read.
+func Gunzip(body io.Reader) io.Reader { return &gunzipper{from: body} }
+
 type gunzipper struct {
 	from  io.Reader
 	plain *gzip.Reader

@@ -13,7 +13,6 @@ import (
 
 	"github.com/subak-io/subak/internal/base/apierror"
 	"github.com/subak-io/subak/internal/base/fdlimit"
-	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
 // This file updates the health of a backend address from the outcome of each attempt.
@@ -120,8 +119,8 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 			x.verdict.fault, x.verdict.inStream = stream.fault(), true
 			status = statusOf(x.verdict.fault)
 		}
-	case apierror.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.sentKey() && x.keyTest() != testsNothing):
-		x.verdict.fault = llm.FaultOf(status, x.peekError(res))
+	case apierror.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.sentKey() && x.proxy.pool.keyTest(&x.request) != testsNothing):
+		x.verdict.fault = x.proxy.pool.Classifier.FaultOf(status, x.peekError(res))
 	case status == http.StatusUnauthorized && x.sentKey():
 		x.warn("backend refuses its key", "it answers 401; check the key in its set_headers", nil)
 		x.recordSuccess()

@@ -18,6 +18,7 @@ type Progress struct {
 	Fault  apierror.Fault // of the first error
 
 	line    []byte // the start of the current line, unless inData
+	lineBuf [eventLineMax]byte
 	inData  bool
 	afterCR bool
 	data    jsonscan.Scanner
@@ -57,6 +58,9 @@ func (p *Progress) Write(text []byte) {
 				p.data.Write(text[:n])
 			}
 		case len(p.line) < eventLineMax:
+			if p.line == nil {
+				p.line = p.lineBuf[:0] // avoids an allocation
+			}
 			p.line = bytes.TrimPrefix(append(p.line, c), []byte("\ufeff"))
 			p.inData = string(p.line) == "data:"
 			p.Output = p.Output || !mayBeEventLine(p.line)

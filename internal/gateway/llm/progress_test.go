@@ -48,3 +48,22 @@ func FuzzProgress(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyAFirstEventThatIsAnErrorCounts(t *testing.T) {
+	for text, want := range map[string]bool{
+		"event: error\rdata: {}\r\r":                         true,
+		"event: error\ndata: {\"type\":\"error\"}\n\n":       true,
+		"\ufeffdata: {\"error\":\r\ndata: {\"code\":5}}\r\n": true,
+		"data: {\"error\":null,\"choices\":[]}\n\n":          false,
+		"data: {\"choices\":[{\"error\":1}]}\n\n":            false,
+		"data: {\"text\":\"error\"}\n\nevent: error\n\n":     false,
+		": error\n\n": false,
+	} {
+		var p Progress
+		p.Write([]byte(text))
+		p.End()
+		if got := p.Fault != apierror.NoFault && !p.Output; got != want {
+			t.Errorf("%q: %v", text, got)
+		}
+	}
+}

@@ -1,8 +1,7 @@
-package gate
+package modelcall
 
 import (
 	"bytes"
-	"compress/gzip"
 	"io"
 	"net/http"
 	"strconv"
@@ -21,11 +20,11 @@ const (
 
 var errUnreadable = &proxy.Problem{Status: http.StatusBadGateway, Detail: "the backend's response was cut off or cannot be read"}
 
-// tagResponse rewrites a successful response so that the IDs of stored objects, such as files, carry
+// TagResponse rewrites a successful response so that the IDs of stored objects, such as files, carry
 // a tag that names the team and the backend. It also filters lists of models. It may replace
 // res.Body, so first set up everything that must read the original body. If it
 // returns a problem, it has closed the body.
-func (c *call) tagResponse(x *proxy.Exchange, res *http.Response) *proxy.Problem {
+func (c *Call) TagResponse(x *proxy.Exchange, res *http.Response) *proxy.Problem {
 	switch o := c.objects; {
 	case o == nil:
 	case res.StatusCode == http.StatusSwitchingProtocols && o.Isolate:
@@ -39,13 +38,13 @@ func (c *call) tagResponse(x *proxy.Exchange, res *http.Response) *proxy.Problem
 	return nil
 }
 
-func (c *call) rewriteBody(x *proxy.Exchange, res *http.Response) error {
+func (c *Call) rewriteBody(x *proxy.Exchange, res *http.Response) error {
 	o, events := c.objects, proxy.IsEventStream(res.Header)
 	switch strings.ToLower(res.Header.Get("Content-Encoding")) {
 	case "", "identity":
 	case "gzip": // although the request did not accept it
 		res.Header.Del("Content-Encoding")
-		setBody(res, &lazyGzip{from: res.Body}, -1)
+		setBody(res, proxy.Gunzip(res.Body), -1)
 	default:
 		return errUnreadable
 	}
@@ -79,19 +78,4 @@ func setBody(res *http.Response, body io.Reader, length int) {
 	if length >= 0 {
 		res.Header["Content-Length"] = []string{strconv.Itoa(length)}
 	}
-}
-
-// lazyGzip reads nothing before its first Read, when the proxy's timeouts apply.
-type lazyGzip struct {
-	from io.Reader
-	z    *gzip.Reader
-}
-
-func (l *lazyGzip) Read(p []byte) (_ int, err error) {
-	if l.z == nil {
-		if l.z, err = gzip.NewReader(l.from); err != nil {
-			return 0, err
-		}
-	}
-	return l.z.Read(p)
 }

@@ -1,4 +1,4 @@
-package gate
+package modelcall
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/base/methodoverride"
 	"github.com/subak-io/subak/internal/gateway/objects"
@@ -28,72 +28,55 @@ var (
 	errUseHTTP     = &proxy.Problem{Status: http.StatusUpgradeRequired, Detail: "this gateway does not serve the Responses API over a WebSocket; use HTTP"}
 )
 
-// objectPolicy returns nil unless the listener is a gateway. One that issues no tags still removes
-// them, since it may have had another configuration before.
-func (c *Config) objectPolicy() *objects.Policy {
-	if c.style() != answer.WithError {
-		return nil
-	}
-	p, backends := &objects.Policy{Isolate: c.Isolate}, len(c.Backends)
-	for _, r := range c.Rules {
-		if backends += len(r.Backends); c.Isolate {
-			p.Share(r.Match.Path)
-			p.Share(r.Match.Model)
-		}
-	}
-	p.Several = backends > 1 && (c.Isolate || c.callsModels())
-	return p
-}
-
-// readObjects checks the request's route and the IDs in it, and removes their tags. It returns false
-// if it has set c.Problem.
-func (g *Gate) readObjects(w http.ResponseWriter, r *http.Request, c *call) bool {
-	if g.objects == nil || c.Parsed.Problem != "" || g.freePreflight(&c.Parsed) {
+// ReadObjects checks the request's route and the IDs in it, and removes their tags. It returns false
+// if it has set in.Problem.
+func (c *Call) ReadObjects(w http.ResponseWriter, r *http.Request, in *incoming.Request) bool {
+	if c.Objects == nil || in.Parsed.Problem != "" || c.FreePreflights && in.Parsed.AnonymousPreflight() {
 		return true
 	}
-	c.objects = &objects.Call{Policy: g.objects, Keys: noTagKeys, Team: c.Parsed.Team}
-	if g.deps.TagKeys != nil {
-		c.objects.Keys = cmp.Or(g.deps.TagKeys.Load(), noTagKeys)
+	c.objects = &objects.Call{Policy: c.Objects, Keys: noTagKeys, Team: in.Parsed.Team}
+	if c.TagKeys != nil {
+		c.objects.Keys = cmp.Or(c.TagKeys.Load(), noTagKeys)
 	}
-	if !c.passes(g.readTarget(r, c)) || !c.passes(c.objects.ReadHeader(c.Parsed.Header)) ||
-		!g.readBodyIDs(w, r, c) || !c.passes(c.objects.Ready()) {
+	if !c.passes(in, c.readTarget(r, in)) || !c.passes(in, c.objects.ReadHeader(in.Parsed.Header)) ||
+		!c.readBodyIDs(w, r, in) || !c.passes(in, c.objects.Ready()) {
 		return false
 	}
-	h := c.Parsed.Header
+	h := in.Parsed.Header
 	if c.objects.HasLinks() {
-		c.objects.Origin = originOf(r, c.Parsed.Host)
+		c.objects.Origin = originOf(r, in.Parsed.Host)
 	}
 	if c.objects.Rewrites() || c.objects.ListsModels() {
 		h["Accept-Encoding"] = []string{"identity"}
 		delete(h, "Range") // a part could begin in the middle of a client's text
 	}
-	if g.cfg.Isolate {
+	if c.objects.Isolate {
 		delete(h, "Sec-Websocket-Extensions") // compressed messages cannot be checked
 		delete(h, "Anthropic-Workspace-Id")
 	}
 	return true
 }
 
-// passes returns true if there is no refusal, and otherwise sets c.Problem.
-func (c *call) passes(no *objects.Refusal) bool {
+// passes returns true if there is no refusal, and otherwise sets in.Problem.
+func (c *Call) passes(in *incoming.Request, no *objects.Refusal) bool {
 	if no != nil {
-		c.isolated, c.Problem = true, &proxy.Problem{Status: no.Status, Detail: no.Detail, Retry: no.Status == http.StatusServiceUnavailable}
+		c.Isolated, in.Problem = true, &proxy.Problem{Status: no.Status, Detail: no.Detail, Retry: no.Status == http.StatusServiceUnavailable}
 	}
 	return no == nil
 }
 
 // readTarget handles the request's method, path and query.
-func (g *Gate) readTarget(r *http.Request, c *call) *objects.Refusal {
-	f, o := &c.Parsed, c.objects
+func (c *Call) readTarget(r *http.Request, in *incoming.Request) *objects.Refusal {
+	f, o := &in.Parsed, c.objects
 	path, no := o.ReadPath(r.Method, f.Path, func() (patterns []string) {
-		for i := range g.rules {
-			if _, unmatched := g.rules[i:i+1].Match(f, nil); !unmatched {
-				patterns = append(patterns, g.cfg.Rules[i].Match.Path)
+		for i := range c.Rules {
+			if _, unmatched := c.Rules[i:i+1].Match(f, nil); !unmatched {
+				patterns = append(patterns, c.RulePaths[i])
 			}
 		}
 		return patterns
 	})
-	if no = cmp.Or(g.checkProtocol(r, o), no); no != nil {
+	if no = cmp.Or(checkProtocol(r, o), no); no != nil {
 		return no
 	}
 	if path != f.Path {
@@ -106,17 +89,17 @@ func (g *Gate) readTarget(r *http.Request, c *call) *objects.Refusal {
 }
 
 // checkProtocol refuses the requests that mean more than their method, target and body say.
-func (g *Gate) checkProtocol(r *http.Request, o *objects.Call) *objects.Refusal {
-	if !g.cfg.Isolate || methodoverride.Of(r.Header, r.URL.RawQuery) == nil && !proxy.IsCall(r) {
+func checkProtocol(r *http.Request, o *objects.Call) *objects.Refusal {
+	if !o.Isolate || methodoverride.Of(r.Header, r.URL.RawQuery) == nil && !proxy.IsCall(r) {
 		return nil
 	}
 	return o.Refuse(http.StatusBadRequest, "a method override or a streaming gRPC call cannot be checked")
 }
 
-// withFallback replaces a 403 for the Responses API over a WebSocket by a 426, at which clients such as
+// WithFallback replaces a 403 for the Responses API over a WebSocket by a 426, at which clients such as
 // Codex CLI use HTTP at once. Such a session is closed under isolation, and names no model that a price
 // or a rule could match.
-func (c *call) withFallback(r *http.Request, p *proxy.Problem) *proxy.Problem {
+func (c *Call) WithFallback(r *http.Request, p *proxy.Problem) *proxy.Problem {
 	if c.objects == nil || p.Status != http.StatusForbidden || !strings.HasSuffix(r.URL.Path, "/responses") ||
 		!slices.ContainsFunc(r.Header["Upgrade"], func(offer string) bool { return strings.Contains(strings.ToLower(offer), "websocket") }) {
 		return p
@@ -124,21 +107,21 @@ func (c *call) withFallback(r *http.Request, p *proxy.Problem) *proxy.Problem {
 	return errUseHTTP
 }
 
-func (g *Gate) readBodyIDs(w http.ResponseWriter, r *http.Request, c *call) bool {
-	if r.ContentLength == 0 || !g.mayNameObjects(w, r, c) || !c.BufferBody(g.proxy, w, r) || c.Body == nil {
-		return c.Problem == nil
+func (c *Call) readBodyIDs(w http.ResponseWriter, r *http.Request, in *incoming.Request) bool {
+	if r.ContentLength == 0 || !c.mayNameObjects(w, r, in) || !in.BufferBody(c.Proxy, w, r) || in.Body == nil {
+		return in.Problem == nil
 	}
-	n, no := c.objects.ReadBody(c.Parsed.Header, c.Body.Bytes())
-	if n < len(c.Body.Bytes()) {
-		c.Body.Truncate(n)
+	n, no := c.objects.ReadBody(in.Parsed.Header, in.Body.Bytes())
+	if n < len(in.Body.Bytes()) {
+		in.Body.Truncate(n)
 		r.ContentLength = min(r.ContentLength, int64(n))
 	}
-	return c.passes(no)
+	return c.passes(in, no)
 }
 
-// mayNameObjects reports whether the request's body must be read. It may set c.Problem.
-func (g *Gate) mayNameObjects(w http.ResponseWriter, r *http.Request, c *call) bool {
-	o, types := c.objects, c.Parsed.Header["Content-Type"]
+// mayNameObjects reports whether the request's body must be read. It may set in.Problem.
+func (c *Call) mayNameObjects(w http.ResponseWriter, r *http.Request, in *incoming.Request) bool {
+	o, types := c.objects, in.Parsed.Header["Content-Type"]
 	is := func(kind string) bool { return len(types) == 1 && strings.HasPrefix(types[0], kind) }
 	switch {
 	case o.IsUpload() && is("multipart/form-data"):
@@ -146,8 +129,8 @@ func (g *Gate) mayNameObjects(w http.ResponseWriter, r *http.Request, c *call) b
 			return false
 		}
 		var head []byte
-		head, c.Problem = g.proxy.Peek(w, r, uploadPeek)
-		c.BodyRead = c.Problem != nil
+		head, in.Problem = c.Proxy.Peek(w, r, uploadPeek)
+		in.BodyRead = in.Problem != nil
 		return objects.MayBeBatch(head)
 	case o.Isolate:
 		return true
@@ -171,26 +154,26 @@ func originOf(r *http.Request, host string) string {
 }
 
 // placeObjects directs a request to the backend that has its objects, or that should store them. It
-// returns false if it has set c.Problem.
-func (g *Gate) placeObjects(c *call) bool {
+// returns false if it has set in.Problem.
+func (c *Call) placeObjects(in *incoming.Request) bool {
 	if c.objects == nil {
 		return true
 	}
 	p, no := c.objects.Place(func(a, b uint64) bool { return proxy.BackendID(a).SameURL(proxy.BackendID(b)) })
 	id := proxy.BackendID(p.Backend)
-	_, inRule := c.Backends.Proxy.Find(id, false)
+	_, inRule := in.Backends.Proxy.Find(id, false)
 	switch {
-	case !c.passes(no):
+	case !c.passes(in, no):
 	case p.Named && !inRule && (!p.Only || !p.Signed): // a made-up tag must not lead to another rule's backend
 	case p.Named && !p.Only:
-		c.prefer(proxy.Prefer(id))
+		prefer(in, proxy.Prefer(id))
 	case p.Named:
-		if !g.pin(c, id) && g.cfg.Isolate && !p.Portable {
-			c.isolated, c.Problem = true, errBackendGone
+		if !c.pin(in, id) && c.objects.Isolate && !p.Portable {
+			c.Isolated, in.Problem = true, errBackendGone
 		}
-	case p.Home && c.Backends.Several:
-		c.prefer(proxy.Affinity(xxhash.Sum64String(c.Parsed.Team)))
-		c.NoOverflow = p.Only // a budget that is empty for a moment must not scatter a team's files
+	case p.Home && in.Backends.Several:
+		prefer(in, proxy.Affinity(xxhash.Sum64String(in.Parsed.Team)))
+		in.NoOverflow = p.Only // a budget that is empty for a moment must not scatter a team's files
 	}
-	return c.Problem == nil
+	return in.Problem == nil
 }

@@ -1,12 +1,12 @@
-package gate
+package modelcall
 
 import (
 	"net/http"
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
@@ -27,22 +27,15 @@ const (
 	bodyRequired
 )
 
-// KeepsBodies reports whether the listener may buffer entire request bodies in memory. A reload
-// that changes the result needs a new Server.
-func (c Config) KeepsBodies() bool {
-	return len(c.Backends) > 0 && (c.style() == answer.WithError || c.Wait > 0 || haveBudgets(c.Backends) ||
-		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Wait > 0 || haveBudgets(r.Backends) }))
-}
-
 // bodyModeOf returns the body handling that a request's charges and backends require.
-func (g *Gate) bodyModeOf(c *call, charges []charging.Charge) bodyMode {
+func (c *Call) bodyModeOf(in *incoming.Request, charges []charging.Charge) bodyMode {
 	switch {
-	case c.Exempt || c.Denied:
-	case c.countsTokens(charges) && g.prices() != nil:
+	case in.Exempt || in.Denied:
+	case countsTokens(in, charges) && c.prices() != nil:
 		return bodyRequired
-	case c.countsTokens(charges):
+	case countsTokens(in, charges):
 		return bodyParsed
-	case c.Backends.Several && c.Backends.Charges != nil:
+	case in.Backends.Several && in.Backends.Charges != nil:
 		return bodyBuffered
 	}
 	return bodyStreamed
@@ -50,36 +43,36 @@ func (g *Gate) bodyModeOf(c *call, charges []charging.Charge) bodyMode {
 
 // countsTokens reports whether any of charges, or any charge of the request's backends, is measured
 // in model tokens.
-func (c *call) countsTokens(charges []charging.Charge) bool {
+func countsTokens(in *incoming.Request, charges []charging.Charge) bool {
 	some := func(list []charging.Charge) bool { return slices.ContainsFunc(list, charging.Charge.CountsTokens) }
-	return some(charges) || slices.ContainsFunc(c.Backends.Charges, some)
+	return some(charges) || slices.ContainsFunc(in.Backends.Charges, some)
 }
 
 // readModelRequest parses the request as a call to a language model. It returns false if it has set
-// c.Problem.
-func (c *call) readModelRequest(p *proxy.Proxy, w http.ResponseWriter, r *http.Request, how bodyMode) bool {
+// in.Problem.
+func (c *Call) readModelRequest(w http.ResponseWriter, r *http.Request, in *incoming.Request, how bodyMode) bool {
 	if how == bodyRequired && proxy.IsCall(r) {
-		c.Parsed.Problem = "the limits here depend on the model, which cannot be read from a call of gRPC or Connect"
+		in.Parsed.Problem = "the limits here depend on the model, which cannot be read from a call of gRPC or Connect"
 		return true
 	}
 	if mayBeUnbounded(r) {
 		if llm.UsesNoTokens(r) { // for example, a file upload for the provider to store
 			if ask, _ := llm.Read(r, nil); ask.Free {
-				c.Parsed.LLM = new(ask)
+				c.request, in.Parsed.Model = new(ask), ask.Model
 			}
 		}
-		if c.Parsed.LLM != nil || how != bodyRequired {
+		if c.request != nil || how != bodyRequired {
 			return true
 		}
 	}
-	if !c.BufferBody(p, w, r) || how == bodyBuffered {
-		return c.Problem == nil
+	if !in.BufferBody(c.Proxy, w, r) || how == bodyBuffered {
+		return in.Problem == nil
 	}
-	ask, err := llm.Read(r, c.Body.Bytes())
+	ask, err := llm.Read(r, in.Body.Bytes())
 	if err == nil {
-		c.Parsed.LLM = &ask
+		c.request, in.Parsed.Model = &ask, ask.Model
 	} else if how == bodyRequired {
-		c.Parsed.Problem = err.Error()
+		in.Parsed.Problem = err.Error()
 	}
 	return true
 }

@@ -1,6 +1,7 @@
-package gate
+package modelcall
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"net/http"
@@ -12,7 +13,9 @@ import (
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
-	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/base/credential"
 	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -21,23 +24,21 @@ import (
 // This file reports a team's own limits to that team, in place of the limits that the provider
 // reports for the shared account.
 
-// teamLimitsPath is the endpoint at which a team reads its limits and spending. No provider's API
+// TeamLimitsPath is the endpoint at which a team reads its limits and spending. No provider's API
 // uses this path.
-const teamLimitsPath = "/subak/limits"
+const TeamLimitsPath = "/subak/limits"
 
-// hideAccount removes the headers that describe the provider's account from a response.
-func (g *Gate) hideAccount(h http.Header) {
-	if g.sharedAccount {
-		maps.DeleteFunc(h, func(name string, _ []string) bool { return proxy.AboutAccount(name) })
-	}
+// HideAccount removes the response headers that name the provider's account, or report the rate
+// limits that all teams share there.
+func HideAccount(h http.Header) {
+	maps.DeleteFunc(h, func(name string, _ []string) bool {
+		return credential.NamesAccount(name) || strings.Contains(name, "Ratelimit") || strings.Contains(name, "Rate-Limit") || strings.HasPrefix(name, "Anthropic-Priority-")
+	})
 }
 
-// addTeamHeaders writes the team's tightest request limit and token limit, under the header names
-// that the client's SDK reads.
-func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
-	if !g.sharedAccount || g.cfg.Headers == HeadersOff {
-		return
-	}
+// AddTeamHeaders writes the team's tightest request limit and token limit, under the header names
+// that the client's SDK reads. bill is nil if it must not be described.
+func (c *Call) AddTeamHeaders(h http.Header, r *http.Request, keys *keycheck.Check, bill *charging.Bill) {
 	var requests, tokens keyapi.Result
 	tighten := func(t keyapi.Result) {
 		switch t.Limit.Unit {
@@ -47,8 +48,8 @@ func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
 			tokens.Or(t)
 		}
 	}
-	if c.keyCheck.Each(tighten); c.billHasOutcome() {
-		c.bill.EachLimit(g.deps.Now(), tighten)
+	if keys.Each(tighten); bill != nil {
+		bill.EachLimit(c.Now(), tighten)
 	}
 	_, anthropic := r.Header["Anthropic-Version"]
 	addSDKHeaders(h, anthropic, "Requests", &requests)
@@ -70,7 +71,7 @@ func addSDKHeaders(h http.Header, anthropic bool, unit string, t *keyapi.Result)
 	h[name+"-Limit"], h[name+"-Remaining"], h[name+"-Reset"] = v[:1:1], v[1:2:2], v[2:]
 }
 
-// teamLimits is the JSON response of teamLimitsPath.
+// teamLimits is the JSON response of TeamLimitsPath.
 type teamLimits struct {
 	Team   string      `json:"team"`
 	Limits []teamLimit `json:"limits"`
@@ -108,39 +109,33 @@ type teamLimit struct {
 	Blocked       bool        `json:"blocked,omitempty"`
 }
 
-// serveTeamLimits responds with a team's key limits and its most restrictive limit in each budget.
-// The request is not charged.
-func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) {
-	if r.Method != http.MethodGet && r.Method != http.MethodHead {
-		w.Header()["Allow"] = []string{"GET, HEAD"}
-		g.reject(w, r, &proxy.Problem{Status: http.StatusMethodNotAllowed, Detail: "ask for " + teamLimitsPath + " with GET"})
-		return
-	}
-	figures := teamLimits{Team: c.Parsed.Team, Limits: []teamLimit{}, Month: g.monthOf(c.Parsed.Team)}
+// TeamLimits returns the JSON document with a team's key limits and its most restrictive limit in each
+// budget. It returns nil if the node that counts for the team does not respond.
+func (l *Listener) TeamLimits(ctx context.Context, f *match.Request, keys *keycheck.Check) any {
+	figures := teamLimits{Team: f.Team, Limits: []teamLimit{}, Month: monthOf(l.Spending, f.Team)}
 	add := func(t keyapi.Result) { figures.Limits = append(figures.Limits, teamLimitOf(&t)) }
-	if c.keyCheck = g.keys.Open(); !c.keyCheck.Inspect(r.Context(), c.Parsed.Team, add) {
-		g.reject(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
-		return
+	if !keys.Inspect(ctx, f.Team, add) {
+		return nil
+	}
+	var eachClass []charging.Charge
+	for _, c := range l.Charges {
+		if !slices.ContainsFunc(eachClass, func(have charging.Charge) bool { return have.To == c.To }) {
+			eachClass = append(eachClass, charging.Charge{To: c.To, Cost: 1})
+		}
 	}
 	var all charging.Bill
-	g.biller.Prepare(&all, &c.Parsed, g.eachClass())
-	all.EachRemaining(g.deps.Now(), add)
-
-	c.verdict = http.StatusOK
-	g.limitDrain(w, r)
-	h := w.Header()
-	g.addConfiguredHeaders(h, r)
-	h["Content-Type"], h["Cache-Control"] = []string{"application/json"}, []string{"no-store"}
-	_ = json.NewEncoder(w).Encode(figures) // the client may be gone
+	l.Biller.Prepare(&all, f, eachClass)
+	all.EachRemaining(l.Now(), add)
+	return figures
 }
 
 // monthOf returns a team's spending in the current month, or nil if the node does not record
 // spending.
-func (g *Gate) monthOf(team string) *teamMonth {
-	if g.deps.Spending == nil {
+func monthOf(store *spending.Store, team string) *teamMonth {
+	if store == nil {
 		return nil
 	}
-	name, lines := g.deps.Spending.Team(time.Now(), team)
+	name, lines := store.Team(time.Now(), team)
 	month, total := &teamMonth{Name: name, Models: []teamModel{}}, spending.Line{}
 	for _, l := range lines {
 		m := teamModel{
@@ -157,21 +152,6 @@ func (g *Gate) monthOf(team string) *teamMonth {
 	}
 	month.USD, month.EstimatedUSD = json.Number(total.Cost().String()), json.Number(total.EstimatedCost.StringOrEmpty())
 	return month
-}
-
-// eachClass returns one charge of cost 1 for each budget class that any rule, backend or default of
-// the listener uses.
-func (g *Gate) eachClass() (list []charging.Charge) {
-	lists := append([][]charging.Charge{g.fallback}, g.charges...)
-	for _, w := range g.backendSets {
-		lists = append(lists, w.Charges...)
-	}
-	for _, c := range slices.Concat(lists...) {
-		if !slices.ContainsFunc(list, func(have charging.Charge) bool { return have.To == c.To }) {
-			list = append(list, charging.Charge{To: c.To, Cost: 1})
-		}
-	}
-	return list
 }
 
 func teamLimitOf(t *keyapi.Result) teamLimit {
