@@ -81,8 +81,8 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 		holds.onUnsent(problem)
 	}
 	if problem == nil {
-		g.addRelayedHeaders(x.Head(), r, res, c)
-		problem = x.Relay(pacer)
+		g.addRelayedHeaders(x.Response.Head(), r, res, c)
+		problem = x.Response.Relay(pacer)
 	}
 	if problem != nil {
 		g.writeProblem(w, r, problem)

@@ -28,7 +28,7 @@ func (c *Call) TagResponse(x *proxy.Exchange, res *http.Response) *proxy.Problem
 	switch o := c.objects; {
 	case o == nil:
 	case res.StatusCode == http.StatusSwitchingProtocols && o.Isolate:
-		x.FilterTunnel(o.CheckSession)
+		x.Response.FilterTunnel(o.CheckSession)
 	case res.StatusCode < http.StatusOK || res.StatusCode > http.StatusAccepted: // an error may quote the request
 	case res.ContentLength == 0 || !o.Rewrites() && !o.ListsModels():
 	case c.rewriteBody(x, res) != nil:
@@ -49,14 +49,14 @@ func (c *Call) rewriteBody(x *proxy.Exchange, res *http.Response) error {
 		return errUnreadable
 	}
 	if !o.ListsModels() {
-		tagged := o.Tag(res.Body, uint64(x.BackendID()), events)
+		tagged := o.Tag(res.Body, uint64(x.Response.BackendID()), events)
 		if events || res.ContentLength < 0 || res.ContentLength > sizedMax {
 			setBody(res, tagged, -1)
 			return nil
 		}
 		res.Body = replacedBody{tagged, res.Body}
 	}
-	body, err := x.ReadResponse(readMax)
+	body, err := x.Response.ReadResponse(readMax)
 	if err == nil && o.ListsModels() {
 		body, err = o.FilterModels(body)
 	}

@@ -227,22 +227,22 @@ type bufferedBody struct {
 }
 
 // sendBuffered makes b the body of the outgoing request.
-func (x *Exchange) sendBuffered(b *Body) {
-	x.buffered = &bufferedBody{body: b}
-	if x.failover != nil && len(x.proxy.pool.backends) > 1 {
-		x.buffered.grace = failoverGrace
+func (o *outbound) sendBuffered(b *Body, failsOver bool) {
+	o.buffered = &bufferedBody{body: b}
+	if failsOver && len(o.proxy.pool.backends) > 1 {
+		o.buffered.grace = failoverGrace
 	}
-	x.body.read.Store(int64(len(b.data)))
-	delete(x.out.Header, "Expect") // the client has already been sent 100 Continue
-	if x.passesTrailers() {
-		x.out.Trailer = x.body.trailers(&x.proxy.cfg, x.in.Trailer)
-		x.body.finish()
+	o.body.read.Store(int64(len(b.data)))
+	delete(o.out.Header, "Expect") // the client has already been sent 100 Continue
+	if o.passesTrailers() {
+		o.out.Trailer = o.body.trailers(&o.proxy.cfg, o.in.Trailer)
+		o.body.finish()
 	}
-	x.buffered.copyTo(x)
+	o.buffered.copyTo(o)
 }
 
 // copyTo gives the next attempt a new reader, positioned at the start of the body.
-func (w *bufferedBody) copyTo(x *Exchange) {
+func (w *bufferedBody) copyTo(x *outbound) {
 	w.last = &bodyCopy{Body: w.body, splice: w.splice, grace: w.grace, total: int(x.BodyBytes()) - w.cut + len(w.text)}
 	w.body.current.Store(w.last)
 	if x.out.Body = w.last; x.out.Trailer == nil || x.out.ContentLength >= 0 { // HTTP/2 allows both a length and trailers
@@ -255,27 +255,27 @@ func (w *bufferedBody) copyTo(x *Exchange) {
 
 // Body returns the buffered request body, or nil if the body is streamed. It must not be used after
 // Send, unless Again has succeeded.
-func (x *Exchange) Body() []byte {
-	if x.buffered == nil {
+func (o *outbound) Body() []byte {
+	if o.buffered == nil {
 		return nil
 	}
-	return x.buffered.body.data
+	return o.buffered.body.data
 }
 
 // Splice replaces cut bytes of the outgoing body, starting at offset at, with text. It returns
 // false if the body is not buffered. Call it before Send; it replaces any earlier Splice.
-func (x *Exchange) Splice(at, cut int, text string) bool {
-	if x.buffered != nil {
-		x.buffered.splice = splice{at, cut, text}
-		x.buffered.copyTo(x)
+func (o *outbound) Splice(at, cut int, text string) bool {
+	if o.buffered != nil {
+		o.buffered.splice = splice{at, cut, text}
+		o.buffered.copyTo(o)
 	}
-	return x.buffered != nil
+	return o.buffered != nil
 }
 
 // delivered reports whether the transport has read the entire body in the last attempt.
-func (x *Exchange) delivered() bool {
-	if w := x.buffered; w != nil {
+func (o *outbound) delivered() bool {
+	if w := o.buffered; w != nil {
 		return int(w.last.sent.Load()) == w.last.total
 	}
-	return x.BodyBytes() >= x.in.ContentLength
+	return o.BodyBytes() >= o.in.ContentLength
 }

@@ -224,7 +224,7 @@ func TestAStreamedBodyBorrowsWithoutTheLockAndWhatItGivesBackServesTheQueue(t *t
 
 func TestASpliceCorrectsTheLengthOfABodyWithTrailers(t *testing.T) {
 	for declared, want := range map[int64]int64{2: 5, -1: -1} {
-		x := &Exchange{out: &http.Request{ContentLength: declared, Trailer: http.Header{"Sum": nil}}, buffered: &bufferedBody{body: &Body{}}}
+		x := &outbound{out: &http.Request{ContentLength: declared, Trailer: http.Header{"Sum": nil}}, buffered: &bufferedBody{body: &Body{}}}
 		x.body.read.Store(2)
 		if x.Splice(1, 0, "abc"); x.out.ContentLength != want {
 			t.Errorf("%d became %d, want %d", declared, x.out.ContentLength, want)
@@ -269,7 +269,7 @@ func (errorEvents) Scan([]byte, bool) Progress {
 
 func TestTheWaitForAnotherBackendIsNoIdleStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &Exchange{}
+		x := &attempt{outbound: &outbound{}}
 		x.idle, _ = newIdleTimer(t.Context(), time.Second, &x.body)
 		defer x.idle.stop()
 		s := &eventStream{x: x, events: errorEvents{}, from: strings.NewReader("event: error\n\n")}

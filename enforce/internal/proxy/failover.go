@@ -106,7 +106,7 @@ func (x *Exchange) Aim(index int) {
 	x.traceWrites() // install the write trace now: Watch may be called for a later backend, when installing it is impossible
 	x.failover.aimed, x.next = true, x.proxy.pool.backends[index]
 	if x.next.addresses.state() != inUse {
-		x.claimTrial(x.next, 0)
+		x.picker.claimTrial(x.next, 0)
 	}
 }
 
@@ -122,7 +122,7 @@ func (x *Exchange) Others() []int {
 	}
 	p := x.proxy.pool
 	others := p.order(&x.request, f.tried)
-	if !x.verdict.fault.OfAccount() { // do not trade an error that clients retry for one that they do not
+	if !x.last.verdict.fault.OfAccount() { // do not trade an error that clients retry for one that they do not
 		others = slices.DeleteFunc(others, func(i int) bool { return p.backends[i].addresses.key.out.Load() })
 	}
 	if len(others) == 0 || !x.holdBody() {
@@ -140,7 +140,7 @@ func (x *Exchange) holdBody() bool {
 	if x.buffered != nil {
 		return x.proxy.bodies.pin(x.buffered.last)
 	}
-	return x.body.src == nil || x.res == nil && x.rewind()
+	return x.body.src == nil || x.Response.res == nil && x.rewind()
 }
 
 // Again discards the response, if any, and prepares another Send, which goes to the same backend
@@ -150,15 +150,15 @@ func (x *Exchange) Again() bool {
 	if !x.holdBody() {
 		return false
 	}
-	if x.res != nil {
-		x.res.Body.Close()
+	if x.Response.res != nil {
+		x.Response.res.Body.Close()
 	}
 	// The transport may still be writing the previous attempt, so the next one gets a copy of the
 	// request.
 	if x.out = new(*x.out); x.bare != nil {
 		x.out.Header = x.bare
 	}
-	x.out.Header, x.bare, x.res, x.next = maps.Clone(x.out.Header), nil, nil, x.backend
+	x.out.Header, x.bare, x.Response.res, x.next = maps.Clone(x.out.Header), nil, nil, x.last.backend
 	x.proxy.counts[Retried].Add(1)
 	return x.rewind()
 }
@@ -196,7 +196,7 @@ func (*failover) moveOn(x *Exchange) bool {
 	if x.steered != nil {
 		next = x.steered.among(p, others)
 	}
-	if next = x.seat.moveTo(next, p, x.proxy.cfg.Concurrency.PerBackend); next == nil || !x.Again() {
+	if next = x.picker.seat.moveTo(next, p, x.proxy.cfg.Concurrency.PerBackend); next == nil || !x.Again() {
 		return false
 	}
 	x.next = next
@@ -209,7 +209,7 @@ func (f *failover) recordStatus(x *Exchange, status int) {
 		return
 	}
 	f.failed, f.status = failing(status), status
-	if fault := x.verdict.fault; fault.OfKey() && x.sentKey() {
+	if fault := x.last.verdict.fault; fault.OfKey() && x.last.sentKey() {
 		if f.failed, f.refused = true, true; fault.OfAccount() {
 			f.badKeys++
 		}

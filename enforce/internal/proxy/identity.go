@@ -43,11 +43,11 @@ func (p *Proxy) Find(id BackendID, byURL bool) (index int, ok bool) {
 }
 
 // BackendID returns the ID of the last attempt's backend, or 0 if there was no attempt.
-func (x *Exchange) BackendID() BackendID {
-	if x.backend == nil {
+func (a *attempt) BackendID() BackendID {
+	if a.backend == nil {
 		return 0
 	}
-	return x.backend.id
+	return a.backend.id
 }
 
 // described returns the backend's name for alarms and the log. It adds the account or the position

@@ -19,8 +19,6 @@ import (
 type inbound struct {
 	src     io.ReadCloser // nil without a body
 	control *http.ResponseController
-	http2   bool
-	sized   bool          // the body's length is known
 	stall   time.Duration // 0 means no limit
 	idle    *idleTimer
 	limit   int64 // the maximum body size in bytes
@@ -33,8 +31,10 @@ type inbound struct {
 
 	mu      sync.Mutex // guards ended, and deadlines after the handler's return
 	ended   bool
-	whole   bool      // the entire body was read
-	stream  bool      // the body is a bidirectional stream, not an upload, so the client may be idle
+	whole   bool // the entire body was read
+	stream  bool // the body is a bidirectional stream, not an upload, so the client may be idle
+	http2   bool
+	sized   bool      // the body's length is known
 	renewal time.Time // when to extend the deadline; HTTP/1 only
 
 	from, to http.Header // trailers: the client's, and those passed on

@@ -44,7 +44,7 @@ func (p *pool) keyTest(r *request) keyTest {
 	return testsNothing
 }
 
-// sender identifies the team, or else the client. Unlike Exchange.caller, it covers no header that
+// sender identifies the team, or else the client. Unlike outbound.caller, it covers no header that
 // a caller could vary.
 func (r *request) sender() uint64 {
 	if r.team != "" {
@@ -128,36 +128,36 @@ func describeKeyFault(fault apierror.Fault) (why, fix string) {
 }
 
 // sentKey reports whether the last attempt carried the backend's own API key.
-func (x *Exchange) sentKey() bool {
-	o := x.backend.headers
-	return o != nil && o.hasKey && (x.team != "" || !x.proxy.cfg.OnlyTeams)
+func (a *attempt) sentKey() bool {
+	o := a.backend.headers
+	return o != nil && o.hasKey && (a.team != "" || !a.proxy.cfg.OnlyTeams)
 }
 
 // recordKeyRefused records that the provider has blamed the API key for the last attempt's failure.
-func (x *Exchange) recordKeyRefused() {
-	if !x.sentKey() {
+func (a *attempt) recordKeyRefused() {
+	if !a.sentKey() {
 		return
 	}
-	p, key, test := x.proxy.pool, &x.backend.addresses.key, x.proxy.pool.keyTest(&x.request)
-	if !x.verdict.fault.OfAccount() || test == testsNothing {
+	p, key, test := a.proxy.pool, &a.backend.addresses.key, a.proxy.pool.keyTest(&a.request)
+	if !a.verdict.fault.OfAccount() || test == testsNothing {
 		if !key.out.Load() && key.outage.failed(p.Now(), "one request") {
-			p.log.Warn("backend refuses its key for a request, and stays in use", "backend", p.described(x.backend),
+			p.log.Warn("backend refuses its key for a request, and stays in use", "backend", p.described(a.backend),
 				"fix", "if such requests should work, check the key's permissions; the access log shows them")
 		}
 		return
 	}
-	key.refused(p.Now(), x.verdict.fault, test, x.sender())
-	if why, fix := describeKeyFault(x.verdict.fault); key.outage.failed(p.Now(), why) {
-		p.log.Warn("backend refuses its key", "backend", p.described(x.backend), "cause", why, "fix", fix)
+	key.refused(p.Now(), a.verdict.fault, test, a.sender())
+	if why, fix := describeKeyFault(a.verdict.fault); key.outage.failed(p.Now(), why) {
+		p.log.Warn("backend refuses its key", "backend", p.described(a.backend), "cause", why, "fix", fix)
 	}
 }
 
 // recordKeyAccepted records a successful attempt. One that began before the key was refused shows
 // nothing, because providers check a key only at the start of a call.
-func (x *Exchange) recordKeyAccepted() {
-	p, key := x.proxy.pool, &x.backend.addresses.key
-	if x.verdict.keyWasOut && x.sentKey() && key.accepted(p.keyTest(&x.request)) && key.outage.recovered() {
-		p.log.Info("backend accepts its key again", "backend", p.described(x.backend))
+func (a *attempt) recordKeyAccepted() {
+	p, key := a.proxy.pool, &a.backend.addresses.key
+	if a.verdict.keyWasOut && a.sentKey() && key.accepted(p.keyTest(&a.request)) && key.outage.recovered() {
+		p.log.Info("backend accepts its key again", "backend", p.described(a.backend))
 	}
 }
 
@@ -167,7 +167,7 @@ const othersFull = `{"type":"error","error":{"type":"rate_limit_error","message"
 // OthersAreFull tells the exchange that it cannot fail over for lack of capacity. A refusal of the
 // backend's key then becomes a 429, so that the client retries.
 func (x *Exchange) OthersAreFull() {
-	if res := x.res; res != nil && x.verdict.fault.OfAccount() && x.sentKey() {
+	if res := x.Response.res; res != nil && x.last.verdict.fault.OfAccount() && x.last.sentKey() {
 		res.StatusCode, res.Header = http.StatusTooManyRequests, http.Header{"Content-Type": {"application/json"}, "Retry-After": {"1"}}
 		replaceBody(res, []byte(othersFull))
 	}

@@ -53,8 +53,8 @@ func (o *outageLog) recovered() bool {
 }
 
 // warn logs a failure of the last attempt's address.
-func (x *Exchange) warn(msg, cause string, err error) {
-	x.proxy.pool.warn(x.backend, x.endpoint, msg, cause, err)
+func (a *attempt) warn(msg, cause string, err error) {
+	a.proxy.pool.warn(a.backend, a.endpoint, msg, cause, err)
 }
 
 // warn logs a failure of a backend's address, unless the same failure was logged already.

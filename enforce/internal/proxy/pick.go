@@ -6,27 +6,32 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A request first picks a backend, by its Placement, by weight or by steering, and then one of that
-// backend's addresses.
+// picker chooses a backend for each attempt, by the request's Placement, by weight or by steering, and
+// then one of that backend's addresses.
+type picker struct {
+	*outbound
+	seat  *Seat     // nil unless the listener limits concurrency
+	trial *endpoint // an unhealthy address that the next attempt should try, or nil
+}
 
 // choose returns the backend for an attempt, or nil if there is none, and moves the request's
 // concurrency slot to that backend. failed is the backend of the previous attempt, or nil. choose
 // returns failed again only if there is no alternative.
-func (x *Exchange) choose(failed *backend) *backend {
+func (k *picker) choose(failed *backend) *backend {
 	var b *backend
-	switch x.trial = nil; {
-	case x.pin != 0:
-		b = x.proxy.pool.backends[x.pin-1]
-	case x.steered != nil:
-		b = x.bySteering(failed)
-	case x.conversation != 0:
-		b = x.byAffinity(failed)
+	switch k.trial = nil; {
+	case k.pin != 0:
+		b = k.proxy.pool.backends[k.pin-1]
+	case k.steered != nil:
+		b = k.bySteering(failed)
+	case k.conversation != 0:
+		b = k.byAffinity(failed)
 	default:
-		b = x.byWeight(failed)
+		b = k.byWeight(failed)
 	}
-	seated := x.seat.moveTo(b, x.proxy.pool, x.proxy.cfg.Concurrency.PerBackend)
+	seated := k.seat.moveTo(b, k.proxy.pool, k.proxy.cfg.Concurrency.PerBackend)
 	if seated != b {
-		if x.trial = nil; x.pin != 0 {
+		if k.trial = nil; k.pin != 0 {
 			return nil
 		}
 	}
@@ -36,14 +41,14 @@ func (x *Exchange) choose(failed *backend) *backend {
 // byWeight picks a backend by weighted round robin, excluding skip. If the next backend in the
 // rotation is unhealthy, byWeight advances the shared round-robin position past it. Merely using
 // the following backend would give that one all of the unhealthy backend's requests.
-func (x *Exchange) byWeight(skip *backend) *backend {
-	p := x.proxy.pool
+func (k *picker) byWeight(skip *backend) *backend {
+	p := k.proxy.pool
 	if len(p.backends) == 1 {
 		return p.backends[0]
 	}
 	for range p.table {
 		b := p.backends[p.table[(p.turn.Add(1)-1)%uint64(len(p.table))]]
-		if x.accepts(b, skip) {
+		if k.accepts(b, skip) {
 			return b
 		}
 	}
@@ -52,22 +57,22 @@ func (x *Exchange) byWeight(skip *backend) *backend {
 
 // accepts reports whether the request may go to b: b is healthy, due for a trial, or no worse than
 // the other backends except skip.
-func (x *Exchange) accepts(b, skip *backend) bool {
+func (k *picker) accepts(b, skip *backend) bool {
 	s := b.addresses.state()
-	return b != skip && (s == inUse || x.claimTrial(b, 0) || s <= x.proxy.pool.best(skip))
+	return b != skip && (s == inUse || k.claimTrial(b, 0) || s <= k.proxy.pool.best(skip))
 }
 
 // claimTrial reports whether this request should be sent to one of b's ejected addresses, to test
 // whether the address has recovered. The address's backoff must have expired at least overdue
 // nanoseconds ago.
-func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
-	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, never) // the backend may have new addresses
+func (k *picker) claimTrial(b *backend, overdue int64) bool {
+	k.proxy.pool.refreshAddresses(k.out.Context(), b, lookupEvery, never) // the backend may have new addresses
 	if b.addresses.state() == keyIsRefused {
-		return b.addresses.key.trial(x.proxy.pool.Now()-overdue, x.proxy.pool.keyTest(&x.request), x.sender(), true)
+		return b.addresses.key.trial(k.proxy.pool.Now()-overdue, k.proxy.pool.keyTest(&k.request), k.sender(), true)
 	}
 	for _, e := range b.addresses.list() {
-		if x.tries(b, e, overdue) {
-			x.trial = e
+		if k.tries(b, e, overdue) {
+			k.trial = e
 			return true
 		}
 	}
@@ -77,30 +82,30 @@ func (x *Exchange) claimTrial(b *backend, overdue int64) bool {
 // tries reports whether this request may be sent to the ejected address e as a trial. If a prober
 // is running, an unreachable address is tested only by probes, because a client request could wait
 // seconds for the connection.
-func (x *Exchange) tries(b *backend, e *endpoint, overdue int64) bool {
+func (k *picker) tries(b *backend, e *endpoint, overdue int64) bool {
 	if e.state() == unreachable && b.addresses.watchers.Load() > 0 {
 		return false
 	}
-	now := x.proxy.pool.Now() - overdue
-	return e.claimTrial(now, x.caller()) || e.untried(now, &x.request, true)
+	now := k.proxy.pool.Now() - overdue
+	return e.claimTrial(now, k.caller()) || e.untried(now, &k.request, true)
 }
 
 // address returns the address of b to use for an attempt, excluding failed. It returns nil if there
 // is no other.
-func (x *Exchange) address(b *backend, failed *endpoint) *endpoint {
-	if e := x.trial; e != nil {
-		x.trial = nil
+func (k *picker) address(b *backend, failed *endpoint) *endpoint {
+	if e := k.trial; e != nil {
+		k.trial = nil
 		return e
 	}
-	x.proxy.pool.refreshAddresses(x.out.Context(), b, lookupEvery, lookupStale)
+	k.proxy.pool.refreshAddresses(k.out.Context(), b, lookupEvery, lookupStale)
 	list, best := b.addresses.list(), b.addresses.healthiest(failed)
 	if len(list) == 1 || best == nil {
 		return best
 	}
 	fits := func(e *endpoint) bool {
-		return e != failed && (e.state() <= best.state() || failed == nil && x.tries(b, e, 0))
+		return e != failed && (e.state() <= best.state() || failed == nil && k.tries(b, e, 0))
 	}
-	if key := x.stickyKey(); key != "" {
+	if key := k.stickyKey(); key != "" {
 		if preferred := rendezvous(key, list, func(*endpoint) bool { return true }); fits(preferred) {
 			return preferred
 		}

@@ -48,11 +48,11 @@ func (p *pool) ranked(conversation uint64) []*backend {
 }
 
 // byAffinity picks the conversation's most preferred backend that is healthy, excluding skip.
-func (x *Exchange) byAffinity(skip *backend) *backend {
-	for _, b := range x.proxy.pool.ranked(x.conversation) {
-		if x.accepts(b, skip) {
+func (k *picker) byAffinity(skip *backend) *backend {
+	for _, b := range k.proxy.pool.ranked(k.conversation) {
+		if k.accepts(b, skip) {
 			return b
 		}
 	}
-	return x.proxy.pool.healthiest(skip)
+	return k.proxy.pool.healthiest(skip)
 }

@@ -3,8 +3,9 @@
 // writes no error response itself, but returns a [Problem].
 //
 // A request counts as in flight from [Proxy.Arrive], takes a [Seat] if concurrency is limited
-// (concurrency.go), and then becomes an [Exchange] (forward.go, send.go, resend.go, relay.go), of
-// which the node has room for a limited number (slots.go). Its body is either streamed, with a
+// (concurrency.go), and then becomes an [Exchange] (forward.go, send.go, resend.go), of which the
+// node has room for a limited number (slots.go). outbound.go builds the request for the backend,
+// and relay.go relays the [Response]. The request's body is either streamed, with a
 // small buffer for resends (replay.go), or buffered entirely in advance (body.go). One [bodyPool]
 // bounds the memory of both. A call to a language model may go to another backend after a failure
 // (failover.go), which includes a refused API key (key.go) and an error before the first output of

@@ -23,27 +23,27 @@ type quotas struct {
 // overOwnQuota records a 429 from address e. It reports whether the 429 appears to come from a
 // quota for this request's caller, model or route, judging by whether e still serves other
 // requests.
-func (x *Exchange) overOwnQuota(e *endpoint) bool {
-	q, scope := &e.quotas, x.scope("")
+func (a *attempt) overOwnQuota(e *endpoint) bool {
+	q, scope := &e.quotas, a.scope("")
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.refusals == nil {
 		q.refusals = &adapt.Refusals{}
 	}
 	q.sampling.Store(true)
-	return q.refusals.Refused(x.proxy.pool.Now(), &scope)
+	return q.refusals.Refused(a.proxy.pool.Now(), &scope)
 }
 
 // recordServed records a successful response, if the address has recently returned a 429.
-func (x *Exchange) recordServed(e *endpoint) {
+func (a *attempt) recordServed(e *endpoint) {
 	q := &e.quotas
 	if !q.sampling.Load() {
 		return
 	}
-	scope := x.scope("")
+	scope := a.scope("")
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.refusals.Served(x.proxy.pool.Now(), &scope)
+	q.refusals.Served(a.proxy.pool.Now(), &scope)
 	q.sampling.Store(q.refusals.Sampling())
 }
 
@@ -96,4 +96,4 @@ func (r *request) scope(tenant string) adapt.Scope {
 
 // Scope returns the request's caller, model and route, for budgets with an adaptive limit. tenant
 // may be empty.
-func (x *Exchange) Scope(tenant string) adapt.Scope { return x.scope(tenant) }
+func (o *outbound) Scope(tenant string) adapt.Scope { return o.scope(tenant) }

@@ -14,11 +14,19 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
+// Response relays the response that [Exchange.Send] has returned to the client.
+type Response struct {
+	*attempt
+	w    http.ResponseWriter
+	res  *http.Response
+	back io.Writer // to the backend, if it has switched protocols
+}
+
 // Head copies the end-to-end headers of the backend's response to the client's response. It returns
 // the client response's header map, so that the caller can add to it.
-func (x *Exchange) Head() http.Header {
-	h := x.w.Header()
-	for name, v := range match.EndToEnd(x.res.Header) {
+func (rs *Response) Head() http.Header {
+	h := rs.w.Header()
+	for name, v := range match.EndToEnd(rs.res.Header) {
 		if !match.HopByHop(name) {
 			h[name] = v
 		}
@@ -37,43 +45,43 @@ type Pacer interface {
 // Relay sends the backend's response to the client. pacer may be nil. If Relay returns a Problem,
 // nothing was sent. If the body is truncated, Relay aborts the handler with a panic, so that the
 // client notices.
-func (x *Exchange) Relay(pacer Pacer) *Problem {
-	res, h := x.res, x.w.Header()
+func (rs *Response) Relay(pacer Pacer) *Problem {
+	res, h := rs.res, rs.w.Header()
 	defer res.Body.Close()
-	if x.idle.start(); x.buffered != nil && x.delivered() {
-		x.buffered.body.Free() // release the request body early, because a streamed response may last for minutes
+	if rs.idle.start(); rs.buffered != nil && rs.delivered() {
+		rs.buffered.body.Free() // release the request body early, because a streamed response may last for minutes
 	}
-	out := responseWriter{ctx: x.in.Context(), to: x.w, idle: x.idle, pacer: pacer, pacerTimeout: x.proxy.cfg.WriteStall}
+	out := responseWriter{ctx: rs.in.Context(), to: rs.w, idle: rs.idle, pacer: pacer, pacerTimeout: rs.proxy.cfg.WriteStall}
 	if res.StatusCode == http.StatusSwitchingProtocols {
-		return x.tunnel(out)
+		return rs.tunnel(out)
 	}
 	if res.ProtoMajor >= 2 {
-		defer x.body.release()
-		defer x.replay.end()
+		defer rs.body.release()
+		defer rs.replay.end()
 	}
 	announced := announce(h, res.Trailer)
-	if announced > 0 && x.in.ProtoMajor < 2 && x.in.Method != http.MethodHead {
+	if announced > 0 && rs.in.ProtoMajor < 2 && rs.in.Method != http.MethodHead {
 		delete(h, "Content-Length") // HTTP/1 can send trailers only with chunked encoding
 	}
 	if _, ok := h["Content-Type"]; !ok {
 		h["Content-Type"] = nil // nil keeps net/http from guessing a type from the body
 	}
-	x.body.beginResponse(x.w)
-	x.w.WriteHeader(res.StatusCode)
-	if err := x.relayBody(&out, announced > 0); err != nil {
-		x.countCut(err)
-		x.meterWithheld()
+	rs.body.beginResponse(rs.w)
+	rs.w.WriteHeader(res.StatusCode)
+	if err := rs.relayBody(&out, announced > 0); err != nil {
+		rs.countCut(err)
+		rs.meterWithheld()
 		if !errors.Is(err, ErrClient) {
-			out.flush(x.w)
+			out.flush(rs.w)
 		}
 		panic(http.ErrAbortHandler)
 	}
 	out.deadline(true) // also bound the write of the bytes that net/http still has buffered
-	x.takeLoadReport(res.Trailer)
-	x.backend.headers.redactTrailer(res.Trailer)
+	rs.takeLoadReport(res.Trailer)
+	rs.backend.headers.redactTrailer(res.Trailer)
 	trail(h, res.Trailer, announced)
-	if x.verdict.served {
-		x.proxy.pool.recovered(x.backend, x.endpoint)
+	if rs.verdict.served {
+		rs.proxy.pool.recovered(rs.backend, rs.endpoint)
 	}
 	return nil
 }
@@ -98,27 +106,27 @@ func trail(h, trailer http.Header, announced int) {
 
 // relayBody copies the response body to the client. An event stream or a body of unknown length is
 // flushed after every write.
-func (x *Exchange) relayBody(out *responseWriter, trailers bool) error {
-	out.stream = x.res.ContentLength < 0 || IsEventStream(x.res.Header)
-	if x.in.ProtoMajor >= 2 {
-		out.stall = x.proxy.cfg.WriteStall
+func (rs *Response) relayBody(out *responseWriter, trailers bool) error {
+	out.stream = rs.res.ContentLength < 0 || IsEventStream(rs.res.Header)
+	if rs.in.ProtoMajor >= 2 {
+		out.stall = rs.proxy.cfg.WriteStall
 	}
 	if out.stream || trailers || out.stall > 0 {
-		out.control = http.NewResponseController(x.w)
+		out.control = http.NewResponseController(rs.w)
 	}
 	if (out.stream || trailers) && out.control.Flush() != nil { // send the head now, which also selects chunked encoding
 		return ErrClient
 	}
-	if x.res.ContentLength == 0 || x.in.Method == http.MethodHead {
+	if rs.res.ContentLength == 0 || rs.in.Method == http.MethodHead {
 		return nil
 	}
-	readErr, writeErr := out.copy(x.res.Body, &x.proxy.buffers)
+	readErr, writeErr := out.copy(rs.res.Body, &rs.proxy.buffers)
 	switch {
 	case readErr == nil:
 		return writeErr
-	case x.idle.expired():
-		return x.idle.cause
-	case x.in.Context().Err() != nil || x.body.failure() != nil:
+	case rs.idle.expired():
+		return rs.idle.cause
+	case rs.in.Context().Err() != nil || rs.body.failure() != nil:
 		return ErrClient
 	}
 	return readErr
@@ -145,13 +153,13 @@ var (
 )
 
 // countCut counts a response that ended early, by cause.
-func (x *Exchange) countCut(err error) {
+func (a *attempt) countCut(err error) {
 	if cut, ok := errors.AsType[*Cut](err); ok {
-		x.proxy.counts[cut.Counts].Add(1)
+		a.proxy.counts[cut.Counts].Add(1)
 		return
 	}
-	x.proxy.counts[CutByBackend].Add(1)
-	x.warn("backend broke off its answer", causeOf(err), err)
+	a.proxy.counts[CutByBackend].Add(1)
+	a.warn("backend broke off its answer", causeOf(err), err)
 }
 
 // bufferBytes is the size of a copy buffer. It is also the largest single write, which a client

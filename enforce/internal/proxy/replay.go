@@ -41,37 +41,37 @@ func unprocessed(err error) int {
 }
 
 // enableReplay records the request body as it is streamed, so that it can be sent again.
-func (x *Exchange) enableReplay() {
+func (o *outbound) enableReplay() {
 	// Skip HTTP/2 bodies with trailers: a read that outlives its attempt would fill in the trailers
 	// while the next attempt reads them.
-	if x.replay != nil || x.buffered != nil || x.out.Body == nil || x.body.http2 && x.out.Trailer != nil {
+	if o.replay != nil || o.buffered != nil || o.out.Body == nil || o.body.http2 && o.out.Trailer != nil {
 		return
 	}
-	x.replay = &replayBuffer{src: x.out.Body, size: x.out.ContentLength, async: x.body.http2, pool: &x.proxy.bodies, keeping: true}
-	x.replay.changed.L = &x.replay.mu
-	x.out.Body = x.replay.rewind()
+	o.replay = &replayBuffer{src: o.out.Body, size: o.out.ContentLength, async: o.body.http2, pool: &o.proxy.bodies, keeping: true}
+	o.replay.changed.L = &o.replay.mu
+	o.out.Body = o.replay.rewind()
 }
 
 // rewind prepares the body for another attempt, and reports whether that is possible.
-func (x *Exchange) rewind() bool {
-	if x.buffered != nil {
-		there := x.proxy.bodies.pin(x.buffered.last)
+func (o *outbound) rewind() bool {
+	if o.buffered != nil {
+		there := o.proxy.bodies.pin(o.buffered.last)
 		if there {
-			x.buffered.copyTo(x)
+			o.buffered.copyTo(o)
 		}
 		return there
 	}
-	if x.replay != nil {
-		body := x.replay.rewind()
+	if o.replay != nil {
+		body := o.replay.rewind()
 		if body != nil {
-			x.out.Body = body
+			o.out.Body = body
 		}
 		return body != nil
 	}
-	if x.body.begun() {
+	if o.body.begun() {
 		return false
 	}
-	x.body.aborted.Store(false) // the failed attempt closed the body without reading it
+	o.body.aborted.Store(false) // the failed attempt closed the body without reading it
 	return true
 }
 

@@ -72,7 +72,7 @@ func (x *Exchange) sendOnce(transport http.RoundTripper) (*http.Response, error)
 }
 
 func (x *Exchange) endAttempt() {
-	x.connections, x.overHTTP1 = 0, false
+	x.hasConnection, x.overHTTP1 = false, false
 	if x.cancel != nil {
 		x.cancel(nil)
 		x.cancel = nil
@@ -85,11 +85,12 @@ func (x *Exchange) gotConn(info httptrace.GotConnInfo) {
 		x.steered.connected.Store(x.proxy.pool.Now())
 	}
 	c, secure := info.Conn.(*tls.Conn)
-	x.overHTTP1 = x.cancel == nil || x.backend.link.scheme != "h2c" && (!secure || c.ConnectionState().NegotiatedProtocol != "h2")
+	x.overHTTP1 = x.cancel == nil || x.last.backend.link.scheme != "h2c" && (!secure || c.ConnectionState().NegotiatedProtocol != "h2")
 	x.surplus.watch(info, x.overHTTP1)
 	// Cancel a resend by the transport only over HTTP/2. Over HTTP/1, a cancelled request may still
 	// be written.
-	if x.connections++; x.connections > 1 && !x.overHTTP1 {
+	if x.hasConnection && !x.overHTTP1 {
 		x.cancel(errStreamRetried)
 	}
+	x.hasConnection = true
 }

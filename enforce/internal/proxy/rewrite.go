@@ -35,17 +35,17 @@ func (p *Proxy) Peek(w http.ResponseWriter, r *http.Request, n int64) ([]byte, *
 }
 
 // ReadResponse reads up to limit bytes of the response's body before Relay, under the same timeout.
-func (x *Exchange) ReadResponse(limit int64) ([]byte, error) {
-	x.idle.start()
-	body := bytes.NewBuffer(make([]byte, 0, min(max(x.res.ContentLength, 0), limit)+2*bytes.MinRead))
-	_, err := body.ReadFrom(io.LimitReader(x.res.Body, limit))
+func (rs *Response) ReadResponse(limit int64) ([]byte, error) {
+	rs.idle.start()
+	body := bytes.NewBuffer(make([]byte, 0, min(max(rs.res.ContentLength, 0), limit)+2*bytes.MinRead))
+	_, err := body.ReadFrom(io.LimitReader(rs.res.Body, limit))
 	return body.Bytes(), err
 }
 
 // FilterTunnel passes what the client sends after a 101 response through a filter. An error of the
 // filter closes the tunnel.
-func (x *Exchange) FilterTunnel(filter func(backend io.Writer) io.Writer) {
-	x.back = filtered{filter(x.back), x.back}
+func (rs *Response) FilterTunnel(filter func(backend io.Writer) io.Writer) {
+	rs.back = filtered{filter(rs.back), rs.back}
 }
 
 type filtered struct {

@@ -106,33 +106,33 @@ func echoes(r *http.Request) bool {
 // passesTrailers reports whether the request's trailers are forwarded. Trailers are dropped from a
 // request that was authenticated with a team key. They could contain that key, since they arrive
 // after the gate has removed its other copies, and no provider reads trailers.
-func (x *Exchange) passesTrailers() bool { return len(x.in.Trailer) > 0 && x.team == "" }
+func (o *outbound) passesTrailers() bool { return len(o.in.Trailer) > 0 && o.team == "" }
 
 // applyBackendHeaders sets backend b's own headers on the outgoing request, and removes those of
 // any previous backend.
-func (x *Exchange) applyBackendHeaders(b *backend) {
-	if x.bare == nil {
-		x.bare = x.out.Header
+func (o *outbound) applyBackendHeaders(b *backend) {
+	if o.bare == nil {
+		o.bare = o.out.Header
 	}
-	if x.out.Header = x.bare; b.headers != nil && (x.team != "" || !x.proxy.cfg.OnlyTeams) {
-		x.out.Header = maps.Clone(x.bare)
-		b.headers.writeTo(x.out.Header)
+	if o.out.Header = o.bare; b.headers != nil && (o.team != "" || !o.proxy.cfg.OnlyTeams) {
+		o.out.Header = maps.Clone(o.bare)
+		b.headers.writeTo(o.out.Header)
 	}
 }
 
 // redact removes the backend's secrets from the response headers, and from the body of an error or
 // redirect. This is needed because providers' error messages quote an invalid key, and name the
 // account.
-func (x *Exchange) redact(res *http.Response) {
-	o := x.backend.headers
+func (rs *Response) redact(res *http.Response) {
+	o := rs.backend.headers
 	o.redactHead(res.Header)
 	switch {
-	case res.StatusCode < http.StatusMultipleChoices || x.in.Method == http.MethodHead:
+	case res.StatusCode < http.StatusMultipleChoices || rs.in.Method == http.MethodHead:
 	case res.StatusCode == http.StatusUnauthorized && o.hasKey:
 		replaceBody(res, []byte(keyRefused))
 		res.Header.Set("Content-Type", "application/json")
 	case len(o.secrets) > 0:
-		text := string(x.peekError(res))
+		text := string(rs.peekError(res))
 		if clean := withoutAccount(o.hide(text), res.Header); clean != text {
 			replaceBody(res, []byte(clean))
 		}
@@ -164,9 +164,9 @@ func (o *backendHeaders) shownIn(text string) bool {
 }
 
 // peekError returns the start of an error's body, decompressed, without consuming it.
-func (x *Exchange) peekError(res *http.Response) []byte {
-	x.idle.start()
-	defer x.idle.pause()
+func (o *outbound) peekError(res *http.Response) []byte {
+	o.idle.start()
+	defer o.idle.pause()
 	coding := strings.ToLower(res.Header.Get("Content-Encoding"))
 	sent, err := io.ReadAll(io.LimitReader(res.Body, errorBytesMax))
 	text := sent

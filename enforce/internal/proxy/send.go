@@ -23,14 +23,14 @@ const (
 
 // Send sends the request to the next backend, and retries at another if the first has not processed
 // it. It returns the response, whose body is still unread, or a Problem. After a response, call
-// Head and then Relay; the response body may be wrapped before that.
+// [Response.Head] and then [Response.Relay]; the response body may be wrapped before that.
 func (x *Exchange) Send() (*http.Response, *Problem) {
 	b := x.next
 	if x.next = nil; b == nil {
-		b = x.choose(nil)
+		b = x.picker.choose(nil)
 	}
 	if b == nil {
-		x.body.beginResponse(x.w)
+		x.body.beginResponse(x.Response.w)
 		return nil, errNoBackend
 	}
 	if x.failover != nil {
@@ -44,7 +44,7 @@ func (x *Exchange) Send() (*http.Response, *Problem) {
 		}
 		next := b
 		if again && left > 0 {
-			next = x.choose(b)
+			next = x.picker.choose(b)
 		}
 		if next == b || next == nil { // retrying the same backend would fail in the same way
 			return nil, x.problem(err)
@@ -57,14 +57,14 @@ func (x *Exchange) Send() (*http.Response, *Problem) {
 // sendTo tries a backend's addresses until one accepts a connection, as any HTTP client would.
 // again is true if the request may be retried at another backend.
 func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error) {
-	p, e := x.proxy.pool, x.address(b, nil)
+	p, e := x.proxy.pool, x.picker.address(b, nil)
 	var giveUp int64
 	for tried := 1; ; tried++ {
-		x.backend, x.endpoint = b, e
+		x.last.backend, x.last.endpoint = b, e
 		if res, err = x.sendWithResends(); err == nil {
 			return res, false, nil
 		}
-		if again = x.failed(err); !again || !neverConnected(err) {
+		if again = x.last.failed(err); !again || !neverConnected(err) {
 			return nil, again, err
 		}
 		if tried == 1 {
@@ -73,7 +73,7 @@ func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error
 		if b.addresses.state() == unreachable && e.address.IsValid() {
 			p.refreshAddresses(x.out.Context(), b, lookupSoonest, 0) // the backend may have new addresses
 		}
-		e = x.address(b, e)
+		e = x.picker.address(b, e)
 		if e == nil || p.Now() > giveUp || tried >= len(b.addresses.list()) && e.state() != inUse {
 			return nil, true, err
 		}
@@ -83,7 +83,7 @@ func (x *Exchange) sendTo(b *backend) (res *http.Response, again bool, err error
 // sendWithResends repeats an attempt while the backend declares it unprocessed.
 func (x *Exchange) sendWithResends() (*http.Response, error) {
 	for spent := 0; ; {
-		res, err := x.attempt()
+		res, err := x.roundTrip()
 		cost := unprocessed(err)
 		if errors.Is(err, errStreamRetried) {
 			cost = 1
@@ -103,14 +103,15 @@ func (x *Exchange) sendWithResends() (*http.Response, error) {
 	}
 }
 
-// attempt makes one round trip to the chosen address, relaying any 1xx responses while it waits.
-func (x *Exchange) attempt() (res *http.Response, err error) {
-	b := x.backend
+// roundTrip makes one round trip to the chosen address, relaying any 1xx responses while it waits.
+func (x *Exchange) roundTrip() (res *http.Response, err error) {
+	b := x.last.backend
 	x.endAttempt()
+	x.last.verdict = verdict{keyWasOut: b.addresses.key.out.Load()}
 	x.target(b)
 	x.setFinal(false)
 	x.watchSending()
-	wire := b.link.to(b.addresses, x.endpoint.address)
+	wire := b.link.to(b.addresses, x.last.endpoint.address)
 	switch {
 	case len(x.offers) > 0 || b.link.scheme == "http" && !repeatable(x.out):
 		res, err = wire.shortIdle.RoundTrip(x.out)
@@ -128,7 +129,7 @@ func (x *Exchange) attempt() (res *http.Response, err error) {
 	}
 	x.setFinal(true)
 	x.connected = x.connected || err == nil || !neverConnected(err)
-	x.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.delivered()
+	x.last.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.delivered()
 	x.watchResponse(res, err)
 	return res, err
 }
@@ -146,16 +147,16 @@ func repeatable(r *http.Request) bool {
 // handleResponse updates the backend's health from a response head, redacts secrets, and validates
 // a protocol switch.
 func (x *Exchange) handleResponse(res *http.Response) (*http.Response, *Problem) {
-	x.measure(x.recordResponse(res), res.Header)
-	if x.res = res; x.backend.headers != nil {
-		x.redact(res)
+	x.last.measure(x.recordResponse(res), res.Header)
+	if x.Response.res = res; x.last.backend.headers != nil {
+		x.Response.redact(res)
 	}
 	if res.StatusCode != http.StatusSwitchingProtocols {
 		return res, nil
 	}
-	if x.back, _ = res.Body.(io.Writer); x.back == nil || !hasToken(x.offers, res.Header.Get("Upgrade")) {
+	if x.Response.back, _ = res.Body.(io.Writer); x.Response.back == nil || !hasToken(x.offers, res.Header.Get("Upgrade")) {
 		res.Body.Close()
-		x.warn("backend gives no answer", "it switches to a protocol that was not offered", nil)
+		x.last.warn("backend gives no answer", "it switches to a protocol that was not offered", nil)
 		return nil, &Problem{Status: http.StatusBadGateway, Detail: "the backend switched to another protocol"}
 	}
 	return res, nil
@@ -163,24 +164,24 @@ func (x *Exchange) handleResponse(res *http.Response) (*http.Response, *Problem)
 
 // failed records a failed attempt, and reports whether the request may be sent elsewhere. That
 // requires that the backend has not processed it, and that the entire body is still available.
-func (x *Exchange) failed(err error) (again bool) {
-	gone := x.in.Context().Err() != nil
+func (a *attempt) failed(err error) (again bool) {
+	gone := a.in.Context().Err() != nil
 	if gone {
-		x.body.awaitRead()
+		a.body.awaitRead()
 	}
-	if gone || x.idle.expired() || x.body.failure() != nil {
+	if gone || a.idle.expired() || a.body.failure() != nil {
 		return false
 	}
-	b := x.backend
-	x.proxy.pool.log.Debug("backend failed", "backend", b.name, "err", b.loggable(err))
+	b := a.backend
+	a.proxy.pool.log.Debug("backend failed", "backend", b.name, "err", b.loggable(err))
 	if neverConnected(err) {
-		x.notConnected(err)
-		return x.rewind()
+		a.notConnected(err)
+		return a.rewind()
 	}
 	b.host.failures.Add(1)
-	x.warn("backend gives no answer", causeOf(err), err)
-	if repeated := x.recordFailure("it does not answer", 0); !repeated && x.steered != nil {
-		x.steered.Table.Failed(b.index)
+	a.warn("backend gives no answer", causeOf(err), err)
+	if repeated := a.recordFailure("it does not answer", 0); !repeated && a.steered != nil {
+		a.steered.Table.Failed(b.index)
 	}
-	return unprocessed(err) > 0 && x.rewind()
+	return unprocessed(err) > 0 && a.rewind()
 }

@@ -37,14 +37,14 @@ type steered struct {
 }
 
 // steer prepares the exchange for steering.
-func (x *Exchange) steer(cfg *Steering, f *match.Request) {
-	s, now := &steered{Steering: cfg, key: cfg.Sticky.key(x.in, f)}, x.proxy.pool.Now
-	if s.key == "" && x.conversation != 0 {
-		s.key, s.byConversation = strconv.FormatUint(x.conversation, 36), true
+func (o *outbound) steer(cfg *Steering, f *match.Request) {
+	s, now := &steered{Steering: cfg, key: cfg.Sticky.key(o.in, f)}, o.proxy.pool.Now
+	if s.key == "" && o.conversation != 0 {
+		s.key, s.byConversation = strconv.FormatUint(o.conversation, 36), true
 	}
 	s.connected.Store(now())
-	s.Metric.Request(x.out.Header)
-	x.steered = s
+	s.Metric.Request(o.out.Header)
+	o.steered = s
 }
 
 func (s Sticky) key(r *http.Request, f *match.Request) string {
@@ -63,20 +63,20 @@ func (s Sticky) key(r *http.Request, f *match.Request) string {
 }
 
 // stickyKey is empty unless the request is sticky.
-func (x *Exchange) stickyKey() string {
-	if x.steered == nil {
+func (o *outbound) stickyKey() string {
+	if o.steered == nil {
 		return ""
 	}
-	return x.steered.key
+	return o.steered.key
 }
 
 // bySteering picks a backend from the routing table, excluding the backends that are avoided for
 // their errors.
-func (x *Exchange) bySteering(failed *backend) *backend {
-	p, s := x.proxy.pool, x.steered
+func (k *picker) bySteering(failed *backend) *backend {
+	p, s := k.proxy.pool, k.steered
 	best := p.best(nil)
 	if best == failsProbes { // all backends fail their probes; keep sending, because a misconfigured probe is the likelier cause
-		return x.despiteProbes(failed)
+		return k.despiteProbes(failed)
 	}
 	var out route.Set
 	for j, b := range p.backends {
@@ -90,7 +90,7 @@ func (x *Exchange) bySteering(failed *backend) *backend {
 		if s.key != "" && s.Table.Home(s.key, 0) != j {
 			overdue = int64(backoffMax)
 		}
-		if failed == nil && !p.ejected(b) && x.claimTrial(b, overdue) {
+		if failed == nil && !p.ejected(b) && k.claimTrial(b, overdue) {
 			return b
 		}
 		out |= 1 << j
@@ -118,8 +118,8 @@ func (s *steered) among(p *pool, some []int) *backend {
 
 // despiteProbes picks a backend when all of them fail their health probes. It ignores the probes,
 // and spreads requests by capacity over the backends that accept connections.
-func (x *Exchange) despiteProbes(failed *backend) *backend {
-	p, s := x.proxy.pool, x.steered
+func (k *picker) despiteProbes(failed *backend) *backend {
+	p, s := k.proxy.pool, k.steered
 	var out route.Set
 	for j, b := range p.backends {
 		if b == failed || b.addresses.state() == unreachable {
@@ -137,17 +137,17 @@ func (x *Exchange) despiteProbes(failed *backend) *backend {
 }
 
 // measure records a response's status, latency and load report in the routing table.
-func (x *Exchange) measure(status int, h http.Header) {
-	if s := x.steered; s != nil {
-		s.Table.Answered(x.backend.index, status, time.Duration(max(0, x.proxy.pool.Now()-s.connected.Load())))
-		x.takeLoadReport(h)
+func (a *attempt) measure(status int, h http.Header) {
+	if s := a.steered; s != nil {
+		s.Table.Answered(a.backend.index, status, time.Duration(max(0, a.proxy.pool.Now()-s.connected.Load())))
+		a.takeLoadReport(h)
 	}
 }
 
 // takeLoadReport moves the backend's load report from h to the routing table, so the client does
 // not see it.
-func (x *Exchange) takeLoadReport(h http.Header) {
-	if s := x.steered; s != nil {
-		s.Table.Reported(x.backend.index, s.Metric.Take(h))
+func (a *attempt) takeLoadReport(h http.Header) {
+	if s := a.steered; s != nil {
+		s.Table.Reported(a.backend.index, s.Metric.Take(h))
 	}
 }

@@ -40,7 +40,7 @@ type Progress struct {
 // eventStream is the body of a response with server-sent events. A stream has status 200 even if
 // it fails, so its events decide on failover and on the backend's health.
 type eventStream struct {
-	x *Exchange
+	x *attempt
 	io.Closer
 	from     io.Reader
 	events   EventReader
@@ -70,7 +70,7 @@ func (x *Exchange) followStream(res *http.Response) *eventStream {
 	if !mayMove && !x.proxy.cfg.Gateway || !IsEventStream(res.Header) || x.in.Method == http.MethodHead {
 		return nil
 	}
-	s := &eventStream{x: x, Closer: res.Body, from: res.Body, ofModel: x.proxy.pool.Classifier.RunsModel(x.in), wasInUse: x.endpoint.state() == inUse}
+	s := &eventStream{x: &x.last, Closer: res.Body, from: res.Body, ofModel: x.proxy.pool.Classifier.RunsModel(x.in), wasInUse: x.last.endpoint.state() == inUse}
 	switch coding := strings.ToLower(res.Header.Get("Content-Encoding")); {
 	case coding == "gzip" && s.ofModel && f != nil:
 		s.from, res.ContentLength = Gunzip(res.Body), -1
@@ -83,6 +83,7 @@ func (x *Exchange) followStream(res *http.Response) *eventStream {
 		began := time.Now()
 		s.withhold(withholdFor - f.withheld)
 		f.withheld += time.Since(began)
+		x.last.withheld = f.withheld > 0
 	}
 	return s
 }
@@ -113,9 +114,9 @@ func (s *eventStream) withhold(atMost time.Duration) {
 // meterWithheld passes withheld events through the wrappers of the response body after the client
 // has left. They may state the prompt's usage, which would otherwise have to be estimated. It does
 // not block, because the client's departure has canceled the attempt.
-func (x *Exchange) meterWithheld() {
-	if x.failover != nil && x.failover.withheld > 0 && x.in.Context().Err() != nil {
-		_, _ = io.CopyN(io.Discard, x.res.Body, withholdMax)
+func (rs *Response) meterWithheld() {
+	if rs.withheld && rs.in.Context().Err() != nil {
+		_, _ = io.CopyN(io.Discard, rs.res.Body, withholdMax)
 	}
 }
 

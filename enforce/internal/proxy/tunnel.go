@@ -18,8 +18,8 @@ import (
 // uncharged through such a tunnel. The client then gets a normal HTTP/1.1 response, as RFC 9110,
 // 7.8 allows. Returning an error instead would lock out clients that offer h2c or TLS with every
 // request, as Java's do.
-func (x *Exchange) upgrades() (offers []string) {
-	r := x.in
+func (o *outbound) upgrades() (offers []string) {
+	r := o.in
 	lines := r.Header["Upgrade"]
 	if len(lines) == 0 || r.ProtoMajor != 1 || r.ProtoMinor == 0 || !hasToken(r.Header["Connection"], "upgrade") {
 		return nil
@@ -29,7 +29,7 @@ func (x *Exchange) upgrades() (offers []string) {
 		name, _, _ := strings.Cut(strings.ToLower(offer), "/")
 		name, _, _ = strings.Cut(name, "-") // drafts, such as h2c-14
 		if name == "h2c" || name == "h2" || name == "http" || name == "tls" || !httpguts.ValidHeaderFieldName(name) {
-			x.proxy.counts[Declined].Add(1)
+			o.proxy.counts[Declined].Add(1)
 			continue
 		}
 		offers = append(offers, offer)
@@ -50,12 +50,12 @@ func spellWebSocket(h http.Header) {
 
 // tunnel connects client and backend after a 101 response. The entire tunnel counts as one request,
 // and data for the client is written through out.
-func (x *Exchange) tunnel(out responseWriter) *Problem {
-	res, h := x.res, x.w.Header()
-	x.proxy.pool.recovered(x.backend, x.endpoint)
+func (rs *Response) tunnel(out responseWriter) *Problem {
+	res, h := rs.res, rs.w.Header()
+	rs.proxy.pool.recovered(rs.backend, rs.endpoint)
 	h["Connection"] = []string{"Upgrade"}
 	h["Upgrade"] = res.Header["Upgrade"]
-	client, buffered, err := http.NewResponseController(x.w).Hijack()
+	client, buffered, err := http.NewResponseController(rs.w).Hijack()
 	if err != nil {
 		clear(h)
 		return &Problem{Status: http.StatusInternalServerError, Detail: "this connection cannot be upgraded"}
@@ -66,20 +66,20 @@ func (x *Exchange) tunnel(out responseWriter) *Problem {
 		StatusCode: res.StatusCode, Status: res.Status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: h,
 	}
 	if head.Write(client) == nil {
-		x.join(client, buffered, out)
+		rs.join(client, buffered, out)
 	}
 	return nil
 }
 
 // join copies data in both directions until the backend closes or the client is gone. from yields
 // the bytes that the client sent before the switch, and then the rest.
-func (x *Exchange) join(client net.Conn, from io.Reader, out responseWriter) {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(x.in.Context()))
+func (rs *Response) join(client net.Conn, from io.Reader, out responseWriter) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(rs.in.Context()))
 	var copying sync.WaitGroup
 	defer func() {
 		cancel()
 		client.Close()
-		x.res.Body.Close()
+		rs.res.Body.Close()
 		copying.Wait()
 	}()
 	out.ctx, out.to = ctx, client
@@ -87,27 +87,27 @@ func (x *Exchange) join(client net.Conn, from io.Reader, out responseWriter) {
 	ours, _ := client.(httpserver.Hijacked) // nil if the handler is not running in an httpserver.Server
 	var draining <-chan struct{}
 	// WebSocket is the only protocol for which the proxy can send a close frame.
-	if ours != nil && strings.EqualFold(x.res.Header.Get("Upgrade"), "websocket") {
+	if ours != nil && strings.EqualFold(rs.res.Header.Get("Upgrade"), "websocket") {
 		out.to, draining = closer, ours.Draining()
 	}
 	copying.Go(func() {
 		defer cancel()
-		_, err := io.Copy(x.back, io.TeeReader(from, x.idle))
-		if err == nil && ours != nil && httpserver.CloseWrite(x.back) == nil {
+		_, err := io.Copy(rs.back, io.TeeReader(from, rs.idle))
+		if err == nil && ours != nil && httpserver.CloseWrite(rs.back) == nil {
 			_ = ours.AwaitReset() // the client has half-closed, but the backend may still send
 		}
 	})
 	copying.Go(func() {
 		defer cancel()
-		_, _ = out.copy(x.res.Body, &x.proxy.buffers)
+		_, _ = out.copy(rs.res.Body, &rs.proxy.buffers)
 	})
 	for {
 		select {
 		case <-draining:
 			closer.requestClose()
 			draining = nil
-		case <-x.idle.done():
-			x.countCut(x.idle.cause)
+		case <-rs.idle.done():
+			rs.countCut(rs.idle.cause)
 			return
 		case <-ctx.Done():
 			return

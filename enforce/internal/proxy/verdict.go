@@ -15,7 +15,15 @@ import (
 	"github.com/subak-io/subak/internal/base/fdlimit"
 )
 
-// This file updates the health of a backend address from the outcome of each attempt.
+// attempt updates the health of a backend's address and key from the outcome of the last attempt.
+type attempt struct {
+	*outbound
+	backend  *backend
+	endpoint *endpoint
+	verdict  verdict
+	sent     bool // see Exchange.Sent
+	withheld bool // the stream of this attempt or an earlier one was withheld
+}
 
 // verdict is what an attempt has shown beyond its status.
 type verdict struct {
@@ -76,34 +84,34 @@ func retryAfter(h http.Header) time.Duration {
 // caller returns a non-zero hash of the properties by which a backend could identify the user:
 // client address, tenant and credentials. The hash is computed only for requests to backend
 // addresses with recent failures.
-func (x *Exchange) caller() uint64 {
-	if x.callerHash != 0 {
-		return x.callerHash
+func (o *outbound) caller() uint64 {
+	if o.callerHash != 0 {
+		return o.callerHash
 	}
 	var d xxhash.Digest
 	d.Reset()
-	address := x.client.As16()
-	if x.client.Is6() {
+	address := o.client.As16()
+	if o.client.Is6() {
 		clear(address[8:]) // one site owns an entire /64
 	}
 	_, _ = d.Write(address[:])
-	header := x.out.Header
-	if x.bare != nil { // the backend's own key must not make this look like another caller
-		header = x.bare
+	header := o.out.Header
+	if o.bare != nil { // the backend's own key must not make this look like another caller
+		header = o.bare
 	}
-	for _, names := range [...][]string{{"Authorization", "X-Api-Key", "Api-Key", "Cookie"}, x.proxy.cfg.RuleHeaders} {
+	for _, names := range [...][]string{{"Authorization", "X-Api-Key", "Api-Key", "Cookie"}, o.proxy.cfg.RuleHeaders} {
 		for _, name := range names {
 			for _, value := range header[name] {
 				_, _ = d.WriteString(value)
 			}
 		}
 	}
-	_, _ = d.WriteString(x.team)
-	if s := x.steered; s != nil && !s.byConversation {
+	_, _ = d.WriteString(o.team)
+	if s := o.steered; s != nil && !s.byConversation {
 		_, _ = d.WriteString(s.key)
 	}
-	x.callerHash = d.Sum64() | 1
-	return x.callerHash
+	o.callerHash = d.Sum64() | 1
+	return o.callerHash
 }
 
 func keepsAnswering(status int) string { return "it keeps answering " + strconv.Itoa(status) }
@@ -111,39 +119,39 @@ func keepsAnswering(status int) string { return "it keeps answering " + strconv.
 // recordResponse updates the address's health from a response head, and returns the status that
 // steering should count.
 func (x *Exchange) recordResponse(res *http.Response) (status int) {
-	x.endpoint.connected()
+	x.last.endpoint.connected()
 	var stream *eventStream
 	switch status = effectiveStatus(res); {
 	case status == http.StatusOK:
 		if stream = x.followStream(res); stream != nil && !stream.underWay() && stream.fault() != apierror.NoFault {
-			x.verdict.fault, x.verdict.inStream = stream.fault(), true
-			status = statusOf(x.verdict.fault)
+			x.last.verdict.fault, x.last.verdict.inStream = stream.fault(), true
+			status = statusOf(x.last.verdict.fault)
 		}
-	case apierror.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.sentKey() && x.proxy.pool.keyTest(&x.request) != testsNothing):
-		x.verdict.fault = x.proxy.pool.Classifier.FaultOf(status, x.peekError(res))
-	case status == http.StatusUnauthorized && x.sentKey():
-		x.warn("backend refuses its key", "it answers 401; check the key in its set_headers", nil)
-		x.recordSuccess()
-		x.verdict.served = false // the address works, but the logged outage goes on
+	case apierror.MayBlameKey(res.StatusCode) && (x.proxy.cfg.Gateway || x.failover != nil && x.last.sentKey() && x.proxy.pool.keyTest(&x.request) != testsNothing):
+		x.last.verdict.fault = x.proxy.pool.Classifier.FaultOf(status, x.peekError(res))
+	case status == http.StatusUnauthorized && x.last.sentKey():
+		x.last.warn("backend refuses its key", "it answers 401; check the key in its set_headers", nil)
+		x.last.recordSuccess()
+		x.last.verdict.served = false // the address works, but the logged outage goes on
 		return status
 	}
 	if x.failover.recordStatus(x, status); status == http.StatusOK && stream != nil && stream.ofModel {
-		x.recordServed(x.endpoint)
+		x.last.recordServed(x.last.endpoint)
 		stream.judging = true
 		return status
 	}
-	return x.recordStatus(status, retryAfter(res.Header))
+	return x.last.recordStatus(status, retryAfter(res.Header))
 }
 
 // recordStatus is recordResponse for an attempt whose result is known. wait is its Retry-After.
-func (x *Exchange) recordStatus(status int, wait time.Duration) int {
-	e := x.endpoint
-	if x.verdict.fault.OfKey() {
-		x.recordKeyRefused()
+func (a *attempt) recordStatus(status int, wait time.Duration) int {
+	e := a.endpoint
+	if a.verdict.fault.OfKey() {
+		a.recordKeyRefused()
 		return http.StatusBadRequest // it says nothing about the address or its load
 	}
 	if failing(status) {
-		if status == http.StatusTooManyRequests && x.overOwnQuota(e) {
+		if status == http.StatusTooManyRequests && a.overOwnQuota(e) {
 			// The caller is over its own quota, so steering should count a client error, not a
 			// backend failure.
 			return http.StatusBadRequest
@@ -151,10 +159,10 @@ func (x *Exchange) recordStatus(status int, wait time.Duration) int {
 		why := keepsAnswering(status)
 		if status == http.StatusLoopDetected {
 			why = "it leads back to this listener"
-		} else if x.verdict.inStream && status == http.StatusBadGateway {
+		} else if a.verdict.inStream && status == http.StatusBadGateway {
 			why = "its streams keep failing"
 		}
-		if x.recordFailure(why, wait) && status != http.StatusLoopDetected {
+		if a.recordFailure(why, wait) && status != http.StatusLoopDetected {
 			// Count one caller's repeated failures as client errors, so that steering does not move
 			// other callers' traffic.
 			return http.StatusBadRequest
@@ -162,21 +170,21 @@ func (x *Exchange) recordStatus(status int, wait time.Duration) int {
 		return status
 	}
 	if status < http.StatusMultipleChoices {
-		x.recordKeyAccepted()
+		a.recordKeyAccepted()
 	}
-	x.recordServed(e)
-	x.recordSuccess()
+	a.recordServed(e)
+	a.recordSuccess()
 	return status
 }
 
 // recordSuccess ends the failure streak of the last attempt's address.
-func (x *Exchange) recordSuccess() {
-	p, e := x.proxy.pool, x.endpoint
-	if x.verdict.served = true; !e.troubled.Load() {
+func (a *attempt) recordSuccess() {
+	p, e := a.proxy.pool, a.endpoint
+	if a.verdict.served = true; !e.troubled.Load() {
 		return
 	}
 	now, allOut := p.Now(), p.best(nil) == avoided
-	if e.served(now, x.caller()); allOut {
+	if e.served(now, a.caller()); allOut {
 		// All addresses were failing and one has recovered, so a common cause such as a database
 		// outage has probably ended. Readmit them all, or the first to recover would get the entire
 		// load.
@@ -188,43 +196,43 @@ func (x *Exchange) recordSuccess() {
 
 // recordFailure records the failure of a request that reached its backend, and reports whether the
 // address's previous failure had the same caller.
-func (x *Exchange) recordFailure(why string, wait time.Duration) (repeated bool) {
-	p, streak := x.proxy.pool, streakMin
+func (a *attempt) recordFailure(why string, wait time.Duration) (repeated bool) {
+	p, streak := a.proxy.pool, streakMin
 	all, out := 0, 1
 	for e, b := range p.endpoints {
 		if b.addresses.unusedFamily(e) {
 			continue
 		}
-		if all++; e != x.endpoint && (e.state() != inUse || b.addresses.key.out.Load()) {
+		if all++; e != a.endpoint && (e.state() != inUse || b.addresses.key.out.Load()) {
 			out++
 		}
 	}
 	if 2*out > all {
 		streak = streakMajority
 	}
-	isOut, repeated := x.endpoint.failed(p.Now(), failure{x.caller(), why, wait}, streak)
+	isOut, repeated := a.endpoint.failed(p.Now(), failure{a.caller(), why, wait}, streak)
 	switch {
 	case isOut && out < all:
-		x.warn("backend is avoided for a while", why, nil)
+		a.warn("backend is avoided for a while", why, nil)
 	case isOut:
-		x.warn("backend keeps failing, and no other is better", why, nil)
+		a.warn("backend keeps failing, and no other is better", why, nil)
 	}
 	return repeated
 }
 
 // notConnected records a failure to connect to the current address.
-func (x *Exchange) notConnected(err error) {
-	p, b, s := x.proxy.pool, x.backend, avoided
+func (a *attempt) notConnected(err error) {
+	p, b, s := a.proxy.pool, a.backend, avoided
 	if failedIn(err, "dial") && !fdlimit.IsShortage(err) {
 		s = unreachable
 	}
-	x.endpoint.notConnected(p.Now(), s, causeOf(err))
-	if b.addresses.unusedFamily(x.endpoint) {
+	a.endpoint.notConnected(p.Now(), s, causeOf(err))
+	if b.addresses.unusedFamily(a.endpoint) {
 		return
 	}
 	b.host.failures.Add(1)
 	p.ejectIfDown(b)
-	x.warn("backend cannot be reached", causeOf(err), err)
+	a.warn("backend cannot be reached", causeOf(err), err)
 }
 
 // ejectIfDown ejects a backend from the routing table if none of its addresses accepts connections

@@ -44,7 +44,7 @@ func (x *Exchange) traceWrites() {
 // CallerHash and Scope.
 func (x *Exchange) Outcome() adapt.Outcome {
 	out := x.watched.Load().outcome
-	if f := x.failover; f != nil && f.failed && out.Verdict == adapt.Served || x.verdict.fault.OfAccount() {
+	if f := x.failover; f != nil && f.failed && out.Verdict == adapt.Served || x.last.verdict.fault.OfAccount() {
 		// Neither an error event nor an account without credit shows the capacity.
 		out.Verdict = adapt.Nothing
 	}
@@ -73,7 +73,7 @@ func (x *Exchange) watchResponse(res *http.Response, err error) {
 		}
 		w.outcome.Verdict, w.outcome.Signals = VerdictOf(res), capacitySignals(res.Header, metric)
 		w.outcome.OverQuota = OverQuota(res)
-	case !x.sent || x.idle.expired() || x.body.failure() != nil:
+	case !x.last.sent || x.idle.expired() || x.body.failure() != nil:
 	case x.in.Context().Err() != nil:
 		w.outcome.Verdict = adapt.Abandoned
 	case timedOut(err):
