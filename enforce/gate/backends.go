@@ -36,15 +36,15 @@ func (c *Config) backendsOf(r *Rule) []Backend {
 }
 
 // compileBackendSets builds one backend set per rule, followed by one for the default.
-func (g *Gate) compileBackendSets() error {
+func (s *ruleSet) compileBackendSets() error {
 	var errs []error
-	for _, r := range append(slices.Clone(g.cfg.Rules), Rule{}) {
-		backends, tenant := g.cfg.backendsOf(&r), cmp.Or(r.Tenant, g.cfg.Tenant)
+	for _, r := range append(slices.Clone(s.cfg.Rules), Rule{}) {
+		backends, tenant := s.cfg.backendsOf(&r), cmp.Or(r.Tenant, s.cfg.Tenant)
 		w := charging.BackendSet{Several: len(backends) > 1, Tenant: tenant.canonical()}
-		w.Accounts = w.Several && g.cfg.style() == answer.WithError && slices.ContainsFunc(backends, func(b Backend) bool { return b.SetHeaders != nil })
+		w.Accounts = w.Several && s.cfg.style() == answer.WithError && slices.ContainsFunc(backends, func(b Backend) bool { return b.SetHeaders != nil })
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
-			own, err := g.compileCharges(b.Target, b.Charges, tenant)
+			own, err := s.compileCharges(b.Target, b.Charges, tenant)
 			if w.Charges, errs = append(w.Charges, own), append(errs, err); own != nil {
 				w.Eligible = append(w.Eligible, i)
 			}
@@ -52,7 +52,7 @@ func (g *Gate) compileBackendSets() error {
 				w.PoolID += xxhash.Sum64String(c.To.Budget + "/" + c.To.Name)
 			}
 		}
-		g.backendSets = append(g.backendSets, w)
+		s.backendSets = append(s.backendSets, w)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("budgets of backends: %w", err)
@@ -78,9 +78,9 @@ func (c *call) paysBackend() bool { return c.choice.Charges != nil }
 
 // writeBill fills in the bill (the list of charges) of a proxied request. Until a backend is
 // chosen, the charges of the first eligible backend serve as a placeholder.
-func (g *Gate) writeBill(c *call, charges []charging.Charge) {
-	g.biller.Prepare(&c.bill, &c.Parsed, charges)
-	if c.Backends.Charges == nil || c.Exempt || g.freePreflight(&c.Parsed) || c.Denied {
+func (s *ruleSet) writeBill(c *call, charges []charging.Charge) {
+	s.biller.Prepare(&c.bill, &c.Parsed, charges)
+	if c.Backends.Charges == nil || c.Exempt || s.freePreflight(&c.Parsed) || c.Denied {
 		return
 	}
 	if index, pinned := c.Placement.Pinned(); len(c.Backends.Eligible) == 0 || pinned && !slices.Contains(c.Backends.Eligible, index) {
@@ -88,7 +88,7 @@ func (g *Gate) writeBill(c *call, charges []charging.Charge) {
 		return
 	}
 	c.choice.Charges = c.Backends.Charges
-	g.biller.SetBackend(&c.bill, &c.Parsed, c.Backends.Charges[c.Backends.Eligible[0]])
+	s.biller.SetBackend(&c.bill, &c.Parsed, c.Backends.Charges[c.Backends.Eligible[0]])
 }
 
 // pay charges the request to its budgets. If the backends have their own budgets, pay also chooses
@@ -158,7 +158,7 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 	next.bill.NoRepeat()
 	g.biller.SetBackend(&next.bill, &next.Parsed, c.Backends.Charges[others[0]])
 	c.releaseSeat()
-	g.admit(w, r, &next)
+	g.admitter.admit(w, r, &next)
 	if c.seat, c.wait.took = next.seat, c.wait.took+next.wait.took; next.verdict != http.StatusOK {
 		return false
 	}

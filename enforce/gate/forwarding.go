@@ -35,10 +35,10 @@ type proxyWatch struct {
 // watchForwarding checks whether a request came through an untrusted proxy. Call it after the
 // request's key limits have been matched. Only peers with private addresses count, so that a client
 // on the internet cannot trigger a report by sending X-Forwarded-For.
-func (g *Gate) watchForwarding(c *call) {
-	if f := &c.Parsed; !f.Trusted && !c.viaServeAsk && (g.tenantByClient || c.keyCheck.ReadsClient()) && isInternal(f.Client) {
+func (a *admitter) watchForwarding(c *call) {
+	if f := &c.Parsed; !f.Trusted && !c.viaServeAsk && (a.tenantByClient || c.keyCheck.ReadsClient()) && isInternal(f.Client) {
 		if client := match.LastForwarded(f.Header); client.IsValid() {
-			g.proxies.record(f.Client, client, g.deps.Now())
+			a.proxies.record(f.Client, client, a.now())
 		}
 	}
 }
@@ -71,9 +71,9 @@ func (w *proxyWatch) record(peer, client netip.Addr, now int64) {
 // UntrustedProxy returns a warning, with its fix, about an untrusted proxy whose clients all share
 // one limit. It returns "" if no such proxy was seen recently.
 func (g *Gate) UntrustedProxy() string {
-	g.proxies.mu.Lock()
-	proxy, seen := g.proxies.proxy, g.proxies.seen
-	g.proxies.mu.Unlock()
+	g.admitter.proxies.mu.Lock()
+	proxy, seen := g.admitter.proxies.proxy, g.admitter.proxies.seen
+	g.admitter.proxies.mu.Unlock()
 	if !proxy.IsValid() || g.deps.Now()-seen > int64(proxyReportPeriod) {
 		return ""
 	}

@@ -20,27 +20,16 @@ import (
 	"github.com/subak-io/subak/internal/queue"
 )
 
-// Gate is the handler of one listener.
+// Gate is the handler of one listener. It passes each request through its parts (serve.go).
 type Gate struct {
-	cfg       Config
-	deps      Deps
-	bodyStall time.Duration // 0 means no limit
-	added     http.Header   // headers added to the gate's own responses, by canonical name
-	style     answer.Style
+	cfg   Config
+	deps  Deps
+	trust match.Trust
 
-	trust       match.Trust
-	rules       match.Rules
-	charges     [][]charging.Charge   // indexed by rule
-	fallback    []charging.Charge     // for requests that no rule matches; nil without a default
-	backendSets []charging.BackendSet // indexed by rule; the last entry is for the default
-	keys        *keycheck.Checker
-	tenant      charging.TenantSource // the listener's setting
-
-	readsMethods   bool // some rule matches by method
-	tenantByClient bool // the listener or some rule identifies tenants by client address
-	proxies        proxyWatch
-
-	models *modelcall.Listener // nil for a plain listener
+	rules     ruleSet
+	admitter  admitter
+	responder responder
+	models    *modelcall.Listener // nil for a plain listener
 
 	// Renew derives the following fields from those of the previous gate.
 	biller   *charging.Biller
@@ -80,26 +69,24 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	cfg.Check.Path = cmp.Or(cfg.Check.Path, "/v1/check")
 	cfg.Check.RefusalStatus = cmp.Or(cfg.Check.RefusalStatus, http.StatusTooManyRequests)
-	next := &Gate{
-		cfg: cfg, deps: g.deps, bodyStall: cfg.Limits.withDefaults().BodyStall, added: http.Header{}, style: cfg.style(),
-		trust: match.Trust{Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers}, counters: g.counters,
-	}
+	next := &Gate{cfg: cfg, deps: g.deps, trust: match.Trust{Hops: cfg.TrustedHops, Auto: cfg.AutoHops, Peers: cfg.TrustedPeers}, counters: g.counters}
 	next.deps.Limits = limits
-	next.keys, next.tenant = keycheck.New(g.deps.Keys, next.style), cfg.Tenant.canonical()
-	next.readsMethods = slices.ContainsFunc(cfg.Rules, func(r Rule) bool { return len(r.Match.Methods) > 0 })
-	next.tenantByClient = cfg.Tenant.Client || slices.ContainsFunc(cfg.Rules, func(r Rule) bool { return r.Tenant.Client })
-	for name, value := range cfg.AddHeaders {
-		next.added.Set(name, value)
-	}
-	log := logOf(g.deps.Log, cfg.Name)
-	next.biller = g.biller.Renew(charging.Config{
-		Style: next.style, ByAddress: cfg.RetryBy == RetryByAddress, ByRequest: cfg.RetryBy == RetryByRequest, Log: log,
-	})
-	if err := errors.Join(cfg.Validate(), next.compileRules(), next.compileBackendSets()); err != nil {
+	log, style := logOf(g.deps.Log, cfg.Name), cfg.style()
+	next.biller = g.biller.Renew(charging.Config{Style: style, ByAddress: cfg.RetryBy == RetryByAddress, ByRequest: cfg.RetryBy == RetryByRequest, Log: log})
+	next.rules = ruleSet{cfg: &next.cfg, deps: &next.deps, biller: next.biller, tenant: cfg.Tenant.canonical()}
+	if err := errors.Join(cfg.Validate(), next.rules.compileRules(), next.rules.compileBackendSets()); err != nil {
 		return nil, err
 	}
 	next.proxy = g.proxy.Renew(cfg.proxy(), log)
-	attachProxies(next.backendSets, cfg.Rules, next.proxy)
+	attachProxies(next.rules.backendSets, cfg.Rules, next.proxy)
+	next.admitter = admitter{
+		rules: &next.rules, keys: keycheck.New(g.deps.Keys, style), biller: next.biller, proxy: next.proxy, queue: g.deps.Room, counters: g.counters, now: g.deps.Now,
+		tenantByClient: cfg.Tenant.Client || slices.ContainsFunc(cfg.Rules, func(r Rule) bool { return r.Tenant.Client }),
+	}
+	next.responder = responder{cfg: &next.cfg, deps: &next.deps, style: style, added: http.Header{}, bodyStall: cfg.Limits.withDefaults().BodyStall}
+	for name, value := range cfg.AddHeaders {
+		next.responder.added.Set(name, value)
+	}
 	next.models = next.newModels(log)
 	return next, nil
 }
@@ -110,103 +97,6 @@ func (g *Gate) Close() { g.proxy.Close() }
 
 func logOf(log *slog.Logger, listener string) *slog.Logger {
 	return cmp.Or(log, slog.New(slog.DiscardHandler)).With("listener", listener)
-}
-
-func (g *Gate) compileRules() error {
-	var errs []error
-	for i, r := range g.cfg.Rules {
-		charges, err := g.chargesOf(r)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
-		}
-		g.rules, g.charges = append(g.rules, match.Compile(match.Pattern(r.Match))), append(g.charges, charges)
-	}
-	if g.cfg.OnUnknown == UnknownDefault {
-		var err error
-		if g.fallback, err = g.chargesOf(Rule{Target: g.cfg.Default}); err != nil {
-			errs = append(errs, fmt.Errorf("default: %w", err))
-		}
-	}
-	for i, charges := range g.charges {
-		allow := g.cfg.Rules[i].Allow
-		g.rules[i].Void = charges == nil && !allow
-		g.rules[i].Cheap = allow || len(charges) > 0 && len(g.fallback) > 0 && charges[0].Cost < g.fallback[0].Cost
-	}
-	return errors.Join(errs...)
-}
-
-// chargesOf returns all charges for a rule's requests, with the listener's settings as defaults. It
-// returns nil if the requests are free, or if one of the budgets is missing.
-func (g *Gate) chargesOf(r Rule) ([]charging.Charge, error) {
-	if r.Allow {
-		return nil, nil
-	}
-	if r.Charges == nil {
-		r.Charges = g.cfg.Charges
-	}
-	if r.Target.Budget == "" && !haveBudgets(g.cfg.backendsOf(&r)) {
-		_, err := g.class(r.Target)
-		return nil, err
-	}
-	charges, err := g.compileCharges(r.Target, r.Charges, cmp.Or(r.Tenant, g.cfg.Tenant))
-	if r.Egress.Budget == "" {
-		r.Egress = g.cfg.Egress
-	}
-	if len(charges) > 0 && r.Egress.Budget != "" {
-		if charges[0].Egress, err = g.class(r.Egress); charges[0].Egress == nil {
-			return nil, err
-		}
-	}
-	return charges, err
-}
-
-// compileCharges returns the charge for target, unless target is zero, followed by the charges for
-// others. It returns nil only if one of the budgets is missing.
-func (g *Gate) compileCharges(target Target, others []Charge, tenant TenantSource) ([]charging.Charge, error) {
-	first := charging.Charge{Cost: max(target.Cost, 1), Tenant: tenant.canonical()}
-	if target.Budget != "" {
-		var err error
-		if first.To, err = g.class(target); first.To == nil {
-			return nil, err
-		}
-	}
-	more := []charging.Charge{}
-	for i, c := range others {
-		to, err := g.class(Target{Budget: c.Budget, Class: c.Class})
-		if err := errors.Join(err, c.Validate()); err != nil {
-			return nil, fmt.Errorf("charges[%d]: %w", i, err)
-		}
-		switch units, tariff := max(c.Cost, 1), g.biller.VariableCost(charging.Terms(c)); to {
-		case nil:
-			return nil, nil
-		case first.To:
-			first.Cost, first.Variable = units, tariff
-		default:
-			more = append(more, charging.Charge{To: to, Cost: units, Variable: tariff, Tenant: first.Tenant})
-		}
-	}
-	if first.To == nil {
-		return more, nil
-	}
-	return charging.Merge([]charging.Charge{first}, more), nil
-}
-
-// class returns the class of a target, or nil if it is missing.
-func (g *Gate) class(t Target) (*charging.Class, error) {
-	limiter, index, ok := g.deps.Limits.Limiter(t.Budget, t.Class)
-	if !ok && g.deps.Missing != nil {
-		g.deps.Missing(t)
-		return nil, nil
-	}
-	if !ok || limiter == nil {
-		return nil, fmt.Errorf("no class %q in budget %q", t.Class, t.Budget)
-	}
-	return g.biller.Class(t.Budget, t.Class, limiter, index), nil
-}
-
-func (t TenantSource) canonical() charging.TenantSource {
-	t.Header, t.Key, t.Priority = http.CanonicalHeaderKey(t.Header), http.CanonicalHeaderKey(t.Key), http.CanonicalHeaderKey(t.Priority)
-	return charging.TenantSource(t)
 }
 
 // InFlight returns the number of requests that the listener is forwarding.

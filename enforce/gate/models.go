@@ -25,7 +25,7 @@ func (g *Gate) newModels(log *slog.Logger) *modelcall.Listener {
 	cfg, d := &g.cfg, &g.deps
 	l := &modelcall.Listener{
 		Objects: cfg.objectPolicy(), SharedAccount: cfg.Teams != nil || g.proxy.HasKey(), FreePreflights: cfg.FreePreflights,
-		Rules: g.rules, BackendSets: g.backendSets, Charges: slices.Concat(g.fallback, slices.Concat(g.charges...)),
+		Rules: g.rules.patterns, BackendSets: g.rules.backendSets, Charges: slices.Concat(g.rules.fallback, slices.Concat(g.rules.charges...)),
 		Proxy: g.proxy, Biller: g.biller, Now: d.Now, Log: log, Keys: d.Keys, TagKeys: d.TagKeys, Prices: d.Prices, Spending: d.Spending,
 	}
 	for _, r := range cfg.Rules {
@@ -89,13 +89,13 @@ func (g *Gate) authenticate(w http.ResponseWriter, r *http.Request, c *call) boo
 		return true
 	}
 	bare := r.ContentLength == 0 && r.Header["Upgrade"] == nil && methodoverride.Of(r.Header, r.URL.RawQuery) == nil
-	if bare && !errors.Is(err, teams.ErrKeyInPath) && g.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
+	if bare && !errors.Is(err, teams.ErrKeyInPath) && g.rules.freePreflight(&match.Request{Method: r.Method, Header: match.EndToEnd(r.Header)}) {
 		return true // browsers send no API key with a CORS preflight, so forward it, but without the backend's credentials
 	}
 	g.counters.unauthorized.Add(1)
 	c.verdict = http.StatusUnauthorized
 	w.Header()["Www-Authenticate"] = []string{"Bearer"}
-	g.reject(w, r, &proxy.Problem{Status: http.StatusUnauthorized, Detail: err.Error()})
+	g.responder.reject(w, r, &proxy.Problem{Status: http.StatusUnauthorized, Detail: err.Error()})
 	return false
 }
 
@@ -106,12 +106,12 @@ func (g *Gate) matchModelCall(w http.ResponseWriter, r *http.Request, c *call) {
 	if !m.ReadObjects(w, r, in) || in.Parsed.Problem != "" || !m.ReadModel(w, r, in) {
 		return
 	}
-	charges := g.chargesFor(c)
+	charges := g.rules.chargesFor(c)
 	if !m.Matched(w, r, in, charges) || in.Parsed.Problem != "" {
 		return
 	}
 	c.bill.Model = m.ForBill()
-	if g.writeBill(c, charges); c.Problem == nil {
+	if g.rules.writeBill(c, charges); c.Problem == nil {
 		m.Place(w, r, in)
 	}
 }
@@ -120,34 +120,34 @@ func (g *Gate) matchModelCall(w http.ResponseWriter, r *http.Request, c *call) {
 func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		w.Header()["Allow"] = []string{"GET, HEAD"}
-		g.reject(w, r, &proxy.Problem{Status: http.StatusMethodNotAllowed, Detail: "ask for " + modelcall.TeamLimitsPath + " with GET"})
+		g.responder.reject(w, r, &proxy.Problem{Status: http.StatusMethodNotAllowed, Detail: "ask for " + modelcall.TeamLimitsPath + " with GET"})
 		return
 	}
-	c.keyCheck = g.keys.Open()
+	c.keyCheck = g.admitter.keys.Open()
 	figures := g.models.TeamLimits(r.Context(), &c.Parsed, c.keyCheck)
 	if figures == nil {
-		g.reject(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
+		g.responder.reject(w, r, &proxy.Problem{Status: http.StatusServiceUnavailable, Detail: "the node that counts for your team does not answer", Retry: true})
 		return
 	}
 	c.verdict = http.StatusOK
-	g.limitDrain(w, r)
+	g.responder.limitDrain(w, r)
 	h := w.Header()
-	g.addConfiguredHeaders(h, r)
+	g.responder.addConfiguredHeaders(h, r)
 	h["Content-Type"], h["Cache-Control"] = []string{"application/json"}, []string{"no-store"}
 	_ = json.NewEncoder(w).Encode(figures) // the client may be gone
 }
 
 // replaceAccountHeaders shows a team its own limits, never those of the provider account that it shares.
-func (g *Gate) replaceAccountHeaders(h http.Header, r *http.Request, c *call) {
-	if modelcall.HideAccount(h); !g.cfg.QuietAdmitted {
-		g.addQuota(h, nil, c, g.deps.Now())
-		g.addTeamHeaders(h, r, c)
+func (rs *responder) replaceAccountHeaders(h http.Header, r *http.Request, c *call) {
+	if modelcall.HideAccount(h); !rs.cfg.QuietAdmitted {
+		rs.addQuota(h, nil, c, rs.deps.Now())
+		rs.addTeamHeaders(h, r, c)
 	}
 }
 
-func (g *Gate) addTeamHeaders(h http.Header, r *http.Request, c *call) {
+func (rs *responder) addTeamHeaders(h http.Header, r *http.Request, c *call) {
 	switch {
-	case g.cfg.Headers == HeadersOff:
+	case rs.cfg.Headers == HeadersOff:
 	case c.billHasOutcome():
 		c.model.AddTeamHeaders(h, r, c.keyCheck, &c.bill)
 	default:

@@ -53,7 +53,7 @@ func (p *Prober) Run(ctx context.Context) {
 		// Feed probe results to budgets with adaptive limits only if all rules use these backends
 		// and no backend has its own budget. Otherwise a probe of one backend could change the
 		// limit of a budget that protects a different backend.
-		if !slices.ContainsFunc(g.backendSets, func(w charging.BackendSet) bool { return w.Charges != nil || w.Proxy != g.proxy }) {
+		if !slices.ContainsFunc(g.rules.backendSets, func(w charging.BackendSet) bool { return w.Charges != nil || w.Proxy != g.proxy }) {
 			probe.Saw = g.biller.Probed
 		}
 		g.proxy.Watch(ctx, probe)

@@ -56,7 +56,7 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	w.Header()[keepField] = []string{"0"}
 	lines := strings.Split(string(body), "\n")
 	if err != nil || len(lines) < 4 {
-		g.style.ProblemTo(w, nil, http.StatusBadRequest, "the description of the request is incomplete or too large")
+		g.responder.style.ProblemTo(w, nil, http.StatusBadRequest, "the description of the request is incomplete or too large")
 		return
 	}
 	g.handle(w, parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep})
@@ -81,22 +81,22 @@ func parseDescribedRequest(lines []string) *http.Request {
 
 func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	c.Parsed.Read(r, &match.Trust{})
-	g.match(c)
-	c.verdict = g.decide(r.Context(), c, nil)
+	g.rules.match(c)
+	c.verdict = g.admitter.decide(r.Context(), c, nil)
 	r.Header.Del("Content-Type") // the proxy treats status 200 as an admission, so a refused gRPC call must get 429 too
 	switch c.verdict {
 	case http.StatusOK:
 		if !g.cfg.QuietAdmitted {
-			g.addQuota(w.Header(), nil, c, c.bill.Decided)
+			g.responder.addQuota(w.Header(), nil, c, c.bill.Decided)
 		}
 		w.WriteHeader(http.StatusOK)
 	case http.StatusTooManyRequests:
 		w.Header()[keepField] = []string{strconv.FormatFloat(c.refusalTTL().Seconds(), 'f', 3, 64)}
-		g.refuse(w, r, c)
+		g.responder.refuse(w, r, c)
 	case http.StatusForbidden:
-		g.writeProblem(w, r, errNoRule)
+		g.responder.writeProblem(w, r, errNoRule)
 	default:
-		g.writeProblem(w, r, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.Parsed.Problem})
+		g.responder.writeProblem(w, r, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.Parsed.Problem})
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 //
 // If the wait is unsuccessful, the request makes one final attempt, whose refusal is counted. That
 // attempt is skipped if the queue has predicted that the request cannot be admitted in time
-// (earlyrefusal.go).
+// (refuseFor).
 
 var (
 	errLeftQueue = &proxy.Problem{Status: http.StatusBadGateway, Detail: "the client has left the queue", Retry: true}
@@ -50,20 +50,20 @@ const checkFetchWait = 200 * time.Millisecond
 
 // payOrFetch charges the request to its budgets. If they lack tokens that peers may have, it waits
 // for those, unless the request is going to wait in admitOrWait anyway.
-func (g *Gate) payOrFetch(ctx context.Context, c *call, proxied *http.Request) (admitted bool) {
+func (a *admitter) payOrFetch(ctx context.Context, c *call, proxied *http.Request) (admitted bool) {
 	if c.wait.never || c.wait.mayWait || c.wait.retrying || c.viaServeAsk || !c.bill.MayFetch() {
-		return c.pay(g.biller, proxied)
+		return c.pay(a.biller, proxied)
 	}
-	w := charging.FetchWait{Queue: g.deps.Room, Most: admit.FetchWaitMax, Waiting: &g.counters.waits.current}
+	w := charging.FetchWait{Queue: a.queue, Most: admit.FetchWaitMax, Waiting: &a.counters.waits.current}
 	if proxied == nil {
 		w.Most = min(cmp.Or(c.wait.limit, checkFetchWait), w.Most)
 	}
-	admitted = c.bill.PayOrFetch(ctx, &w, func() bool { return c.pay(g.biller, proxied) })
+	admitted = c.bill.PayOrFetch(ctx, &w, func() bool { return c.pay(a.biller, proxied) })
 	if c.wait.took = w.Took; admitted {
 		w.Ending = waitAdmitted
 	}
 	if w.Took > 0 {
-		g.counters.waits.ended[w.Ending].Add(1)
+		a.counters.waits.ended[w.Ending].Add(1)
 	}
 	return admitted
 }
@@ -105,35 +105,35 @@ func (c *call) setMayWait(hopeful bool) {
 }
 
 // admitOrWait is admit for a request that may wait.
-func (g *Gate) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
+func (a *admitter) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.setMayWait(true); c.wait.limit > 0 {
 		c.bill.NoRepeat()
 	}
-	if g.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
+	if a.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
 		return
 	}
-	g.waitAfterRefusal(w, r, c)
+	a.waitAfterRefusal(w, r, c)
 }
 
 // waitAfterRefusal queues a request whose first attempt was refused provisionally.
-func (g *Gate) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *call) {
+func (a *admitter) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.wait.retrying = true; c.wait.limit == 0 && c.waitsForStatus() {
 		c.allowStatusWait()
 	}
-	if limit := c.lastRefusal(g, 0).RemainingWait(&c.bill, c.keyCheck); limit > 0 && !c.queue(g, w, r, limit) {
+	if limit := a.lastRefusal(c, 0).RemainingWait(&c.bill, c.keyCheck); limit > 0 && !a.waitInQueue(w, r, c, limit) {
 		return
 	}
 	c.setMayWait(false)
-	g.admitOnce(r, c)
+	a.admitOnce(r, c)
 }
 
 // prepareStatusWait lets a request without a Wait setting wait for the statuses of its key's earlier
 // requests. If some wait already, it queues behind them, or a busy client would starve them.
-func (g *Gate) prepareStatusWait(c *call) {
+func (a *admitter) prepareStatusWait(c *call) {
 	if c.wait.limit > 0 || c.wait.never || c.wait.retrying || !c.keyCheck.CountsStatus() {
 		return
 	}
-	if c.keyCheck.WaitsForStatus = true; !g.deps.Room.Empty() && g.deps.Room.HasLane(c.queueEntry().LaneKey) {
+	if c.keyCheck.WaitsForStatus = true; !a.queue.Empty() && a.queue.HasLane(c.queueEntry().LaneKey) {
 		c.allowStatusWait()
 		c.keyCheck.WillRetry = true
 	}
@@ -153,8 +153,8 @@ func (c *call) waitsForStatus() bool {
 // instead of taking capacity ahead of them. Call it after the request's key limits have been
 // matched. It returns false for a request without a Wait setting, which cannot queue and would be
 // refused.
-func (g *Gate) yields(c *call) bool {
-	return c.wait.limit > 0 && c.wait.mayWait && !c.wait.retrying && !g.deps.Room.Empty() && g.deps.Room.Ahead(c.queueEntry().LaneKey)
+func (a *admitter) yields(c *call) bool {
+	return c.wait.limit > 0 && c.wait.mayWait && !c.wait.retrying && !a.queue.Empty() && a.queue.Ahead(c.queueEntry().LaneKey)
 }
 
 func (c *call) queueEntry() queue.Call {
@@ -168,13 +168,13 @@ func (c *call) queueEntry() queue.Call {
 	return in
 }
 
-// queue blocks a refused request in the wait queue until it is admitted or the wait ends. It
+// waitInQueue blocks a refused request until it is admitted or the wait ends. It
 // returns true if the request is still refused and the caller must make one last admission attempt.
-func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time.Duration) (needsFinalAttempt bool) {
+func (a *admitter) waitInQueue(w http.ResponseWriter, r *http.Request, c *call, limit time.Duration) (needsFinalAttempt bool) {
 	began := time.Now()
 	// Read the body first, because net/http detects a client's disconnect only after that. Skip
 	// bodies of unknown size, which may be bidirectional streams.
-	if c.wait.limit > 0 && r.ContentLength > 0 && r.ContentLength <= proxy.BodyMax && !c.BufferBody(g.proxy, w, r) {
+	if c.wait.limit > 0 && r.ContentLength > 0 && r.ContentLength <= proxy.BodyMax && !c.BufferBody(a.proxy, w, r) {
 		c.verdict = 0
 		return false
 	}
@@ -182,44 +182,44 @@ func (c *call) queue(g *Gate, w http.ResponseWriter, r *http.Request, limit time
 	in := c.queueEntry()
 	in.Most, in.Stop, in.Needs = limit-time.Since(began), httpserver.Leaving(r.Context()), c.needs()
 
-	g.proxy.Depart() // a waiting request puts no load on the backends
-	g.counters.waits.current.Add(1)
-	ending, short := g.deps.Room.Wait(r.Context(), in, func(depth queue.Depth) queue.AttemptResult { return c.retryInQueue(g, r, depth, began) })
-	g.counters.waits.current.Add(-1)
+	a.proxy.Depart() // a waiting request puts no load on the backends
+	a.counters.waits.current.Add(1)
+	ending, short := a.queue.Wait(r.Context(), in, func(depth queue.Depth) queue.AttemptResult { return a.retryInQueue(r, c, depth, began) })
+	a.counters.waits.current.Add(-1)
 	c.wait.took = time.Since(began)
 	if !c.wait.inFlight {
-		g.proxy.Return()
+		a.proxy.Return()
 	}
 	switch {
 	case c.verdict == http.StatusOK:
 		ending = waitAdmitted
 	case ending == queue.Infeasible:
-		g.counters.waits.ended[queue.Done].Add(1)
-		return !c.refuseFor(g, short)
+		a.counters.waits.ended[queue.Done].Add(1)
+		return !a.refuseFor(c, short)
 	case ending == queue.Canceled:
 		c.verdict, c.Problem = 0, errLeftQueue
 	case ending == queue.Stopped:
 		c.verdict, c.Problem = 0, errStopping
 	}
-	g.counters.waits.ended[ending].Add(1)
+	a.counters.waits.ended[ending].Add(1)
 	return c.verdict == http.StatusTooManyRequests
 }
 
 // retryInQueue makes another admission attempt for a queued request whose turn has come.
-func (c *call) retryInQueue(g *Gate, r *http.Request, depth queue.Depth, began time.Time) queue.AttemptResult {
-	if !g.proxy.TryReturn() {
+func (a *admitter) retryInQueue(r *http.Request, c *call, depth queue.Depth, began time.Time) queue.AttemptResult {
+	if !a.proxy.TryReturn() {
 		return queue.AttemptResult{Shared: true, RetryAfter: charging.MinPollInterval}
 	}
-	if g.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
+	if a.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
 		c.wait.inFlight = true
 		return queue.AttemptResult{Done: true}
 	}
-	g.proxy.Depart()
-	return g.biller.NextAttempt(r.Context(), &c.bill, c.keyCheck, c.lastRefusal(g, time.Since(began)), depth)
+	a.proxy.Depart()
+	return a.biller.NextAttempt(r.Context(), &c.bill, c.keyCheck, a.lastRefusal(c, time.Since(began)), depth)
 }
 
-func (c *call) lastRefusal(g *Gate, waited time.Duration) charging.Refusal {
-	return charging.Refusal{ByKey: c.keyRefused, BudgetsLonger: c.budgetWaitsLonger, Cold: g.deps.Room.Cold(), MaxWait: c.wait.limit, Waited: waited}
+func (a *admitter) lastRefusal(c *call, waited time.Duration) charging.Refusal {
+	return charging.Refusal{ByKey: c.keyRefused, BudgetsLonger: c.budgetWaitsLonger, Cold: a.queue.Cold(), MaxWait: c.wait.limit, Waited: waited}
 }
 
 func collectWaits(c *collector[*Gate]) {
@@ -231,4 +231,34 @@ func collectWaits(c *collector[*Gate]) {
 			}
 		}
 	}, "ending")
+}
+
+// Early refusal: a queued request is refused immediately if the requests ahead of it will use up
+// all the capacity that becomes available before its deadline. The wait queue predicts this from
+// two inputs: each request's costs (queue.Need), and the available capacity that the request at the
+// head of the queue reports (queue.Supply).
+
+func (c *call) needs() []queue.Need {
+	if c.wait.limit == 0 {
+		return nil
+	}
+	return c.bill.AppendNeeds(c.keyCheck.AppendNeeds(nil))
+}
+
+// refuseFor refuses a queued request early, because the wait queue predicts that the limit in short
+// cannot admit it in time. Unlike a request that times out, this request gets no final admission
+// attempt, which could take capacity from the requests ahead of it. refuseFor returns false if the
+// limit does not apply to the request.
+func (a *admitter) refuseFor(c *call, short queue.Shortfall) bool {
+	c.setMayWait(false)
+	c.budgetWaitsLonger = false
+	if c.keyRefused = c.keyCheck.RefuseFor(short); !c.keyRefused {
+		if !a.biller.RefuseFor(&c.bill, short) {
+			return false
+		}
+		c.keyCheck.Close() // discard the key limits' results, which are stale after the wait
+		c.keyCheck = nil
+	}
+	c.verdict = http.StatusTooManyRequests
+	return true
 }

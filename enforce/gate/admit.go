@@ -1,0 +1,168 @@
+package gate
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/internal/keycheck"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/queue"
+)
+
+// admitter decides whether a matched request may pass, and charges it. wait.go has the part that
+// lets a refused request wait.
+type admitter struct {
+	rules    *ruleSet
+	keys     *keycheck.Checker
+	biller   *charging.Biller
+	proxy    *proxy.Proxy
+	queue    *queue.Queue
+	counters *counters
+	now      func() int64
+
+	tenantByClient bool // the listener or some rule identifies tenants by client address
+	proxies        proxyWatch
+}
+
+// admit decides a proxied request. It stores the result in c.verdict, or in c.Problem if the
+// request got no concurrency slot.
+func (a *admitter) admit(w http.ResponseWriter, r *http.Request, c *call) {
+	if c.mayWait(a.queue) {
+		a.admitOrWait(w, r, c)
+	} else if a.admitOnce(r, c); c.verdict == http.StatusTooManyRequests && c.waitsForStatus() {
+		a.waitAfterRefusal(w, r, c)
+	}
+}
+
+// admitOnce makes one admission attempt. It takes a concurrency slot (seat) first, so a request
+// that gets no slot is not charged. Then it charges the key limits and the budgets. If one of them
+// refuses, the slot is released, and the caller may try again.
+func (a *admitter) admitOnce(r *http.Request, c *call) {
+	c.keyCheck.Close()
+	c.keyCheck, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
+	tenant, class, classes := c.bill.Rank()
+	if c.Parsed.Problem == "" && !c.failingOver {
+		if c.Problem = c.Backends.Proxy.CheckSlots(class); c.Problem != nil {
+			return
+		}
+	}
+	if a.proxy.HasSeats() && c.Parsed.Problem == "" {
+		if source := a.rules.tenantSource(c); source != nil { // concurrency.per_tenant applies without a budget too
+			tenant = a.biller.TenantOf(&c.Parsed, source)
+		}
+		if c.seat, c.Problem = a.proxy.TakeSeat(r.Context(), tenant, class, classes); c.Problem != nil {
+			return
+		}
+	}
+	if c.verdict = a.decide(r.Context(), c, r); c.verdict != http.StatusOK {
+		c.releaseSeat()
+	}
+}
+
+// decide admits or refuses a request, and returns the result as an HTTP status. proxied is nil for
+// a forward-auth check.
+func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (status int) {
+	if c.Parsed.Problem != "" {
+		a.counters.malformed.Add(1)
+		return http.StatusBadRequest
+	}
+	if a.rules.freePreflight(&c.Parsed) {
+		a.counters.preflights.Add(1)
+		c.bill = charging.Bill{}
+		return http.StatusOK
+	}
+	if c.Denied {
+		a.counters.unknown.Add(1)
+		c.bill = charging.Bill{}
+		return http.StatusForbidden
+	}
+	status = a.payKeys(ctx, c, proxied) // before the budgets, so that a request refused by a key limit does not count as demand
+	a.watchForwarding(c)
+	if !c.matchedRule && !c.wait.retrying && (len(a.rules.patterns) > 0 || c.keyCheck == nil) {
+		a.counters.unknown.Add(1)
+	}
+	if status != http.StatusOK {
+		return status
+	}
+	// If other requests are already queued for the same limits, refuse this one provisionally so
+	// that it queues behind them. If the request has key limits, payKeys has already stored that
+	// decision in ProbeOnly.
+	if c.keyCheck != nil && c.keyCheck.ProbeOnly || c.keyCheck == nil && a.yields(c) {
+		a.biller.Check(&c.bill)
+		return http.StatusTooManyRequests
+	}
+	admitted := a.payOrFetch(ctx, c, proxied)
+	if c.keyCheck.Finish(admitted); !admitted {
+		return http.StatusTooManyRequests
+	}
+	if !c.model.Background {
+		c.measurement.AttachKeys(c.keyCheck)
+	}
+	return http.StatusOK
+}
+
+// payKeys charges the request's key limits, and returns the result as an HTTP status. proxied is
+// nil for a forward-auth check.
+func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) (status int) {
+	if c.Exempt && !c.model.PaidWork {
+		return http.StatusOK
+	}
+	if c.keyCheck = a.keys.Open(); c.keyCheck == nil {
+		return http.StatusOK
+	}
+	c.keyCheck.WillRetry, c.keyCheck.Remote = c.wait.mayWait, true
+	if proxied != nil {
+		c.keyCheck.HoldFor = keycheck.RenewedTTL
+	}
+	if c.bill.ReportTo(c.keyCheck); c.model.On() {
+		c.model.ReportTo(c.keyCheck)
+	}
+	if c.keyCheck.AddRequest(&c.Parsed, a.rules.keyTenant(c)); c.Exempt {
+		c.keyCheck.KeepOnly(policy.Priced)
+	}
+	if c.model.On() && !c.model.HasPrices(&c.Request, c.keyCheck) {
+		return http.StatusForbidden
+	}
+	if proxied != nil {
+		a.prepareStatusWait(c)
+	}
+	if c.keyCheck.ProbeOnly = a.yields(c); c.keyCheck.Pay(ctx) {
+		// A check is refunded after its response. A proxied request must not be, because a client
+		// could then get the backend's work for free.
+		if proxied != nil && c.keyCheck.Late() && httpserver.Abandoned(ctx) {
+			c.keyCheck.Finish(false)
+			c.Parsed.Problem = "the client closed the connection before the request was decided"
+			return http.StatusBadRequest
+		}
+		return http.StatusOK
+	}
+	c.keyRefused = true
+	binding := c.keyCheck.Result()
+	if binding.Limit.Cause == cause.BadKey {
+		a.counters.malformed.Add(1)
+		c.Parsed.Problem = binding.Problem
+		return http.StatusBadRequest
+	}
+	c.budgetWaitsLonger = a.biller.RefusesLonger(&c.bill, &c.Parsed, charging.Choice{Charges: c.choice.Charges, Order: c.Backends.Eligible}, &binding)
+	return http.StatusTooManyRequests
+}
+
+// refundUndelivered refunds the keys of an admitted check whose proxy has given up, and may have sent
+// the check to another node. Call it after the response is written.
+func (g *Gate) refundUndelivered(w http.ResponseWriter, r *http.Request, c *call) {
+	if c.verdict != http.StatusOK || c.keyCheck.Empty() || !c.viaServeAsk && !g.isCheck(r) {
+		return
+	}
+	if httpserver.Send(w); c.keyCheck.Late() && httpserver.Undelivered(r.Context(), w) {
+		c.keyCheck.Finish(false)
+	}
+}
+
+// billHasOutcome reports whether the response headers may describe the request's budgets. They may
+// not if the request has no budget charges, or if a key limit refused it and no budget requires a
+// longer wait.
+func (c *call) billHasOutcome() bool { return (!c.keyRefused || c.budgetWaitsLonger) && !c.bill.Free() }
