@@ -36,8 +36,8 @@ func (n *Node) usage(ctx context.Context, month string) (api.Usage, error) {
 	asking.Wait()
 	if all.Tenants = tenants; restoring {
 		const gap = "this node has not restored the snapshot at the witness yet; ask again once it is ready"
-		if all.Complete, all.Gaps = false, append(all.Gaps, gap); tenants != nil {
-			tenants.Complete, tenants.Gaps = false, append(tenants.Gaps, gap)
+		if all.Complete, all.Gaps, all.Missing = false, append(all.Gaps, gap), n.bills.MonthSoFar(all.Month); tenants != nil {
+			tenants.Complete, tenants.Gaps, tenants.Missing = false, append(tenants.Gaps, gap), all.Missing
 		}
 	}
 	return all, errors.Join(err, tenantsErr)

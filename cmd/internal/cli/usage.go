@@ -62,7 +62,7 @@ If classes use fair sharing, a second table has the cluster-wide usage of their 
 			case onlyTenants && bill.Tenants == nil:
 				return &failure{exitRefused, errors.New("this node has no usage of tenants"), "add fair: true to the tenants of a budget, or ask a node of a newer version"}
 			case onlyTenants && asCSV:
-				return p.writeCSV(bill.Tenants.CSV(bill.Month), bill.Tenants.Gaps)
+				return p.writeCSV(bill.Tenants.CSV(bill.Month), withMissingTimes(bill.Tenants.Gaps, bill.Tenants.Missing))
 			case onlyTenants:
 				return p.show(bill, new(page).tenantUsage(bill.Month, bill.Tenants, len(bill.Tenants.Lines)))
 			case !asCSV:
@@ -70,7 +70,7 @@ If classes use fair sharing, a second table has the cluster-wide usage of their 
 			case len(bill.Lines) == 0 && bill.Tenants != nil:
 				bill.Gaps = append(bill.Gaps, "no call to a model is counted; for the usage of tenants, add --tenants")
 			}
-			return p.writeCSV(bill.CSV(), bill.Gaps)
+			return p.writeCSV(bill.CSV(), withMissingTimes(bill.Gaps, bill.Missing))
 		}),
 	}
 	cmd.Flags().StringVar(&month, "month", "", "the month, as `YYYY-MM` (default: the current month)")
@@ -177,8 +177,11 @@ func billPage(bill *api.Usage) *page {
 	}
 	if total.pending > 0 {
 		p.line("Pending: %s in batches or in the background. The estimate is replaced when the team fetches the result.", count(int(total.pending), "call", "calls"))
+		if len(bill.Missing) > 0 {
+			p.line("Their estimates are left out, because the missing calls may have replaced them.")
+		}
 	}
-	return p.unpriced(bill.Lines).countedAt(bill.Nodes, bill.Gaps)
+	return p.unpriced(bill.Lines).countedAt(bill.Nodes, withMissingTimes(bill.Gaps, bill.Missing))
 }
 
 // unpriced lists what the bill lacks a price for.
@@ -205,6 +208,15 @@ func (p *page) unpriced(lines []api.UsageLine) *page {
 	}
 	slices.Sort(ignored)
 	return p.lines("IGNORED: ", slices.Compact(ignored))
+}
+
+// withMissingTimes appends to the causes of an incomplete report the times that it may lack.
+func withMissingTimes(gaps []string, missing []api.Interval) []string {
+	gaps = slices.Clone(gaps)
+	for _, i := range missing {
+		gaps = append(gaps, fmt.Sprintf("the figures are a lower bound, and may lack usage from %s to %s", formatTime(i.From), formatTime(i.To)))
+	}
+	return gaps
 }
 
 func (p *page) countedAt(nodes []api.UsageNode, gaps []string) *page {

@@ -16,7 +16,7 @@ const tenantsShown = 20
 func (p *page) tenantUsage(month string, u *api.TenantUsage, maxPerClass int) *page {
 	if len(u.Lines) == 0 {
 		p.line("No request of a tenant is counted in %s. Months with requests: %s.", month, cmp.Or(list(u.Months), "none"))
-		return p.countedAt(u.Nodes, u.Gaps)
+		return p.countedAt(u.Nodes, withMissingTimes(u.Gaps, u.Missing))
 	}
 	var rows [][]string
 	row := func(l *api.TenantUsageLine, tenant string, t api.Totals) {
@@ -42,5 +42,5 @@ func (p *page) tenantUsage(month string, u *api.TenantUsage, maxPerClass int) *p
 	if p.line(""); hidden > 0 {
 		p.line("The sums include %s; --tenants lists all.", count(hidden, "more tenant", "more tenants"))
 	}
-	return p.countedAt(u.Nodes, u.Gaps)
+	return p.countedAt(u.Nodes, withMissingTimes(u.Gaps, u.Missing))
 }

@@ -21,6 +21,12 @@ type Report struct {
 	Since time.Time
 	// Gaps describe the counts that may be missing. The sum is complete if Gaps is empty.
 	Gaps []string
+	// Missing has the time of each gap.
+	Missing []Interval
+}
+
+func (r *Report) addGap(during Interval, cause string) {
+	r.Gaps, r.Missing = append(r.Gaps, cause), append(r.Missing, during)
 }
 
 // Node describes how completely a sum includes one node's counts.
@@ -67,7 +73,7 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 		foreign = r.cluster.Foreign()
 	}
 	first, _ := time.Parse(monthLayout, q.Month)
-	before := first.AddDate(0, -1, 0).Format(monthLayout)
+	before, after := first.AddDate(0, -1, 0).Format(monthLayout), first.AddDate(0, 1, 0).Format(monthLayout)
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for _, peer := range s.running {
@@ -76,8 +82,10 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 			if x == nil || x.Failed {
 				return
 			}
-			if slices.Contains(x.Differing(time.Now()), before) {
-				r.exchange(ctx, peer, before, false, s.running)
+			for _, month := range x.Differing(time.Now()) {
+				if month == before || month == after { // their parts can show a crash, or replace an estimate
+					r.exchange(ctx, peer, month, false, s.running)
+				}
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -96,22 +104,25 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	s.before = b.Heads(before)
 	report := s.check(read)
 	if q.Roster == nil {
-		report.Gaps = append(report.Gaps, "this node has not joined its cluster yet; ask again once it is ready")
+		report.addGap(Interval{}, "this node has not joined its cluster yet; ask again once it is ready")
 	}
 	if len(foreign) > 0 {
-		report.Gaps = append(report.Gaps, fmt.Sprintf("%s runs in a separate cluster of the same name: its %s are missing until the two have merged", q.Escape(foreign[0]), q.Items))
+		report.addGap(Interval{}, fmt.Sprintf("%s runs in a separate cluster of the same name: its %s are missing until the two have merged", q.Escape(foreign[0]), q.Items))
 	}
 	if full {
-		report.Gaps = append(report.Gaps, "nodes have started so often in this month that some of their counts exceeded the storage limit")
+		report.addGap(Interval{}, "nodes have started so often in this month that some of their counts exceeded the storage limit")
 	}
 	if oldest := b.Oldest(time.Now()); q.Month < oldest {
-		report.Gaps = append(report.Gaps, fmt.Sprintf("this node keeps no month before %s", oldest))
+		report.addGap(Interval{}, fmt.Sprintf("this node keeps no month before %s", oldest))
 	}
 	// Include losses that an operator has accepted, since the counts are still missing.
 	for _, g := range r.cfg.Gaps.List(r.cfg.Name) {
 		if g.From.Before(end) && !g.To.Before(start) {
-			report.Gaps = append(report.Gaps, g.Cause)
+			report.addGap(Interval{g.From, g.To}, g.Cause)
 		}
+	}
+	for i, during := range report.Missing {
+		report.Missing[i] = during.within(b.SoFar(time.Now(), q.Month))
 	}
 	return report, nil
 }
@@ -159,22 +170,21 @@ func (s *survey) check(read []Head) (r Report) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byNode)) {
-		node, gaps := s.checkNode(name, byNode[name])
-		r.Nodes, r.Gaps = append(r.Nodes, node), append(r.Gaps, gaps...)
+		s.checkNode(&r, name, byNode[name])
 	}
 	if len(lost) > 0 {
-		r.Gaps = append(r.Gaps, fmt.Sprintf("%d of the files of %s are missing or damaged, and no node that has answered has a copy", len(lost), s.Month))
+		r.addGap(Interval{}, fmt.Sprintf("%d of the files of %s are missing or damaged, and no node that has answered has a copy", len(lost), s.Month))
 	}
 	return r
 }
 
-func (s *survey) checkNode(name string, parts []Head) (node Node, gaps []string) {
+func (s *survey) checkNode(r *Report, name string, parts []Head) {
 	slices.SortFunc(parts, func(a, b Head) int { return cmp.Compare(a.Until, b.Until) })
 	open, answered := s.open[name]
-	node = Node{Name: s.Escape(name), State: Current}
+	node := Node{Name: s.Escape(name), State: Current}
 	for i, h := range parts {
 		until := time.UnixMilli(h.Until).UTC().Truncate(time.Second)
-		moment := until.Format(time.DateTime + " MST")
+		moment, lost := until.Format(time.DateTime+" MST"), Interval{From: until}
 		switch last := i == len(parts)-1; {
 		case !answered && last && h.Closed && !slices.Contains(s.running, name):
 			if node.State == Current {
@@ -182,15 +192,17 @@ func (s *survey) checkNode(name string, parts []Head) (node Node, gaps []string)
 			}
 		case !answered && last:
 			node.State, node.Until = Old, until
-			gaps = append(gaps, fmt.Sprintf("%s does not answer, and a copy stands in: any %s that it had after %s are missing", node.Name, s.Items, moment))
+			r.addGap(lost, fmt.Sprintf("%s does not answer, and a copy stands in: any %s that it had after %s are missing", node.Name, s.Items, moment))
 		case !h.Closed && h.ID != open:
-			node.State, node.Until = Crashed, until
-			gaps = append(gaps, fmt.Sprintf("%s has crashed: any %s that it had between %s and the crash are missing", node.Name, s.Items, moment))
+			if node.State, node.Until = Crashed, until; !last && parts[i+1].From > h.Until {
+				lost.To = time.UnixMilli(parts[i+1].From) // the node's next process was running by then
+			}
+			r.addGap(lost, fmt.Sprintf("%s has crashed: any %s that it had between %s and the crash are missing", node.Name, s.Items, moment))
 		}
 	}
 	if !answered && len(parts) == 0 {
 		node.State = Missing
-		gaps = append(gaps, fmt.Sprintf("%s does not answer, or is of an older version, and there is no copy: any %s that it had are missing", node.Name, s.Items))
+		r.addGap(Interval{}, fmt.Sprintf("%s does not answer, or is of an older version, and there is no copy: any %s that it had are missing", node.Name, s.Items))
 	}
-	return node, gaps
+	r.Nodes = append(r.Nodes, node)
 }

@@ -30,6 +30,9 @@ type Usage struct {
 	// missing.
 	Complete bool     `json:"complete"`
 	Gaps     []string `json:"gaps,omitempty"`
+	// Missing lists the times whose calls may be missing, oldest first. If there are any, the bill is a
+	// lower bound, and omits the tokens and cost of pending estimates.
+	Missing []Interval `json:"missing,omitempty"`
 	// Tenants is absent in a cluster without fair classes. The other fields cover only calls to
 	// models.
 	Tenants *TenantUsage `json:"tenants,omitempty"`
@@ -46,6 +49,8 @@ type TenantUsage struct {
 	// missing.
 	Complete bool     `json:"complete"`
 	Gaps     []string `json:"gaps,omitempty"`
+	// Missing lists the times whose requests may be missing, oldest first.
+	Missing []Interval `json:"missing,omitempty"`
 }
 
 // TenantUsageLine is what one tenant has used in one class.

@@ -25,14 +25,27 @@ func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
 	if err != nil {
 		return api.Usage{}, err
 	}
-	lines, err := b.Spending.Lines(q.Month, &sum)
+	lines, err := b.Spending.Lines(q.Month, &sum, len(report.Gaps) == 0)
 	if err != nil {
 		return api.Usage{}, err
 	}
 	bill := usageOf(q.Month, lines)
 	bill.Months = append(bill.Months, b.Spending.Counted()...)
 	bill.Since, bill.Nodes, bill.Gaps, bill.Complete = report.Since, NodesOf(&report), report.Gaps, len(report.Gaps) == 0
+	bill.Missing = missingOf(&report)
 	return bill, nil
+}
+
+func missingOf(r *parts.Report) (missing []api.Interval) {
+	for _, span := range r.Missing {
+		missing = append(missing, api.Interval(span))
+	}
+	return api.MergeIntervals(missing)
+}
+
+// MonthSoFar returns the part of a month that has passed.
+func (b *Bills) MonthSoFar(month string) []api.Interval {
+	return []api.Interval{api.Interval(b.Spending.SoFar(time.Now(), month))}
 }
 
 // NodesOf converts the nodes of a report to the admin API's type.

@@ -43,7 +43,7 @@ func (a *Accounts) Usage(ctx context.Context, month string) (*api.TenantUsage, e
 	}
 	all := &api.TenantUsage{
 		Months: append([]string{}, k.parts.Counted()...), Lines: []api.TenantUsageLine{},
-		Nodes: NodesOf(&report), Complete: len(report.Gaps) == 0, Gaps: report.Gaps,
+		Nodes: NodesOf(&report), Complete: len(report.Gaps) == 0, Gaps: report.Gaps, Missing: missingOf(&report),
 	}
 	for _, c := range slices.SortedFunc(maps.Keys(sum.Classes), usage.Class.Compare) {
 		for _, id := range append(sum.Classes[c].Heaviest(), usage.Other) {
