@@ -247,6 +247,7 @@ func Mutants() []Mutant {
 		{"hold-version/creator", "any node reuses the shard of a closed hold", keys},
 		{"late-grant", "a grant that arrives too late is kept", keys},
 		{"settle-once", "a closed hold is refunded again", keys},
+		{"correct-once", "a repeated correction counts again", keys},
 		{"settle-once/strict", "any owner refunds held strict tokens", keys},
 		{"held-not-spent", "open holds count as spent", keys},
 		{"held-not-spent/cache", "a refusal that holds cause is cached", keys},

@@ -352,6 +352,61 @@ func TestAJobIsBilledOnceIfAnyNodeCrashes(t *testing.T) {
 	}
 }
 
+// Each node in turn pauses while it serves polls, which the clients repeat at another node. The paused
+// node owns a third of the notes, and in one run the team's counts.
+func TestAJobIsBilledOnceIfItsPollIsRetriedDuringAPause(t *testing.T) {
+	const jobs = 12
+	numbered := func(call jobCall, i int) jobCall {
+		id := strings.NewReplacer("resp_1", fmt.Sprint("resp_", i))
+		call.route, call.response = id.Replace(call.route), id.Replace(call.response)
+		return call
+	}
+	for _, strict := range []bool{false, true} {
+		for _, output := range []int{900, 19_900} { // below and above the estimate
+			for run := range 6 {
+				paused, pause := run%3, []time.Duration{500 * time.Millisecond, 3 * time.Second}[run/3]
+				t.Run(fmt.Sprintf("strict=%t/output=%d/node=%d/%v", strict, output, paused, pause), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						c := newJobCluster(t, jobOptions{strict: strict})
+						for i := range jobs {
+							c.send(i%3, numbered(startBackground(jobResponse("queued", 0)), i), 200)
+						}
+						time.Sleep(time.Second)
+						c.members[paused].Pause(pause)
+						var polls sync.WaitGroup
+						for i := range jobs {
+							for _, node := range []int{paused, (paused + 1) % 3} {
+								polls.Go(func() { c.send(node, numbered(pollBackground("completed", output), i), 200) })
+							}
+						}
+						polls.Wait()
+						time.Sleep(pause + time.Second)
+						tokens := int64(jobs * (100 + output))
+						c.expect(2, jobTotals{10 * tokens, 0, 0, 10 * tokens, tokens})
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestAJobThatStartsDuringAPauseIsSettled(t *testing.T) {
+	for run := range 18 {
+		paused, starts, pause := run%3, run/3%3, []time.Duration{500 * time.Millisecond, 3 * time.Second}[run/9]
+		t.Run(fmt.Sprintf("paused=%d/starts=%d/%v", paused, starts, pause), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, start := newJobCluster(t, jobOptions{}), startBackground(jobResponse("queued", 0))
+				start.takes = 100 * time.Millisecond
+				time.AfterFunc(start.takes/2, func() { c.members[paused].Pause(pause) })
+				c.send(starts, start, 200)
+				time.Sleep(pause + time.Second)
+				c.send(0, pollBackground("completed", 900), 200)
+				c.expect(2, jobTotals{10_000, 0, 0, 10_000, 1000})
+			})
+		})
+	}
+}
+
 func TestAJobOfLastMonthChargesThisMonthsLimitsOnlyItsExcess(t *testing.T) {
 	for output, want := range map[int]jobTotals{900: {20_000, 0, 0, 10_000, 1000}, 19_900: {210_000, 0, 0, 50_000, 5000}} {
 		synctest.Test(t, func(t *testing.T) {

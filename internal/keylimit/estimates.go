@@ -2,10 +2,12 @@ package keylimit
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -28,7 +30,7 @@ func (l *Limits) BookEstimates(ctx context.Context, charges []Charge, cost int64
 	if h.Empty() {
 		return nil
 	}
-	l.correctParts(ctx, h.parts)
+	l.correctParts(ctx, h.parts, rand.Uint64()|1, 0)
 	for i := range h.parts {
 		p := &h.parts[i]
 		p.Cost, p.Actual = p.Actual, 0
@@ -38,10 +40,10 @@ func (l *Limits) BookEstimates(ctx context.Context, charges []Charge, cost int64
 	return slices.Clone(c.Take())
 }
 
-// CorrectEstimates replaces the costs of charges that were booked age ago. The caller must ensure
-// that it does so only once. An increase counts in the present window, and a decrease only in the
-// window that was charged. l may be nil.
-func (l *Limits) CorrectEstimates(ctx context.Context, encoded []byte, age time.Duration, cost int64) {
+// CorrectEstimates replaces the costs of charges that were booked age ago for the named job. Further
+// calls for that job, at any node, have no effect. An increase counts in the present window, and a
+// decrease only in the window that was charged. l may be nil.
+func (l *Limits) CorrectEstimates(ctx context.Context, job string, encoded []byte, age time.Duration, cost int64) {
 	if l == nil || len(encoded) == 0 {
 		return
 	}
@@ -63,21 +65,47 @@ func (l *Limits) CorrectEstimates(ctx context.Context, encoded []byte, age time.
 			p.Cost = min(p.Cost, cost)
 		}
 	}
-	l.correctParts(ctx, h.parts)
+	l.correctParts(ctx, h.parts, noteKey(job)|1, max(NoteTTL-age, count.PersistentPeriod))
 }
 
-// correctParts replaces the Cost of each part by its Actual. A command may be retried, and so cannot
-// refund strict tokens without a hold. Those are corrected as for a running request.
-func (l *Limits) correctParts(ctx context.Context, parts []heldPart) {
+// correctParts replaces the Cost of each part by its Actual. For the time keep, or briefly if that is
+// 0, a repetition with the same receipt has no effect. A command cannot refund strict tokens without a
+// hold, so those are corrected as for a running request.
+func (l *Limits) correctParts(ctx context.Context, parts []heldPart, receipt uint64, keep time.Duration) {
 	var byCommand Hold
 	for _, p := range parts {
 		if !p.Rule.Strict {
 			byCommand.parts = append(byCommand.parts, p)
-			continue
+		} else if p.Actual != p.Cost && (keep == 0 || l.winsVote(ctx, &p.Part, receipt)) {
+			ch := Charge{Entry: &Entry{env: l.env}, paid: true}
+			ch.ID, ch.Rule, ch.Cost, ch.Tag, ch.Amount.Calendar = p.ID, p.Rule, p.Cost, p.Tag, p.calendar
+			l.Correct(&ch, p.Actual)
 		}
-		ch := Charge{Entry: &Entry{env: l.env}, paid: true}
-		ch.ID, ch.Rule, ch.Cost, ch.Tag, ch.Amount.Calendar = p.ID, p.Rule, p.Cost, p.Tag, p.calendar
-		l.Correct(&ch, p.Actual)
 	}
-	_, _ = l.settle(ctx, byCommand, func(p *heldPart) int64 { return p.Actual }) // a settlement is still delivered after an error
+	for range jobAttempts {
+		commands, _ := l.settlements(byCommand, func(p *heldPart) int64 { return p.Actual })
+		for _, m := range commands {
+			m.Receipt, m.Span = receipt, keep
+		}
+		if _, err := l.runAll(ctx, commands); err == nil || ctx.Err() != nil { // a settlement is still delivered after a cancellation
+			return
+		}
+	}
+}
+
+// winsVote reports whether a majority has chosen this call to correct a strict count. The receipt is
+// itself a strict count, of which each call takes a random amount above half of the limit. So only one
+// call fits, and it can recognize its amount if a round that timed out has left it in the count.
+func (l *Limits) winsVote(ctx context.Context, p *wire.Part, receipt uint64) bool {
+	const half = 1 << 40
+	// A longer period than the limit's would make restarted voters wait for counts that they do not need.
+	rule := count.Rule{Strict: true, Limit: 2*half - 1, Period: min(max(p.Rule.Period, time.Minute), NoteTTL)}
+	request := replication.Request{ID: countID(p.ID, scramble(receipt)), Rule: rule, Cost: half + rand.Int64N(half)}
+	for range jobAttempts {
+		vote := []Charge{{Request: request, Entry: &Entry{env: l.env}}}
+		if won := l.Decide(ctx, vote); won || vote[0].Cause != wire.Unreachable {
+			return won || vote[0].Remaining == rule.Limit-request.Cost
+		}
+	}
+	return false
 }

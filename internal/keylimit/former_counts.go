@@ -172,7 +172,7 @@ func (ch *Charge) formerRetry() time.Duration {
 // is lowered by the key's usage under former hash secrets. But excess cost (a debt) is spread over
 // the following windows, up to the limit in each, and those windows have no such usage. So an
 // ordinary fixed window gets its full limit. A calendar window keeps the lowered limit, because all
-// its debt goes into the next window, whatever the limit.
+// its debt goes into one window, whatever the limit.
 func (ch *Charge) debtRule() count.Rule {
 	if ch.Rule.Kind == count.Window && ch.Rule.WindowLeft == 0 {
 		return ch.Rule

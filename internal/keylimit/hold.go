@@ -85,8 +85,14 @@ func (l *Limits) SettleStatus(ctx context.Context, h Hold, status int) (open boo
 }
 
 func (l *Limits) settle(ctx context.Context, h Hold, cost func(*heldPart) int64) (open bool, err error) {
-	var commands []*command
-	var failed []uint64
+	commands, failed := l.settlements(h, cost)
+	open, err = l.runAll(ctx, commands)
+	l.recordFailures(ctx, commands, failed)
+	return open, err
+}
+
+// settlements returns the commands that settle a hold, and the counts for which it is a known failure.
+func (l *Limits) settlements(h Hold, cost func(*heldPart) int64) (commands []*command, failed []uint64) {
 	for _, p := range h.parts {
 		if p.Actual = min(cost(&p), count.MaxLimit); p.Actual < 0 {
 			p.Actual = p.Cost
@@ -98,9 +104,7 @@ func (l *Limits) settle(ctx context.Context, h Hold, cost func(*heldPart) int64)
 		}
 		commands = appendPart(commands, wire.Settle, p.Part)
 	}
-	open, err = l.runAll(ctx, commands)
-	l.recordFailures(ctx, commands, failed)
-	return open, err
+	return commands, failed
 }
 
 // Renew keeps a hold open for at least ttl from now, and reports whether it was still open. The ttl

@@ -14,7 +14,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// A note is a few bytes that one node leaves under a name, and that any node can claim once. It is
+// A note is a few bytes that one node leaves under a name, and that any node can claim. It is
 // stored as ordinary counts with one owner, so it is replicated, handed over and saved like them, and
 // needs no messages or files of its own. The first count is the header:
 //
@@ -27,6 +27,10 @@ const (
 	claimBits, lengthBits = 4, 10
 	maxNoteBytes          = 1<<lengthBits - 1
 	bytesPerCount         = 5
+
+	// jobAttempts is how often a note is read, or an estimate corrected, if no owner responds. The first
+	// timeout may be due to a pause of this process, and the client may never fetch the job again.
+	jobAttempts = 2
 
 	// NoteTTL is how long a note lasts. It spans at most two calendar months.
 	NoteTTL = 28 * 24 * time.Hour
@@ -91,6 +95,7 @@ func (c *Counter) WriteNote(ctx context.Context, name string, data []byte) error
 	for i, v := range values {
 		if v > 0 { // the limit equals the value, so a repeated command adds nothing
 			commands = appendPart(commands, wire.Take, notePart(key, i, v, v))
+			commands[len(commands)-1].Receipt = 1
 		}
 	}
 	if ok, err := c.runAll(ctx, commands); ok || err != nil {
@@ -123,28 +128,37 @@ func (c *Counter) ReadNote(ctx context.Context, name string) (Note, bool) {
 
 // readCounts returns n counts of a note, or nil if the owner does not respond.
 func (c *Counter) readCounts(ctx context.Context, key uint64, from, n int) (values []int64) {
-	var commands []*command
-	for i := range n {
-		commands = appendPart(commands, wire.Check, notePart(key, from+i, 0, count.MaxLimit))
-	}
-	if !c.run(ctx, commands, maxSleep) {
-		return nil
-	}
-	for _, m := range commands {
-		for _, p := range m.result.Parts {
-			values = append(values, count.MaxLimit-p.Remaining)
+	for range jobAttempts {
+		var commands []*command
+		for i := range n {
+			commands = appendPart(commands, wire.Check, notePart(key, from+i, 0, count.MaxLimit))
 		}
+		if !c.run(ctx, commands, maxSleep) {
+			continue
+		}
+		for _, m := range commands {
+			for _, p := range m.result.Parts {
+				values = append(values, count.MaxLimit-p.Remaining)
+			}
+		}
+		break
 	}
 	return values
 }
 
-// ClaimNote reports whether this call is the first to claim the note.
+// ClaimNote marks a note as claimed. It reports false only if another call is known to have done so
+// first. Several calls may therefore succeed during a failure, but never none.
 func (c *Counter) ClaimNote(ctx context.Context, n Note) bool {
 	p := notePart(n.key, 0, 1, noteHeader(n.Data)+1)
 	// As a hold, the unit is copied to the replica at once, and is never granted without the owner. It
 	// stays charged when the hold expires.
 	p.TTL = DefaultHoldTTL
 	commands := appendPart(nil, wire.Take, p)
-	ok, _ := c.runAll(ctx, commands)
-	return ok && commands[0].result.Parts[0].Remaining == 0 // more remains at an owner that lacks the note
+	ok, err := c.runAll(ctx, commands)
+	if ok || err != nil {
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return commands[0].Retried || commands[0].result.Parts[0].Cause == wire.Full // a retry is refused by its own first attempt
 }

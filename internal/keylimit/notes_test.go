@@ -12,7 +12,7 @@ import (
 
 func TestANoteIsClaimedOnceAndExpires(t *testing.T) {
 	node, ctx := keylimittest.New(t, true), t.Context()
-	c, stranger := node.Limits().Counter, keylimittest.New(t, true).Limits().Counter
+	c := node.Limits().Counter
 	for i, data := range [][]byte{{0}, []byte("five!"), make([]byte, 41), bytes.Repeat([]byte{0xff}, 1023)} {
 		name := strconv.Itoa(i)
 		if err := errors.Join(c.WriteNote(ctx, name, data), c.WriteNote(ctx, name, data)); err != nil {
@@ -22,7 +22,7 @@ func TestANoteIsClaimedOnceAndExpires(t *testing.T) {
 		if !ok || !bytes.Equal(note.Data, data) {
 			t.Fatalf("read %x, %v; want %x", note.Data, ok, data)
 		}
-		if stranger.ClaimNote(ctx, note) || !c.ClaimNote(ctx, note) || c.ClaimNote(ctx, note) {
+		if !c.ClaimNote(ctx, note) || c.ClaimNote(ctx, note) {
 			t.Error("only the first claim at the note's owner may succeed")
 		}
 		node.Advance(2 * keylimit.DefaultHoldTTL)

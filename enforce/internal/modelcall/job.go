@@ -19,8 +19,9 @@ import (
 //  1. The node that starts the job books an estimate on the bill and in the caller's key limits. Before
 //     the client has the job's ID, the node leaves a note under that ID in the key counter. The note
 //     says who pays, and which counts were charged how much.
-//  2. A node that sees the job's final usage tries to claim the note. The note's owner grants only the
-//     first claim, and that node replaces the estimate by the usage.
+//  2. A node that sees the job's final usage claims the note, and replaces the estimate by the usage.
+//     The claim only saves work. During a failure several nodes may get it, so the bill and the key
+//     limits each count a job's ID once.
 //
 // Without a note nothing is billed, so fetching an ordinary stored response is free. If a note is lost,
 // or a node crashes after its claim, the estimate stays, and the bill shows it as pending.
@@ -98,10 +99,11 @@ func (a *Accounts) settle(ctx context.Context, j *pendingJob) {
 	if j.notes != nil && !j.notes.ClaimNote(ctx, j.stored) {
 		return
 	}
+	j.stated.bill.Exclusive = j.notes == nil
 	a.record(j.id, &j.stated)
 	age := time.Since(time.Unix(j.stated.note.Started, 0))
 	for _, e := range j.stated.note.Estimates {
-		a.Keys.Limits().CorrectEstimates(ctx, []byte(e.Charges), age, j.stated.units(e.Weights))
+		a.Keys.Limits().CorrectEstimates(ctx, j.id, []byte(e.Charges), age, j.stated.units(e.Weights))
 	}
 }
 

@@ -33,6 +33,17 @@ func (s Sum) Plus(o Sum) Sum {
 	return Sum{Add(Add(s.Micro, o.Micro), pico/PicoInMicro), pico % PicoInMicro}
 }
 
+// Minus returns s - o, but at least 0.
+func (s Sum) Minus(o Sum) Sum {
+	if s = (Sum{s.Micro - o.Micro, s.Pico - o.Pico}); s.Pico < 0 {
+		s = Sum{s.Micro - 1, s.Pico + PicoInMicro}
+	}
+	if s.Micro < 0 {
+		return Sum{}
+	}
+	return s
+}
+
 // Add returns a + b for non-negative numbers, saturating at math.MaxInt64.
 func Add(a, b int64) int64 { return a + min(b, math.MaxInt64-a) }
 

@@ -13,12 +13,23 @@ import (
 // process may change a part, so the two nodes each record a fact under the job's ID: one that the
 // job is pending, with an estimate, and the other that it is settled. A bill includes the estimates
 // of the jobs that no part lists as settled. This needs no message, and works in any order.
+//
+// After a pause, a partition or a restore, several processes may settle the same job. A part therefore
+// also says what each of its latest jobs has added to its lines, and a bill subtracts all such shares
+// of a job but one. The one that stays is the first of these:
+//
+//  1. that of last month's bill, which may have been sent
+//  2. one that its part no longer itemizes, or that an older release has recorded
+//  3. the one in the part with the lowest rank, which is a random number
+//
+// A running process also deletes its own duplicates, long before it stops itemizing them.
 
 // Limits for each process and month. Beyond the first two, an estimate stays on the bill.
 const (
 	maxPending  = 20_000
 	maxSettled  = 500_000
 	maxJobLines = 32
+	maxItemized = 4096
 )
 
 // Job is work whose usage becomes known after the call that starts it.
@@ -26,7 +37,9 @@ type Job struct {
 	ID uint64 // the same at all nodes
 	// Pending is set if the job's calls are only an estimate.
 	Pending bool
-	entries []entry
+	// Exclusive is set if only this request can settle the job, whose ID then need not be unique.
+	Exclusive bool
+	entries   []entry
 }
 
 // Add adds a call. All calls of a job must be from the same caller.
@@ -54,30 +67,53 @@ func (j *Job) Cost() (sum money.Sum) {
 }
 
 // Record puts a job on the bill. A job that is not pending replaces the estimate that any node has
-// recorded for its ID in this month or the last. It must be recorded only once in the cluster.
+// recorded for its ID in this month or the last. It counts once, however many nodes record it.
 func (b *Store) Record(now time.Time, j *Job) {
 	b.Update(now, func(c parts.Content) {
-		own := c.(*monthTotals)
-		wasOwn := own.dropPending(j.ID)
-		if !j.Pending && !wasOwn && len(own.settled) < maxSettled {
-			own.settled[j.ID] = true
-		}
-		for _, e := range j.entries {
-			l := b.lineFor(own, &e)
-			if j.Pending {
-				e.Key, e.Pending, e.Estimated, e.EstimatedCost = l.Key, e.Calls, e.Calls, e.Cost()
-			} else {
-				b.recent.add(now, &e.Line)
-			}
-			if j.Pending && own.hasRoomForPending(l.Team) {
-				l = &Line{Key: l.Key}
-				own.pending[j.ID] = append(own.pending[j.ID], l)
-				own.pendingLines++
-				own.pendingByTeam[l.Team]++
-			}
-			l.Add(&e.Line)
+		if own := c.(*monthTotals); j.Pending {
+			b.recordPending(own, j)
+		} else if j.Exclusive || !own.settled[j.ID] {
+			b.recordSettled(now, own, j)
 		}
 	})
+}
+
+func (b *Store) recordPending(own *monthTotals, j *Job) {
+	own.dropPending(j.ID)
+	for _, e := range j.entries {
+		l := b.lineFor(own, &e)
+		e.Key, e.Pending, e.Estimated, e.EstimatedCost = l.Key, e.Calls, e.Calls, e.Cost()
+		if own.hasRoomForPending(l.Team) {
+			l = &Line{Key: l.Key}
+			own.pending[j.ID] = append(own.pending[j.ID], l)
+			own.pendingLines++
+			own.pendingByTeam[l.Team]++
+		}
+		l.Add(&e.Line)
+	}
+}
+
+func (b *Store) recordSettled(now time.Time, own *monthTotals, j *Job) {
+	var added []*Line
+	for _, e := range j.entries {
+		l := b.lineFor(own, &e)
+		b.recent.add(now, &e.Line)
+		l.Add(&e.Line)
+		e.Key, added = l.Key, append(added, &e.Line)
+	}
+	if wasOwn := own.dropPending(j.ID); wasOwn && j.Exclusive || len(own.settled) >= maxSettled {
+		return
+	}
+	if own.settled[j.ID] = true; j.Exclusive {
+		return
+	}
+	var w writer
+	w.fullLines(added)
+	own.shares[j.ID], own.itemized = share{rank: own.rank, lines: w.out}, append(own.itemized, j.ID)
+	if len(own.itemized) > maxItemized {
+		delete(own.shares, own.itemized[0])
+		own.itemized = own.itemized[1:]
+	}
 }
 
 // hasRoomForPending lets a team have no more pending lines than are still free, so that one which
@@ -96,32 +132,70 @@ func (d *monthTotals) dropPending(id uint64) (found bool) {
 	return found
 }
 
-// DropSettled deletes this process's estimates for the jobs that other processes have settled. That
-// frees their memory, and corrects the total at nodes of v0.3.0, which know no jobs. It may read
-// the disk.
+// dropDuplicate takes a settled job off this process's part.
+func (d *monthTotals) dropDuplicate(id uint64) {
+	if s, ok := d.shares[id]; ok {
+		for _, l := range s.decode() {
+			d.lines[l.Key].subtract(l)
+		}
+		delete(d.shares, id)
+		delete(d.settled, id)
+	}
+}
+
+// DropSettled deletes this process's estimates and duplicates of the jobs that other processes have
+// settled. That frees their memory, and corrects the total at nodes of older releases. It may read the
+// disk.
 func (b *Store) DropSettled(now time.Time) {
-	var ids []uint64
-	month, open := b.View(now, func(c parts.Content) { ids = slices.Collect(maps.Keys(c.(*monthTotals).pending)) })
-	if len(ids) == 0 {
+	var pending, settled []uint64
+	var rank uint64
+	month, open := b.View(now, func(c parts.Content) {
+		own := c.(*monthTotals)
+		pending, settled, rank = slices.Collect(maps.Keys(own.pending)), slices.Collect(maps.Keys(own.shares)), own.rank
+	})
+	if len(pending)+len(settled) == 0 {
 		return
 	}
 	c := &b.others
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refresh(b, now, month, open, 0)
-	if ids = slices.DeleteFunc(ids, func(id uint64) bool { return !c.settled(id) }); len(ids) > 0 {
-		b.Update(now, func(c parts.Content) {
-			for _, id := range ids {
-				c.(*monthTotals).dropPending(id)
-			}
-		})
+	pending = slices.DeleteFunc(pending, func(id uint64) bool { return !c.settled(id) })
+	settled = slices.DeleteFunc(settled, func(id uint64) bool { return !c.keeps(id, rank) })
+	if len(pending)+len(settled) == 0 {
+		return
 	}
+	b.Update(now, func(c parts.Content) {
+		own := c.(*monthTotals)
+		for _, id := range pending {
+			own.dropPending(id)
+		}
+		for _, id := range settled {
+			own.dropDuplicate(id)
+		}
+	})
 }
 
-// jobs holds the estimates of pending jobs, and the IDs of settled ones.
+// jobs holds the estimates of pending jobs, the IDs of settled ones, and the shares of some of those.
 type jobs struct {
 	pending map[uint64][]*Line
 	settled map[uint64]bool
+	shares  map[uint64]share
 }
 
-func newJobs() jobs { return jobs{map[uint64][]*Line{}, map[uint64]bool{}} }
+func newJobs() jobs { return jobs{map[uint64][]*Line{}, map[uint64]bool{}, map[uint64]share{}} }
+
+// share is what a settled job has added to the lines of one part.
+type share struct {
+	rank  uint64 // of the part
+	lines []byte // encoded, since few are ever read
+}
+
+// decode returns no lines if they are malformed.
+func (s share) decode() []*Line {
+	r := reader{rest: s.lines}
+	if lines := r.fullLines(maxJobLines + 1); !r.failed {
+		return lines
+	}
+	return nil
+}

@@ -52,6 +52,19 @@ func (n *Notes) addAll(more Notes) {
 	}
 }
 
+func (n *Notes) subtract(some Notes) {
+	for _, note := range some {
+		at := slices.Index(n.Texts(), note.Text)
+		if at < 0 {
+			at = slices.Index(n.Texts(), Other)
+		}
+		if at >= 0 {
+			(*n)[at].Calls -= note.Calls
+		}
+	}
+	*n = slices.DeleteFunc(*n, func(note Note) bool { return note.Calls <= 0 })
+}
+
 // Texts returns the texts without their counts.
 func (n Notes) Texts() (texts []string) {
 	for _, note := range n {

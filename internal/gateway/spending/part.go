@@ -19,7 +19,7 @@ import (
 // If that loses anything, an extension follows, which has all lines in full and the jobs. It is
 // split into words of seven bytes, and each word is written as the cost of a kind whose count is 0,
 // in further basic lines. v0.3.0 skips such costs. A reader uses the extension if it can decode it,
-// and otherwise the basic lines.
+// and otherwise the basic lines. The shares of settled jobs come last, where older readers ignore them.
 const partFormat = "subak bill 1\n"
 
 const (
@@ -65,6 +65,13 @@ func (d *monthTotals) extension(lines []*Line, pending []uint64) []byte {
 	w.numbers(int64(len(d.settled)))
 	for id := range d.settled {
 		w.out = binary.BigEndian.AppendUint64(w.out, id)
+	}
+	w.out = binary.BigEndian.AppendUint64(w.out, d.rank)
+	w.numbers(int64(len(d.shares)))
+	for id, s := range d.shares {
+		w.out = binary.BigEndian.AppendUint64(w.out, id)
+		w.numbers(int64(len(s.lines)))
+		w.out = append(w.out, s.lines...)
 	}
 	return w.out
 }
@@ -167,5 +174,17 @@ func decodeExtension(data []byte) (lines []*Line, found jobs, ok bool) {
 	for n := r.number(maxSettled); n > 0 && !r.failed; n-- {
 		found.settled[r.id()] = true
 	}
-	return lines, found, !r.failed
+	if r.failed {
+		return nil, found, false
+	}
+	rank := r.id() // the part of an older release ends before this
+	for n := r.number(maxItemized); n > 0 && !r.failed; n-- {
+		id := r.id()
+		size := int(r.number(anyNumber))
+		if r.failed || size > len(r.rest) {
+			break
+		}
+		found.shares[id], r.rest = share{rank, r.rest[:size]}, r.rest[size:]
+	}
+	return lines, found, true
 }

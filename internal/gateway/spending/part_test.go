@@ -101,6 +101,64 @@ func TestAnyNodeReplacesTheEstimateOfAJob(t *testing.T) {
 	}
 }
 
+func TestAJobThatSeveralNodesSettleIsBilledOnce(t *testing.T) {
+	now, a, b := inMarch(), newStore("a", ""), newStore("b", "")
+	expect := func(month, want string) {
+		t.Helper()
+		now = now.Add(teamCacheTTL)
+		a.Seal(now)
+		b.Seal(now)
+		syncStores(now, a, b, once)
+		for _, s := range []*Store{a, b} {
+			all := total(s, month)
+			_, lines := s.Team(now, "search")
+			if all.Cost().String() != want || lines[0].Cost().String() != want {
+				t.Fatalf("%s has $%v on the bill, and shows the team $%v; want $%s", s.cfg.Node, all.Cost(), lines[0].Cost(), want)
+			}
+		}
+	}
+	record(a, now, 1, true, 10)
+	for _, s := range []*Store{a, b, a} {
+		record(s, now, 1, false, 1)
+	}
+	expect(march, "1.00")
+
+	a.DropSettled(now)
+	b.DropSettled(now)
+	expect(march, "1.00")
+	var old Line
+	if a.Read(a.Heads(march), func(body []byte) { addAsReleased(&old, body) }); old.Cost().String() != "1.00" {
+		t.Errorf("an older release reads $%v", old.Cost())
+	}
+
+	// A job is settled again after its first part has stopped itemizing it, and after a restart.
+	record(a, now, 2, false, 2)
+	for id := range uint64(maxItemized) {
+		a.Record(now, &Job{ID: 100 + id})
+	}
+	record(b, now, 2, false, 2)
+	record(b, now, 3, false, 4)
+	b.Close(now)
+	record(b, now, 3, false, 4)
+	expect(march, "7.00")
+
+	now = now.AddDate(0, 1, 0)
+	record(b, now, 3, false, 4)
+	record(b, now, 4, false, 8)
+	expect("2031-04", "8.00")
+}
+
+func TestAnIncompleteBillOmitsEstimatesThatMayHaveBeenReplaced(t *testing.T) {
+	now, a := inMarch(), newStore("a", "")
+	record(a, now, 1, true, 10)
+	record(a, now, 2, false, 1)
+	var sum Total
+	a.Read(a.Heads(march), sum.AddPart)
+	if lines, _ := a.Lines(march, &sum, false); lines[0].Cost().String() != "1.00" || lines[0].Pending != 1 {
+		t.Errorf("got $%v with %d pending calls, want $1.00 with 1", lines[0].Cost(), lines[0].Pending)
+	}
+}
+
 func TestUnknownTiersUseBoundedSpaceAndLeaveTheStatusAfterADay(t *testing.T) {
 	now, b, c := inMarch(), newStore("a", ""), call("search", 1)
 	for i := range 1000 {
@@ -166,7 +224,7 @@ func TestOneTeamsUnfetchedJobsLeaveRoomForThoseOfOthers(t *testing.T) {
 
 func FuzzAnyExtensionCanBeSummed(f *testing.F) {
 	lines := []*Line{{Calls: 1, Tokens: pricing.Tokens{pricing.Images: 1}, Reasons: Notes{{"a", 1}}}}
-	d := monthTotals{jobs: jobs{map[uint64][]*Line{1: lines}, map[uint64]bool{2: true}}}
+	d := monthTotals{jobs: jobs{map[uint64][]*Line{1: lines}, map[uint64]bool{2: true}, map[uint64]share{2: {lines: []byte{0}}}}}
 	f.Add(d.extension(lines, []uint64{1}))
 	f.Fuzz(func(t *testing.T, extension []byte) {
 		var w writer
@@ -175,7 +233,8 @@ func FuzzAnyExtensionCanBeSummed(f *testing.F) {
 			t.Fatal("the part is rejected")
 		}
 		sum.AddPart(w.out)
-		lines, _ := newStore("a", "").Lines(march, &sum)
+		sum.AddPart(w.out) // its jobs are now duplicates
+		lines, _ := newStore("a", "").Lines(march, &sum, true)
 		for _, l := range lines {
 			if l.Cost().Micro < 0 || len(l.Reasons) > maxNotes+1 || strings.ContainsAny(fmt.Sprint(l.Reasons), ",\n\x1b") {
 				t.Fatalf("%+v", l)

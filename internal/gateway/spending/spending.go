@@ -60,6 +60,20 @@ func (l *Line) Add(o *Line) {
 	}
 }
 
+// subtract undoes Add. l may be nil.
+func (l *Line) subtract(o *Line) {
+	if l == nil {
+		return
+	}
+	l.Calls, l.Estimated, l.Unpriced = max(l.Calls-o.Calls, 0), max(l.Estimated-o.Estimated, 0), max(l.Unpriced-o.Unpriced, 0)
+	l.EstimatedCost = l.EstimatedCost.Minus(o.EstimatedCost)
+	l.Reasons.subtract(o.Reasons)
+	l.Ignored.subtract(o.Ignored)
+	for k, n := range o.Tokens {
+		l.Tokens[k], l.Costs[k] = max(l.Tokens[k]-n, 0), l.Costs[k].Minus(o.Costs[k])
+	}
+}
+
 // Cost returns the total cost over all kinds.
 func (l *Line) Cost() money.Sum { return l.Costs.Total() }
 

@@ -46,6 +46,8 @@ type monthTotals struct {
 	order    []*Line
 	unlisted map[string]int // number of models without a price entry, by team; every team has an entry
 	jobs
+	rank          uint64   // see jobs.go
+	itemized      []uint64 // the jobs that were given shares, oldest first
 	pendingLines  int
 	pendingByTeam map[string]int // adds up to pendingLines
 }
@@ -55,7 +57,7 @@ func New(cfg Config) *Store {
 	return &Store{cfg: cfg, recent: recentNotes{last: map[recentNote]time.Time{}}, Store: parts.NewStore(parts.Config{
 		Node: cfg.Node, Dir: cfg.Dir, Format: partFormat, Random: cfg.Random,
 		New: func() parts.Content {
-			return &monthTotals{lines: lineSet{}, unlisted: map[string]int{}, jobs: newJobs(), pendingByTeam: map[string]int{}}
+			return &monthTotals{lines: lineSet{}, unlisted: map[string]int{}, jobs: newJobs(), rank: cfg.Random(), pendingByTeam: map[string]int{}}
 		},
 		Valid: isValid,
 	})}

@@ -3,6 +3,7 @@ package spending
 import (
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -33,7 +34,49 @@ func (t *Total) AddPart(body []byte) {
 	}
 	found := decodePart(body, t.add)
 	maps.Copy(t.pending, found.pending)
-	maps.Copy(t.settled, found.settled)
+	for id := range found.settled {
+		t.addSettled(id, &found)
+	}
+}
+
+// addSettled keeps one share of a job that several parts have settled, by the rules in jobs.go.
+func (t *Total) addSettled(id uint64, from *jobs) {
+	added, itemized := from.shares[id]
+	if have, ok := t.shares[id]; ok && (!itemized || added.rank < have.rank) {
+		t.dropShare(id)
+	} else if t.settled[id] {
+		t.subtract(added)
+		return
+	}
+	if t.settled[id] = true; itemized {
+		t.shares[id] = share{added.rank, slices.Clone(added.lines)}
+	}
+}
+
+func (t *Total) dropShare(id uint64) {
+	t.subtract(t.shares[id])
+	delete(t.shares, id)
+}
+
+func (t *Total) subtract(s share) {
+	for _, l := range s.decode() {
+		t.teams[l.Team][l.Key].subtract(l)
+	}
+}
+
+// dropShares subtracts the jobs that are counted elsewhere.
+func (t *Total) dropShares(elsewhere map[uint64]bool) {
+	for id := range t.shares {
+		if elsewhere[id] {
+			t.dropShare(id)
+		}
+	}
+}
+
+func monthAfter(month string, months int) string {
+	const layout = "2006-01"
+	first, _ := time.Parse(layout, month)
+	return first.AddDate(0, months, 0).Format(layout)
 }
 
 func (t *Total) add(l *Line) {
@@ -44,14 +87,19 @@ func (t *Total) add(l *Line) {
 }
 
 // Lines returns the lines of a month's total, sorted by team and then by model. It omits the
-// estimates of jobs that were settled in that month or the next.
-func (b *Store) Lines(month string, t *Total) ([]*Line, error) {
-	var next Total
-	var err error
+// estimates of jobs that were settled in that month or the next, and the jobs of the month before.
+//
+// If the total is not complete, a missing part may have settled any pending job for less than its
+// estimate. Only the calls of pending jobs are then counted, so that the sum is a lower bound.
+func (b *Store) Lines(month string, t *Total, complete bool) ([]*Line, error) {
+	var before, next Total
+	var beforeErr, nextErr error
+	if len(t.shares) > 0 {
+		_, beforeErr = b.Read(b.Heads(monthAfter(month, -1)), before.AddPart)
+		t.dropShares(before.settled)
+	}
 	if len(t.pending) > 0 {
-		const layout = "2006-01"
-		first, _ := time.Parse(layout, month)
-		_, err = b.Read(b.Heads(first.AddDate(0, 1, 0).Format(layout)), next.AddPart)
+		_, nextErr = b.Read(b.Heads(monthAfter(month, 1)), next.AddPart)
 	}
 	all := lineSet{}
 	for _, lines := range t.teams {
@@ -60,18 +108,24 @@ func (b *Store) Lines(month string, t *Total) ([]*Line, error) {
 		}
 	}
 	for id, lines := range t.pending {
-		if !t.settled[id] && !next.settled[id] {
-			all.add(lines...)
+		if t.settled[id] || next.settled[id] {
+			continue
+		}
+		for _, l := range lines {
+			if !complete {
+				l = &Line{Key: l.Key, Calls: l.Calls, Estimated: l.Estimated, Unpriced: l.Unpriced, Pending: l.Pending, Reasons: l.Reasons}
+			}
+			all.add(l)
 		}
 	}
-	return all.sorted(), err
+	return all.sorted(), errors.Join(beforeErr, nextErr)
 }
 
 // Sum returns the bill of a month. It adds up the most recently serialized totals of each process.
 func (b *Store) Sum(month string) (*Bill, error) {
 	var total Total
 	read, err := b.Read(b.Heads(month), total.AddPart)
-	lines, nextErr := b.Lines(month, &total)
+	lines, nextErr := b.Lines(month, &total, true)
 	damaged, full := b.Lacks(month)
 	return &Bill{Lines: lines, Parts: read, Damaged: damaged, Full: full}, errors.Join(err, nextErr)
 }
@@ -91,6 +145,9 @@ type totalCache struct {
 	// to closedTotals only once. Open parts are summed again on every refresh.
 	added                    map[uint64]bool
 	closedTotals, openTotals Total
+	// The jobs that were settled last month, and the versions of the parts that they were read from.
+	settledBefore map[uint64]bool
+	readBefore    map[uint64]uint64
 }
 
 // refresh recomputes the cache if it is outdated and at least as old as ttl. It skips any process's
@@ -102,6 +159,13 @@ func (c *totalCache) refresh(b *Store, now time.Time, month string, open uint64,
 	}
 	if c.open, c.changes, c.at, c.openTotals = open, changes, now, (Total{}); c.month != month {
 		c.month, c.added, c.closedTotals = month, map[uint64]bool{}, Total{}
+		c.settledBefore, c.readBefore = map[uint64]bool{}, map[uint64]uint64{}
+	}
+	for _, h := range b.Heads(monthAfter(month, -1)) {
+		if c.readBefore[h.ID] < h.Version {
+			c.readBefore[h.ID] = h.Version
+			_, _ = b.Read([]parts.Head{h}, func(body []byte) { maps.Copy(c.settledBefore, decodePart(body, func(*Line) {}).settled) })
+		}
 	}
 	for _, h := range b.Heads(month) {
 		switch {
@@ -113,6 +177,32 @@ func (c *totalCache) refresh(b *Store, now time.Time, month string, open uint64,
 			_, _ = b.Read([]parts.Head{h}, c.openTotals.AddPart)
 		}
 	}
+	c.closedTotals.dropUnitemized(&c.openTotals.jobs)
+	c.closedTotals.dropShares(c.settledBefore)
+	c.openTotals.dropShares(c.settledBefore)
+	c.openTotals.dropShares(c.closedTotals.settled)
+	b.View(now, func(content parts.Content) {
+		if own := content.(*monthTotals); len(own.settled) > len(own.shares) {
+			c.closedTotals.dropUnitemized(&own.jobs)
+			c.openTotals.dropUnitemized(&own.jobs)
+		}
+	})
+}
+
+// dropUnitemized subtracts the jobs that another part has settled, and can no longer subtract.
+func (t *Total) dropUnitemized(other *jobs) {
+	for id := range t.shares {
+		if _, itemized := other.shares[id]; other.settled[id] && !itemized {
+			t.dropShare(id)
+		}
+	}
+}
+
+// keeps reports whether another part has settled a job, and will not delete it in favour of a running
+// process's part with the given rank.
+func (c *totalCache) keeps(id, rank uint64) bool {
+	s, itemized := c.openTotals.shares[id]
+	return c.settledBefore[id] || c.closedTotals.settled[id] || c.openTotals.settled[id] && (!itemized || s.rank < rank)
 }
 
 func (c *totalCache) settled(id uint64) bool {
@@ -150,8 +240,16 @@ func (b *Store) Team(now time.Time, team string) (month string, lines []*Line) {
 			sum.add(l)
 		}
 	}
-	b.View(now, func(c parts.Content) {
-		maps.DeleteFunc(pending, func(id uint64, _ []*Line) bool { return c.(*monthTotals).settled[id] })
+	b.View(now, func(content parts.Content) {
+		own := content.(*monthTotals)
+		maps.DeleteFunc(pending, func(id uint64, _ []*Line) bool { return own.settled[id] })
+		for id, s := range own.shares {
+			if c.settled(id) || c.settledBefore[id] {
+				for _, l := range s.decode() {
+					sum[l.Key].subtract(l)
+				}
+			}
+		}
 	})
 	for id, lines := range pending {
 		if !c.settled(id) {

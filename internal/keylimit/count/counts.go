@@ -66,6 +66,7 @@ type Counts struct {
 	series uint32
 	// hasRecords is set once the table has had a record (see holds.go). Until then none is looked up.
 	hasRecords bool
+	duplicates []duplicate // see receipts.go
 
 	// OnLateRefund, if set, is called with each refund to a calendar window that has ended. It must
 	// not use the counts.

@@ -210,5 +210,6 @@ func (c *Counts) mergeRecord(now int64, from Copy) *table.Shard {
 			other.SetLevel(from.Level)
 		}
 	}
+	c.noteDuplicate(now, records)
 	return l
 }

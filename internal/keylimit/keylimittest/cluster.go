@@ -18,6 +18,7 @@ type Member struct {
 	Counter          *keylimit.Counter
 	dead             atomic.Bool
 	inbox            chan packet
+	pauses           chan time.Duration
 }
 
 type packet struct {
@@ -26,12 +27,28 @@ type packet struct {
 	due   time.Time
 }
 
-// receive delivers packets in order, like an uncongested network.
-func (m *Member) receive(ctx context.Context) {
+// run runs the counter and delivers its packets until ctx is done, except during pauses.
+func (m *Member) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		awake, stop := context.WithCancel(ctx)
+		var running sync.WaitGroup
+		running.Go(func() { m.Counter.Run(awake) })
+		pause := m.receive(ctx)
+		stop()
+		running.Wait()
+		time.Sleep(pause)
+	}
+}
+
+// receive delivers packets in order, like an uncongested network. It returns the length of the next
+// pause, or 0 once ctx is done.
+func (m *Member) receive(ctx context.Context) time.Duration {
 	for {
 		select {
 		case <-ctx.Done():
-			return
+			return 0
+		case pause := <-m.pauses:
+			return pause
 		case p := <-m.inbox:
 			time.Sleep(time.Until(p.due))
 			m.Counter.Receive(p.from, p.bytes)
@@ -39,8 +56,15 @@ func (m *Member) receive(ctx context.Context) {
 	}
 }
 
+// Pause keeps the member from sending and from reading its packets, which queue up, for a time. It
+// returns at once. Calls to the member's counter still work, with what it knew before the pause.
+func (m *Member) Pause(d time.Duration) { m.pauses <- d }
+
 // Kill disconnects the member without notifying its peers.
 func (m *Member) Kill() { m.dead.Store(true) }
+
+// Reconnect undoes Kill, so that the member was only cut off.
+func (m *Member) Reconnect() { m.dead.Store(false) }
 
 // Stats returns the statistics of the member's counter.
 func (m *Member) Stats() (s replication.Stats) {
@@ -56,7 +80,7 @@ func Three(t testing.TB, delay time.Duration) []*Member {
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	for i, m := range members {
-		m.inbox = make(chan packet, 1<<12)
+		m.inbox, m.pauses = make(chan packet, 1<<12), make(chan time.Duration)
 		m.Counter = keylimit.NewCounter(keylimit.Config{
 			Name: names[i], Members: names, Tuning: replication.Tuning{MaxShards: 1 << 16, Wait: wait},
 			Now: func() int64 { return int64(time.Hour + time.Since(began)) },
@@ -69,8 +93,7 @@ func Three(t testing.TB, delay time.Duration) []*Member {
 		m.SetSums(keylimit.NewSums(m.Counter, keylimit.Secret{}, wait))
 	}
 	for _, m := range members {
-		running.Go(func() { m.Counter.Run(ctx) })
-		running.Go(func() { m.receive(ctx) })
+		running.Go(func() { m.run(ctx) })
 	}
 	t.Cleanup(func() { stop(); running.Wait() })
 	time.Sleep(5 * time.Second) // until the round-trip times have been measured

@@ -19,7 +19,11 @@ type Call struct {
 	// call the Core.
 	Done func(*wire.Result)
 
+	// Retried is set once an attempt has been abandoned. That attempt may have taken effect.
+	Retried bool
+
 	since    int64
+	prefer   *peer    // if set, it executes the command in place of the key's owner
 	attempt  *attempt // the one whose result is expected, or nil
 	relayed  bool     // the command came from another node, which does the retrying
 	finished bool
@@ -43,6 +47,8 @@ type commander struct {
 	attempts  map[uint64]*attempt // by number
 	abandoned ring[*attempt]      // attempts to take, which may still have a late result
 	postponed bool                // some call may await a debt; see reservations.go
+	tickedAt  int64
+	stalledAt int64 // when this process last resumed after a pause
 }
 
 // Submit has the key's owner execute a command. If this node is the owner, call.Done usually runs
@@ -70,6 +76,9 @@ func (c *Core) GiveUp(now int64, call *Call) {
 
 func (cm *commander) submit(call *Call) {
 	call.since = cm.now
+	if call.Op == wire.Settle && call.Receipt == 0 && !call.relayed {
+		call.Receipt = mix(cm.Incarnation+mix(cm.number())) | 1 // so that a retry corrects no cost again
+	}
 	switch {
 	case len(cm.members) == 0 || cm.needsOldOwner(&call.Command):
 		call.finish(nil)
@@ -80,6 +89,11 @@ func (cm *commander) submit(call *Call) {
 			cm.calls = append(cm.calls, call)
 		}
 	}
+}
+
+func (cm *commander) owns(id uint64) bool {
+	to, _ := cm.executor(id)
+	return to == cm.self
 }
 
 func (call *Call) finish(result *wire.Result) {
@@ -116,7 +130,12 @@ func (cm *commander) executor(id uint64) (to *peer, substitute bool) {
 // send starts an attempt, unless the key has no owner yet or the link to it is congested.
 func (cm *commander) send(call *Call, forwarded bool) {
 	to, substitute := cm.executor(call.Key)
-	if to == nil || to.congested() {
+	if p := call.prefer; p != nil && p.live && !p.silent {
+		to, substitute = p, true
+	} else if p != nil && cm.now-call.since < maxWait/2 {
+		return // it has just responded, so its next heartbeat should make it live
+	}
+	if to == nil || to.congested() || to == cm.self && cm.awaitsCopies(&call.Command) {
 		return
 	}
 	if cm.awaitsDebt(call) {
@@ -137,20 +156,32 @@ func (cm *commander) send(call *Call, forwarded bool) {
 // handleCommand executes a peer's command, or forwards it if the peer's view is outdated.
 func (cm *commander) handleCommand(request pendingRequest) {
 	command := request.command
-	if to, _ := cm.executor(command.Key); to == cm.self || command.Forwarded {
+	if to, _ := cm.executor(command.Key); (to == cm.self || command.Forwarded) && !cm.awaitsCopies(command) {
 		cm.owner.handleCommand(request)
 	} else {
 		cm.relay(request)
 	}
 }
 
+// awaitsCopies reports whether a command must wait because this process has just been paused. The
+// replicas have served its keys meanwhile, and their copies arrive within a heartbeat. Refunds to one
+// shard merge to the higher sum, so a refund that is added to an outdated sum would be lost.
+func (cm *commander) awaitsCopies(m *wire.Command) bool {
+	paused := cm.now-cm.tickedAt > stall || cm.now-cm.stalledAt < cm.heartbeat()
+	return paused && cm.present > 1 && (m.Op == wire.Settle || m.Op == wire.Refund)
+}
+
 // relay sends a peer's command to the key's owner, and the result back to the peer.
 func (cm *commander) relay(request pendingRequest) {
-	cm.submit(&Call{Command: *request.command, relayed: true, Done: func(result *wire.Result) {
+	call := &Call{Command: *request.command, relayed: true, Done: func(result *wire.Result) {
 		if result != nil {
 			cm.sendResult(&request, result)
 		}
-	}})
+	}}
+	if call.Forwarded { // it only waits for this node's copies
+		call.prefer = cm.self
+	}
+	cm.submit(call)
 }
 
 func (c *cluster) sendResult(to *pendingRequest, result *wire.Result) {
@@ -171,12 +202,17 @@ func (cm *commander) handleResult(result *wire.Result) {
 		a.call.finish(result)
 	} else if result.OK {
 		//mutant:late-grant drop
-		cm.undo(a.call, result)
+		cm.undo(a, result)
 	}
 }
 
-// undo releases what an abandoned attempt was granted (rule "late-grant").
-func (cm *commander) undo(take *Call, granted *wire.Result) {
+// undo releases what an abandoned attempt was granted (rule "late-grant"). It prefers the node that
+// granted it, since no other is sure to have a copy yet.
+func (cm *commander) undo(a *attempt, granted *wire.Result) {
+	take := a.call
+	if take.Receipt != 0 && len(granted.Parts) > 0 && granted.Parts[0].Tag == noteTag {
+		return // all attempts have written the same shards
+	}
 	parts := slices.Clone(take.Parts)
 	for i := range parts {
 		p := &parts[i]
@@ -187,7 +223,7 @@ func (cm *commander) undo(take *Call, granted *wire.Result) {
 			p.Ticket, p.Reservation = count.Ticket{}, count.Reservation{}
 		}
 	}
-	cm.submit(&Call{Command: wire.Command{Op: wire.Settle, Key: take.Key, Parts: parts}, Done: func(*wire.Result) {}})
+	cm.submit(&Call{Command: wire.Command{Op: wire.Settle, Key: take.Key, Parts: parts}, prefer: a.to, Done: func(*wire.Result) {}})
 }
 
 func (cm *commander) abandon(call *Call) {
@@ -199,7 +235,7 @@ func (cm *commander) abandon(call *Call) {
 	default:
 		delete(cm.attempts, a.number)
 	}
-	call.attempt = nil
+	call.attempt, call.prefer, call.Retried = nil, nil, call.Retried || call.attempt != nil
 }
 
 // giveUp ends a call without the owner's result. A request that needs no hold is then counted in this
@@ -223,6 +259,14 @@ func (cm *commander) giveUp(call *Call) {
 }
 
 func (cm *commander) tick() {
+	if gap := cm.now - cm.tickedAt; gap > stall {
+		cm.stalledAt = cm.now
+		for _, call := range cm.calls { // the owners are not to blame for this time
+			call.since = min(call.since+gap, cm.now)
+		}
+	}
+	cm.tickedAt = cm.now
+	cm.owner.counts.UndoDuplicates(cm.now, cm.owns)
 	cm.sendPostponed()
 	cm.calls = slices.DeleteFunc(cm.calls, func(call *Call) bool {
 		switch {

@@ -94,7 +94,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.requester = &requester{cluster: c.cluster, counts: c.counts, strict: strict, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
 	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
 	c.owner.archive = c.archive
-	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}}
+	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}, tickedAt: now, stalledAt: now - maxWait}
 	//mutant:copy-holds drop
 	c.counts.Replicate = c.replicator.copy
 	c.SetMembers(now, members)

@@ -17,6 +17,12 @@ const (
 	HeldRetry = 250 * time.Millisecond
 	// ReceiptTTL is how long the ID of a refund is remembered.
 	ReceiptTTL = 5 * time.Minute
+	// A table may take one short-lived receipt of a correction per retryTTL for each receiptsDivisor of
+	// its shards. Further corrections get none, so that the table's use does not follow the request rate.
+	retryTTL        = time.Minute
+	receiptsDivisor = 32
+	// noteTag is the tag of the shards that an idempotent Take creates.
+	noteTag = 2
 	// receiptLevel is the highest level that a full table may evict.
 	receiptLevel = table.MaxLevel / 2
 )
@@ -68,7 +74,7 @@ func (o *owner) execute(m *wire.Command) *wire.Result {
 	switch m.Op {
 	case wire.Settle:
 		for i := range m.Parts {
-			result.OK = o.settle(&m.Parts[i], m.Forwarded) && result.OK
+			result.OK = o.settle(m, &m.Parts[i]) && result.OK
 		}
 		return result
 	case wire.Renew:
@@ -215,6 +221,9 @@ func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
 		switch p, state := &m.Parts[i], &states[i]; {
 		case p.Concurrent:
 			state.Remaining -= min(p.Cost, 1)
+		case counted(p) && m.Receipt != 0:
+			state.Tag = noteTag
+			o.counts.Put(o.now, count.Copy{ID: p.ID, Tag: noteTag, Used: p.Cost, TTL: p.Rule.Period, Level: table.MaxLevel, Persistent: true})
 		case counted(p) && p.Cost > 0:
 			var k count.Key
 			o.open(&k, p.ID, &p.Rule)
@@ -232,7 +241,7 @@ func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
 
 // settle closes a part's hold, and reports whether it was open. Only then does it correct the cost
 // (rule "settle-once").
-func (o *owner) settle(p *wire.Part, substitute bool) bool {
+func (o *owner) settle(m *wire.Command, p *wire.Part) bool {
 	open, own := true, false
 	if p.Ticket != (count.Ticket{}) {
 		if open, own = o.counts.CloseHold(o.now, p.ID, p.Ticket); !open && o.inherits(p.ID) {
@@ -244,8 +253,7 @@ func (o *owner) settle(p *wire.Part, substitute bool) bool {
 	//mutant:settle-once set false at 1
 	case !open || p.Concurrent || by.Cost == 0:
 	case !p.Rule.Strict:
-		o.correct(&by, p.Tag, substitute)
-		o.replicator.copyNow(p.ID)
+		return o.correctOnce(m, p, by.Cost)
 	case by.Cost > 0:
 		o.requester.correct(&by, p.Tag)
 	//mutant:settle-once/strict set true
@@ -257,6 +265,46 @@ func (o *owner) settle(p *wire.Part, substitute bool) bool {
 		o.requester.correctStrictBill(&by, p.Tag, false)
 	}
 	return open
+}
+
+// correctOnce adds units, which may be negative, to a part's count, unless another owner has done so
+// for the same hold or command. count/receipts.go explains how.
+func (o *owner) correctOnce(m *wire.Command, p *wire.Part, units int64) (first bool) {
+	r := count.Receipt{Name: m.Receipt, TTL: max(m.Span, retryTTL)}
+	if p.Ticket != (count.Ticket{}) {
+		r.Name = uint64(p.Ticket.Tag)<<32 | uint64(p.Ticket.Generation)
+	}
+	//mutant:correct-once set false
+	if r.Name != 0 && o.counts.HasReceipt(o.now, p.ID, r.Name) {
+		return false
+	}
+	var k count.Key
+	if o.open(&k, p.ID, &p.Rule); units > 0 {
+		got := o.charge(&k, units, m.Forwarded, 0)
+		r.Tag, r.Units = got.Tag, got.Used-got.From
+	} else {
+		r.Tag, r.Units = k.RefundAndName(p.Tag, -units)
+		r.Units = -r.Units
+	}
+	if r.Name != 0 && (m.Span > 0 || o.receipts.take(o.now, o.MaxShards/receiptsDivisor)) {
+		o.counts.WriteReceipt(o.now, p.ID, r)
+	}
+	o.replicator.copyNow(p.ID)
+	return true
+}
+
+// receiptQuota counts the short-lived receipts of the current retryTTL.
+type receiptQuota struct {
+	until int64
+	used  int
+}
+
+func (q *receiptQuota) take(now int64, limit int) bool {
+	if now >= q.until {
+		*q = receiptQuota{until: now + int64(retryTTL)}
+	}
+	q.used++
+	return q.used <= limit
 }
 
 // reset leaves the key's holds open, because their requests are still running.
@@ -287,8 +335,8 @@ func (o *owner) refundOnce(m *wire.Command) bool {
 	_, ok := o.counts.OpenHold(o.now, receipt, count.Hold{TTL: ReceiptTTL, Level: receiptLevel})
 	for _, p := range m.Parts {
 		if ok && counted(&p) {
-			o.correct(&Request{p.ID, p.Rule, -p.Cost}, count.AnyShard, m.Forwarded)
-			o.replicator.copyNow(p.ID)
+			p.Tag, p.Ticket = count.AnyShard, count.Ticket{}
+			o.correctOnce(m, &p, -p.Cost)
 		}
 	}
 	return ok

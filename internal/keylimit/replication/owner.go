@@ -25,6 +25,7 @@ type owner struct {
 	leaseQueue ring[*lease]
 	recalling  []*lease
 	resumed    []pendingRequest // commands whose recall has completed
+	receipts   receiptQuota
 
 	relays map[uint64]relayed // the requests that this node forwarded, by the number that it gave them
 }

@@ -29,10 +29,13 @@ const MaxParts = 9
 
 // Command asks a key's owner to apply one operation atomically to several counts of the key.
 type Command struct {
-	Number    uint64 // echoed in the result
-	Op        Op
-	Key       uint64 // the ID under which the key's ban is stored; all parts are in its slot
-	Span      time.Duration
+	Number uint64 // echoed in the result
+	Op     Op
+	Key    uint64 // the ID under which the key's ban is stored; all parts are in its slot
+	Span   time.Duration
+	// Receipt names a Refund or a Settle, so that a repetition has no effect. A Settle keeps its receipt
+	// for Span, or briefly if that is 0. A Take with any Receipt sets each count to its Cost, so that it
+	// too can be repeated. Older releases use the field only for Refund.
 	Receipt   uint64
 	Forwarded bool // the receiver must execute the command, even if it is not the owner
 	Parts     []Part

@@ -1,0 +1,112 @@
+package keylimit_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+func perMonth(units int64) policy.Limit {
+	return policy.Limit{Name: "spend", Default: policy.Allowed{Amounts: []policy.Amount{{Units: units, Calendar: calendar.Month}}}}
+}
+
+// duringEachPause pauses each node for less and for more time than its peers need to replace it.
+func duringEachPause(t *testing.T, test func(c threeNodes, paused int, pause time.Duration)) {
+	for run := range 6 {
+		paused, pause := run%3, []time.Duration{500 * time.Millisecond, 3 * time.Second}[run/3]
+		t.Run(fmt.Sprintf("node=%d/%v", paused, pause), func(t *testing.T) {
+			onThree(t, []policy.Limit{perMonth(100_000)}, func(c threeNodes) { test(c, paused, pause) })
+		})
+	}
+}
+
+func (c threeNodes) estimates(n int, node int, cost int64) (holds []keylimit.Hold) {
+	for range n {
+		charges, ok := c.decide(node, cost, time.Minute)
+		c.wantOpen(ok, nil)
+		holds = append(holds, keylimit.HoldOf(charges))
+	}
+	return holds
+}
+
+func TestASettlementThatIsRetriedDuringAPauseCountsOnce(t *testing.T) {
+	for _, cost := range []int64{10, 1000} {
+		duringEachPause(t, func(c threeNodes, paused int, pause time.Duration) {
+			holds := c.estimates(20, 0, 100)
+			time.Sleep(time.Second)
+			c.members[paused].Pause(pause)
+			var all sync.WaitGroup
+			for _, h := range holds[:10] {
+				for node := range 2 {
+					all.Go(func() { c.at(paused+node).Settle(c.Context(), h, cost) })
+				}
+			}
+			time.Sleep(pause)
+			for i, h := range holds[10:] { // the paused node has not received the other settlements yet
+				all.Go(func() { c.at(i).Settle(c.Context(), h, cost) })
+			}
+			all.Wait()
+			time.Sleep(2 * time.Second)
+			c.wantRemaining(100_000 - 20*cost)
+		})
+	}
+}
+
+func TestAnEstimateThatIsRetriedDuringAPauseCountsOnce(t *testing.T) {
+	duringEachPause(t, func(c threeNodes, paused int, pause time.Duration) {
+		c.estimates(1, 0, 100)
+		c.members[paused].Pause(pause)
+		var all sync.WaitGroup
+		for i := range 10 {
+			all.Go(func() {
+				c.wantOpen(c.at(paused+1).Settle(c.Context(), c.estimates(1, paused+1+i%2, 100)[0], 10))
+			})
+		}
+		all.Wait()
+		time.Sleep(pause + 2*time.Second)
+		c.wantRemaining(100_000 - 100 - 10*10)
+	})
+}
+
+func TestACostThatBothSidesOfAPartitionSettleCountsOnce(t *testing.T) {
+	for run := range 6 {
+		cutOff, cost := run%3, []int64{10, 1000}[run/3]
+		onThree(t, []policy.Limit{perMonth(100_000)}, func(c threeNodes) {
+			h := c.estimates(1, 0, 100)[0]
+			charges, _ := c.decide(0, 1, 0)
+			job := c.at(0).BookEstimates(c.Context(), charges, 100)
+			time.Sleep(time.Second)
+			c.members[cutOff].Kill()
+			time.Sleep(3 * time.Second)
+			c.estimates(1, cutOff+1, 500) // a second shard, which the majority prefers for the job's refund
+			for node := range 3 {
+				c.at(node).Settle(c.Context(), h, cost)
+				c.at(node).CorrectEstimates(c.Context(), "batch_1", job, time.Minute, cost)
+			}
+			c.members[cutOff].Reconnect()
+			time.Sleep(3 * time.Second)
+			c.at(0).CorrectEstimates(c.Context(), "batch_1", job, time.Minute, cost)
+			c.wantRemaining(100_000 - 500 - 2*cost)
+		})
+	}
+}
+
+func TestACostAboveAMonthlyLimitCountsInItsOwnMonth(t *testing.T) {
+	node := keylimittest.New(t, true, perMonth(10))
+	l := node.Limits()
+	charges := chargesOf(l, "alice", 1, time.Minute)
+	l.Decide(t.Context(), charges)
+	if open, err := l.Settle(t.Context(), keylimit.HoldOf(charges), 30); !open || err != nil {
+		t.Fatalf("open: %v, error: %v", open, err)
+	}
+	node.Advance(11 * 24 * time.Hour)
+	if charges = chargesOf(l, "alice", 10, 0); !l.Decide(t.Context(), charges) {
+		t.Errorf("the next month begins with %d of 10 left", charges[0].Remaining)
+	}
+}
