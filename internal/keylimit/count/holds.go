@@ -102,7 +102,7 @@ func (c *Counts) OpenHold(now int64, id uint64, h Hold) (t Ticket, ok bool) {
 		l := &records[i]
 		//mutant:hold-version/creator set true
 		own := l.Is(table.Writable)
-		if own && l.End() > now && !isOpen(now, l) && ticketOf(l).Generation < MaxGeneration {
+		if own && l.End() > now && !isOpen(now, l) && ticketOf(l).Generation < MaxGeneration && outlasts(now+int64(h.TTL), l) {
 			t = ticketOf(l)
 			break
 		}
@@ -119,6 +119,12 @@ func (c *Counts) OpenHold(now int64, id uint64, h Hold) (t Ticket, ok bool) {
 	return t, true
 }
 
+// outlasts reports whether a record that is reused until end outlasts its saved copies. Otherwise an old
+// disk could reopen the earlier hold.
+func outlasts(end int64, l *table.Shard) bool {
+	return !l.Is(table.Persistent) || l.End() <= end+int64(time.Millisecond) // End is rounded up
+}
+
 func (c *Counts) findOpen(now int64, id uint64, t Ticket) *table.Shard {
 	if l := withTag(c.records(id), t.Tag); l != nil && isOpen(now, l) && ticketOf(l) == t {
 		return l
@@ -126,8 +132,8 @@ func (c *Counts) findOpen(now int64, id uint64, t Ticket) *table.Shard {
 	return nil
 }
 
-// CloseHold closes a hold, and reports whether it was open. own is set if this process also opened
-// it, which is true for at most one call in the whole cluster.
+// CloseHold closes a hold, and reports whether it was open. own is set if this process opened it or
+// was handed its write right, which is true for at most one call in the whole cluster.
 func (c *Counts) CloseHold(now int64, id uint64, t Ticket) (wasOpen, own bool) {
 	l := c.findOpen(now, id, t)
 	if l == nil {

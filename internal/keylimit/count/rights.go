@@ -99,6 +99,9 @@ func GiveUpRights(now int64, shards []table.Shard, keepOne bool, visit func(Copy
 		if !owned(l) {
 			continue
 		}
+		if keepOne && isRecord(l.ID) {
+			return // the node that settles a strict hold needs its right
+		}
 		spare := !keepOne
 		for j := 0; j < i && !spare; j++ {
 			spare = owned(&shards[j]) && max(shards[j].End()-l.End(), l.End()-shards[j].End()) <= sameWindowMax

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
@@ -198,13 +199,17 @@ func (o *owner) noteHolds(a *pendingRequest, k *count.Key, response *wire.TokenR
 // openHolds opens all holds of a command, or none if the table is full. The request is then refused,
 // because a hold that is not recorded could not be settled.
 func (o *owner) openHolds(m *wire.Command, states []wire.PartResult) bool {
+	// A count that survives a restart needs the hold that corrects it, and a hold is open only as a whole.
+	saved := slices.ContainsFunc(m.Parts, func(p wire.Part) bool {
+		return p.TTL > 0 && !p.Concurrent && p.Rule.Period >= count.PersistentPeriod
+	})
 	for i, p := range m.Parts {
 		if p.TTL == 0 {
 			continue
 		}
 		state := &states[i]
 		level := levelOf(&p.Rule, state.Remaining-p.Cost)
-		if state.Ticket, state.OK = o.counts.OpenHold(o.now, p.ID, count.Hold{Amount: p.Cost, TTL: p.TTL, Level: level}); !state.OK {
+		if state.Ticket, state.OK = o.counts.OpenHold(o.now, p.ID, count.Hold{Amount: p.Cost, TTL: p.TTL, Level: level, Persistent: saved}); !state.OK {
 			o.stats.Uncounted++
 			state.Cause, state.Retry = wire.Full, time.Second
 			for k := range i {
@@ -257,7 +262,7 @@ func (o *owner) settle(m *wire.Command, p *wire.Part) bool {
 	case by.Cost > 0:
 		o.requester.correct(&by, p.Tag)
 	//mutant:settle-once/strict set true
-	case own: // two owners could both find the hold open, and strict tokens must never be refunded twice
+	case own || o.self.member && len(o.members) == 1: // two owners could both find the hold open, and strict tokens must never be refunded twice
 		o.proposer.refund(p.ID, &p.Rule, p.Tag, -by.Cost)
 		o.requester.correctStrictBill(&by, p.Tag, false)
 	default:
