@@ -76,7 +76,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), n.loadedConfig.LimitAPI != nil,
 		replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved,
-		n.loadedConfig.TagsObjects(), false}
+		n.tagsObjects, false}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}

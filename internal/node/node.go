@@ -160,6 +160,7 @@ type Node struct {
 	core         *core.Core
 	board        *status.Reporter
 	loadedConfig *config.Config // the latest configuration whose rules were applied
+	tagsObjects  bool           // loadedConfig.TagsObjects(), which is too slow for each turn of the main loop
 	reloading    bool           // a reload is about to replace the frontends' rules
 	keysFrom     keysSource
 	namesMax     int // see compactNames

@@ -36,7 +36,7 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, loadedConfig: cfg, opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
+		cfg: cfg, loadedConfig: cfg, tagsObjects: cfg.TagsObjects(), opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
 		calls: make(loop.Calls), wake: make(chan struct{}, 1), board: status.NewReporter(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
 	}
 	if err := n.openParts(secrets); err != nil {
