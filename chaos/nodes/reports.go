@@ -106,6 +106,9 @@ func (o *operator) export(machine int, l history.Limit, month string, keys []str
 	}
 	var u api.KeyUsage
 	span, err := o.call(machine, api.KeyUsagePath, api.KeyUsageRequest{Name: string(l), Month: month, Keys: keys}, &u)
+	if err != nil && strings.Contains(err.Error(), "another export is running") { // the operator's own, from another session
+		return
+	}
 	if err != nil {
 		o.log.event(history.ExportFailed, history.One(machine), fmt.Sprintf("%.200q", err))
 		return

@@ -150,7 +150,7 @@ func (c *checker) chargeOf(r Request) charge {
 }
 
 // charges returns the charges of the requests under a limit, by key. All attempts of one call make
-// one charge.
+// one charge, except that a crash can keep an attempt without a response from being refunded.
 func (c *checker) charges(l Limit) map[string][]charge {
 	byKey, calls := map[string][]charge{}, map[string]int{}
 	for _, r := range c.Requests {
@@ -158,6 +158,9 @@ func (c *checker) charges(l Limit) map[string][]charge {
 			continue
 		}
 		x := c.chargeOf(r)
+		if e := c.faults.during(r.Span); r.Outcome == Unknown && e != nil && e.until(e.end).crashed|e.until(e.end).destroyed != 0 {
+			r.Call = ""
+		}
 		if i, retried := calls[r.Call]; retried && r.Call != "" {
 			byKey[r.Key][i].merge(x)
 		} else {
