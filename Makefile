@@ -189,6 +189,10 @@ sim-takeover-smoke:
 sim-slices:
 	@+$(SIM) SIZE=ci CAMPAIGN=all
 
+.PHONY: sim-hour
+sim-hour: ## an hour of deploys, scaling and pauses in virtual time, which must leave no alarm and exact invoices
+	@scripts/check.sh $@ $(GO) test -count 1 -timeout 0 -run DeploysScalingAndPauses ./chaos/nodes -routine 1h
+
 mutants: ## disable each protocol rule in turn, and check that a test or simulator notices
 	@$(GO) run ./chaos/mutants
 
@@ -372,7 +376,7 @@ ci: ## the checks for every change, in at most 30 minutes on two cores; prints t
 
 # Each step of CI_STEPS is here too, or is a part of a step that is. The fuzzer reports a long delay
 # as a hang, so it starts when the foreground steps mostly wait for real processes.
-CI_FULL_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
+CI_FULL_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke,sim-hour beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
     test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test clients-burst pages-test overload-test demo demo-short demo-changes testbed-ci docker
 
 .PHONY: ci-full

@@ -214,15 +214,28 @@ func (k *counter) atMost(t time.Time, except *Request) int {
 			made.Done = e.end // a paused node decides the request when it resumes
 		}
 		if first, last := made.months(); first <= month && month <= last {
-			used += k.weight(q)
+			used += k.weightAt(q, t)
 		} else {
-			before += k.weight(q)
+			before += k.weightAt(q, t)
 		}
 	}
 	if k.limit == Allowance {
 		return used + k.lostAdvances(t)
 	}
 	return used + max(0, before-k.limit.Amount()) // usage above the limit is carried over to the next month
+}
+
+// weightAt is weight for a count that is read at time t. A second count under a limit that is not
+// strict is undone when the episode ends, unless a crash has destroyed the record of it.
+func (k *counter) weightAt(q Request, t time.Time) int {
+	e := k.faults.during(Span{q.Sent, q.Done.Add(copyLag)})
+	if e == nil || k.kind.quorum || e.end.After(t) || e.until(t).erased() || k.faults.stalled(q.Span) {
+		return k.weight(q)
+	}
+	if q.Outcome == Refused {
+		return 0
+	}
+	return 1
 }
 
 // weight returns the maximum number of times that a request may have been counted.

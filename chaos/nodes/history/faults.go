@@ -38,6 +38,8 @@ type damage struct {
 	full        Set  // their disk was full
 	harmedDisk  bool // a disk was lost, outdated or corrupted
 	refounded   bool
+	// blackout is when the first crash hit all members at once, or zero.
+	blackout    time.Time
 	scaled      bool
 	lastErasure time.Time // when a node last crashed or was added to destroyed
 }
@@ -46,6 +48,9 @@ type damage struct {
 func (d *damage) orderly() bool {
 	return d.separated|d.crashed|d.stranded|d.full == 0 && d.mostAway <= 1
 }
+
+// erased reports whether any node has lost state that it had not handed over.
+func (d *damage) erased() bool { return d.crashed|d.destroyed != 0 }
 
 func (d *damage) apply(e Event, s Setup) {
 	d.at = e.At
@@ -89,6 +94,9 @@ func (d *damage) serving() Set { return d.running &^ d.unready &^ d.leaving }
 func (d *damage) end(e Event, s Setup) {
 	d.touched, d.ended = d.touched|e.Nodes, d.ended|e.Nodes
 	d.running, d.leaving = d.running&^e.Nodes, d.leaving&^e.Nodes
+	if e.Kind == Killed && e.Nodes == d.members && !d.erased() {
+		d.blackout = e.At
+	}
 	if e.Kind == Killed {
 		d.crashed, d.lastErasure = d.crashed|e.Nodes, e.At
 	} else if d.left |= e.Nodes; d.separated != 0 || d.serving() == 0 {
@@ -287,6 +295,9 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	}
 	if erased.Len() < f.copies(k, d, replicated) {
 		return kept
+	}
+	if made.Done.Before(d.blackout) && d.emptied|d.full == 0 && !d.refounded {
+		return lostLoudly
 	}
 	destroyed := d.destroyed
 	if !saved { // the crash itself lost the unsaved fact, so later corruption or a restored backup need not cause an alarm

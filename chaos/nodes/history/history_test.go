@@ -268,6 +268,18 @@ func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 			h.Requests = slices.Repeat([]Request{{Span: Span{h.span().Sent, h.now.Add(SlotTime)}, Limit: Slots, Outcome: Admitted}}, 3)
 		}, "no excess (slots)"},
 		{"saved counts survive a crash of all", Refuse, func(h *script) { h.admit(a, Plain, 5); h.restart(Noted, a, b, c); h.read(Plain, 0) }, "counts survive (plain)"},
+		{"a crash of all loses unsaved counts in silence", Refuse, func(h *script) {
+			h.admit(a, Plain, 5)
+			h.now = h.now.Add(-saveLag)
+			h.restart(Noted, a, b, c)
+			h.read(Plain, 0)
+		}, "loss is reported (plain)"},
+		{"a second count outlasts a pause", Refuse, func(h *script) {
+			h.event(Paused, a)
+			h.Requests = append(h.Requests, Request{Span: Span{h.span().Sent, h.span().Done}, Node: b, Limit: Plain, Key: "k", Outcome: Admitted})
+			h.settle()
+			h.read(Plain, 2)
+		}, "no overcount (plain)"},
 		{"both copies are lost in silence", Refuse, func(h *script) { h.admit(a, Plain, 5); h.restart(DiskLost, b, c); h.read(Plain, 0) }, "loss is reported (plain)"},
 		{"nobody can know of a total loss", Refuse, func(h *script) { h.admit(a, Plain, 5); h.restart(DiskLost, a, b, c); h.read(Plain, 0) }, ""},
 		{"but a witness can", Witness, func(h *script) { h.admit(a, Plain, 5); h.restart(DiskLost, a, b, c); h.read(Plain, 0) }, "loss is reported (plain)"},

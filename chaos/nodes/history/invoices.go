@@ -158,7 +158,7 @@ func (c *checker) charges(l Limit) map[string][]charge {
 			continue
 		}
 		x := c.chargeOf(r)
-		if e := c.faults.during(r.Span); r.Outcome == Unknown && e != nil && e.until(e.end).crashed|e.until(e.end).destroyed != 0 {
+		if e := c.faults.during(r.Span); r.Outcome == Unknown && e != nil && e.until(e.end).erased() {
 			r.Call = ""
 		}
 		if i, retried := calls[r.Call]; retried && r.Call != "" {
