@@ -54,7 +54,7 @@ func New(cfg Config, deps Deps) (*Gate, error) {
 	}
 	empty := &Gate{
 		deps: deps, counters: &counters{}, biller: charging.New(deps.Now, deps.Hash),
-		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver, Slots: deps.Slots, Classifier: modelcall.Classifier{}}),
+		proxy: proxy.New(proxy.Deps{Now: deps.Now, Transport: deps.Transport, Resolver: deps.Resolver, Slots: deps.Slots, Classifier: modelcall.Classifier()}),
 	}
 	return empty.Renew(cfg, deps.Limits)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/subak-io/subak/enforce/cost"
+	"github.com/subak-io/subak/enforce/internal/proxy"
 	"github.com/subak-io/subak/internal/gateway/llm"
 )
 
@@ -46,7 +47,7 @@ func (m *Measurement) RetryWithoutUsageOption(res *http.Response) bool {
 		return false
 	}
 	body := bufio.NewReaderSize(res.Body, maxErrorBytes)
-	res.Body = readCloser{body, res.Body}
+	res.Body = proxy.WithReader(res.Body, body)
 	if text, _ := body.Peek(maxErrorBytes); !bytes.Contains(text, []byte("stream_options")) || !m.x.Again() {
 		return false
 	}
@@ -81,15 +82,10 @@ func (s *modelSet) set(name string, in bool) {
 	}
 }
 
-type readCloser struct {
-	io.Reader
-	io.Closer
-}
-
 func hideUsage(res *http.Response) {
 	lines := bufio.NewScanner(res.Body)
 	lines.Split(splitEventLines)
-	res.Body = readCloser{&usageFilter{lines: lines}, res.Body}
+	res.Body = proxy.WithReader(res.Body, &usageFilter{lines: lines})
 	res.ContentLength = -1
 	res.Header.Del("Content-Length")
 }

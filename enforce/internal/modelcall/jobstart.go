@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"crypto/rand"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/enforce/cost"
 	"github.com/subak-io/subak/enforce/internal/charging"
+	"github.com/subak-io/subak/enforce/internal/incoming"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/jobs"
@@ -33,10 +35,17 @@ type JobStart struct {
 }
 
 // StartJob returns the tracker for a job without any calls. charges are those of the request.
-func (a Accounts) StartJob(who Caller, charges []charging.Charge) *JobStart {
+func (a Accounts) StartJob(in *incoming.Request, charges []charging.Charge) *JobStart {
+	if set := in.Backends; len(set.Eligible) > 0 && !in.Exempt {
+		charges = slices.Concat(charges, set.Charges[set.Eligible[0]])
+	}
+	var tenant string
+	if in.Parsed.Team == "" {
+		tenant, _ = in.Backends.Tenant.NameIn(&in.Parsed)
+	}
 	a.Spending.Expect()
 	j := &JobStart{accounts: a, budgets: map[string]jobs.Weights{policy.Priced: {}}}
-	j.estimate.note = &jobs.Note{Started: time.Now().Unix(), Team: who.Team, Tenant: a.Spending.DisplayName(who.Tenant)}
+	j.estimate.note = &jobs.Note{Started: time.Now().Unix(), Team: in.Parsed.Team, Tenant: a.Spending.DisplayName(tenant)}
 	j.estimate.bill.Pending = true
 	for _, c := range charges {
 		if !c.CountsTokens() {

@@ -1,8 +1,8 @@
-// Package modelcall is the only way from the HTTP frontend (package gate) into the model gateway,
-// internal/gateway. The gate passes each request of a [Listener] to a [Call], in this order:
+// Package modelcall applies the model gateway (internal/gateway) to the requests of the HTTP frontend.
+// Package gate authenticates each request of a [Listener], and then passes it to a [Call], in this order:
 //
 //  1. Before the rules: [Call.ReadObjects] (objects.go) and [Call.ReadModel] (body.go).
-//  2. After the rules: [Call.Matched] (prices.go), and [Call.Place] (placement.go).
+//  2. After the rules: [Call.Matched] (also prices.go), and [Call.Place] (placement.go).
 //  3. With the key limits: [Call.ReportTo] and [Call.HasPrices] (prices.go).
 //  4. When forwarding: [Call.Begin], [Call.OnResponse], [Call.TagResponse] (objects_response.go), the
 //     team's own limits (teamlimits.go), and [Call.End].
@@ -22,7 +22,6 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
-	"github.com/subak-io/subak/internal/base/apierror"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/gateway/pricing"
@@ -66,7 +65,7 @@ type Call struct {
 	noTokens  bool          // see charging.ModelCall
 	byModel   bool          // the rules depend on the request's model
 	objects   *objects.Call // nil unless the listener is a gateway
-	costMeter *CostMeter    // nil unless the request's tokens are measured
+	costMeter *costMeter    // nil unless the request's tokens are measured
 	tracker   Tracker       // set in place of costMeter, or nil
 }
 
@@ -134,26 +133,8 @@ func (c *Call) End(x *proxy.Exchange) {
 	}
 }
 
-// Classifier is the [proxy.Classifier] for the APIs of model providers.
-type Classifier struct{}
-
-// RunsModel implements [proxy.Classifier].
-func (Classifier) RunsModel(r *http.Request) bool { return llm.RunsModel(r) }
-
-// ListsModels implements [proxy.Classifier].
-func (Classifier) ListsModels(r *http.Request) bool { return llm.ListsModels(r) }
-
-// FaultOf implements [proxy.Classifier].
-func (Classifier) FaultOf(status int, body []byte) apierror.Fault { return llm.FaultOf(status, body) }
-
-// NewEventReader implements [proxy.Classifier].
-func (Classifier) NewEventReader() proxy.EventReader { return new(eventReader) }
-
-type eventReader struct{ llm.Progress }
-
-func (e *eventReader) Scan(data []byte, last bool) proxy.Progress {
-	if e.Write(data); last {
-		e.End()
-	}
-	return proxy.Progress{Began: e.Began, Output: e.Output, Fault: e.Fault}
+// Classifier returns the proxy's classifier for the APIs of model providers.
+func Classifier() proxy.Classifier {
+	newReader := func() proxy.EventReader { return new(llm.Progress) }
+	return proxy.Classifier{RunsModel: llm.RunsModel, ListsModels: llm.ListsModels, FaultOf: llm.FaultOf, NewEventReader: newReader}
 }

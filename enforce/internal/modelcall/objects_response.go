@@ -54,7 +54,7 @@ func (c *Call) rewriteBody(x *proxy.Exchange, res *http.Response) error {
 			setBody(res, tagged, -1)
 			return nil
 		}
-		res.Body = replacedBody{tagged, res.Body}
+		res.Body = proxy.WithReader(res.Body, tagged)
 	}
 	body, err := x.Response.ReadResponse(readMax)
 	if err == nil && o.ListsModels() {
@@ -64,14 +64,9 @@ func (c *Call) rewriteBody(x *proxy.Exchange, res *http.Response) error {
 	return err
 }
 
-type replacedBody struct {
-	io.Reader
-	io.Closer
-}
-
 // setBody replaces a response's body. length is -1 if it is unknown.
 func setBody(res *http.Response, body io.Reader, length int) {
-	res.Body, res.ContentLength = replacedBody{body, res.Body}, int64(length)
+	res.Body, res.ContentLength = proxy.WithReader(res.Body, body), int64(length)
 	for _, name := range [...]string{"Content-Length", "Content-Md5", "Content-Digest", "Accept-Ranges"} {
 		delete(res.Header, name)
 	}

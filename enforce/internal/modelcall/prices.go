@@ -2,8 +2,9 @@ package modelcall
 
 import (
 	"errors"
+	"github.com/subak-io/subak/internal/gateway/spending"
 	"net/http"
-	"slices"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/incoming"
@@ -45,11 +46,11 @@ func (c *Call) openTracker(w http.ResponseWriter, r *http.Request, in *incoming.
 		in.Problem = &proxy.Problem{Status: http.StatusBadRequest, Detail: "a request for a stored result must have no body, method override or prompt"}
 		return false
 	case route.Action == jobs.StartResponse && req != nil && req.Background:
-		job := startJob(in, accounts, charges)
+		job := accounts.StartJob(in, charges)
 		c.tracker, c.Background, missing = job, true, job.AddResponse(req)
 	case route.Action == jobs.StartBatch:
 		// Providers do not count batches against the rate limits that token budgets mirror.
-		job := startJob(in, accounts, charges)
+		job := accounts.StartJob(in, charges)
 		c.tracker, c.noTokens, missing = job, true, job.AddBatch(in.Body.Bytes())
 	case unmeasured:
 		c.tracker, c.noTokens = accounts.Unmeasured(in.Parsed.Team, req), true
@@ -67,30 +68,36 @@ func (c *Call) readUnmeasured(w http.ResponseWriter, r *http.Request, in *incomi
 	return r.ContentLength > proxy.BodyMax || c.readModelRequest(w, r, in, bodyParsed)
 }
 
-func startJob(in *incoming.Request, accounts Accounts, charges []charging.Charge) *JobStart {
-	if set := in.Backends; len(set.Eligible) > 0 && !in.Exempt {
-		charges = slices.Concat(charges, set.Charges[set.Eligible[0]])
-	}
-	return accounts.StartJob(CallerOf(&in.Parsed, &in.Backends.Tenant), charges)
-}
-
-// ReportTo adds the call's costs in money, and those of its tracker, to the check of its key limits.
+// ReportTo adds the call's estimated costs to the check of its key limits. A model with a price of 0 is
+// not charged at all, so even a key that has exhausted its limit may call that model.
 func (c *Call) ReportTo(keys *keycheck.Check) {
 	keys.ModelCall, keys.PaidWork = c.costMeter != nil, c.PaidWork
-	if c.costMeter.ReportTo(keys); c.tracker != nil {
-		for _, cost := range c.tracker.Costs() {
-			keys.AddCost(cost)
-		}
+	costs := make([]keycheck.Cost, 0, 1) // avoids a heap allocation
+	switch t := c.costMeter; {
+	case c.tracker != nil:
+		costs = c.tracker.Costs()
+	case t == nil || t.price == nil:
+	case t.llmRequest.Trains && !t.price.Free():
+		costs = append(costs, unknownPrice())
+	default:
+		forPrompt, forOutput := spending.Estimate(t.price, &t.llmRequest)
+		costs = appendPrice(costs, forPrompt, forOutput)
+	}
+	for _, cost := range costs {
+		keys.AddCost(cost)
 	}
 }
 
 // HasPrices returns false, and sets in.Problem, if a limit in dollars applies to the call, but this
-// node has no prices.
+// node has no prices. That can happen if the limit was configured in another node's file.
 func (c *Call) HasPrices(in *incoming.Request, keys *keycheck.Check) bool {
+	var err error
 	if c.PaidWork && c.prices() == nil && keys.Enforces(policy.Priced) {
-		return checkPrice(in, errNoPrices)
+		err = errNoPrices
+	} else if t := c.costMeter; t != nil && t.price == nil && keys.Enforces(policy.Priced) {
+		_, err = t.list.Find(t.llmRequest.Model)
 	}
-	return checkPrice(in, c.costMeter.CheckPrice(keys))
+	return checkPrice(in, err)
 }
 
 // prices returns the current price list, or nil.
@@ -101,14 +108,21 @@ func (c *Call) prices() *pricing.List {
 	return c.Prices.Load()
 }
 
-// openCostMeter sets c.costMeter, which prices the model tokens of a request, if those tokens will
-// be measured. It returns false, and sets in.Problem, if a required price is missing.
+// openCostMeter sets c.costMeter if the request's tokens will be measured. It returns false, and sets
+// in.Problem, if prices are configured and the model has none.
 func (c *Call) openCostMeter(in *incoming.Request, charges []charging.Charge) bool {
-	if c.Spending == nil || c.tracker != nil || in.Parsed.Problem != "" || in.Exempt || in.Denied || !countsTokens(in, charges) {
+	if c.Spending == nil || c.tracker != nil || in.Parsed.Problem != "" || in.Exempt || in.Denied ||
+		!countsTokens(in, charges) || c.request != nil && c.request.Free {
 		return true
 	}
+	t := &costMeter{store: c.Spending, list: c.prices(), team: in.Parsed.Team}
+	if c.costMeter = t; c.request != nil {
+		t.llmRequest = *c.request
+	}
 	var err error
-	c.costMeter, err = NewCostMeter(c.Spending, c.prices(), in.Parsed.Team, c.request)
+	if t.store.Expect(); t.list != nil {
+		t.price, err = spending.PriceOf(t.list, &t.llmRequest)
+	}
 	return checkPrice(in, err)
 }
 
@@ -119,4 +133,33 @@ func checkPrice(in *incoming.Request, missing error) bool {
 		in.Problem = &proxy.Problem{Status: http.StatusForbidden, Detail: missing.Error()}
 	}
 	return missing == nil
+}
+
+// costMeter converts the tokens of one call into money, for key limits in dollars and for the
+// monthly bill. It uses the prices that were current when the call arrived.
+type costMeter struct {
+	store      *spending.Store
+	list       *pricing.List  // nil if no prices are configured
+	price      *pricing.Price // the model's price; nil if no prices are configured
+	team       string
+	llmRequest llm.Request
+}
+
+// Settle implements [charging.Pricer].
+func (t *costMeter) Settle(keys *keycheck.Check, tenant string, u llm.Usage) {
+	c := spending.CallOf(t.list, t.price, &t.llmRequest, &u)
+	c.Team, c.Tenant = t.team, tenant
+	keys.Settle(policy.Priced, t.store.Add(time.Now(), &c))
+}
+
+// SentTo implements [charging.Pricer].
+func (t *costMeter) SentTo(host string) { t.llmRequest.Region = llm.RegionOf(host) }
+
+// PriceOf implements [charging.Pricer].
+func (t *costMeter) PriceOf(u llm.Usage) int64 {
+	if t.price == nil {
+		return 0
+	}
+	c := spending.CallOf(t.list, t.price, &t.llmRequest, &u)
+	return c.Cost().CeilMicro()
 }

@@ -8,9 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/subak-io/subak/enforce/internal/charging"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
-	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/base/jsonscan"
 	"github.com/subak-io/subak/internal/base/money"
 	"github.com/subak-io/subak/internal/gateway/llm"
@@ -20,9 +18,9 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Tracker replaces the [CostMeter] of a request whose price a [charging.Measurement] cannot supply: one that
-// starts a job (jobstart.go), fetches a job (jobfetch.go), or has no charge that measures tokens
-// (unmeasured.go). Its methods run on the handler's goroutine, in this order.
+// Tracker replaces the costMeter of a request whose price a [charging.Measurement] cannot supply:
+// one that starts a job (jobstart.go), fetches a job (jobfetch.go), or has no charge that measures
+// tokens (unmeasured.go). Its methods run on the handler's goroutine, in this order.
 type Tracker interface {
 	// Costs returns the estimates that the caller's key limits must cover. It is empty for a free request.
 	Costs() []keycheck.Cost
@@ -40,18 +38,6 @@ type Accounts struct {
 	Prices   *pricing.List     // nil if no prices are configured
 	Keys     *keylimit.Service // may be nil
 	Log      *slog.Logger
-}
-
-// Caller identifies who pays for a request.
-type Caller struct{ Team, Tenant string }
-
-// CallerOf returns the team of a request, or else its tenant.
-func CallerOf(f *match.Request, source *charging.TenantSource) Caller {
-	if f.Team != "" {
-		return Caller{Team: f.Team}
-	}
-	name, _ := source.NameIn(f)
-	return Caller{Tenant: name}
 }
 
 // unknownPrice is what work without an estimate reserves. A key is usually refused with a few cents

@@ -263,8 +263,8 @@ func TestACopyIsTheBodyWithItsSplice(t *testing.T) {
 // errorEvents takes any data for an error event.
 type errorEvents struct{}
 
-func (errorEvents) Scan([]byte, bool) Progress {
-	return Progress{Began: true, Fault: apierror.ServerFault}
+func (errorEvents) Scan([]byte, bool) apierror.Progress {
+	return apierror.Progress{Began: true, Fault: apierror.ServerFault}
 }
 
 func TestTheWaitForAnotherBackendIsNoIdleStream(t *testing.T) {

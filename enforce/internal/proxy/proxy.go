@@ -83,12 +83,12 @@ type Deps struct {
 }
 
 // Classifier interprets the requests and responses of a model provider's API.
-type Classifier interface {
-	RunsModel(*http.Request) bool   // the request asks for a model's output
-	ListsModels(*http.Request) bool // the request asks for the list of models
+type Classifier struct {
+	RunsModel   func(*http.Request) bool // the request asks for a model's output
+	ListsModels func(*http.Request) bool // the request asks for the list of models
 	// FaultOf returns the cause of an error response. body is its start, without compression.
-	FaultOf(status int, body []byte) apierror.Fault
-	NewEventReader() EventReader
+	FaultOf        func(status int, body []byte) apierror.Fault
+	NewEventReader func() EventReader
 }
 
 // Proxy is a listener's backends under one configuration.

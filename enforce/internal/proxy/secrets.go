@@ -212,6 +212,9 @@ func replaceBody(res *http.Response, body []byte) {
 	res.Header.Del("Content-Encoding")
 }
 
+// WithReader returns a body that reads from r, and closes body.
+func WithReader(body io.Closer, r io.Reader) io.ReadCloser { return readCloser{r, body} }
+
 type readCloser struct {
 	io.Reader
 	io.Closer

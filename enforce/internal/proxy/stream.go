@@ -27,14 +27,7 @@ const (
 // EventReader follows one stream of server-sent events.
 type EventReader interface {
 	// Scan reads the next piece of the stream. last is set if the stream is then complete.
-	Scan(data []byte, last bool) Progress
-}
-
-// Progress is what a stream's events have shown so far.
-type Progress struct {
-	Began  bool           // an event or a comment is complete
-	Output bool           // the model has produced something, before any error
-	Fault  apierror.Fault // of the first error
+	Scan(data []byte, last bool) apierror.Progress
 }
 
 // eventStream is the body of a response with server-sent events. A stream has status 200 even if
@@ -44,7 +37,7 @@ type eventStream struct {
 	io.Closer
 	from     io.Reader
 	events   EventReader
-	progress Progress
+	progress apierror.Progress
 	ofModel  bool // otherwise only the first event matters
 	// judging is set while the attempt's result is still to be recorded.
 	judging  bool

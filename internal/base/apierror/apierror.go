@@ -27,3 +27,10 @@ func (f Fault) OfKey() bool { return f.OfAccount() || f == KeyLimited }
 func MayBlameKey(status int) bool {
 	return status >= http.StatusBadRequest && status <= http.StatusForbidden || status == http.StatusTooManyRequests
 }
+
+// Progress is what the events of a streamed response have shown so far.
+type Progress struct {
+	Began  bool  // an event or a comment is complete
+	Output bool  // the model has produced something, before any error
+	Fault  Fault // of the first error
+}

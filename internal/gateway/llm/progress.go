@@ -13,9 +13,7 @@ import (
 // its first error. An event of unknown form counts as output, so that it is never delayed. The zero
 // value is ready for use, and must not be copied afterwards.
 type Progress struct {
-	Began  bool           // an event or a comment is complete
-	Output bool           // the model has produced something, before any error
-	Fault  apierror.Fault // of the first error
+	apierror.Progress
 
 	line    []byte // the start of the current line, unless inData
 	lineBuf [eventLineMax]byte
@@ -88,8 +86,13 @@ func (p *Progress) beginData() {
 	p.data.Reset()
 }
 
-// End completes the last event when the stream ends.
-func (p *Progress) End() { p.Write([]byte("\n\n\n")) }
+// Scan is Write, and returns the state. last completes the last event when the stream ends.
+func (p *Progress) Scan(text []byte, last bool) apierror.Progress {
+	if p.Write(text); last {
+		p.Write([]byte("\n\n\n"))
+	}
+	return p.Progress
+}
 
 func (p *Progress) endLine() {
 	e := &p.event

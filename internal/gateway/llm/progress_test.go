@@ -13,7 +13,7 @@ func progressOf(text string, step int) *Progress {
 	for piece := range slices.Chunk([]byte(text), step) {
 		p.Write(piece)
 	}
-	p.End()
+	p.Scan(nil, true)
 	return p
 }
 
@@ -61,7 +61,7 @@ func TestOnlyAFirstEventThatIsAnErrorCounts(t *testing.T) {
 	} {
 		var p Progress
 		p.Write([]byte(text))
-		p.End()
+		p.Scan(nil, true)
 		if got := p.Fault != apierror.NoFault && !p.Output; got != want {
 			t.Errorf("%q: %v", text, got)
 		}
