@@ -7,8 +7,11 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/internal/limitapi"
 	"github.com/subak-io/subak/internal/base/capacity"
 )
 
@@ -91,4 +94,11 @@ func (s *Server) ReloadTLS() error {
 func (c Config) KeepsBodies() bool {
 	return len(c.Backends) > 0 && (c.style() == answer.WithError || c.Wait > 0 || haveBudgets(c.Backends) ||
 		slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Wait > 0 || haveBudgets(r.Backends) }))
+}
+
+// NewLimitAPI is for use by the node. It returns the handler of the limit API, to be served by a
+// [Server], and its metrics. Programs enable the API with limit_api in their configuration instead.
+func NewLimitAPI(deps Deps, node limitapi.Node) (http.Handler, prometheus.Collector) {
+	h := limitapi.New(limitapi.Deps{Node: node, Now: deps.Now, Hash: deps.Hash, Keys: deps.Keys, Queue: deps.Room, Access: deps.Access})
+	return h, h
 }

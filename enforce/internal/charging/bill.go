@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/binding"
+	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/keyed"
@@ -255,4 +256,45 @@ func (bill *Bill) Primary() (*Charge, *admit.Ticket) {
 	t := &bill.tickets()[bill.primary]
 	useLatestLimiter(t)
 	return &bill.charges[bill.primary], t
+}
+
+// EachLimit calls visit once for each charge, with the most restrictive limit on that charge. The
+// bill must have been decided.
+func (bill *Bill) EachLimit(now int64, visit func(keyapi.Result)) {
+	tickets := bill.tickets()
+	for i := range tickets {
+		visit(keyapi.Result{Answers: bill.charges[i].To.Responses, Limit: bill.bindingOf(&tickets[i], now), Cost: bill.charges[i].Cost})
+	}
+}
+
+// EachRemaining is like EachLimit, but reports the remaining capacity for a bill that will not be
+// paid.
+func (bill *Bill) EachRemaining(now int64, visit func(keyapi.Result)) {
+	tickets := bill.tickets()
+	for i := range tickets {
+		useLatestLimiter(&tickets[i])
+		visit(keyapi.Result{Answers: bill.charges[i].To.Responses, Limit: tickets[i].Left(now)})
+	}
+}
+
+// PrimaryForLog is like Primary, for the access log. For an admitted request, it prefers a charge
+// that passed only because of shadow mode. The bill must have a charge.
+func (bill *Bill) PrimaryForLog() (*Charge, *admit.Ticket) {
+	tickets, at := bill.tickets(), bill.primary
+	for i := range tickets {
+		if tickets[at].Cause() == cause.None && tickets[i].Cause() != cause.None {
+			at = i
+		}
+	}
+	return &bill.charges[at], &tickets[at]
+}
+
+// AddNamed adds a charge for a program that names the class and the tenant itself. The bill must
+// have only such charges. A cost of 0 checks whether one unit is available, and takes nothing.
+func (b *Biller) AddNamed(bill *Bill, to *Class, tenant string, cost int64) {
+	t := admit.Ticket{Limiter: to.limiter, Peek: cost == 0, Request: admit.Request{Class: to.index, Cost: max(cost, 1)}}
+	if tenant != "" || to.limiter.Fair(to.index) {
+		t.Request.Name, t.Request.Tenant = tenant, b.hash(tenant)
+	}
+	bill.charges, bill.several = append(bill.charges, Charge{To: to, Cost: cost}), append(bill.several, t)
 }

@@ -2,10 +2,8 @@
 //
 //   - bill.go charges a request at admission; backends.go adds the charges of a backend, and
 //     handles failover.
-//   - await.go, retry.go and supply.go describe a refused request to the wait queue.
-//   - named.go adds the charges of the limit API, whose callers name them.
-//   - measure.go and settle.go correct the charges from the response. Package cost has the
-//     arithmetic.
+//   - await.go and retry.go describe a refused request to the wait queue.
+//   - measure.go corrects the charges from the response. Package cost has the arithmetic.
 //   - keys.go applies the same costs to key limits.
 //   - model.go and streamusage.go apply only to calls to a language model.
 //   - egress.go charges the bytes of the response.

@@ -2,7 +2,6 @@ package modelcall
 
 import (
 	"errors"
-	"github.com/subak-io/subak/internal/gateway/spending"
 	"net/http"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/gateway/jobs"
 	"github.com/subak-io/subak/internal/gateway/llm"
 	"github.com/subak-io/subak/internal/gateway/pricing"
+	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 

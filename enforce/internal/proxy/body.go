@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -278,4 +279,27 @@ func (o *outbound) delivered() bool {
 		return int(w.last.sent.Load()) == w.last.total
 	}
 	return o.BodyBytes() >= o.in.ContentLength
+}
+
+// Truncate shortens a body that was edited in place. Call it before Prepare.
+func (b *Body) Truncate(n int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.data = b.data[:n]
+}
+
+// Peek returns up to n bytes from the start of a request's body, and leaves them to be read again.
+func (p *Proxy) Peek(w http.ResponseWriter, r *http.Request, n int64) ([]byte, *Problem) {
+	var from inbound
+	from.init(w, r, &p.cfg, nil)
+	head, err := io.ReadAll(io.LimitReader(&from, n))
+	if err != nil {
+		p.counts[BadBody].Add(1)
+		from.end()
+		return nil, cmp.Or(from.failure(), errBadBody)
+	}
+	from.deadline(false)
+	delete(r.Header, "Expect") // the client has already been sent 100 Continue
+	r.Body = readCloser{io.MultiReader(bytes.NewReader(head), r.Body), r.Body}
+	return head, nil
 }

@@ -16,7 +16,7 @@
 // A backend's name resolves to addresses (addresses.go), each with its own connections (link.go)
 // and health state (health.go). Requests (verdict.go) and probes (probe.go) update that state, and
 // pick.go reads it. With steering, the routing table gets a summary for each backend. A rule may
-// have its own backends (groups.go), and a request may be tied to one backend (placement.go).
+// have its own backends (pool.go), and a request may be tied to one backend (placement.go).
 //
 // # State that survives a reload
 //

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -242,4 +243,12 @@ func (o *responseWriter) deadline(on bool) {
 		t = time.Now().Add(o.stall)
 	}
 	_ = o.control.SetWriteDeadline(t)
+}
+
+// ReadResponse reads up to limit bytes of the response's body before Relay, under the same timeout.
+func (rs *Response) ReadResponse(limit int64) ([]byte, error) {
+	rs.idle.start()
+	body := bytes.NewBuffer(make([]byte, 0, min(max(rs.res.ContentLength, 0), limit)+2*bytes.MinRead))
+	_, err := body.ReadFrom(io.LimitReader(rs.res.Body, limit))
+	return body.Bytes(), err
 }

@@ -114,3 +114,16 @@ func (rs *Response) join(client net.Conn, from io.Reader, out responseWriter) {
 		}
 	}
 }
+
+// FilterTunnel passes what the client sends after a 101 response through a filter. An error of the
+// filter closes the tunnel.
+func (rs *Response) FilterTunnel(filter func(backend io.Writer) io.Writer) {
+	rs.back = filtered{filter(rs.back), rs.back}
+}
+
+type filtered struct {
+	io.Writer
+	backend io.Writer
+}
+
+func (f filtered) CloseWrite() error { return httpserver.CloseWrite(f.backend) }

@@ -21,7 +21,7 @@
 //
 // # Units
 //
-// All arithmetic uses integers (rate.go). A [Rate] is in picodollars (10^-12) per token, and a
+// All arithmetic uses integers (price.go). A [Rate] is in picodollars (10^-12) per token, and a
 // [money.Sum] is exact to the picodollar up to nine trillion dollars, so nothing is rounded between a
 // price and the monthly bill. Key limits count whole microdollars.
 //

@@ -1,8 +1,11 @@
 package pricing
 
 import (
+	"math"
 	"math/bits"
 	"slices"
+
+	"github.com/subak-io/subak/internal/base/money"
 )
 
 // Tier is the suffix of a price field, which selects among the rates of one kind. For tokens it is
@@ -158,4 +161,23 @@ func (r Rate) scaled(num, den Rate) Rate {
 func (p *Price) Standard(k Kind) Rate {
 	r, _ := p.tokenRate(k, Standard, 0)
 	return r
+}
+
+// Rate is a price in picodollars per token or other unit, which equals microdollars per million.
+type Rate int64
+
+// MaxRate is the highest valid rate, one dollar per token.
+const MaxRate Rate = money.Dollar * money.PicoInMicro
+
+// maxUnitRate is the highest valid rate of anything else, such as a second of video.
+const maxUnitRate = 1000 * MaxRate
+
+// Times returns the price of n tokens.
+func (r Rate) Times(n int64) money.Sum {
+	hi, lo := bits.Mul64(uint64(r), uint64(max(n, 0)))
+	if hi >= money.PicoInMicro/2 {
+		return money.Sum{Micro: math.MaxInt64}
+	}
+	micro, pico := bits.Div64(hi, lo, money.PicoInMicro)
+	return money.Sum{Micro: int64(micro), Pico: int64(pico)}
 }

@@ -15,6 +15,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -222,3 +223,9 @@ func (l *List) OnlyDigests() bool { return !l.plain }
 // regardless of order, comments and formatting. It is one short hash over all keys, so an attacker
 // could verify a guess against it only by guessing every key in the file at once.
 func (l *List) Digest() uint64 { return binary.BigEndian.Uint64(l.sum[:]) }
+
+// Names returns the teams that have a key, sorted.
+func (l *List) Names() []string { return slices.Sorted(maps.Keys(l.keysOf)) }
+
+// List returns the current list, or nil.
+func (k *Keys) List() *List { return k.list.Load() }
