@@ -20,6 +20,8 @@ import (
 	"github.com/subak-io/subak/testbed/fleet"
 )
 
+const singleNode = "nodes: [{name: a}]\ncluster: {single: true}"
+
 // jobGateway is a cluster in front of a provider of background responses, each of which uses as many
 // output tokens as the test chooses. A token costs $0.001.
 type jobGateway struct {
@@ -149,7 +151,7 @@ func TestJobsAreBilledOnceIfANodePausesWhileItForwardsPolls(t *testing.T) {
 
 func TestAJobThatCostsMoreThanTheLimitIsExportedWhole(t *testing.T) {
 	t.Parallel()
-	g := newJobGateway(t, "nodes: [{name: a}]", "$10/month", 30_000)
+	g := newJobGateway(t, singleNode, "$10/month", 30_000)
 	a := g.Start(firstWithDisk(), "a")[0]
 	g.AwaitReady(a)
 	id := g.start(a, "search")
@@ -159,7 +161,7 @@ func TestAJobThatCostsMoreThanTheLimitIsExportedWhole(t *testing.T) {
 
 func TestABillStatesTheTimeThatACrashMayHaveLost(t *testing.T) {
 	t.Parallel()
-	g := newJobGateway(t, "nodes: [{name: a}]", "$10/month", 1000)
+	g := newJobGateway(t, singleNode, "$10/month", 1000)
 	began := time.Now().Truncate(time.Second)
 	a := g.Start(firstWithDisk(), "a")[0]
 	g.AwaitReady(a)
@@ -187,10 +189,10 @@ func savedBills(n *fleet.Node) int {
 
 func TestEstimatesCanBeSettledAfterEachNodeHasRestarted(t *testing.T) {
 	t.Parallel()
-	for roster, names := range map[string][]string{"[{name: a}]": {"a"}, "[{name: a}, {name: b}, {name: c}]": {"a", "b", "c"}} {
+	for roster, names := range map[string][]string{singleNode: {"a"}, "nodes: [{name: a}, {name: b}, {name: c}]": {"a", "b", "c"}} {
 		t.Run(strings.Join(names, ""), func(t *testing.T) {
 			t.Parallel()
-			f := fleet.New(t, "nodes: "+roster+`
+			f := fleet.New(t, roster+`
 gossip: {tick: 100ms, term: 1s}
 limit_api: {listen: "$LISTENER"}
 key_limits:
