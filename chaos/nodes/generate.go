@@ -66,6 +66,10 @@ func Generate(seed uint64) *Plan {
 		g.episode(long && i == episodes-1)
 	}
 	g.rush()
+	if p.MonthEndsIn < time.Minute && g.IntN(3) == 0 { // a month's figures are final a minute after its end
+		g.wait(time.Minute)
+		g.settle()
+	}
 	p.Steps[len(p.Steps)-1].Wait = 0
 	return p
 }

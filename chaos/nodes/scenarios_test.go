@@ -3,6 +3,7 @@ package nodes
 import (
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -130,4 +131,18 @@ func TestABillIsIncompleteFromTheDiscoveryOfAnotherClusterUntilTheMerge(t *testi
 		}
 		t.Error("the bill has not become complete")
 	})
+}
+
+func TestADeployWithoutDisksJustAfterAMonthHasEndedKeepsItsUsage(t *testing.T) {
+	plan := &Plan{Setup: history.Setup{Nodes: 3, Mode: history.Refuse}, MonthEndsIn: 15 * time.Second, Steps: []Step{{Action: Settle, Wait: 11 * time.Second}}}
+	for machine := range plan.All().Each {
+		node := history.One(machine)
+		plan.Steps = append(plan.Steps, Step{Action: Stop, Nodes: node}, Step{Action: Start, Nodes: node}, Step{Action: AwaitReady, Nodes: node})
+	}
+	plan.Steps = append(plan.Steps, Step{Action: Settle})
+	h := runVirtual(t, plan)
+	check(t, plan, h)
+	if !slices.ContainsFunc(h.Exports, func(x history.Export) bool { return x.Month.Month() != x.Sent.UTC().Month() && x.AtLeast > 0 }) {
+		t.Error("no export has usage of last month")
+	}
 }

@@ -89,6 +89,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	strict := count.New(cfg.MaxShards, false, cfg.Random)
 	c.replicator = &replicator{cluster: c.cluster, counts: c.counts, rights: rights{cluster: c.cluster, counts: c.counts}}
 	c.archive = &archive{cluster: c.cluster, counts: c.counts, strict: strict, replicator: c.replicator}
+	c.replicator.archive = c.archive
 	c.voter = &voter{cluster: c.cluster, counts: strict}
 	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, keys: map[uint64]*strictKey{}, quorumAt: now}
 	c.requester = &requester{cluster: c.cluster, counts: c.counts, strict: strict, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}

@@ -28,9 +28,10 @@ const (
 // shards that this node changes.
 type replicator struct {
 	*cluster
-	counts *count.Counts
-	rights rights
-	due    int64
+	counts  *count.Counts
+	archive *archive
+	rights  rights
+	due     int64
 }
 
 // handover tracks which slots have been sent in full to one peer.
@@ -161,6 +162,12 @@ func (r *replicator) handOver(p *peer) {
 		word, bit := &h.sent[at.slot/64], uint64(1)<<(at.slot%64)
 		if *word&bit != 0 || !r.slots[at.slot].has(p) {
 			continue
+		}
+		// Expired shards are not sent, so last month's must be archived first. That can move the
+		// cursor back, if the link is congested.
+		slot := at.slot
+		if r.archive.collect(r.now, slot); at.slot != slot {
+			return
 		}
 		//mutant:transfer-shards set false
 		if r.counts.LenOf(at.slot) > 0 {
