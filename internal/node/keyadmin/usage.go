@@ -177,7 +177,9 @@ func logReset(limits *keylimit.Limits, e *keylimit.Entry, reset *overrides.Recor
 
 // evidence returns what is known about the completeness of the counts that were read.
 func (r *monthReader) evidence(e *keylimit.Entry) *monthEvidence {
-	silent := slices.DeleteFunc(slices.Clone(r.mgr.deps.Members()), func(name string) bool { return slices.Contains(r.nodes, name) })
+	// This node is missing from the members while it changes to another cluster, but must answer too.
+	expected := slices.Compact(slices.Sorted(slices.Values(append([]string{r.mgr.deps.Name}, r.mgr.deps.Members()...))))
+	silent := slices.DeleteFunc(expected, func(name string) bool { return slices.Contains(r.nodes, name) })
 	open := r.open && !e.Wall().Before(r.month.End)
 	return &monthEvidence{month: r.month, unreportedSince: r.unreportedSince, silent: silent, flags: r.flags, gaps: r.gaps, open: open}
 }
