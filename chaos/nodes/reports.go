@@ -130,10 +130,7 @@ func (o *operator) export(machine int, l history.Limit, month string, keys []str
 }
 
 func (o *operator) readBill(machine int) {
-	var u struct {
-		api.Usage
-		Missing []api.Interval
-	}
+	var u api.Usage
 	span, err := o.call(machine, api.UsagePath, nil, &u)
 	if err != nil {
 		return

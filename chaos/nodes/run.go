@@ -283,6 +283,7 @@ func (r *run) foundAgain(nodes history.Set, choice uint64) error {
 func (r *run) settle(choice uint64) error {
 	if why := r.operator.awaitSettled(); why != "" {
 		r.log.event(history.Stuck, 0, why)
+		r.operator.lookForAlarms(r.operator.members())
 		if err := r.foundAgain(r.operator.members(), choice); err != nil {
 			return err
 		}
