@@ -11,13 +11,16 @@
 //     internal/httpserver/fastpath.go for a simple request, and otherwise by net/http.
 //  2. gate/serve.go is that handler. It matches and admits, and then forwards or refuses.
 //  3. gate/rules.go finds the charges. internal/match/match.go parses and matches the request.
-//  4. gate/admit.go charges the key limits (package internal/keycheck), and then the budgets.
-//  5. internal/charging/bill.go creates an admission ticket for each charge, and submits them.
+//  4. gate/admit.go charges the key limits (package internal/keycheck), and then the budgets,
+//     through payOrFetch in gate/wait.go and pay in gate/backends.go.
+//  5. internal/charging/bill.go creates an admission ticket for each charge, and submits them to
+//     DecideAll in internal/admit/all.go.
 //  6. internal/admit/ticket.go decides one ticket: it resolves the class, takes tokens and counts.
 //  7. internal/tenant/tenant.go finds the tenant, if there is one, and charges its own limits.
 //  8. internal/bucket/take.go takes the tokens from the class and the budget.
 //  9. gate/respond.go sends a refusal for the limit from step 11. That ends a refused request.
-//  10. send in gate/backends.go calls internal/proxy/send.go, which tries one backend after another.
+//  10. internal/proxy/forward.go and outbound.go build the request for the backend. send in
+//     gate/backends.go then calls internal/proxy/send.go, which tries one backend after another.
 //  11. internal/admit/binding.go finds the most restrictive limit, for the quota headers.
 //  12. internal/proxy/relay.go relays the response to the client.
 //
