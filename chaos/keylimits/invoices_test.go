@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/sim/keynet"
 )
 
 // customer is a key with a monthly limit, and the count that its client keeps.
@@ -15,6 +16,8 @@ type customer struct {
 	replication.Request
 	admitted   int64
 	unanswered int64
+	// underestimates is set if some requests cost more than they first take. Near nodes then lease no tokens.
+	underestimates bool
 }
 
 // shop is a cluster whose customers send bursts of requests. Some of the admitted ones are refunded
@@ -42,6 +45,7 @@ func newShop(seed uint64, nodes int, far bool) *shop {
 	for i := range 6 {
 		limit := []int64{1_000_000, 1_000_000, 400}[i%3]
 		c := &customer{Request: replication.Request{ID: s.NewID(), Cost: 1, Rule: count.Rule{Strict: i >= 4, Limit: limit, Period: 31 * 24 * time.Hour}}}
+		c.underestimates = i == 1 || i == 5
 		s.customers = append(s.customers, c)
 		s.burst(c)
 	}
@@ -86,7 +90,7 @@ func (s *shop) send(c *customer, n *Node) {
 			return
 		}
 		c.admitted++
-		if r.Cost = []int64{-1, 2, 0, 0, 0, 0, 0, 0}[s.Rand.IntN(8)]; r.Cost != 0 {
+		if r.Cost = []int64{-1, 2, 0, 0, 0, 0, 0, 0}[s.Rand.IntN(8)]; r.Cost < 0 || r.Cost > 0 && c.underestimates {
 			c.unanswered += 2
 			s.After(0, func() {
 				n.With(func(same *replication.Core, now int64) {
@@ -196,7 +200,7 @@ func TestInvoicesStayExactWhenANodeStopsWhileAnotherIsPaused(t *testing.T) {
 	}
 }
 
-func TestRuleRefundOwnShard_ManyPausesLeaveAKeyExactAndSmall(t *testing.T) {
+func TestManyPausesLeaveAMonthlyKeyExactAndSmall(t *testing.T) {
 	t.Parallel()
 	s := newShop(1, 3, false)
 	for i := range 120 {
@@ -214,12 +218,42 @@ func TestRuleRefundOwnShard_ManyPausesLeaveAKeyExactAndSmall(t *testing.T) {
 	}
 }
 
+// Any node can settle a request, so both sides of a partition can refund from one shard.
+func TestRuleRefundOwnShard_RefundsOnBothSidesOfAPartitionAddUp(t *testing.T) {
+	t.Parallel()
+	s := newShop(1, 3, false)
+	s.open = false
+	s.Run(3 * second)
+	c := s.customers[0]
+	owner := s.Nodes[slices.Index(keynet.Names(s.Nodes), s.Nodes[0].Core.OwnerOf(c.ID))]
+	r, tag := c.Request, uint32(0)
+	r.Cost, r.Rule.WindowLeft = 100, s.monthEnd-s.Now
+	owner.Request(r, func(v replication.Verdict, _ bool) { tag = v.Tag })
+	s.Run(second)
+	s.isolate(owner.Index)
+	s.Run(3 * second)
+	r.Cost, r.Rule.WindowLeft = -10, s.monthEnd-s.Now
+	for _, n := range s.Nodes {
+		n.Correct(r, tag)
+	}
+	c.admitted += 100 - 3*10
+	s.Run(second)
+	s.cutLinks(func(_, _ int) bool { return false })
+	s.wantExact(t, s.invoices(4*second), "after the partition")
+}
+
 // All nodes save, with tokens on lease, and crash. No node is left that knows of those leases.
 func TestRuleBillSpent_UnspentLeasesAreNotBilledAfterACrash(t *testing.T) {
 	t.Parallel()
 	s := newShop(1, 3, false)
 	s.Run(3 * second)
 	s.open = false
+	for range 3 {
+		for i := range 8 * len(s.Nodes) {
+			s.send(s.customers[0], s.Nodes[i%len(s.Nodes)])
+		}
+		s.Run(second / 100)
+	}
 	s.Run(second / 4)
 	for _, n := range s.Nodes {
 		n.Save()
