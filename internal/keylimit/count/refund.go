@@ -22,7 +22,10 @@ func (k *Key) Refund(tag uint32, n int64) {
 		}
 		return
 	case tag == bucketTag:
+		before := *l
 		setFullAt(l, max(k.now, fullAt(l)-k.rule.timeFor(n)))
+		k.counts.recordLowering(k.now, before)
+		k.shards = k.counts.Find(k.id) // the record may have moved them
 		k.chargeMinority(-n)
 	case k.refundsAcrossShards():
 		k.refundInOwnShard(l.End(), min(n, k.rule.Capacity()-k.unrestricted))

@@ -28,6 +28,7 @@ func (c *Counts) Reset(now int64, id uint64) {
 			// A token bucket always has the same tag, so a tombstone would delete its later usage
 			// too. A copy without a TTL deletes the replica's shard once.
 			c.Replicate(Copy{ID: id, Tag: l.Tag})
+			c.recordLowering(now, l)
 		case !IsRefund(&l) && at != 0:
 			c.writeRecord(now, Copy{ID: at, Tag: l.Tag, Used: tombstone, TTL: shard.TTL, Persistent: shard.Persistent})
 		}

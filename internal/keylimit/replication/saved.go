@@ -56,6 +56,16 @@ func (c *Core) Import(now int64, s Saved) {
 	c.merge(now, s)
 }
 
+// DropOutdated removes from a snapshot's counts of one slot the token buckets that have been reset or
+// refunded since. Call it before any of those counts is restored.
+func (c *Core) DropOutdated(now int64, slot []Saved) []Saved {
+	known := count.Lowerings{}
+	for _, s := range slot {
+		known.Add(s.Copy)
+	}
+	return slices.DeleteFunc(slot, func(s Saved) bool { return c.counts.LoweredSince(now, s.Copy, known) })
+}
+
 // Restore merges a count from a snapshot into a running node, if the count's slot is assigned to
 // the node. It does not replicate the count, since every node receives the snapshot. It reports
 // false if the table is full.

@@ -141,7 +141,7 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 	_ = readAllCounts(bytes.NewReader(chunk), time.Now, func(saved []replication.Saved) { // the chunk was validated above
 		r.counter.With(func(core *replication.Core, now int64) {
 			evicted := core.Stats().Evicted
-			for _, s := range saved {
+			for _, s := range core.DropOutdated(now, saved) {
 				if s.WithoutTotals = withoutTotals; !core.Restore(now, s) {
 					dropped++
 				}
