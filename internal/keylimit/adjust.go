@@ -84,6 +84,9 @@ func (c *Counter) adjust(ctx context.Context, op wire.Op, charges []Charge, prep
 	if err == nil && !ok {
 		return ErrTableFull
 	}
+	if err == nil && op != wire.Refund { // only now, so that a key that is blocked anew never passes
+		err = c.endFormerBans(ctx, charges)
+	}
 	if err == nil && hasFormerCounts(charges) {
 		c.Inspect(ctx, charges)
 	}

@@ -39,7 +39,7 @@ func (e *Entry) Direct() bool {
 
 // appendDirect is appendCharges for a direct limit. It adds the charge for a slot.
 func (e *Entry) appendDirect(to []Charge, key Key, allowed *policy.Allowed, reset uint64, cost int64) []Charge {
-	from, state := len(to), directState{banID: countID(key.ID, scramble(banKind+reset)), ban: e.Ban}
+	from, state := len(to), directState{banID: banIDOf(key.ID, reset), ban: e.Ban}
 	to = e.appendCharges(to, key, allowed, reset, cost)
 	for i := from; i < len(to); i++ {
 		to[i].direct = new(state)
@@ -51,6 +51,7 @@ func (e *Entry) appendDirect(to []Charge, key Key, allowed *policy.Allowed, rese
 		ch.fillIn(key.ID, min(cost, 1))
 		to = append(to, ch)
 	}
+	e.addFormerCounts(to[from:], key, allowed)
 	return to
 }
 

@@ -27,14 +27,24 @@ type formerCounts struct {
 	ids      []uint64
 	idBuffer [MaxSecrets - 1]uint64 // backing array of ids
 	usage                           // as last read
+
+	// The key's bans under former secrets, if its limit is direct; see former_bans.go.
+	banIDs     []uint64
+	ban        time.Duration // the time until all have ended, as last read
+	banUnknown bool          // an owner did not respond
 }
 
-func (ch *Charge) addFormerID(f *Former, id uint64) {
+func (ch *Charge) openFormer(f *Former) *formerCounts {
 	if ch.former == nil {
 		ch.former = &formerCounts{of: f}
 		ch.former.ids = ch.former.idBuffer[:0]
 	}
-	ch.former.ids = append(ch.former.ids, id)
+	return ch.former
+}
+
+func (ch *Charge) addFormerID(f *Former, id uint64) {
+	counts := ch.openFormer(f)
+	counts.ids = append(counts.ids, id)
 }
 
 // usage is the number of units that a key has used under former secrets of the key hash.
@@ -44,9 +54,12 @@ type usage struct {
 	known  bool          // false if an owner did not respond
 }
 
-// addFormerCounts attaches to each of a key's charges the IDs of the corresponding counts under the
-// former secrets.
+// addFormerCounts attaches to each of a key's charges the IDs of the corresponding counts and bans
+// under the former secrets. The charges are those of the amounts, and then that of a slot, if any.
 func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allowed) {
+	if key.all == nil || !e.HasFormerCounts() {
+		return
+	}
 	f := e.env.Former
 	var lastReset int64
 	for i := 0; f.history != nil && i <= len(e.former); i++ {
@@ -65,7 +78,11 @@ func (e *Entry) addFormerCounts(charges []Charge, key Key, allowed *policy.Allow
 		if !f.secrets[i].HasCounts || lastReset > max(ownReset, f.secrets[i].UsedAt) {
 			continue
 		}
-		for k := range charges {
+		for k := 0; e.Direct() && k < len(charges); k++ {
+			counts := charges[k].openFormer(f)
+			counts.banIDs = append(counts.banIDs, banIDOf(hash, own.Reset))
+		}
+		for k := range allowed.Amounts {
 			kind := e.rule(&count.Rule{}, allowed, &allowed.Amounts[k])
 			charges[k].addFormerID(f, countID(hash, scramble(kind+own.Reset+e.former[i].unit)))
 		}
@@ -80,6 +97,7 @@ func hasFormerCounts(charges []Charge) bool {
 // former secrets.
 func (c *Counter) decideWithFormer(ctx context.Context, charges []Charge, take bool) bool {
 	c.readFormerCounts(ctx, charges, false)
+	c.readFormerBans(ctx, charges, maxSleep)
 	withLoweredRules(charges, func(lowered []Charge, refused bool) {
 		if take && !refused {
 			c.Decide(ctx, lowered)
@@ -96,9 +114,10 @@ func (c *Counter) inspectWithFormer(ctx context.Context, charges []Charge) (all 
 		charges[i].Cost = 0
 	}
 	c.readFormerCounts(ctx, charges, true)
+	c.readFormerBans(ctx, charges, inspectTimeout)
 	withLoweredRules(charges, func(lowered []Charge, _ bool) { c.Inspect(ctx, lowered) })
 	for i := range charges {
-		if f := charges[i].former; f != nil && !f.known {
+		if f := charges[i].former; f != nil && (!f.known || f.banUnknown) {
 			charges[i].Verdict = replication.Verdict{Remaining: -1}
 		}
 	}
@@ -114,6 +133,7 @@ func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bo
 	refused := false
 	for i := range charges {
 		ch := &charges[i]
+		refused = refused || ch.mayBeBanned() && !ch.Entry.Shadow
 		if v, fails := ch.refusedByFormerCounts(); fails {
 			ch.Verdict, ch.paid, ch.pending = v, false, false
 			refused = refused || ch.Refuses()
@@ -127,6 +147,9 @@ func withLoweredRules(charges []Charge, decide func(lowered []Charge, refused bo
 	for i, ch := range originals {
 		ch.Verdict, ch.paid, ch.pending = lowered[i].Verdict, lowered[i].paid, false
 		ch.addFormerToVerdict()
+	}
+	for i := range charges {
+		charges[i].addFormerBan()
 	}
 }
 
@@ -255,8 +278,9 @@ func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact 
 		}
 	}
 	switch {
-	case len(reads) == 0:
+	case len(readers) == 0:
 		return
+	case len(reads) == 0: // a slot has no count
 	case exact:
 		c.Inspect(ctx, reads)
 	default:

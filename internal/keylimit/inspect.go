@@ -95,7 +95,9 @@ func (e *Entry) PossibleCharges(key Key, reset uint64) (charges []Charge) {
 		if allowed == nil {
 			continue
 		}
-		for _, ch := range e.appendCharges(nil, key, allowed, reset, 0) {
+		amounts := e.appendCharges(nil, key, allowed, reset, 0)
+		e.addFormerCounts(amounts, key, allowed)
+		for _, ch := range amounts {
 			if !seen[ch.ID] {
 				seen[ch.ID], charges = true, append(charges, ch)
 			}

@@ -225,7 +225,9 @@ func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (ch
 	if e.Direct() {
 		return e.appendDirect(to, key, allowed, reset, cost), allowed.Blocked
 	}
-	return e.appendCharges(to, key, allowed, reset, cost), allowed.Blocked
+	charges = e.appendCharges(to, key, allowed, reset, cost)
+	e.addFormerCounts(charges[len(to):], key, allowed)
+	return charges, allowed.Blocked
 }
 
 func (e *Entry) appendCharges(to []Charge, key Key, allowed *policy.Allowed, reset uint64, cost int64) []Charge {
@@ -233,9 +235,6 @@ func (e *Entry) appendCharges(to []Charge, key Key, allowed *policy.Allowed, res
 		to = append(to, Charge{})
 		e.prepare(&to[len(to)-1], allowed, &allowed.Amounts[i], reset)
 		to[len(to)-1].fillIn(key.ID, cost)
-	}
-	if key.all != nil && e.HasFormerCounts() {
-		e.addFormerCounts(to[len(to)-len(allowed.Amounts):], key, allowed)
 	}
 	return to
 }
