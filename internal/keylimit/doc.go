@@ -27,7 +27,8 @@
 //   - reservation.go: the hold on the estimate of a model call, whose cost is booked as it grows
 //   - adjust.go: resets, refunds and timed blocks by callers
 //   - outgoing.go: two versions of a limit while a configuration change is pending
-//   - former.go, former_counts.go: state under former secrets of the key hash
+//   - former*.go: overrides, counts and bans under former secrets of the key hash
+//   - meaning.go: the settings of a limit on which its stored state depends
 //   - sums.go: plain counters for the frontend that replaces envoyproxy/ratelimit
 //   - stated.go, statements.go: limits that callers of the limit API state, and their record for operators
 //   - months.go: this and last month's usage, for invoices

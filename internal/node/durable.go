@@ -45,6 +45,7 @@ func (n *Node) newBackups() *snapshot.Service {
 	return snapshot.New(snapshot.Config{
 		Cluster: n.cfg.Cluster.Name, Node: n.cfg.Node.Name, Release: n.opts.Version, Log: n.log,
 		Driver: n.durable, RPC: &n.rpc, Members: n.keys.Members, Live: n.keyAdmin.peers,
+		Settings: func() snapshot.Settings { return settingsOf(n.inForce.Load().doc) },
 	})
 }
 

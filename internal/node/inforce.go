@@ -14,6 +14,7 @@ import (
 // frontends use its limiters, and the watchdog uses its planes, which set the limiters' rates. The
 // main loop replaces the view when the core or its budgets change.
 type inForce struct {
+	doc     *epoch.Document
 	budgets gate.Budgets
 	planes  []*share.Plane
 	limits  map[string]allocator.Rate // by budget
@@ -24,6 +25,7 @@ type inForce struct {
 // before the loop starts.
 func (n *Node) putInForce() {
 	t, f := n.turn(), &inForce{limits: map[string]allocator.Rate{}}
+	f.doc = t.Core.Document()
 	for _, b := range t.Core.Budgets() {
 		var classes []string
 		for _, c := range b.Doc.Spec.Classes {

@@ -76,6 +76,7 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 	}
 	t := n.turn()
 	n.followKeys(t)
+	n.checkMergedSettings(t)
 	n.epochs.observe(t.Core)
 	n.changes.LogEpoch(t)
 	n.changes.WatchTrial(t)

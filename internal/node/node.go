@@ -163,6 +163,7 @@ type Node struct {
 	tagsObjects  bool           // loadedConfig.TagsObjects(), which is too slow for each turn of the main loop
 	reloading    bool           // a reload is about to replace the frontends' rules
 	keysFrom     keysSource
+	mergeWatch   mergeWatch
 	namesMax     int // see compactNames
 	// bootstrapped is true if the current core was created by bootstrapping a new cluster.
 	bootstrapped bool

@@ -72,6 +72,8 @@ type Header struct {
 	// Since is when the cluster's durable state was first created. A cluster that has lost all its
 	// state has a later value, which is how a restore detects that loss.
 	Since time.Time `json:"since,omitzero"`
+	// Settings is empty in a checkpoint, and in the snapshots of earlier releases.
+	Settings Settings `json:"settings,omitempty"`
 }
 
 // Chunk is one self-contained piece of the exported state of a kind.

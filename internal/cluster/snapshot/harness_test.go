@@ -73,7 +73,7 @@ func (c *cluster) start(name, dir string) *testNode {
 	if err := n.driver.Load(n.blocks, n.counts); err != nil {
 		c.t.Fatal(err)
 	}
-	n.Service = New(Config{Cluster: "shop", Node: name, Release: "v1", Log: log, Driver: n.driver, RPC: n, Live: n.live, Members: func() []string {
+	n.Service = New(Config{Cluster: "shop", Node: name, Release: "v1", Log: log, Driver: n.driver, RPC: n, Live: n.live, Settings: func() Settings { return nil }, Members: func() []string {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.ring

@@ -156,6 +156,7 @@ func (r *restorer) run(ctx context.Context, in *Reader, file *verifiedFile) erro
 	if err == nil {
 		err = r.survey(ctx)
 	}
+	r.checkSettings(&file.info)
 	r.conclude(before, file.info.Kinds)
 	return err
 }

@@ -51,7 +51,7 @@ func (s *Service) Save(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	w, err := NewWriter(out, Header{Cluster: s.cfg.Cluster, Taken: taken, Node: s.cfg.Node, Release: s.cfg.Release, Since: p.latest.since()})
+	w, err := NewWriter(out, Header{Cluster: s.cfg.Cluster, Taken: taken, Node: s.cfg.Node, Release: s.cfg.Release, Since: p.latest.since(), Settings: s.cfg.Settings()})
 	if err != nil {
 		return err
 	}

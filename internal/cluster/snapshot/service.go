@@ -56,6 +56,8 @@ type Config struct {
 	// Live returns the peers that are alive. A live peer may hold durable state even if it is not
 	// in the roster.
 	Live func() []string
+	// Settings describes the cluster's present configuration.
+	Settings func() Settings
 }
 
 // Service saves and restores snapshots at one node, and takes part when another node does. It is
