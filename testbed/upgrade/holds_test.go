@@ -141,6 +141,26 @@ func TestUpgradeKeepsVersion2OfTheEpochAndBans(t *testing.T) {
 	})
 }
 
+// The new cluster has counted a key under its own secret before it gets the release's secret.
+func TestUpgradeRestoresBansAndBucketsIntoAClusterThatHasServed(t *testing.T) {
+	since(t, v040, func(t *testing.T, old release) {
+		const bucket, stated = `"name": "bucket", "key": "k", "cost": %d`, `"name": "stated", "key": "k", "limit": "5/min"`
+		g := &gateway{Fleet: fleet.New(t, limitAPIFile+fmt.Sprintf(holdLimits, 1)+"  - {name: bucket, limit: 10/30d, burst: 10}\n"), t: t}
+		g.startListed(old.binary, first...)
+		ams := g.Node("ams")
+		g.ban("k")
+		decide(t, ams, "block", stated+`, "ttl": "720h"`)
+		decide(t, ams, "limit", bucket, 7)
+		bySnapshotAfter(g, present, func() { decide(t, ams, "limit", bucket, 1) })
+		for _, n := range g.Running() {
+			banned, blocked := decide(t, n, "limit", `"name": "login", "key": "k"`), decide(t, n, "limit", stated)
+			if used := decide(t, n, "limit", bucket, 0).Used; banned.Cause != "banned" || blocked.Cause != "banned" || used != 8 {
+				t.Errorf("at %s, the keys get %+v and %+v, and the bucket has used %d, want 8", n.Name, banned, blocked, used)
+			}
+		}
+	})
+}
+
 // changeSlots changes the limit export, and returns the new epoch once it is in force at all nodes.
 func (g *gateway) changeSlots(slots int) (epoch api.Epoch) {
 	ams := g.Node("ams")

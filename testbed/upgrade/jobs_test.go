@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -30,7 +31,8 @@ func newJobProvider(t *testing.T) string {
 		respond(w, fmt.Sprint("resp_", started.Add(1)), "queued", "null")
 	})
 	mux.HandleFunc("GET /v1/responses/{id}", func(w http.ResponseWriter, r *http.Request) {
-		if id := r.PathValue("id"); id == fmt.Sprint("resp_", started.Load()) {
+		id := r.PathValue("id")
+		if n, err := strconv.ParseInt(strings.TrimPrefix(id, "resp_"), 10, 64); err == nil && n <= started.Load() {
 			respond(w, id, "completed", `{"input_tokens":0,"output_tokens":1000,"total_tokens":1000}`)
 		} else {
 			http.Error(w, "no such response", http.StatusGone)
@@ -67,6 +69,22 @@ func TestUpgradeAcceptsTheTagsAndSettlesTheJobsOfTheOtherVersion(t *testing.T) {
 				}
 			}
 		})
+	})
+}
+
+// The new cluster has tagged an ID and counted dollars under its own secret before the restore.
+func TestUpgradeRestoresAJobIntoAClusterThatHasServed(t *testing.T) {
+	since(t, v040, func(t *testing.T, old release) {
+		g := &gateway{Fleet: newFleet(t, listed), t: t}
+		teams := g.File("search " + teamKey("search") + "\n")
+		g.Config = listed + strings.Replace(fmt.Sprintf(gatewayFile, teams, newJobProvider(t)), "auth: {", "auth: {isolate: true, ", 1)
+		g.startListed(old.binary, first...)
+		id := g.startJob()
+		g.checkJobs(5, 1)
+		bySnapshotAfter(g, present, func() { g.responseID(g.Node("fra"), "GET /v1/responses/"+g.startJob(), "") })
+		g.checkJobs(6, 1)
+		g.responseID(g.Node("sin"), "GET /v1/responses/"+id, "")
+		g.checkJobs(2, 0)
 	})
 }
 

@@ -80,6 +80,12 @@ func byNetwork(g *gateway, binary string) {
 // understood the entire file.
 func bySnapshot(g *gateway, binary string) {
 	g.t.Helper()
+	bySnapshotAfter(g, binary, func() {})
+}
+
+// bySnapshotAfter is bySnapshot, but calls serve on the new cluster before the restore.
+func bySnapshotAfter(g *gateway, binary string, serve func()) {
+	g.t.Helper()
 	file, nodes := filepath.Join(g.t.TempDir(), "backup.snap"), g.Running()
 	nodes[0].MustRun("snapshot", "save", file)
 	inspect := func() []string { return leaves(g.t, nodes[0].MustRun("snapshot", "inspect", "--json", file)) }
@@ -91,6 +97,7 @@ func bySnapshot(g *gateway, binary string) {
 	g.changeGossipKey()
 	g.startListed(binary, first...)
 	kept(g.t, "facts about the snapshot", saved, inspect())
+	serve()
 	nodes[0].MustRun("snapshot", "restore", file)
 	g.restored = true
 }
