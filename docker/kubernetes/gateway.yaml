@@ -27,7 +27,8 @@ metadata:
     app.kubernetes.io/instance: "subak"
 automountServiceAccountToken: false
 ---
-# The pods keep counts, overrides and bills in its data, which no upgrade touches.
+# The pods keep counts, overrides and bills in its data. Copying that into the release would expose it
+# there, and a rollback would bring back an outdated copy.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -77,7 +78,7 @@ data:
     - name: subak-1
     - name: subak-2
 ---
-# The pods keep their record in binaryData, which no upgrade touches.
+# The pods keep their record in binaryData, which only an upgrade that replaces objects touches.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -79,7 +79,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Changes: n.changes, ReloadTLS: n.frontends.ReloadTLS, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.refreshStatus,
 	})
 	n.joining = joining.New(joining.Deps{
-		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,
+		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, Gaps: n.durable, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,
 		File: n.reloader.Document, Core: func() *core.Core { return n.core }, Leaving: n.leaving.Load,
 		Begin: func(s lineage.Start, provisional bool) error {
 			n.changes.ResetForIncarnation(provisional)

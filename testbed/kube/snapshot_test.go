@@ -118,3 +118,38 @@ func TestCountsBlocksAndTheBillOutliveAllPods(t *testing.T) {
 	awaitReady(nil, 1)
 	r.expectBill(0, "allows get on secrets/subak-snapshot-witness")
 }
+
+func TestAnUpgradeThatReplacesTheWitnessAtZeroReplicasIsReportedAsALoss(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t, "replaced", "restricted")
+	r.helm("install", chart, "--values=testdata/billed.yaml", "--disable-openapi-validation", "--no-hooks", "--set=replicas=1",
+		"--set=config.budgets[0].allowances[0]=1G tokens/month")
+	restart := func(upgrades int, flags ...string) {
+		r.upgrade("--no-hooks", "--set=replicas=0")
+		r.await("no pod is left", func() bool { return len(r.nodes()) == 0 })
+		for range upgrades {
+			r.upgrade(append(flags, "--no-hooks")...)
+		}
+		r.upgrade(append(flags, "--no-hooks", "--set=replicas=1")...)
+		r.awaitNodes(1, "a new pod is ready", func(_ *pod, s api.Status) bool { return s.Ready })
+	}
+	calls := 0
+	r.awaitNodes(1, "a call is admitted", func(_ *pod, s api.Status) bool {
+		if s.Ready {
+			calls += r.callModel("customer", 1)
+		}
+		return calls > 0
+	})
+
+	restart(0)
+	r.expectBill(calls, "")
+
+	restart(1, "--force-replace", "--server-side=false") // the last upgrade finds both objects empty
+	for _, loss := range []string{"the counts of keys", "the allowances", "started from its file"} {
+		r.awaitNodes(1, "the alarm loss names "+loss, func(p *pod, _ api.Status) bool {
+			_, losses := p.get("http://127.0.0.1:7947"+api.LossesPath, adminToken)
+			return strings.Contains(losses, loss)
+		})
+	}
+	r.expectBill(0, "subak-replaced-witness")
+}

@@ -47,7 +47,8 @@ func (e Entry) String() string {
 	return e.client.object()
 }
 
-// Read returns the version of the object, and the entry, which is empty if none was saved.
+// Read returns the version of the object, and the entry, which is empty if none was saved. In place
+// of a missing manifest, it returns the chart's summary of the last one.
 func (e Entry) Read(ctx context.Context) (version string, data []byte, err error) {
 	var object struct {
 		Metadata   metadata `json:"metadata"`
@@ -56,6 +57,7 @@ func (e Entry) Read(ctx context.Context) (version string, data []byte, err error
 		} `json:"binaryData"`
 		Data struct {
 			Snapshot []byte `json:"snapshot.gz"`
+			Expected string `json:"expected"`
 		} `json:"data"`
 	}
 	if err := e.client.do(ctx, call{verb: "get", method: http.MethodGet, resource: e.resource, name: e.client.name}, &object); err != nil {
@@ -63,6 +65,9 @@ func (e Entry) Read(ctx context.Context) (version string, data []byte, err error
 	}
 	if e.resource == "secrets" {
 		return object.Metadata.Version, object.Data.Snapshot, nil
+	}
+	if len(object.BinaryData.Manifest) == 0 && object.Data.Expected != "" {
+		return object.Metadata.Version, []byte(object.Data.Expected), nil
 	}
 	return object.Metadata.Version, object.BinaryData.Manifest, nil
 }

@@ -12,6 +12,9 @@
 // the ConfigMap records what the Secret should contain (secret.go). The account needs get and patch
 // on that Secret too.
 //
+// A Helm upgrade that replaces objects empties both. So at each upgrade, the chart writes a summary of
+// that second entry to the entry "expected", from which the next pods detect the loss.
+//
 // Independently of the witness, a `subak ratelimit` replica uses [Client.Siblings] to discover its
 // peers (siblings.go).
 //
@@ -52,6 +55,8 @@ type State struct {
 	Version string
 	// Record is nil if none was saved.
 	Record []byte
+	// Emptied is set if there is no record, although the last Helm upgrade found one.
+	Emptied bool
 	// Pods are the sorted names of the pods that may be running a node, the caller's included.
 	Pods []string
 }
@@ -77,6 +82,7 @@ type configMap struct {
 	Metadata metadata `json:"metadata"`
 	Data     struct {
 		Selector string `json:"selector"`
+		Expected string `json:"expected,omitempty"`
 	} `json:"data,omitzero"`
 	BinaryData struct {
 		Record []byte `json:"record"`
@@ -88,6 +94,7 @@ func (m *configMap) state() State {
 	if len(m.BinaryData.Record) > 0 {
 		s.Record = m.BinaryData.Record
 	}
+	s.Emptied = s.Record == nil && m.Data.Expected != ""
 	return s
 }
 

@@ -31,6 +31,7 @@ import (
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -41,6 +42,7 @@ type Deps struct {
 	Now    func() int64 // lease clock
 	Calls  loop.Calls
 	Drops  *status.Drops
+	Gaps   durable.Gaps
 	// BootstrapFile optionally names a file through which the operator can bootstrap the cluster
 	// after startup.
 	BootstrapFile string

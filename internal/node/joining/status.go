@@ -25,6 +25,9 @@ func (l *Manager) logEvents(now int64) {
 	}
 	if e.Regroups > l.logged.Regroups {
 		log.Warn("no majority was running: the nodes that reach each other have formed a new cluster (lineage)", "from_the_file", e.FromFile)
+		if e.FromFile && l.witness != nil {
+			l.witness.reportEmptied()
+		}
 	}
 	if e.RecordsLost > 0 && l.logged.RecordsLost == 0 {
 		log.Error("the record at the witness is damaged, and is rebuilt from the state of the running nodes")

@@ -3,12 +3,14 @@ package joining
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/subak-io/subak/internal/cluster/lineage"
 	"github.com/subak-io/subak/internal/cluster/witness"
 	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/durable"
 )
 
 // lastSaveMax is the timeout for the final save of the witness record at shutdown.
@@ -22,6 +24,7 @@ type witnessCalls struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	emptied bool // a read has found that the record was removed; owned by the main loop
 }
 
 func openWitness(deps Deps) (*witnessCalls, error) {
@@ -58,7 +61,10 @@ func (w *witnessCalls) read(agent *lineage.Agent, pods bool) {
 	}
 	w.call(func() func(loop.Turn) {
 		s, err := read(w.ctx)
-		return func(t loop.Turn) { agent.OnRead(t.Now, lineage.WitnessState(s), err) }
+		return func(t loop.Turn) {
+			w.emptied = w.emptied || s.Emptied
+			agent.OnRead(t.Now, lineage.WitnessState{Version: s.Version, Record: s.Record, Pods: s.Pods}, err)
+		}
 	})
 }
 
@@ -70,6 +76,35 @@ func (w *witnessCalls) swap(agent *lineage.Agent, version string, record []byte)
 		}
 		return func(t loop.Turn) { agent.OnSwapped(t.Now, err) }
 	})
+}
+
+// reportEmptied reports what a cluster that has started from its file lacks, if the witness once had
+// a record. The checkpointer reports the state that was in the Secret.
+func (w *witnessCalls) reportEmptied() {
+	if !w.emptied {
+		return
+	}
+	w.emptied = false
+	now, doc := time.Now(), w.deps.File()
+	report := func(kind, what string, expires time.Time) {
+		w.deps.Gaps.Report(durable.Gap{
+			ID: fmt.Sprintf("%s-%08x", kind, uint32(now.UnixMilli())), Kind: kind, Expires: expires,
+			Cause: fmt.Sprintf("%s: no earlier node is left, and %s was emptied, as by helm upgrade --force-replace", what, w.client.Manifest()),
+		})
+	}
+	report(durable.Configuration, "the cluster has started from its file, without any changes made with `subak apply`", now.Add(time.Hour))
+	days, _ := doc.Calendar.Load() // the file was validated
+	var until time.Time
+	for _, b := range doc.Budgets {
+		for _, a := range b.Allowances {
+			if _, end := days.Window(a.Per, now); end.After(until) {
+				until = end
+			}
+		}
+	}
+	if !until.IsZero() {
+		report(durable.Allowances, "the allowances count from zero again", until)
+	}
 }
 
 // close cancels the pending requests to the witness. If this node is the one that writes the
