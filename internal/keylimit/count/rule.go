@@ -9,8 +9,9 @@
 //
 // rule.go defines limits, key.go reads a key's state, take.go charges it, refund.go refunds it, and counts.go
 // merges copies. rights.go decides which node may increment a shard, and minority.go restricts a
-// minority partition to its share. holds.go stores holds and bans, reset.go deletes counts, and
-// receipts.go makes a correction count once. Package replication decides what is sent where.
+// minority partition to its share. holds.go stores holds and bans, reset.go deletes counts,
+// lowering.go keeps snapshots from undoing that for token buckets, and receipts.go makes a correction
+// count once. Package replication decides what is sent where.
 //
 // Times are nanoseconds of the node's own clock, and amounts are whole units. Nothing here is safe
 // for concurrent use.
