@@ -145,11 +145,11 @@ func TestAnUpgradeThatReplacesTheWitnessAtZeroReplicasIsReportedAsALoss(t *testi
 	r.expectBill(calls, "")
 
 	restart(1, "--force-replace", "--server-side=false") // the last upgrade finds both objects empty
+	r.expectBill(0, "subak-replaced-witness")
 	for _, loss := range []string{"the counts of keys", "the allowances", "started from its file"} {
 		r.awaitNodes(1, "the alarm loss names "+loss, func(p *pod, _ api.Status) bool {
 			_, losses := p.get("http://127.0.0.1:7947"+api.LossesPath, adminToken)
 			return strings.Contains(losses, loss)
 		})
 	}
-	r.expectBill(0, "subak-replaced-witness")
 }
