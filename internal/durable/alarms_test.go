@@ -239,6 +239,20 @@ func TestANodeThatWasCutOffBeforeItLostItsDiskLeavesAllThatTimeMissing(t *testin
 	})
 }
 
+func TestNodesThatWereCutOffDoNotVouchForEachOthersLosses(t *testing.T) {
+	inCluster(t, "abcd", billed, func(c *cluster) {
+		c.partition("a")
+		time.Sleep(8 * time.Second)
+		crash := time.Now()
+		c.crash("cd")
+		c.partition("")
+		c.expectLoss(time.Minute, "there is no answer from c, d")
+		c.start("c")
+		time.Sleep(time.Minute)
+		c.expectMissing(crash.Add(-time.Second), crash, 20*time.Second)
+	})
+}
+
 func TestAFullLogStillCoversTheTimeOfEveryGap(t *testing.T) {
 	var log gapLog
 	day := func(i int) time.Time { return time.Unix(int64(i+1)*86400, 0) }

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,12 +17,15 @@ import (
 //
 //   - The node itself, if it restarts from a manifest that was written while the process ran.
 //   - Its peers, which keep a list of the writers: the processes that may have uncopied facts. A
-//     writer leaves the list when it reports that it has handed everything over. If it becomes
-//     absent instead, the peers record a gap. That gap is recovered if the node reports again with
-//     its files. It was then only paused or cut off, or it has recorded the crash itself.
+//     writer leaves the list when it reports that it has handed everything over, which the peers
+//     pass on to those that missed it. If it becomes absent instead, they record a gap. That gap is
+//     recovered if the node reports again with its files. It was then only paused or cut off, or it
+//     has recorded the crash itself.
 
 const (
 	crashPrefix = "crash-"
+	// maxFinished is the number of handovers that a report passes on. It must fit into a datagram.
+	maxFinished = 12
 	// manifestLag bounds how long a process runs on after the last save of its manifest.
 	manifestLag = 3 * manifestEvery
 	// cutOffMax is how long an absent writer is assumed to have admitted requests out of reach of
@@ -49,7 +53,13 @@ func (k *trackedKind) observeWriter(now time.Time, s *observation) {
 	if s.began.IsZero() { // an older release
 		writes, copied = k.progress.Billed && s.holds && !s.handedOver, now.Add(-k.CopyDelay)
 	}
-	k.writers = slices.DeleteFunc(k.writers, func(w writer) bool { return s.continues(w.Copy) })
+	k.noteFinished(s.finished)
+	if k.progress.Billed && s.handedOver && !writes {
+		k.noteFinished([]Copy{s.Copy})
+	}
+	k.writers = slices.DeleteFunc(k.writers, func(w writer) bool {
+		return s.continues(w.Copy) || slices.ContainsFunc(k.finishedPeers, func(c Copy) bool { return c.includes(w.Copy) })
+	})
 	for i := range k.writers {
 		if w := &k.writers[i]; w.Node == s.node && w.replaced.IsZero() {
 			w.replaced = now
@@ -57,6 +67,25 @@ func (k *trackedKind) observeWriter(now time.Time, s *observation) {
 	}
 	if writes {
 		k.writers = append(k.writers, writer{Node: s.node, Copy: s.Copy, Copied: copied, lastSeen: now})
+	}
+}
+
+// includes reports whether c is the copy other, or a later state of it.
+func (c Copy) includes(other Copy) bool {
+	return c.Generation == other.Generation && c.Version >= other.Version
+}
+
+// noteFinished adds processes to the list of those that have handed everything over.
+func (k *trackedKind) noteFinished(copies []Copy) {
+	for _, c := range copies[:min(len(copies), maxFinished)] {
+		if slices.ContainsFunc(k.finishedPeers, func(known Copy) bool { return known.includes(c) }) {
+			continue
+		}
+		all := append(slices.DeleteFunc(slices.Clone(k.finishedPeers), c.includes), c)
+		slices.SortFunc(all, func(a, b Copy) int {
+			return cmp.Or(cmp.Compare(b.Version, a.Version), cmp.Compare(a.Generation, b.Generation))
+		})
+		k.finishedPeers = all[:min(len(all), maxFinished)]
 	}
 }
 

@@ -119,6 +119,8 @@ func (h *holders) fatal() int {
 	return min(h.copies, all)
 }
 
+func (h *holders) onlyAt(node string) bool { return len(h.list) == 1 && h.list[0].Node == node }
+
 // manyAbsent reports whether so many holders are absent that data may be lost.
 func (h *holders) manyAbsent(silentSince time.Time) bool {
 	n := 0

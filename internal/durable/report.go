@@ -25,13 +25,16 @@ type kindReport struct {
 	Until      int64  `msgpack:"u"` // Unix milliseconds, or 0
 	CaughtUp   bool   `msgpack:"c"`
 	HandedOver bool   `msgpack:"h"`
+	Expects    bool   `msgpack:"e,omitempty"` // see tracker.expects
 	// The remaining fields are explained in observation.
-	Writes   bool  `msgpack:"w,omitempty"`
-	Vouches  bool  `msgpack:"y,omitempty"`
-	Copied   age   `msgpack:"p,omitempty"`
-	Unsaved  age   `msgpack:"n,omitempty"`
-	Complete age   `msgpack:"t,omitempty"`
-	Origin   int64 `msgpack:"o,omitempty"`
+	Writes   bool   `msgpack:"w,omitempty"`
+	Vouches  bool   `msgpack:"y,omitempty"`
+	Copied   age    `msgpack:"p,omitempty"`
+	Unsaved  age    `msgpack:"n,omitempty"`
+	Complete age    `msgpack:"t,omitempty"`
+	Origin   int64  `msgpack:"o,omitempty"`
+	Holders  int    `msgpack:"m,omitempty"`
+	Finished []Copy `msgpack:"f,omitempty"`
 }
 
 // age encodes a past time as the milliseconds since then, plus one, so that its meaning does not
@@ -74,12 +77,15 @@ type observation struct {
 	// before copied are at another node too.
 	writes bool
 	copied time.Time
+	// finished lists the latest processes that are known to have handed everything over.
+	finished []Copy
 	// unsaved is set if the node's previous process ended without saving the facts since that time.
 	unsaved time.Time
 	// See vouch.go for the remaining fields.
 	origin   int64
 	complete time.Time
 	vouches  bool
+	holders  int
 }
 
 func (r receivedReport) observation(node, kind string) *observation {
@@ -89,9 +95,9 @@ func (r receivedReport) observation(node, kind string) *observation {
 	}
 	return &observation{
 		node: node, Copy: Copy{k.Generation, r.Version}, loaded: r.Loaded, started: r.Started, began: r.Began.before(r.at),
-		holds: k.CaughtUp && (k.Until != 0 || k.Writes), handedOver: k.HandedOver,
-		writes: k.Writes, copied: k.Copied.before(r.at), unsaved: k.Unsaved.before(r.at),
-		origin: k.Origin, complete: k.Complete.before(r.at), vouches: k.Vouches,
+		holds: k.CaughtUp && (k.Until != 0 || k.Expects), handedOver: k.HandedOver,
+		writes: k.Writes, copied: k.Copied.before(r.at), unsaved: k.Unsaved.before(r.at), finished: k.Finished,
+		origin: k.Origin, complete: k.Complete.before(r.at), vouches: k.Vouches, holders: k.Holders,
 	}
 }
 
@@ -113,8 +119,9 @@ func (t *tracker) report(now time.Time) *report {
 	}
 	for _, k := range t.kinds {
 		x := kindReport{
-			Generation: k.generation, CaughtUp: k.progress.Waiting == "", HandedOver: k.handedOver,
+			Generation: k.generation, CaughtUp: k.progress.Waiting == "", HandedOver: k.handedOver, Expects: t.expects(k),
 			Unsaved: ageOf(now, k.inherited), Origin: k.origin, Complete: ageOf(now, t.completeAt(k)),
+			Holders: len(k.list), Finished: k.finishedPeers,
 		}
 		if now.Before(k.progress.Until) {
 			x.Until = k.progress.Until.UnixMilli()

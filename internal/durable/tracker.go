@@ -46,13 +46,14 @@ type trackedKind struct {
 	Description
 	holders
 	history
-	writers      []writer
-	generation   uint64
-	damage       error // damage that this process found in the kind's files
-	progress     Progress
-	until        time.Time // when the last fact at any node expires
-	waitingSince time.Time // zero unless the kind is catching up
-	undecidedAt  time.Time // when this node last may have been the one that is cut off
+	writers       []writer
+	finishedPeers []Copy // see observation.finished; newest first, and never changed in place
+	generation    uint64
+	damage        error // damage that this process found in the kind's files
+	progress      Progress
+	until         time.Time // when the last fact at any node expires
+	waitingSince  time.Time // zero unless the kind is catching up
+	undecidedAt   time.Time // when this node last may have been the one that is cut off
 
 	// The facts that this process recorded before copied are at another node too, and those that it
 	// had at savedAt are in its files. At movedAt it last received older facts from other nodes.
@@ -240,7 +241,8 @@ func (t *tracker) judge(now time.Time, k *trackedKind, view View) {
 		return // it was this process that was silent
 	}
 	// At a start, the peers may have what this node has lost, or may vouch for the absent nodes.
-	wait := !view.Alone && now.Sub(t.began) < max(discoveryTime, 3*reportEvery(len(view.Live))) && !t.accounted(k)
+	starting := !view.Alone && now.Sub(t.began) < max(discoveryTime, 3*reportEvery(len(view.Live)))
+	wait := starting && (k.damage != nil || !t.accounted(k) && !k.onlyAt(t.self))
 	k.unlisted = t.unlisted(now, k, view.Live)
 	listed := len(k.list)
 	if lost, fatal := k.holders.step(now, t.silence, wait); len(lost) > 0 {
@@ -250,12 +252,18 @@ func (t *tracker) judge(now time.Time, k *trackedKind, view View) {
 	}
 	t.stepHistory(now, k)
 	// If this node is the one that is cut off, the absent writers may have handed over. So keep them
-	// until its gaps have ended, and a peer has had the time to vouch.
+	// until its gaps have ended, and a peer has had the time to pass that on.
 	if len(k.reported) > 0 || k.manyAbsent(t.overdueSince(now)) {
 		k.undecidedAt = now
 	} else if now.Sub(k.undecidedAt) > recopyTime {
 		t.recordCrashes(now, k, now.Add(-t.silence))
 	}
+}
+
+// expects reports whether a kind may get facts at any time that an invoice depends on. Nodes then
+// track its holders before the first fact, so that they notice the loss of a node that ran alone.
+func (t *tracker) expects(k *trackedKind) bool {
+	return k.progress.Billed || k.Name == Overrides && slices.ContainsFunc(t.kinds, func(other *trackedKind) bool { return other.progress.Billed })
 }
 
 func (t *tracker) overdue(now time.Time, k *trackedKind) bool {
@@ -375,7 +383,7 @@ func (t *tracker) successors(k *trackedKind) (next []holder) {
 		return nil
 	}
 	for name, p := range t.peers {
-		if s := p.observation(name, k.Name); s != nil && !p.Leaving && (s.holds || s.writes) {
+		if s := p.observation(name, k.Name); s != nil && !p.Leaving && s.holds {
 			next = append(next, holder{Node: name, Copy: s.Copy})
 		}
 	}

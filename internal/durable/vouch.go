@@ -22,6 +22,9 @@ import (
 //   - It awaits nobody. A node that was down or cut off may have missed new holders. It therefore
 //     waits until the nodes that it knew have complete lists themselves.
 //
+// A node relies on such a peer only while it receives reports from as many nodes as the peer lists.
+// Otherwise it could drop holders that the peer still watches, and later vouch for their absence.
+//
 // For example, a cluster of a to f shrinks to a, b and c. Later d returns, with a manifest that
 // still lists e and f. a vouches, so d drops both. If a, b and c had lost their disks instead, they
 // would have a new origin, and d would report the loss.
@@ -77,7 +80,7 @@ func (t *tracker) observeHistory(now time.Time, k *trackedKind, s *observation) 
 	if since, ok := k.awaited[s.node]; ok && (s.complete.After(since) || s.began.IsZero()) {
 		delete(k.awaited, s.node)
 	}
-	if !s.vouches || !s.complete.After(t.began) {
+	if !s.vouches || !s.complete.After(t.began) || s.holders > t.reporting(now) {
 		return
 	}
 	known := slices.ContainsFunc(k.list, func(x holder) bool { return x.saved && s.continues(x.Copy) })
@@ -96,14 +99,24 @@ func (t *tracker) observeHistory(now time.Time, k *trackedKind, s *observation) 
 	}
 }
 
+// reporting returns the number of nodes, including this one, whose reports are not overdue.
+func (t *tracker) reporting(now time.Time) (n int) {
+	for _, p := range t.peers {
+		if !p.at.Before(t.overdueSince(now)) {
+			n++
+		}
+	}
+	return n
+}
+
 // dropAbsent removes from the lists the nodes that a vouching peer has accounted for.
 func (t *tracker) dropAbsent(k *trackedKind, s *observation) {
 	covers := func(lastSeen time.Time) bool {
 		// A node that reported to this process counts only if the peer was already watching it.
 		return lastSeen.Before(t.began) || s.began.Add(discoveryTime).Before(lastSeen) && s.complete.After(lastSeen.Add(recopyTime))
 	}
-	k.writers = slices.DeleteFunc(k.writers, func(w writer) bool { return covers(w.lastSeen) })
-	if len(k.list) == 1 && k.list[0].Node == t.self {
+	k.writers = slices.DeleteFunc(k.writers, func(w writer) bool { return w.lastSeen.Before(t.began) })
+	if k.onlyAt(t.self) {
 		return // this node had the only copy, whatever the peer has
 	}
 	k.list = slices.DeleteFunc(k.list, func(x holder) bool { return covers(x.lastSeen) })

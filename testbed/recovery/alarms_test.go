@@ -144,6 +144,17 @@ func TestAnOldDiskReturnsAfterAScaleDownWithoutAnAlarm(t *testing.T) {
 	p.AwaitShared(nodes[:4]...)
 	p.expectNoAlarm(nodes[:4]...)
 	p.expectExact(nodes[3])
+
+	for _, n := range nodes[:4] { // no node that e knew keeps its disk
+		n.Stop(time.Minute)
+		n.LoseDisk()
+		n.Start(fleet.Options{Disk: true})
+		p.AwaitShared(nodes[:4]...)
+	}
+	nodes[4].Start(fleet.Options{Disk: true})
+	p.AwaitShared(nodes[:5]...)
+	p.expectNoAlarm(nodes[:5]...)
+	p.expectExact(nodes[4])
 }
 
 func TestNodesThatAreKilledAfterTheirHandoverLoseNothing(t *testing.T) {
@@ -169,13 +180,12 @@ func TestTheLastNodeToStopLosesItsDisk(t *testing.T) {
 	p.AwaitReady(nodes...)
 	began := time.Now()
 	p.send(nodes[0], 100)
-	nodes[0].MustRun("key", "block", "plan", "first")
 	p.awaitHolders(nodes...)
 	nodes[2].Stop(time.Minute)
 	p.awaitHolders(nodes[:2]...)
 	nodes[1].Stop(time.Minute)
 	p.send(nodes[0], 400)
-	nodes[0].Run("key", "block", "plan", "second") // reports that no other node has the block
+	nodes[0].Run("key", "block", "plan", "thief") // reports that no other node has the block
 	nodes[0].Stop(time.Minute)
 	nodes[0].LoseDisk()
 	p.AwaitReady(p.Start(fleet.Options{Disk: true}, "a", "b", "c")...)
