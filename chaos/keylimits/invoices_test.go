@@ -63,6 +63,10 @@ func (s *shop) cutLinks(apart func(from, to int) bool) {
 
 func (s *shop) start(n *Node) {
 	n.Start()
+	s.setMonths(n)
+}
+
+func (s *shop) setMonths(n *Node) {
 	n.With(func(core *replication.Core, now int64) {
 		end := now + int64(s.monthEnd-s.Now)
 		core.SetMonths(now, replication.Month{Number: thisMonth, End: end, NextEnd: end + int64(31*24*time.Hour)})

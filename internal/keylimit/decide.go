@@ -22,6 +22,7 @@ type Charge struct {
 	direct  *directState  // nil unless the key's owner must decide the charge
 	paid    bool
 	pending bool
+	renewed bool // the charge may be in an earlier calendar window than the one that Rule describes
 }
 
 // Refuses reports whether this charge causes its request to be refused. A limit in shadow mode
@@ -275,7 +276,9 @@ func (c *Counter) Correct(ch *Charge, cost int64) {
 // advanceCalendar updates the rule, since the calendar window may have changed during a long request.
 func (ch *Charge) advanceCalendar() {
 	if ch.Amount.Calendar != "" {
+		left := ch.Rule.WindowLeft
 		ch.Entry.byCalendar(&ch.Rule, ch.Amount.Calendar)
+		ch.renewed = ch.renewed || ch.Rule.WindowLeft > left
 	}
 }
 
@@ -306,8 +309,13 @@ func (c *Counter) correctLocked(ch *Charge, cost int64) {
 
 // addLocked adds units, which may be negative, to a paid charge's count.
 func (c *Counter) addLocked(ch *Charge, units int64) {
-	if units != 0 {
-		c.core.Correct(c.nowLocked(), &replication.Request{ID: ch.ID, Rule: ch.debtRule(), Cost: units}, ch.Tag)
-		c.addTotalLocked(&ch.Rule, units)
+	if units == 0 {
+		return
 	}
+	if by := (replication.Request{ID: ch.ID, Rule: ch.debtRule(), Cost: units}); ch.renewed {
+		c.core.Correct(c.nowLocked(), &by, ch.Tag)
+	} else {
+		c.core.CorrectCurrent(c.nowLocked(), &by, ch.Tag)
+	}
+	c.addTotalLocked(&ch.Rule, units)
 }

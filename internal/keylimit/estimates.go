@@ -77,7 +77,7 @@ func (l *Limits) correctParts(ctx context.Context, parts []heldPart, receipt uin
 		if !p.Rule.Strict {
 			byCommand.parts = append(byCommand.parts, p)
 		} else if p.Actual != p.Cost && (keep == 0 || l.winsVote(ctx, &p.Part, receipt)) {
-			ch := Charge{Entry: &Entry{env: l.env}, paid: true}
+			ch := Charge{Entry: &Entry{env: l.env}, paid: true, renewed: true}
 			ch.ID, ch.Rule, ch.Cost, ch.Tag, ch.Amount.Calendar = p.ID, p.Rule, p.Cost, p.Tag, p.calendar
 			l.Correct(&ch, p.Actual)
 		}

@@ -17,9 +17,7 @@ func (k *Key) Refund(tag uint32, n int64) {
 	l := withTag(k.shards, tag)
 	switch {
 	case l == nil || l.End() <= k.now || tag&refundBit != 0:
-		if k.counts.OnLateRefund != nil && k.rule.WindowLeft > 0 && tag&refundBit == 0 {
-			k.counts.OnLateRefund(k.id, tag, n)
-		}
+		k.refundLate(tag, n)
 		return
 	case tag == bucketTag:
 		before := *l
@@ -42,9 +40,18 @@ func (k *Key) RefundCurrent(tag uint32, n int64) {
 	if l := withTag(k.shards, tag); l != nil && l.End() > k.now {
 		end = l.End()
 	}
-	if !k.counts.wasReset(Copy{ID: k.id, Tag: tag}) {
-		k.refundInOwnShard(end, n)
-		k.add()
+	if k.counts.wasReset(Copy{ID: k.id, Tag: tag}) {
+		k.refundLate(tag, n)
+		return
+	}
+	k.refundInOwnShard(end, n)
+	k.add()
+}
+
+// refundLate passes on a refund to a shard that has expired or was reset, but may still be invoiced.
+func (k *Key) refundLate(tag uint32, n int64) {
+	if k.counts.OnLateRefund != nil && k.rule.WindowLeft > 0 && tag&refundBit == 0 {
+		k.counts.OnLateRefund(k.id, tag, n)
 	}
 }
 

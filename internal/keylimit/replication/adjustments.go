@@ -148,12 +148,21 @@ func (o *owner) handleAdjustment(from *peer, a *wire.Adjustment) {
 		a.Forwarded = true
 		o.adjustAt(to, a)
 	case a.Units < 0 && a.Current:
-		var k count.Key
-		o.open(&k, a.ID, &a.Rule)
-		k.RefundCurrent(a.Tag, -a.Units)
+		o.refundCurrent(&Request{a.ID, a.Rule, a.Units}, a.Tag)
 	default:
-		o.correct(&Request{a.ID, a.Rule, a.Units}, a.Tag, a.Forwarded)
+		if o.correct(&Request{a.ID, a.Rule, a.Units}, a.Tag, a.Forwarded); a.Units < 0 {
+			o.replicator.copyNow(a.ID)
+		}
 	}
+}
+
+// refundCurrent refunds units that are known to be in the rule's month. It replicates the refund at
+// once, since a count that lost it in a crash would be too high, and no lower bound.
+func (o *owner) refundCurrent(r *Request, tag uint32) {
+	var k count.Key
+	o.open(&k, r.ID, &r.Rule)
+	k.RefundCurrent(tag, -r.Cost)
+	o.replicator.copyNow(r.ID)
 }
 
 // reportSpent reports the uncounted tokens that were spent since the last report, to the given node

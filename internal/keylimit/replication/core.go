@@ -92,7 +92,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.replicator.archive = c.archive
 	c.voter = &voter{cluster: c.cluster, counts: strict}
 	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, keys: map[uint64]*strictKey{}, quorumAt: now}
-	c.requester = &requester{cluster: c.cluster, counts: c.counts, strict: strict, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
+	c.requester = &requester{cluster: c.cluster, counts: c.counts, strict: strict, archive: c.archive, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
 	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
 	c.owner.archive = c.archive
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}, tickedAt: now, stalledAt: now - maxWait}
@@ -170,7 +170,22 @@ func (c *Core) Correct(now int64, r *Request, tag uint32) {
 	} else if !r.Rule.Strict && c.requester.flooded(r.ID, to) {
 		c.owner.correct(r, tag, true)
 	} else {
-		c.requester.correct(r, tag)
+		c.requester.correct(r, tag, false)
+	}
+}
+
+// CorrectCurrent is Correct for a request that was admitted in the calendar window that r.Rule
+// describes. A monthly refund then takes effect even at a node that has no copy of the charge.
+func (c *Core) CorrectCurrent(now int64, r *Request, tag uint32) {
+	if r.Cost >= 0 || !r.Rule.Monthly() {
+		c.Correct(now, r, tag)
+		return
+	}
+	c.cluster.now = now
+	if to, _ := c.cluster.route(r.ID); !r.Rule.Strict && (to == c.cluster.self || c.requester.flooded(r.ID, to)) {
+		c.owner.refundCurrent(r, tag)
+	} else {
+		c.requester.correct(r, tag, true)
 	}
 }
 

@@ -260,7 +260,7 @@ func (o *owner) settle(m *wire.Command, p *wire.Part) bool {
 	case !p.Rule.Strict:
 		return o.correctOnce(m, p, by.Cost)
 	case by.Cost > 0:
-		o.requester.correct(&by, p.Tag)
+		o.requester.correct(&by, p.Tag, false)
 	//mutant:settle-once/strict set true
 	case own || o.self.member && len(o.members) == 1: // two owners could both find the hold open, and strict tokens must never be refunded twice
 		o.proposer.refund(p.ID, &p.Rule, p.Tag, -by.Cost)

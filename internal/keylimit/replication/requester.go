@@ -41,6 +41,7 @@ type requester struct {
 	*cluster
 	counts       *count.Counts // the local table, which may have a replicated copy of a key's count
 	strict       *count.Counts
+	archive      *archive
 	keys         map[uint64]*remoteKey
 	balanceCache balanceCache
 	cached       ring[*remoteKey] // all keys except the transient ones
@@ -342,9 +343,11 @@ func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 	}
 }
 
-func (rq *requester) correct(r *Request, tag uint32) {
+// correct changes the cost of an admitted request. current is set if the request is known to have
+// been admitted in the rule's window.
+func (rq *requester) correct(r *Request, tag uint32, current bool) {
 	rk := rq.remoteKeyFor(rq.keys[r.ID], r)
-	current := tag == rk.tag && rq.now < rk.usedUntil
+	current = current || tag == rk.tag && rq.now < rk.usedUntil
 	if rq.correctStrictBill(r, tag, current); r.Cost > 0 {
 		rk.rule.Estimated = true // also set here, for a frontend that makes no estimate and reports costs only after the response
 		var paid int64
@@ -362,7 +365,9 @@ func (rq *requester) correct(r *Request, tag uint32) {
 	switch n := -r.Cost - cancelled; {
 	case n == 0:
 	case rk.tokens > 0 && tag == rk.tag && rq.now < rk.until: // the tokens go back into the lease that the owner still tracks
-		rk.tokens += n
+		if rk.tokens += n; rk.uncounted && rk.tokens > rk.reported { // a crash would now leave the count too high
+			rq.reportLease(rk)
+		}
 	default:
 		rk.remaining, rk.refunded = rk.remaining+n, rk.request.to != nil
 		if to, _ := rq.route(r.ID); rq.adjustable(to, &r.Rule) {

@@ -37,13 +37,17 @@ func (rq *requester) reportLeases() {
 		case rk.uncounted && rk.source.silent: // its substitute does not know of these tokens
 			rq.returnTokens(rk)
 		case rk.tokens != rk.reported:
-			rq.reportSpent(rk, nil)
-			rk.reported = rk.tokens
-			rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id, Tokens: rk.tokens})
+			rq.reportLease(rk)
 		}
 		rk.reporting = rk.reported > 0
 		return !rk.reporting
 	})
+}
+
+func (rq *requester) reportLease(rk *remoteKey) {
+	rq.reportSpent(rk, nil)
+	rk.reported = rk.tokens
+	rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id, Tokens: rk.tokens})
 }
 
 func (rq *requester) sendLeaseReport(to *peer, held *wire.LeaseReport) {

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
@@ -16,6 +17,10 @@ import (
 // count, nodes also record every unit that the strict count may have without an admitted request:
 // the doubtful units. Both the bill and the strict count minus its doubtful units are then at most
 // the true usage, and the higher of them is billed. Most keys never have doubtful units.
+
+// lateBillTTL is the lifetime of a shard that corrects the bill of a month that has just ended. It
+// expires close enough to that end to be archived with the month.
+const lateBillTTL = 30 * time.Second
 
 // The IDs are saved to disk, so these functions must not change.
 func billID(id uint64) uint64  { return table.First(table.SlotOf(id)) | mix(id+2)/table.Slots | 1 }
@@ -36,11 +41,20 @@ func (c *cluster) noteStrictDoubt(id uint64, r *count.Rule, units int64) {
 	}
 }
 
-// correctStrictBill applies a correction to the bill, unless it refunds units of an earlier month.
-// current is set if the shard with the given tag is known to be of this month.
+// correctStrictBill applies a correction to the bill. A refund of the last month's units goes to that
+// month's bill, if it comes within minutes of the month's end, and is dropped otherwise.
+// current is set if the units are known to be of this month.
 func (rq *requester) correctStrictBill(r *Request, tag uint32, current bool) {
 	charged := func(l table.Shard) bool { return l.Tag == tag && l.End() > rq.now }
-	if r.Rule.Strict && (r.Cost > 0 || current || slices.ContainsFunc(rq.strict.Find(r.ID), charged)) {
+	switch {
+	case !r.Rule.Strict:
+	case r.Cost > 0 || current || slices.ContainsFunc(rq.strict.Find(r.ID), charged):
 		rq.billStrict(r.ID, &r.Rule, r.Cost)
+	default:
+		if m := rq.archive.endingAt(rq.now + int64(lateBillTTL)); m != nil && m.End <= rq.now {
+			last := r.Rule
+			last.WindowLeft = min(last.WindowLeft, lateBillTTL)
+			rq.billStrict(r.ID, &last, r.Cost)
+		}
 	}
 }
