@@ -23,6 +23,8 @@ const (
 	// indexFile has a line MONTH/ID for each part file that was saved, so that a deleted file is
 	// noticed. v0.3.0 ignores the index.
 	indexFile = "index"
+	// noCountsLine is in the index while all parts are empty. Older releases skip it.
+	noCountsLine = "no-counts"
 )
 
 func (s *storage) path(month string, id uint64) string {
@@ -104,6 +106,7 @@ func (s *storage) loadIndex(monthsKept int) {
 		oldest = newest.AddDate(0, 1-monthsKept, 0).Format(monthLayout)
 	}
 	for line := range strings.FieldsSeq(string(index)) {
+		s.noCounts = s.noCounts || line == noCountsLine
 		month, digits, _ := strings.Cut(line, "/")
 		if id, err := strconv.ParseUint(digits, 16, 64); err == nil && len(digits) == 16 && IsMonth(month) && month >= oldest {
 			s.noteMissing(month, id)
@@ -112,8 +115,11 @@ func (s *storage) loadIndex(monthsKept int) {
 }
 
 // Damage returns an error that names a missing or unreadable file which no peer has replaced yet,
-// or nil.
+// or nil. It ignores the files of a store that had no counts, since they held nothing to lose.
 func (b *Store) Damage() error {
+	if b.storage.isEmpty() {
+		return nil
+	}
 	var paths []string
 	for _, month := range b.Months() {
 		ids, _ := b.storage.lacks(month)
@@ -128,6 +134,18 @@ func (b *Store) Damage() error {
 		return fmt.Errorf("%s is missing or damaged", paths[0])
 	}
 	return fmt.Errorf("%s and %d more are missing or damaged", paths[0], len(paths)-1)
+}
+
+// isEmpty reports whether all parts are empty, including those whose files are damaged.
+func (s *storage) isEmpty() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range s.months {
+		if r.counted || len(r.damaged) > 0 && !s.noCounts {
+			return false
+		}
+	}
+	return true
 }
 
 // Save writes the new versions of parts, and deletes the months that are past retention. Parts that
@@ -165,11 +183,16 @@ func (b *Store) Save(now time.Time) (err error) {
 // saveIndex writes the index. Call it after writing the parts, so that a crash cannot leave an
 // index entry without its file.
 func (s *storage) saveIndex() error {
-	if !s.indexDue {
-		return nil
-	}
+	empty := s.isEmpty()
 	var lines []string
 	s.mu.Lock()
+	if s.indexDue, s.noCounts = s.indexDue || s.noCounts && !empty, empty; !s.indexDue {
+		s.mu.Unlock()
+		return nil
+	}
+	if empty {
+		lines = append(lines, noCountsLine+"\n")
+	}
 	for month, r := range s.months {
 		for _, ids := range []map[uint64]bool{r.saved, r.damaged} {
 			for id := range ids {

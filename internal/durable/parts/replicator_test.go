@@ -213,6 +213,29 @@ func TestEveryLostFileIsDamageUntilAPeerReplacesIt(t *testing.T) {
 	}
 }
 
+func TestALostFileIsNoDamageWhileNothingWasCounted(t *testing.T) {
+	for name, count := range map[string]int{"nothing counted": 0, "counted": 5} {
+		inCluster(t, name, func(c *testCluster) {
+			dir := c.t.TempDir()
+			a := c.start("a", dir)
+			err := a.Save(false)
+			if count > 0 {
+				a.count(count)
+			}
+			err = errors.Join(err, a.Save(false))
+			a.crash()
+			if err := errors.Join(err, os.Truncate(a.store.storage.path(a.store.Month(time.Now()), a.store.Open()), 0)); err != nil {
+				c.t.Fatal(err)
+			}
+			a = c.start("a", dir)
+			if damage := a.loaded.Damage; (damage != nil) != (count > 0) {
+				c.t.Errorf("the damage is %v", damage)
+			}
+			c.expect(a, 0, "1 of the files") // it may hide a crash
+		})
+	}
+}
+
 func must(data []byte, err error) []byte {
 	if err != nil {
 		panic(err)

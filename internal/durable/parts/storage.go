@@ -26,6 +26,8 @@ type storage struct {
 	mu      sync.Mutex // guards the fields below
 	months  map[string]*monthParts
 	changes uint64
+	// noCounts is set if all parts were empty when the index was last read or due to be written.
+	noCounts bool
 }
 
 // monthParts holds the parts of one month.
