@@ -184,6 +184,20 @@ func TestRuleSettleOnce_TwoOwnersRefundStrictTokensOnce(t *testing.T) {
 	c.want(t, 6, 3)
 }
 
+func TestRuleCorrectOnce_ARepeatedCorrectionCountsOnce(t *testing.T) {
+	h := amounts(t, perHour(10), time.Minute)
+	h.take(h.owner, 1, 1)
+	raise := commandOn(wire.Settle, wire.Part{ID: h.part.ID, Rule: h.part.Rule, Actual: 3}, time.Hour)
+	raise.Receipt = 7
+	h.isolateOwner()
+	for _, n := range h.Nodes {
+		h.do(n, raise)
+	}
+	h.reconnect()
+	h.do(h.others[0], raise)
+	h.take(h.owner, 10, 6)
+}
+
 func TestRuleHeldNotSpent_OpenHoldsStartNoBanAndNoCachedRefusal(t *testing.T) {
 	h := amounts(t, perHour(5), time.Minute)
 	held, c := h.take(h.owner, 5, 5), h.ordinary()
