@@ -134,12 +134,17 @@ func (k *counter) atLeast(answer Span, node int, requests []Request) (certain, u
 		if q.Outcome != Admitted || !q.within(month) || !k.precedes(q.Span, answer) {
 			continue
 		}
-		switch max(k.faults.fate(k.kind, q.Span, answer.Done), k.reach(q, answer, node)) {
+		stored := k.faults.fate(k.kind, q.Span, answer.Done)
+		switch max(stored, k.reach(q, answer, node)) {
 		case kept:
 			certain++
 			unlessReported++
 		case lostLoudly:
-			if k.limit != Allowance && !k.reported(countsKind, q.Span) {
+			lost := q.Span
+			if stored == kept { // the count is only out of reach, so the loss dates from the current episode
+				lost = Span{k.faults.during(answer).begin, answer.Done}
+			}
+			if k.limit != Allowance && !k.reported(countsKind, lost) {
 				unlessReported++
 			}
 		case lostSilently:

@@ -191,7 +191,8 @@ func (c *checker) checkExports() {
 			}
 			f := figure{
 				Span: x.Span, document: "export", node: x.Node, limit: l, key: x.Key, month: monthOf(x.Month),
-				found: x.AtLeast, exact: x.Exact, missing: x.Missing, kind: durabilityOf(l),
+				found: x.AtLeast, exact: x.Exact, missing: x.Missing,
+				kind: durabilityOf(Plain), // a strict limit is billed from a separate, ordinary count
 			}
 			charges := byKey[x.Key]
 			if l == Held {
