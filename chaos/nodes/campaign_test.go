@@ -50,6 +50,7 @@ func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
 func TestDeploysScalingAndPausesEndWithNoAlarmAndExactInvoices(t *testing.T) {
 	plan := GenerateRoutine(*from, *routine)
 	h := runVirtual(t, plan)
+	t.Logf("%v of virtual time, %d requests", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At), len(h.Requests))
 	check(t, plan, h)
 	// The clients have stopped before the last export, so their own count is known.
 	told := map[key]float64{}
@@ -75,7 +76,7 @@ func TestDeploysScalingAndPausesEndWithNoAlarmAndExactInvoices(t *testing.T) {
 	if slices.ContainsFunc(h.Losses, func(l history.Loss) bool { return l.Lasting }) || !h.Bills[len(h.Bills)-1].Complete || total == 0 {
 		t.Errorf("the run ends with the losses %v, the bill %+v, and %g exported", h.Losses, h.Bills[len(h.Bills)-1], total)
 	}
-	t.Logf("%v, %d requests, %g exported for %d keys", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At), len(h.Requests), total, len(exported))
+	t.Logf("%g exported for %d keys", total, len(exported))
 }
 
 func check(t *testing.T, plan *Plan, h *history.History) {

@@ -307,7 +307,11 @@ func (r *run) settle(choice uint64) error {
 // readAll reads the count of every used key, the exports and the bill, each from a random node.
 func (r *run) readAll() {
 	time.Sleep(time.Millisecond) // gives the readings a later timestamp than the preceding event
-	for _, k := range r.clients.usedKeys() {
+	keys := r.clients.usedKeys()
+	if r.Lasts > 0 { // a long run has too many keys to show each one, and its exports still cover all
+		keys = some(r.rand, keys, 20)
+	}
+	for _, k := range keys {
 		if k.limit.Small() {
 			r.operator.showKey(r.anyMember(), k.limit, k.name)
 		}

@@ -2,6 +2,7 @@ package history
 
 import (
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -135,6 +136,7 @@ func (e *episode) until(t time.Time) *damage {
 type faults struct {
 	*History
 	episodes []*episode
+	harmful  []*episode // those in which a node ended without handing its state over
 }
 
 func newFaults(h *History) *faults {
@@ -158,17 +160,21 @@ func newFaults(h *History) *faults {
 			open.steps = append(open.steps, d)
 		}
 	}
+	for _, e := range f.episodes {
+		if d := e.until(e.end); d.erased() || d.stranded != 0 {
+			f.harmful = append(f.harmful, e)
+		}
+	}
 	return f
 }
 
 // during returns the last fault episode that overlaps the span, or nil if there is none.
 func (f *faults) during(s Span) *episode {
-	for _, e := range slices.Backward(f.episodes) {
-		if !e.begin.After(s.Done) && e.end.After(s.Sent) {
-			return e
-		}
+	begun := sort.Search(len(f.episodes), func(i int) bool { return f.episodes[i].begin.After(s.Done) })
+	if begun == 0 || !f.episodes[begun-1].end.After(s.Sent) {
+		return nil
 	}
-	return nil
+	return f.episodes[begun-1]
 }
 
 // stalled reports whether a process had an unplanned pause during the span, or shortly before or
@@ -253,7 +259,7 @@ func (f *faults) fate(k durability, made Span, now time.Time) fate {
 // fateSince returns the fact's worst fate over all fault episodes between made and now, because a
 // fact that survives one episode can be lost in the next.
 func (f *faults) fateSince(k durability, made Span, now time.Time) (result fate) {
-	for _, e := range f.episodes {
+	for _, e := range f.harmful {
 		if e.begin.After(now) || !e.end.After(made.Sent) {
 			continue
 		}

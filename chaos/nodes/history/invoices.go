@@ -184,7 +184,12 @@ func (x *charge) merge(other charge) {
 // checkExports compares each key's exported usage with the responses to its requests.
 func (c *checker) checkExports() {
 	for _, l := range Invoiced() {
-		byKey := c.charges(l)
+		byKey, refused := c.charges(l), map[string][]Span{}
+		for _, r := range c.Requests {
+			if r.Limit == l && r.Outcome == Refused {
+				refused[r.Key] = append(refused[r.Key], r.Span)
+			}
+		}
 		for _, x := range c.Exports {
 			if x.Limit != l {
 				continue
@@ -199,7 +204,7 @@ func (c *checker) checkExports() {
 				charges = c.holdCharges(f)
 			}
 			t := c.truthOf(f, charges)
-			t.most += c.undecided(f)
+			t.most += f.undecided(refused[x.Key])
 			c.checkFigure(f, t)
 		}
 	}
@@ -207,9 +212,9 @@ func (c *checker) checkExports() {
 
 // undecided returns the number of the key's refused requests that were in progress during an export,
 // which may have read a count that was undone a moment later.
-func (c *checker) undecided(f figure) (n float64) {
-	for _, r := range c.Requests {
-		if r.Outcome == Refused && r.Limit == f.limit && r.Key == f.key && f.overlaps(Span{r.Sent, r.Done.Add(copyLag)}) {
+func (f *figure) undecided(refused []Span) (n float64) {
+	for _, r := range refused {
+		if f.overlaps(Span{r.Sent, r.Done.Add(copyLag)}) {
 			n++
 		}
 	}
