@@ -253,6 +253,9 @@ func (cm *commander) giveUp(call *Call) {
 		if !slices.ContainsFunc(call.Parts, func(p wire.Part) bool { return p.TTL > 0 }) {
 			call.Forwarded, call.Span = true, 0 // the local count is too uncertain to ban a key
 			result = cm.owner.execute(&call.Command)
+			for _, p := range call.Parts {
+				cm.owner.replicator.copyNow(p.ID) // or a refund could reach the owner before the shard that it names
+			}
 		}
 	}
 	call.finish(result)
