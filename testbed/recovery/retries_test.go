@@ -51,6 +51,9 @@ key_limits:
 		{"calls", "api", "/v1/limit", http1},
 		{"strict", "api", "/v1/limit", http1},
 		{"calls", "api-h2", "/v1/limit", http2},
+		{"strict", "api-h2", "/v1/limit", http2},
+		{"plans", "check-h2", "/check", http2},
+		{"plans", "proxy-h2", "/page", http2},
 		{"plans", "check", "/check", http1},
 		{"plans", "proxy", "/page", http1},
 	}
@@ -99,14 +102,15 @@ key_limits:
 		return calls >= 2*requests
 	})
 
+	deadline := time.Now().Add(30 * time.Second)
 	for i, route := range routes {
 		var usage api.KeyUsage
 		list, exactSince := f.File(route.key), time.Now()
-		for deadline := time.Now().Add(20 * time.Second); time.Since(exactSince) < time.Second; {
+		for time.Since(exactSince) < time.Second {
 			out, code := nodes[2].Run("key", "usage", route.limit, list, "--json")
 			if code != 0 || json.Unmarshal([]byte(out), &usage) != nil || usage.Keys[0].AtLeast != served[i].Load() {
 				if exactSince = time.Now(); exactSince.After(deadline) {
-					t.Errorf("%s of %s: %d served, but the export is %s", route.key, route.limit, served[i].Load(), out)
+					t.Errorf("%s of %s: %d served, but the export is %s", route.key, route.limit, served[i].Load(), strings.Join(strings.Fields(out), " "))
 					break
 				}
 			}

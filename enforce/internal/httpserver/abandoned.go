@@ -18,8 +18,11 @@ import (
 const (
 	// resetWait is how long a client that has sent a FIN gets to reply with a reset.
 	resetWait = 500 * time.Millisecond
-	// cancelWait is how long HTTP/2's reader gets to reach a cancellation that follows the request in
-	// the socket's buffer.
+	// backlogWait bounds how long HTTP/2's reader gets to reach a cancellation that follows the request
+	// in the socket's buffer.
+	backlogWait = 500 * time.Millisecond
+	// cancelWait takes its place for other servers, such as gRPC's, whose progress cannot be observed.
+	// It also covers a reader that has just received its input.
 	cancelWait = 5 * time.Millisecond
 )
 
@@ -28,7 +31,10 @@ const (
 func Abandoned(request context.Context) bool {
 	canceled := func() bool { return errors.Is(request.Err(), context.Canceled) } // a deadline is this process's own
 	if c := http1Of(request); c != nil {
-		return canceled() || socket.HungUp(c.socket()) && c.awaitWriteError() != nil
+		return canceled() || c.hungUp() && c.awaitWriteError() != nil
+	}
+	if c, ok := request.Value(connKey{}).(net.Conn); ok && connOf(c) != nil {
+		connOf(c).awaitReader(request)
 	}
 	if done := request.Done(); done != nil {
 		select {
@@ -62,7 +68,7 @@ func Undelivered(request context.Context, w http.ResponseWriter) bool {
 	// Some clients close with a bare reset after they have read the response, which gives ECONNRESET.
 	c := fast.conn.client
 	_, isTCP := c.LocalAddr().(*net.TCPAddr)
-	return isTCP && socket.HungUp(c.socket()) && errors.Is(c.awaitWriteError(), syscall.EPIPE)
+	return isTCP && c.hungUp() && errors.Is(c.awaitWriteError(), syscall.EPIPE)
 }
 
 // http1Of returns the connection of a request, or nil unless it is an HTTP/1 request of a Server.
@@ -90,8 +96,30 @@ func (c *guarded) awaitWriteError() error {
 	}
 }
 
-// HungUp supports [socket.HungUp].
-func (c *conn) HungUp() bool { return socket.HungUp(c.Conn) }
+// awaitReader returns when HTTP/2's reader has processed all frames that have arrived, which includes
+// any cancellation of the request. The reader has done so when it waits for more input.
+func (c *conn) awaitReader(request context.Context) {
+	for began := time.Now(); request.Err() == nil && time.Since(began) < backlogWait; time.Sleep(time.Millisecond) {
+		if !socket.Readable(c.raw()) && c.reading.Load() {
+			return
+		}
+	}
+}
 
-// HungUp supports [socket.HungUp].
-func (r *relayed) HungUp() bool { return socket.HungUp(r.Conn) }
+// raw returns the socket as it was accepted.
+func (c *conn) raw() net.Conn {
+	if r, ok := c.Conn.(*relayed); ok {
+		return r.Conn
+	}
+	return c.Conn
+}
+
+// connOf returns the conn below a connection's wrappers, or nil.
+func connOf(c net.Conn) (below *conn) {
+	if h := headOf(c); h != nil {
+		below, _ = h.conn.(*conn)
+	}
+	return below
+}
+
+func (c *guarded) hungUp() bool { return connOf(c) != nil && socket.HungUp(connOf(c).raw()) }

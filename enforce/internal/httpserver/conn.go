@@ -105,6 +105,7 @@ type conn struct {
 	of      *conns
 	head    head
 	stall   time.Duration // 0 means no limit
+	reading atomic.Bool   // a Read is in progress
 	renewal atomic.Int64  // when to extend the write deadline, in nanoseconds after conns.begin
 
 	mu sync.Mutex
@@ -114,7 +115,9 @@ type conn struct {
 }
 
 func (c *conn) Read(p []byte) (int, error) {
+	c.reading.Store(true)
 	n, err := c.Conn.Read(p)
+	c.reading.Store(false)
 	c.head.grow(n)
 	return n, err
 }
