@@ -197,15 +197,20 @@ func (r *reader) export(setting string) {
 	r.env = append(r.env, out)
 }
 
-// stop stops the given background jobs or, with -HUP, makes them reload.
+// stop stops the given background jobs or, with -HUP, makes them reload. With -9, it kills them.
 func (r *reader) stop(jobs string) {
 	jobs, reload := strings.CutPrefix(jobs, "-HUP ")
+	jobs, crash := strings.CutPrefix(jobs, "-9 ")
 	for job := range strings.FieldsSeq(jobs) {
 		n, err := strconv.Atoi(strings.TrimPrefix(job, "%"))
 		if err != nil || n < 1 || n > len(r.jobs) {
 			r.t.Fatalf("there is no job %s", job)
 		}
 		p := r.jobs[n-1]
+		if crash {
+			p.Kill()
+			continue
+		}
 		if reload && p.Signal(syscall.SIGHUP) == nil {
 			continue
 		}
