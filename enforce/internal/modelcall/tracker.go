@@ -18,7 +18,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Tracker replaces the costMeter of a request whose price a [charging.Measurement] cannot supply:
+// Tracker replaces the costMeter of a request whose price a charging.Measurement cannot supply:
 // one that starts a job (jobstart.go), fetches a job (jobfetch.go), or has no charge that measures
 // tokens (unmeasured.go). Its methods run on the handler's goroutine, in this order.
 type Tracker interface {
