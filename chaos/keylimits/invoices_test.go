@@ -281,3 +281,22 @@ func TestRuleBillSpent_AMonthlyLimitHoldsWhileTokensAreLeased(t *testing.T) {
 		c.want(t, lent, lent)
 	}
 }
+
+// A lost report of spent tokens arrives after later messages about the same lease.
+func TestAMonthlyLimitIsExactDespitePacketLoss(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(6) {
+		w := NewWorld(seed, 3)
+		w.Slots = 16
+		w.startAll()
+		w.cut(func(_, _ int) bool { return w.Rand.IntN(20) == 0 })
+		keys := w.clients(12, count.Rule{Limit: lent, Period: 31 * 24 * time.Hour, WindowLeft: 9 * 24 * time.Hour})
+		for _, c := range keys {
+			c.spread(2*lent, second/2)
+		}
+		w.Run(3 * second)
+		for _, c := range keys {
+			c.want(t, lent, lent)
+		}
+	}
+}

@@ -68,7 +68,7 @@ func (c *cluster) adjust(a *wire.Adjustment) {
 // adjustAt sends an adjustment to a node. If that is not possible, this node applies it to a shard
 // of its own, which replication takes to the owner.
 func (c *cluster) adjustAt(to *peer, a *wire.Adjustment) {
-	if a.Units == 0 {
+	if a.Units == 0 && a.Lease == 0 {
 		return
 	}
 	if !to.accepts() || !c.takesAdjustments(to) {
@@ -76,7 +76,7 @@ func (c *cluster) adjustAt(to *peer, a *wire.Adjustment) {
 	}
 	a.Code(c.begin(wire.KindAdjustment))
 	c.enqueueWithFallback(to, a)
-	if to != c.self && (a.Units > 0 || a.Current) { // another refund may have no effect, so it has no opposite
+	if to != c.self && (a.Units > 0 || a.Units < 0 && a.Current) { // another refund may have no effect, so it has no opposite
 		c.unconfirmed = append(c.unconfirmed, sentAdjustment{to, to.restarts, to.link.Mark(), *a})
 	}
 }
@@ -103,6 +103,7 @@ func (c *cluster) redirectAdjustments() {
 		return true
 	})
 	for i := range stuck {
+		stuck[i].Lease = 0
 		a, opposite := stuck[i].Adjustment, stuck[i].Adjustment
 		opposite.Units, opposite.Current = -a.Units, true
 		opposite.Code(c.begin(wire.KindAdjustment))
@@ -143,7 +144,10 @@ func (o *owner) handleAdjustment(from *peer, a *wire.Adjustment) {
 	// If this node crashed after replicating the change but before acknowledging it, the sender would
 	// repeat it.
 	from.link.AckSoon()
+	lease, settled := a.Lease, a.Units+a.Unspent
+	a.Lease = 0
 	switch to, _ := o.route(a.ID); {
+	case a.Units == 0:
 	case to != nil && to != o.self && !a.Forwarded:
 		a.Forwarded = true
 		o.adjustAt(to, a)
@@ -153,6 +157,23 @@ func (o *owner) handleAdjustment(from *peer, a *wire.Adjustment) {
 		if o.correct(&Request{a.ID, a.Rule, a.Units}, a.Tag, a.Forwarded); a.Units < 0 {
 			o.replicator.copyNow(a.ID)
 		}
+	}
+	if l := o.leases[a.ID]; l != nil && lease != 0 {
+		o.settleLease(l, from, lease, settled)
+	}
+}
+
+// settleLease stops withholding tokens that a lessee has spent or given up. Only adjustments do that,
+// and each by its own amount. Any later message could overtake a lost adjustment, and the tokens that
+// it reports would then be granted again.
+func (o *owner) settleLease(l *lease, from *peer, number uint64, tokens int64) {
+	i := slices.IndexFunc(l.lessees, func(d lessee) bool { return d.is(from, number) })
+	if i < 0 {
+		return
+	}
+	if l.lessees[i].tokens -= tokens; l.lessees[i].tokens <= 0 {
+		l.lessees = slices.Delete(l.lessees, i, i+1)
+		o.resume(l)
 	}
 }
 
@@ -165,19 +186,25 @@ func (o *owner) refundCurrent(r *Request, tag uint32) {
 	o.replicator.copyNow(r.ID)
 }
 
-// reportSpent reports the uncounted tokens that were spent since the last report, to the given node
-// or, if that is nil, to the one that serves the key. The caller must then update rk.reported.
-func (rq *requester) reportSpent(rk *remoteKey, to *peer) {
-	if !rk.uncounted || rk.reported == rk.tokens {
-		return
-	}
-	a := &wire.Adjustment{ID: rk.id, Rule: rk.rule, Units: rk.reported - rk.tokens, Tag: rk.tag, Current: true, Forwarded: to != nil}
+// reportSpent reports the uncounted tokens that were spent since the last report. With end, it also
+// gives up the others. recaller is the node that must get the report, or nil for the one that serves
+// the key.
+func (rq *requester) reportSpent(rk *remoteKey, recaller *peer, end bool) {
+	a := &wire.Adjustment{ID: rk.id, Rule: rk.rule, Units: rk.reported - rk.tokens, Tag: rk.tag, Current: true, Forwarded: true}
 	a.Rule.WindowLeft = time.Duration(max(1, rk.usedUntil-rq.now)) // the month in which the tokens were valid
+	to, leased := recaller, rk.reported > 0
 	if to == nil {
-		rq.adjust(a)
-	} else {
-		rq.adjustAt(to, a)
+		to, a.Forwarded = rq.route(rk.id)
 	}
+	if end {
+		a.Unspent, rk.remaining, rk.tokens, rk.until = rk.tokens, rk.remaining+rk.tokens, 0, 0
+	}
+	if rk.reported = rk.tokens; leased && to == rk.source {
+		a.Lease = rk.leaseNumber
+	} else if leased && rk.tokens == 0 {
+		rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id})
+	}
+	rq.adjustAt(to, a)
 }
 
 // reportDebt sends a key's debt as an adjustment, if possible. Otherwise the next token request

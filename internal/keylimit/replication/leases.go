@@ -39,10 +39,16 @@ type lessee struct {
 
 func (l *lessee) restarted() bool { return l.restartsAtGrant != l.restarts }
 
+// is reports whether this is the lease that the peer's current process got for the numbered request.
+func (l *lessee) is(p *peer, number uint64) bool {
+	return l.peer == p && l.number == number && !l.restarted()
+}
+
 func (l *lessee) gone() bool { return !l.live || l.silent || l.restarted() }
 
+// indexOf finds a peer's lease of counted tokens. It has at most one.
 func indexOf(lessees []lessee, p *peer) int {
-	return slices.IndexFunc(lessees, func(d lessee) bool { return d.peer == p })
+	return slices.IndexFunc(lessees, func(d lessee) bool { return d.peer == p && !d.uncounted })
 }
 
 // leasedOut reports whether any node may hold leased tokens of a key. The parameter but is a peer
@@ -129,8 +135,10 @@ func (o *owner) handleLeaseReport(from *peer, in *wire.LeaseReport) {
 	if l == nil {
 		return
 	}
-	meant := func(d lessee) bool { return d.peer == from && d.number == in.Number && !d.restarted() }
+	meant := func(d lessee) bool { return d.is(from, in.Number) }
 	switch i := slices.IndexFunc(l.lessees, meant); {
+	case i >= 0 && l.lessees[i].uncounted: // its tokens were never used, or reported to another node
+		o.settleLease(l, from, in.Number, l.lessees[i].tokens)
 	case in.Tokens == 0 && (i >= 0 || slices.ContainsFunc(l.absent, meant)):
 		o.release(l, from)
 		o.resume(l)

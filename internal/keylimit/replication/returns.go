@@ -45,7 +45,10 @@ func (rq *requester) reportLeases() {
 }
 
 func (rq *requester) reportLease(rk *remoteKey) {
-	rq.reportSpent(rk, nil)
+	if rk.uncounted {
+		rq.reportSpent(rk, nil, false)
+		return
+	}
 	rk.reported = rk.tokens
 	rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id, Tokens: rk.tokens})
 }
@@ -62,11 +65,14 @@ func (rq *requester) returnTokens(rk *remoteKey) { rq.returnTokensTo(rk, rk.sour
 // for the key's owner. In that case the node that granted the tokens is told that the lease has
 // ended, or it would later refund the same tokens again.
 func (rq *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
-	rk.remaining += rk.tokens
-	if rq.reportSpent(rk, nil); rk.tokens > 0 && !rk.uncounted {
+	if rk.uncounted && rk.tokens+rk.reported > 0 {
+		rq.reportSpent(rk, nil, true)
+	}
+	if rk.tokens > 0 {
+		rk.remaining += rk.tokens
 		to = rq.sendReturn(to, &wire.TokenReturn{ID: rk.id, Tokens: rk.tokens, Rule: rk.rule, Tag: rk.tag, All: true, Forwarded: substitute})
 	}
-	if rk.reported > 0 && (rk.tokens == 0 || rk.uncounted || to != rk.source) {
+	if rk.reported > 0 && (rk.tokens == 0 || to != rk.source) {
 		rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id})
 	}
 	rk.tokens, rk.until, rk.reported = 0, 0, 0
@@ -147,9 +153,7 @@ func (rq *requester) handleRecall(from *peer, id uint64) {
 	}
 	rk := rq.keys[id]
 	if rk != nil && rk.uncounted { // the node that recalls must have the spent tokens before it decides
-		rq.reportSpent(rk, from)
-		rk.reported = rk.tokens
-		rq.returnTokens(rk)
+		rq.reportSpent(rk, from, true)
 	}
 	if rk != nil && rk.tokens > 0 && (rk.source == from || nodes.has(from) && !rk.rule.Strict) {
 		rq.returnTokensTo(rk, from, rk.source != from)

@@ -241,6 +241,10 @@ type Adjustment struct {
 	// if the charge has not reached the receiver yet.
 	Current   bool
 	Forwarded bool
+	// Lease is the number of the request whose leased tokens the Units were spent from, or 0. Unspent
+	// is the rest of that lease, if it ends.
+	Lease   uint64
+	Unspent int64
 }
 
 // Code reads or writes the item.
@@ -249,6 +253,9 @@ func (a *Adjustment) Code(c *Coder) {
 	c.id(&a.ID)
 	c.rule(&a.Rule)
 	c.flag(&a.Forwarded)
+	if c.word(&a.Lease); a.Lease != 0 {
+		c.amount(&a.Unspent)
+	}
 	c.amount(&units)
 	if c.flag(&refund); refund {
 		units = -units
