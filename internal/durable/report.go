@@ -15,6 +15,8 @@ type report struct {
 	// from its peers, to detect losses.
 	Active  bool `msgpack:"a"`
 	Leaving bool `msgpack:"x"`
+	// Left marks the last reports of a process, which state the result of its handover.
+	Left bool `msgpack:"z,omitempty"`
 	// Began is when the sending process started. A release that omits it also omits the optional
 	// fields of kindReport.
 	Began age `msgpack:"r,omitempty"`
@@ -115,7 +117,7 @@ func (s *observation) lacksEndOf(c Copy) bool { return !s.unsaved.IsZero() && c.
 func (t *tracker) report(now time.Time) *report {
 	r := &report{
 		Version: max(t.version, t.started), Loaded: t.loaded, Started: t.started, Since: t.since, Kinds: map[string]kindReport{},
-		Gaps: t.gaps.digest(), Active: t.active(now), Leaving: t.stage != serving, Began: ageOf(now, t.began),
+		Gaps: t.gaps.digest(), Active: t.active(now), Leaving: t.stage != serving, Left: t.stage >= left, Began: ageOf(now, t.began),
 	}
 	for _, k := range t.kinds {
 		x := kindReport{

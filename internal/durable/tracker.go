@@ -163,6 +163,9 @@ func (t *tracker) active(now time.Time) bool {
 // receive processes a node's report. While this node is leaving, it does not update its lists of
 // holders, because peers that stop at the same time may not have handed their data to any node.
 func (t *tracker) receive(now time.Time, from string, r *report) {
+	if last, seen := t.peers[from]; seen && last.Left && !r.Left && last.Started == r.Started {
+		return // the network has delayed this report, which would make the sender a holder again
+	}
 	t.peers[from] = receivedReport{r, now}
 	if r.Since > 0 {
 		t.since = min(t.since, r.Since)
