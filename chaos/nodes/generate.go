@@ -334,7 +334,12 @@ func (g *generator) fullDisk() []Step {
 	return []Step{{Action: Start, Nodes: nodes}}
 }
 
+// pause pauses one node. The only member of a cluster is restarted instead, because the simulation
+// suspends a node's key counter only when it sends to a peer.
 func (g *generator) pause() []Step {
+	if g.members.Len() == 1 {
+		return g.restart()
+	}
 	nodes := g.take(1)
 	g.add(Step{Action: Pause, Nodes: nodes})
 	return []Step{{Action: Resume, Nodes: nodes}}
