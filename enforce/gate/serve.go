@@ -123,7 +123,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	x := c.Backends.Proxy.Prepare(w, r, &c.Parsed, options)
 	defer x.End()
 	defer c.settle(x)
-	res, problem := g.send(w, r, c, x)
+	res, problem := g.send(w, r, c, x) //nolint:bodyclose // x.End closes it
 	if to := x.Out().URL; to != r.URL {
 		c.backend = to.Host
 	}

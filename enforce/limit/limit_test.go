@@ -643,7 +643,7 @@ func TestALaterCallerOfAHandleDoesNotOvertakeAWaiter(t *testing.T) {
 }
 
 func TestAHandleIsHalfACacheLine(t *testing.T) {
-	if tenant, handle := unsafe.Sizeof(Tenant{}), unsafe.Sizeof(enforce.Handle{}); tenant > 32 || handle > 32 {
+	if tenant, handle := unsafe.Sizeof(Tenant{}), unsafe.Sizeof(enforce.Handle{}); tenant > 32 || handle > 32 { //nolint:staticcheck // released programs still use Handle
 		t.Errorf("%d and %d bytes, want at most 32", tenant, handle)
 	}
 }
