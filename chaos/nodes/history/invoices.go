@@ -79,7 +79,7 @@ func (c *checker) checkFigure(f figure, t truth) {
 	case !f.exact && f.found < t.uncovered:
 		fail("the %s states the missing time", "but clients were told of %g outside%s", t.uncovered, c.times(f.missing...))
 	}
-	final := f.month == monthOf(f.Sent) || f.month < monthOf(f.Sent.Add(-finalAfter))
+	final := f.month == monthOf(f.Sent) && f.month == monthOf(f.Sent.Add(-openAfter)) || f.month < monthOf(f.Sent.Add(-finalAfter))
 	if f.exact || !calm || !final {
 		return
 	}
@@ -92,6 +92,8 @@ func (c *checker) checkFigure(f figure, t truth) {
 }
 
 const (
+	// openAfter is the time after the start of a month within which every node can export it.
+	openAfter = 2 * time.Second
 	// finalAfter is the time after the end of a month at which its figures are final.
 	finalAfter = time.Minute + time.Second
 	// missingMargin is how long before a crash the time that it makes missing may begin. It is well
