@@ -208,6 +208,7 @@ func TestOneCrashLeavesItsLastMomentsMissingWithoutAnAlarm(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inCluster(t, "abc", billed, func(c *cluster) {
+				time.Sleep(1300 * time.Millisecond) // a save at the very moment of the crash would leave nothing missing
 				crash := time.Now()
 				c.crash("c")
 				then(c)
