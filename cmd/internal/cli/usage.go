@@ -178,7 +178,7 @@ func billPage(bill *api.Usage) *page {
 	if total.pending > 0 {
 		p.line("Pending: %s in batches or in the background. The estimate is replaced when the team fetches the result.", count(int(total.pending), "call", "calls"))
 		if len(bill.Missing) > 0 {
-			p.line("Their estimates are left out, because the missing calls may have replaced them.")
+			p.line("Subtract the estimates to get a lower bound, because the missing calls may have replaced them.")
 		}
 	}
 	return p.unpriced(bill.Lines).countedAt(bill.Nodes, withMissingTimes(bill.Gaps, bill.Missing))

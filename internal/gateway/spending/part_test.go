@@ -148,17 +148,6 @@ func TestAJobThatSeveralNodesSettleIsBilledOnce(t *testing.T) {
 	expect("2031-04", "8.00")
 }
 
-func TestAnIncompleteBillOmitsEstimatesThatMayHaveBeenReplaced(t *testing.T) {
-	now, a := inMarch(), newStore("a", "")
-	record(a, now, 1, true, 10)
-	record(a, now, 2, false, 1)
-	var sum Total
-	a.Read(a.Heads(march), sum.AddPart)
-	if lines, _ := a.Lines(march, &sum, false); lines[0].Cost().String() != "1.00" || lines[0].Pending != 1 {
-		t.Errorf("got $%v with %d pending calls, want $1.00 with 1", lines[0].Cost(), lines[0].Pending)
-	}
-}
-
 func TestUnknownTiersUseBoundedSpaceAndLeaveTheStatusAfterADay(t *testing.T) {
 	now, b, c := inMarch(), newStore("a", ""), call("search", 1)
 	for i := range 1000 {
@@ -234,7 +223,7 @@ func FuzzAnyExtensionCanBeSummed(f *testing.F) {
 		}
 		sum.AddPart(w.out)
 		sum.AddPart(w.out) // its jobs are now duplicates
-		lines, _ := newStore("a", "").Lines(march, &sum, true)
+		lines, _ := newStore("a", "").Lines(march, &sum)
 		for _, l := range lines {
 			if l.Cost().Micro < 0 || len(l.Reasons) > maxNotes+1 || strings.ContainsAny(fmt.Sprint(l.Reasons), ",\n\x1b") {
 				t.Fatalf("%+v", l)

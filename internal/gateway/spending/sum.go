@@ -88,10 +88,7 @@ func (t *Total) add(l *Line) {
 
 // Lines returns the lines of a month's total, sorted by team and then by model. It omits the
 // estimates of jobs that were settled in that month or the next, and the jobs of the month before.
-//
-// If the total is not complete, a missing part may have settled any pending job for less than its
-// estimate. Only the calls of pending jobs are then counted, so that the sum is a lower bound.
-func (b *Store) Lines(month string, t *Total, complete bool) ([]*Line, error) {
+func (b *Store) Lines(month string, t *Total) ([]*Line, error) {
 	var before, next Total
 	var beforeErr, nextErr error
 	if len(t.shares) > 0 {
@@ -112,9 +109,6 @@ func (b *Store) Lines(month string, t *Total, complete bool) ([]*Line, error) {
 			continue
 		}
 		for _, l := range lines {
-			if !complete {
-				l = &Line{Key: l.Key, Calls: l.Calls, Estimated: l.Estimated, Unpriced: l.Unpriced, Pending: l.Pending, Reasons: l.Reasons}
-			}
 			all.add(l)
 		}
 	}
@@ -125,7 +119,7 @@ func (b *Store) Lines(month string, t *Total, complete bool) ([]*Line, error) {
 func (b *Store) Sum(month string) (*Bill, error) {
 	var total Total
 	read, err := b.Read(b.Heads(month), total.AddPart)
-	lines, nextErr := b.Lines(month, &total, true)
+	lines, nextErr := b.Lines(month, &total)
 	damaged, full := b.Lacks(month)
 	return &Bill{Lines: lines, Parts: read, Damaged: damaged, Full: full}, errors.Join(err, nextErr)
 }

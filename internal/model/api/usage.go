@@ -30,8 +30,8 @@ type Usage struct {
 	// missing.
 	Complete bool     `json:"complete"`
 	Gaps     []string `json:"gaps,omitempty"`
-	// Missing lists the times whose calls may be missing, oldest first. If there are any, the bill is a
-	// lower bound, and omits the tokens and cost of pending estimates.
+	// Missing lists the times whose calls may be missing, oldest first. If there are any, USD minus
+	// EstimatedUSD is a lower bound.
 	Missing []Interval `json:"missing,omitempty"`
 	// Tenants is absent in a cluster without fair classes. The other fields cover only calls to
 	// models.

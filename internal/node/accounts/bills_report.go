@@ -25,7 +25,7 @@ func (b *Bills) Usage(ctx context.Context, month string) (api.Usage, error) {
 	if err != nil {
 		return api.Usage{}, err
 	}
-	lines, err := b.Spending.Lines(q.Month, &sum, len(report.Gaps) == 0)
+	lines, err := b.Spending.Lines(q.Month, &sum)
 	if err != nil {
 		return api.Usage{}, err
 	}
