@@ -204,6 +204,29 @@ func TestInvoicesStayExactWhenANodeStopsWhileAnotherIsPaused(t *testing.T) {
 	}
 }
 
+// A node that resumes retransmits before it has read its peers' packets, so they ignore that attempt.
+func TestUsageIsReportedSoonAfterALongPause(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(6) {
+		s := newShop(seed, 3, false)
+		s.Run(2 * second)
+		s.open = false
+		s.cutLinks(func(from, to int) bool { return from == 0 || to == 0 })
+		s.Run(second / 8)
+		s.Nodes[0].Pause(40 * second)
+		s.Run(40 * second)
+		s.cutLinks(func(_, _ int) bool { return false })
+		s.Run(2 * second)
+		for _, n := range s.Nodes {
+			n.With(func(core *replication.Core, now int64) {
+				if age := time.Duration(now - core.UnreportedSince()); age > second {
+					t.Errorf("seed %d: %s has a report of %v ago", seed, n.Name, age)
+				}
+			})
+		}
+	}
+}
+
 func TestManyPausesLeaveAMonthlyKeyExactAndSmall(t *testing.T) {
 	t.Parallel()
 	s := newShop(1, 3, false)

@@ -225,8 +225,9 @@ func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (ch
 	if e.Direct() {
 		return e.appendDirect(to, key, allowed, reset, cost), allowed.Blocked
 	}
-	charges = e.appendCharges(to, key, allowed, reset, cost)
-	e.addFormerCounts(charges[len(to):], key, allowed)
+	if charges = e.appendCharges(to, key, allowed, reset, cost); key.all != nil { // saves most requests a call
+		e.addFormerCounts(charges[len(to):], key, allowed)
+	}
 	return charges, allowed.Blocked
 }
 

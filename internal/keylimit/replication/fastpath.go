@@ -83,7 +83,8 @@ func (c *Core) TakeFast(now int64, r *Request, v *Verdict) bool {
 }
 
 func (c *Core) takeFastAtOwner(now int64, r *Request, v *Verdict) bool {
-	if c.cluster.minority() || r.Rule.WindowLeft > 0 && c.owner.leases[r.ID] != nil { // a month's leases are not in its count
+	leases := c.owner.leases // those of a month are not in its count
+	if c.cluster.minority() || r.Rule.WindowLeft > 0 && len(leases) > 0 && leases[r.ID] != nil {
 		return false
 	}
 	l := c.counts.TakeFast(now, r.ID, &r.Rule, r.Cost)

@@ -42,6 +42,8 @@ const (
 	ackEvery = 8
 	// resendAfter is added to twice the round trip to get the retransmission timeout.
 	resendAfter = 3 * ackDelay
+	// maxBackoffWhileHeard bounds the time between retransmissions while packets from the peer arrive.
+	maxBackoffWhileHeard = int64(400 * time.Millisecond)
 	// maxEchoAge is the maximum age of an echoed timestamp that verifies a new incarnation of the
 	// peer.
 	maxEchoAge = int64(3 * time.Second)
@@ -218,7 +220,12 @@ func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 	for i := range l.flight {
 		if p := &l.flight[i]; now >= p.resendAt {
 			// Back off, so that a paused peer does not find a flood of duplicates when it resumes.
-			p.resendAt = now + max(timeout, (now-p.first)/4)
+			// A peer that is sending is not paused, and may have ignored the packet as expired.
+			backoff := (now - p.first) / 4
+			if l.ReceivedSince(now - maxBackoffWhileHeard) {
+				backoff = min(backoff, maxBackoffWhileHeard)
+			}
+			p.resendAt = now + max(timeout, backoff)
 			emit(l.Header(now, p.seq), p.body)
 		}
 	}
