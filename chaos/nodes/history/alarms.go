@@ -57,7 +57,10 @@ func (c *checker) explainsLoss(l Loss) bool {
 		appeared = c.Losses[i].Seen
 	}
 	for i, e := range c.faults.episodes {
-		if e.begin.After(l.Seen) || !c.mayHaveLost(e.until(l.Seen), l.Kind) {
+		if e.begin.After(l.Seen) {
+			continue
+		}
+		if d := e.until(l.Seen); !c.mayHaveLost(d, l.Kind) && (l.Kind != billKind || !c.lostFirstBill(d, e.begin)) {
 			continue
 		}
 		next := c.faults.episodes[i+1:]
@@ -85,6 +88,22 @@ func (c *checker) mayHaveLost(d *damage, kind string) bool {
 	}
 	// All other kinds are saved at once, at every node that can be reached.
 	return d.destroyed|d.full != 0 && d.touched == d.members
+}
+
+// lostFirstBill reports whether a node was destroyed so soon after it had served one of the cluster's first
+// calls that it may have held the only copy of the bill.
+func (c *checker) lostFirstBill(d *damage, begin time.Time) bool {
+	served := false
+	for _, r := range c.Requests {
+		if r.Limit != Dollars && r.Limit != Batch || r.Outcome == Refused || r.Sent.After(d.at) {
+			continue
+		}
+		if r.Done.Add(billLag).Before(begin) {
+			return false
+		}
+		served = served || d.destroyed.Has(r.Node)
+	}
+	return served
 }
 
 // mayHaveRegrouped reports whether some nodes may have continued without a majority. Strict limits
