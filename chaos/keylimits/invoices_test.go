@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 	"github.com/subak-io/subak/internal/sim/keynet"
 )
 
@@ -202,6 +203,29 @@ func TestInvoicesStayExactWhenANodeStopsWhileAnotherIsPaused(t *testing.T) {
 		s.deploy(s.Nodes[1], true)
 		s.wantExact(t, s.invoices(15*second), fmt.Sprint("seed ", seed))
 	}
+}
+
+// The owner executes each command, but no result arrives, so the command is retried elsewhere.
+func TestACommandWhoseResultIsLostIsBilledOnce(t *testing.T) {
+	t.Parallel()
+	s := newShop(1, 3, false)
+	s.open = false
+	s.Run(3 * second)
+	c := s.customers[0]
+	owner := slices.Index(keynet.Names(s.Nodes), s.Nodes[0].Core.OwnerOf(c.ID))
+	s.cutLinks(func(from, _ int) bool { return from == owner })
+	part := wire.Part{ID: c.ID, Rule: c.Rule, Cost: 7}
+	part.Rule.WindowLeft = s.monthEnd - s.Now
+	for _, n := range s.Nodes {
+		n.Submit(wire.Command{Op: wire.Take, Key: wire.NoBan(c.ID), Parts: []wire.Part{part}}, func(result *wire.Result) {
+			if result != nil && result.OK {
+				c.admitted += part.Cost
+			}
+		})
+	}
+	s.Run(5 * second)
+	s.cutLinks(func(_, _ int) bool { return false })
+	s.wantExact(t, s.invoices(4*second), "after the link has healed")
 }
 
 // A node that resumes retransmits before it has read its peers' packets, so they ignore that attempt.

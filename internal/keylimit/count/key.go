@@ -102,7 +102,7 @@ func (k *Key) net(l *table.Shard) int64 {
 
 // refunded returns the units that a shard's refund shard takes off the count.
 func (k *Key) refunded(l, refund *table.Shard) int64 {
-	if k.refundsAcrossShards() {
+	if k.refundsAcrossShards() || k.rule.Sum && k.rule.isMonth() { // counts under a former secret are read as sums
 		return refund.Used()
 	}
 	return min(refund.Used(), l.Used())

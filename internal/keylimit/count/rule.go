@@ -84,9 +84,11 @@ func (r Rule) Counted() Rule {
 
 // Monthly reports whether the rule is a limit for each calendar month. Invoices are written from
 // such counts.
-func (r *Rule) Monthly() bool {
+func (r *Rule) Monthly() bool { return r.isMonth() && !r.Sum }
+
+func (r *Rule) isMonth() bool {
 	const shortestMonth = 27 * 24 * time.Hour
-	return r.WindowLeft > 0 && r.Period >= shortestMonth && r.Kind == Window && !r.Sum
+	return r.WindowLeft > 0 && r.Period >= shortestMonth && r.Kind == Window
 }
 
 // Capacity returns the maximum number of units that can be taken at once.

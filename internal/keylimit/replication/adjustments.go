@@ -112,15 +112,17 @@ func (c *cluster) redirectAdjustments() {
 	}
 }
 
-// enqueueWithFallback is like enqueue. If the item cannot be delivered, the fallback takes effect.
-func (c *cluster) enqueueWithFallback(to *peer, fallback *wire.Adjustment) {
+// enqueueWithFallback is like enqueue. If the item cannot be delivered, the fallbacks take effect.
+func (c *cluster) enqueueWithFallback(to *peer, fallbacks ...*wire.Adjustment) {
 	c.pending = true
 	//mutant:adjust-once set true
 	if to == c.self {
 		to.link.Add(c.items.Take())
 		return
 	}
-	fallback.Code(c.fallbacks.Begin(wire.KindAdjustment))
+	for _, a := range fallbacks {
+		a.Code(c.fallbacks.Begin(wire.KindAdjustment))
+	}
 	to.link.AddWithFallback(c.now, c.items.Take(), c.fallbacks.Take())
 }
 
@@ -131,6 +133,16 @@ func monthlyRule(left time.Duration) count.Rule {
 
 func refundOf(in *wire.TokenResponse) *wire.Adjustment {
 	return &wire.Adjustment{ID: in.ID, Rule: monthlyRule(min(in.Reset, count.MaxPeriod)), Units: -in.Counted, Tag: in.Tag, Current: true}
+}
+
+// refundsOf returns the refunds of what a command has charged to monthly counts.
+func refundsOf(m *wire.Command, result *wire.Result) (refunds []*wire.Adjustment) {
+	for i := 0; m.Op == wire.Take && result.OK && i < len(m.Parts); i++ {
+		if p := &m.Parts[i]; counted(p) && p.Cost > 0 && p.Rule.Monthly() {
+			refunds = append(refunds, &wire.Adjustment{ID: p.ID, Rule: p.Rule, Units: -p.Cost, Tag: result.Parts[i].Tag, Current: true})
+		}
+	}
+	return refunds
 }
 
 // undoGrant refunds the counted tokens of a response that no client request will use.

@@ -185,9 +185,17 @@ func (cm *commander) relay(request pendingRequest) {
 }
 
 func (c *cluster) sendResult(to *pendingRequest, result *wire.Result) {
-	if to.from.session == to.session {
-		result.Number = to.command.Number
-		result.Code(c.begin(wire.KindResult))
+	refunds := refundsOf(to.command, result)
+	if to.from.session != to.session || !to.from.accepts() {
+		for _, a := range refunds {
+			c.adjust(a)
+		}
+		return
+	}
+	result.Number = to.command.Number
+	if result.Code(c.begin(wire.KindResult)); len(refunds) > 0 && c.takesAdjustments(to.from) {
+		c.enqueueWithFallback(to.from, refunds...)
+	} else {
 		c.enqueue(to.from)
 	}
 }
