@@ -21,7 +21,7 @@ func bootstrapList(f *fleet.Fleet, names ...string) []*fleet.Node {
 	return nodes
 }
 
-func TestARestartDuringAStuckChangeHaltsTheRollout(t *testing.T) {
+func TestANodeThatRestartsDuringAStuckChangeServesAndSaysSo(t *testing.T) {
 	t.Parallel()
 	f := fleet.New(t, "nodes: [{name: a}, {name: b}, {name: c}]"+originOf(30)+fleet.ListenerConfig)
 	nodes := bootstrapList(f, "a", "b", "c")
@@ -32,11 +32,8 @@ func TestARestartDuringAStuckChangeHaltsTheRollout(t *testing.T) {
 	a.Stop(dockerGrace)
 	a.Start(fleet.Options{Disk: true})
 	f.Await("a is proved", func() bool { s := a.Status(); return s.Proved && s.Quarantine == 0 })
-	if ready, why := a.Readyz(); ready {
-		t.Fatalf("a has no base, and says %q", why)
-	}
-	f.Await("a names the cure", func() bool { _, why := a.Readyz(); return strings.HasSuffix(why, "subak forget c") })
-	t.Log(a.Readyz())
+	f.Await("a serves on its old share", func() bool { ready, why := a.Readyz(); return ready && strings.Contains(why, "not confirmed") })
+	f.Await("a names the cure", func() bool { out, _ := a.Run("status"); return strings.Contains(out, "subak forget c") })
 	f.Await("the cure is accepted", func() bool { _, code := a.Run("forget", "c"); return code == 0 })
 	f.AwaitShared(a, b)
 }

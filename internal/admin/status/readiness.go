@@ -155,7 +155,9 @@ func (v *view) remedyWords() string {
 		return fmt.Sprintf("One node of two cannot be removed. If %s is gone, start a node with that name, on any machine", names[0])
 	}
 	if running := v.stillRunning(names); running != nil {
-		return "These nodes run, but send no state, as when their disk is full: " + Names(running) + ". Run subak health on them"
+		// A node that has just crashed also counts as alive, until the probes have failed.
+		return "These nodes seem to run, but send no state, as when their disk is full: " + Names(running) + ". Run subak health on them. " +
+			"With membership.without_majority: regroup or witness, a cluster recovers by itself from the loss of half of its nodes"
 	}
 	return "Half of the nodes or more cannot be removed. If they are gone, start them again with their data directories; " +
 		"or stop all nodes, empty their data directories and repeat the first start. " +
