@@ -280,6 +280,8 @@ func (o *owner) correctOnce(m *wire.Command, p *wire.Part, units int64) (first b
 		r.Name = uint64(p.Ticket.Tag)<<32 | uint64(p.Ticket.Generation)
 	}
 	//mutant:correct-once set false
+	//mutant:settle-once set false at 1
+	//mutant:refund-once set false at 2
 	if r.Name != 0 && o.counts.HasReceipt(o.now, p.ID, r.Name) {
 		return false
 	}
