@@ -202,6 +202,7 @@ type Match struct {
 	Headers map[string]string // name to pattern; every value sent must match
 	Network []netip.Prefix    // the client address must be in one of these prefixes
 	Model   string            // case-insensitive pattern for the name of the language model, taken from the request's body or path
+	Cleared *bool             // whether the request must have a valid clearance cookie, or must lack one
 }
 
 // HeaderMode selects the format of the rate limit headers in responses.

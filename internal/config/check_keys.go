@@ -20,7 +20,7 @@ import (
 
 const (
 	minKeyTable = 10_000 // allows a few counters in each of the key table's 4,096 partitions
-	perFix      = "write {header: X-Api-Key} or {client: true}; there are also query, cookie, path, tenant and descriptor"
+	perFix      = "write {header: X-Api-Key} or {client: true}; there are also host, clearance, query, cookie, path, tenant and descriptor"
 )
 
 func (k *checker) keyTuning() {
@@ -58,6 +58,7 @@ func (k keyChecker) limit(path string, l *KeyLimit) {
 	}
 	before := len(k.Faults())
 	k.per(path+".per", l.Per)
+	k.classes(path+".classes", l)
 	p := l.policy()
 	if len(k.Faults()) == before && (len(p.Per) > 0 || len(l.Per) == 0) {
 		k.keys(path+".keys", l, &p)
@@ -76,6 +77,7 @@ func (k keyChecker) limit(path string, l *KeyLimit) {
 		k.kind(path, &p)
 		k.cost(path, &p)
 		k.holds(path, &p)
+		k.withClasses(path, &p)
 	}
 	if l.CostOf != "" && p.CostOf == policy.Priced {
 		k.Fault(path+".cost_of", "names a budget, but dollars come from prices", "remove it")

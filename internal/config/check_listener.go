@@ -173,7 +173,7 @@ func (k frontendChecker) rule(path string, l *Listener, r *ClassRule) {
 }
 
 func (k frontendChecker) match(path string, m *Match) {
-	if len(m.Method)+len(m.Path)+len(m.Host)+len(m.Header)+len(m.Network)+len(m.Model) == 0 {
+	if len(m.Method)+len(m.Path)+len(m.Host)+len(m.Header)+len(m.Network)+len(m.Model) == 0 && m.Cleared == nil {
 		k.Fault(path, "matches every request", "write method, path, host, header or network; use the listener's default for the rest")
 	}
 	for i, method := range m.Method {

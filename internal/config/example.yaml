@@ -290,7 +290,7 @@ key_limits:
   - name: accounts
     # The request parts that form the key. Each combination is limited separately.
     # Default none: only programs that name the limit use it.
-    per: [{header: X-Account, client: false, ipv6_prefix: 64, query: "", cookie: "", path: false, tenant: false, descriptor: ""}]
+    per: [{header: X-Account, client: false, ipv6_prefix: 64, query: "", cookie: "", path: false, tenant: false, descriptor: "", host: false, clearance: false}]
     # The requests to limit, as in a listener's rule; descriptor is for Envoy. A list of
     # matches shares one count. Default all.
     match: [{method: [], path: /api/*, host: "", header: {}, without_header: [], network: [], descriptor: {}}]
@@ -306,6 +306,8 @@ key_limits:
     plans: {header: X-Plan, descriptor: "", limits: {pro: [100/s, 5M/month], staff: unlimited}}
     # Limits for individual keys, at most 1000 in the file. Default none.
     keys: {}
+    # Guaranteed parts of each key's limit, in order of priority. The last class has all other requests. Default none.
+    classes: [{name: partners, reserve: 60%, match: {network: [192.0.2.0/24]}}, {name: others, reserve: 40%}]
     # Makes the shortest period a token bucket of this size. Default none: a window.
     burst: 20
     # fixed, or sliding, which enforces the limit over every interval. Default fixed.

@@ -40,6 +40,7 @@ func (l *Listener) Gate() (gate.Config, error) {
 		g.Rules = append(g.Rules, gate.Rule{
 			Match: gate.Match{
 				Methods: r.Match.Method, Path: r.Match.Path, Host: r.Match.Host, Headers: r.Match.Header, Network: r.Match.Network, Model: r.Match.Model,
+				Cleared: r.Match.Cleared,
 			},
 			Allow: r.Allow, Backends: backends, Charges: gateCharges(r.Charges),
 			Target: gate.Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost},

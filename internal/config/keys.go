@@ -56,6 +56,7 @@ func (l *KeyLimit) policy() policy.Limit {
 		Name: l.Name, Per: l.Per.parts(), Default: l.Limit.allowed(), Unit: l.unit(),
 		Burst: l.Burst, Sliding: l.Window == Sliding, Strict: l.Strict, Shadow: l.Shadow, CostOf: l.CostOf,
 		Concurrent: l.Concurrent, CountStatus: slices.Compact(slices.Sorted(slices.Values(l.CountStatus))), Ban: l.Ban,
+		Classes: l.classes(),
 	}
 	p.SetMatches(l.Match.policy())
 	for _, s := range l.Per {
@@ -125,12 +126,14 @@ func (s KeySource) parts() (parts []policy.Source) {
 	add(s.Path, policy.Path, "")
 	add(s.Tenant, policy.Tenant, "")
 	add(s.Descriptor != "", policy.Descriptor, s.Descriptor)
+	add(s.Host, policy.Host, "")
+	add(s.Clearance, policy.Clearance, "")
 	return parts
 }
 
 // request returns the HTTP conditions of the match, in the form of a listener's rule.
 func (m *KeyMatch) request() Match {
-	return Match{Method: m.Method, Path: m.Path, Host: m.Host, Header: m.Header, Network: m.Network}
+	return Match{Method: m.Method, Path: m.Path, Host: m.Host, Header: m.Header, Network: m.Network, Cleared: m.Cleared}
 }
 
 func (m KeyMatches) policy() (all []policy.Match) {
@@ -144,7 +147,7 @@ func (m KeyMatches) policy() (all []policy.Match) {
 // from an epoch.
 func (m *KeyMatch) policy() (p policy.Match) {
 	p.Methods, p.Host, p.Path = slices.Compact(slices.Sorted(slices.Values(m.Method))), m.Host, m.Path
-	if len(m.Header) > 0 {
+	if p.Cleared = m.Cleared; len(m.Header) > 0 {
 		p.Headers = map[string]string{}
 	}
 	for name, pattern := range m.Header {

@@ -36,6 +36,10 @@ type KeyLimit struct {
 	// file. Every node stores these keys in clear text, whereas subak key set stores a hash.
 	// Default none.
 	Keys map[string]KeyAmounts `yaml:"keys,omitempty"`
+	// Classes divide each key's limit, in order of priority; the first match applies. A class is
+	// guaranteed its reserve, and borrows what the others leave unused. The limit is then a token
+	// bucket, by default of one second. Default none.
+	Classes []KeyClass `yaml:"classes,omitempty"`
 	// Burst turns the amount with the shortest period into a token bucket of this size (whole
 	// dollars for money), initially full. The buckets of plans and individual keys scale with their
 	// rates. Default none: a window.
@@ -82,6 +86,11 @@ type KeySource struct {
 	Tenant bool `yaml:"tenant,omitempty" default:"false"`
 	// Descriptor names an Envoy descriptor key. Default none.
 	Descriptor string `yaml:"descriptor,omitempty"`
+	// Host uses the request's host, ignoring case, the port and a trailing dot. Default false.
+	Host bool `yaml:"host,omitempty" default:"false"`
+	// Clearance uses the visitor's clearance cookie. The limit then applies only to cleared requests.
+	// Default false.
+	Clearance bool `yaml:"clearance,omitempty" default:"false"`
 }
 
 // KeyMatches is the value of a key limit's match field.
@@ -109,6 +118,9 @@ type KeyMatch struct {
 	WithoutHeader []string `yaml:"without_header,omitempty"`
 	// Network lists CIDRs, one of which must contain the client's address. Default any.
 	Network []netip.Prefix `yaml:"network,omitempty"`
+	// Cleared matches requests with a valid clearance cookie if it is true, and all others if it is
+	// false. Default any.
+	Cleared *bool `yaml:"cleared,omitempty"`
 	// Descriptor maps Envoy descriptor keys to value patterns. Default none.
 	Descriptor map[string]string `yaml:"descriptor,omitempty"`
 }

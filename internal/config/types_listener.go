@@ -321,6 +321,9 @@ type Match struct {
 	Header map[string]string `yaml:"header,omitempty"`
 	// Network lists CIDRs, one of which must contain the client's address. Default any.
 	Network []netip.Prefix `yaml:"network,omitempty"`
+	// Cleared matches requests with a valid clearance cookie if it is true, and all others if it is
+	// false. Default any.
+	Cleared *bool `yaml:"cleared,omitempty"`
 	// Model is a case-insensitive pattern, such as gpt-4o*, for the language model named in the
 	// body or path. It requires backends. Default any request.
 	Model string `yaml:"model,omitempty"`

@@ -20,6 +20,8 @@ type Charge struct {
 
 	former  *formerCounts // nil unless the key may have counts from before the secret of the key hash changed
 	direct  *directState  // nil unless the key's owner must decide the charge
+	class   uint8         // 1 + the index in the limit's classes, or 0
+	yields  bool          // see [Entry.SetClass]
 	paid    bool
 	pending bool
 	renewed bool // the charge may be in an earlier calendar window than the one that Rule describes
@@ -185,10 +187,13 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 	for i := range charges {
 		if charges[i].pending {
 			w.open++
-			if probe {
-				c.core.WaitProbe(now, &charges[i].Request, &w.slot(i).Waiter)
-			} else {
-				c.core.Wait(now, &charges[i].Request, &w.slot(i).Waiter)
+			switch ch, waiter := &charges[i], &w.slot(i).Waiter; {
+			case probe:
+				c.core.WaitProbe(now, &ch.Request, waiter)
+			case ch.InClass():
+				c.core.WaitClass(now, &ch.Request, ch.classRule(), waiter)
+			default:
+				c.core.Wait(now, &ch.Request, waiter)
 			}
 		}
 	}
@@ -204,7 +209,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 		ch := &charges[i]
 		if ch.pending {
 			if !completed {
-				c.core.Timeout(c.nowLocked(), ch.ID, &w.slots[i].Waiter)
+				c.core.Timeout(c.nowLocked(), ch.waitID(probe), &w.slots[i].Waiter)
 			}
 			ch.Verdict, ch.paid, ch.pending = w.slots[i].verdict, w.slots[i].verdict.OK && !probe, false
 			if ch.paid {

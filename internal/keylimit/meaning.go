@@ -63,7 +63,7 @@ func (e *Entry) storedWindow(allowed *policy.Allowed, a policy.Amount) string {
 		return ""
 	}
 	kind := "a fixed window"
-	if e.Burst > 0 && a == shortest(allowed) { // r.Kind is Sliding for a strict bucket
+	if e.IsBucket() && a == shortest(allowed) { // r.Kind is Sliding for a strict bucket
 		kind = "a token bucket"
 	} else if e.Sliding {
 		kind = "a sliding window"

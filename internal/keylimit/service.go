@@ -110,6 +110,7 @@ type Entry struct {
 	hasher                 // for the current secret
 	former        []hasher // for the former secrets
 	defaultCharge *Charge  // precomputed if the default is a single amount with a fixed period
+	classes       []count.Class
 	keys          map[uint64]*policy.Allowed
 	plans         map[string]*policy.Allowed
 	day, month    atomic.Pointer[window]
@@ -130,7 +131,7 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 	l := &Limits{Counter: s.Counter, env: s}
 	for _, limit := range limits {
 		e := &Entry{Limit: limit, Counts: s.Registry.Of(limit.Name), env: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
-		e.unknownPlans, e.total = s.Registry.UnknownPlans(limit.Name), totalNumber(&limit)
+		e.unknownPlans, e.total, e.classes = s.Registry.UnknownPlans(limit.Name), totalNumber(&limit), classesOf(&limit)
 		e.hasher, e.former = s.Secret.hasher(limit.Name, limit.Unit), s.Former.hashers(limit.Name, limit.Unit)
 		for text, allowed := range limit.Keys {
 			e.keys[e.hash([]byte(text))] = &allowed
@@ -267,6 +268,8 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 		if kind = uint64(len(a.Calendar)); a.Calendar == calendar.Month && !e.Stated && !e.Sum {
 			r.Burst = e.total
 		}
+	case len(e.Classes) > 0 && *a == shortest(allowed):
+		r.Kind, r.Burst = count.Bucket, e.classBurst(*a)
 	case e.Burst > 0 && *a == shortest(allowed):
 		r.Kind, r.Burst = count.Bucket, e.burstOf(*a)
 	case e.Sliding:

@@ -78,6 +78,9 @@ func (h *Check) addCall(l *limit, c *Call, key []string) (err error) {
 		return fmt.Errorf("a key of %s is made of %s, but %d parts were given", l.Name, l.DescribeKey(), len(key))
 	}
 	it, from := item{limit: l, number: h.calls, plan: c.Plan, cost: Cost{Units: c.Cost, Varies: c.Estimate}}, len(h.text)
+	if l.classes != nil { // a call has no request to match
+		it.class = l.classes.last
+	}
 	for k, part := range key {
 		var f match.Request
 		if it.per[k].From == policy.Client {

@@ -39,6 +39,10 @@ type Check struct {
 	PaidWork bool
 	// Remote is set if the caller is another process, which may give up and retry; see [Check.Late].
 	Remote bool
+	// MayChallenge is set if the frontend can respond to a refusal with a challenge that clears the
+	// client; see [Check.ClearanceHelps]. The request is then also refused while its class is overloaded,
+	// if a clearance would give it a higher class. Set it before adding keys.
+	MayChallenge bool
 
 	costs    []Cost
 	items    []item
@@ -47,6 +51,7 @@ type Check struct {
 	began    int64  // when Pay was called, if Remote is set
 	ok       bool
 	calls    int  // the number of calls that AddCall has added
+	inClass  bool // some limit has classes
 	mayHold  bool // some limit has concurrent or count_status
 	reserves bool // some estimate of a model call is a hold
 }
@@ -75,6 +80,8 @@ type item struct {
 	number           int  // the index of the call or the Envoy descriptor that the key came from
 	plan             string
 	cost             Cost
+	class            int  // the index in the limit's classes, if it has any
+	clearable        bool // with a clearance, the limit would not apply, or the class would be higher
 	team             bool // the key is a team name, and therefore not a secret
 	// The limit takes its costs from a budget (cost_of), and this request is not charged to that
 	// budget.
@@ -133,7 +140,7 @@ func (h *Check) add(it item, from int) {
 	for i := len(h.items) - 1; i >= 0 && h.items[i].limit == it.limit; i-- {
 		if have := &h.items[i]; have.key.ID == it.key.ID && have.plan == it.plan && have.refusal == it.refusal {
 			have.cost.Units, h.text = max(have.cost.Units, it.cost.Units), h.text[:from]
-			have.cost.Done = max(have.cost.Done, it.cost.Done)
+			have.cost.Done, have.class = max(have.cost.Done, it.cost.Done), max(have.class, it.class)
 			return
 		}
 	}
@@ -180,6 +187,8 @@ func (h *Check) Pay(ctx context.Context) bool {
 		}
 	} else if h.ProbeOnly {
 		h.ok = h.Probe(ctx, h.charges)
+	} else if h.inClass {
+		h.ok = h.DecideClasses(ctx, h.charges)
 	} else if len(h.charges) > 0 {
 		h.ok = h.Decide(ctx, h.charges)
 	}
@@ -196,6 +205,10 @@ func (h *Check) addCharges(it *item) {
 		if h.charges, blocked = it.AppendCharges(h.charges, it.key, it.plan, it.cost.Units); blocked {
 			it.refusal = cause.Blocked
 		}
+	}
+	if it.classes != nil {
+		h.inClass = true
+		it.SetClass(h.charges[from:], it.class, it.clearable)
 	}
 	if it.free {
 		h.dropCharges(from, func(c keylimit.Charge) bool { return !c.IsSlot() })

@@ -74,15 +74,17 @@ type limit struct {
 	responses *answer.Class
 	per       []source
 	planBy    source
+	classes   *classifier // nil without classes
 
 	conditions []condition // the limit applies if one of them holds; empty if only callers use the limit
 	readsRule  bool        // the cost or the key depends on which listener rule the request matches
 	onlyEnvoy  bool        // the limit reads an Envoy descriptor
 	readsPath  bool        // the limit reads the path or the host, which must then be well formed
 
-	direct      bool // see keylimit.Entry.Direct
-	readsClient bool // the key includes the client's address
-	outgoing    bool // this is the old version of the preceding limit, enforced while a configuration change is pending
+	direct         bool // see keylimit.Entry.Direct
+	readsClient    bool // the key includes the client's address
+	readsClearance bool // the key includes the identity of a clearance
+	outgoing       bool // this is the old version of the preceding limit, enforced while a configuration change is pending
 }
 
 // source is a policy.Source with a header's name in canonical form.
@@ -107,14 +109,15 @@ func compile(limits *keylimit.Limits, style answer.Style) *compiled {
 }
 
 func compileLimit(e *keylimit.Entry, style answer.Style) limit {
-	l := limit{Entry: e, responses: style.NewKeyLimit(e.Name), planBy: sourceOf(e.PlanBy)}
+	l := limit{Entry: e, responses: style.NewKeyLimit(e.Name), planBy: sourceOf(e.PlanBy), classes: compileClasses(e.Classes)}
 	for _, s := range e.Sources() {
 		l.per = append(l.per, sourceOf(s))
 	}
 	l.readsRule = e.CostOf != "" || slices.Contains(e.Per, policy.Source{From: policy.Tenant})
 	l.readsClient = slices.Contains(e.Per, policy.Source{From: policy.Client})
 	l.onlyEnvoy, l.direct = e.OnlyEnvoy(), e.Direct()
-	l.readsPath = slices.Contains(e.Per, policy.Source{From: policy.Path})
+	l.readsClearance = slices.Contains(e.Per, policy.Source{From: policy.Clearance})
+	l.readsPath = slices.Contains(e.Per, policy.Source{From: policy.Path}) || slices.Contains(e.Per, policy.Source{From: policy.Host})
 	if e.OnlyCallers() {
 		return l
 	}

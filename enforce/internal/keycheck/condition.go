@@ -24,7 +24,7 @@ type entryGlob struct {
 }
 
 func compileCondition(m *policy.Match) condition {
-	p := match.Pattern{Methods: m.Methods, Path: m.Path, Host: m.Host}
+	p := match.Pattern{Methods: m.Methods, Path: m.Path, Host: m.Host, Cleared: m.Cleared}
 	for _, text := range m.Networks {
 		network, _ := netip.ParsePrefix(text) // the limits have been validated
 		p.Network = append(p.Network, network)
@@ -45,6 +45,9 @@ func compileCondition(m *policy.Match) condition {
 }
 
 func (l *limit) matchesRequest(f *match.Request) bool {
+	if l.readsClearance && f.Clearance == 0 {
+		return false
+	}
 	for i := 0; !l.onlyEnvoy && i < len(l.conditions); i++ {
 		if c := &l.conditions[i]; !c.onlyEnvoy && c.rule.Covers(f) && (c.absent == nil || c.absentFromRequest(f)) {
 			return true
@@ -67,6 +70,9 @@ func (s *source) isEmpty(value string) bool { return s.Normalize(value) == "" }
 // matchesDescriptor reports whether the limit applies to d, one of the descriptors of a call. A
 // malformed path also matches, so that the limit refuses the request.
 func (l *limit) matchesDescriptor(d *Descriptor, all []Descriptor) bool {
+	if l.readsClearance {
+		return false
+	}
 	malformed := l.readsPath && d.request.Problem != ""
 	for i := range l.conditions {
 		if c := &l.conditions[i]; c.matchesEntries(d) && (malformed || c.requestLine.Covers(&d.request)) && c.absentFromCall(all) {

@@ -46,19 +46,19 @@ func (h *Check) AddDescriptors(all []Descriptor) {
 			}
 			n := d.parts(l)
 			if n == len(l.per) {
-				h.addDescriptor(l, d)
+				h.addDescriptor(l, d, all)
 			}
 			if n > maxParts {
 				best, maxParts = d, n
 			}
 		}
 		if best != nil && maxParts < len(l.per) {
-			h.addDescriptor(l, best)
+			h.addDescriptor(l, best, all)
 		}
 	}
 }
 
-func (h *Check) addDescriptor(l *limit, d *Descriptor) {
+func (h *Check) addDescriptor(l *limit, d *Descriptor, all []Descriptor) {
 	it, from := h.itemOf(l, d.Hits), len(h.text)
 	if l.CostOf == "" {
 		it.cost.Done = d.Done
@@ -73,6 +73,9 @@ func (h *Check) addDescriptor(l *limit, d *Descriptor) {
 	if len(l.Plans) > 0 {
 		v := d.read(&l.planBy)
 		it.setPlan(v.text, v.ambiguity)
+	}
+	if l.classes != nil {
+		it.class = l.classes.ofDescriptor(d, all)
 	}
 	h.add(it, from)
 }
@@ -110,6 +113,8 @@ func (d *Descriptor) read(s *source) (v value) {
 		return value{seen: d.request.Client.IsValid()}
 	case policy.Path:
 		return value{text: d.request.FoldedPath(), seen: d.request.URI != ""}
+	case policy.Host:
+		return value{text: d.request.Hostname, seen: d.request.Hostname != ""}
 	case policy.Tenant:
 		name = policy.Source{From: policy.Descriptor, Name: d.Tenant}
 	case policy.Header:

@@ -3,6 +3,7 @@ package keycheck
 import (
 	"fmt"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/subak-io/subak/enforce/internal/match"
@@ -33,6 +34,9 @@ func (h *Check) AddRequest(f *match.Request, tenant Tenant) {
 			plan, ambiguity := l.planBy.ofRequest(f, tenant)
 			it.setPlan(plan, ambiguity)
 		}
+		if l.classes != nil || h.MayChallenge {
+			h.classify(&it, f)
+		}
 		h.add(it, from)
 	}
 }
@@ -53,6 +57,8 @@ func (h *Check) appendPart(it *item, k int, f *match.Request, part string, ambig
 	it.recordAmbiguity(s, ambiguity)
 	if s.From == policy.Client {
 		h.text = it.AppendClient(h.text, f.Client)
+	} else if s.From == policy.Clearance && f.Clearance != 0 {
+		h.text = strconv.AppendUint(h.text, f.Clearance, 16)
 	}
 	if part = s.Normalize(part); k < len(it.per)-1 {
 		h.text = policy.AppendPart(h.text, part)
@@ -89,6 +95,8 @@ func (s *source) ofRequest(f *match.Request, tenant Tenant) (string, ambiguity) 
 			v.readCookies(line, s.Name)
 		}
 		return v.text, v.ambiguity
+	case policy.Host:
+		return f.Hostname, unambiguous
 	case policy.Path:
 		return f.FoldedPath(), unambiguous
 	case policy.Tenant:

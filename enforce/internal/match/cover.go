@@ -7,7 +7,7 @@ import "slices"
 // any peer. That is safe because matching a key limit only restricts a request, whereas matching a
 // rule can select a more generous class.
 func (r *Rule) Covers(f *Request) bool {
-	if !r.coversMethod(f) || !r.host.Matches(f.Hostname) || len(r.network) > 0 && !within(r.network, f.Client) {
+	if !r.coversMethod(f) || !r.host.Matches(f.Hostname) || !r.matchesClearance(f) || len(r.network) > 0 && !within(r.network, f.Client) {
 		return false
 	}
 	for i := range r.headers {

@@ -31,6 +31,8 @@ type Request struct {
 	Team, KeyID string
 	// Model is the language model that the request names. It is empty if the body was not read.
 	Model string
+	// Clearance identifies the request's valid clearance cookie. It is 0 if there is none.
+	Clearance uint64
 
 	anyModel bool // see TurnsOnModel
 	vouched  bool // the peer is trusted, so rules may match on the values in Header
@@ -115,6 +117,7 @@ type Pattern struct {
 	Headers map[string]string
 	Network []netip.Prefix
 	Model   string
+	Cleared *bool
 }
 
 // Rule is a compiled Pattern.
@@ -133,6 +136,7 @@ type Rule struct {
 	headers []headerGlob
 	network []netip.Prefix
 	model   *glob.Pattern // nil matches any model, and requests without one
+	cleared *bool         // nil matches any request
 }
 
 type headerGlob struct {
@@ -144,7 +148,7 @@ type headerGlob struct {
 func Compile(m Pattern) Rule {
 	r := Rule{
 		methods: m.Methods, path: newPathPattern(m.Path),
-		host: glob.New(strings.ToLower(m.Host)), network: m.Network,
+		host: glob.New(strings.ToLower(m.Host)), network: m.Network, cleared: m.Cleared,
 	}
 	if m.Model != "" {
 		r.model = new(glob.New(strings.ToLower(m.Model)))
@@ -226,7 +230,7 @@ func (r *Rule) matchesRest(f *Request) bool {
 	if len(r.methods) > 0 && !slices.Contains(r.methods, f.Method) {
 		return false
 	}
-	if !r.host.Matches(f.Hostname) || r.model != nil && !r.matchesModel(f) {
+	if !r.host.Matches(f.Hostname) || !r.matchesClearance(f) || r.model != nil && !r.matchesModel(f) {
 		return false
 	}
 	for i := range r.headers {
@@ -235,6 +239,10 @@ func (r *Rule) matchesRest(f *Request) bool {
 		}
 	}
 	return len(r.network) == 0 || within(r.network, f.Client)
+}
+
+func (r *Rule) matchesClearance(f *Request) bool {
+	return r.cleared == nil || *r.cleared == (f.Clearance != 0)
 }
 
 // matches reports whether the request has the header and all of its values match. Requiring all

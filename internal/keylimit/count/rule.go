@@ -9,7 +9,7 @@
 //
 // rule.go defines limits, key.go reads a key's state, take.go charges it, refund.go refunds it, and counts.go
 // merges copies. rights.go decides which node may increment a shard, and minority.go restricts a
-// minority partition to its share. holds.go stores holds and bans, reset.go deletes counts,
+// minority partition to its share. class.go divides a bucket among classes. holds.go stores holds and bans, reset.go deletes counts,
 // lowering.go keeps snapshots from undoing that for token buckets, and receipts.go makes a correction
 // count once. Package replication decides what is sent where.
 //
@@ -147,6 +147,9 @@ func (r Rule) Fraction(some, all int) Rule {
 // timeFor returns the time in which a bucket refills n units. It rounds down, or a burst that is
 // taken one unit at a time would be one unit short.
 func (r *Rule) timeFor(n int64) int64 { return wide.MulDiv(n, int64(r.Period), r.Limit, maxSpan) }
+
+// RefillTime returns the time in which a bucket refills n units.
+func (r *Rule) RefillTime(n int64) time.Duration { return time.Duration(r.timeFor(n)) }
 
 // earned returns the number of whole units that a bucket refills in ns nanoseconds.
 func (r *Rule) earned(ns int64) int64 {

@@ -137,6 +137,9 @@ func (m Match) String() string {
 	for _, name := range slices.Sorted(maps.Keys(m.Descriptor)) {
 		add("descriptor", name+": "+m.Descriptor[name])
 	}
+	if m.Cleared != nil {
+		add("cleared", strconv.FormatBool(*m.Cleared))
+	}
 	if len(words) == 0 {
 		return "all requests"
 	}

@@ -3,6 +3,7 @@ package policy
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -26,11 +27,19 @@ type extendedLimit struct {
 	Matches []Match `json:"match"`
 }
 
+// UsesEdgeSettings reports whether the limit uses a setting that v0.4.0 and earlier versions do not
+// know, and must therefore reject.
+func (l *Limit) UsesEdgeSettings() bool {
+	return len(l.Classes) > 0 ||
+		slices.ContainsFunc(l.Per, func(s Source) bool { return s.From == Host || s.From == Clearance }) ||
+		slices.ContainsFunc(l.Matches(), func(m Match) bool { return m.Cleared != nil })
+}
+
 // Extended reports whether the limit uses a setting that versions without holds do not know. Such a
 // version must reject the limit, because it would enforce a different one.
 func (l *Limit) Extended() bool {
 	return l.Concurrent != 0 || len(l.CountStatus) > 0 || l.Ban != 0 || l.OnlyCallers() ||
-		len(l.OrMatch) > 0 || len(l.Match.WithoutHeaders) > 0
+		len(l.OrMatch) > 0 || len(l.Match.WithoutHeaders) > 0 || l.UsesEdgeSettings()
 }
 
 // MarshalJSON encodes the limit as it is stored in a config epoch.

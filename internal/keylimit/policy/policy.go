@@ -39,6 +39,9 @@ type Limit struct {
 	Strict  bool  `json:"strict,omitempty"`
 	Shadow  bool  `json:"shadow,omitempty"` // count and report, but refuse nothing
 
+	// Classes divide the amount with the shortest period, which is then a token bucket.
+	Classes []Class `json:"classes,omitempty"`
+
 	// Concurrent is how many requests of one key may be in progress in the cluster; 0 means any
 	// number. If it is set, Default may have no amounts.
 	Concurrent int64 `json:"concurrent,omitempty"`
@@ -101,6 +104,8 @@ type Match struct {
 	WithoutHeaders []string `json:"without_headers,omitempty"`
 	// Descriptor has entries that an Envoy descriptor must have.
 	Descriptor map[string]string `json:"descriptor,omitempty"`
+	// Cleared, if set, says whether the request must have a valid clearance or must lack one.
+	Cleared *bool `json:"cleared,omitempty"`
 }
 
 // HeaderNames returns the headers that the match reads, in any order.
@@ -125,6 +130,8 @@ const (
 	Cookie     From = "cookie"
 	Path       From = "path"
 	Tenant     From = "tenant"
+	Host       From = "host"
+	Clearance  From = "clearance" // the identity of a clearance cookie; the limit skips requests without one
 	Descriptor From = "descriptor"
 	Caller     From = "caller's key" // never in Per; see Limit.Sources
 )

@@ -81,7 +81,10 @@ func (l *Limit) validate() error {
 	case len(l.Matches()) > MaxMatches:
 		return errors.New("it has too many matches")
 	}
-	for _, m := range l.Matches() {
+	if err := l.validateClasses(); err != nil {
+		return err
+	}
+	for _, m := range l.AllMatches() {
 		for _, network := range m.Networks {
 			if _, err := netip.ParsePrefix(network); err != nil {
 				return err
@@ -112,7 +115,7 @@ func (s Source) valid() bool {
 	switch s.From {
 	case Header, Query, Cookie, Descriptor:
 		return s.Name != ""
-	case Client, Path, Tenant:
+	case Client, Path, Tenant, Host, Clearance:
 		return s.Name == ""
 	}
 	return false

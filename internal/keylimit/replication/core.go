@@ -40,12 +40,13 @@ type Request struct {
 
 // Verdict is the decision on a Request.
 type Verdict struct {
-	OK        bool
-	Cause     wire.Cause    // the reason for a refusal
-	Tag       uint32        // the shard that was charged; pass it to Correct
-	Remaining int64         // excludes tokens that are leased to other nodes
-	Reset     time.Duration // see count.Key.Reset
-	Retry     time.Duration // the time until a refused request may succeed
+	OK         bool
+	Overloaded bool          // the request's class has recently been refused at some node
+	Cause      wire.Cause    // the reason for a refusal
+	Tag        uint32        // the shard that was charged; pass it to Correct
+	Remaining  int64         // excludes tokens that are leased to other nodes
+	Reset      time.Duration // see count.Key.Reset
+	Retry      time.Duration // the time until a refused request may succeed
 }
 
 // Waiter is a client request that is waiting for a response from the key's owner.

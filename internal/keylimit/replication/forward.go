@@ -20,8 +20,7 @@ func (o *owner) forward(from, to *peer, a *wire.TokenRequest) {
 	number := o.number()
 	o.relays[number] = relayed{pendingRequest{from, from.session, o.now, *a, nil}, to, to.session, false}
 	a.Number, a.Forwarded, a.Spare = number, true, 0 // no lease, since a recall would not reach the original requester
-	a.Code(o.begin(wire.KindTokenRequest))
-	o.enqueue(to)
+	o.sendTokenRequest(to, *a)
 }
 
 // relay passes the response to a forwarded request back to the requester. It reports false if the
@@ -37,7 +36,7 @@ func (o *owner) relay(a *wire.TokenResponse) bool {
 	case a.Monthly:
 		o.undoGrant(a)
 	case a.Tokens > 0:
-		o.requester.sendReturnOnce(r.to, &wire.TokenReturn{ID: r.ID, Tokens: a.Tokens, Rule: r.Rule, Tag: a.Tag, Forwarded: true})
+		o.requester.sendReturnOnce(r.to, &wire.TokenReturn{ID: r.Class.Toggle(r.ID), Tokens: a.Tokens, Rule: r.Rule, Tag: a.Tag, Forwarded: true})
 	}
 	return true
 }

@@ -104,6 +104,10 @@ func (o *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 		o.proposer.handleRequest(request)
 		return
 	}
+	if a.Class.Number != 0 {
+		o.grantClass(&request)
+		return
+	}
 	if a.Seen.TTL > 0 {
 		o.counts.Merge(o.now, a.Seen, false)
 	}

@@ -86,6 +86,11 @@ type remoteKey struct {
 	reporting   bool   // the key is in requester.leasing
 	uncounted   bool   // the reported tokens are not in the count; see adjustments.go
 
+	// The next three are for a class of a key; see classes.go.
+	overloaded   bool
+	class        *count.Class
+	refusedUntil int64 // until this time, token requests report that this node has refused requests
+
 	admittedOptimistically bool // a client request was admitted without tokens since the last token request
 
 	overlapUntil int64 // leasing is enabled until this time, because two client requests waited for the owner at once
@@ -97,6 +102,14 @@ type remoteKey struct {
 	// refunded.
 	resentNumber uint64
 	resentDebt   int64
+}
+
+// countID returns the ID of the count that the key's tokens come from.
+func (rk *remoteKey) countID() uint64 {
+	if rk.class != nil {
+		return rk.class.Toggle(rk.id)
+	}
+	return rk.id
 }
 
 // inflightRequest is the outstanding token request of a remoteKey. There is at most one.
@@ -142,7 +155,7 @@ func (b *balance) left(now int64) int64 {
 }
 
 func (rk *remoteKey) admit(now int64) Verdict {
-	return Verdict{OK: true, Tag: rk.tag, Remaining: rk.left(now), Reset: time.Duration(max(0, rk.resetAt-now))}
+	return Verdict{OK: true, Overloaded: rk.overloaded, Tag: rk.tag, Remaining: rk.left(now), Reset: time.Duration(max(0, rk.resetAt-now))}
 }
 
 // admitOnDebt returns the verdict for a request that spendOptimistically has paid for.
@@ -157,6 +170,7 @@ func (rk *remoteKey) refuse(now int64, cause wire.Cause) Verdict {
 	switch cause {
 	case wire.Spent:
 		v.Retry = max(time.Duration(rk.retryAt-now), time.Millisecond)
+		rk.refusedUntil = now + recheckAfter
 	case wire.Held:
 		v.Retry = HeldRetry
 	}

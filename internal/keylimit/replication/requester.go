@@ -133,7 +133,7 @@ func (rq *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 func (rq *requester) refreshEstimate(rk *remoteKey) *remoteKey {
 	if rq.now >= max(rk.resetAt, rk.retryAt) {
 		var k count.Key
-		rq.openKey(&k, rq.counts, rk.id, &rk.rule)
+		rq.openKey(&k, rq.counts, rk.countID(), &rk.rule)
 		rk.remaining, rk.optimistic, rk.final = max(0, k.Remaining), rk.debt+rk.request.debt, false
 		rk.resetAt = rq.now + max(int64(k.Reset()), recheckAfter)
 		rk.retryAt = rq.now + int64(k.WaitFor(1))
@@ -184,8 +184,10 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 		request.Seen = count.Copy{Tag: rk.tag, Used: rk.used, TTL: time.Duration(left)}
 	}
 	rk.request, rk.debt = inflightRequest{to, to.session, request.Number, rq.now, request.Need, request.Debt, rk.request.validFor}, 0
-	request.Code(rq.begin(wire.KindTokenRequest))
-	rq.enqueue(to)
+	if rk.class != nil {
+		request.Class, request.Refused = *rk.class, rq.now < rk.refusedUntil
+	}
+	rq.sendTokenRequest(to, request)
 }
 
 // spareWanted returns the number of tokens to lease on top of what the waiting client requests
@@ -197,7 +199,7 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 // admitted in this way can exceed the limit by almost its entire cost.
 func (rq *requester) spareWanted(rk *remoteKey, to *peer, need, cost int64) int64 {
 	switch demand := rk.demand / demandUnit; {
-	case rk.rule.Strict || rk.rule.Sum || rq.leaving || rk.transient || rk.refuses(rq.now, 1):
+	case rk.rule.Strict || rk.rule.Sum || rk.class != nil || rq.leaving || rk.transient || rk.refuses(rq.now, 1):
 	//mutant:no-spare-for-debts set false
 	case need == 0 && !rk.admittedOptimistically:
 	case rq.far(to):
@@ -243,7 +245,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	if rk.soleUntil = 0; !in.Leased && in.Tokens-rk.request.need > in.Remaining/int64(max(1, rq.serving)) {
 		rk.soleUntil = min(usable, now+leaseDuration(&rk.rule, true))
 	}
-	rk.request.to, rk.request.debt = nil, 0
+	rk.request.to, rk.request.debt, rk.overloaded = nil, 0, in.Overloaded
 	rk.remaining, rk.optimistic, rk.final = in.Remaining, rk.debt, in.Cause == wire.Spent && (short || !in.Leased)
 	rk.respondedAt, rk.resetAt, rk.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
 	if rk.tokens, rk.used = in.Tokens, in.Used; in.Tokens > 0 {
@@ -264,7 +266,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		rq.serve(rk, in.Cause)
 	}
 	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal if a refund was sent after the token request
-	if short || now >= rk.until || rk.uncounted && rk.reported == 0 {
+	if short || now >= rk.until || rk.class != nil || rk.uncounted && rk.reported == 0 {
 		rq.returnTokens(rk)
 	}
 	if len(rk.waiters) > 0 || rk.debt > 0 && !rk.floods(now) {
@@ -278,13 +280,13 @@ func (rq *requester) handleLateResponse(from *peer, rk *remoteKey, in *wire.Toke
 	if in.Monthly {
 		rq.undoGrant(in)
 	} else if rk != nil && in.Tokens > 0 {
-		rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: in.Tokens, Rule: rk.rule, Tag: in.Tag, Forwarded: true})
+		rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.countID(), Tokens: in.Tokens, Rule: rk.rule, Tag: in.Tag, Forwarded: true})
 	}
 	if in.Tokens > 0 {
 		rq.sendLeaseReport(from, &wire.LeaseReport{Number: in.Number, ID: in.ID})
 	}
 	if rk != nil && rk.resentNumber == in.Number && rk.resentDebt > 0 && !rk.rule.Strict {
-		rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.id, Tokens: rk.resentDebt, Rule: rk.rule, Tag: count.AnyShard, Forwarded: true})
+		rq.sendReturnOnce(from, &wire.TokenReturn{ID: rk.countID(), Tokens: rk.resentDebt, Rule: rk.rule, Tag: count.AnyShard, Forwarded: true})
 		rk.resentDebt = 0
 	}
 }
@@ -332,10 +334,14 @@ func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 		return
 	}
 	rq.stats.TimedOut++
+	parts := 1
+	if rk.class != nil { // a flood makes all nodes time out together
+		parts = max(1, rq.serving)
+	}
 	switch {
 	case rk.rule.Strict:
 		w.Done(rk.refuse(rq.now, wire.Unreachable))
-	case rq.refreshEstimate(rk).spendOptimistically(w.cost, 1):
+	case rq.refreshEstimate(rk).spendOptimistically(w.cost, parts):
 		w.Done(rk.admitOnDebt(rq.now))
 		rq.reportDebt(rk)
 	default:

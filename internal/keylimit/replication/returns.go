@@ -70,7 +70,7 @@ func (rq *requester) returnTokensTo(rk *remoteKey, to *peer, substitute bool) {
 	}
 	if rk.tokens > 0 {
 		rk.remaining += rk.tokens
-		to = rq.sendReturn(to, &wire.TokenReturn{ID: rk.id, Tokens: rk.tokens, Rule: rk.rule, Tag: rk.tag, All: true, Forwarded: substitute})
+		to = rq.sendReturn(to, &wire.TokenReturn{ID: rk.countID(), Tokens: rk.tokens, Rule: rk.rule, Tag: rk.tag, All: true, Forwarded: substitute})
 	}
 	if rk.reported > 0 && (rk.tokens == 0 || to != rk.source) {
 		rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id})

@@ -67,8 +67,8 @@ func (c *Core) read(from *peer, sentAt int64) {
 			if h.Code(in); in.OK() && c.cluster.handleHello(from, h, sentAt) {
 				c.advanceState()
 			}
-		case wire.KindTokenRequest:
-			c.request = wire.TokenRequest{}
+		case wire.KindTokenRequest, wire.KindClassRequest:
+			c.request.Expect(kind)
 			if c.request.Code(in); in.OK() && (from.live || !c.deferRequest(pendingRequest{from: from, arrived: now, TokenRequest: c.request})) {
 				c.owner.handleRequest(from, &c.request)
 			}
@@ -77,8 +77,8 @@ func (c *Core) read(from *peer, sentAt int64) {
 			if a.Code(in); in.OK() {
 				c.owner.handleAdjustment(from, &a)
 			}
-		case wire.KindTokenResponse, wire.KindMonthlyResponse:
-			a := wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse}
+		case wire.KindTokenResponse, wire.KindMonthlyResponse, wire.KindOverloadedResponse:
+			a := wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse, Overloaded: kind == wire.KindOverloadedResponse}
 			if a.Code(in); in.OK() && !c.owner.relay(&a) {
 				c.requester.handleResponse(from, &a)
 				c.commander.sendPostponed()

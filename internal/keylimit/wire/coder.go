@@ -136,3 +136,13 @@ func (c *Coder) rule(r *count.Rule) {
 		c.fail()
 	}
 }
+
+func (c *Coder) class(class *count.Class, r *count.Rule) {
+	c.bounded(&class.Number, count.MaxClasses)
+	c.bounded(&class.Reserve, count.Whole)
+	c.bounded(&class.Leaves, count.Whole)
+	c.bounded(&class.LeavesInOverload, count.Whole)
+	if !class.Valid(r) {
+		c.fail()
+	}
+}

@@ -67,6 +67,9 @@ const (
 	// KindExpiring has no fields. It begins a packet that its receiver must ignore if it is old,
 	// because the sender may since have sent the packet's adjustments to another node.
 	KindExpiring
+	// The next two are only for a peer that has announced TakesClasses.
+	KindClassRequest       // a TokenRequest with a Class
+	KindOverloadedResponse // a TokenResponse with Overloaded set
 	kinds
 )
 
@@ -134,13 +137,35 @@ type TokenRequest struct {
 	ValidFor  time.Duration // how long the tokens must stay usable
 	Forwarded bool          // the receiver must serve the request, even if it is not the owner
 	Seen      count.Copy    // the key's counter shard as a previous owner reported it to the sender; absent if TTL is 0
+	// Class is the class of the waiting client requests, if the limit has classes. ID is then that of
+	// the class's reserve bucket, and Rule that of the key's bucket.
+	Class   count.Class
+	Refused bool // the sender has just refused requests of the class
 }
 
-// Code reads or writes the item.
+// Kind returns the kind of the item.
+func (r *TokenRequest) Kind() Kind {
+	if r.Class.Number != 0 {
+		return KindClassRequest
+	}
+	return KindTokenRequest
+}
+
+// Expect prepares r for reading an item of the given kind.
+func (r *TokenRequest) Expect(kind Kind) {
+	if *r = (TokenRequest{}); kind == KindClassRequest {
+		r.Class.Number = 1
+	}
+}
+
+// Code reads or writes the item. A reader must call Expect first.
 func (r *TokenRequest) Code(c *Coder) {
 	c.word(&r.Number)
 	c.id(&r.ID)
-	c.rule(&r.Rule)
+	if c.rule(&r.Rule); r.Class.Number != 0 {
+		c.class(&r.Class, &r.Rule)
+		c.flag(&r.Refused)
+	}
 	c.amount(&r.Need)
 	c.amount(&r.Minimum)
 	c.amount(&r.Spare)
@@ -182,12 +207,17 @@ type TokenResponse struct {
 	// adjustments how many it spends beyond those. The flag is sent as the item's kind.
 	Monthly bool
 	Counted int64
+	// Overloaded is set if the request's class has recently been refused. It is sent as the item's kind.
+	Overloaded bool
 }
 
 // Kind returns the kind of the item.
 func (r *TokenResponse) Kind() Kind {
 	if r.Monthly {
 		return KindMonthlyResponse
+	}
+	if r.Overloaded {
+		return KindOverloadedResponse
 	}
 	return KindTokenResponse
 }
@@ -292,8 +322,9 @@ const (
 	ArchivesMonths          // adds no item, but announces that the node keeps the counts of last month
 	TakesAdjustments
 	KeepsTotals // adds no item, but announces that the node adds what it admits to the monthly totals
+	TakesClasses
 
-	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals
+	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.

@@ -23,20 +23,25 @@ const (
 	// format is the encoding version of most epochs. It is both the body's first byte and a field of
 	// the record.
 	format = 1
-	// extendedFormat is the newest version that this release reads. It is written only for an epoch
-	// with a key limit that earlier releases cannot enforce. They then report ErrNewer and keep their
-	// persisted state, which they would discard if the epoch merely failed to decode.
+	// The later versions are written only for an epoch with a key limit that earlier releases cannot
+	// enforce. They then report ErrNewer and keep their persisted state, which they would discard if
+	// the epoch merely failed to decode.
 	extendedFormat = 2
+	edgeFormat     = 3
+	newestFormat   = edgeFormat
 )
 
 // format returns the oldest encoding version that can hold the document.
 func (d *Document) format() int {
+	oldest := format
 	for i := range d.KeyLimits {
-		if d.KeyLimits[i].Extended() {
-			return extendedFormat
+		if l := &d.KeyLimits[i]; l.UsesEdgeSettings() {
+			return edgeFormat
+		} else if l.Extended() {
+			oldest = extendedFormat
 		}
 	}
-	return format
+	return oldest
 }
 
 // ErrNewer says that a body was written by a later version of this program.
@@ -109,8 +114,8 @@ func unpack(id ledger.EpochID, body []byte) (*content, error) {
 	switch {
 	case len(body) == 0 || len(body) > BodyMax:
 		return nil, fmt.Errorf("epoch: body of %d bytes, 1 to %d allowed", len(body), BodyMax)
-	case body[0] > extendedFormat:
-		return nil, fmt.Errorf("format %d, this version reads %d: %w", body[0], extendedFormat, ErrNewer)
+	case body[0] > newestFormat:
+		return nil, fmt.Errorf("format %d, this version reads %d: %w", body[0], newestFormat, ErrNewer)
 	case body[0] < format:
 		return nil, errors.New("epoch: body of an unknown format")
 	}
@@ -146,8 +151,8 @@ func newerOr(plain []byte, err error) error {
 	var head struct {
 		Format int `json:"format"`
 	}
-	if json.Unmarshal(plain, &head) == nil && head.Format > extendedFormat {
-		return fmt.Errorf("format %d, this version reads %d: %w", head.Format, extendedFormat, ErrNewer)
+	if json.Unmarshal(plain, &head) == nil && head.Format > newestFormat {
+		return fmt.Errorf("format %d, this version reads %d: %w", head.Format, newestFormat, ErrNewer)
 	}
 	return err
 }

@@ -46,7 +46,7 @@ func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 			c.keyLimit(&policy.Limit{Per: b.Per, Default: b.Default, Unit: b.Unit, Concurrent: b.Concurrent}, b)
 		default:
 			c.keyLimit(a, b)
-			if (a.Burst > 0) != (b.Burst > 0) || a.Sliding != b.Sliding || a.Strict != b.Strict || (len(a.CountStatus) > 0) != (len(b.CountStatus) > 0) {
+			if a.IsBucket() != b.IsBucket() || a.Sliding != b.Sliding || a.Strict != b.Strict || (len(a.CountStatus) > 0) != (len(b.CountStatus) > 0) {
 				c.out = append(c.out, Difference{Subject: c.subject, What: "what is now counted in another way begins again at 0"})
 			}
 		}
@@ -65,6 +65,7 @@ func (c *comparison) keyLimit(a, b *policy.Limit) {
 	c.note("unit", cmp.Or(a.Unit, "requests"), cmp.Or(b.Unit, "requests"))
 	c.note("cost_of", a.CostOf, b.CostOf)
 	c.note("burst", burstWords(a), burstWords(b))
+	c.note("classes", cmp.Or(a.DescribeClasses(), "none"), cmp.Or(b.DescribeClasses(), "none"))
 	c.note("sliding window", yes(a.Sliding), yes(b.Sliding))
 	c.note("strict", yes(a.Strict), yes(b.Strict))
 	c.note("shadow", yes(a.Shadow), yes(b.Shadow))

@@ -227,7 +227,7 @@ func TestARecordOfALaterVersionIsNotHalfUnderstood(t *testing.T) {
 	if err := json.Unmarshal(plainOf(t, r.encoded), &later); err != nil {
 		t.Fatal(err)
 	}
-	later["format"], later["quorum"] = extendedFormat+1, 3
+	later["format"], later["quorum"] = newestFormat+1, 3
 	plain, err := json.Marshal(later)
 	if err != nil {
 		t.Fatal(err)
@@ -240,7 +240,7 @@ func TestARecordOfALaterVersionIsNotHalfUnderstood(t *testing.T) {
 		t.Error("an unknown field was accepted")
 	}
 	body := slices.Clone(r.Epoch.Body)
-	body[0] = extendedFormat + 1
+	body[0] = newestFormat + 1
 	if _, err := Decode(r.Epoch.ID, body, dir); !errors.Is(err, ErrNewer) {
 		t.Errorf("a later packing: %v", err)
 	}

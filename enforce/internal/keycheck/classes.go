@@ -1,0 +1,83 @@
+package keycheck
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// classifier finds the class of a request in a limit with classes. A class can be more generous than
+// the next, so its conditions are matched like a listener's rules, and not like those of a limit.
+type classifier struct {
+	rules      match.Rules
+	conditions []condition // the same, for Envoy descriptors
+	classes    []int       // the class of each condition
+	last       int         // the class of all other requests
+}
+
+func compileClasses(classes []policy.Class) *classifier {
+	if len(classes) == 0 {
+		return nil
+	}
+	c := &classifier{last: len(classes) - 1}
+	for index, class := range classes {
+		for i := range class.Matches {
+			cond := compileCondition(&class.Matches[i])
+			c.rules, c.conditions, c.classes = append(c.rules, cond.rule), append(c.conditions, cond), append(c.classes, index)
+		}
+	}
+	return c
+}
+
+// ofRequest returns the class of a request. If backends can interpret its path or method in several
+// ways, it returns the class with the lowest priority.
+func (c *classifier) ofRequest(f *match.Request) (class int) {
+	found, unmatched := c.rules.Match(f, make([]int, 0, 4))
+	for _, method := range c.rules.OtherMethods(f) {
+		var missed bool
+		found, missed = c.rules.MatchAs(f, method, found)
+		unmatched = unmatched || missed
+	}
+	if unmatched {
+		return c.last
+	}
+	return c.classes[slices.Max(found)]
+}
+
+func (c *classifier) ofDescriptor(d *Descriptor, all []Descriptor) int {
+	for i := range c.conditions {
+		if cond := &c.conditions[i]; cond.matchesEntries(d) && cond.requestLine.Covers(&d.request) && cond.absentFromCall(all) {
+			return c.classes[i]
+		}
+	}
+	return c.last
+}
+
+// classify sets the class of an HTTP request's key, and whether a clearance would help it.
+func (h *Check) classify(it *item, f *match.Request) {
+	if it.classes != nil {
+		it.class = it.classes.ofRequest(f)
+	}
+	if h.MayChallenge && f.Clearance == 0 {
+		f.Clearance = 1
+		it.clearable = !it.matchesRequest(f) || it.classes != nil && it.classes.ofRequest(f) < it.class
+		f.Clearance = 0
+	}
+}
+
+// ClearanceHelps reports whether Pay has refused the request only because of limits that treat a
+// cleared request better. It requires MayChallenge.
+func (h *Check) ClearanceHelps() (helps bool) {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		it := &h.items[i]
+		if why := h.refusalOf(it); why != cause.None && !it.Shadow {
+			if !it.clearable || why != cause.KeyLimit {
+				return false
+			}
+			helps = true
+		}
+	}
+	return helps
+}

@@ -1,0 +1,94 @@
+package config
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// KeyClass is a guaranteed part of each key's limit. See docs/reference/key-classes.md.
+type KeyClass struct {
+	// Name identifies the class in metrics and on the dashboard. Required, unique in its limit.
+	Name string `yaml:"name"`
+	// Reserve is the class's guaranteed percentage of each key's limit. The reserves must add up to
+	// 100%. With 0%, the class uses only spare capacity. Required, unless the limit has one class.
+	Reserve Percent `yaml:"reserve"`
+	// Match selects the class's requests, with one match or a list of up to 16. A header counts only
+	// if it comes from trusted_peers. Required, except in the last class, which has all other requests.
+	Match KeyMatches `yaml:"match,omitempty"`
+}
+
+func (l *KeyLimit) classes() (classes []policy.Class) {
+	for _, c := range l.Classes {
+		classes = append(classes, policy.Class{Name: c.Name, Reserve: int64(c.Reserve), Matches: c.Match.policy()})
+	}
+	return classes
+}
+
+func (k keyChecker) classes(path string, l *KeyLimit) {
+	if len(l.Classes) > policy.MaxClasses {
+		k.Fault(path, fmt.Sprintf("lists %d classes; at most %d are possible", len(l.Classes), policy.MaxClasses), "write fewer")
+		return
+	}
+	if len(l.Classes) == 1 && !k.Given(path+"[0].reserve") {
+		l.Classes[0].Reserve = Whole
+	}
+	k.unique(path, len(l.Classes), func(i int) string { return l.Classes[i].Name })
+	before, sum := len(k.Faults()), Percent(0)
+	for i := range l.Classes {
+		at, c := fmt.Sprintf("%s[%d]", path, i), &l.Classes[i]
+		if sum += c.Reserve; len(l.Classes) > 1 && !k.Given(at+".reserve") {
+			k.Fault(at+".reserve", "is missing", "write the class's guaranteed part, such as 60%")
+		} else if c.Reserve < 0 || c.Reserve > Whole {
+			k.Fault(at+".reserve", "is not between 0% and 100%", "write the class's guaranteed part, such as 60%")
+		}
+		k.classMatch(at+".match", c.Match, i == len(l.Classes)-1)
+	}
+	if len(l.Classes) > 0 && sum != Whole && len(k.Faults()) == before {
+		k.Fault(path, fmt.Sprintf("has reserves that add up to %v", sum), "make them add up to 100%")
+	}
+}
+
+func (k keyChecker) classMatch(path string, all KeyMatches, last bool) {
+	k.matches(path, all)
+	matchesAll := len(all) == 0 || len(all) == 1 && reflect.ValueOf(all[0].policy()).IsZero()
+	switch {
+	case !k.noErrorsBelow(path):
+	case last && len(all) > 0:
+		k.Fault(path, "is set in the last class, which has all requests that no other class matches", "remove it, or add a last class without match")
+	case !last && matchesAll:
+		k.Fault(path, "is missing, so the later classes would get no requests", "write a condition such as {cleared: true}, or make this class the last")
+	}
+	for i := range all {
+		if len(all[i].Descriptor) > 0 {
+			k.Fault(entryPath(k.Report, path, i)+".descriptor", "cannot select a class", "match the header that Envoy puts into the descriptor")
+		}
+	}
+}
+
+// withClasses checks the settings that exclude classes.
+func (k keyChecker) withClasses(path string, p *policy.Limit) {
+	var other string
+	switch {
+	case len(p.Classes) == 0:
+		return
+	case p.OnlyCallers():
+		k.Fault(path+".per", "is missing, so classes has no effect", perFix)
+		return
+	case periodsOf(p) == 0:
+		k.Fault(path+".classes", "needs an amount that is not per day or month, which follow the calendar", "write an amount such as 100/s")
+		return
+	case p.Strict:
+		other = "strict"
+	case p.Sliding:
+		other = "window: sliding"
+	case p.Concurrent > 0 || p.Ban > 0 || len(p.CountStatus) > 0:
+		other = "concurrent, count_status or ban"
+	case p.CostOf != "" || p.Unit != "" && !meansRequests(p.Unit, k.c.budgetUnits()):
+		other = "cost_of, or a unit other than requests"
+	default:
+		return
+	}
+	k.Fault(path+".classes", "cannot be combined with "+other, "move that setting to a second key limit")
+}
