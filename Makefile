@@ -295,6 +295,10 @@ recovery-test: released ## accidents on real processes: nothing is lost, and ser
 pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: four minutes; RUN=regexp for some, PAGES=file for recorded pages
 	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))'
 
+.PHONY: edge-test
+edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: four minutes; RUN=regexp for some
+	@scripts/check.sh edge-test $(GO) test -tags edge -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/edge
+
 .PHONY: overload-test
 overload-test: ## the files of every subak init job under a flood, with a stalled origin and a small or full disk: two minutes; FLOOD=10m for longer, RUN=regexp for some
 	@scripts/check.sh overload-test $(GO) test -tags overload -count=1 -timeout 0 -v -run '$(RUN)' ./testbed/overload $(if $(FLOOD),-flood $(FLOOD))
@@ -377,7 +381,7 @@ ci: ## the checks for every change, in at most 30 minutes on two cores; prints t
 # Each step of CI_STEPS is here too, or is a part of a step that is. The fuzzer reports a long delay
 # as a hang, so it starts when the foreground steps mostly wait for real processes.
 CI_FULL_STEPS = setup build bin/sim lint beside:sim-smoke,sim-mixed-smoke,sim-nodes-smoke,sim-hour beside:evaluation-check,mutants,golden,sim-keys-smoke,sim-takeover-smoke \
-    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test clients-burst pages-test overload-test demo demo-short demo-changes testbed-ci docker
+    test test-race test-long in-pairs chart-test recovery-test beside:fuzz-smoke upgrade-test scale-smoke sdk-test clients-test clients-burst pages-test edge-test overload-test demo demo-short demo-changes testbed-ci docker
 
 .PHONY: ci-full
 ci-full: ## the checks for a release: those of make ci, the race detector, all releases, longer campaigns, packages and containers
