@@ -209,6 +209,8 @@ func Mutants() []Mutant {
 		{"minority-fraction/ends", "a minority's usage counts against the next minority", keys},
 		{"no-spare-for-debts", "a request that settles a debt borrows spare tokens", keys},
 		{"no-spare-for-debts/estimates", "estimated costs borrow from a near owner", keys},
+		{"class-leaves-reserve", "a flooded class borrows all stored tokens of the other classes", keys},
+		{"class-waits-bounded", "every request of a flood waits for the owner", keys},
 		{"keep-spent", "a full table evicts any key, even an exhausted one", keys},
 		{"majority-records", "an owner grants strict tokens without a majority", keys},
 		{"number-once", "a round continues although a voter has seen its numbers", keys},
