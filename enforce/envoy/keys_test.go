@@ -118,3 +118,29 @@ func TestEnvoyTakesNoSlotAndCountsEveryCallWithoutTheHeader(t *testing.T) {
 	}
 	wantCodes(t, ask(t, s, edge(key("a"), describe(entry("cookie", "id=1")))), "+ ++")
 }
+
+func TestEnvoysCookiesQueriesAndAddressesAreMatched(t *testing.T) {
+	m := policy.Match{Query: map[string]string{"do": "edit"}, Cookies: map[string]string{"tier": "gold"}, ExceptNetworks: []string{"10.0.0.0/8"}}
+	blocked, divided := keylimittest.Limit(1), keylimittest.Limit(10)
+	blocked.Match, blocked.Default = m, policy.Allowed{Blocked: true}
+	divided.Burst = 10
+	divided.Classes = []policy.Class{{Name: "gold", Reserve: policy.Whole / 10 * 9, Matches: []policy.Match{m}}, {Name: "rest", Reserve: policy.Whole / 10}}
+	open := envoy.Config{Name: "envoys", OnUnknown: gate.UnknownAllow}
+	byLimit, byClass := newFixture(t, 100, 100).keyed(open, keylimittest.New(t, true, blocked)), newFixture(t, 100, 100).keyed(open, keylimittest.New(t, true, divided))
+	for range 10 { // uses up what the last class can get
+		ask(t, byClass, edge(describe(entry("path", "/"))))
+	}
+	for _, c := range []struct{ path, cookie, client, limit, class string }{
+		{"/?do=edit", "a=1; tier=gold", "192.0.2.1", "- -", "+ +"},
+		{"/?do=edit&do=view", "tier=gold", "192.0.2.1", "- -", "- -"},
+		{"/?do=edit", "tier=gold; tier=free", "192.0.2.1", "- -", "- -"},
+		{"/?do=edit", "tier=gold", "", "- -", "- -"},
+		{"/?do=edit", "tier=gold", "10.0.0.1", "+ +", "- -"},
+		{"/?do=edit", "tier=free", "192.0.2.1", "+ +", "- -"},
+		{"/?do=view", "tier=gold", "192.0.2.1", "+ +", "- -"},
+	} {
+		call := edge(describe(entry("path", c.path), entry("cookie", c.cookie), entry("remote_address", c.client)))
+		wantCodes(t, ask(t, byLimit, call), c.limit)
+		wantCodes(t, ask(t, byClass, call), c.class)
+	}
+}

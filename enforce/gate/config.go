@@ -177,7 +177,9 @@ type Charge struct {
 
 // Rule says how the requests that Match selects are charged and forwarded.
 type Rule struct {
-	Match   Match
+	Match Match
+	// Target may be zero in a rule that sets Backends, Wait or Tenant. With UnknownDefault, its
+	// requests are then charged to Config.Default. Key limits apply in any case.
 	Target  Target
 	Charges []Charge     // nil means the listener's
 	Egress  Target       // zero means the listener's
@@ -203,6 +205,17 @@ type Match struct {
 	Network []netip.Prefix    // the client address must be in one of these prefixes
 	Model   string            // case-insensitive pattern for the name of the language model, taken from the request's body or path
 	Cleared *bool             // whether the request must have a valid clearance cookie, or must lack one
+
+	WithoutHeaders []string          // headers that must all be missing or empty, in a request from a trusted peer
+	Cookies, Query map[string]string // name to pattern; a request of which only some values match is also charged as if none did
+	ExceptNetwork  []netip.Prefix    // the client address must be in none of these prefixes
+}
+
+// name identifies a match across configurations.
+func (m Match) name() string {
+	cleared := m.Cleared
+	m.Cleared = nil // it would be printed as an address
+	return fmt.Sprint(m, cleared != nil, cleared != nil && *cleared)
 }
 
 // HeaderMode selects the format of the rate limit headers in responses.

@@ -3,8 +3,8 @@ package gate
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"sync/atomic"
@@ -73,7 +73,7 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	next.deps.Limits = limits
 	log, style := logOf(g.deps.Log, cfg.Name), cfg.style()
 	next.biller = g.biller.Renew(charging.Config{Style: style, ByAddress: cfg.RetryBy == RetryByAddress, ByRequest: cfg.RetryBy == RetryByRequest, Log: log})
-	next.rules = ruleSet{cfg: &next.cfg, deps: &next.deps, biller: next.biller, tenant: cfg.Tenant.canonical()}
+	next.rules = ruleSet{cfg: &next.cfg, deps: &next.deps, biller: next.biller}
 	if err := errors.Join(cfg.Validate(), next.rules.compileRules(), next.rules.compileBackendSets()); err != nil {
 		return nil, err
 	}
@@ -118,11 +118,11 @@ func (c *Config) proxy() proxy.Config {
 	}
 	for _, r := range c.Rules {
 		if len(r.Backends) > 0 {
-			p.Groups = append(p.Groups, proxy.Group{Name: fmt.Sprint(r.Match), Backends: forProxy(r.Backends)})
+			p.Groups = append(p.Groups, proxy.Group{Name: r.Match.name(), Backends: forProxy(r.Backends)})
 		}
 		tenant := r.Tenant.canonical()
 		p.RuleHeaders = append(p.RuleHeaders, tenant.Header, tenant.Key)
-		for name := range r.Match.Headers {
+		for _, name := range slices.AppendSeq(slices.Clone(r.Match.WithoutHeaders), maps.Keys(r.Match.Headers)) {
 			p.RuleHeaders = append(p.RuleHeaders, http.CanonicalHeaderKey(name))
 		}
 	}

@@ -21,7 +21,6 @@ type ruleSet struct {
 	charges      [][]charging.Charge   // indexed by rule
 	fallback     []charging.Charge     // for requests that no rule matches; nil without a default
 	backendSets  []charging.BackendSet // indexed by rule; the last entry is for the default
-	tenant       charging.TenantSource // the listener's setting
 	readsMethods bool                  // some rule matches by method
 }
 
@@ -76,11 +75,8 @@ func (s *ruleSet) addOverrides(c *call, charges []charging.Charge) []charging.Ch
 // from the request's first charge. It never uses the setting of a rule that matched only through a
 // method override header, because a client could then choose its tenant by sending that header.
 func (s *ruleSet) tenantSource(c *call) *charging.TenantSource {
-	switch {
-	case c.onlyOverridePays, c.Exempt && c.model.Tracked():
+	if c.onlyOverridePays || c.Exempt && c.model.Tracked() || c.bill.Free() && !c.Exempt {
 		return &c.Backends.Tenant
-	case c.bill.Free() && !c.Exempt:
-		return &s.tenant
 	}
 	return nil
 }
@@ -131,7 +127,7 @@ func (s *ruleSet) compileRules() error {
 }
 
 // chargesOf returns all charges for a rule's requests, with the listener's settings as defaults. It
-// returns nil if the requests are free, or if one of the budgets is missing.
+// returns nil if the requests are exempt, or if one of the budgets is missing.
 func (s *ruleSet) chargesOf(r Rule) ([]charging.Charge, error) {
 	if r.Allow {
 		return nil, nil
@@ -140,8 +136,13 @@ func (s *ruleSet) chargesOf(r Rule) ([]charging.Charge, error) {
 		r.Charges = s.cfg.Charges
 	}
 	if r.Target.Budget == "" && !haveBudgets(s.cfg.backendsOf(&r)) {
-		_, err := s.class(r.Target)
-		return nil, err
+		if r.Target.Class != "" || len(r.Backends) == 0 && r.Wait == 0 && r.Tenant == (TenantSource{}) {
+			_, err := s.class(r.Target)
+			return nil, err
+		}
+		if s.cfg.OnUnknown == UnknownDefault {
+			r.Target = s.cfg.Default
+		}
 	}
 	charges, err := s.compileCharges(r.Target, r.Charges, cmp.Or(r.Tenant, s.cfg.Tenant))
 	if r.Egress.Budget == "" {

@@ -123,6 +123,9 @@ func (k frontendChecker) auth(path string, l *Listener) {
 		if slices.ContainsFunc(slices.Collect(maps.Keys(r.Match.Header)), credential.IsKeyHeader) {
 			k.Fault(at+".match.header", gone, "give the team its own limit: in tenants.named, or in the keys of a key limit")
 		}
+		if slices.ContainsFunc(r.Match.WithoutHeader, credential.IsKeyHeader) {
+			k.Fault(at+".match.without_header", gone, "remove it; a request without a key gets 401")
+		}
 	}
 	k.tenantOfTeam(path+".tenant", l.Tenant)
 	if l.Sticky != nil && credential.IsKeyHeader(l.Sticky.Header) {
@@ -130,7 +133,7 @@ func (k frontendChecker) auth(path string, l *Listener) {
 	}
 	onlyFrontend := len(k.c.Listeners)+len(k.c.Envoy) == 1
 	for i, limit := range k.c.KeyLimits {
-		if slices.ContainsFunc(limit.Match, func(m KeyMatch) bool { return slices.ContainsFunc(m.WithoutHeader, credential.IsKeyHeader) }) {
+		if slices.ContainsFunc(limit.Match, func(m Match) bool { return slices.ContainsFunc(m.WithoutHeader, credential.IsKeyHeader) }) {
 			k.Warn(fmt.Sprintf("key_limits[%d].match", i), fmt.Sprintf("%s; so without_header matches every request at listener %s", gone, l.Name))
 		}
 		if !slices.ContainsFunc(limit.Per.parts(), func(s policy.Source) bool { return s.From == policy.Header && credential.IsKeyHeader(s.Name) }) {

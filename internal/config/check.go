@@ -199,7 +199,7 @@ func (k *checker) known(path, what, name string, names []string) bool {
 	}
 	if what == "budget" && len(k.c.Budgets) == 0 && k.Given("key_limits") {
 		k.Fault(path, "must name a budget, but this file has no budgets",
-			"add one under budgets, or remove what needs it; key limits have their own match, and a rule without a budget can only have allow: true")
+			"add one under budgets, or remove what needs it; key limits have their own match, and a rule without a budget can have allow: true, or backends, wait and tenant")
 	} else if name == "" {
 		k.Fault(path, "is missing", yamlfile.Suggestion("", names))
 	} else {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -89,11 +88,15 @@ func (k keyChecker) per(path string, sources KeySources) {
 	for i, s := range sources {
 		at := entryPath(k.Report, path, i)
 		k.source(at, s, perFix)
-		if at += ".ipv6_prefix"; k.Given(at) && !s.Client && s.IPv6Prefix != clientaddr.DefaultBits {
-			k.Fault(at, "applies only to the client's address", "add client: true beside it, or remove it")
-		} else if k.Given(at) {
-			between(k.Report, at, s.IPv6Prefix, policy.MinIPv6Prefix, policy.MaxIPv6Prefix, "write the size of the network that one client has, such as 56 or 48")
+		prefix := func(at string, bits, byDefault, least, most int, examples string) {
+			if k.Given(at) && !s.Client && bits != byDefault {
+				k.Fault(at, "applies only to the client's address", "add client: true beside it, or remove it")
+			} else if k.Given(at) {
+				between(k.Report, at, bits, least, most, "write the size of the network that one client has, such as "+examples)
+			}
 		}
+		prefix(at+".ipv4_prefix", s.IPv4Prefix, policy.MaxIPv4Prefix, policy.MinIPv4Prefix, policy.MaxIPv4Prefix, "24")
+		prefix(at+".ipv6_prefix", s.IPv6Prefix, clientaddr.DefaultBits, policy.MinIPv6Prefix, policy.MaxIPv6Prefix, "56 or 48")
 	}
 	for i, part := range parts {
 		if slices.Contains(parts[:i], part) {
@@ -155,44 +158,6 @@ func (k keyChecker) noErrorsBelow(path string) bool {
 	return !slices.ContainsFunc(k.Faults(), func(f Fault) bool { return strings.HasPrefix(f.Field, path+".") })
 }
 
-func (k keyChecker) matches(path string, all KeyMatches) {
-	if len(all) > policy.MaxMatches {
-		k.Fault(path, fmt.Sprintf("has more than %d matches", policy.MaxMatches), "write fewer; * in a path matches any text")
-		return
-	}
-	for i := range all {
-		at := entryPath(k.Report, path, i)
-		if k.match(at, &all[i]); len(all) > 1 && reflect.ValueOf(all[i].policy()).IsZero() && k.noErrorsBelow(at) {
-			k.Fault(at, "matches all requests, so the other matches have no effect", "give it a condition, or remove it")
-		}
-	}
-}
-
-func (k keyChecker) match(path string, m *KeyMatch) {
-	p := m.policy()
-	for _, name := range p.WithoutHeaders {
-		at := path + ".without_header"
-		switch _, required := p.Headers[name]; {
-		case !httpguts.ValidHeaderFieldName(name) || len(name) > maxTextBytes:
-			k.Fault(at, fmt.Sprintf("%q is not a header name", name), "write a name such as Authorization")
-		case name == "Host":
-			k.Fault(at, "names Host, which every request has", "remove it")
-		case required:
-			k.Fault(at, fmt.Sprintf("names %s, which header requires", name), "keep one of the two, or write a list of two matches")
-		}
-	}
-	if r := m.request(); usesRequestLine(r) || len(r.Header) > 0 {
-		frontendChecker(k).match(path, &r)
-		m.Method = r.Method // match has converted the methods to upper case
-	}
-	for key, pattern := range m.Descriptor {
-		at := path + ".descriptor"
-		if frontendChecker(k).text(at, key, "write keys of the descriptors, such as generic_key") && len(pattern) > maxTextBytes {
-			k.Fault(at, fmt.Sprintf("the pattern of %s is longer than %d bytes", key, maxTextBytes), "write a shorter one")
-		}
-	}
-}
-
 func (k keyChecker) amounts(path string, a KeyAmounts, unit string) {
 	if what, fix := a.problem(unit); what != "" {
 		k.Fault(path, what, fix)
@@ -244,7 +209,11 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 		if err != nil {
 			k.Fault(at, "has a key that no request can have: "+err.Error(), "write it so, in quotes; for a network, write a limit with match: {network: [...]}")
 		} else if other, again := first[spelt]; again {
-			k.Fault(at, fmt.Sprintf("has the same key on line %d", k.Place(other).Line), fmt.Sprintf("keep one of the two; all IPv6 addresses of a /%d are one client", p.ClientBits()))
+			fix := fmt.Sprintf("keep one of the two; all IPv6 addresses of a /%d are one client", p.ClientBits())
+			if p.IPv4Prefix != 0 {
+				fix += fmt.Sprintf(", and all IPv4 addresses of a /%d", p.IPv4Prefix)
+			}
+			k.Fault(at, fmt.Sprintf("has the same key on line %d", k.Place(other).Line), fix)
 		}
 		first[spelt] = at
 	}

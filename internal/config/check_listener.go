@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -158,37 +159,28 @@ func (k frontendChecker) target(path, budget, class string) {
 }
 
 func (k frontendChecker) rule(path string, l *Listener, r *ClassRule) {
-	if r.Allow {
-		k.match(path+".match", &r.Match)
+	if k.ruleMatch(path+".match", l, &r.Match); r.Allow {
 		k.allowsOnly(path, r.Cost, "budget", "class", "tenant", "charges", "egress", "wait", "backends")
 		return
 	}
+	// Choosing a backend must not lift the origin's limit, so such a rule pays what unmatched requests pay.
+	onlyRoutes := !k.Given(path+".budget") && l.onlyRoutes(r)
+	if onlyRoutes && l.OnUnknown == ToDefault && cmp.Or(r.Budget, l.Default.Budget) == l.Default.Budget {
+		r.Budget, r.Class = l.Default.Budget, l.Default.Class
+		return
+	}
 	r.Class = k.c.classOrOnly(r.Budget, r.Class)
-	if r.Budget != "" || !allHaveBudgets(l.backendsOf(r)) {
+	if r.Budget != "" || !onlyRoutes && !allHaveBudgets(l.backendsOf(r)) {
 		k.target(path, r.Budget, r.Class)
 	}
 	between(k.Report, path+".cost", r.Cost, 1, maxCost, "write a whole number from 1")
-	k.match(path+".match", &r.Match)
 	k.egress(path+".egress", r.Egress)
 }
 
-func (k frontendChecker) match(path string, m *Match) {
-	if len(m.Method)+len(m.Path)+len(m.Host)+len(m.Header)+len(m.Network)+len(m.Model) == 0 && m.Cleared == nil {
-		k.Fault(path, "matches every request", "write method, path, host, header or network; use the listener's default for the rest")
-	}
-	for i, method := range m.Method {
-		if m.Method[i] = strings.ToUpper(method); !httpguts.ValidHeaderFieldName(method) {
-			k.Fault(fmt.Sprintf("%s.method[%d]", path, i), fmt.Sprintf("%q is not an HTTP method", method), "write one method in each entry, such as [GET, POST]")
-		}
-	}
-	if m.Path != "" && !strings.HasPrefix(m.Path, "/") && !strings.HasPrefix(m.Path, "*") {
-		k.Fault(path+".path", fmt.Sprintf("%q can match no path", m.Path), fmt.Sprintf("write /%s or */%s", m.Path, m.Path))
-	}
-	if strings.ContainsAny(m.Host, "/: ") {
-		k.Fault(path+".host", fmt.Sprintf("%q is not a host name", m.Host), "write the name only, without scheme and port, such as *.example.com")
-	}
-	k.headers(path+".header", m.Header)
-	k.masked(path+".network", m.Network)
+// onlyRoutes reports whether a rule sets backends, wait or tenant, and says nothing about costs.
+func (l *Listener) onlyRoutes(r *ClassRule) bool {
+	return (len(r.Backends) > 0 || r.Wait != nil || r.Tenant != nil) &&
+		r.Class == "" && r.Cost == 1 && len(r.Charges) == 0 && r.Egress == nil && !slices.ContainsFunc(l.backendsOf(r), Backend.hasBudgets)
 }
 
 // masked rejects a CIDR with host bits set, because either its address or its length is a typo.

@@ -290,10 +290,10 @@ key_limits:
   - name: accounts
     # The request parts that form the key. Each combination is limited separately.
     # Default none: only programs that name the limit use it.
-    per: [{header: X-Account, client: false, ipv6_prefix: 64, query: "", cookie: "", path: false, tenant: false, descriptor: "", host: false, clearance: false}]
+    per: [{header: X-Account, client: false, ipv4_prefix: 32, ipv6_prefix: 64, query: "", cookie: "", path: false, tenant: false, descriptor: "", host: false, clearance: false}]
     # The requests to limit, as in a listener's rule; descriptor is for Envoy. A list of
     # matches shares one count. Default all.
-    match: [{method: [], path: /api/*, host: "", header: {}, without_header: [], network: [], descriptor: {}}]
+    match: [{method: [], path: /api/*, host: "", header: {}, without_header: [], network: [], except_network: [], descriptor: {}}]
     # One amount, several that all apply, unlimited or blocked. Required without concurrent.
     limit: [10/s, 50000/day]
     # How many requests of one key may be in progress over all nodes. Default none.
@@ -507,8 +507,17 @@ listeners:
           host: "*.example.com"
           # Headers that your own proxy sets and clears. Default none.
           header: {X-Verified: "1"}
+          # Headers that must be absent or empty. Default none.
+          without_header: []
+          # Names and patterns, such as {action: edit} or {session: "*"}. Default none.
+          query: {}
+          cookie: {}
           # Networks of the client's address. Default any.
           network: [10.0.0.0/8, "2001:db8::/32"]
+          # Networks whose clients do not match. Default none.
+          except_network: []
+          # Whether the request has a valid clearance cookie. Default any.
+          # cleared: true
           # The language model that the body or the path names. Default any.
           # model: gpt-4o*
         # true exempts the requests from all limits, and takes none of the fields

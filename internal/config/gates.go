@@ -38,11 +38,7 @@ func (l *Listener) Gate() (gate.Config, error) {
 			return gate.Config{}, fmt.Errorf("listener %q: %w", l.Name, err)
 		}
 		g.Rules = append(g.Rules, gate.Rule{
-			Match: gate.Match{
-				Methods: r.Match.Method, Path: r.Match.Path, Host: r.Match.Host, Headers: r.Match.Header, Network: r.Match.Network, Model: r.Match.Model,
-				Cleared: r.Match.Cleared,
-			},
-			Allow: r.Allow, Backends: backends, Charges: gateCharges(r.Charges),
+			Match: r.Match.gate(), Allow: r.Allow, Backends: backends, Charges: gateCharges(r.Charges),
 			Target: gate.Target{Budget: r.Budget, Class: r.Class, Cost: r.Cost},
 			Tenant: r.Tenant.source(), Egress: r.Egress.target(), Wait: gateWait(r.Wait),
 		})

@@ -65,6 +65,9 @@ func (l *KeyLimit) policy() policy.Limit {
 		if s.Client && s.IPv6Prefix != clientaddr.DefaultBits {
 			p.IPv6Prefix = s.IPv6Prefix
 		}
+		if s.Client && s.IPv4Prefix != policy.MaxIPv4Prefix {
+			p.IPv4Prefix = s.IPv4Prefix
+		}
 	}
 	if p.Unit == money.Unit {
 		p.CostOf, p.Burst = policy.Priced, min(l.Burst, policy.MaxUnits/money.Dollar+1)*money.Dollar
@@ -129,41 +132,6 @@ func (s KeySource) parts() (parts []policy.Source) {
 	add(s.Host, policy.Host, "")
 	add(s.Clearance, policy.Clearance, "")
 	return parts
-}
-
-// request returns the HTTP conditions of the match, in the form of a listener's rule.
-func (m *KeyMatch) request() Match {
-	return Match{Method: m.Method, Path: m.Path, Host: m.Host, Header: m.Header, Network: m.Network, Cleared: m.Cleared}
-}
-
-func (m KeyMatches) policy() (all []policy.Match) {
-	for i := range m {
-		all = append(all, m[i].policy())
-	}
-	return all
-}
-
-// policy converts the match. Empty lists and maps stay nil, so that the result equals one decoded
-// from an epoch.
-func (m *KeyMatch) policy() (p policy.Match) {
-	p.Methods, p.Host, p.Path = slices.Compact(slices.Sorted(slices.Values(m.Method))), m.Host, m.Path
-	if p.Cleared = m.Cleared; len(m.Header) > 0 {
-		p.Headers = map[string]string{}
-	}
-	for name, pattern := range m.Header {
-		p.Headers[http.CanonicalHeaderKey(name)] = pattern
-	}
-	for _, name := range m.WithoutHeader {
-		p.WithoutHeaders = append(p.WithoutHeaders, http.CanonicalHeaderKey(name))
-	}
-	slices.Sort(p.WithoutHeaders)
-	for _, network := range m.Network {
-		p.Networks = append(p.Networks, network.String())
-	}
-	if len(m.Descriptor) > 0 {
-		p.Descriptor = m.Descriptor
-	}
-	return p
 }
 
 var writtenKey = regexp.MustCompile(`^key_limits\[\d+\]\.keys\b`)

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"reflect"
 
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -16,7 +15,7 @@ type KeyClass struct {
 	Reserve Percent `yaml:"reserve"`
 	// Match selects the class's requests, with one match or a list of up to 16. A header counts only
 	// if it comes from trusted_peers. Required, except in the last class, which has all other requests.
-	Match KeyMatches `yaml:"match,omitempty"`
+	Match Matches `yaml:"match,omitempty"`
 }
 
 func (l *KeyLimit) classes() (classes []policy.Class) {
@@ -50,9 +49,9 @@ func (k keyChecker) classes(path string, l *KeyLimit) {
 	}
 }
 
-func (k keyChecker) classMatch(path string, all KeyMatches, last bool) {
+func (k keyChecker) classMatch(path string, all Matches, last bool) {
 	k.matches(path, all)
-	matchesAll := len(all) == 0 || len(all) == 1 && reflect.ValueOf(all[0].policy()).IsZero()
+	matchesAll := len(all) == 0 || len(all) == 1 && all[0].empty()
 	switch {
 	case !k.noErrorsBelow(path):
 	case last && len(all) > 0:

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -46,8 +45,8 @@ func (d *linter) withoutBudgets(path string, l *Listener) {
 		return
 	}
 	d.unused(path, l, "without budgets: key limits treat a repeat like any other request", "retry_by")
-	if l.OnUnknown == Deny {
-		d.warnf(path+".on_unknown", "is deny, and without budgets rules can only exempt, so no key limit ever applies: all other requests get 403; write allow")
+	if l.OnUnknown == Deny && every(l.Rules, func(r ClassRule) bool { return r.Allow }) {
+		d.warnf(path+".on_unknown", "is deny, and the rules only exempt, so no key limit ever applies: all other requests get 403; write allow")
 	}
 }
 
@@ -87,12 +86,13 @@ func (d *linter) rules(path string, l *Listener) {
 		if j := slices.IndexFunc(l.Rules[:min(i, maxComparedRules)], func(o ClassRule) bool { return o.Match.covers(&r.Match) }); j >= 0 {
 			d.warnf(at, "never decides: rules[%d] comes first and matches all its requests; put the narrower rule first", j)
 		}
-		if strings.Contains(r.Match.Path, "?") {
-			d.warnf(at+".match.path", "has a ?, but the query is no part of the path")
+		d.patterns(at+".match", &r.Match)
+		if m := &r.Match; r.Allow && len(m.Cookie)+len(m.Query) > 0 && len(m.Network)+len(m.Header) == 0 {
+			d.warnf(at+".match", "lets any client exempt itself from all limits with a cookie or a parameter; add network, unless the value is a secret")
 		}
-		d.pattern(at+".match.path", r.Match.Path)
-		d.pattern(at+".match.host", r.Match.Host)
-		d.pattern(at+".match.model", r.Match.Model)
+		if !r.Allow && r.Budget == "" && len(d.c.KeyLimits) == 0 && len(withBackendCharges(l.Charges, l.backendsOf(&r))) == 0 {
+			d.warnf(at, "has no budget, and there are no key limits, so nothing limits its requests")
+		}
 	}
 }
 
@@ -102,17 +102,6 @@ func (d *linter) pattern(path, p string) {
 	if strings.Contains(p, "/:") || strings.Contains(p, "/.*") && !strings.HasSuffix(p, "*/.*") || strings.ContainsAny(p, `{}[]|^\`) || strings.HasSuffix(p, "$") {
 		d.warnf(path, "is matched letter by letter, and only * stands for other text, as in /users/*")
 	}
-}
-
-// covers reports whether m matches every request that o does.
-func (m *Match) covers(o *Match) bool {
-	inNetwork := func(p netip.Prefix) bool {
-		return slices.ContainsFunc(m.Network, func(n netip.Prefix) bool { return n.Bits() <= p.Bits() && n.Contains(p.Addr()) })
-	}
-	return (m.Model == "" || o.Model != "" && patternCovers(strings.ToLower(m.Model), strings.ToLower(o.Model))) &&
-		patternCovers(m.Path, o.Path) && patternCovers(m.Host, o.Host) && allPatternsCover(m.Header, o.Header) &&
-		(len(m.Method) == 0 || len(o.Method) > 0 && every(o.Method, func(method string) bool { return slices.Contains(m.Method, method) })) &&
-		(len(m.Network) == 0 || len(o.Network) > 0 && every(o.Network, inNetwork))
 }
 
 // patternCovers reports whether pattern p matches every string that pattern q matches. Matching q

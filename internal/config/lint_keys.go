@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/subak-io/subak/internal/base/calendar"
@@ -29,13 +28,13 @@ func (d *linter) keyLimits() {
 			d.keyAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
 			d.droppedAmounts(yamlfile.Join(path+".keys", key), l.Keys[key].allowed(), &p)
 		}
-		for j, m := range l.Match {
-			at := entryPath(d.Report, path+".match", j)
-			if strings.Contains(m.Path, "?") {
-				d.warnf(at+".path", "has a ?, but the query is no part of the path")
+		for j := range l.Match {
+			d.patterns(entryPath(d.Report, path+".match", j), &l.Match[j])
+		}
+		for k, class := range l.Classes {
+			for j := range class.Match {
+				d.patterns(entryPath(d.Report, fmt.Sprintf("%s.classes[%d].match", path, k), j), &class.Match[j])
 			}
-			d.pattern(at+".path", m.Path)
-			d.pattern(at+".host", m.Host)
 		}
 		for _, s := range p.Per {
 			if s.From == policy.Header && slices.Contains([]string{"X-Forwarded-For", "Forwarded"}, s.Name) {
@@ -155,7 +154,14 @@ func (d *linter) keyListener(path string, p *policy.Limit, l *Listener) {
 		if open && len(m.Headers) > 0 {
 			d.warnf(entryPath(d.Report, path+".match", i)+".header", "any client of listener %s escapes this limit by leaving the header out; let your own proxy set it, and name the proxy in trusted_peers", l.Name)
 		}
-		original = original || len(m.Methods)+len(m.Networks) > 0 || m.Path+m.Host != ""
+	}
+	for i, class := range p.Classes {
+		if open && slices.ContainsFunc(class.Matches, func(m policy.Match) bool { return len(m.Headers) > 0 }) {
+			d.warnf(fmt.Sprintf("%s.classes[%d].match", path, i), "any client of listener %s can choose its class with a header; let your own proxy set it, and name the proxy in trusted_peers", l.Name)
+		}
+	}
+	for _, m := range p.AllMatches() {
+		original = original || len(m.Methods)+len(m.Query) > 0 || m.ReadsClient() || m.Path+m.Host != ""
 	}
 	if l.Check.Enabled || l.Quota.Enabled {
 		d.unseenResponses(path, p, "the checks and quotas of listener "+l.Name)

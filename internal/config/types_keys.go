@@ -1,9 +1,6 @@
 package config
 
-import (
-	"net/netip"
-	"time"
-)
+import "time"
 
 // KeyLimit gives every key its own cluster-wide limit.
 type KeyLimit struct {
@@ -15,7 +12,7 @@ type KeyLimit struct {
 	Per KeySources `yaml:"per,omitempty"`
 	// Match selects the requests to limit; all given conditions must hold. With a list of up to 16
 	// matches, a request must meet one of them, and they share one count. Default all.
-	Match KeyMatches `yaml:"match,omitempty"`
+	Match Matches `yaml:"match,omitempty"`
 	// Limit is what each key may use: an amount (100/min, $500/month), a list of amounts that all
 	// apply, unlimited or blocked. A window starts with the key's first request; day and month
 	// follow the calendar. Required unless concurrent is set.
@@ -73,6 +70,9 @@ type KeySource struct {
 	Header string `yaml:"header,omitempty"`
 	// Client uses the client's IP address (for IPv6, its /64). Default false.
 	Client bool `yaml:"client,omitempty" default:"false"`
+	// IPv4Prefix is the prefix length that identifies an IPv4 client, 8 to 32; 24 groups the addresses
+	// of a crawler's network. Default none: 32.
+	IPv4Prefix int `yaml:"ipv4_prefix,omitempty"`
 	// IPv6Prefix is the prefix length that identifies an IPv6 client, 16 to 128; 56 groups a
 	// household's network. Default none: 64.
 	IPv6Prefix int `yaml:"ipv6_prefix,omitempty"`
@@ -91,38 +91,6 @@ type KeySource struct {
 	// Clearance uses the visitor's clearance cookie. The limit then applies only to cleared requests.
 	// Default false.
 	Clearance bool `yaml:"clearance,omitempty" default:"false"`
-}
-
-// KeyMatches is the value of a key limit's match field.
-type KeyMatches []KeyMatch
-
-// OneOrList implements [yamlfile.OneOrList].
-func (KeyMatches) OneOrList() {}
-
-// MarshalYAML leaves out the brackets of a single match.
-func (m KeyMatches) MarshalYAML() (any, error) { return oneOrList(m), nil }
-
-// KeyMatch is one condition of a key limit.
-type KeyMatch struct {
-	// Method lists HTTP methods. Overrides such as X-HTTP-Method-Override match too. Default any.
-	Method []string `yaml:"method,omitempty"`
-	// Path is a URL path pattern, where * matches any text. Default any.
-	Path string `yaml:"path,omitempty"`
-	// Host is a host pattern, such as *.example.com. Default any.
-	Host string `yaml:"host,omitempty"`
-	// Header maps header names to value patterns. A client that omits the header escapes the limit.
-	// Default none.
-	Header map[string]string `yaml:"header,omitempty"`
-	// WithoutHeader lists headers that must all be absent or empty, such as Authorization for
-	// anonymous requests. A client that sends any value escapes the limit. Default none.
-	WithoutHeader []string `yaml:"without_header,omitempty"`
-	// Network lists CIDRs, one of which must contain the client's address. Default any.
-	Network []netip.Prefix `yaml:"network,omitempty"`
-	// Cleared matches requests with a valid clearance cookie if it is true, and all others if it is
-	// false. Default any.
-	Cleared *bool `yaml:"cleared,omitempty"`
-	// Descriptor maps Envoy descriptor keys to value patterns. Default none.
-	Descriptor map[string]string `yaml:"descriptor,omitempty"`
 }
 
 // KeyPlans are limits that a request selects by name, ignoring case. A request with a missing or

@@ -287,7 +287,8 @@ type ClassRule struct {
 	// that paid calls to a model provider still count in limits in dollars and on the bill. The rule
 	// may then set only match. Default false.
 	Allow bool `yaml:"allow,omitempty" default:"false"`
-	// Budget names the budget to charge. Default the listener's.
+	// Budget names the budget to charge. Default the listener's. A rule that sets only backends, wait or
+	// tenant needs none: its requests are charged to the listener's default, if there is one.
 	Budget string `yaml:"budget,omitempty"`
 	// Class names a class of the budget. Required if it has several.
 	Class string `yaml:"class,omitempty"`
@@ -305,26 +306,4 @@ type ClassRule struct {
 	Backends []Backend `yaml:"backends,omitempty"`
 	// Egress overrides the listener's egress budget for this rule. Default none.
 	Egress *Target `yaml:"egress,omitempty"`
-}
-
-// Match is the condition of a rule. At least one part is required.
-type Match struct {
-	// Method lists HTTP methods. A request with an override such as X-HTTP-Method-Override is
-	// charged for both methods. Default any.
-	Method []string `yaml:"method,omitempty"`
-	// Path is a URL path pattern, where * matches any text. Default any.
-	Path string `yaml:"path,omitempty"`
-	// Host is a host pattern, such as *.example.com. Default any.
-	Host string `yaml:"host,omitempty"`
-	// Header maps header names to value patterns. Clients can forge headers, so match one that your
-	// own proxy controls, and list that proxy in trusted_peers. Default none.
-	Header map[string]string `yaml:"header,omitempty"`
-	// Network lists CIDRs, one of which must contain the client's address. Default any.
-	Network []netip.Prefix `yaml:"network,omitempty"`
-	// Cleared matches requests with a valid clearance cookie if it is true, and all others if it is
-	// false. Default any.
-	Cleared *bool `yaml:"cleared,omitempty"`
-	// Model is a case-insensitive pattern, such as gpt-4o*, for the language model named in the
-	// body or path. It requires backends. Default any request.
-	Model string `yaml:"model,omitempty"`
 }

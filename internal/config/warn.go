@@ -114,6 +114,8 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 			choice := "choose class " + r.Class
 			if r.Allow {
 				choice = "exempt themselves from all limits"
+			} else if r.Class == "" {
+				choice = "choose this rule"
 			}
 			warnf("listener %s, rule %d trusts headers from any client: add trusted_peers, unless clients may %s", l.Name, i, choice)
 		}
@@ -135,7 +137,7 @@ func (c *Config) warnListener(l *Listener, warnf func(string, ...any)) {
 			break
 		}
 	}
-	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return usesRequestLine(r.Match) }) {
+	if l.Check.Enabled && !l.Quota.Enabled && l.TrustedHops == 0 && slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.usesRequestLine() }) {
 		warnf("listener %s: with trusted_hops 0 rules see the check request itself, not the method, path, host and address that a proxy asks about: set trusted_hops", l.Name)
 	}
 	if l.TrustedHops > 0 && exposed {
@@ -154,12 +156,6 @@ func (l *Listener) tenantSources() (all []*TenantSource) {
 		}
 	}
 	return all
-}
-
-// usesRequestLine reports whether the match tests the method, path, host or client address, which a
-// forward-auth check takes from forwarding headers.
-func usesRequestLine(m Match) bool {
-	return len(m.Method)+len(m.Network) > 0 || m.Path != "" || m.Host != ""
 }
 
 func (c *Config) warnBudget(b *Budget, size epoch.Size, warnf func(string, ...any)) {

@@ -111,9 +111,20 @@ func casesWithoutBudgets(teamFile string) map[string]fieldCase {
 		"rules.match.header":  {written: allow("header: {A: b}"), works: exempts("GET /limited|A: b")},
 		"rules.match.network": {written: allow("network: [10.0.0.0/8]"), works: exempts("GET /limited|From: 10.0.0.1")},
 		"rules.match.model":   {written: allow("model: small")},
+
+		"rules.match.query":          {written: allow("query: {a: b}, network: [192.0.2.0/24]"), works: exempts("GET /limited?a=b")},
+		"rules.match.cookie":         {written: allow("cookie: {a: b}"), says: "lets any client exempt itself", works: exempts("GET /limited|Cookie: a=b")},
+		"rules.match.without_header": {written: allow("method: [GET], without_header: [A]"), works: exempts("GET /limited")},
+		"rules.match.except_network": {written: allow("except_network: [192.0.2.0/24]"), works: exempts("GET /limited|From: 10.0.0.1")},
+		"rules.match.cleared":        {written: allow("method: [GET], cleared: false"), works: exempts("GET /limited")},
+		"rules.match.descriptor":     {written: allow("descriptor: {a: b}"), says: "is for Envoy's calls"},
+
+		"rules.wait":     {written: rule("wait: 1s")},
+		"rules.backends": {written: rule("backends: [{url: 'http://c'}]")},
+		"rules.tenant":   {written: peers + "concurrency: {per_tenant: 1}, rules: [{match: {path: /health}, allow: true}, {match: {path: '/*'}, tenant: {header: X-Tenant}}]", works: perTenant},
 	}
 	for field, value := range map[string]string{
-		"budget": "b", "class": "c", "cost": "2", "tenant": "{client: true}", "charges": "[{budget: b}]", "wait": "1s", "backends": "[{url: 'http://c'}]", "egress": "{budget: b}",
+		"budget": "b", "class": "c", "cost": "2", "charges": "[{budget: b}]", "egress": "{budget: b}",
 	} {
 		cases["rules."+field] = fieldCase{written: rule(field + ": " + value), says: none}
 	}

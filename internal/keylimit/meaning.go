@@ -44,7 +44,9 @@ func Meaning(l policy.Limit) []string {
 func keyShape(l *policy.Limit) string {
 	var parts []string
 	for _, s := range l.Sources() {
-		if s.From == policy.Client {
+		if s.From == policy.Client && l.IPv4Prefix != 0 {
+			parts = append(parts, fmt.Sprintf("an address (IPv4 /%d, IPv6 /%d)", l.IPv4Prefix, l.ClientBits()))
+		} else if s.From == policy.Client {
 			parts = append(parts, fmt.Sprintf("an address (IPv6 /%d)", cmp.Or(l.IPv6Prefix, 64)))
 		} else {
 			parts = append(parts, "a text")

@@ -102,8 +102,9 @@ func (s fileSchema) value(t reflect.Type, inList bool) object {
 		return list
 	}
 	name := t.Name()
-	// KeyMatch was released before it could be in a list, and other schemas may refer to that name.
-	if inList && t != reflect.TypeFor[config.KeyMatch]() {
+	if inList && t == reflect.TypeFor[config.Match]() {
+		name = "KeyMatch" // other schemas may refer to this released name
+	} else if inList {
 		name += "Entry"
 	}
 	if s.definitions[name] == nil {

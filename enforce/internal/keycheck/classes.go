@@ -1,6 +1,7 @@
 package keycheck
 
 import (
+	"net/http"
 	"slices"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
@@ -11,10 +12,10 @@ import (
 // classifier finds the class of a request in a limit with classes. A class can be more generous than
 // the next, so its conditions are matched like a listener's rules, and not like those of a limit.
 type classifier struct {
-	rules      match.Rules
-	conditions []condition // the same, for Envoy descriptors
-	classes    []int       // the class of each condition
-	last       int         // the class of all other requests
+	rules   match.Rules
+	classes []int    // the class of each rule
+	last    int      // the class of all other requests
+	headers []string // the headers that the rules read, in canonical form
 }
 
 func compileClasses(classes []policy.Class) *classifier {
@@ -24,10 +25,14 @@ func compileClasses(classes []policy.Class) *classifier {
 	c := &classifier{last: len(classes) - 1}
 	for index, class := range classes {
 		for i := range class.Matches {
-			cond := compileCondition(&class.Matches[i])
-			c.rules, c.conditions, c.classes = append(c.rules, cond.rule), append(c.conditions, cond), append(c.classes, index)
+			m := &class.Matches[i]
+			c.rules, c.classes = append(c.rules, compileRule(m)), append(c.classes, index)
+			for _, name := range m.HeaderNames() {
+				c.headers = append(c.headers, http.CanonicalHeaderKey(name))
+			}
 		}
 	}
+	c.headers = slices.Compact(slices.Sorted(slices.Values(c.headers)))
 	return c
 }
 
@@ -47,12 +52,10 @@ func (c *classifier) ofRequest(f *match.Request) (class int) {
 }
 
 func (c *classifier) ofDescriptor(d *Descriptor, all []Descriptor) int {
-	for i := range c.conditions {
-		if cond := &c.conditions[i]; cond.matchesEntries(d) && cond.requestLine.Covers(&d.request) && cond.absentFromCall(all) {
-			return c.classes[i]
-		}
+	if d.request.Problem != "" {
+		return c.last
 	}
-	return c.last
+	return c.ofRequest(new(d.withHeaders(c.headers, all)))
 }
 
 // classify sets the class of an HTTP request's key, and whether a clearance would help it.

@@ -1,7 +1,7 @@
 package keycheck
 
 import (
-	"net/netip"
+	"net/http"
 	"slices"
 
 	"github.com/subak-io/subak/enforce/internal/match"
@@ -11,11 +11,13 @@ import (
 
 // condition is one compiled match of a limit.
 type condition struct {
-	rule        match.Rule // includes the header patterns
-	requestLine match.Rule // for Envoy descriptors, whose headers are matched through entries
+	rule match.Rule
+
+	// The other fields are for Envoy descriptors, whose headers are matched through entries.
 	entries     []entryGlob
 	absent      []source // the headers of without_header
 	onlyEnvoy   bool
+	readsCookie bool
 }
 
 type entryGlob struct {
@@ -23,15 +25,15 @@ type entryGlob struct {
 	want glob.Pattern
 }
 
+func compileRule(m *policy.Match) match.Rule {
+	return match.Compile(match.Pattern{
+		Methods: m.Methods, Path: m.Path, Host: m.Host, Headers: m.Headers, WithoutHeaders: m.WithoutHeaders, Cookies: m.Cookies, Query: m.Query,
+		Network: policy.Prefixes(m.Networks), ExceptNetwork: policy.Prefixes(m.ExceptNetworks), Cleared: m.Cleared,
+	})
+}
+
 func compileCondition(m *policy.Match) condition {
-	p := match.Pattern{Methods: m.Methods, Path: m.Path, Host: m.Host, Cleared: m.Cleared}
-	for _, text := range m.Networks {
-		network, _ := netip.ParsePrefix(text) // the limits have been validated
-		p.Network = append(p.Network, network)
-	}
-	c := condition{requestLine: match.Compile(p), onlyEnvoy: len(m.Descriptor) > 0}
-	p.Headers = m.Headers
-	c.rule = match.Compile(p)
+	c := condition{rule: compileRule(m), onlyEnvoy: len(m.Descriptor) > 0, readsCookie: len(m.Cookies) > 0}
 	for name, want := range m.Headers {
 		c.entries = append(c.entries, entryGlob{policy.Source{From: policy.Header, Name: name}, glob.New(want)})
 	}
@@ -49,20 +51,11 @@ func (l *limit) matchesRequest(f *match.Request) bool {
 		return false
 	}
 	for i := 0; !l.onlyEnvoy && i < len(l.conditions); i++ {
-		if c := &l.conditions[i]; !c.onlyEnvoy && c.rule.Covers(f) && (c.absent == nil || c.absentFromRequest(f)) {
+		if c := &l.conditions[i]; !c.onlyEnvoy && c.rule.Covers(f) {
 			return true
 		}
 	}
 	return false
-}
-
-// absentFromRequest reports whether a backend could find all of the headers missing. One empty value
-// among several is enough, because a backend may read only that value.
-func (c *condition) absentFromRequest(f *match.Request) bool {
-	return !slices.ContainsFunc(c.absent, func(s source) bool {
-		values := f.Header[s.header]
-		return len(values) > 0 && !slices.ContainsFunc(values, s.isEmpty)
-	})
 }
 
 func (s *source) isEmpty(value string) bool { return s.Normalize(value) == "" }
@@ -75,11 +68,38 @@ func (l *limit) matchesDescriptor(d *Descriptor, all []Descriptor) bool {
 	}
 	malformed := l.readsPath && d.request.Problem != ""
 	for i := range l.conditions {
-		if c := &l.conditions[i]; c.matchesEntries(d) && (malformed || c.requestLine.Covers(&d.request)) && c.absentFromCall(all) {
+		if c := &l.conditions[i]; c.matchesEntries(d) && (malformed || c.coversDescribed(d, all)) && c.absentFromCall(all) {
 			return true
 		}
 	}
 	return false
+}
+
+func (c *condition) coversDescribed(d *Descriptor, all []Descriptor) bool {
+	if !c.readsCookie {
+		return c.rule.CoversDescribed(&d.request)
+	}
+	return c.rule.CoversDescribed(new(d.withHeaders([]string{"Cookie"}, all)))
+}
+
+// withHeaders returns the request that d describes, with the named headers taken from the entries of
+// all descriptors of the call, because each shows only a part of the request.
+func (d *Descriptor) withHeaders(names []string, all []Descriptor) match.Request {
+	f := d.request
+	for _, name := range names {
+		for i := range all {
+			for _, e := range all[i].Entries {
+				if !match.Alike(e.Key, name) {
+					continue
+				}
+				if f.Header == nil {
+					f.Header = http.Header{}
+				}
+				f.Header[name] = append(f.Header[name], e.Value)
+			}
+		}
+	}
+	return f
 }
 
 func (c *condition) matchesEntries(d *Descriptor) bool {

@@ -91,7 +91,7 @@ func (d *Descriptor) first(names ...string) string {
 }
 
 func entryMatches(key string, s policy.Source) bool {
-	return key == s.Name || s.From != policy.Descriptor && alike(key, s.Name)
+	return key == s.Name || s.From != policy.Descriptor && match.Alike(key, s.Name)
 }
 
 // parts returns how many parts of a limit's key the descriptor has.

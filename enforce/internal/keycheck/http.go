@@ -119,7 +119,7 @@ func fromHeader(h http.Header, name string) (string, ambiguity) {
 	}
 	if strings.ContainsAny(name, "-_") {
 		for other := range h {
-			if len(other) == len(name) && other != name && alike(other, name) {
+			if len(other) == len(name) && other != name && match.Alike(other, name) {
 				return "", lookalike
 			}
 		}

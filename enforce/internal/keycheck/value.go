@@ -3,6 +3,8 @@ package keycheck
 import (
 	"net/url"
 	"strings"
+
+	"github.com/subak-io/subak/enforce/internal/match"
 )
 
 // ambiguity is a reason why backends may parse a value differently. A client could then present one
@@ -30,76 +32,6 @@ func (v *value) add(text string) {
 	v.text, v.seen = text, true
 }
 
-// alike reports whether two names differ only in case and in punctuation that some servers convert
-// to _.
-func alike(a, b string) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range len(a) {
-		if foldByte(a[i]) != foldByte(b[i]) {
-			return false
-		}
-	}
-	return true
-}
-
-func foldByte(c byte) byte {
-	switch {
-	case 'A' <= c && c <= 'Z':
-		return c + 'a' - 'A'
-	case c == '-', c == '.', c == ' ', c == '[':
-		return '_'
-	}
-	return c
-}
-
-// resembles extends alike for query parameters and cookies: PHP, Rails and Express also treat
-// key[], key[0] and [key] as key.
-func resembles(sent, name string) bool {
-	sent, _, _ = strings.Cut(strings.TrimSpace(sent), "\x00")
-	if alike(sent, name) {
-		return true
-	}
-	sent = strings.TrimLeft(sent, "[]")
-	if end := strings.IndexAny(sent, "[]"); end >= 0 {
-		sent = sent[:end]
-	}
-	return alike(sent, name)
-}
-
-// nameOf returns the decoded name of a name=value pair.
-func nameOf(pair string) string {
-	name, _, _ := strings.Cut(pair, "=")
-	if decoded, err := url.QueryUnescape(name); err == nil {
-		return decoded
-	}
-	return name
-}
-
-// hides reports whether a name=value pair contains a second pair with the given name, after one of
-// the characters in marks. Older servers treat those characters as separators.
-func hides(pair, marks, name string) bool {
-	for {
-		at := strings.IndexAny(pair, marks)
-		if at < 0 {
-			return false
-		}
-		pair = pair[at+1:]
-		next := pair
-		if end := strings.IndexAny(pair, marks); end >= 0 {
-			next = pair[:end]
-		}
-		if strings.Contains(next, "=") && resembles(nameOf(next), name) {
-			return true
-		}
-	}
-}
-
-// maxPairs is the number of query parameters that PHP and Express parse. They would ignore a key
-// that comes later.
-const maxPairs = 1000
-
 // fromQuery reads a parameter of a request's target.
 func fromQuery(target, name string) (string, ambiguity) {
 	var v value
@@ -107,15 +39,15 @@ func fromQuery(target, name string) (string, ambiguity) {
 	for n := 1; more; n++ {
 		var pair string
 		pair, rest, more = strings.Cut(rest, "&")
-		switch sent := nameOf(pair); {
-		case sent == name && n <= maxPairs:
+		switch sent := match.NameOf(pair); {
+		case sent == name && n <= match.MaxPairs:
 			_, text, _ := strings.Cut(pair, "=")
 			decoded, err := url.QueryUnescape(text)
 			if err != nil || strings.Contains(text, ";") {
 				return "", malformed
 			}
 			v.add(decoded)
-		case resembles(sent, name), hides(pair, ";", name):
+		case match.Resembles(sent, name), match.Hides(pair, ";", name):
 			return "", lookalike
 		}
 	}
@@ -131,7 +63,7 @@ func (v *value) readCookies(line, name string) {
 		switch sent = strings.Trim(sent, " \t"); {
 		case sent == name:
 			v.addCookie(strings.Trim(text, " \t"))
-		case resembles(nameOf(sent), name), hides(pair, ", \t", name):
+		case match.Resembles(match.NameOf(sent), name), match.Hides(pair, ", \t", name):
 			v.ambiguity = lookalike
 		}
 	}

@@ -7,14 +7,26 @@ import "slices"
 // any peer. That is safe because matching a key limit only restricts a request, whereas matching a
 // rule can select a more generous class.
 func (r *Rule) Covers(f *Request) bool {
-	if !r.coversMethod(f) || !r.host.Matches(f.Hostname) || !r.matchesClearance(f) || len(r.network) > 0 && !within(r.network, f.Client) {
-		return false
-	}
 	for i := range r.headers {
 		if h := &r.headers[i]; !h.matchesAny(f) {
 			return false
 		}
 	}
+	for _, name := range r.absent { // one empty value is enough, because a backend may read only that value
+		if values := f.Header[name]; len(values) > 0 && !slices.ContainsFunc(values, func(v string) bool { return !hasText(v) }) {
+			return false
+		}
+	}
+	return r.CoversDescribed(f)
+}
+
+// CoversDescribed is Covers without the conditions on headers, which an Envoy descriptor has as entries.
+func (r *Rule) CoversDescribed(f *Request) bool {
+	return r.coversMethod(f) && r.host.Matches(f.Hostname) && r.matchesClearance(f) &&
+		(len(r.network) == 0 || within(r.network, f.Client)) && r.coversPath(f) && r.certainty(f) != never
+}
+
+func (r *Rule) coversPath(f *Request) bool {
 	if r.path.text == "" || r.coversReading(f, f.text) {
 		return true
 	}

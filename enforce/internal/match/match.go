@@ -2,8 +2,8 @@
 // The frontends and key limits use it; it knows nothing of budgets.
 //
 // A request is interpreted in every way that an origin server might, so that no spelling of a URL
-// bypasses a rule (address.go, path.go, alias.go, method.go). Client addresses and header values
-// are accepted only from trusted peers (client.go). A typical request is parsed and matched without
+// bypasses a rule (address.go, path.go, alias.go, method.go, pairs.go). Client addresses and header
+// values are accepted only from trusted peers (client.go). A typical request is parsed and matched without
 // an allocation.
 //
 // Everything here is a pure function. Rules are immutable, and safe for concurrent use.
@@ -14,6 +14,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/subak-io/subak/internal/base/glob"
 )
@@ -36,6 +37,7 @@ type Request struct {
 
 	anyModel bool // see TurnsOnModel
 	vouched  bool // the peer is trusted, so rules may match on the values in Header
+	unsure   bool // some rule has matched possibly, but not certainly; see addPossible
 
 	otherMethods  []string // see overrides
 	overridesRead bool
@@ -118,6 +120,10 @@ type Pattern struct {
 	Network []netip.Prefix
 	Model   string
 	Cleared *bool
+
+	WithoutHeaders []string
+	Cookies, Query map[string]string
+	ExceptNetwork  []netip.Prefix
 }
 
 // Rule is a compiled Pattern.
@@ -137,6 +143,9 @@ type Rule struct {
 	network []netip.Prefix
 	model   *glob.Pattern // nil matches any model, and requests without one
 	cleared *bool         // nil matches any request
+	absent  []string      // the canonical names of the headers that must be missing
+	pairs   []pairGlob
+	except  []netip.Prefix
 }
 
 type headerGlob struct {
@@ -148,13 +157,22 @@ type headerGlob struct {
 func Compile(m Pattern) Rule {
 	r := Rule{
 		methods: m.Methods, path: newPathPattern(m.Path),
-		host: glob.New(strings.ToLower(m.Host)), network: m.Network, cleared: m.Cleared,
+		host: glob.New(strings.ToLower(m.Host)), network: m.Network, cleared: m.Cleared, except: m.ExceptNetwork,
 	}
 	if m.Model != "" {
 		r.model = new(glob.New(strings.ToLower(m.Model)))
 	}
 	for name, want := range m.Headers {
 		r.headers = append(r.headers, headerGlob{http.CanonicalHeaderKey(name), glob.New(want)})
+	}
+	for _, name := range m.WithoutHeaders {
+		r.absent = append(r.absent, http.CanonicalHeaderKey(name))
+	}
+	for name, want := range m.Cookies {
+		r.pairs = append(r.pairs, pairGlob{name: name, want: glob.New(want), cookie: true})
+	}
+	for name, want := range m.Query {
+		r.pairs = append(r.pairs, pairGlob{name: name, want: glob.New(want)})
 	}
 	return r
 }
@@ -173,7 +191,25 @@ func (rs Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
 		found, missed = rs.matchReading(f, path, found)
 		unmatched = unmatched || missed
 	}
+	if f.unsure {
+		found = rs.addPossible(f, found, unmatched)
+	}
 	return found, unmatched
+}
+
+// addPossible appends the rules that match only some readings of the request's cookies, query or
+// address, unless an earlier rule has matched. Like an alias of the path, a second value for a
+// parameter can thus add a charge, but never removes one.
+func (rs Rules) addPossible(f *Request, found []int, unmatched bool) []int {
+	if !unmatched {
+		rs = rs[:slices.Max(found)]
+	}
+	for i := range rs {
+		if r := &rs[i]; !r.Void && r.matchesUnambiguous(f) && r.certainty(f) == possibly && r.coversPath(f) {
+			found = append(found, i)
+		}
+	}
+	return found
 }
 
 // matchReading appends the first rule that matches one interpretation of the path, and the rules
@@ -227,6 +263,33 @@ func (rs Rules) shadowed(i int, f *Request) bool {
 
 // matchesRest reports whether the request meets all of the rule's conditions other than the path.
 func (r *Rule) matchesRest(f *Request) bool {
+	if !r.matchesUnambiguous(f) {
+		return false
+	}
+	c := r.certainty(f)
+	f.unsure = f.unsure || c == possibly
+	return c == certainly
+}
+
+// certainty tests the conditions that a request can meet in only some readings. An unknown client
+// address may or may not be in an excepted network.
+func (r *Rule) certainty(f *Request) certainty {
+	c := certainly
+	if len(r.except) > 0 {
+		if !f.Client.IsValid() {
+			c = possibly
+		} else if within(r.except, f.Client) {
+			return never
+		}
+	}
+	for i := 0; c != never && i < len(r.pairs); i++ {
+		c = min(c, r.pairs[i].in(f))
+	}
+	return c
+}
+
+// matchesUnambiguous tests the conditions other than the path and those of certainty.
+func (r *Rule) matchesUnambiguous(f *Request) bool {
 	if len(r.methods) > 0 && !slices.Contains(r.methods, f.Method) {
 		return false
 	}
@@ -238,7 +301,17 @@ func (r *Rule) matchesRest(f *Request) bool {
 			return false
 		}
 	}
+	for _, name := range r.absent {
+		if !f.vouched || slices.ContainsFunc(f.Header[name], hasText) {
+			return false
+		}
+	}
 	return len(r.network) == 0 || within(r.network, f.Client)
+}
+
+// hasText reports whether anything is left of a value after the trim functions of common languages.
+func hasText(value string) bool {
+	return strings.ContainsFunc(value, func(r rune) bool { return r > ' ' && !unicode.IsSpace(r) && r != '\ufeff' })
 }
 
 func (r *Rule) matchesClearance(f *Request) bool {

@@ -123,8 +123,8 @@ func (p *plan) quotaFields() []string {
 // work.
 func keyEntries(limits []policy.Limit) (entries []string) {
 	for _, l := range limits {
-		for _, m := range l.Matches() {
-			for name, needed := range map[string]bool{"method": len(m.Methods) > 0, "host": m.Host != "", clientKey: len(m.Networks) > 0} {
+		for _, m := range l.AllMatches() {
+			for name, needed := range map[string]bool{"method": len(m.Methods) > 0, "host": m.Host != "", clientKey: m.ReadsClient()} {
 				if needed {
 					entries = append(entries, name)
 				}
@@ -142,6 +142,8 @@ func keyEntries(limits []policy.Limit) (entries []string) {
 				entries = append(entries, s.Name)
 			case policy.Cookie:
 				entries = append(entries, "cookie")
+			case policy.Host:
+				entries = append(entries, "host")
 			case policy.Client:
 				entries = append(entries, clientKey)
 			}

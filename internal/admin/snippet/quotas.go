@@ -141,8 +141,8 @@ func (w *writer) ignored(what string) {
 }
 
 func (w *writer) addRoute(p *plan, r config.ClassRule) {
-	if r.Allow {
-		p.routes = append(p.routes, route{match: r.Match, exempt: true})
+	if r.Allow || r.Budget == "" {
+		p.routes = append(p.routes, route{match: r.Match, exempt: r.Allow})
 		return
 	}
 	at := slices.IndexFunc(p.Buckets, func(b *bucket) bool { return b.budget == r.Budget && b.class == r.Class && b.Cost == r.Cost })

@@ -78,7 +78,9 @@ func (s Source) String() string { return strings.TrimSpace(string(s.From) + " " 
 func (l *Limit) DescribeKey() string {
 	words := make([]string, len(l.Sources()))
 	for i, s := range l.Sources() {
-		if words[i] = s.String(); s.From == Client && l.IPv6Prefix != 0 {
+		if words[i] = s.String(); s.From == Client && l.IPv4Prefix != 0 {
+			words[i] += fmt.Sprintf(" (IPv4 by /%d, IPv6 by /%d)", l.IPv4Prefix, l.ClientBits())
+		} else if s.From == Client && l.IPv6Prefix != 0 {
 			words[i] += fmt.Sprintf(" (IPv6 by /%d)", l.IPv6Prefix)
 		}
 	}
@@ -126,17 +128,21 @@ func (m Match) String() string {
 			words = append(words, what+" "+value)
 		}
 	}
+	addEach := func(what string, patterns map[string]string) {
+		for _, name := range slices.Sorted(maps.Keys(patterns)) {
+			add(what, name+": "+patterns[name])
+		}
+	}
 	add("method", strings.Join(m.Methods, " or "))
 	add("host", m.Host)
 	add("path", m.Path)
-	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
-		add("header", name+": "+m.Headers[name])
-	}
+	addEach("query", m.Query)
+	addEach("header", m.Headers)
 	add("without header", strings.Join(m.WithoutHeaders, " and "))
+	addEach("cookie", m.Cookies)
 	add("network", strings.Join(m.Networks, " or "))
-	for _, name := range slices.Sorted(maps.Keys(m.Descriptor)) {
-		add("descriptor", name+": "+m.Descriptor[name])
-	}
+	add("except network", strings.Join(m.ExceptNetworks, " and "))
+	addEach("descriptor", m.Descriptor)
 	if m.Cleared != nil {
 		add("cleared", strconv.FormatBool(*m.Cleared))
 	}

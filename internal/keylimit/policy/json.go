@@ -30,9 +30,9 @@ type extendedLimit struct {
 // UsesEdgeSettings reports whether the limit uses a setting that v0.4.0 and earlier versions do not
 // know, and must therefore reject.
 func (l *Limit) UsesEdgeSettings() bool {
-	return len(l.Classes) > 0 ||
+	return len(l.Classes) > 0 || l.IPv4Prefix != 0 ||
 		slices.ContainsFunc(l.Per, func(s Source) bool { return s.From == Host || s.From == Clearance }) ||
-		slices.ContainsFunc(l.Matches(), func(m Match) bool { return m.Cleared != nil })
+		slices.ContainsFunc(l.Matches(), func(m Match) bool { return m.Cleared != nil || len(m.Cookies)+len(m.Query)+len(m.ExceptNetworks) > 0 })
 }
 
 // Extended reports whether the limit uses a setting that versions without holds do not know. Such a

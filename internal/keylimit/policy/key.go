@@ -16,12 +16,30 @@ import (
 // ClientBits returns how many bits of a client's IPv6 address are its key.
 func (l *Limit) ClientBits() int { return cmp.Or(l.IPv6Prefix, clientaddr.DefaultBits) }
 
-// AppendClient appends a client's address as a part of a key: 192.0.2.1, or 2001:db8::/64.
+// AppendClient appends a client's address as a part of a key: 192.0.2.1, 192.0.2.0/24 or 2001:db8::/64.
 func (l *Limit) AppendClient(to []byte, a netip.Addr) []byte {
-	if a = clientaddr.Unwrap(a); !a.Is6() {
-		return a.AppendTo(to)
+	switch a = clientaddr.Unwrap(a); {
+	case a.Is6():
+		return netip.PrefixFrom(a, l.ClientBits()).Masked().AppendTo(to)
+	case l.IPv4Prefix != 0 && a.Is4():
+		return netip.PrefixFrom(a, l.IPv4Prefix).Masked().AppendTo(to)
 	}
-	return netip.PrefixFrom(a, l.ClientBits()).Masked().AppendTo(to)
+	return a.AppendTo(to)
+}
+
+// parseClient parses an address, or a network of the size that the limit counts as one client.
+func (l *Limit) parseClient(text string) (netip.Addr, error) {
+	if a, err := netip.ParseAddr(text); err == nil {
+		return a, nil
+	}
+	p, err := netip.ParsePrefix(text)
+	switch {
+	case err == nil && (p.IsSingleIP() || p.Addr().Is6() && p.Bits() == l.ClientBits() || p.Addr().Is4() && p.Bits() == cmp.Or(l.IPv4Prefix, MaxIPv4Prefix)):
+		return p.Addr(), nil
+	case l.IPv4Prefix != 0:
+		return netip.Addr{}, fmt.Errorf("a client is an IPv4 network of %d bits or an IPv6 network of %d bits, or one address in it", l.IPv4Prefix, l.ClientBits())
+	}
+	return netip.Addr{}, fmt.Errorf("a client is one address, such as 192.0.2.1, or an IPv6 network such as 2001:db8::/%d", l.ClientBits())
 }
 
 // Canonical converts a key that an operator wrote to the form that frontends extract from requests.
@@ -38,12 +56,9 @@ func (l *Limit) Canonical(key string) (string, error) {
 		part := s.decode(strings.TrimSpace(parts[i]), last)
 		switch {
 		case s.From == Client:
-			a, err := netip.ParseAddr(part)
-			if p, bad := netip.ParsePrefix(part); bad == nil && (p.Bits() == l.ClientBits() && p.Addr().Is6() || p.IsSingleIP()) {
-				a, err = p.Addr(), nil
-			}
+			a, err := l.parseClient(part)
 			if err != nil {
-				return "", fmt.Errorf("a client is one address, such as 192.0.2.1, or an IPv6 network such as 2001:db8::/%d", l.ClientBits())
+				return "", err
 			}
 			part = string(l.AppendClient(nil, a))
 		case s.From == Path && !strings.HasPrefix(part, "/"):

@@ -102,13 +102,17 @@ func (l *Limit) excludes(s Source, part string) string {
 
 func (m Match) excludes(s Source, part string) string {
 	switch {
-	case s.From == Client && len(m.Networks) > 0:
+	case s.From == Client && m.ReadsClient():
 		client, err := netip.ParsePrefix(part)
 		if a, bad := netip.ParseAddr(part); bad == nil {
 			client, err = netip.PrefixFrom(a, a.BitLen()), nil
 		}
-		if err == nil && !slices.ContainsFunc(m.Networks, func(text string) bool {
-			network, _ := netip.ParsePrefix(text) // the limit has been validated
+		for _, network := range Prefixes(m.ExceptNetworks) {
+			if err == nil && network.Bits() <= client.Bits() && network.Contains(client.Addr()) {
+				return "clients outside the network " + network.String()
+			}
+		}
+		if err == nil && len(m.Networks) > 0 && !slices.ContainsFunc(Prefixes(m.Networks), func(network netip.Prefix) bool {
 			// An IPv6 network with embedded IPv4 addresses, such as that of NAT64, has IPv4
 			// clients.
 			translated := network.Addr().Is6() && clientaddr.Unwrap(network.Addr()).Is4()

@@ -9,6 +9,7 @@ package policy
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -26,6 +27,8 @@ type Limit struct {
 	Per []Source `json:"per"`
 	// IPv6Prefix is how many bits of a client's IPv6 address count; 0 means 64. See json.go.
 	IPv6Prefix int `json:"-"`
+	// IPv4Prefix is how many bits of a client's IPv4 address count; 0 means 32.
+	IPv4Prefix int `json:"ipv4_prefix,omitempty"`
 
 	Default Allowed            `json:"default"`
 	PlanBy  Source             `json:"plan_by,omitzero"`
@@ -106,11 +109,32 @@ type Match struct {
 	Descriptor map[string]string `json:"descriptor,omitempty"`
 	// Cleared, if set, says whether the request must have a valid clearance or must lack one.
 	Cleared *bool `json:"cleared,omitempty"`
+	// Cookies and Query map names to patterns of the decoded values.
+	Cookies map[string]string `json:"cookies,omitempty"`
+	Query   map[string]string `json:"query,omitempty"`
+	// ExceptNetworks lists networks whose clients do not match.
+	ExceptNetworks []string `json:"except_networks,omitempty"`
 }
 
 // HeaderNames returns the headers that the match reads, in any order.
 func (m Match) HeaderNames() []string {
-	return slices.AppendSeq(slices.Clone(m.WithoutHeaders), maps.Keys(m.Headers))
+	names := slices.AppendSeq(slices.Clone(m.WithoutHeaders), maps.Keys(m.Headers))
+	if len(m.Cookies) > 0 {
+		names = append(names, "Cookie")
+	}
+	return names
+}
+
+// ReadsClient reports whether the match has a condition on the client's address.
+func (m Match) ReadsClient() bool { return len(m.Networks)+len(m.ExceptNetworks) > 0 }
+
+// Prefixes parses the networks of a match that has been validated.
+func Prefixes(networks []string) (parsed []netip.Prefix) {
+	for _, text := range networks {
+		network, _ := netip.ParsePrefix(text)
+		parsed = append(parsed, network)
+	}
+	return parsed
 }
 
 // Source is a part of a request that a key or a plan is read from.

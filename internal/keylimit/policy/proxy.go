@@ -53,7 +53,11 @@ func PlanForProxy(limits []Limit) (p ProxyPlan) {
 			} else {
 				p.When = append(p.When, w)
 			}
-			p.readsMatch(&m)
+		}
+		for _, m := range l.AllMatches() { // a refusal of one class does not hold for the others
+			if len(m.Descriptor) == 0 {
+				p.readsMatch(&m)
+			}
 		}
 		for _, s := range append(slices.Clone(l.Per), l.PlanBy) {
 			p.reads(s)
@@ -68,7 +72,10 @@ func PlanForProxy(limits []Limit) (p ProxyPlan) {
 }
 
 func (p *ProxyPlan) readsMatch(m *Match) {
-	p.Path, p.Client = p.Path || m.Path != "", p.Client || len(m.Networks) > 0
+	p.Path, p.Client = p.Path || m.Path != "", p.Client || m.ReadsClient()
+	if p.Query = p.Query || len(m.Query) > 0; m.Cleared != nil {
+		p.reads(Source{From: Clearance})
+	}
 	if len(m.Methods) > 0 {
 		overrides := methodoverride.Headers()
 		p.Headers, p.Query = append(p.Headers, overrides[:]...), true
@@ -84,6 +91,8 @@ func (p *ProxyPlan) reads(s Source) {
 		p.Headers = append(p.Headers, strings.ToLower(s.Name))
 	case Cookie:
 		p.Headers = append(p.Headers, "cookie")
+	case Clearance: // the cookie is valid only in one network
+		p.Headers, p.Client = append(p.Headers, "cookie"), true
 	case Path:
 		p.Path = true
 	case Query:

@@ -24,6 +24,7 @@ const (
 	MaxKeys     = 1000 // configured keys, summed over all limits
 	MaxKeyBytes = 200  // length of a configured key or a plan name
 
+	MinIPv4Prefix, MaxIPv4Prefix = 8, 32
 	MinIPv6Prefix, MaxIPv6Prefix = 16, 128
 	MinStatus, MaxStatus         = 200, 599
 
@@ -66,6 +67,8 @@ func (l *Limit) validate() error {
 		return errors.New("its plans are too many, or their source is unknown")
 	case l.IPv6Prefix != 0 && (l.IPv6Prefix < MinIPv6Prefix || l.IPv6Prefix > MaxIPv6Prefix):
 		return fmt.Errorf("an IPv6 prefix of %d bits is out of range", l.IPv6Prefix)
+	case l.IPv4Prefix != 0 && (l.IPv4Prefix < MinIPv4Prefix || l.IPv4Prefix >= MaxIPv4Prefix):
+		return fmt.Errorf("an IPv4 prefix of %d bits is out of range", l.IPv4Prefix)
 	case l.Burst < 0 || l.Burst > MaxUnits:
 		return fmt.Errorf("a burst of %d is out of range", l.Burst)
 	case l.Concurrent < 0 || l.Concurrent > MaxConcurrent:
@@ -85,7 +88,7 @@ func (l *Limit) validate() error {
 		return err
 	}
 	for _, m := range l.AllMatches() {
-		for _, network := range m.Networks {
+		for _, network := range slices.Concat(m.Networks, m.ExceptNetworks) {
 			if _, err := netip.ParsePrefix(network); err != nil {
 				return err
 			}

@@ -72,7 +72,7 @@ func (g *classAudit) readRule(l *config.Listener, r config.ClassRule) {
 	open := len(l.TrustedPeers) == 0 && !l.Listen.Addr().IsLoopback()
 	source := cmp.Or(r.Tenant, l.Tenant, &config.TenantSource{})
 	for _, c := range charges {
-		if k := g.classOf(c.Budget, c.Class); open && len(r.Match.Header) > 0 && len(r.Match.Network) == 0 && k != noClass && k < g.class {
+		if k := g.classOf(c.Budget, c.Class); open && len(r.Match.Header)+len(r.Match.WithoutHeader) > 0 && len(r.Match.Network) == 0 && k != noClass && k < g.class {
 			p.picksClass = k
 		}
 		if !g.addFrontend(c.Budget, c.Class, c.Cost) {

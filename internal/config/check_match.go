@@ -1,0 +1,102 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// ruleMatch checks the match of a listener's rule.
+func (k frontendChecker) ruleMatch(path string, l *Listener, m *Match) {
+	if k.match(path, m); m.empty() {
+		k.Fault(path, "matches every request", "write a condition such as path, host or network; use the listener's default for the rest")
+	}
+	if len(m.Descriptor) > 0 {
+		k.Fault(path+".descriptor", "is for Envoy's calls, which a listener does not get", "match a header, or move the rule to a domain under envoy")
+	}
+	for field, given := range map[string]bool{
+		"query": len(m.Query) > 0, "cookie": len(m.Cookie) > 0, "without_header": len(m.WithoutHeader) > 0, "except_network": len(m.ExceptNetwork) > 0, "cleared": m.Cleared != nil,
+	} {
+		if given && l.Quota.Enabled {
+			k.Fault(path+"."+field, "cannot be matched by a proxy that decides with quotas", "move the condition to a key limit or one of its classes, which the node decides, or use forward-auth")
+		}
+	}
+}
+
+// matches checks the matches of a key limit or of one of its classes.
+func (k keyChecker) matches(path string, all Matches) {
+	if len(all) > policy.MaxMatches {
+		k.Fault(path, fmt.Sprintf("has more than %d matches", policy.MaxMatches), "write fewer; * in a path matches any text")
+		return
+	}
+	for i := range all {
+		at, m := entryPath(k.Report, path, i), &all[i]
+		if frontendChecker(k).match(at, m); len(all) > 1 && m.empty() && k.noErrorsBelow(at) {
+			k.Fault(at, "matches all requests, so the other matches have no effect", "give it a condition, or remove it")
+		}
+		if m.Model != "" {
+			k.Fault(at+".model", "can be matched only by a listener's rule", "give that rule a budget, and name the budget in cost_of")
+		}
+		for key, pattern := range m.Descriptor {
+			if frontendChecker(k).text(at+".descriptor", key, "write keys of the descriptors, such as generic_key") && len(pattern) > maxTextBytes {
+				k.Fault(at+".descriptor", fmt.Sprintf("the pattern of %s is longer than %d bytes", key, maxTextBytes), "write a shorter one")
+			}
+		}
+	}
+}
+
+// match checks the conditions that every place can use, and converts the methods to upper case.
+func (k frontendChecker) match(path string, m *Match) {
+	for i, method := range m.Method {
+		if m.Method[i] = strings.ToUpper(method); !httpguts.ValidHeaderFieldName(method) {
+			k.Fault(fmt.Sprintf("%s.method[%d]", path, i), fmt.Sprintf("%q is not an HTTP method", method), "write one method in each entry, such as [GET, POST]")
+		}
+	}
+	if m.Path != "" && !strings.HasPrefix(m.Path, "/") && !strings.HasPrefix(m.Path, "*") {
+		k.Fault(path+".path", fmt.Sprintf("%q can match no path", m.Path), fmt.Sprintf("write /%s or */%s", m.Path, m.Path))
+	}
+	if strings.ContainsAny(m.Host, "/: ") {
+		k.Fault(path+".host", fmt.Sprintf("%q is not a host name", m.Host), "write the name only, without scheme and port, such as *.example.com")
+	}
+	k.headers(path+".header", m.Header)
+	k.withoutHeader(path+".without_header", m.policy())
+	k.namedPatterns(path+".cookie", m.Cookie, httpguts.ValidHeaderFieldName, `write NAME: PATTERN, such as {session: "*"}`)
+	k.namedPatterns(path+".query", m.Query, func(name string) bool { return name != "" && !strings.ContainsAny(name, "?&=") }, "write NAME: PATTERN, such as {action: edit}")
+	k.masked(path+".network", m.Network)
+	k.masked(path+".except_network", m.ExceptNetwork)
+	if len(m.Network) > 0 && allWithin(m.Network, m.ExceptNetwork) {
+		k.Fault(path+".except_network", "contains all of network, so no request matches", "list only a part of network, or remove one of the two")
+	}
+}
+
+func (k frontendChecker) withoutHeader(path string, m policy.Match) {
+	for _, name := range m.WithoutHeaders {
+		switch _, required := m.Headers[name]; {
+		case !httpguts.ValidHeaderFieldName(name) || len(name) > maxTextBytes:
+			k.Fault(path, fmt.Sprintf("%q is not a header name", name), "write a name such as Authorization")
+		case name == "Host":
+			k.Fault(path, "names Host, which every request has", "remove it")
+		case required:
+			k.Fault(path, fmt.Sprintf("names %s, which header requires", name), "keep one of the two, or write two matches")
+		}
+	}
+}
+
+// namedPatterns checks the cookies or query parameters of a match.
+func (k frontendChecker) namedPatterns(path string, patterns map[string]string, isName func(string) bool, fix string) {
+	for name, pattern := range patterns {
+		switch {
+		case len(name) > maxTextBytes || len(pattern) > maxTextBytes:
+			k.Fault(path, fmt.Sprintf("has a name or a pattern of more than %d bytes", maxTextBytes), "write a shorter one")
+		case !isName(name):
+			k.Fault(path, fmt.Sprintf("%q is not a valid name", name), fix)
+		case strings.Contains(name, "*"):
+			k.Fault(path, fmt.Sprintf("the name %q has a *, which only a value can have", name), "write the whole name")
+		case pattern == "":
+			k.Fault(path, fmt.Sprintf("%s has no pattern", name), `write "*" for any value`)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package config
+
+import "net/netip"
+
+// Matches is the value of a match field that may also be a list, of which a request must meet one.
+type Matches []Match
+
+// OneOrList implements [yamlfile.OneOrList].
+func (Matches) OneOrList() {}
+
+// MarshalYAML leaves out the brackets of a single match.
+func (m Matches) MarshalYAML() (any, error) { return oneOrList(m), nil }
+
+// Match selects requests for a listener's rule, a key limit or a class of a key limit. All given
+// conditions must hold. See docs/reference/match.md.
+type Match struct {
+	// Method lists HTTP methods. Overrides such as X-HTTP-Method-Override match too. Default any.
+	Method []string `yaml:"method,omitempty"`
+	// Path is a URL path pattern, where * matches any text. Default any.
+	Path string `yaml:"path,omitempty"`
+	// Host is a host pattern, such as *.example.com. Default any.
+	Host string `yaml:"host,omitempty"`
+	// Query maps names of URL query parameters to patterns of their decoded values. Default none.
+	Query map[string]string `yaml:"query,omitempty"`
+	// Header maps header names to value patterns. Clients can forge or omit headers, so match one that
+	// your own proxy controls, and list that proxy in trusted_peers. Default none.
+	Header map[string]string `yaml:"header,omitempty"`
+	// WithoutHeader lists headers that must all be absent or empty, such as Authorization for
+	// anonymous requests. A client that sends any value does not match. Default none.
+	WithoutHeader []string `yaml:"without_header,omitempty"`
+	// Cookie maps cookie names to value patterns. Any client can send any cookie. Default none.
+	Cookie map[string]string `yaml:"cookie,omitempty"`
+	// Network lists CIDRs, one of which must contain the client's address. Default any.
+	Network []netip.Prefix `yaml:"network,omitempty"`
+	// ExceptNetwork lists CIDRs whose clients do not match. In a key limit, it exempts them from that
+	// limit only. Default none.
+	ExceptNetwork []netip.Prefix `yaml:"except_network,omitempty"`
+	// Cleared matches requests with a valid clearance cookie if it is true, and all others if it is
+	// false. Default any.
+	Cleared *bool `yaml:"cleared,omitempty"`
+	// Model is a case-insensitive pattern, such as gpt-4o*, for the language model named in the
+	// body or path. Only the rules of a listener with backends can use it. Default any request.
+	Model string `yaml:"model,omitempty"`
+	// Descriptor maps Envoy descriptor keys to value patterns. Only a key limit's own match can use it.
+	// Default none.
+	Descriptor map[string]string `yaml:"descriptor,omitempty"`
+}
