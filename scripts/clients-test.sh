@@ -11,7 +11,7 @@ trap 'rm -rf "$work"' EXIT
 trap 'echo "clients-test: FAILED, see the error above" >&2' ERR
 
 biome check --error-on-warnings --indent-style space --line-width 120 clients/node/src testbed/clients/node testbed/sdks/*.mjs
-biome lint --error-on-warnings internal/admin/web/ui/*.js
+biome lint --error-on-warnings internal/admin/web/ui/*.js internal/edge/page/*.js
 ruff check --quiet --no-cache --config clients/ruff.toml clients/python testbed/clients/python scripts/*.py
 ruff format --quiet --no-cache --diff --config clients/ruff.toml clients/python testbed/clients/python scripts/*.py
 mypy --strict --cache-dir bin/mypy-cache clients/python/subak

@@ -66,6 +66,7 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 	if f.Method == "" { // the request was rejected before it was parsed
 		f.Read(r, &g.trust)
 	}
+	e.Challenged = c.visitor.challenged
 	e.Client, e.Method, e.Host, e.Path = f.Client, f.Method, f.Host, f.Path
 	if agents := r.Header["User-Agent"]; len(agents) > 0 {
 		e.UserAgent = agents[0]

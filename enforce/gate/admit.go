@@ -44,6 +44,10 @@ func (a *admitter) admit(w http.ResponseWriter, r *http.Request, c *call) {
 func (a *admitter) admitOnce(r *http.Request, c *call) {
 	c.keyCheck.Close()
 	c.keyCheck, c.keyRefused, c.budgetWaitsLonger, c.verdict = nil, false, false, 0
+	if c.visitor.overloaded { // it needs no slot, and must get its challenge even if none is free
+		c.verdict = a.decide(r.Context(), c, r)
+		return
+	}
 	tenant, class, classes := c.bill.Rank()
 	if c.Parsed.Problem == "" && !c.failingOver {
 		if c.Problem = c.Backends.Proxy.CheckSlots(class); c.Problem != nil {
@@ -88,6 +92,9 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 	if status != http.StatusOK {
 		return status
 	}
+	if c.visitor.overloaded {
+		return a.refuseOverloaded(c)
+	}
 	// If other requests are already queued for the same limits, refuse this one provisionally so
 	// that it queues behind them. If the request has key limits, payKeys has already stored that
 	// decision in ProbeOnly.
@@ -114,7 +121,7 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	if c.keyCheck = a.keys.Open(); c.keyCheck == nil {
 		return http.StatusOK
 	}
-	c.keyCheck.WillRetry, c.keyCheck.Remote = c.wait.mayWait, true
+	c.keyCheck.WillRetry, c.keyCheck.Remote, c.keyCheck.MayChallenge = c.wait.mayWait, true, c.visitor.mayChallenge
 	if proxied != nil {
 		c.keyCheck.HoldFor = keycheck.RenewedTTL
 	}
@@ -130,7 +137,8 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	if proxied != nil {
 		a.prepareStatusWait(c)
 	}
-	if c.keyCheck.ProbeOnly = a.yields(c); c.keyCheck.Pay(ctx) {
+	// A probe does not show whether a class is overloaded, and a navigation must not queue for its challenge.
+	if c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable(); c.keyCheck.Pay(ctx) {
 		// A check is refunded after its response. A proxied request must not be, because a client
 		// could then get the backend's work for free.
 		if proxied != nil && c.keyCheck.Late() && httpserver.Abandoned(ctx) {

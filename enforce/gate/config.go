@@ -20,6 +20,7 @@ import (
 	"github.com/subak-io/subak/enforce/shed"
 	"github.com/subak-io/subak/internal/accesslog"
 	"github.com/subak-io/subak/internal/base/capacity"
+	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/gateway/pricing"
 	"github.com/subak-io/subak/internal/gateway/spending"
@@ -112,6 +113,12 @@ type Config struct {
 	Teams *teams.Keys
 	// Isolate confines each of the Teams to inference and to its own objects at the model provider.
 	Isolate bool
+	// Clearance, if not nil, makes the gate check and issue clearance cookies, with Deps.ClearanceKeys.
+	Clearance *clearance.Config
+	// RefusalPage gives a browser's refused navigation a page instead of a problem document.
+	// RefusalHTML, if not empty, replaces the built-in page.
+	RefusalPage bool
+	RefusalHTML string
 }
 
 // Backend is one upstream. Weight 0 means 1.
@@ -310,6 +317,8 @@ type Deps struct {
 	Spending *spending.Store
 	// TagKeys has the node's keys for the IDs of objects at model providers, or is nil.
 	TagKeys *objects.CurrentKeys
+	// ClearanceKeys has the node's keys for clearance cookies, or is nil.
+	ClearanceKeys *clearance.CurrentKeys
 	// Room is the node's wait queue for proxied requests. nil means a new queue, shared by this
 	// gate and those that Renew derives from it.
 	Room *queue.Queue

@@ -17,6 +17,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/edge/clearance"
+	"github.com/subak-io/subak/internal/edge/page"
 	"github.com/subak-io/subak/internal/queue"
 )
 
@@ -30,6 +32,7 @@ type Gate struct {
 	admitter  admitter
 	responder responder
 	models    *modelcall.Listener // nil for a plain listener
+	pages     *page.Set           // nil without Config.Clearance and Config.RefusalPage
 
 	// Renew derives the following fields from those of the previous gate.
 	biller   *charging.Biller
@@ -45,6 +48,7 @@ type counters struct {
 	malformed    atomic.Int64 // requests with an invalid target or host
 	waits        waitCounters
 	unauthorized atomic.Int64 // requests without a valid team key
+	clearance    clearanceCounters
 }
 
 // New compiles a configuration against the limiters. It returns every error.
@@ -87,7 +91,9 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	for name, value := range cfg.AddHeaders {
 		next.responder.added.Set(name, value)
 	}
-	next.models = next.newModels(log)
+	if next.models = next.newModels(log); cfg.Clearance != nil || cfg.RefusalPage {
+		next.pages = page.New(cfg.RefusalHTML)
+	}
 	return next, nil
 }
 
@@ -113,6 +119,9 @@ func (c *Config) proxy() proxy.Config {
 		InFlight: l.InFlight, Concurrency: proxy.Concurrency(c.Concurrency), Shed: c.Shed, OnlyTeams: c.Teams != nil,
 	}
 	p.Backends, p.Gateway = forProxy(c.Backends), c.style() == answer.WithError
+	if c.Clearance != nil {
+		p.PrivateHeader, p.RuleHeaders = clearance.Header, append(p.RuleHeaders, clearance.Header)
+	}
 	if s := c.Steering; s != nil {
 		p.Steering = &proxy.Steering{Table: s.Table, Sticky: proxy.Sticky(s.Sticky), Metric: s.Metric}
 	}

@@ -120,4 +120,7 @@ type TenantSource struct {
 	// Priority names a request header that is parsed by [enforce.ParsePriority]. It is accepted
 	// from any client.
 	Priority string
+	// Clearance uses the identity of the request's clearance as the tenant. A request without one falls
+	// back to Header or Client.
+	Clearance bool
 }

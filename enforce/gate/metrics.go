@@ -61,6 +61,7 @@ func NewCollector(gates func() []*Gate) prometheus.Collector {
 	collectDecisions(c)
 	collectProxy(c)
 	collectWaits(c)
+	collectClearances(c)
 	return c
 }
 

@@ -139,14 +139,18 @@ func (rs *responder) respondToCheck(w http.ResponseWriter, r *http.Request, c *c
 // X-Subak-Status carries the status meant for the client, and lets the proxy distinguish a refusal
 // from its own errors.
 func (rs *responder) refuseCheck(w http.ResponseWriter, r *http.Request, status int) {
-	h := w.Header()
+	w.WriteHeader(rs.startCheckRefusal(w.Header(), r, status))
+}
+
+// startCheckRefusal sets the headers for refuseCheck, and returns the status to send.
+func (rs *responder) startCheckRefusal(h http.Header, r *http.Request, status int) int {
 	rs.addConfiguredHeaders(h, r)
 	if rs.cfg.Check.RefusalStatus != http.StatusTooManyRequests {
 		h[statusField] = []string{strconv.Itoa(status)}
 		status = rs.cfg.Check.RefusalStatus
 	}
 	h["Cache-Control"] = []string{"no-store"}
-	w.WriteHeader(status)
+	return status
 }
 
 // reject sends an error response to a request that is not forwarded and whose body is unread.
@@ -168,6 +172,12 @@ func (rs *responder) rejectProxied(w http.ResponseWriter, r *http.Request, c *ca
 
 // writeProblem sends an error response other than a rate limit refusal.
 func (rs *responder) writeProblem(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
+	rs.startProblem(w, r, p)
+	rs.style.ProblemTo(w, r, p.Status, p.Detail)
+}
+
+// startProblem sets the headers of an error response, and records it for the access log.
+func (rs *responder) startProblem(w http.ResponseWriter, r *http.Request, p *proxy.Problem) {
 	if logged, ok := w.(*recorder); ok {
 		logged.problem = p
 	}
@@ -179,7 +189,6 @@ func (rs *responder) writeProblem(w http.ResponseWriter, r *http.Request, p *pro
 		h["Connection"] = []string{"close"}
 	}
 	rs.addConfiguredHeaders(h, r)
-	rs.style.ProblemTo(w, r, p.Status, p.Detail)
 }
 
 // requestOrigin is the placeholder in Config.AddHeaders for the value of the request's Origin

@@ -90,8 +90,9 @@ func (s *ruleSet) keyTenant(c *call) keycheck.Tenant {
 		return keycheck.Tenant{Name: c.Parsed.Team}
 	case source == nil:
 		return c.bill.KeyTenant()
-	case source.Client:
-		return keycheck.Tenant{Name: c.Parsed.ClientName()}
+	case source.Client, source.Clearance && c.Parsed.Clearance != 0:
+		name, _ := source.NameIn(&c.Parsed)
+		return keycheck.Tenant{Name: name}
 	}
 	return keycheck.Tenant{Header: source.Header}
 }

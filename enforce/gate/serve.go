@@ -17,6 +17,8 @@ type call struct {
 	viaServeAsk, mayKeep bool           // the request came through ServeAsk; the proxy that sent it may cache a refusal
 	failingOver          bool           // the call admits a forwarded request to its next backend, so the request has its slots
 
+	visitor visitor // zero at a listener without clearances
+
 	// The ruleSet sets these.
 	bill   charging.Bill
 	choice charging.Choice // zero unless backends have budgets; a nil Order means all backends, in round-robin order
@@ -42,7 +44,13 @@ type call struct {
 }
 
 // ServeHTTP checks one request against the limits, and then forwards or refuses it.
-func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) { g.handle(w, r, &call{}) }
+func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if g.pages != nil && g.isPageRequest(r) {
+		g.servePage(w, r)
+		return
+	}
+	g.handle(w, r, &call{})
+}
 
 func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.model.Listener = g.models; g.deps.Access.On() {
@@ -74,7 +82,9 @@ func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 // concurrency slot.
 func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	if problem := g.proxy.Arrive(r); problem != nil {
-		g.responder.reject(w, r, problem)
+		if !g.rejectWithPage(w, r, c, problem) {
+			g.responder.reject(w, r, problem)
+		}
 		return
 	}
 	defer g.proxy.Depart()
@@ -85,22 +95,25 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	defer c.release()
 	if c.model.On() {
+		g.readClearance(c)
 		g.matchModelCall(w, r, c)
 	} else {
-		g.rules.match(c)
+		g.match(c)
 	}
 	if c.Problem == nil {
 		g.admitter.admit(w, r, c)
 	}
 	if c.Problem != nil {
-		g.responder.rejectProxied(w, r, c, c.Problem)
+		if !g.rejectWithPage(w, r, c, c.Problem) {
+			g.responder.rejectProxied(w, r, c, c.Problem)
+		}
 		return
 	}
 	switch c.verdict {
 	case http.StatusOK:
 		g.forward(w, r, c)
 	case http.StatusTooManyRequests:
-		g.responder.refuse(w, r, c)
+		g.refuse(w, r, c)
 	case http.StatusForbidden:
 		g.responder.rejectProxied(w, r, c, errNoRule)
 	default:
@@ -133,7 +146,10 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 		holds.onUnsent(problem)
 	}
 	if problem == nil {
-		g.responder.addRelayedHeaders(x.Response.Head(), r, res, c)
+		h := x.Response.Head()
+		if g.responder.addRelayedHeaders(h, r, res, c); g.cfg.Clearance != nil {
+			g.grant(h, r, c)
+		}
 		problem = x.Response.Relay(pacer)
 	}
 	if problem != nil {
@@ -182,9 +198,9 @@ func (g *Gate) serveCheck(w http.ResponseWriter, r *http.Request, c *call) {
 		g.responder.refuseCheck(w, r, http.StatusForbidden)
 		return
 	}
-	g.rules.match(c)
+	g.match(c)
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
-	g.responder.respondToCheck(w, r, c)
+	g.respondToCheck(w, r, c)
 }
 
 func (g *Gate) isCheck(r *http.Request) bool {

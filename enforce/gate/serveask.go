@@ -59,6 +59,8 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 		g.responder.style.ProblemTo(w, nil, http.StatusBadRequest, "the description of the request is incomplete or too large")
 		return
 	}
+	// The proxy would reuse a refusal for visitors with another clearance, or a page for an API client.
+	mayKeep = mayKeep && g.pages == nil
 	g.handle(w, parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep})
 }
 
@@ -81,7 +83,7 @@ func parseDescribedRequest(lines []string) *http.Request {
 
 func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 	c.Parsed.Read(r, &match.Trust{})
-	g.rules.match(c)
+	g.match(c)
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
 	r.Header.Del("Content-Type") // the proxy treats status 200 as an admission, so a refused gRPC call must get 429 too
 	switch c.verdict {
@@ -92,7 +94,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 		w.WriteHeader(http.StatusOK)
 	case http.StatusTooManyRequests:
 		w.Header()[keepField] = []string{strconv.FormatFloat(c.refusalTTL().Seconds(), 'f', 3, 64)}
-		g.responder.refuse(w, r, c)
+		g.refuse(w, r, c)
 	case http.StatusForbidden:
 		g.responder.writeProblem(w, r, errNoRule)
 	default:

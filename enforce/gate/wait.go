@@ -120,7 +120,7 @@ func (a *admitter) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *c
 	if c.wait.retrying = true; c.wait.limit == 0 && c.waitsForStatus() {
 		c.allowStatusWait()
 	}
-	if limit := a.lastRefusal(c, 0).RemainingWait(&c.bill, c.keyCheck); limit > 0 && !a.waitInQueue(w, r, c, limit) {
+	if limit := a.lastRefusal(c, 0).RemainingWait(&c.bill, c.keyCheck); limit > 0 && !c.keysChallenge() && !a.waitInQueue(w, r, c, limit) {
 		return
 	}
 	c.setMayWait(false)

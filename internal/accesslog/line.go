@@ -45,6 +45,7 @@ type Entry struct {
 
 	Decision      Decision
 	Cause, Detail string
+	Challenged    bool // the refusal was a challenge
 	Budget, Class string
 	Tenant        string // the tenant's name
 	Cost          int64
@@ -88,6 +89,9 @@ func (e *Entry) appendLine(b []byte, cfg *Config) []byte {
 	b = number(b, `,"status":`, int64(e.Status))
 	b = text(b, `,"decision":"`, string(e.Decision))
 	b = text(b, `,"cause":"`, e.Cause)
+	if e.Challenged {
+		b = append(b, `,"challenged":true`...)
+	}
 	b = number(b, `,"omitted":`, e.Omitted)
 	b = text(b, `,"detail":"`, e.Detail)
 	b = text(b, `,"budget":"`, e.Budget)

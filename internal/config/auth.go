@@ -152,7 +152,7 @@ func (k frontendChecker) auth(path string, l *Listener) {
 func (k frontendChecker) tenantOfTeam(path string, t *TenantSource) {
 	switch {
 	case t == nil:
-	case t.Header != "" || t.Client:
+	case t.Header != "" || t.Client || t.Clearance:
 		k.Fault(path, "names a tenant, but with auth the tenant is the team whose key a request shows", "remove it, or keep only key and priority")
 	case credential.IsKeyHeader(t.Key):
 		k.Fault(path+".key", "reads a header that auth removes", "remove it: the keys of a team share its part equally anyway")

@@ -56,7 +56,9 @@ func (k frontendChecker) tenant(path string, t *TenantSource, byKey bool) {
 	case t == nil:
 	case t.Header != "" && t.Client:
 		k.Fault(path, "names a header and the client's address", "keep one of the two")
-	case t.Header == "" && !t.Client && !byKey:
+	case t.Header != "" && t.Clearance:
+		k.Fault(path, "names a header and the clearance", "keep one of the two")
+	case t.Header == "" && !t.Client && !t.Clearance && !byKey:
 		k.Fault(path, "does not identify a tenant", fix)
 	case t.Header != "" && !httpguts.ValidHeaderFieldName(t.Header):
 		k.Fault(path+".header", fmt.Sprintf("%q is not a header name", t.Header), fix)

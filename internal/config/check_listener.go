@@ -67,6 +67,7 @@ func (k frontendChecker) listener(path string, l *Listener) {
 	k.routing(path, l)
 	k.concurrencyAndShed(path, l)
 	k.waits(path, l)
+	k.clearance(path, l)
 	k.gateway(path, l)
 }
 

@@ -430,7 +430,14 @@ listeners:
     # none.
     # In a fair class, the values of the header "key" share a tenant's part, and the
     # header "priority" orders its requests. Default none.
-    tenant: {header: X-Tenant, client: false, key: X-Api-Key, priority: Priority}
+    # clearance uses the visitor's clearance, or else the client's address. Default false.
+    tenant: {header: X-Tenant, client: false, clearance: false, key: X-Api-Key, priority: Priority}
+    # A signed cookie that marks a confirmed visitor, for "cleared" in a match. A backend grants it
+    # with the header Subak-Clear: true. With challenge, a browser also gets it for a proof of work,
+    # under overload. ttl: 10s to 30 days. Default none; within it, 1h and false.
+    clearance: {ttl: 1h, challenge: false}
+    # Refused browsers get a page that retries by itself: true, or an HTML file. Default false.
+    refusal_page: false
     # A budget in bytes that paces response bodies. Default none.
     egress: {budget: egress, class: pages}
     # Further charges for each request. It is refused unless all of them fit.
@@ -532,7 +539,7 @@ listeners:
           - {budget: origin, class: confirmed, cost: 5, max: 100, estimate: recent, bytes_per_unit: 4,
              measure: header, fields: [X-Cost], unreported: 10, ask_usage: false, timeout: 1h}
         # backends: [{url: "http://127.0.0.1:9001"}]
-        tenant: {header: X-Tenant, client: false, key: X-User, priority: ""}
+        tenant: {header: X-Tenant, client: false, clearance: false, key: X-User, priority: ""}
         egress: {budget: egress, class: downloads}
         # Default: the listener's.
         wait: 5s

@@ -82,7 +82,7 @@ func (t *TenantSource) chargePath(path string) chargePath {
 		return chargePath{naming: addressIfFair}
 	}
 	w := chargePath{naming: anyName, source: path, fairOnly: nonEmptyPaths(path+".key", t.Key, path+".priority", t.Priority)}
-	if t.Client {
+	if t.Client || t.Clearance {
 		w.naming = address
 	}
 	return w

@@ -122,6 +122,7 @@ func (c *Config) listenerDetails(l *Listener) (lines []string) {
 		lines = append(lines, "tenant in fair classes: the client's address")
 	}
 	describe("", l.Tenant, l.Charges)
+	lines = append(lines, l.clearanceDetails()...)
 	own := func(prefix string, backends []Backend) {
 		for i, b := range backends {
 			name := fmt.Sprintf("%sbackend %d (%s)", prefix, i, b.Address())
@@ -142,6 +143,9 @@ func (c *Config) listenerDetails(l *Listener) (lines []string) {
 }
 
 func (t *TenantSource) words() string {
+	if t.Clearance {
+		return "the clearance, or else the client's address"
+	}
 	if t.Client {
 		return "the client's address"
 	}

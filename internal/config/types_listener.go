@@ -85,6 +85,12 @@ type Listener struct {
 	// Tenant selects how a request's tenant is identified. Default none: fair classes use the
 	// client's address, and other classes apply no tenant limits.
 	Tenant *TenantSource `yaml:"tenant,omitempty"`
+	// Clearance lets the listener check and issue the cookie that marks a confirmed visitor. true
+	// selects its defaults. Default none. See docs/reference/clearance.md.
+	Clearance *Clearance `yaml:"clearance,omitempty"`
+	// RefusalPage gives refused browsers a page that retries by itself: true for the built-in one, or
+	// an HTML file of at most 64 KiB, which a reload reads again. Default false: they get JSON.
+	RefusalPage RefusalPage `yaml:"refusal_page,omitempty" default:"false"`
 	// Egress names a budget in bytes that paces response bodies, in addition to the request's
 	// charge. Default none.
 	Egress *Target `yaml:"egress,omitempty"`
@@ -185,13 +191,16 @@ type Retry struct {
 	Attempts int `yaml:"attempts" default:"1"`
 }
 
-// TenantSource identifies a request's tenant, by either a header or the client's address.
+// TenantSource identifies a request's tenant, by a header, the client's address or a clearance.
 type TenantSource struct {
 	// Header names the request header that identifies the tenant, such as X-Tenant. Requests that
 	// lack it, or come from outside trusted_peers, share one tenant. Default none.
 	Header string `yaml:"header,omitempty"`
 	// Client uses the client's IP address (for IPv6, its /64) as the tenant. Default false.
 	Client bool `yaml:"client,omitempty" default:"false"`
+	// Clearance uses the visitor's clearance as the tenant, and the client's address for a request
+	// without one. Default false.
+	Clearance bool `yaml:"clearance,omitempty" default:"false"`
 	// Key names a header, such as X-Api-Key, whose values split a tenant's fair share equally.
 	// Default none: the tenant's client addresses split it.
 	Key string `yaml:"key,omitempty"`

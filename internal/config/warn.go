@@ -20,7 +20,7 @@ func (k *checker) warn() {
 	c := k.c
 	warnf := func(format string, args ...any) { c.warnings = append(c.warnings, fmt.Sprintf(format, args...)) }
 	k.warnCalendar()
-	k.lint((*linter).node, (*linter).budgets, (*linter).adapting, (*linter).listeners, (*linter).envoys, (*linter).tenantWiring, (*linter).keyLimits, (*linter).keyLimitsAtFrontends)
+	k.lint((*linter).node, (*linter).budgets, (*linter).adapting, (*linter).listeners, (*linter).envoys, (*linter).tenantWiring, (*linter).keyLimits, (*linter).keyLimitsAtFrontends, (*linter).clearances)
 	c.warnings = append(c.warnings, k.Warnings()...)
 	if c.Node.Name == "" {
 		warnf("node.name is not set: give it by --node or SUBAK_NODE when running")

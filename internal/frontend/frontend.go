@@ -53,6 +53,7 @@ import (
 	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/base/capacity"
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/gateway/objects"
 	"github.com/subak-io/subak/internal/gateway/spending"
 	"github.com/subak-io/subak/internal/keylimit"
@@ -77,6 +78,8 @@ type Deps struct {
 	Spending *spending.Store
 	// TagKeys has the keys for the IDs of objects at model providers. It may be nil.
 	TagKeys *objects.CurrentKeys
+	// ClearanceKeys has the keys for clearance cookies. It may be nil.
+	ClearanceKeys *clearance.CurrentKeys
 	// CountsKeys reports whether the node has its key limits and is able to count against them. It
 	// may be nil.
 	CountsKeys func() bool

@@ -25,6 +25,7 @@ type listener struct {
 
 	snippets snippetWatch
 	keys     *keyFile // nil without auth
+	page     string   // the content of the file in refusal_page
 }
 
 func (d *listener) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -63,13 +64,16 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 	if keys != nil {
 		gc.Teams, gc.Isolate = &keys.keys, l.Auth.Isolate
 	}
+	if gc.RefusalHTML, err = d.refusalPage(l); err != nil {
+		return renewal{}, err
+	}
 	before := d.gate.Load()
 	g, err := d.nextGate(l, gc)
 	if err != nil {
 		return renewal{}, fmt.Errorf("node: listener %q: %w", l.Name, err)
 	}
 	r := renewal{restart: "TLS, limits, PROXY protocol or mode", discard: g.Close, commit: func() {
-		d.cfg, d.keys, d.keepsBodies = *l, keys, gc.KeepsBodies()
+		d.cfg, d.keys, d.keepsBodies, d.page = *l, keys, gc.KeepsBodies(), gc.RefusalHTML
 		if d.gate.Store(g); before != nil {
 			before.Close()
 		}
@@ -84,6 +88,17 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 	return r, err
 }
 
+// refusalPage reads the file in refusal_page. A listener is also renewed for new limiters, which must
+// not fail because the file has since become unreadable.
+func (d *listener) refusalPage(l *config.Listener) (string, error) {
+	html, err := l.RefusalPage.Read()
+	if err != nil && l.RefusalPage == d.cfg.RefusalPage {
+		d.deps.Log.Warn("the previous refusal page stays in use", "listener", l.Name, "err", err)
+		return d.page, nil
+	}
+	return html, err
+}
+
 // nextGate creates a gate that inherits the current gate's state, such as counters and backend
 // health.
 func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, error) {
@@ -94,7 +109,7 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 	return gate.New(gc, gate.Deps{
 		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Hash: d.deps.Tenant, Rand: rand.Uint64, Log: d.deps.Log, Access: d.deps.access,
 		Keys: d.deps.Keys, Room: d.deps.waitQueue, Slots: d.deps.slots, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending,
-		TagKeys: d.deps.TagKeys, Transport: d.deps.Backends,
+		TagKeys: d.deps.TagKeys, ClearanceKeys: d.deps.ClearanceKeys, Transport: d.deps.Backends,
 		Missing: func(t gate.Target) {
 			d.deps.Log.Warn("a rule's budget or class is not in force: its requests are handled by on_unknown", "listener", l.Name, "budget", t.Budget, "class", t.Class)
 		},

@@ -27,7 +27,7 @@ type keysSource struct {
 	merges          int
 	bootstrapped    bool
 	unconfirmed     bool
-	tags            bool
+	tags, clearance bool
 	starting        bool // no epoch has been in force at this node since it started, or joined this lineage
 }
 
@@ -76,7 +76,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), n.loadedConfig.LimitAPI != nil,
 		replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved,
-		n.tagsObjects, false}
+		n.tagsObjects, n.hasClearance, false}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}
@@ -93,7 +93,7 @@ func (n *Node) followKeys(t loop.Turn) {
 	s := from.limits(n.keys.InForce)
 	s.Sums, s.Stated, s.Members, s.Tuning = from.sums, from.stated, n.keys.Members(), from.tuning
 	s.Lineage, s.Regroups, s.Bootstrapped = from.lineage, from.regroups, from.bootstrapped
-	s.Merges, s.Unconfirmed, s.Group, s.Tags = from.merges, from.unconfirmed, n.group, from.tags
+	s.Merges, s.Unconfirmed, s.Group, s.Tags, s.Clearance = from.merges, from.unconfirmed, n.group, from.tags, from.clearance
 	switch {
 	case n.opts.Replica != nil:
 		s.Members, s.Lineage, s.Unconfirmed = members, replicaLineage, false

@@ -161,6 +161,7 @@ type Node struct {
 	board        *status.Reporter
 	loadedConfig *config.Config // the latest configuration whose rules were applied
 	tagsObjects  bool           // loadedConfig.TagsObjects(), which is too slow for each turn of the main loop
+	hasClearance bool           // likewise for loadedConfig.HasClearance()
 	reloading    bool           // a reload is about to replace the frontends' rules
 	keysFrom     keysSource
 	mergeWatch   mergeWatch

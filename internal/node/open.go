@@ -36,7 +36,7 @@ func open(cfg *config.Config, opts Options) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, loadedConfig: cfg, tagsObjects: cfg.TagsObjects(), opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
+		cfg: cfg, loadedConfig: cfg, tagsObjects: cfg.TagsObjects(), hasClearance: cfg.HasClearance(), opts: opts, log: opts.Log, started: time.Now(), clock: opts.Host.leaseClock(), reg: prometheus.NewRegistry(),
 		calls: make(loop.Calls), wake: make(chan struct{}, 1), board: status.NewReporter(opts.Log), watchdog: watchdog{stallMax: max(time.Second, 5*cfg.Gossip.Tick)},
 	}
 	if err := n.openParts(secrets); err != nil {
@@ -63,7 +63,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Peers: func() []gossip.Member { return n.gossip.Members() }, Calendar: n.bills.Spending.SetCalendar,
 	})
 	n.frontends = frontend.New(cfg, frontend.Deps{
-		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, TagKeys: n.keys.TagKeys(),
+		Keys: n.keys.Service(), CountsKeys: n.keys.CanCount, Spending: n.bills.Spending, TagKeys: n.keys.TagKeys(), ClearanceKeys: n.keys.ClearanceKeys(),
 		Listen: opts.Host.Listen, Backends: opts.Host.Backends,
 		Log: n.log, Now: n.clock.Now, Relaxed: n.clock.Relaxed, Tenant: tenant, Ready: n.Ready, RecentlyReady: n.recentlyReady, DrainMax: opts.DrainMax,
 		OnCut: n.incidents.Cut, OnQuotasFull: n.incidents.QuotasFull,

@@ -51,6 +51,8 @@ type Buckets interface {
 	Waiting(class int) (now, total int64)
 	// AllowWaiting sets how many units of a class may wait for fetched tokens.
 	AllowWaiting(class int, limit WaitLimit)
+	// SetShortage passes the set of classes whose demand in the cluster exceeds what they get.
+	SetShortage(now int64, classes uint64)
 	// Arrive begins a request that waits as it would at a frontend. It is for simulators.
 	Arrive(now int64, a Arrival) Attempt
 }

@@ -23,6 +23,7 @@ type Limiter struct {
 	lastRefusals      []lastRefusals  // by class
 	waited            []waited        // by class
 	deficits          []deficit       // by class
+	overloads         []overload      // by class
 	completedCost     []atomic.Int64  // by class: the average cost passed to ChargeCompleted, or 0
 	hasCompletedCosts atomic.Bool     // ChargeCompleted has been called for some class
 	successor         atomic.Pointer[Limiter]
@@ -42,6 +43,7 @@ func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, 
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
 		backoffs: make([]repeatBackoff, len(tenants)), lastRefusals: make([]lastRefusals, len(tenants)), waited: make([]waited, len(tenants)),
 		completedCost: make([]atomic.Int64, len(tenants)), deficits: make([]deficit, len(tenants)), origin: &adapt.Origin{},
+		overloads: make([]overload, len(tenants)),
 	}
 	l.origin.CountBy(l.admitted)
 	for k, table := range tenants {
@@ -61,6 +63,8 @@ func (l *Limiter) Inherit(before *Limiter, from []int) {
 			l.waited[k].units.Store(before.waited[old].units.Load())
 			l.completedCost[k].Store(before.completedCost[old].Load())
 			l.deficits[k].advice.Store(before.deficits[old].advice.Load())
+			l.overloads[k].from.Store(before.overloads[old].from.Load())
+			l.overloads[k].until.Store(before.overloads[old].until.Load())
 			l.tenants[k].Inherit(before.tenants[old])
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/subak-io/subak/enforce"
@@ -30,6 +31,7 @@ type TenantSource struct {
 	Header        string
 	Client        bool
 	Key, Priority string
+	Clearance     bool
 }
 
 // Merge returns the union of two lists of charges, and modifies neither. Charges to the same token
@@ -154,6 +156,8 @@ func (t *TenantSource) NameIn(f *match.Request) (name string, named bool) {
 	switch {
 	case f.Team != "":
 		return f.Team, true
+	case t.Clearance && f.Clearance != 0:
+		return string(strconv.AppendUint(append(make([]byte, 0, 32), "clearance-"...), f.Clearance, 16)), true
 	case t.Header != "":
 		return f.TrustedValue(t.Header), true
 	case t.Client:

@@ -5,6 +5,7 @@
 //   - await.go and retry.go describe a refused request to the wait queue.
 //   - measure.go corrects the charges from the response. Package cost has the arithmetic.
 //   - keys.go applies the same costs to key limits.
+//   - clearance.go finds out whether a clearance would help a request.
 //   - model.go and streamusage.go apply only to calls to a language model.
 //   - egress.go charges the bytes of the response.
 //   - watch.go reports the backend's responses to adaptive limits.

@@ -70,6 +70,11 @@ func (h *Check) classify(it *item, f *match.Request) {
 	}
 }
 
+// Clearable reports whether some limit treats a cleared request better. It requires MayChallenge.
+func (h *Check) Clearable() bool {
+	return slices.ContainsFunc(h.items, func(it item) bool { return it.clearable && !it.Shadow })
+}
+
 // ClearanceHelps reports whether Pay has refused the request only because of limits that treat a
 // cleared request better. It requires MayChallenge.
 func (h *Check) ClearanceHelps() (helps bool) {

@@ -134,7 +134,7 @@ func (x *Exchange) informational(code int, header textproto.MIMEHeader) error {
 	if code != http.StatusContinue { // a 100 is sent without headers
 		x.last.backend.headers.redactHead(http.Header(header))
 		for name, v := range header {
-			if !match.HopByHop(name) {
+			if !match.HopByHop(name) && name != x.proxy.cfg.PrivateHeader {
 				h[name] = v
 			}
 		}

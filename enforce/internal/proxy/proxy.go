@@ -61,6 +61,9 @@ type Config struct {
 	// RuleHeaders are the canonical names of the headers that rules and tenant sources read. A
 	// client must not be able to send them to the backend under another spelling, or as trailers.
 	RuleHeaders []string
+	// PrivateHeader, if not empty, is a response header that is meant for the caller. It is removed
+	// from informational responses and trailers.
+	PrivateHeader string
 
 	// InFlight limits the requests in flight. If it is 0, Deps.Slots does; see slots.go.
 	InFlight int

@@ -60,6 +60,7 @@ func (rs *Response) Relay(pacer Pacer) *Problem {
 		defer rs.body.release()
 		defer rs.replay.end()
 	}
+	delete(res.Trailer, rs.proxy.cfg.PrivateHeader)
 	announced := announce(h, res.Trailer)
 	if announced > 0 && rs.in.ProtoMajor < 2 && rs.in.Method != http.MethodHead {
 		delete(h, "Content-Length") // HTTP/1 can send trailers only with chunked encoding
@@ -80,6 +81,7 @@ func (rs *Response) Relay(pacer Pacer) *Problem {
 	out.deadline(true) // also bound the write of the bytes that net/http still has buffered
 	rs.takeLoadReport(res.Trailer)
 	rs.backend.headers.redactTrailer(res.Trailer)
+	delete(res.Trailer, rs.proxy.cfg.PrivateHeader)
 	trail(h, res.Trailer, announced)
 	if rs.verdict.served {
 		rs.proxy.pool.recovered(rs.backend, rs.endpoint)

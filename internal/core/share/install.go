@@ -39,6 +39,7 @@ func (s *Set) installOne(now int64, b *Budget) {
 	}
 	s.fallBack(now, b)
 	b.Limiter.Origin().Enforce(b.ShedTo() > 0 || b.Paused(), b.shed.pausedUntil)
+	b.Limiter.Savings().SetShortage(now, b.shortage)
 	leeway := enforce.Leeway{Deep: b.Deep(now, b.View.Pressures), Reach: b.reach, Wait: s.longestWait(b)}
 	changed := !leeway.Equal(b.leeway) || !slices.EqualFunc(b.plan, b.applied, sameStep) || b.Plane.overridden() || b.Limiter.Lapsed(now)
 	if changed && !succeeds {

@@ -77,6 +77,7 @@ type Budget struct {
 	previousView ledger.View      // the previous value of View
 	due          bool             // View has changed since Target was computed
 	satisfied    bool             // no node's target is above its ceiling, so no loan is needed
+	shortage     uint64           // see findShortage
 	// reach holds, for each class, the rate that the class could obtain at this node. The limiter
 	// gets it as Leeway.Reach, so the slice is replaced and never modified.
 	reach     []allocator.Rate

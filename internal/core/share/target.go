@@ -78,6 +78,7 @@ func (s *Set) allocate(b *Budget) bool {
 		s.shareSpare(b, demand)
 	}
 	s.allocateShed(b, ceilings, view)
+	b.shortage = b.findShortage(view)
 	s.divideByTenants(b, demand)
 	b.poolForTurn()
 	b.shedTurn()

@@ -3,7 +3,7 @@
 //   - keylimits.go, run.go: starting, reconfiguring and stopping the counter, and its packets
 //   - inforce.go: which limits apply while a configuration change is pending
 //   - secret*.go: agreeing on the secrets of the key hash, and saving them
-//   - tags.go: the keys that gateways derive from those secrets
+//   - tags.go, clearance.go: the keys that listeners derive from those secrets
 //   - counts.go, disk.go, file.go: the counts on disk and in snapshots
 //   - voter.go, marker.go: this node's vote on strict counts after a restart
 //   - status.go: status, alarms and metrics
@@ -58,6 +58,8 @@ type Setting struct {
 	// Tags is set if a listener of this node may tag the IDs of objects, which needs the hash secret.
 	// Such a listener also keeps the notes of its jobs in the counter.
 	Tags bool
+	// Clearance is set if a listener of this node has clearances, whose keys need the hash secret.
+	Clearance bool
 	// Sums is set if a frontend of this node applies its own limits with keylimit.Sums.
 	Sums bool
 	// Stated is set if this node serves the limit API, whose callers may state their own limits.
@@ -83,7 +85,9 @@ type Setting struct {
 	replication.Tuning
 }
 
-func (s *Setting) needsCounter() bool { return len(s.Limits) > 0 || s.Tags || s.Sums || s.Stated }
+func (s *Setting) needsCounter() bool {
+	return len(s.Limits) > 0 || s.Tags || s.Clearance || s.Sums || s.Stated
+}
 
 // Admin manages the overrides that operators set for individual keys. keyadmin.Manager implements
 // it.
@@ -127,6 +131,7 @@ type Keys struct {
 	days       calendar.Calendar // caches setting.Calendar
 	secrets    secretSet
 	tags       tagState
+	clearance  clearanceState
 	published  []secretUse // the snapshot of secrets that requests use; copy-on-write
 	neededAt   int64       // when this node or another member was last known to have key limits
 	served     bool        // set once the node has been ready, and never cleared
@@ -197,6 +202,7 @@ func (k *Keys) Apply(s Setting) {
 		k.startLocked()
 	}
 	k.publishTagKeysLocked()
+	k.publishClearanceKeysLocked()
 	if (s.Members == nil) != (before.Members == nil) || !reflect.DeepEqual(s.Limits, before.Limits) || s.Calendar != before.Calendar ||
 		!reflect.DeepEqual(s.Outgoing, before.Outgoing) || s.Tags != before.Tags || s.Sums != before.Sums || s.Stated != before.Stated || s.Sums && s.Wait != before.Wait {
 		k.publishLocked()

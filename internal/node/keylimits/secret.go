@@ -76,6 +76,7 @@ func (k *Keys) observeSecretsLocked(r *run) {
 		h := &k.secrets.list[i]
 		h.hasOverrides = k.admin != nil && k.admin.UsesSecret(h.Value)
 		h.HasTags = h.HasTags || k.tags.keys[h.Value].Used()
+		k.keepForClearances(h)
 	}
 	if r != nil {
 		now := time.Now()
@@ -96,6 +97,7 @@ func (k *Keys) updateSecretsLocked(r *run) {
 		k.reportLost(lost)
 	}
 	k.publishTagKeysLocked()
+	k.publishClearanceKeysLocked()
 	before := k.published
 	if k.published = k.secrets.snapshot(); slices.Equal(k.published, before) {
 		return

@@ -1,0 +1,121 @@
+package gate
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/edge/page"
+)
+
+const (
+	// pageField has the token of the page that the proxy's client should get.
+	pageField = "X-Subak-Page"
+	// pagePath follows the check path. It serves the page whose token is the query.
+	pagePath = "/page"
+)
+
+// pageFor returns the page for a request that a limit has refused. ok is false if the request gets
+// the usual refusal.
+func (g *Gate) pageFor(c *call) (p page.Page, ok bool) {
+	f := &c.Parsed
+	if keys := g.clearanceKeys(); keys != nil && g.rules.challenges(c) {
+		c.visitor.challenged = true
+		g.counters.clearance.challenges.Add(1)
+		ttl := g.cfg.Clearance.TTL
+		return page.Page{Kind: page.Challenge, Seconds: int64(ttl / time.Second), Puzzle: keys.Puzzle(visitorOf(f), newClearance(f, time.Now()), ttl)}, true
+	}
+	if !g.cfg.RefusalPage || !page.IsNavigation(f.Header) {
+		return p, false
+	}
+	var retryAfter int64
+	if _, no := g.responder.refusal(c); !no.Binding.Cause.Final() {
+		retryAfter = answer.Seconds(no.Binding.Reset) + int64(no.Jitter/time.Second)
+	}
+	return page.Refusal(f.Method, retryAfter), true
+}
+
+// refuse responds to a request that a limit has refused, with a page or with the usual refusal.
+func (g *Gate) refuse(w http.ResponseWriter, r *http.Request, c *call) {
+	if g.pages == nil || !g.refuseWithPage(w, r, c) {
+		g.responder.refuse(w, r, c)
+	}
+}
+
+// refuseWithPage sends no rate limit headers, because they name the limit and the class.
+func (g *Gate) refuseWithPage(w http.ResponseWriter, r *http.Request, c *call) (sent bool) {
+	p, ok := g.pageFor(c)
+	if !ok {
+		return false
+	}
+	if !c.BodyRead {
+		g.responder.limitDrain(w, r)
+	}
+	if g.responder.addConfiguredHeaders(w.Header(), r); c.viaServeAsk {
+		w.Header()[pageField] = []string{string(p.AppendToken(nil))}
+	}
+	g.pages.Write(w, http.StatusTooManyRequests, &p)
+	return true
+}
+
+// rejectWithPage sends the refusal page for a problem that means that the listener is too busy, and
+// reports whether it did.
+func (g *Gate) rejectWithPage(w http.ResponseWriter, r *http.Request, c *call, problem *proxy.Problem) (sent bool) {
+	busy := problem.Retry && (problem.Status == http.StatusTooManyRequests || problem.Status == http.StatusServiceUnavailable)
+	if !g.cfg.RefusalPage || !busy || !page.IsNavigation(r.Header) {
+		return false
+	}
+	if !c.BodyRead {
+		g.responder.limitDrain(w, r)
+	}
+	g.responder.startProblem(w, r, problem)
+	g.pages.Write(w, problem.Status, new(page.Refusal(r.Method, 1)))
+	return true
+}
+
+// respondToCheck responds to a forward-auth check that has been decided.
+func (g *Gate) respondToCheck(w http.ResponseWriter, r *http.Request, c *call) {
+	switch {
+	case g.pages == nil:
+	case c.verdict == http.StatusOK:
+		g.offerGrant(w.Header(), r, c)
+	case c.verdict == http.StatusTooManyRequests:
+		if p, ok := g.pageFor(c); ok {
+			g.refuseCheckWithPage(w, r, &p)
+			return
+		}
+	}
+	g.responder.respondToCheck(w, r, c)
+}
+
+// refuseCheckWithPage includes the page for Traefik and Caddy, which pass the response on. nginx would
+// discard it and close the connection, so a check in nginx's form gets only the token.
+func (g *Gate) refuseCheckWithPage(w http.ResponseWriter, r *http.Request, p *page.Page) {
+	h := w.Header()
+	h[pageField] = []string{string(p.AppendToken(make([]byte, 0, 128)))}
+	status := g.responder.startCheckRefusal(h, r, http.StatusTooManyRequests)
+	if len(r.Header["X-Original-Uri"]) == 0 {
+		g.pages.Write(w, status, p)
+		return
+	}
+	g.pages.SetHeaders(h, p)
+	w.WriteHeader(status)
+}
+
+func (g *Gate) isPageRequest(r *http.Request) bool {
+	return g.cfg.Check.Enabled && r.URL.Path == g.cfg.Check.Path+pagePath
+}
+
+// servePage serves the page for a token from pageField. The check has already counted and logged the
+// client's request.
+func (g *Gate) servePage(w http.ResponseWriter, r *http.Request) {
+	p, ok := page.Parse(r.URL.RawQuery)
+	if !ok {
+		g.responder.reject(w, r, &proxy.Problem{Status: http.StatusNotFound, Detail: "the query must be the value of " + pageField})
+		return
+	}
+	g.responder.limitDrain(w, r)
+	g.responder.addConfiguredHeaders(w.Header(), r)
+	g.pages.Write(w, http.StatusTooManyRequests, &p)
+}

@@ -1,0 +1,190 @@
+package config
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/subak-io/subak/internal/base/textfile"
+	"github.com/subak-io/subak/internal/base/yamlfile"
+	"github.com/subak-io/subak/internal/edge/clearance"
+	"github.com/subak-io/subak/internal/edge/page"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// Clearance configures the signed cookie that marks a confirmed visitor.
+type Clearance struct {
+	// TTL is how long a clearance lasts. A longer one spares visitors challenges, and lets an attacker
+	// collect more clearances. 10s to 30 days. Default 1h.
+	TTL time.Duration `yaml:"ttl" default:"1h"`
+	// Challenge lets a browser clear itself by a proof of work, when its request is refused or its
+	// class is overloaded. Default false: only a backend's Subak-Clear header clears a visitor.
+	Challenge bool `yaml:"challenge" default:"false"`
+}
+
+// OrSwitch lets the section be written as true.
+func (Clearance) OrSwitch() {}
+
+const minClearanceTTL, maxClearanceTTL = 10 * time.Second, 30 * 24 * time.Hour
+
+func (c *Clearance) setting() *clearance.Config {
+	if c == nil {
+		return nil
+	}
+	return &clearance.Config{TTL: c.TTL, Challenge: c.Challenge}
+}
+
+// HasClearance reports whether a listener issues and checks clearances.
+func (c *Config) HasClearance() bool {
+	return slices.ContainsFunc(c.Listeners, func(l Listener) bool { return l.Clearance != nil })
+}
+
+// RefusalPage is a listener's refusal_page: empty for none, "true" for the built-in page, or a path.
+type RefusalPage string
+
+const builtInPage RefusalPage = "true"
+
+// UnmarshalText parses a boolean or a path.
+func (p *RefusalPage) UnmarshalText(text []byte) error {
+	switch on, isBool := yamlfile.ParseBool(string(text)); {
+	case !isBool:
+		*p = RefusalPage(text)
+	case on:
+		*p = builtInPage
+	default:
+		*p = ""
+	}
+	return nil
+}
+
+// MarshalYAML writes the form that was read.
+func (p RefusalPage) MarshalYAML() (any, error) {
+	if p == "" || p == builtInPage {
+		return p == builtInPage, nil
+	}
+	return string(p), nil
+}
+
+// Read returns the HTML of the operator's own page, or "" if there is none. The error is a [Faults].
+func (p RefusalPage) Read() (string, error) {
+	if p == "" || p == builtInPage {
+		return "", nil
+	}
+	const fix = "name an HTML file, or write true for the built-in page"
+	wrong := func(line int, what, fix string) (string, error) {
+		return "", Faults{yamlfile.Origin{File: string(p), Line: line}.Fault("refusal_page", what, fix)}
+	}
+	if info, err := os.Stat(string(p)); err == nil && !info.Mode().IsRegular() { // reading a pipe would block
+		return wrong(1, "is not a regular file", fix)
+	}
+	text, err := textfile.ReadFile(string(p), page.FileBytesMax)
+	if err != nil {
+		what, fix := unreadable(err, fix)
+		return wrong(1, what, fix)
+	}
+	if len(text) == 0 {
+		return wrong(1, "is empty", fix)
+	}
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		if !utf8.Valid(line) {
+			return wrong(i+1, "is not UTF-8", "save it as UTF-8")
+		}
+	}
+	return string(text), nil
+}
+
+func (k frontendChecker) clearance(path string, l *Listener) {
+	if l.Clearance != nil {
+		between(k.Report, path+".clearance.ttl", l.Clearance.TTL, minClearanceTTL, maxClearanceTTL, "write 1h")
+	}
+}
+
+// clearances warns about the settings that depend on a clearance, but cannot see one.
+func (d *linter) clearances() {
+	limits := d.c.KeyLimits
+	limitsClear := false // some key limit may treat a cleared request better
+	for i := range limits {
+		p, path := limits[i].policy(), fmt.Sprintf("key_limits[%d]", i)
+		if readsClearance(&p) {
+			limitsClear = limitsClear || !p.Shadow && favorsCleared(&p)
+			d.limitWithClearance(path)
+		}
+	}
+	for i := range d.c.Listeners {
+		path, l := fmt.Sprintf("listeners[%d]", i), &d.c.Listeners[i]
+		d.listenerClearance(path, l, limitsClear)
+		if _, err := l.RefusalPage.Read(); err != nil {
+			d.warnf(path+".refusal_page", "a node does not start without this file: %v", err)
+		}
+	}
+}
+
+func readsClearance(p *policy.Limit) bool {
+	return reads(p, policy.Clearance) || slices.ContainsFunc(p.AllMatches(), func(m policy.Match) bool { return m.Cleared != nil })
+}
+
+// favorsCleared reports whether a clearance can exempt a request from the limit, or change its class.
+func favorsCleared(p *policy.Limit) bool {
+	return slices.ContainsFunc(p.Matches(), func(m policy.Match) bool { return m.Cleared != nil && !*m.Cleared }) ||
+		slices.ContainsFunc(p.Classes, func(c policy.Class) bool {
+			return slices.ContainsFunc(c.Matches, func(m policy.Match) bool { return m.Cleared != nil })
+		})
+}
+
+func (d *linter) limitWithClearance(path string) {
+	if len(d.c.Listeners) > 0 && !d.c.HasClearance() {
+		d.warnf(path, "depends on a clearance, but no listener has one, so no request is cleared; add clearance: {challenge: true} to a listener")
+	}
+	if len(d.c.Envoy) > 0 {
+		d.warnf(path, "depends on a clearance, which the services for Envoy do not check, so all their requests are uncleared; send browsers through a listener with clearance")
+	}
+}
+
+func (d *linter) listenerClearance(path string, l *Listener, limitsClear bool) {
+	var readers []string // the fields that depend on a clearance
+	if l.Tenant != nil && l.Tenant.Clearance {
+		readers = append(readers, path+".tenant.clearance")
+	}
+	for i, r := range l.Rules {
+		if r.Match.Cleared != nil {
+			readers = append(readers, fmt.Sprintf("%s.rules[%d].match.cleared", path, i))
+		}
+		if r.Tenant != nil && r.Tenant.Clearance {
+			readers = append(readers, fmt.Sprintf("%s.rules[%d].tenant.clearance", path, i))
+		}
+	}
+	if l.Clearance == nil {
+		for _, at := range readers {
+			d.warnf(at, "sees no cleared request, because the listener has no clearance; add clearance: {challenge: true}")
+		}
+		return
+	}
+	if l.Clearance.Challenge && len(readers) == 0 && !limitsClear {
+		d.warnf(path+".clearance.challenge", "is never shown, because no rule or key limit treats a cleared request better; add a class with match: {cleared: true}")
+	}
+	if checksOnly := len(l.Backends) == 0; checksOnly && !l.Quota.Enabled && l.TrustedHops == 0 {
+		d.warnf(path+".clearance", "is bound to the proxy's address instead of the visitor's network, and cannot see the request's method; set trusted_hops")
+	}
+}
+
+// clearanceDetails describes a listener's clearance and refusal page.
+func (l *Listener) clearanceDetails() (lines []string) {
+	if c := l.Clearance; c != nil {
+		line := fmt.Sprintf("clearance: for %v, by a backend's %s", c.TTL, clearance.Header)
+		if c.Challenge {
+			line += ", or by a challenge under overload"
+		}
+		lines = append(lines, line)
+	}
+	switch l.RefusalPage {
+	case "":
+	case builtInPage:
+		lines = append(lines, "refused browsers get the built-in page")
+	default:
+		lines = append(lines, "refused browsers get "+string(l.RefusalPage))
+	}
+	return lines
+}

@@ -1,0 +1,31 @@
+package page
+
+import (
+	"net/http"
+	"strings"
+)
+
+// IsNavigation reports whether a browser will show the response to a request with these headers as a
+// page. Browsers state that in Sec-Fetch-Mode, but only over HTTPS. Otherwise Accept must show it.
+func IsNavigation(h http.Header) bool {
+	if mode := h["Sec-Fetch-Mode"]; len(mode) > 0 {
+		return mode[0] == "navigate"
+	}
+	const javaDefault = "text/html, image/gif" // of HttpURLConnection
+	accept := first(h["Accept"])
+	return strings.HasPrefix(accept, "text/html") && !strings.HasPrefix(accept, javaDefault) && first(h["X-Requested-With"]) != "XMLHttpRequest"
+}
+
+// InForeignFrame reports whether a navigation loads a frame of another site. A page there cannot
+// store the cookie of a clearance.
+func InForeignFrame(h http.Header) bool {
+	dest := first(h["Sec-Fetch-Dest"])
+	return dest != "" && dest != "document" && dest != "empty" && first(h["Sec-Fetch-Site"]) == "cross-site" // "empty" comes from a service worker
+}
+
+func first(values []string) string {
+	if len(values) == 0 {
+		return ""
+	}
+	return values[0]
+}
