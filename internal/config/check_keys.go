@@ -19,6 +19,7 @@ import (
 
 const (
 	minKeyTable = 10_000 // allows a few counters in each of the key table's 4,096 partitions
+	starWarning = "has a name with *, which stands only for itself here; use match for a pattern"
 	perFix      = "write {header: X-Api-Key} or {client: true}; there are also host, clearance, query, cookie, path, tenant and descriptor"
 )
 
@@ -42,7 +43,7 @@ func (k keyChecker) limits() {
 		k.Fault("key_limits", fmt.Sprintf("lists %d limits; at most %d are possible", len(limits), policy.MaxLimits), "write one limit with plans, or with path: true in per")
 		return
 	case keys > policy.MaxKeys:
-		k.Fault("key_limits", fmt.Sprintf("names %d single keys; a file can have at most %d", keys, policy.MaxKeys), "use plans, or set the keys with subak key set")
+		k.Fault("key_limits", fmt.Sprintf("names %d single keys; a file can have at most %d", keys, policy.MaxKeys), "use plans or keys_file, or set the keys with subak key set")
 		return
 	}
 	k.unique("key_limits", len(limits), func(i int) string { return limits[i].Name })
@@ -73,6 +74,7 @@ func (k keyChecker) limit(path string, l *KeyLimit) {
 	}
 	k.plans(path+".plans", l.Plans, p.Unit)
 	if len(k.Faults()) == before && !slices.ContainsFunc(l.Limit, KeyAmount.invalid) {
+		p = l.withFileAmounts(p)
 		k.kind(path, &p)
 		k.cost(path, &p)
 		k.holds(path, &p)
@@ -178,7 +180,9 @@ func (k keyChecker) plans(path string, p *KeyPlans, unit string) {
 	}
 	for name, amounts := range p.Limits {
 		at := yamlfile.Join(path+".limits", name)
-		k.label(at, name)
+		if k.label(at, name); strings.Contains(name, "*") {
+			k.Warn(at, starWarning)
+		}
 		k.amounts(at, amounts, unit)
 	}
 }
@@ -194,8 +198,6 @@ func (k keyChecker) label(path, text string) {
 		k.Fault(path, "has a name that is not UTF-8", "save the file as UTF-8")
 	case strings.HasPrefix(text, redacted):
 		k.Fault(path, "has a key that subak config print has redacted", "write the key itself, from the original file")
-	case strings.Contains(text, "*"):
-		k.Warn(path, "has a name with *, which stands only for itself here; use match for a pattern")
 	}
 }
 
@@ -203,12 +205,18 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 	first := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 		at := yamlfile.Join(path, key)
-		k.label(at, key)
+		if k.label(at, key); strings.Contains(key, "*") && !reads(p, policy.Host) {
+			k.Warn(at, starWarning)
+		}
 		k.amounts(at, l.Keys[key], p.Unit)
 		spelt, err := p.Canonical(key)
-		if err != nil {
+		if other, again := first[spelt]; p.PerHost() && err != nil {
+			k.Fault(at, "has a key that no request can have: "+err.Error(), "correct it")
+		} else if p.PerHost() && again {
+			k.Fault(at, fmt.Sprintf("has the same host on line %d", k.Place(other).Line), "keep one of the two")
+		} else if err != nil {
 			k.Fault(at, "has a key that no request can have: "+err.Error(), "write it so, in quotes; for a network, write a limit with match: {network: [...]}")
-		} else if other, again := first[spelt]; again {
+		} else if again {
 			fix := fmt.Sprintf("keep one of the two; all IPv6 addresses of a /%d are one client", p.ClientBits())
 			if p.IPv4Prefix != 0 {
 				fix += fmt.Sprintf(", and all IPv4 addresses of a /%d", p.IPv4Prefix)

@@ -306,6 +306,8 @@ key_limits:
     plans: {header: X-Plan, descriptor: "", limits: {pro: [100/s, 5M/month], staff: unlimited}}
     # Limits for individual keys, at most 1000 in the file. Default none.
     keys: {}
+    # A CSV file with a line for each key, such as example.com,100/s. Each node watches its own copy. Default none.
+    keys_file: ""
     # Guaranteed parts of each key's limit, in order of priority. The last class has all other requests. Default none.
     classes: [{name: partners, reserve: 60%, match: {network: [192.0.2.0/24]}}, {name: others, reserve: 40%}]
     # Makes the shortest period a token bucket of this size. Default none: a window.

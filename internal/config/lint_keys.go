@@ -20,6 +20,7 @@ func (d *linter) keyLimits() {
 		path, l := fmt.Sprintf("key_limits[%d]", i), &d.c.KeyLimits[i]
 		p := l.policy()
 		d.keyAmounts(path+".limit", p.Default, &p)
+		d.keysFile(path, l, &p)
 		for _, name := range slices.Sorted(maps.Keys(p.Plans)) {
 			d.keyAmounts(yamlfile.Join(path+".plans.limits", name), p.Plans[name], &p)
 			d.droppedAmounts(yamlfile.Join(path+".plans.limits", name), p.Plans[name], &p)
@@ -149,7 +150,7 @@ func (d *linter) keyListener(path string, p *policy.Limit, l *Listener) {
 	if open && p.PlanBy.From == policy.Header {
 		d.warnf(path+".plans.header", "any client of listener %s can choose its plan by sending %s; let your own proxy set that header, and name the proxy in trusted_peers", l.Name, p.PlanBy.Name)
 	}
-	original := reads(p, policy.Client) || reads(p, policy.Path) || reads(p, policy.Query)
+	original := reads(p, policy.Host) || reads(p, policy.Client) || reads(p, policy.Path) || reads(p, policy.Query)
 	for i, m := range p.Matches() {
 		if open && len(m.Headers) > 0 {
 			d.warnf(entryPath(d.Report, path+".match", i)+".header", "any client of listener %s escapes this limit by leaving the header out; let your own proxy set it, and name the proxy in trusted_peers", l.Name)

@@ -26,6 +26,7 @@ type KeyLimitSummary struct {
 func (c *Config) keySummaries() (all []KeyLimitSummary) {
 	for _, l := range c.KeyPolicy() {
 		s := KeyLimitSummary{Name: l.Name, Per: l.DescribeKey(), Match: l.DescribeMatch(), Limit: defaultWords(&l), Details: countingWords(&l)}
+		s.Details = append(s.Details, c.keyLimit(l.Name).keysFileWords(&l)...)
 		for _, name := range slices.Sorted(maps.Keys(l.Plans)) {
 			s.Details = append(s.Details, fmt.Sprintf("plan %q in %v: %s", name, cmp.Or(l.PlanBy.String(), "the call"), allowedWords(l.Plans[name], l.Unit)))
 		}

@@ -33,6 +33,10 @@ type KeyLimit struct {
 	// file. Every node stores these keys in clear text, whereas subak key set stores a hash.
 	// Default none.
 	Keys map[string]KeyAmounts `yaml:"keys,omitempty"`
+	// KeysFile is a CSV file that gives keys their own amounts, in lines such as example.com,100/s; at
+	// most 2,000,000. Each node reads and watches its own copy. With per: {host: true}, all hosts that
+	// it lacks share one count. Default none. See docs/reference/keys-file.md.
+	KeysFile string `yaml:"keys_file,omitempty"`
 	// Classes divide each key's limit, in order of priority; the first match applies. A class is
 	// guaranteed its reserve, and borrows what the others leave unused. The limit is then a token
 	// bucket, by default of one second. Default none.
@@ -86,7 +90,8 @@ type KeySource struct {
 	Tenant bool `yaml:"tenant,omitempty" default:"false"`
 	// Descriptor names an Envoy descriptor key. Default none.
 	Descriptor string `yaml:"descriptor,omitempty"`
-	// Host uses the request's host, ignoring case, the port and a trailing dot. Default false.
+	// Host uses the request's host, ignoring case, the port and a trailing dot. As the only part, it
+	// allows wildcards such as *.example.com in keys and keys_file. Default false.
 	Host bool `yaml:"host,omitempty" default:"false"`
 	// Clearance uses the visitor's clearance cookie. The limit then applies only to cleared requests.
 	// Default false.

@@ -1,9 +1,10 @@
 package frontend
 
 // FileDigest is the hash of data that each node reads from its own disk, and that must be equal at
-// all nodes: the prices, or a listener's team keys.
+// all nodes: the prices, a listener's team keys, or a key limit's keys_file.
 type FileDigest struct {
-	// Listener names the listener whose team keys were hashed. It is empty for the prices.
+	// Listener names the listener whose team keys were hashed. It is empty for the prices. For a
+	// keys_file, it is the limit's name after a prefix that no listener can have.
 	Listener string
 	Digest   uint64
 }

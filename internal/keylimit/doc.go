@@ -19,6 +19,7 @@
 // # Files
 //
 //   - service.go, plans.go, periods.go: from configured limits and a key to charges
+//   - listed.go: the keys in a file, and the wildcards of hosts
 //   - counter.go, decide.go, inspect.go: deciding, correcting and reading charges
 //   - late.go: detecting that a caller may have given up
 //   - direct.go: charges that the key's owner decides together, for concurrency limits and bans
@@ -38,6 +39,7 @@
 // # Related packages
 //
 //   - policy: the limits as configuration data
+//   - keyfile: reads the file of a limit's keys
 //   - replication: the protocol between nodes, with its messages in wire
 //   - count: the arithmetic of windows and token buckets, stored in a table
 //   - overrides: limits, blocks and resets that operators set for single keys

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/dchest/siphash"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // Keys are hashed with a secret, and a cluster usually has only one. It has more after it has
@@ -83,6 +85,8 @@ type Key struct {
 	// key.
 	ID  uint64
 	all *hashes // the key's hashes under all secrets; nil if there is only one secret, or if only ID is known
+
+	listed *policy.Allowed // the key's amounts in the limit's file, or nil
 }
 
 // hasher holds the SipHash keys that are derived from one secret for one limit.
@@ -133,15 +137,20 @@ func (e *Entry) hashUnderAll(text []byte) Key {
 	if known := slot.Load(); known == nil || known[0] != all[0] {
 		slot.Store(all)
 	}
-	return Key{all[0], all}
+	return Key{ID: all[0], all: all}
 }
 
 // ByID returns the Key whose current hash is id. The key's hashes under former secrets are included
-// only if this node recently served a request with that key.
+// only if the limit's file lists the key, or if this node recently served a request with it.
 func (e *Entry) ByID(id uint64) Key {
+	if e.File != nil {
+		if text := e.fileByID()(id); text != nil {
+			return e.Hash(text)
+		}
+	}
 	if f := e.env.Former; f != nil {
 		if all := f.recent[id%recentKeys].Load(); all != nil && all[0] == id {
-			return Key{id, all}
+			return Key{ID: id, all: all}
 		}
 	}
 	return Key{ID: id}

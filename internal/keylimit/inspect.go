@@ -69,6 +69,7 @@ type Source string
 const (
 	FromOverride Source = "override"
 	FromKeys     Source = "keys"
+	FromFile     Source = "keys_file"
 	FromPlan     Source = "plan"
 	FromDefault  Source = "default"
 )
@@ -80,6 +81,8 @@ func (e *Entry) Source(key Key, plan string) Source {
 		return FromDefault
 	case e.keys[key.ID]:
 		return FromKeys
+	case key.listed:
+		return FromFile
 	case e.plans[e.PlanNamed(plan)]:
 		return FromPlan
 	}
@@ -91,7 +94,7 @@ func (e *Entry) Source(key Key, plan string) Source {
 func (e *Entry) PossibleCharges(key Key, reset uint64) (charges []Charge) {
 	present, _ := e.AllowedFor(key, "")
 	seen := map[uint64]bool{}
-	for _, allowed := range append([]*policy.Allowed{present, e.keys[key.ID], &e.Default}, slices.Collect(maps.Values(e.plans))...) {
+	for _, allowed := range append([]*policy.Allowed{present, e.keys[key.ID], key.listed, &e.Default}, slices.Collect(maps.Values(e.plans))...) {
 		if allowed == nil {
 			continue
 		}

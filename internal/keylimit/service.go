@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/internal/base/calendar"
 	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/keylimit/count"
+	"github.com/subak-io/subak/internal/keylimit/keyfile"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/keylimit/table"
 )
@@ -81,9 +82,10 @@ type Environment struct {
 	Secret    Secret
 	Former    *Former // nil while the cluster has one secret
 	Calendar  calendar.Calendar
-	Overrides Overrides // may be nil
-	Refusals  Refusals  // may be nil
-	Registry  *Registry // may be nil
+	Overrides Overrides       // may be nil
+	Refusals  Refusals        // may be nil
+	Registry  *Registry       // may be nil
+	Files     []*keyfile.List // each limit takes the first that fits it
 	Wall      func() time.Time
 }
 
@@ -94,6 +96,10 @@ type Entry struct {
 	// Outgoing is the previous version of the limit while a change is pending, or nil. Requests
 	// must pass both versions.
 	Outgoing *Entry
+	// File is the content of the limit's keys_file at this node, or nil.
+	File *keyfile.List
+	// Resolves is set if a request's key must be found with Resolve instead of Hash.
+	Resolves bool
 	// Sum makes the amounts keep counting beyond their limits, and refuse nothing; see
 	// [Charge.Total]. It requires a direct limit with fixed windows.
 	Sum bool
@@ -116,6 +122,10 @@ type Entry struct {
 	day, month    atomic.Pointer[window]
 
 	unknownPlans *UnknownPlans
+
+	public   bool   // listed keys may be shown
+	unlisted []byte // policy.Unlisted
+	fileByID func() func(id uint64) []byte
 }
 
 // window is the current calendar day or month, and the length of the next one.
@@ -133,6 +143,7 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 		e := &Entry{Limit: limit, Counts: s.Registry.Of(limit.Name), env: s, keys: map[uint64]*policy.Allowed{}, plans: map[string]*policy.Allowed{}}
 		e.unknownPlans, e.total, e.classes = s.Registry.UnknownPlans(limit.Name), totalNumber(&limit), classesOf(&limit)
 		e.hasher, e.former = s.Secret.hasher(limit.Name, limit.Unit), s.Former.hashers(limit.Name, limit.Unit)
+		e.useFiles(s.Files)
 		for text, allowed := range limit.Keys {
 			e.keys[e.hash([]byte(text))] = &allowed
 		}
@@ -148,17 +159,22 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 	return l
 }
 
-// Hash hashes the complete text of a key.
-func (e *Entry) Hash(text []byte) Key {
+// Hash hashes the complete text of a key, and looks it up in the limit's file.
+func (e *Entry) Hash(text []byte) (key Key) {
 	if e.former != nil {
-		return e.hashUnderAll(text)
+		key = e.hashUnderAll(text)
+	} else {
+		key.ID = siphash.Hash(e.k0, e.k1, text)
 	}
-	return Key{ID: siphash.Hash(e.k0, e.k1, text)}
+	if e.File != nil {
+		key.listed = e.File.Find(text)
+	}
+	return key
 }
 
 // AllowedFor returns the amounts that apply to a key. In order of precedence, they come from an
-// operator's override, the key's entry in the limit's keys setting, the request's plan, or the
-// limit's default. An unknown plan gets the default.
+// operator's override, the key's entry in the limit's keys setting, its line in the file, the
+// request's plan, or the limit's default. An unknown plan gets the default.
 func (e *Entry) AllowedFor(key Key, plan string) (allowed *policy.Allowed, reset uint64) {
 	var o Override
 	var found bool
@@ -202,6 +218,9 @@ func (e *Entry) BlockLeft(key Key, plan string) time.Duration {
 func (e *Entry) Configured(key Key, plan string) (allowed *policy.Allowed) {
 	if len(e.keys) > 0 {
 		allowed = e.keys[key.ID]
+	}
+	if allowed == nil {
+		allowed = key.listed
 	}
 	if allowed == nil && plan != "" {
 		allowed = e.plans[e.PlanNamed(plan)]

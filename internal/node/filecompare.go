@@ -33,10 +33,14 @@ const (
 	// empty name has the digest of the model prices. A receiver skips unknown names.
 	digestEntryBytes = 16
 	digestEntriesMax = wire.PartSize / digestEntryBytes
+
+	// keysFilePrefix, followed by a key limit's name, is the name of the entry for its keys_file. A peer
+	// that sends no such entry lacks the file, whereas a missing listener is no fault.
+	keysFilePrefix = "keys_file of key limit "
 )
 
-// fileComparison finds the peers whose team key files or prices persistently differ from this
-// node's. Callers pass in the time. It is not safe for concurrent use.
+// fileComparison finds the peers whose team key files, prices or files of keys persistently differ
+// from this node's. Callers pass in the time. It is not safe for concurrent use.
 type fileComparison struct {
 	grace       time.Duration
 	received    map[string]peerDigests    // by peer
@@ -89,7 +93,7 @@ func (c *fileComparison) compare(now time.Time, own []frontend.FileDigest, runni
 	for _, f := range own {
 		peers := slices.DeleteFunc(slices.Clone(running), func(peer string) bool {
 			digest, has := c.received[peer].digests[xxhash.Sum64String(f.Listener)]
-			return !has || digest == f.Digest
+			return digest == f.Digest || !has && !strings.HasPrefix(f.Listener, keysFilePrefix)
 		})
 		if len(peers) == 0 {
 			continue
@@ -113,6 +117,10 @@ func differenceMessage(listener string, peers []string) string {
 	names := strings.Join(api.Abbreviate(peers, 5), ", ")
 	if listener == "" {
 		return fmt.Sprintf("the prices differ from those at %s, so a call's cost depends on the node that handles it; fix: give all nodes the same prices and the same prices.file", names)
+	}
+	if strings.HasPrefix(listener, keysFilePrefix) {
+		return fmt.Sprintf("the %s differs from that at %s, or one side has none, so a key's limit depends on the node that gets its request; "+
+			"fix: give all nodes the same file, and name it in each node's configuration", listener, names)
 	}
 	return fmt.Sprintf("the teams' keys of listener %s differ from those at %s, so a key that is revoked at one node still works at another; "+
 		"fix: copy the right auth.key_file to all nodes", listener, names)

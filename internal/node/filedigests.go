@@ -12,6 +12,7 @@ import (
 	"github.com/subak-io/subak/internal/base/clock"
 	"github.com/subak-io/subak/internal/core/chunked"
 	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/frontend"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -44,7 +45,7 @@ func (n *Node) followFileDigests(t loop.Turn) {
 }
 
 // compareFiles sends this node's digests to its peers and compares theirs, until ctx ends. A node
-// without teams and prices sends nothing.
+// without such files sends nothing.
 func (n *Node) compareFiles(ctx context.Context) error {
 	var sent []byte
 	var sentTo []string
@@ -55,13 +56,13 @@ func (n *Node) compareFiles(ctx context.Context) error {
 			return nil
 		case <-time.After(clock.UntilBeat(period)):
 		}
-		own := n.frontends.FileDigests()
+		own, lacking := n.ownDigests()
 		var peers []string
-		if period = repeatDigestsEvery; len(own) > 0 {
+		if period = repeatDigestsEvery; len(own) > 0 || len(lacking) > 0 && n.digests.hasReceived() {
 			period, peers = compareFilesEvery, n.runningPeers()
 		}
 		message, now := encodeDigests(own), time.Now()
-		if len(peers) > 0 && (!bytes.Equal(message, sent) || !slices.Equal(peers, sentTo) || now.Sub(sentAt) >= repeatDigestsEvery) {
+		if len(own) > 0 && len(peers) > 0 && (!bytes.Equal(message, sent) || !slices.Equal(peers, sentTo) || now.Sub(sentAt) >= repeatDigestsEvery) {
 			sent, sentTo, sentAt = message, peers, now
 			n.calls.Send(ctx, func(t loop.Turn) {
 				for _, peer := range peers {
@@ -70,15 +71,37 @@ func (n *Node) compareFiles(ctx context.Context) error {
 			})
 		}
 		n.digests.mu.Lock()
-		before, problems := n.digests.problems, n.digests.comparison.compare(now, own, peers)
+		before, problems := n.digests.problems, n.digests.comparison.compare(now, append(own, lacking...), peers)
 		n.digests.problems = problems
 		n.digests.mu.Unlock()
 		if len(problems) > len(before) {
 			n.log.Warn("the nodes' files differ", "problem", strings.Join(problems, ". Also, "))
 		} else if len(problems) == 0 && len(before) > 0 {
-			n.log.Info("the nodes' team files and prices no longer differ")
+			n.log.Info("the nodes' files no longer differ")
 		}
 	}
+}
+
+// ownDigests returns the digests that fit in a message, and a zero digest for each key limit that has no
+// keys_file at this node.
+func (n *Node) ownDigests() (own, lacking []frontend.FileDigest) {
+	own = n.frontends.FileDigests()
+	if limits := n.Keys().Limits(); limits != nil {
+		for _, e := range limits.Entries {
+			if d := (frontend.FileDigest{Listener: keysFilePrefix + e.Name}); e.File == nil {
+				lacking = append(lacking, d)
+			} else if d.Digest = e.File.Digest; len(own) < digestEntriesMax {
+				own = append(own, d)
+			}
+		}
+	}
+	return own, lacking
+}
+
+func (d *fileDigests) hasReceived() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.comparison.received) > 0
 }
 
 // runningPeers returns the sorted names of the other gossip members that are alive or suspect.

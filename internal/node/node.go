@@ -29,6 +29,7 @@
 //	./changes              configuration changes, canary trials and reloads
 //	./accounts             tenants' usage, allowance counts and bills
 //	./keylimits            the counter for key limits
+//	./keyfiles             loads and watches the key limits' files of keys
 //	./keyadmin             overrides of individual keys, and the most refused keys
 //	internal/frontend      HTTP listeners, Envoy services and quotas
 //	internal/durable       loads, saves and hands over counts, overrides and bills
@@ -80,6 +81,7 @@ import (
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/clocks"
 	"github.com/subak-io/subak/internal/node/joining"
+	"github.com/subak-io/subak/internal/node/keyfiles"
 	"github.com/subak-io/subak/internal/node/keylimits"
 )
 
@@ -149,6 +151,7 @@ type Node struct {
 	clocks       *clocks.Comparer
 	accounts     *accounts.Accounts
 	keys         *keylimits.Keys
+	keyFiles     *keyfiles.Watcher
 	durable      *durable.Driver
 	mux          peer.Mux
 	keyAdmin     keyAdmin
@@ -228,6 +231,7 @@ func (n *Node) run(ctx context.Context) error {
 	}
 	part(n.accounts.Run)
 	part(n.bills.Run)
+	part(n.keyFiles.Run)
 	part(n.compareFiles)
 	part(func(ctx context.Context) error { n.clocks.Run(ctx, n.runningPeers); return nil })
 	part(n.gossip.Run)

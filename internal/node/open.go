@@ -27,6 +27,7 @@ import (
 	"github.com/subak-io/subak/internal/node/changes"
 	"github.com/subak-io/subak/internal/node/clocks"
 	"github.com/subak-io/subak/internal/node/joining"
+	"github.com/subak-io/subak/internal/node/keyfiles"
 )
 
 // open acquires all resources, and releases them again if it fails.
@@ -54,6 +55,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.durable = n.newDriver()
 	n.clocks = clocks.New(&n.mux, n.opts.Host.wall)
 	n.keys = n.newKeys(secrets)
+	n.keyFiles = keyfiles.New(keyfiles.Deps{Log: n.log, Publish: n.keys.SetFiles, Limits: n.keys.Service().Limits})
 	n.wireKeyAdmin()
 	n.digests.comparison.grace = fileGrace
 	n.bills = accounts.NewBills(accounts.BillsDeps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
@@ -72,11 +74,12 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	})
 	n.changes = changes.New(changes.Deps{
 		Config: cfg, Log: n.log, Calls: n.calls, MissingTargets: n.frontends.MissingTargets, Peers: func() []gossip.Member { return n.gossip.Members() },
+		CheckKeysFiles:    n.keyFiles.CheckChange,
 		HasFrontendLimits: func() bool { return len(n.RateLimits()) > 0 || n.frontends.HasLimitAPI() },
 	})
 	n.reloader = changes.NewReloader(changes.ReloadDeps{
 		Config: cfg, Secrets: secrets, Log: n.log, Level: opts.Level, Calls: n.calls, Load: opts.Load, Files: opts.Files, Signals: opts.Reload,
-		Changes: n.changes, ReloadTLS: n.frontends.ReloadTLS, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.refreshStatus,
+		Changes: n.changes, ReloadTLS: n.frontends.ReloadTLS, LoadKeysFiles: n.keyFiles.Load, SetSecrets: n.setSecrets, Swap: n.swapFile, Done: n.refreshStatus,
 	})
 	n.joining = joining.New(joining.Deps{
 		Config: cfg, Log: n.log, Now: n.clock.Now, Calls: n.calls, Drops: &n.drops, Gaps: n.durable, BootstrapFile: opts.BootstrapFile, Witness: opts.Host.Witness,
@@ -92,6 +95,9 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	seed := maphash.MakeSeed()
 	tenant := func(name string) uint64 { return keyed.Hash(seed, name) }
 	n.wire(secrets, tenant)
+	if err := n.keyFiles.Load(n.cfg); err != nil {
+		return err
+	}
 	if err := n.openCore(); err != nil {
 		return err
 	}

@@ -74,6 +74,8 @@ func (c *checkResult) addConfig(cfg *config.Config, err error) error {
 		return err
 	}
 	c.Warnings, c.Summary = append(c.Warnings, cfg.Warnings()...), cfg.Summary()
+	warnings, faults := cfg.CheckKeysFiles(c.Summary)
+	c.Warnings, c.Faults = append(c.Warnings, warnings...), append(c.Faults, faults...)
 	c.addEnvoyFrontends(cfg.Envoy)
 	return nil
 }

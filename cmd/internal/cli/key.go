@@ -262,7 +262,7 @@ func (p *page) key(k *api.Key, plan string) *page {
 	if k.Source == "" { // the key limit has been removed from the configuration
 		return p
 	}
-	from := map[string]string{"override": "by an override", "keys": "by its entry in keys", "plan": "by the plan " + plan, "default": "the default"}[k.Source]
+	from := map[string]string{"override": "by an override", "keys": "by its entry in keys", "keys_file": "by its line in keys_file", "plan": "by the plan " + plan, "default": "the default"}[k.Source]
 	if k.Stated && k.Source == "default" {
 		from = "stated by callers"
 	}

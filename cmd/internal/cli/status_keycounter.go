@@ -37,6 +37,9 @@ func keyCounterPart(p *page, c *api.KeyCounter) {
 	p.line("  table: %d of %d counts%s, in %.1f MB", c.Counts, c.Most, strict, float64(c.Bytes)/1e6)
 	keyLimitsTable(p, c)
 	for _, l := range c.Limits {
+		if f := l.File; f != nil {
+			p.line("  %s: %s in its keys_file, %s", l.Name, count(f.Keys, "key", "keys"), count(f.Skipped, "line skipped", "lines skipped"))
+		}
 		if l.UnknownPlans > 0 {
 			p.line("  %s: %d of its requests named an unknown plan and got the default; the latest names: %+q", l.Name, l.UnknownPlans, l.UnknownPlanNames)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/subak-io/subak/enforce/internal/keyapi"
@@ -88,10 +89,14 @@ func (h *Check) addCall(l *limit, c *Call, key []string) (err error) {
 				return fmt.Errorf("part %d of a key of %s must be an IP address", k+1, l.Name)
 			}
 			part = ""
+		} else if it.per[k].From == policy.Host && !policy.IsCanonicalHost(part) {
+			if part, err = policy.CanonicalHost(strings.Clone(part)); err != nil { // the copy keeps the key from escaping
+				return fmt.Errorf("part %d of a key of %s: %w", k+1, l.Name, err)
+			}
 		}
 		h.appendPart(&it, k, &f, part, unambiguous)
 	}
-	it.text, it.key = span{from, len(h.text)}, it.Hash(h.text[from:])
+	h.identify(&it, from)
 	h.items = append(h.items, it)
 	return nil
 }

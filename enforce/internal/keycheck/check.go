@@ -83,6 +83,7 @@ type item struct {
 	class            int  // the index in the limit's classes, if it has any
 	clearable        bool // with a clearance, the limit would not apply, or the class would be higher
 	team             bool // the key is a team name, and therefore not a secret
+	listed           bool // an operator has listed the key, and it is not a secret
 	// The limit takes its costs from a budget (cost_of), and this request is not charged to that
 	// budget.
 	free    bool
@@ -133,7 +134,7 @@ func (h *Check) AddCost(c Cost) { h.costs = append(h.costs, c) }
 // add adds an item whose key is h.text[from:]. A duplicate key is charged only once, at the higher
 // cost.
 func (h *Check) add(it item, from int) {
-	it.text, it.key = span{from, len(h.text)}, it.Hash(h.text[from:])
+	h.identify(&it, from)
 	if it.problem != "" {
 		it.refusal = cause.BadKey
 	}
@@ -145,6 +146,19 @@ func (h *Check) add(it item, from int) {
 		}
 	}
 	h.items = append(h.items, it)
+}
+
+// identify sets the key of an item from h.text[from:]. For a host that is counted under another name,
+// such as a wildcard, that name replaces the text.
+func (h *Check) identify(it *item, from int) {
+	if it.Resolves {
+		var name []byte
+		it.key, name, it.listed = it.Resolve(h.text[from:])
+		h.text = append(h.text[:from], name...)
+	} else {
+		it.key = it.Hash(h.text[from:])
+	}
+	it.text = span{from, len(h.text)}
 }
 
 // itemOf returns an item with its cost set but without a key. hits is the cost for a limit that
@@ -307,7 +321,7 @@ func (h *Check) report(admitted bool) {
 			result = keylimit.TableFull
 		}
 		it.RecordPlan(it.plan)
-		it.Report(result, it.key, h.text[it.text.from:it.text.to], it.team)
+		it.Report(result, it.key, h.text[it.text.from:it.text.to], it.team || it.listed)
 	}
 }
 

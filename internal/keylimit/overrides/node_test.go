@@ -323,7 +323,7 @@ func TestANodeWaitsOnlyBrieflyForPeersThatAreSilentOrStartingToo(t *testing.T) {
 }
 
 func FuzzAnyPacketLeavesOnlyValidRecords(f *testing.F) {
-	largest := Record{Key: 1<<64 - 1, Stamp: maxTime - 1, Ends: maxTime - 1, Scope: 1<<32 - 1, Limit: string(make([]byte, maxNameBytes)), Address: string(make([]byte, maxAddressBytes)), Note: string(make([]byte, MaxNoteBytes))}
+	largest := Record{Key: 1<<64 - 1, Stamp: maxTime - 1, Ends: maxTime - 1, Scope: 1<<32 - 1, Limit: string(make([]byte, maxNameBytes)), Address: string(make([]byte, MaxAddressBytes)), Note: string(make([]byte, MaxNoteBytes))}
 	largest.Unit = largest.Limit
 	for i := range policy.MaxAmounts {
 		largest.Allowed.Amounts = append(largest.Allowed.Amounts, policy.Amount{Units: policy.MaxUnits, Period: time.Duration(i+1) * time.Hour})

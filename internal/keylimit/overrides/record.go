@@ -25,7 +25,7 @@ const (
 const (
 	MaxNoteBytes    = 120
 	maxNameBytes    = 256
-	maxAddressBytes = 96
+	MaxAddressBytes = 96
 	maxTime         = 1 << 53
 )
 
@@ -68,7 +68,7 @@ func (r *Record) pastRetention(now int64) bool {
 func (r *Record) Valid() bool {
 	fits := func(s string, limit int) bool { return len(s) <= limit && utf8.ValidString(s) }
 	return r.Kind < kinds && r.Stamp > 0 && r.Stamp < maxTime && r.Ends >= 0 && r.Ends < maxTime && (r.Ends > 0 || !r.Removed) &&
-		fits(r.Limit, maxNameBytes) && fits(r.Unit, maxNameBytes) && fits(r.Address, maxAddressBytes) && fits(r.Note, MaxNoteBytes) && r.Allowed.Validate() == nil
+		fits(r.Limit, maxNameBytes) && fits(r.Unit, maxNameBytes) && fits(r.Address, MaxAddressBytes) && fits(r.Note, MaxNoteBytes) && r.Allowed.Validate() == nil
 }
 
 // storedRecord is a record in a Set.

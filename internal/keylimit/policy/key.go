@@ -61,6 +61,11 @@ func (l *Limit) Canonical(key string) (string, error) {
 				return "", err
 			}
 			part = string(l.AppendClient(nil, a))
+		case s.From == Host:
+			var err error
+			if part, err = l.canonicalHost(part); err != nil {
+				return "", err
+			}
 		case s.From == Path && !strings.HasPrefix(part, "/"):
 			return "", errors.New("a path begins with /")
 		}
@@ -100,10 +105,10 @@ func unescape(text string) string {
 	return text
 }
 
-// KeyIsSecret reports whether the limit's keys may be credentials. Only addresses and paths are
-// known not to be.
+// KeyIsSecret reports whether the limit's keys may be credentials. Only addresses, paths and hosts
+// are known not to be.
 func (l *Limit) KeyIsSecret() bool {
-	return slices.ContainsFunc(l.Sources(), func(s Source) bool { return s.From != Client && s.From != Path })
+	return slices.ContainsFunc(l.Sources(), func(s Source) bool { return s.From != Client && s.From != Path && s.From != Host })
 }
 
 // Hidden replaces the characters that Redact omits.

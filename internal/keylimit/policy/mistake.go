@@ -54,7 +54,7 @@ func (s Source) mistake(part string) string {
 	words := strings.Fields(part)
 	isAuthorization := strings.EqualFold(s.Name, "Authorization")
 	switch {
-	case part == "" || s.From == Client:
+	case part == "" || s.From == Client || s.From == Host:
 	case s.Name != "" && (hasPrefixFold(part, s.Name+":") && s.From == Header || hasPrefixFold(strings.TrimLeft(part, "?&"), s.Name+"=")):
 		return fmt.Sprintf("it begins with the name of the %s%s", s.From, valueAlone)
 	case isAuthorization && (len(words) > 2 || len(words) == 1 && isScheme(part)):
@@ -119,6 +119,10 @@ func (m Match) excludes(s Source, part string) string {
 			return network.Overlaps(client) || translated && client.Addr().Is4()
 		}) {
 			return "the network " + strings.Join(m.Networks, " or ")
+		}
+	case s.From == Host && m.Host != "" && part != Unlisted && !strings.HasPrefix(part, "*"):
+		if pattern := glob.New(strings.ToLower(m.Host)); !pattern.Matches(part) {
+			return "the host " + m.Host
 		}
 	case s.From == Path && m.Path != "":
 		if pattern := glob.New(strings.ToLower(m.Path)); !pattern.Matches(part) && !pattern.Matches(part+"/") {

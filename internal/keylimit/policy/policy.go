@@ -2,8 +2,8 @@
 //
 // Package config creates these values, the config epoch distributes them as JSON (json.go), and
 // package keylimit and the frontends enforce them. They are immutable once created. policy.go has
-// the types, and validate.go their bounds. key.go, normalize.go, mistake.go and fingerprint.go
-// handle the text of keys. pending.go covers configuration changes in progress, and proxy.go serves
+// the types, and validate.go their bounds. key.go, host.go, normalize.go, mistake.go and
+// fingerprint.go handle the text of keys. pending.go covers configuration changes in progress, and proxy.go serves
 // proxies that make their own decisions.
 package policy
 

@@ -26,7 +26,7 @@ const (
 	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit are not connected, so each may allow the entire limit
 
 	AlarmTeamKeys    AlarmKind = "team-keys"    // a listener's key file cannot be read, or has ignored lines or weak keys
-	AlarmFilesDiffer AlarmKind = "files-differ" // the team files or prices persistently differ between nodes
+	AlarmFilesDiffer AlarmKind = "files-differ" // the team files, prices or files of keys persistently differ between nodes
 
 	AlarmSplit     AlarmKind = "split"     // a second cluster uses the same name and gossip key
 	AlarmRegrouped AlarmKind = "regrouped" // nodes continued without a majority, and another group may have done so too

@@ -7,6 +7,7 @@ const (
 	AlarmKeyStrict   AlarmKind = "key-strict"   // no majority confirms the counts of strict limits
 	AlarmKeyEntry    AlarmKind = "key-entry"    // a key limit's keys setting names a team that does not exist
 	AlarmKeyDisk     AlarmKind = "key-disk"     // the counts or the overrides cannot be saved
+	AlarmKeysFile    AlarmKind = "keys-file"    // a key limit's keys_file is not usable, or has bad lines
 )
 
 // AlarmUntrustedProxy means that all clients behind a proxy count as one client, because the
@@ -53,6 +54,14 @@ type KeyLimitCount struct {
 	// UnknownPlanNames holds the last five such names, truncated to 32 bytes.
 	UnknownPlans     int64    `json:"unknown_plans,omitempty"`
 	UnknownPlanNames []string `json:"unknown_plan_names,omitempty"`
+	// File describes the limit's keys_file, if it has one at this node.
+	File *KeysFile `json:"keys_file,omitempty"`
+}
+
+// KeysFile describes the version of a keys_file that is in force.
+type KeysFile struct {
+	Keys    int `json:"keys"`
+	Skipped int `json:"skipped"` // bad lines
 }
 
 // NotAdmitted returns the requests that the limit refused, or would have but for shadow mode.

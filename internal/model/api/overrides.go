@@ -69,7 +69,7 @@ type Key struct {
 	ID          string `json:"key_id"`            // the same hash as the fingerprint, in the access log's format
 	Address     string `json:"address,omitempty"` // the key itself, if it is known not to be secret
 	Limit       string `json:"limit"`             // the amounts, or unlimited, or blocked
-	Source      string `json:"source"`            // where the limit comes from: override, keys, plan or default
+	Source      string `json:"source"`            // where the limit comes from: override, keys, keys_file, plan or default
 	// Plans lists the plans that would give the key another limit. It is set if the request named
 	// no known plan.
 	Plans  []string `json:"plans,omitempty"`

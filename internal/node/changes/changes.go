@@ -31,6 +31,7 @@ import (
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/api"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
@@ -46,6 +47,9 @@ type Deps struct {
 	// HasFrontendLimits reports whether any of this node's frontends has its own limits: those
 	// of envoyproxy/ratelimit, or those that callers of the limit API state.
 	HasFrontendLimits func() bool
+	// CheckKeysFiles compares a change, and the key limits that result from it, with this node's files
+	// of keys.
+	CheckKeysFiles func(*config.Config, []policy.Limit) (warnings []string, err error)
 	// Peers returns the gossip members. It is called on the main loop, once the node is running.
 	Peers func() []gossip.Member
 }
@@ -130,7 +134,11 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 		if err != nil {
 			return api.Change{}, fmt.Errorf("%w:\n%w", web.ErrInvalid, err)
 		}
-		ch.Document, warnings = cfg.Over(present), cfg.Warnings()
+		ch.Document = cfg.Over(present)
+		if warnings, err = d.deps.CheckKeysFiles(cfg, ch.Document.KeyLimits); err != nil {
+			return api.Change{}, fmt.Errorf("%w: %w", web.ErrInvalid, err)
+		}
+		warnings = append(warnings, cfg.Warnings()...)
 		if limitsNothing(ch.Document) && !limitsNothing(present) && !cfg.HasFrontendLimits() && !d.deps.HasFrontendLimits() {
 			return api.Change{}, fmt.Errorf("%w: the change leaves no limit at all; fix: keep a budget or a key limit", web.ErrInvalid)
 		}

@@ -38,6 +38,8 @@ type ReloadDeps struct {
 	Signals   <-chan os.Signal
 	Changes   *Manager
 	ReloadTLS func()
+	// LoadKeysFiles reads and applies the files of the key limits. It is called outside the main loop.
+	LoadKeysFiles func(*config.Config) error
 	// SetSecrets applies gossip keys and admin tokens. It is called outside the main loop.
 	SetSecrets func(config.Secrets) error
 	// Swap calls changeBudgets, and then applies the listeners of cfg. After an error, the
@@ -146,6 +148,9 @@ func (r *Reloader) reloadOnce(ctx context.Context) *config.Config {
 		return nil
 	}
 	cfg, err := r.reader.read()
+	if err == nil { // first, so that no new limit is in force without its file
+		err = r.deps.LoadKeysFiles(cfg)
+	}
 	var restart []string
 	var secrets error
 	if err != nil {

@@ -19,6 +19,7 @@ const noPlan = "default"
 // currentAmounts returns the amounts that apply to the key under a plan. If an override blocks the
 // key, it returns the amounts that would apply without the block.
 func (s *subject) currentAmounts(plan string) policy.Allowed {
+	s = s.counted()
 	if allowed, _ := s.entry.AllowedFor(s.key, plan); !allowed.Blocked {
 		return *allowed
 	}

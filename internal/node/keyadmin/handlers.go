@@ -274,7 +274,7 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 		dropped = s.dropped(rec.Allowed, r.Plan)
 	}
 	// Checked before the change, since a reset or a new limit may switch the key to other counts.
-	unused := !rec.Removed && !s.lacksFormerCounts() && !mgr.inUse(ctx, &s)
+	unused := !rec.Removed && !s.lacksFormerCounts() && !mgr.inUse(ctx, s.counted())
 	switch {
 	case r.Period != "":
 		done, err = mgr.resetPeriod(ctx, &s, &r)
@@ -294,7 +294,7 @@ func (mgr *Manager) Change(ctx context.Context, action api.KeyAction, r api.KeyR
 		done.Nodes -= len(done.Ignoring)
 	}
 	if err == nil {
-		done.Key, done.Replaced, done.Dropped = mgr.describeKey(ctx, &s, r.Plan), replaced, dropped
+		done.Key, done.Replaced, done.Dropped = mgr.describeKey(ctx, s.counted(), r.Plan), replaced, dropped
 		done.Key.Unused = unused
 	}
 	return done, err

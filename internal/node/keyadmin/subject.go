@@ -26,12 +26,35 @@ type subject struct {
 	caller        ratelimit.Caller // its Rule is set only for a limit of a ratelimit listener
 	name, address string
 	key           keylimit.Key
+	host          string // the key's text, if the limit is per host and the text is known
+}
+
+// counted returns the subject under which the key's requests are counted. For a host, that may be a
+// wildcard, or all unlisted hosts.
+func (s subject) counted() *subject {
+	if s.host != "" {
+		key, name, _ := s.entry.Resolve([]byte(s.host))
+		s.key = key
+		s.setHost(string(name))
+	}
+	return &s
+}
+
+// setHost records a host that an operator has named or listed.
+func (s *subject) setHost(host string) {
+	if s.host, s.address = host, host; len(host) > overrides.MaxAddressBytes {
+		s.address = ""
+	}
 }
 
 // subjectOf resolves the key that an admin request names, and moves any override of the key to its
 // current hash.
 func (mgr *Manager) subjectOf(ctx context.Context, action api.KeyAction, r *api.KeyRequest) (subject, error) {
 	s, err := mgr.findSubject(ctx, action, r)
+	// The other actions apply to a host alone, even if it has shared a count so far.
+	if err == nil && (action == api.KeyShow || action == api.KeyReset) {
+		s = *s.counted()
+	}
 	if err == nil && s.entry != nil && s.entry.Stated {
 		mgr.findStatements(ctx, &s)
 	}
@@ -106,7 +129,9 @@ func (mgr *Manager) withHash(s subject, hash uint64) subject {
 	hash = mgr.set.MovedTo(hash)
 	mgr.mu.Unlock()
 	if s.key, s.address = (keylimit.Key{ID: hash}), mgr.addressOf(s.name, hash); s.entry != nil {
-		s.key = s.entry.ByID(hash)
+		if s.key = s.entry.ByID(hash); s.entry.PerHost() {
+			s.setHost(cmp.Or(s.address, s.entry.NameOf(hash)))
+		}
 	}
 	if s.caller.Rule != nil {
 		s.caller = s.caller.Rule.ByHash(hash)
@@ -146,6 +171,8 @@ func (mgr *Manager) withKey(ctx context.Context, action api.KeyAction, s subject
 		}
 		if s.key = s.entry.Hash([]byte(spelt)); Public(&s.entry.Limit) {
 			s.address = spelt
+		} else if s.entry.PerHost() {
+			s.setHost(spelt)
 		}
 		mistake = cmp.Or(mgr.deps.Tenants().Mismatch(&s.entry.Limit, text), s.entry.LikelyMistake(text))
 	}
@@ -159,7 +186,8 @@ func (mgr *Manager) withKey(ctx context.Context, action api.KeyAction, s subject
 // isKnown reports whether the key has an override, is listed in the configuration, or is used by
 // requests.
 func (mgr *Manager) isKnown(ctx context.Context, s *subject) bool {
-	return mgr.hasAnyOverride(s) || s.entry.Source(s.key, "") == keylimit.FromKeys || mgr.inUse(ctx, s)
+	source := s.entry.Source(s.key, "")
+	return mgr.hasAnyOverride(s) || source == keylimit.FromKeys || source == keylimit.FromFile || mgr.inUse(ctx, s)
 }
 
 // inUse reports whether a key has a count under any plan, or was refused at this node lately.

@@ -168,7 +168,7 @@ func (mgr *Manager) logResets(s *subject) {
 // logReset records a reset, so that the key's usage since then is still billed after the reset has
 // been replaced or has ended. e is nil if the limit has been removed.
 func logReset(limits *keylimit.Limits, e *keylimit.Entry, reset *overrides.Record) {
-	if e != nil && keylimit.HasMonthlyAmount(e.Limit) {
+	if e != nil && e.HasMonthlyAmount() {
 		last, this := e.Months()
 		limits.AddToMonth(last, keylimit.ResetLogID(reset.Key), reset.Stamp)
 		limits.AddToMonth(this, keylimit.ResetLogID(reset.Key), reset.Stamp)
@@ -198,6 +198,10 @@ func (mgr *Manager) Usage(ctx context.Context, r api.KeyUsageRequest) (api.KeyUs
 		} else {
 			keys[i] = e.Hash([]byte(spelt))
 			out.Keys[i].Fingerprint = api.Fingerprint(e.Name, keys[i].ID)
+			// Billing each host with the count that it shares would bill that count several times.
+			if shared, name, _ := e.Resolve([]byte(spelt)); shared.ID != keys[i].ID {
+				out.Keys[i].Note = "it has no count of its own, and is counted under " + string(name) + "; fix: export that name"
+			}
 		}
 	}
 	reader := monthReader{mgr: mgr, month: month, nodes: mgr.liveNodes()}
@@ -233,7 +237,7 @@ func (mgr *Manager) checkUsageRequest(r *api.KeyUsageRequest) (e *keylimit.Entry
 	switch {
 	case e == nil:
 		return nil, month, limits.noSuchLimit()
-	case rule != nil || e.Stated || !keylimit.HasMonthlyAmount(e.Limit):
+	case rule != nil || e.Stated || !e.HasMonthlyAmount():
 		return nil, month, refuse(web.ErrInvalid, "%s does not count months for invoices; fix: give an entry of key_limits an amount such as 1M/month", e.Name)
 	case len(r.Keys) == 0 || len(r.Keys) > api.KeyUsageKeysMax:
 		return nil, month, refuse(web.ErrInvalid, "give 1 to %d keys in one request", api.KeyUsageKeysMax)

@@ -71,7 +71,7 @@ func (c countsKind) Progress() durable.Progress {
 	hasOverrides := k.admin == nil || k.admin.Ready()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	p.Billed = slices.ContainsFunc(k.setting.Limits, keylimit.HasMonthlyAmount) || slices.ContainsFunc(k.setting.Outgoing, keylimit.HasMonthlyAmount)
+	p.Billed = slices.ContainsFunc(k.countedLocked(), keylimit.HasMonthlyAmount)
 	if !caughtUp || !k.secrets.current().settled() {
 		p.Waiting = "starting: taking over its part of the keys' counts from the other nodes"
 	} else if hasOverrides && slices.Contains(k.setting.Members, k.deps.Name) {

@@ -2,6 +2,7 @@
 //
 //   - keylimits.go, run.go: starting, reconfiguring and stopping the counter, and its packets
 //   - inforce.go: which limits apply while a configuration change is pending
+//   - keysfiles.go: the contents of the limits' files of keys
 //   - secret*.go: agreeing on the secrets of the key hash, and saving them
 //   - tags.go, clearance.go: the keys that listeners derive from those secrets
 //   - counts.go, disk.go, file.go: the counts on disk and in snapshots
@@ -28,6 +29,7 @@ import (
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/durable"
 	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keyfile"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/keylimit/replication"
 )
@@ -128,6 +130,7 @@ type Keys struct {
 
 	mu         sync.Mutex // guards the fields below
 	setting    Setting
+	files      []*keyfile.List
 	days       calendar.Calendar // caches setting.Calendar
 	secrets    secretSet
 	tags       tagState
@@ -262,6 +265,7 @@ func (k *Keys) publishLocked() {
 	default:
 		s.Counter = r.counter
 	}
+	s.Files = k.files
 	k.service.Set(keylimit.NewLimits(k.setting.Limits, s).AddOutgoing(k.setting.Outgoing))
 }
 

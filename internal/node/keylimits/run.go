@@ -3,7 +3,6 @@ package keylimits
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/subak-io/subak/internal/cluster/peer"
@@ -125,7 +124,7 @@ func (k *Keys) archiveMonthsLocked(counter *keylimit.Counter) {
 	if k.days.Spec() != k.setting.Calendar {
 		k.days, _ = k.setting.Calendar.Load() // the epoch was validated
 	}
-	counter.ArchiveMonths(slices.Concat(k.setting.Limits, k.setting.Outgoing), k.days, k.deps.Wall())
+	counter.ArchiveMonths(k.countedLocked(), k.days, k.deps.Wall())
 	if k.deps.ClockSpread != nil {
 		spread := k.deps.ClockSpread()
 		counter.With(func(core *replication.Core, _ int64) { core.NoteClockSpread(spread) })

@@ -79,6 +79,7 @@ func (k *Keys) report() *report {
 			c.Requests[result.String()] = k.registry.Of(l.Name)[result].Load()
 		}
 		c.UnknownPlans, c.UnknownPlanNames = k.registry.UnknownPlans(l.Name).Read()
+		c.File = k.fileStatusLocked(&l)
 		r.Limits = append(r.Limits, c)
 	}
 	for _, e := range k.service.StatedForMetrics() {
@@ -156,6 +157,14 @@ func (k *Keys) Collector() prometheus.Collector {
 				add(float64(l.UnknownPlans), l.Name)
 			}
 		}, "limit"),
+		status.NewFamily("key_file_entries", "Entries in the version of a limit's keys_file that is in force: keys, or bad lines that were skipped.", func(r *report, add status.Add) {
+			for _, l := range r.Limits {
+				if l.File != nil {
+					add(float64(l.File.Keys), l.Name, "keys")
+					add(float64(l.File.Skipped), l.Name, "skipped")
+				}
+			}
+		}, "limit", "kind"),
 		status.NewFamily("key_decisions_total", "Decisions on one amount of one key: at its owner (home), from leased tokens (tokens), from a cached refusal (refusal), optimistically because the owner is far (advance), or after a wait for the owner (wait).", func(r *report, add status.Add) {
 			add(float64(r.stats.AtOwner), "home")
 			add(float64(r.stats.FromTokens), "tokens")

@@ -1,0 +1,266 @@
+package keyfile
+
+import (
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/subak-io/subak/internal/base/csvfile"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// The bounds of a file. They keep a node's memory and the time of a reload predictable.
+const (
+	MaxLines    = 2_000_000
+	MaxBytes    = 256 << 20
+	MaxAmounts  = 100_000 // different spellings of amounts
+	MaxKeyBytes = 1024
+
+	maxProblems = 10
+	topRows     = 200 // the rows that are searched for the header
+	lineFix     = "write lines such as example.com,100/s"
+)
+
+// ParseAmounts parses the amounts of one key in the syntax of the configuration.
+type ParseAmounts func(texts []string) (policy.Allowed, error)
+
+// Read reads the file of a limit. It skips bad lines, but fails if no line is valid, or if the file
+// ends in the middle of a line that is not valid. No message quotes the file if the limit's keys may be
+// secrets.
+func Read(file io.ReadSeeker, limit *policy.Limit, parse ParseAmounts) (*List, error) {
+	lines, err := measure(file)
+	if err != nil {
+		return nil, err
+	}
+	r := reader{
+		List: &List{limit: *limit, byText: newTable(lines), seed: maphash.MakeSeed()}, rows: csvfile.OpenRows(file, score),
+		parse: parse, capacity: lines, bySpelling: map[string]int{}, periods: map[string]bool{},
+	}
+	if err := r.readAll(); err != nil {
+		return nil, err
+	}
+	switch r.unended, r.Digest = r.rows.Unended != 0, r.Digest|1; {
+	case r.count == 0 && r.Skipped > 0:
+		return nil, fmt.Errorf("no line is valid; %s", r.problems[0])
+	case r.count == 0:
+		return nil, errors.New("the file has no keys; fix: " + lineFix)
+	case r.unended && r.lastBad == r.rows.Unended:
+		return nil, fmt.Errorf("line %d is not valid and has no line end, so the file looks half written; fix: complete that line, or end it", r.lastBad)
+	}
+	return r.List, nil
+}
+
+// measure returns the number of lines, and rewinds the file.
+func measure(file io.ReadSeeker) (lines int, err error) {
+	const fix = "; fix: check that it is the right file, or replace subdomains by wildcards"
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return 0, err
+	}
+	if size > MaxBytes {
+		return 0, fmt.Errorf("the file is larger than %d MiB"+fix, MaxBytes>>20)
+	}
+	if _, err = file.Seek(0, io.SeekStart); err == nil {
+		lines, err = csvfile.CountLines(io.LimitReader(file, size), MaxLines)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if lines > MaxLines {
+		return 0, fmt.Errorf("the file has more than %d lines"+fix, MaxLines)
+	}
+	_, err = file.Seek(0, io.SeekStart)
+	return lines, err
+}
+
+// reader builds a List.
+type reader struct {
+	*List
+	rows     *csvfile.Rows
+	parse    ParseAmounts
+	layout   layout
+	capacity int
+	lastBad  int // the line that was skipped last
+
+	bySpelling map[string]int  // the index in amounts, by the cells' text
+	digests    []uint64        // of each of the amounts
+	periods    map[string]bool // the combinations that samples has
+	buf        []byte
+}
+
+// result is a row, or the error of one line.
+type result struct {
+	csvfile.Row
+	bad *csvfile.Error
+}
+
+func (r *reader) next() (result, error) {
+	row, err := r.rows.Next()
+	if err == nil {
+		return result{Row: row}, nil
+	}
+	if bad, ok := errors.AsType[*csvfile.Error](err); ok {
+		return result{csvfile.Row{Line: bad.Line}, bad}, nil
+	}
+	return result{}, err
+}
+
+func (r *reader) readAll() error {
+	top := r.readTop()
+	for {
+		var next result
+		var err error
+		if len(top) > 0 {
+			next, top = top[0], top[1:]
+		} else if next, err = r.next(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		switch {
+		case len(r.amounts) > MaxAmounts:
+			return fmt.Errorf("the file has more than %d different amounts; fix: round them", MaxAmounts)
+		case r.count == r.capacity:
+			return errors.New("the file has changed while it was read")
+		case next.bad != nil:
+			r.skip(next.Line, errors.New(next.bad.What+"; fix: "+next.bad.Fix))
+		default:
+			if err := r.add(next.Row); err != nil && !r.isDecoration(next.Cells) {
+				r.skip(next.Line, err)
+			}
+		}
+	}
+}
+
+// readTop finds the layout, and returns the rows that it has read below the header.
+func (r *reader) readTop() (top []result) {
+	var rows []csvfile.Row
+	for len(top) < topRows {
+		next, err := r.next()
+		if err != nil { // the next call repeats it
+			break
+		}
+		if next.Cells = slices.Clone(next.Cells); next.bad == nil {
+			rows = append(rows, next.Row)
+		}
+		top = append(top, next)
+	}
+	var titles int
+	if r.layout, titles = findLayout(rows, &r.limit); titles > 0 {
+		top = slices.DeleteFunc(top, func(row result) bool { return row.Line <= rows[titles-1].Line })
+	}
+	return top
+}
+
+// isDecoration reports whether a row is a repeated header, or a spreadsheet's total.
+func (r *reader) isDecoration(cells []string) bool {
+	return slices.Equal(cells, r.layout.header) || csvfile.IsTotal(cells[firstText(cells)])
+}
+
+func (r *reader) skip(line int, why error) {
+	if r.Skipped, r.lastBad = r.Skipped+1, line; len(r.problems) < maxProblems {
+		r.problems = append(r.problems, fmt.Sprintf("line %d: %v", line, why))
+	}
+}
+
+var errTotal = errors.New("the row is a total")
+
+func (r *reader) add(row csvfile.Row) error {
+	written := r.layout.keyOf(row.Cells, len(r.limit.Per))
+	if len(written) <= len("grand total:") && csvfile.IsTotal(written) && !hasAmount(row) {
+		return errTotal // its number would be valid under a heading with a period
+	}
+	key, err := r.canonical(written)
+	if err != nil {
+		return r.about(written, err)
+	}
+	amounts, err := r.amountsOf(row.Cells)
+	if err != nil {
+		return r.about(written, err)
+	}
+	r.buf = append(r.buf[:0], key...)
+	slot := r.slotOf(r.buf)
+	if *slot == 0 {
+		*slot = r.store(r.buf, amounts, row.Line)
+		// A sum does not depend on the order. Nodes compare it, so it must not change between releases.
+		r.Digest += xxhash.Sum64(r.buf) * (r.digests[amounts] | 1) << 1
+	} else if first := r.at(*slot); r.digests[first.amounts] != r.digests[amounts] {
+		return r.about(written, fmt.Errorf("line %d gives the same key another amount, which applies; fix: keep one of the two", first.line))
+	}
+	return nil
+}
+
+// about adds the key to an error, unless it may be a secret.
+func (r *reader) about(key string, err error) error {
+	if key == "" || r.limit.KeyIsSecret() || len(r.problems) == maxProblems {
+		return err
+	}
+	return fmt.Errorf("%s: %w", csvfile.Quote(key), err)
+}
+
+func (r *reader) canonical(key string) (string, error) {
+	switch {
+	case key == "":
+		return "", errors.New("the key is missing; fix: " + lineFix)
+	case len(key) > MaxKeyBytes:
+		return "", fmt.Errorf("the key is longer than %d bytes; fix: use subak key set for it", MaxKeyBytes)
+	case r.limit.PerHost():
+		return policy.CanonicalHost(key)
+	case !utf8.ValidString(key):
+		return "", errors.New("the key is not UTF-8; fix: save the file as UTF-8 (in Excel: CSV UTF-8)")
+	case strings.ContainsFunc(key, unicode.IsControl):
+		return "", errors.New("the key contains a tab, a line break or another control character; fix: write one key in each row")
+	case csvfile.IsRounded(key):
+		return "", errors.New("a spreadsheet has rounded the key, as in 1.23E+15; fix: import the column as text, and save the file again")
+	}
+	canonical, err := r.limit.Canonical(key)
+	if err != nil {
+		return "", err
+	}
+	if mistake := r.limit.LikelyMistake(key); mistake != "" {
+		return "", errors.New("no request has the key: " + mistake)
+	}
+	return canonical, nil
+}
+
+// amountsOf returns the index of a row's amounts. It parses each spelling only once.
+func (r *reader) amountsOf(cells []string) (int, error) {
+	r.buf = r.layout.appendAmounts(r.buf[:0], cells)
+	if index, known := r.bySpelling[string(r.buf)]; known {
+		return index, nil
+	}
+	const fix = "; fix: write an amount with a period, such as 100/s, or unlimited, or blocked"
+	switch {
+	case len(r.buf) == 0:
+		return 0, errors.New("the amount is missing" + fix)
+	case len(r.buf) > MaxKeyBytes:
+		return 0, errors.New("the amount is too long" + fix)
+	}
+	allowed, err := r.parse(splitAmounts(string(r.buf)))
+	if err != nil && r.limit.KeyIsSecret() { // the error quotes the cell, which is a key if columns are swapped
+		return 0, errors.New("the amount is not valid, or not in the limit's unit" + fix)
+	} else if err != nil {
+		return 0, err
+	}
+	r.bySpelling[string(r.buf)] = len(r.amounts)
+	r.amounts, r.digests = append(r.amounts, allowed), append(r.digests, xxhash.Sum64String(allowed.String()))
+	r.sample(allowed)
+	return len(r.amounts) - 1, nil
+}
+
+func (r *reader) sample(allowed policy.Allowed) {
+	var periods []byte
+	for _, a := range allowed.Amounts {
+		periods = fmt.Append(periods, a.Period, a.Calendar, " ")
+	}
+	if !r.periods[string(periods)] {
+		r.periods[string(periods)], r.samples = true, append(r.samples, allowed)
+	}
+}
