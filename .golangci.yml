@@ -59,7 +59,7 @@ linters:
           list-mode: strict
         tlsfiles:
           files: ["**/enforce/tlsfiles/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/internal/base/textfile]
+          allow: [$gostd, github.com/subak-io/subak/internal/base/certdir, github.com/subak-io/subak/internal/base/textfile]
           list-mode: strict
         limit:
           files: ["**/enforce/limit/*.go", "!$test"]

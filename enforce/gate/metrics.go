@@ -173,7 +173,7 @@ func NewServerCollector(servers func() []*Server) prometheus.Collector {
 			put(refused, "refused")
 		}
 	}, "result")
-	c.add("gate_tls_expires_timestamp_seconds", "When the current certificate expires.", func(s *Server, put put) {
+	c.add("gate_tls_expires_timestamp_seconds", "When the current certificate expires. With tls.dir, when the first name has no valid certificate left.", func(s *Server, put put) {
 		if files := s.server.Files(); files != nil {
 			put(files.Expires().Unix())
 		}

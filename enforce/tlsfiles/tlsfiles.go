@@ -7,7 +7,8 @@
 // so that a client whose CA was removed cannot get in by resuming one.
 //
 // Files are compared by content, not by modification time: some tools preserve times, and others
-// touch files that they do not change. Everything is safe for concurrent use; nothing starts a
+// touch files that they do not change. Those in Config.Dir are too many for that, and are read only
+// if their size, time or inode has changed. Everything is safe for concurrent use; nothing starts a
 // goroutine.
 package tlsfiles
 
@@ -20,10 +21,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/certdir"
 	"github.com/subak-io/subak/internal/base/textfile"
 )
 
@@ -36,9 +39,9 @@ const fileMax = 8 << 20
 
 // Config names the files, all PEM.
 type Config struct {
-	// CertFile is the server's certificate and its chain, leaf first. Required.
+	// CertFile is the server's certificate and its chain, leaf first. Required without Dir.
 	CertFile string
-	// KeyFile is the certificate's private key. Required.
+	// KeyFile is the certificate's private key. Required with CertFile.
 	KeyFile string
 	// ClientCAFile, if set, requires every client to present a certificate signed by one of
 	// the CAs in it.
@@ -49,15 +52,20 @@ type Config struct {
 	// MinVersion is the oldest protocol version accepted, tls.VersionTLS12 or tls.VersionTLS13; 0
 	// means 1.2.
 	MinVersion uint16
+	// Dir, if set, is a directory of certificates with their keys, from which one is chosen by the
+	// client's server name (SNI); see docs/reference/tls.md. CertFile then serves all other names.
+	// Without CertFile, their handshakes fail.
+	Dir string
 }
 
 // Validate returns every error that can be detected without reading a file.
 func (c Config) Validate() error {
 	var errs []error
-	if c.CertFile == "" {
+	onlyDir := c.Dir != "" && c.CertFile == "" && c.KeyFile == ""
+	if c.CertFile == "" && !onlyDir {
 		errs = append(errs, errors.New("cert_file: missing"))
 	}
-	if c.KeyFile == "" {
+	if c.KeyFile == "" && !onlyDir {
 		errs = append(errs, errors.New("key_file: missing"))
 	}
 	if c.ClientName != "" && c.ClientCAFile == "" {
@@ -74,6 +82,7 @@ type Files struct {
 	cfg     Config
 	protos  []string
 	current atomic.Pointer[tls.Config]
+	dir     *certdir.Dir // nil without Config.Dir
 
 	loading  sync.Mutex
 	sum      [sha256.Size]byte // hash of the files in use; guarded by loading
@@ -89,6 +98,9 @@ func Open(cfg Config, protos ...string) (*Files, error) {
 		return nil, err
 	}
 	f := &Files{cfg: cfg, protos: protos}
+	if err := f.openDir(); err != nil {
+		return nil, err
+	}
 	set, sum, err := f.load()
 	if err != nil {
 		return nil, err
@@ -104,20 +116,33 @@ func (f *Files) TLS() *tls.Config {
 		MinVersion: f.minVersion(), NextProtos: f.protos,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return f.current.Load(), nil },
 		// Some servers require a certificate here, even though GetConfigForClient supplies one.
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return &f.current.Load().Certificates[0], nil
-		},
+		GetCertificate: f.certificate,
 	}
 }
 
-// Reload reads the files and reports whether they changed. After an error the previous set
-// stays in use.
-func (f *Files) Reload() (changed bool, err error) {
-	changed, _, err = f.reload()
-	return changed, err
+// certificate returns the certificate for a handshake. If there is none, it returns no error either,
+// because package tls then sends the alert unrecognized_name.
+func (f *Files) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if f.dir != nil {
+		if c := f.dir.Choose(hello, time.Now()); c != nil {
+			return c, nil
+		}
+	}
+	if own := f.current.Load().Certificates; len(own) > 0 {
+		return &own[0], nil
+	}
+	return nil, nil
 }
 
-// reload is like Reload, and also reports whether the error differs from the previous reload's, so
+// Reload reads the files and reports whether they changed. After an error the previous set
+// stays in use. In Config.Dir, that holds for each certificate separately.
+func (f *Files) Reload() (changed bool, err error) {
+	changed, _, err = f.reload()
+	dirChanged, dirErr := f.reloadDir()
+	return changed || dirChanged, errors.Join(err, dirErr)
+}
+
+// reload is like Reload without Config.Dir, and also reports whether the error differs from the previous reload's, so
 // that Watch logs each error only once.
 func (f *Files) reload() (changed, newError bool, err error) {
 	f.loading.Lock()
@@ -142,16 +167,29 @@ func (f *Files) reload() (changed, newError bool, err error) {
 // Counts returns the numbers of successful and failed reloads.
 func (f *Files) Counts() (reloads, failures int64) { return f.reloads.Load(), f.failures.Load() }
 
-// Expires returns the expiry time of the current certificate.
+// Expires returns the expiry time of the current certificate. With Config.Dir, it returns the first
+// time at which some name has no valid certificate left, or the Unix epoch if there are none.
 func (f *Files) Expires() time.Time {
-	leaf := f.current.Load().Certificates[0].Leaf
-	return leaf.NotAfter
+	var ends []time.Time
+	if own := f.current.Load().Certificates; len(own) > 0 {
+		ends = append(ends, own[0].Leaf.NotAfter)
+	}
+	if f.dir != nil {
+		if end, ok := f.dir.Expires(); ok {
+			ends = append(ends, end)
+		}
+	}
+	if len(ends) == 0 {
+		return time.Unix(0, 0)
+	}
+	return slices.MinFunc(ends, time.Time.Compare)
 }
 
 // Watch reloads the files every Poll until ctx ends. It logs each error once.
 func (f *Files) Watch(ctx context.Context, log *slog.Logger) {
 	t := time.NewTicker(Poll)
 	defer t.Stop()
+	logged := f.logDir(log, nil)
 	for {
 		select {
 		case <-ctx.Done():
@@ -164,6 +202,10 @@ func (f *Files) Watch(ctx context.Context, log *slog.Logger) {
 			case changed:
 				log.Info("TLS files reloaded", "cert_file", f.cfg.CertFile, "expires", f.Expires())
 			}
+			if changed, _ := f.reloadDir(); changed { // logDir reports the errors
+				log.Info("TLS directory reloaded", "dir", f.cfg.Dir, "certificates", f.dir.Len())
+			}
+			logged = f.logDir(log, logged)
 		}
 	}
 }
@@ -181,11 +223,17 @@ func (f *Files) load() (set *tls.Config, sum [sha256.Size]byte, err error) {
 		}
 	}
 	sum = sha256.Sum256(bytes.Join(parts[:], []byte{0}))
-	cert, err := tls.X509KeyPair(parts[0], parts[1])
-	if err != nil {
-		return nil, sum, fmt.Errorf("certificate %s with key %s: %w", names[0], names[1], err)
+	set = &tls.Config{MinVersion: f.minVersion(), NextProtos: f.protos}
+	if f.dir != nil {
+		set.GetCertificate = f.certificate
 	}
-	set = &tls.Config{MinVersion: f.minVersion(), NextProtos: f.protos, Certificates: []tls.Certificate{cert}}
+	if names[0] != "" {
+		cert, err := tls.X509KeyPair(parts[0], parts[1])
+		if err != nil {
+			return nil, sum, fmt.Errorf("certificate %s with key %s: %w", names[0], names[1], err)
+		}
+		set.Certificates = []tls.Certificate{cert}
+	}
 	if names[2] != "" {
 		set.ClientCAs = x509.NewCertPool()
 		set.ClientAuth = tls.RequireAndVerifyClientCert

@@ -22,7 +22,7 @@ const (
 // tls validates a tls section without reading its files.
 func (k frontendChecker) tls(path string, t *TLS) {
 	switch {
-	case t.CertFile == "" && (t.KeyFile != "" || t.ClientCAFile != ""):
+	case t.CertFile == "" && (t.KeyFile != "" || t.ClientCAFile != "" && t.Dir == ""):
 		k.Fault(path+".cert_file", "is missing", "name the PEM file of the certificate, or remove tls")
 	case t.CertFile != "" && t.KeyFile == "":
 		k.Fault(path+".key_file", "is missing", "name the PEM file of the certificate's private key")

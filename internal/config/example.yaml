@@ -341,7 +341,7 @@ key_limits:
 #   # Bearer tokens, one per line; not those of admin. Default empty: no authentication.
 #   token_file: limit-api.token
 #   # As for a listener. Default no TLS.
-#   tls: {cert_file: "", key_file: "", client_ca_file: "", min_version: "1.2"}
+#   tls: {cert_file: "", key_file: "", dir: "", client_ca_file: "", min_version: "1.2"}
 
 # ---- the HTTP listeners. Default none ---------------------------------------
 listeners:
@@ -481,7 +481,8 @@ listeners:
     rewrite_host: false
     # HTTPS: PEM files, read again when they change. client_ca_file asks clients
     # for certificates. min_version: 1.2 or 1.3. Default empty (no TLS) and 1.2.
-    tls: {cert_file: "", key_file: "", client_ca_file: "", min_version: "1.2"}
+    # dir has a certificate for each domain, chosen by SNI; cert_file then serves other names.
+    tls: {cert_file: "", key_file: "", dir: "", client_ca_file: "", min_version: "1.2"}
     # Protection against slow, large or too many requests. A size or time of 0 is no limit.
     limits:
       # The largest size of a request's headers. 1KiB to 16MiB. Default 64KiB.
@@ -553,7 +554,7 @@ envoy:
     listen: 127.0.0.1:8081
     # As for a listener; with client_ca_file, Envoys must present certificates. Default
     # no TLS.
-    tls: {cert_file: "", key_file: "", client_ca_file: "", min_version: "1.2"}
+    tls: {cert_file: "", key_file: "", dir: "", client_ca_file: "", min_version: "1.2"}
     # true counts refusals but responds OK to every call. Default false.
     shadow: false
     # When no rule of a domain matches: default (the class below), deny or allow.

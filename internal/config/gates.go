@@ -48,10 +48,10 @@ func (l *Listener) Gate() (gate.Config, error) {
 
 // Files returns the TLS file settings for a frontend's server, or nil if TLS is off.
 func (t TLS) Files() *tlsfiles.Config {
-	if t.CertFile == "" {
+	if t.CertFile == "" && t.Dir == "" {
 		return nil
 	}
-	return &tlsfiles.Config{CertFile: t.CertFile, KeyFile: t.KeyFile, ClientCAFile: t.ClientCAFile, ClientName: t.ClientName, MinVersion: t.MinVersion.number()}
+	return &tlsfiles.Config{CertFile: t.CertFile, KeyFile: t.KeyFile, Dir: t.Dir, ClientCAFile: t.ClientCAFile, ClientName: t.ClientName, MinVersion: t.MinVersion.number()}
 }
 
 func (v TLSVersion) number() uint16 {

@@ -52,7 +52,7 @@ func (d *linter) withoutBudgets(path string, l *Listener) {
 
 // frontend lints the settings common to listeners and Envoy services.
 func (d *linter) frontend(path string, tls TLS, unknown OnUnknown) {
-	if tls.CertFile == "" {
+	if tls.Files() == nil {
 		d.unused(path+".tls", tls, "without cert_file: TLS is off", "min_version")
 	}
 	if unknown != ToDefault && d.Given(path+".default") {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/subak-io/subak/enforce/tlsfiles"
 	"github.com/subak-io/subak/internal/base/textfile"
 	"github.com/subak-io/subak/internal/base/yamlfile"
 )
@@ -124,23 +123,10 @@ func (c *Config) missingFiles() []string {
 		return regular
 	}
 	there(c.SecretFiles()...)
-	frontend := func(path string, t TLS) {
-		files := t.Files()
-		if files == nil || !there(t.CertFile, t.KeyFile, t.ClientCAFile) {
-			return
+	for _, t := range c.tlsSections() {
+		if there(t.Dir); there(t.CertFile, t.KeyFile, t.ClientCAFile) && t.CertFile != "" {
+			out = append(out, t.certFileWarnings()...)
 		}
-		if _, err := tlsfiles.Open(*files); err != nil {
-			out = append(out, fmt.Sprintf("%s cannot be used: %s", path, strings.ReplaceAll(err.Error(), "\n", "; ")))
-		}
-	}
-	for i := range c.Listeners {
-		frontend(fmt.Sprintf("listeners[%d].tls", i), c.Listeners[i].TLS)
-	}
-	for i := range c.Envoy {
-		frontend(fmt.Sprintf("envoy[%d].tls", i), c.Envoy[i].TLS)
-	}
-	if c.LimitAPI != nil {
-		frontend("limit_api.tls", c.LimitAPI.TLS)
 	}
 	return out
 }

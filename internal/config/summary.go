@@ -141,7 +141,7 @@ func (l *Listener) summary() ListenerSummary {
 	if l.Quota.Enabled {
 		s.Serves += ", quotas for nginx and HAProxy"
 	}
-	if l.TLS.CertFile != "" {
+	if l.TLS.Files() != nil {
 		s.Serves = "TLS, " + s.Serves
 	}
 	s.Unknown = l.OnUnknown.words(l.Default)
@@ -164,7 +164,7 @@ func (e *Envoy) summary() ListenerSummary {
 		s.Rules += len(d.Rules)
 	}
 	var serves []string
-	if e.TLS.CertFile != "" {
+	if e.TLS.Files() != nil {
 		serves = append(serves, "TLS")
 	}
 	if e.RLS {

@@ -132,10 +132,14 @@ type Auth struct {
 // TLS configures a frontend's certificate and the client certificates that it accepts.
 type TLS struct {
 	// CertFile is a PEM certificate chain. It is reloaded with key_file when it changes, and on
-	// SIGHUP. Default empty: no TLS.
+	// SIGHUP. Default empty: no TLS, unless dir is set.
 	CertFile string `yaml:"cert_file"`
 	// KeyFile is the PEM private key. Default empty. Required with cert_file.
 	KeyFile string `yaml:"key_file"`
+	// Dir is a directory of certificates with their keys, chosen by the name that the client asks for
+	// (SNI) and reloaded as they change. cert_file serves all other names. Default empty: none. See
+	// docs/reference/tls.md.
+	Dir string `yaml:"dir,omitempty"`
 	// ClientCAFile enables mutual TLS with these PEM certificate authorities. Default empty: no
 	// client certificates.
 	ClientCAFile string `yaml:"client_ca_file"`

@@ -3,7 +3,9 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -73,7 +75,7 @@ func (c *checkResult) addConfig(cfg *config.Config, err error) error {
 	if err != nil {
 		return err
 	}
-	c.Warnings, c.Summary = append(c.Warnings, cfg.Warnings()...), cfg.Summary()
+	c.Warnings, c.Summary = slices.Concat(c.Warnings, cfg.Warnings(), cfg.CertificateWarnings(time.Now())), cfg.Summary()
 	warnings, faults := cfg.CheckKeysFiles(c.Summary)
 	c.Warnings, c.Faults = append(c.Warnings, warnings...), append(c.Faults, faults...)
 	c.addEnvoyFrontends(cfg.Envoy)

@@ -45,7 +45,14 @@ func (x *examination) checkTLS() {
 			x.fail("tls", "use PEM files that the node's user can read: a certificate with its chain, and the matching key", "%s.tls: %v", e.field, err)
 			continue
 		}
-		x.ok("tls", "%s.tls: %s is valid until %s", e.field, e.tls.CertFile, f.Expires().Format("2006-01-02"))
+		if until := f.Expires().Format(time.DateOnly); e.tls.Dir != "" {
+			x.ok("tls", "%s.tls: the first certificate to expire is valid until %s", e.field, until)
+		} else {
+			x.ok("tls", "%s.tls: %s is valid until %s", e.field, e.tls.CertFile, until)
+		}
+	}
+	for _, warning := range x.cfg.CertificateWarnings(time.Now()) {
+		x.warn("tls", "replace or remove the file; a running node notices that by itself", "%s", warning)
 	}
 }
 

@@ -87,7 +87,7 @@ func (w *writer) envoy() (*envoyPlan, error) {
 }
 
 func (w *writer) envoyAddress(e *config.Envoy) (string, error) {
-	if e.Listen.Network == "unix" && w.Address == "" && e.TLS.CertFile == "" {
+	if e.Listen.Network == "unix" && w.Address == "" && e.TLS.Files() == nil {
 		return fmt.Sprintf("{pipe: {path: %s}}", inline(e.Listen.Address)), nil
 	}
 	// For a unix socket, listen is zero. --address or TLS is then set, so frontendAddress ignores it.

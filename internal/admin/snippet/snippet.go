@@ -136,7 +136,7 @@ func choose[T any](list []T, kind, flag, want string, inspect func(*T) (name, la
 // frontendAddress returns the address at which the proxy connects to a frontend.
 func (w *writer) frontendAddress(listen netip.AddrPort, tls config.TLS) (netip.AddrPort, error) {
 	switch {
-	case tls.CertFile != "":
+	case tls.Files() != nil:
 		return listen, errors.New("the frontend uses TLS, which snippets do not set up; add a frontend without TLS on a loopback or private address")
 	case w.Address != "":
 		given, err := netip.ParseAddrPort(w.Address)
