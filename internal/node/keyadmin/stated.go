@@ -72,7 +72,7 @@ func (mgr *Manager) clusterCatalog(ctx context.Context, name string) *catalog {
 		return c
 	}
 	if name != "" {
-		nodes, responses := mgr.stated.query.askAll(ctx, mgr.liveNodes(), statedRequest{Name: nameHash(name)})
+		nodes, responses := mgr.stated.query.AskAll(ctx, mgr.liveNodes(), statedRequest{Name: nameHash(name)})
 		for i, uses := range responses {
 			if len(uses) > 0 {
 				c.statedAt = append(c.statedAt, nodes[i])
@@ -93,7 +93,7 @@ func (mgr *Manager) peersUses(ctx context.Context) []keylimit.StatedUse {
 	defer s.mu.Unlock()
 	if time.Since(s.allAt) >= topCacheTTL {
 		// The result is shared, so one caller's cancellation must not truncate it.
-		_, responses := s.query.askAll(context.WithoutCancel(ctx), mgr.deps.Peers(), statedRequest{})
+		_, responses := s.query.AskAll(context.WithoutCancel(ctx), mgr.deps.Peers(), statedRequest{})
 		s.all, s.allAt = slices.Concat(responses...), time.Now()
 	}
 	return s.all
@@ -108,7 +108,7 @@ func (c *catalog) addUses(uses []keylimit.StatedUse) {
 
 // findStatements finds out with which of its name's statements the key has come.
 func (mgr *Manager) findStatements(ctx context.Context, s *subject) {
-	_, responses := mgr.stated.query.askAll(ctx, s.limits.statedAt, statedRequest{nameHash(s.name), s.key.ID})
+	_, responses := mgr.stated.query.AskAll(ctx, s.limits.statedAt, statedRequest{nameHash(s.name), s.key.ID})
 	s.limits.addUses(slices.Concat(responses...))
 	s.entry = s.limits.entry(s.name)
 }

@@ -83,7 +83,7 @@ func (mgr *Manager) Traffic(ctx context.Context) api.KeyTraffic {
 		return t.sum
 	}
 	// The result is shared, so one caller's cancellation must not truncate it.
-	nodes, responses := t.query.askAll(context.WithoutCancel(ctx), mgr.liveNodes(), struct{}{})
+	nodes, responses := t.query.AskAll(context.WithoutCancel(ctx), mgr.liveNodes(), struct{}{})
 	t.sum = api.KeyTraffic{Nodes: len(nodes), Missing: mgr.missingNodes(nodes), StepSeconds: int(trafficStep / time.Second), Limits: []api.LimitTraffic{}}
 	for _, e := range mgr.clusterCatalog(ctx, "").entries() {
 		t.sum.Limits = append(t.sum.Limits, sumTraffic(e, responses))

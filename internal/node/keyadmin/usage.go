@@ -85,7 +85,7 @@ func (r *monthReader) collect(ctx context.Context) {
 	for range 2 {
 		asked := time.Now()
 		var responses []monthResponse
-		r.nodes, responses = r.mgr.monthQuery.askAll(ctx, r.nodes, monthRequest{Month: r.month.Number(), Report: true})
+		r.nodes, responses = r.mgr.monthQuery.AskAll(ctx, r.nodes, monthRequest{Month: r.month.Number(), Report: true})
 		var oldest time.Duration
 		for _, response := range responses {
 			oldest = max(oldest, response.Unreported)
@@ -100,7 +100,7 @@ func (r *monthReader) collect(ctx context.Context) {
 func (r *monthReader) read(ctx context.Context, ids []uint64) (shards []replication.MonthShard) {
 	for some := range slices.Chunk(ids, idsPerCall) {
 		var responses []monthResponse
-		r.nodes, responses = r.mgr.monthQuery.askAll(ctx, r.nodes, monthRequest{Month: r.month.Number(), IDs: some})
+		r.nodes, responses = r.mgr.monthQuery.AskAll(ctx, r.nodes, monthRequest{Month: r.month.Number(), IDs: some})
 		for _, response := range responses {
 			shards, r.flags = append(shards, response.Shards...), r.flags|response.Flags
 			r.open = r.open || response.Open

@@ -45,7 +45,7 @@ func (mgr *Manager) usedOf(ctx context.Context, s *subject, charges []keylimit.C
 	}
 	var owner string
 	s.limits.keyLimits.With(func(core *replication.Core, _ int64) { owner = core.OwnerOf(charges[0].ID) })
-	if exact, err := mgr.usedQuery.ask(ctx, owner, requests); err == nil && len(exact) == len(used) {
+	if exact, err := mgr.usedQuery.Ask(ctx, owner, requests); err == nil && len(exact) == len(used) {
 		return exact
 	}
 	return used
