@@ -8,89 +8,80 @@ import (
 	"github.com/subak-io/subak/internal/model/api"
 )
 
-const (
-	historyPoints  = 600 // samples per budget: five minutes at the default interval, or ten minutes while no event stream is open
-	historyBudgets = 512 // maximum number of budgets; 512 x 600 x 32 B is 10 MB
-)
+// historyPoints is the number of samples: five minutes at the default interval, or ten minutes while
+// no event stream is open.
+const historyPoints = 600
 
-// history keeps the latest samples of every budget for the dashboard's plot. Create it with
-// newHistory. It is safe for concurrent use.
+// history keeps the latest samples of every budget for the dashboard's plot. It stores a budget's
+// figures only when they change, so an idle budget takes about 100 bytes, and a busy one up to 28 kB.
+// Create it with newHistory. It is safe for concurrent use.
 type history struct {
-	mu    sync.Mutex
-	rings map[string]*ring // by budget; guarded by mu
+	mu     sync.Mutex // guards the fields below
+	millis []int64    // the times of the kept samples, oldest first
+	taken  int64      // the number of samples so far, and so the number of the next one
+	series map[string]*series
 }
 
-// point is one sample of one budget.
-type point struct {
-	millis               int64
+// series is the history of one budget.
+type series struct {
+	unit    string
+	last    int64    // the number of the last sample that had the budget
+	changes []change // oldest first; never empty
+}
+
+// change holds the figures of a budget from one sample on.
+type change struct {
+	sample               int64
 	limit, share, demand float64
 }
 
-// ring keeps the newest historyPoints points. It grows to that size and then
-// overwrites the oldest, which is at index next.
-type ring struct {
-	unit   string
-	points []point
-	next   int
-}
+func newHistory() *history { return &history{series: map[string]*series{}} }
 
-func newHistory() *history { return &history{rings: map[string]*ring{}} }
-
-// record adds one point for every budget in sums, and deletes the history of all other budgets. It
-// returns how many budgets were skipped because historyBudgets was reached.
-func (h *history) record(millis int64, sums []api.Sum) (dropped int) {
+// record adds a sample of every budget in sums, and deletes the history of all other budgets.
+func (h *history) record(millis int64, sums []api.Sum) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	known := make(map[string]bool, len(sums))
-	for i := range sums {
-		known[sums[i].Budget] = true
-	}
-	maps.DeleteFunc(h.rings, func(name string, _ *ring) bool { return !known[name] })
+	h.millis = append(slices.Delete(h.millis, 0, max(0, len(h.millis)+1-historyPoints)), millis)
 	for _, b := range sums {
-		r := h.rings[b.Budget]
-		if r == nil {
-			if len(h.rings) >= historyBudgets {
-				dropped++
-				continue
-			}
-			r = &ring{}
-			h.rings[b.Budget] = r
+		s := h.series[b.Budget]
+		if s == nil {
+			s = &series{}
+			h.series[b.Budget] = s
 		}
-		r.unit = b.Unit
-		r.add(point{millis, b.Limit, b.Share, b.Demand})
+		s.unit, s.last = b.Unit, h.taken
+		s.add(change{h.taken, b.Limit, b.Share, b.Demand})
 	}
-	return dropped
+	maps.DeleteFunc(h.series, func(_ string, s *series) bool { return s.last != h.taken })
+	h.taken++
 }
 
-func (r *ring) add(p point) {
-	if len(r.points) < historyPoints {
-		r.points = append(r.points, p)
-		return
+func (s *series) add(c change) {
+	if oldest := c.sample + 1 - historyPoints; len(s.changes) > 1 && s.changes[1].sample <= oldest {
+		s.changes = slices.Delete(s.changes, 0, 1)
 	}
-	r.points[r.next] = p
-	r.next = (r.next + 1) % historyPoints
+	if n := len(s.changes); n == 0 || c != (change{c.sample, s.changes[n-1].limit, s.changes[n-1].share, s.changes[n-1].demand}) {
+		s.changes = append(s.changes, c)
+	}
 }
 
-// of returns the kept points of one budget, oldest first; ok is false when the
-// budget is not known.
+// of returns the kept samples of one budget, oldest first; ok is false when the budget is not known.
 func (h *history) of(budget string) (_ api.History, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	r, ok := h.rings[budget]
+	s, ok := h.series[budget]
 	if !ok {
 		return api.History{}, false
 	}
-	n := len(r.points)
-	out := api.History{
-		Budget: budget, Unit: r.unit, Millis: make([]int64, 0, n),
-		Limit: make([]float64, 0, n), Share: make([]float64, 0, n), Demand: make([]float64, 0, n),
-	}
-	for i := range n {
-		p := r.points[(r.next+i)%n]
-		out.Millis = append(out.Millis, p.millis)
-		out.Limit = append(out.Limit, p.limit)
-		out.Share = append(out.Share, p.share)
-		out.Demand = append(out.Demand, p.demand)
+	out, changes := api.History{Budget: budget, Unit: s.unit}, s.changes
+	for i, millis := range h.millis {
+		sample := h.taken - int64(len(h.millis)-i)
+		for len(changes) > 1 && changes[1].sample <= sample {
+			changes = changes[1:]
+		}
+		if c := changes[0]; c.sample <= sample {
+			out.Millis, out.Limit = append(out.Millis, millis), append(out.Limit, c.limit)
+			out.Share, out.Demand = append(out.Share, c.share), append(out.Demand, c.demand)
+		}
 	}
 	return out, true
 }
@@ -99,5 +90,5 @@ func (h *history) of(budget string) (_ api.History, ok bool) {
 func (h *history) names() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Sorted(maps.Keys(h.rings))
+	return slices.Sorted(maps.Keys(h.series))
 }

@@ -3,12 +3,18 @@ package web
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
 	"github.com/subak-io/subak/internal/model/api"
 )
+
+type point struct {
+	millis               int64
+	limit, share, demand float64
+}
 
 // historyModel is a simple reference implementation of history: it stores all points and truncates
 // them on reading.
@@ -35,12 +41,13 @@ func TestTheHistoryIsTheNewestPointsOfTheBudgetsThatExist(t *testing.T) {
 		millis := int64(0)
 		for range rapid.IntRange(1, 6).Draw(t, "periods") {
 			budgets := rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"a", "b", "c"}), 0, 3, rapid.ID).Draw(t, "budgets")
+			steady := rapid.Int64Range(1, 700).Draw(t, "samples between changes")
 			for range rapid.IntRange(1, 400).Draw(t, "samples") {
 				millis++
 				st := api.Status{}
 				next := historyModel{}
 				for i, name := range budgets {
-					p := point{millis, float64(i), float64(millis) / 2, float64(millis) * 3}
+					p := point{millis, float64(i), float64(millis/steady) / 2, float64(millis/steady) * 3}
 					st.Budgets = append(st.Budgets, api.Budget{Name: name, Unit: "/s", Limit: p.limit, SumShare: p.share, SumDemand: p.demand})
 					next[name] = append(model[name], p)
 				}
@@ -62,16 +69,34 @@ func TestTheHistoryIsTheNewestPointsOfTheBudgetsThatExist(t *testing.T) {
 	})
 }
 
-func TestTheHistoryHoldsABoundedNumberOfBudgets(t *testing.T) {
+func TestEachOfAThousandBudgetsHasAHistoryAndAnIdleOneStoresOnePoint(t *testing.T) {
 	h := newHistory()
-	var st api.Status
-	for i := range historyBudgets + 7 {
-		st.Budgets = append(st.Budgets, api.Budget{Name: fmt.Sprint(i)})
+	sums := make([]api.Sum, 1000)
+	for i := range sums {
+		sums[i] = api.Sum{Budget: fmt.Sprint(i), Limit: 100}
 	}
-	if dropped := h.record(1, st.Sums()); dropped != 7 {
-		t.Errorf("%d samples dropped, want 7", dropped)
+	for millis := range int64(historyPoints + 50) {
+		sums[999].Demand++
+		h.record(millis, sums)
 	}
-	if n := len(h.names()); n != historyBudgets {
-		t.Errorf("%d budgets kept, want %d", n, historyBudgets)
+	for budget, stored := range map[string]int{"998": 1, "999": historyPoints} {
+		if past, _ := h.of(budget); len(past.Demand) != historyPoints || len(h.series[budget].changes) != stored {
+			t.Errorf("%s has %d points and stores %d, want %d and %d", budget, len(past.Demand), len(h.series[budget].changes), historyPoints, stored)
+		}
+	}
+}
+
+// busy is a node whose main loop does not respond.
+type busy struct{ *scripted }
+
+func (busy) Sums() []api.Sum { return nil }
+
+func TestABusyNodeKeepsItsHistory(t *testing.T) {
+	m := newMetrics()
+	h := newHub(source{Backend: busy{}}, time.Second, &m)
+	h.history.record(1, []api.Sum{{Budget: "origin"}})
+	h.sample(2)
+	if past, _ := h.history.of("origin"); len(past.Millis) != 1 {
+		t.Errorf("the history has %d points, want 1", len(past.Millis))
 	}
 }

@@ -102,7 +102,9 @@ func (h *hub) sample(millis int64) {
 	if len(due) == 0 {
 		sums = h.backend.Sums()
 	}
-	h.metrics.budgetsDropped.Add(float64(h.history.record(millis, sums)))
+	if sums != nil { // nil means that the node was too busy, and not that it has no budgets
+		h.history.record(millis, sums)
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, s := range due {

@@ -30,7 +30,7 @@ func newMetrics() metrics {
 		}, []string{"reason"}),
 		budgetsDropped: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "budget_admin_history_dropped_total",
-			Help: "Samples dropped because the dashboard's history has reached its maximum number of budgets.",
+			Help: "Always 0: the dashboard's history keeps every budget.",
 		}),
 	}
 }
