@@ -58,6 +58,7 @@ type Entry struct {
 	KeyUnit            string
 	KeyBlocked         bool
 	KeySource, KeyPlan string // where KeyAmount is configured
+	KeyClass           string // the request's class in a key limit with classes
 
 	Backend string
 	Status  int
@@ -133,6 +134,7 @@ func (e *Entry) appendKey(b []byte) []byte {
 	} else if e.KeyAmount.Units > 0 {
 		b = text(b, `,"key_amount":"`, e.KeyAmount.Format(e.KeyUnit))
 	}
+	b = text(b, `,"key_class":"`, e.KeyClass)
 	b = text(b, `,"key_source":"`, e.KeySource)
 	return text(b, `,"key_plan":"`, e.KeyPlan)
 }

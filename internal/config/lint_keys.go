@@ -65,7 +65,7 @@ func (d *linter) keyAmounts(path string, allowed policy.Allowed, p *policy.Limit
 		// A long window can renew in the middle of a short one, so up to twice the long window's
 		// amount can be admitted within one short window. A short window's amount is therefore
 		// useless only from twice that amount upwards.
-		if j := slices.IndexFunc(allowed.Amounts, func(o policy.Amount) bool { return lengthOf(o) > lengthOf(a) && 2*o.Units <= a.Units }); j >= 0 && (i > 0 || p.Burst == 0) {
+		if j := slices.IndexFunc(allowed.Amounts, func(o policy.Amount) bool { return lengthOf(o) > lengthOf(a) && 2*o.Units <= a.Units }); j >= 0 && (i > 0 || !p.IsBucket()) {
 			d.warnf(path, "%s is never reached: %s applies too", a.Format(p.Unit), allowed.Amounts[j].Format(p.Unit))
 		}
 	}

@@ -82,14 +82,17 @@ func countingWords(l *policy.Limit) (lines []string) {
 		}
 	}
 	periods := periodsOf(l)
-	if l.Burst > 0 {
+	if l.IsBucket() {
 		periods--
 	}
 	burst := humanize.Comma(l.Burst)
 	if l.Unit == money.Unit {
 		burst = money.FormatDollars(l.Burst)
+	} else if l.Burst == 0 {
+		burst = "one second's amount"
 	}
-	add(l.Burst > 0, fmt.Sprintf("the shortest period is a token bucket: %s at once, then evenly", burst))
+	add(l.IsBucket(), fmt.Sprintf("the shortest period is a token bucket: %s at once, then evenly", burst))
+	add(len(l.Classes) > 0, "classes share the bucket, by priority and with their reserves: "+l.DescribeClasses())
 	add(periods > 0 && l.Sliding, "windows slide: no period at all holds more")
 	add(periods > 0 && !l.Sliding, "a window opens with the key's first request")
 	add(l.CostOf == policy.Priced && !l.OnlyCallers(), "a call costs its tokens at its model's price")

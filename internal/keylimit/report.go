@@ -3,6 +3,8 @@ package keylimit
 import (
 	"sync"
 	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // Result is the outcome of checking one request against one limit.
@@ -30,7 +32,7 @@ type Counts [Results]atomic.Int64
 
 // Registry holds the request counters of each limit by name, so that they survive configuration
 // changes. The zero value is ready to use.
-type Registry struct{ byName, unknownPlans sync.Map }
+type Registry struct{ byName, unknownPlans, watched sync.Map }
 
 // Of returns the request counters of a limit. A nil Registry returns new counters on each call.
 func (r *Registry) Of(limit string) *Counts {
@@ -39,6 +41,54 @@ func (r *Registry) Of(limit string) *Counts {
 	}
 	counts, _ := r.byName.LoadOrStore(limit, &Counts{})
 	return counts.(*Counts)
+}
+
+// OfClass returns the request counters of one class of a limit.
+func (r *Registry) OfClass(limit, class string) *Counts { return r.Of(limit + "\x00" + class) }
+
+// KeyCounts holds the requests of one key by class. A limit without classes counts only refusals,
+// in the first entry.
+type KeyCounts [policy.MaxClasses]struct{ Admitted, Refused atomic.Int64 }
+
+// Watched holds the keys whose requests a limit counts individually, by their hash.
+type Watched map[uint64]*KeyCounts
+
+// breakdown has a limit's counters for classes and for individual keys.
+type breakdown struct {
+	byClass []*Counts
+	watched *atomic.Pointer[Watched] // shared by all versions of the limit
+}
+
+func (r *Registry) breakdownOf(l *policy.Limit) breakdown {
+	b := breakdown{watched: new(atomic.Pointer[Watched])}
+	for _, c := range l.Classes {
+		b.byClass = append(b.byClass, r.OfClass(l.Name, c.Name))
+	}
+	if r != nil && len(l.Per) > 0 {
+		shared, _ := r.watched.LoadOrStore(l.Name, b.watched)
+		b.watched = shared.(*atomic.Pointer[Watched])
+	}
+	return b
+}
+
+// Watch replaces the keys whose requests are counted individually. keys must not be changed afterwards.
+func (e *Entry) Watch(keys Watched) { e.breakdown.watched.Store(&keys) }
+
+// ReportClass counts a decided request in its class, and for its key if that is watched. In a limit
+// without classes, class is 0, and only requests that were not admitted need to be reported.
+func (e *Entry) ReportClass(r Result, key Key, class int) {
+	b := &e.breakdown
+	if class < len(b.byClass) {
+		b.byClass[class][r].Add(1)
+	}
+	if b.watched == nil || b.watched.Load() == nil {
+		return
+	}
+	if counts := (*b.watched.Load())[key.ID]; counts != nil && r == Admitted {
+		counts[class].Admitted.Add(1)
+	} else if counts != nil {
+		counts[class].Refused.Add(1)
+	}
 }
 
 // Refusals is notified of every refused key, including refusals in shadow mode.

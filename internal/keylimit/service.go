@@ -122,6 +122,7 @@ type Entry struct {
 	day, month    atomic.Pointer[window]
 
 	unknownPlans *UnknownPlans
+	breakdown    breakdown
 
 	public   bool   // listed keys may be shown
 	unlisted []byte // policy.Unlisted
@@ -154,6 +155,7 @@ func NewLimits(limits []policy.Limit, s Environment) *Limits {
 			e.defaultCharge = &Charge{}
 			e.prepare(e.defaultCharge, &e.Default, &amounts[0], 0)
 		}
+		e.breakdown = s.Registry.breakdownOf(&limit)
 		l.Entries = append(l.Entries, e)
 	}
 	return l

@@ -31,6 +31,7 @@
 //	./keylimits            the counter for key limits
 //	./keyfiles             loads and watches the key limits' files of keys
 //	./keyadmin             overrides of individual keys, and the most refused keys
+//	./overload             the budgets and keys that the cluster refuses most
 //	internal/frontend      HTTP listeners, Envoy services and quotas
 //	internal/durable       loads, saves and hands over counts, overrides and bills
 //	internal/admin/status  status, readiness, alarms and metrics
@@ -83,6 +84,7 @@ import (
 	"github.com/subak-io/subak/internal/node/joining"
 	"github.com/subak-io/subak/internal/node/keyfiles"
 	"github.com/subak-io/subak/internal/node/keylimits"
+	"github.com/subak-io/subak/internal/node/overload"
 )
 
 // Options are the settings of a node that do not come from its configuration file.
@@ -155,6 +157,7 @@ type Node struct {
 	durable      *durable.Driver
 	mux          peer.Mux
 	keyAdmin     keyAdmin
+	overload     *overload.Budgets
 	incidents    *status.Incidents
 	drops        status.Drops
 	watchdog     watchdog
@@ -232,6 +235,7 @@ func (n *Node) run(ctx context.Context) error {
 	part(n.accounts.Run)
 	part(n.bills.Run)
 	part(n.keyFiles.Run)
+	part(n.overload.Run)
 	part(n.compareFiles)
 	part(func(ctx context.Context) error { n.clocks.Run(ctx, n.runningPeers); return nil })
 	part(n.gossip.Run)

@@ -57,6 +57,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 	n.keys = n.newKeys(secrets)
 	n.keyFiles = keyfiles.New(keyfiles.Deps{Log: n.log, Publish: n.keys.SetFiles, Limits: n.keys.Service().Limits})
 	n.wireKeyAdmin()
+	n.overload = n.newOverload()
 	n.digests.comparison.grace = fileGrace
 	n.bills = accounts.NewBills(accounts.BillsDeps{Config: cfg, Log: n.log, Calls: n.calls, Drops: &n.drops, RPC: &n.rpc, Gaps: n.durable, Cluster: n.partsCluster()})
 	n.accounts = accounts.New(accounts.Deps{
@@ -115,7 +116,7 @@ func (n *Node) openParts(secrets config.Secrets) error {
 	if !n.opts.NoAdmin {
 		server, err := web.New(web.Config{
 			Listen: n.cfg.Admin.Listen.String(), Tokens: adminTokens(secrets), Insecure: n.cfg.Admin.Insecure, Hosts: n.cfg.Admin.Hosts, Open: n.opts.Host.Listen,
-			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Manager, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
+			Gatherer: n.reg, Registerer: n.reg, Log: n.log, Brief: n.cachedStatus, Keys: n.keyAdmin.Manager, Overload: n.overload.Collect, Usage: n.usage, Losses: losses{n}, Snapshots: n.backups,
 		}, admin{n, n.changes, n.accounts})
 		if err != nil {
 			return config.ListenError("admin.listen", err)

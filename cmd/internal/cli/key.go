@@ -267,6 +267,9 @@ func (p *page) key(k *api.Key, plan string) *page {
 		from = "stated by callers"
 	}
 	p.labelled("limit", k.Limit+", "+from)
+	if len(k.Classes) > 0 {
+		p.labelled("classes", classWords(k.Classes)+", by priority; they share one token bucket")
+	}
 	if k.Stated && k.Unused {
 		p.labelled("", "this key has no count; a library's store adds its prefix to a key, as in rl:alice")
 	}
@@ -311,6 +314,14 @@ func (p *page) key(k *api.Key, plan string) *page {
 		}
 	}
 	return p
+}
+
+func classWords(classes []api.KeyClass) string {
+	var words []string
+	for _, c := range classes {
+		words = append(words, fmt.Sprintf("%s %g%%", c.Name, c.ReservePercent))
+	}
+	return strings.Join(words, ", ")
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 MST") }

@@ -60,6 +60,9 @@ func keyLimitsTable(p *page, c *api.KeyCounter) {
 		if l.Strict {
 			each += ", strict"
 		}
+		if len(l.Classes) > 0 {
+			each += ", token bucket"
+		}
 		if l.Shadow {
 			each, refusals = each+", shadow", "(%d)"
 		}
@@ -70,6 +73,10 @@ func keyLimitsTable(p *page, c *api.KeyCounter) {
 			row = append(row, "-", "-")
 		}
 		rows = append(rows, row)
+		for _, class := range l.Classes {
+			row := []string{"  " + class.Name, fmt.Sprintf("reserve %g%%", class.ReservePercent), fmt.Sprint(class.Requests["admitted"]), fmt.Sprintf(refusals, class.NotAdmitted()), "", ""}
+			rows = append(rows, row[:len(header)])
+		}
 	}
 	if rows != nil {
 		p.table("  ", header, rows)

@@ -34,8 +34,11 @@ Tenants are shown by id unless the node has usage.names set, because a name may 
 an API key.
 
 For each key limit, list up to 30 keys with the most refusals across all nodes in the last
-five minutes. Keys other than addresses and teams are shown as fingerprints, which subak key
-accepts. Limits from envoyproxy/ratelimit's files appear under names such as shop.user.`,
+five minutes. Keys other than addresses, teams and hosts are shown as fingerprints, which
+subak key accepts. Limits from envoyproxy/ratelimit's files appear under names such as shop.user.
+
+If a key limit has classes or is per host, first show the keys that are flooded now: what
+is admitted and refused in each class, and at each node.`,
 		Example: `  subak top
   subak top api --by refusals -n 5
   watch subak top`,

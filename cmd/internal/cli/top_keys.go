@@ -56,6 +56,7 @@ func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []str
 }
 
 func (p *page) refusedKeys(all *api.RefusedKeys) {
+	p.floods(all.Floods)
 	for _, l := range all.Limits {
 		verb := "refused"
 		if l.Shadow {
@@ -64,7 +65,7 @@ func (p *page) refusedKeys(all *api.RefusedKeys) {
 		p.line("key limit %s, %s per %s: %s %s", l.Name, l.Limit, l.Per, verb, count(int(l.Refusals), "request", "requests"))
 		var rows [][]string
 		for _, k := range l.Keys {
-			shown := cmp.Or(k.Address, k.Fingerprint)
+			shown := cmp.Or(terminalText(k.Address), k.Fingerprint)
 			if k.Empty {
 				shown += " (requests without a key)"
 			}

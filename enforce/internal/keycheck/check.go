@@ -320,6 +320,9 @@ func (h *Check) report(admitted bool) {
 		case why == cause.TableFull:
 			result = keylimit.TableFull
 		}
+		if it.classes != nil || result != keylimit.Admitted {
+			it.ReportClass(result, it.key, it.class)
+		}
 		it.RecordPlan(it.plan)
 		it.Report(result, it.key, h.text[it.text.from:it.text.to], it.team || it.listed)
 	}

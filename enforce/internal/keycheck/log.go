@@ -33,3 +33,14 @@ func (h *Check) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 		return
 	}
 }
+
+// className returns the request's class in the named limit or, if that has no classes, in the first
+// limit that has some. The limit with the least remaining is often one per visitor.
+func (h *Check) className(limit string) (name string) {
+	for i := 0; h.inClass && i < len(h.items); i++ {
+		if it := &h.items[i]; it.classes != nil && !it.outgoing && (name == "" || it.Name == limit) {
+			name = it.Classes[it.class].Name
+		}
+	}
+	return name
+}

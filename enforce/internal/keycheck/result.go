@@ -91,6 +91,7 @@ func (h *Check) Log(e *accesslog.Entry) (refuses bool) {
 	if result.Name != "" {
 		e.KeyLimit, e.KeyID, e.KeyRemaining = result.Name, result.Key, result.Limit.Remaining
 		h.logAmount(e, &result)
+		e.KeyClass = h.className(result.Name)
 	}
 	if result.Refuses() {
 		e.Cause, e.Detail = result.Limit.Cause.String(), result.Problem

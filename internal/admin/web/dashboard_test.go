@@ -90,6 +90,9 @@ func TestDashboard(t *testing.T) {
 		{"a phone needs no sideways scrolling", testAPhoneNeedsNoSidewaysScrolling},
 		{"many nodes and budgets stay usable", testManyNodesAndBudgetsStayUsable},
 		{"a thousand budgets come in pages", testAThousandBudgetsComeInPages},
+		{"it opens on the attacked budget and keeps a choice", testItOpensOnTheAttackedBudgetAndKeepsAChoice},
+		{"it opens on a budget that only older nodes refuse", testItOpensOnABudgetThatOnlyOlderNodesRefuse},
+		{"it opens on the flooded domain and keeps a choice", testItOpensOnTheFloodedDomainAndKeepsAChoice},
 		{"labels do not overprint, and views have no hashes", testLabelsAreApartAndViewsHaveNoHashes},
 		{"figures read well", testFiguresReadWell},
 	} {
@@ -297,13 +300,14 @@ func testFiguresReadWell(t *testing.T, b *browser) {
 		{`axisTitle(' tokens/min')`, "tokens per minute"}, {`axisTitle('/s')`, "per second"},
 		{`short(0)`, "0"}, {`short(0.01)`, "<0.1"}, {`short(3.14159)`, "3.1"}, {`short(999.4)`, "999"}, {`short(999.6)`, "1.00k"},
 		{`short(999600)`, "1.00M"}, {`short(-1500)`, "\u22121.50k"}, {`short(NaN)`, "?"},
+		{`[0, 0.001, 0.82, 0.999, 1].map(percent).join()`, "0\u00a0%,<1\u00a0%,82\u00a0%,99\u00a0%,100\u00a0%"},
 		{`trim(20000)`, "20k"}, {`trim(2500)`, "2.5k"}, {`trim(100)`, "100"},
 		{`span(240)`, "240\u00a0ms"}, {`span(3200)`, "3.2\u00a0s"}, {`span(61000)`, "1\u00a0min"}, {`span(-1)`, "?"}, {`span(12000000)`, "3\u00a0h 20\u00a0min"},
 		{`name('a\u202eb\u0000c')`, "a\u25a1b\u25a1c"}, {`name('')`, "(no name)"}, {`name('x'.repeat(200)).length + ''`, "80"},
 		{`ticks(26500, 4).join()`, "0,10000,20000,30000"}, {`ticks(0, 4).join()`, "0,1"}, {`ticks(0.3, 4).join()`, "0,0.1,0.2,0.3"},
 		{`names(['a', 'b', 'c', 'd', 'e', 'f'])`, "a, b, c, d and 2 more"},
 	} {
-		got := evaluate[string](b, `import('/ui/format.js').then(({ axisTitle, rate, shortRate, shownUnit, short, trim, span, name, names, ticks }) => `+c.call+`)`)
+		got := evaluate[string](b, `import('/ui/format.js').then(({ axisTitle, percent, rate, shortRate, shownUnit, short, trim, span, name, names, ticks }) => `+c.call+`)`)
 		if got != c.want {
 			t.Errorf("%s = %q, want %q", c.call, got, c.want)
 		}

@@ -86,6 +86,9 @@ func descriptions() map[string]Operation {
 		api.OverridesPath: {ID: "getOverrides", Summary: fmt.Sprintf("The overrides of keys, %d at a time", api.OverridesPage), Response: reflect.TypeFor[api.Overrides](), Query: []Parameter{
 			oneLimit, {Name: "after", About: "The value of the field next in the previous page."},
 		}},
+		api.OverloadPath: {ID: "getOverload", Summary: "The budgets that refused most in the last minute, by class and by node", Response: reflect.TypeFor[api.Overload](), Query: []Parameter{
+			{Name: "budget", About: "A budget to list even if others refuse more."},
+		}},
 		api.RefusedKeysPath: {ID: "getRefusedKeys", Summary: "The most refused keys of each limit, over all nodes", Response: reflect.TypeFor[api.RefusedKeys](), Query: []Parameter{
 			oneLimit, {Name: "top", About: fmt.Sprintf("How many keys of each limit, 1 to %d. Default %d.", api.RefusedKeysMax, api.RefusedKeysDefault), Number: true},
 		}},

@@ -34,6 +34,7 @@ func (s *Server) routes() []route {
 		{"/v1/steering", http.MethodGet, private, s.serveSteering},
 		{"/v1/events", http.MethodGet, private, s.serveEvents},
 		{"/v1/history", http.MethodGet, private, s.serveHistory},
+		{api.OverloadPath, http.MethodGet, private, s.serveOverload},
 		{"/v1/explain", http.MethodGet, private, s.serveExplain},
 		{"/v1/tenants", http.MethodGet, private, s.serveTenants},
 		{api.UsagePath, http.MethodGet, private, s.serveUsage},
@@ -138,6 +139,17 @@ func (s *Server) serveHistory(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	reply(w, http.StatusOK, past)
+}
+
+func (s *Server) serveOverload(w http.ResponseWriter, r *http.Request) {
+	var budget string
+	switch {
+	case !queryName(w, r, "budget", &budget):
+	case s.cfg.Overload == nil:
+		reply(w, http.StatusOK, api.Overload{List: []api.Overloaded{}})
+	default:
+		reply(w, http.StatusOK, s.cfg.Overload(r.Context(), budget))
+	}
 }
 
 func (s *Server) serveExplain(w http.ResponseWriter, r *http.Request) {

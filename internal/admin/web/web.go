@@ -12,8 +12,8 @@
 // static files. Without a token, the Host header must be a name that an attacker cannot control by
 // DNS rebinding. Cross-site browser requests are refused. See guard.go.
 //
-// The constants below bound the connections, header and body sizes, event streams, budgets in the
-// history and the length of a profile. A stream that does not keep up is closed and counted.
+// The constants below bound the connections, header and body sizes, event streams and the length
+// of a profile. A stream that does not keep up is closed and counted.
 //
 // A Server's methods are safe for concurrent use. Run may be called once.
 package web
@@ -125,6 +125,8 @@ type Config struct {
 	Brief func(budget string) api.Status
 	// Keys serves the routes of key limits. It is nil if the node has no key limits.
 	Keys KeyAdmin
+	// Overload returns the budgets that refuse most, and the named one. If it is nil, none is listed.
+	Overload func(ctx context.Context, budget string) api.Overload
 	// Usage returns the bill for a month, or for the current month if month is "". It is nil if the
 	// node keeps no bills.
 	Usage func(ctx context.Context, month string) (api.Usage, error)

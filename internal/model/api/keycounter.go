@@ -1,5 +1,7 @@
 package api
 
+import "github.com/subak-io/subak/internal/keylimit/policy"
+
 // The alarms of key limits.
 const (
 	AlarmKeyTable    AlarmKind = "key-table"    // the table of counts is full
@@ -50,6 +52,8 @@ type KeyLimitCount struct {
 	// Requests counts requests by result: admitted, refused, blocked, no-majority, table-full or
 	// shadowed.
 	Requests map[string]int64 `json:"requests"`
+	// Classes lists the classes that share each key's token bucket, in order of priority.
+	Classes []KeyClass `json:"classes,omitempty"`
 	// UnknownPlans counts requests that named an unknown plan and so got the default limit.
 	// UnknownPlanNames holds the last five such names, truncated to 32 bytes.
 	UnknownPlans     int64    `json:"unknown_plans,omitempty"`
@@ -64,10 +68,32 @@ type KeysFile struct {
 	Skipped int `json:"skipped"` // bad lines
 }
 
+// KeyClass is a class of a key limit.
+type KeyClass struct {
+	Name string `json:"name"`
+	// ReservePercent is the part of each key's limit that is guaranteed to the class.
+	ReservePercent float64 `json:"reserve_percent"`
+	// Requests is as in the limit. Only the status has it.
+	Requests map[string]int64 `json:"requests,omitempty"`
+}
+
+// KeyClassesOf returns the classes of a limit, without their requests.
+func KeyClassesOf(l *policy.Limit) (classes []KeyClass) {
+	for _, c := range l.Classes {
+		classes = append(classes, KeyClass{Name: c.Name, ReservePercent: float64(c.Reserve) * 100 / policy.Whole})
+	}
+	return classes
+}
+
 // NotAdmitted returns the requests that the limit refused, or would have but for shadow mode.
-func (c *KeyLimitCount) NotAdmitted() (n int64) {
-	for _, requests := range c.Requests {
+func (c *KeyLimitCount) NotAdmitted() int64 { return notAdmitted(c.Requests) }
+
+// NotAdmitted is like that of the limit.
+func (c *KeyClass) NotAdmitted() int64 { return notAdmitted(c.Requests) }
+
+func notAdmitted(byResult map[string]int64) (n int64) {
+	for _, requests := range byResult {
 		n += requests
 	}
-	return n - c.Requests["admitted"]
+	return n - byResult["admitted"]
 }

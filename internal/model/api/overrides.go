@@ -78,6 +78,8 @@ type Key struct {
 	Stated    bool        `json:"stated,omitempty"`
 	Amounts   []KeyAmount `json:"amounts"`
 	Overrides []Override  `json:"overrides,omitempty"`
+	// Classes lists the classes that share the key's token bucket, in order of priority.
+	Classes []KeyClass `json:"classes,omitempty"`
 	// Slots is set if the limit bounds the key's concurrent requests.
 	Slots *KeySlots `json:"slots,omitempty"`
 	// BannedSeconds is set if the key is banned. It is the time until the ban has ended and one of
@@ -169,6 +171,9 @@ type RefusedKeys struct {
 	Nodes   int            `json:"nodes"`
 	Missing []string       `json:"missing,omitempty"`
 	Limits  []LimitRefused `json:"limits"`
+	// Floods has the current traffic of the most refused keys, in the limits that have classes or
+	// are per host. It is absent without such limits.
+	Floods *Overload `json:"floods,omitempty"`
 }
 
 // LimitRefused holds the refusals of one key limit.
@@ -188,7 +193,7 @@ type LimitRefused struct {
 // RefusedKey is one key and its refusals.
 type RefusedKey struct {
 	Fingerprint string `json:"fingerprint"`
-	Address     string `json:"address,omitempty"` // the key itself, if it is a client address or a team name
+	Address     string `json:"address,omitempty"` // the key itself, if it is a client address, a team name or a host
 	// Empty marks the key shared by all requests that carry no key.
 	Empty    bool  `json:"empty,omitempty"`
 	Refusals int64 `json:"refusals"` // a lower bound

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -19,8 +20,8 @@ type PageQuery struct {
 	Budget string
 	// Match filters budgets by a substring of their name.
 	Match string
-	// Urgent sorts budgets with problems first, and then by utilization. The default order is by
-	// name.
+	// Urgent sorts budgets with problems first, and then by refusals and utilization. The default
+	// order is by name.
 	Urgent bool
 	// The page lists at most Limit budgets, from Offset on.
 	Offset, Limit int
@@ -103,7 +104,7 @@ func (s *Status) Page(q PageQuery) Status {
 	}
 	if q.Urgent && len(found) > q.Limit {
 		slices.SortStableFunc(found, func(a, b *Budget) int {
-			return cmp.Or(cmp.Compare(b.trouble(), a.trouble()), cmp.Compare(b.fullness(), a.fullness()))
+			return cmp.Or(cmp.Compare(b.trouble(), a.trouble()), cmp.Compare(b.excess(), a.excess()), cmp.Compare(b.fullness(), a.fullness()))
 		})
 	}
 	page, sum := *s, s.Summarize()
@@ -155,6 +156,10 @@ func (b *Budget) trouble() int {
 	}
 	return 0
 }
+
+// excess grows with the refused rate relative to the limit. It is a logarithm, so that small
+// fluctuations do not change the sort order.
+func (b *Budget) excess() int { return int(math.Log2(1 + b.SumRefused/cmp.Or(b.Limit, 1))) }
 
 // fullness returns the admitted rate as a percentage of the limit. It is truncated to an integer,
 // so that small fluctuations do not change the sort order.

@@ -97,6 +97,7 @@ func (mgr *Manager) describeKey(ctx context.Context, s *subject, plan string) ap
 		return k
 	}
 	e = e.Stricter(s.key, plan)
+	k.Classes = api.KeyClassesOf(&e.Limit)
 	allowed, _ := e.AllowedFor(s.key, plan)
 	source := e.Source(s.key, plan)
 	if k.Limit, k.Source, k.Shadow = allowed.Format(e.Unit), string(source), e.Shadow; source == keylimit.FromDefault {

@@ -14,6 +14,7 @@
 //   - period.go: resetting one period
 //   - moves.go: moving overrides from former hash secrets to the current one
 //   - refused.go, top.go: the most refused keys, on one node and across the cluster
+//   - floods.go: the current traffic of flooded keys, by class and by node
 //   - traffic.go, used.go, usage.go: the requests of each limit, the usage of one key, and a month's
 //     usage of many keys, which query.go fetches from other nodes
 //   - shortfall.go: the times that a month's usage may lack
@@ -92,6 +93,7 @@ type Manager struct {
 	file     file
 
 	traffic    traffic
+	floods     floods
 	stated     statedUses
 	monthQuery query[monthRequest, monthResponse]
 	usedQuery  query[[]replication.Request, []int64]
@@ -122,6 +124,7 @@ func New(deps Deps) *Manager {
 		file: newFile(deps.DataDir, deps.Cluster), moves: make(chan move, movesMax),
 	}
 	d.initTopQuery()
+	d.initFloods()
 	d.traffic.query = newQuery(&d.deps, trafficMethod, topTimeout, d.ownTraffic)
 	d.stated.query = newQuery(&d.deps, statedMethod, topTimeout, d.ownUses)
 	d.monthQuery = newQuery(&d.deps, monthMethod, monthTimeout, d.ownMonth)
@@ -213,6 +216,7 @@ func (mgr *Manager) exchange(ctx context.Context) {
 			mgr.NextMinute()
 		case <-sample.C:
 			mgr.traffic.sample(mgr.deps.Limits())
+			mgr.sampleFloods(time.Now())
 		case in := <-mgr.inbox:
 			switch {
 			case len(in.packet) > 0 && in.packet[0] >= overrides.Kinds:

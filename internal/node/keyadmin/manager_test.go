@@ -40,6 +40,7 @@ func testLimits() []policy.Limit {
 		{Name: "login", Per: []policy.Source{{From: policy.Client}}, Default: perMinute(5), Strict: true},
 		{Name: "trial", Per: header, Default: perMinute(5), Shadow: true, Burst: 3},
 		holdingLimit(),
+		siteLimit(),
 	}
 }
 

@@ -55,6 +55,14 @@ func (c *counts) sum() (sum int64) {
 	return sum
 }
 
+// last returns the sum of some minutes, up to the one with the given index.
+func (c *counts) last(minutes, current int) (sum int64) {
+	for age := range minutes {
+		sum += int64(c[(current-age+RefusalMinutes)%RefusalMinutes])
+	}
+	return sum
+}
+
 type trackedKey struct {
 	key     uint64
 	weight  uint32 // 0 if the entry is free
@@ -100,7 +108,7 @@ func (t *RefusalTracker) Refused(e *keylimit.Entry, key uint64, text []byte, pub
 			p.weight--
 			return
 		}
-		if *p = (trackedKey{key: key}); (public || Public(&e.Limit)) && len(text) <= MaxAddressBytes {
+		if *p = (trackedKey{key: key}); (public || Public(&e.Limit) || e.PerHost()) && len(text) <= MaxAddressBytes {
 			p.length = uint8(copy(p.address[:], text))
 		}
 	}
@@ -185,21 +193,35 @@ func (tb *refusalTable) has(key uint64) bool {
 
 // Top returns the total number of refusals of a limit, and its n most refused keys.
 func (t *RefusalTracker) Top(limit string, n int) (all int64, top []RefusedKey) {
+	return t.topOver(limit, RefusalMinutes, n)
+}
+
+// topOver is Top for the given number of minutes, including the current one.
+func (t *RefusalTracker) topOver(limit string, minutes, n int) (all int64, top []RefusedKey) {
 	tb := t.find(limit)
 	if tb == nil {
 		return 0, nil
 	}
 	tb.mu.Lock()
-	rows, all := tb.rows, tb.all.sum() // a copy, so that requests do not wait for the sorting
+	rows, minute, all := tb.rows, tb.minute, tb.all.last(minutes, tb.minute) // a copy, so that requests do not wait for the sorting
 	tb.mu.Unlock()
 	for r := range rows {
 		for i := range rows[r] {
-			if p := &rows[r][i]; p.counts.sum() > 0 {
-				top = append(top, RefusedKey{p.key, p.counts.sum(), string(p.address[:p.length])})
+			if p := &rows[r][i]; p.counts.last(minutes, minute) > 0 {
+				top = append(top, RefusedKey{p.key, p.counts.last(minutes, minute), string(p.address[:p.length])})
 			}
 		}
 	}
 	return all, MostRefused(top, n)
+}
+
+// nameOf returns the text that the tracker has kept for a key. A listed key that is too long for the
+// tracker is looked up by its hash.
+func nameOf(e *keylimit.Entry, key uint64, kept string) string {
+	if kept != "" {
+		return kept
+	}
+	return e.NameOf(key)
 }
 
 // MostRefused sorts keys by their refusals, and returns the first n.

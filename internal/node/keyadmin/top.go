@@ -225,7 +225,10 @@ func (mgr *Manager) MostRefused(ctx context.Context, name string, top int) (api.
 	if limits.empty() {
 		return out, nil
 	}
+	var surveying sync.WaitGroup
+	surveying.Go(func() { out.Floods = mgr.collectFloods(ctx, limits, name) })
 	responses := mgr.queryPeers(ctx)
+	surveying.Wait()
 	out.Nodes, out.Missing = len(responses)+1, mgr.missingNodes(slices.Collect(maps.Keys(responses)))
 	all := slices.Concat(append(slices.Collect(maps.Values(responses)), mgr.parts(limits))...)
 	for _, e := range limits.entries() {
@@ -284,7 +287,7 @@ func sumUp(e *keylimit.Entry, parts []part, top int) api.LimitRefused {
 		}
 	}
 	for _, k := range MostRefused(slices.Collect(maps.Values(sums)), top) {
-		row := api.RefusedKey{Fingerprint: api.Fingerprint(e.Name, k.Hash), Address: k.Address, Empty: k.Hash == e.Hash(nil).ID, Refusals: k.Refusals, Nodes: nodes[k.Hash]}
+		row := api.RefusedKey{Fingerprint: api.Fingerprint(e.Name, k.Hash), Address: nameOf(e, k.Hash, k.Address), Empty: k.Hash == e.Hash(nil).ID, Refusals: k.Refusals, Nodes: nodes[k.Hash]}
 		if allowed, _ := e.AllowedFor(e.ByID(k.Hash), ""); allowed != &e.Default {
 			row.Limit = allowed.Format(e.Unit)
 		}

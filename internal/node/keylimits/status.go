@@ -74,25 +74,31 @@ func (k *Keys) report() *report {
 		if i := slices.IndexFunc(k.setting.Outgoing, func(o policy.Limit) bool { return o.Name == l.Name && l.Default.Raises(o.Default) }); i >= 0 {
 			l = k.setting.Outgoing[i]
 		}
-		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.Format(l.Unit), Strict: l.Strict, Shadow: l.Shadow, Requests: map[string]int64{}}
-		for result := range keylimit.Results {
-			c.Requests[result.String()] = k.registry.Of(l.Name)[result].Load()
+		c := api.KeyLimitCount{Name: l.Name, Default: l.Default.Format(l.Unit), Strict: l.Strict, Shadow: l.Shadow, Requests: byResult(k.registry.Of(l.Name))}
+		c.Classes = api.KeyClassesOf(&l)
+		for i := range c.Classes {
+			c.Classes[i].Requests = byResult(k.registry.OfClass(l.Name, c.Classes[i].Name))
 		}
 		c.UnknownPlans, c.UnknownPlanNames = k.registry.UnknownPlans(l.Name).Read()
 		c.File = k.fileStatusLocked(&l)
 		r.Limits = append(r.Limits, c)
 	}
 	for _, e := range k.service.StatedForMetrics() {
-		c := api.KeyLimitCount{Name: e.Name, Default: e.DescribeDefault() + " (stated by callers)", Requests: map[string]int64{}}
+		c := api.KeyLimitCount{Name: e.Name, Default: e.DescribeDefault() + " (stated by callers)", Requests: byResult(e.Counts)}
 		if e.Name == keylimit.OtherStated {
 			c.Default = "stated by callers"
-		}
-		for result := range keylimit.Results {
-			c.Requests[result.String()] = e.Counts[result].Load()
 		}
 		r.Limits = append(r.Limits, c)
 	}
 	return r
+}
+
+func byResult(counts *keylimit.Counts) map[string]int64 {
+	requests := map[string]int64{}
+	for result := range keylimit.Results {
+		requests[result.String()] = counts[result].Load()
+	}
+	return requests
 }
 
 // Status returns the counter's status and alarms, or nothing while it does not run. Call it about
@@ -152,6 +158,15 @@ func (k *Keys) Collector() prometheus.Collector {
 				}
 			}
 		}, "limit", "result"),
+		status.NewFamily("key_class_requests_total", "Requests that a key limit with classes decided, over all its keys. The results are those of budget_key_requests_total.", func(r *report, add status.Add) {
+			for _, l := range r.Limits {
+				for _, c := range l.Classes {
+					for result, n := range c.Requests {
+						add(float64(n), l.Name, c.Name, result)
+					}
+				}
+			}
+		}, "limit", "class", "result"),
 		status.NewFamily("key_unknown_plans_total", "Requests that named a plan which the key limit does not have, and so got its default. subak status shows the latest names.", func(r *report, add status.Add) {
 			for _, l := range r.Limits {
 				add(float64(l.UnknownPlans), l.Name)

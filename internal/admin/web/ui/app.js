@@ -12,22 +12,28 @@ import * as tenants from './tenants.js';
 import * as key from './key.js';
 import * as keys from './keys.js';
 import * as notices from './notices.js';
+import * as overload from './overload.js';
 import * as steering from './steering.js';
 import { Plot } from './plot.js';
 import { Heat, METRICS } from './heat.js';
 import { Explain } from './explain.js';
 
 const STALE = 2500; // ms without data after which the page is marked as stale
+const OVERLOAD_EVERY = 2000; // ms between two fetches of the budgets that refuse most
 
 const state = {
   status: null,
   budget: '', // name of the selected budget
+  chosen: false, // whether the operator has chosen it, or has begun to work with it
+  overload: undefined, // an api.Overload
+  overloadDue: 0, // performance.now() of its next fetch
   lastData: 0, // performance.now() of the newest data
   problem: '', // why the stream is down
   lost: false, // whether the page shows that the connection is lost
 };
 
 const plot = new Plot(byId('plot'), byId('plot-legend'));
+const refusals = new overload.Panel(byId('overload'), choose);
 const explain = new Explain(() => { heat.chosen = null; render(); });
 const heat = new Heat(byId('heat'), (where, cls) => {
   heat.chosen = `${where}\0${cls}`;
@@ -43,6 +49,7 @@ const stream = new Stream({
     const b = current();
     if (b) plot.samples.add({ t: millis, limit: b.limit, share: b.sum_share, demand: b.sum_demand });
     render();
+    refreshOverload();
   },
   history(h) {
     if (h.budget === state.budget) plot.samples.load(h);
@@ -62,26 +69,66 @@ function keep(status) {
 
 const current = () => state.status?.budgets?.find((b) => b.name === state.budget);
 
-// choose switches the budget shown; the URL stores the choice.
+// choose switches to the operator's choice, which the URL stores.
 function choose(budget) {
+  state.chosen = true;
+  history.replaceState(null, '', `#${new URLSearchParams({ budget })}`);
+  select(budget);
+}
+
+function select(budget) {
   if (budget !== state.budget) {
     plot.samples.points = [];
     explain.close();
   }
   state.budget = budget;
-  history.replaceState(null, '', `#${new URLSearchParams({ budget })}`);
   follow();
 }
 
 const follow = () => stream.open({ ...budgets.page, budget: state.budget });
 
+// loadOverload keeps the previous figures if it fails.
+async function loadOverload(budget) {
+  state.overloadDue = Infinity;
+  try {
+    state.overload = await get('v1/overload', { budget });
+  } catch (error) {
+    if (state.overload) state.overload.problem = error.message;
+  } finally {
+    state.overloadDue = performance.now() + OVERLOAD_EVERY;
+  }
+}
+
+const attacked = (shown) => overload.follow(overload.significant(state.overload), shown);
+
+// refreshOverload turns to the attacked budget, unless the operator has chosen one.
+async function refreshOverload() {
+  if (document.hidden || !state.status.summary.budgets || performance.now() < state.overloadDue) return;
+  await loadOverload(state.budget);
+  if (state.status && !state.chosen && attacked(state.budget) !== state.budget) select(attacked(state.budget));
+}
+
+// mostUrgent returns the budget to open on: the one that refused most in the last minute. The status
+// comes second, because it knows other troubles, and has estimates for nodes of an older release.
+async function mostUrgent({ budgets: listed, summary }) {
+  if (summary.budgets > 1) {
+    await loadOverload('');
+    if (attacked('')) return attacked('');
+    if (summary.over.count + summary.lowered.count + summary.refusing.count) return (await get('v1/status', { limit: 1, order: 'urgent' })).budgets[0].name;
+  }
+  return listed?.[0]?.name ?? '';
+}
+
 // start fetches the status once, to find out which budget to show and whether a token is
 // needed.
 async function start() {
   const wanted = (new URLSearchParams(location.hash.slice(1)).get('budget') ?? '').slice(0, 256);
+  let first;
   try {
     keep(await get('v1/status', { ...budgets.page, budget: wanted }));
     showRole((await get('v1/access')).role);
+    state.chosen = Boolean(state.status.budgets?.some((b) => b.name === wanted));
+    first = state.chosen ? wanted : await mostUrgent(state.status);
   } catch (error) {
     if (error instanceof Refused && error.status === 401) {
       askToken(token.get() ? 'This token is not accepted.' : '');
@@ -96,8 +143,7 @@ async function start() {
   byId('main').hidden = false;
   byId('sign-out').hidden = !token.get();
   state.lastData = performance.now();
-  const all = (state.status.budgets ?? []).map((b) => b.name);
-  choose(all.includes(wanted) ? wanted : all[0] ?? '');
+  select(first);
   render();
 }
 
@@ -135,7 +181,8 @@ function render() {
   text(byId('foot').firstElementChild, `Subak ${name(s.version)} \u00b7 all figures as seen by ${name(s.node)}`);
   byId('links').hidden = Boolean(token.get()); // a plain link cannot carry the token
   showFrozen(s);
-  budgets.show(s, state.budget, choose);
+  refusals.draw(s.summary.budgets ? state.overload : undefined, state.budget);
+  budgets.show(s, overload.significant(state.overload), state.budget, choose);
   tenants.show(s, state.budget);
   keys.show(s);
   members.show(s.members ?? [], s.term_ms || 3000);
@@ -159,7 +206,7 @@ function render() {
 function showVerdict() {
   const s = state.status;
   if (!s) return;
-  const judged = verdict.judge(s, current(), keys.headline());
+  const judged = verdict.judge(s, current(), { keyTraffic: keys.headline(), flooded: keys.flooded(), overloaded: s.summary.budgets ? overload.significant(state.overload) : [] });
   const shown = state.lost ? verdict.outdated(judged) : judged;
   verdict.show(shown);
   document.title = `${{ ok: '\u2713', idle: '?', warn: '!', bad: '\u2717' }[shown.level]} ${name(s.node)} \u00b7 Subak`;
@@ -228,6 +275,7 @@ segments(byId('plot-zoom'), [['all', 'Fit demand'], ['limit', 'Fit limit']], 'al
 segments(byId('heat-metric'), METRICS, heat.metric, (v) => { heat.metric = v; render(); });
 segments(byId('heat-order'), [['roster', 'Roster order'], ['high', 'Highest first']], heat.order, (v) => { heat.order = v; render(); });
 budgets.listen(follow);
+for (const type of ['click', 'keydown']) byId('main').addEventListener(type, () => { state.chosen = true; });
 byId('freeze').addEventListener('click', confirmFreeze);
 byId('confirm-no').addEventListener('click', () => byId('confirm').close());
 byId('confirm-yes').addEventListener('click', doFreeze);

@@ -9,6 +9,7 @@ let subject = null; // {name, key} or {name, fingerprint}
 let version = 0; // incremented when responses in flight become outdated
 let loading = false;
 let limits = [];
+let flooded = [];
 let mayChange = false;
 let confirmed = null; // the change that the dialog asks about
 
@@ -16,9 +17,11 @@ function options(select, pairs) {
   keyed(select, pairs, ([value]) => value, ([value]) => el('option', { value }), (option, [, label]) => text(option, label));
 }
 
-// offer sets the limits that can be searched, with their plans and most refused keys.
-export function offer(all) {
+// offer sets the limits that can be searched, with their plans and most refused keys, and the keys
+// that are flooded now.
+export function offer(all, floods) {
   limits = all;
+  flooded = floods;
   options(byId('key-limit'), limits.map((l) => [l.name, name(l.name)]));
 }
 
@@ -98,6 +101,7 @@ function facts(k, plan) {
   const refusals = limits.find((l) => l.name === k.name)?.keys.find((other) => other.fingerprint === k.fingerprint)?.refusals;
   return [
     `Limit: ${name(k.limit, 200)}, ${source}.`,
+    k.classes && `Its token bucket is shared by the classes ${k.classes.map((c) => `${name(c.name)} (${grouped(c.reserve_percent)}\u00a0% reserved)`).join(', ')}.`,
     k.plans && !plan && 'Only its requests name its plan. Choose the plan to see the amounts that apply.',
     refusals && `Refusals in the last 5 minutes: ${grouped(refusals)}.${k.amounts[0]?.unit ? ' A request is also refused if it costs more than is left.' : ''}`,
     k.slots?.used >= 0 && `Concurrent requests: ${grouped(k.slots.used)} of ${grouped(k.slots.most)}.`,
@@ -106,12 +110,16 @@ function facts(k, plan) {
   ].filter(Boolean);
 }
 
+// listedName returns the text of a key that is among the most refused, if that is no secret.
+const listedName = ({ fingerprint }) => flooded.find((o) => o.fingerprint === fingerprint)?.title
+  ?? limits.flatMap((l) => l.keys).find((k) => k.fingerprint === fingerprint)?.address;
+
 function draw(k) {
   const { plan } = request();
   const [level, why] = judge(k, plan);
   byId('key').hidden = false;
   text(byId('key-search-error'), '');
-  text(byId('key-title'), name(subject.key ?? k.address ?? k.fingerprint));
+  text(byId('key-title'), name(subject.key ?? k.address ?? listedName(k) ?? k.fingerprint, 255));
   text(byId('key-id'), `${k.fingerprint} of ${name(k.name)}`);
   setIcon(byId('key-why'), level);
   attr(byId('key-why'), 'data-level', level);

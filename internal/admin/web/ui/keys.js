@@ -6,6 +6,7 @@ import { grouped, name, names } from './format.js';
 import { get } from './stream.js';
 import { Plot } from './plot.js';
 import * as key from './key.js';
+import * as overload from './overload.js';
 
 const EVERY = 2000; // ms between two fetches
 const SERIES = [{ key: 'admitted', label: 'Admitted', filled: true }, { key: 'refused', label: 'Refused' }];
@@ -13,6 +14,28 @@ const SERIES = [{ key: 'admitted', label: 'Admitted', filled: true }, { key: 're
 let due = 0;
 let timeSpan = 300_000;
 let summary = '';
+let floods; // an api.Overload, if some limit has classes or is per host
+let shown = ''; // the fingerprint of the flooded key that is shown
+let chosen; // its title, once the operator has chosen it
+
+const panel = new overload.Panel(byId('floods'), choose, (o) => {
+  choose(o.fingerprint);
+  key.open({ name: o.name, fingerprint: o.fingerprint });
+});
+
+function choose(fingerprint) {
+  shown = fingerprint;
+  chosen = overload.titleOf(floods.list.find((o) => o.fingerprint === fingerprint));
+  drawFloods();
+}
+
+function drawFloods() {
+  if (!chosen) shown = overload.follow(overload.significant(floods), shown);
+  panel.draw(floods, shown, floods && chosen);
+}
+
+// flooded returns the keys that are flooded now. The one that is shown comes first.
+export const flooded = () => overload.significant(floods).sort((a, b) => (b.fingerprint === shown) - (a.fingerprint === shown));
 
 // headline describes the recent traffic of the limit that refuses most.
 export const headline = () => summary;
@@ -22,7 +45,10 @@ const counted = (n, word) => `${grouped(n)} ${word}${n === 1 ? '' : 's'}`;
 
 // show is called on every status.
 export async function show(status) {
-  if (!status.keys) byId('keys-panel').hidden = true;
+  if (!status.keys) {
+    byId('keys-panel').hidden = byId('floods').hidden = true;
+    floods = undefined;
+  }
   if (!status.keys || performance.now() < due) return;
   due = Infinity;
   try {
@@ -30,6 +56,8 @@ export async function show(status) {
     draw(...await Promise.all([get('v1/keys/refused'), get('v1/keys/traffic')]));
   } catch (error) {
     summary = '';
+    if (floods) floods.problem = error.message;
+    drawFloods();
     text(byId('keys-note'), `These figures are old: ${error.message}`);
   } finally {
     due = performance.now() + EVERY;
@@ -38,10 +66,12 @@ export async function show(status) {
 
 function draw(refused, traffic) {
   const limits = refused.limits.map((l) => ({ ...traffic.limits.find((t) => t.name === l.name), ...l, step: traffic.step_seconds }));
+  floods = refused.floods;
+  drawFloods();
   byId('keys-panel').hidden = limits.length === 0;
   text(byId('keys-span'), `last ${refused.minutes} minutes, ${counted(Math.min(refused.nodes, traffic.nodes), 'node')}`);
   keyed(byId('keys'), limits, (l) => l.name, createLimit, updateLimit);
-  key.offer(limits);
+  key.offer(limits, floods?.list ?? []);
   const silent = [...new Set([...refused.missing ?? [], ...traffic.missing ?? []])];
   const missing = silent.length ? `No answer from ${names(silent)} (unreachable, or of an older release), so the figures are too low. ` : '';
   text(byId('keys-note'), `${missing}A key that may be a secret is shown by its fingerprint. Select a key for its details.`);
@@ -79,7 +109,7 @@ function createKey(l, { fingerprint }) {
 
 function updateKey(tr, k) {
   const [who, ...cells] = tr.children;
-  text(who.querySelector('code'), name(k.address || k.fingerprint));
+  text(who.querySelector('code'), name(k.address || k.fingerprint, 255));
   text(who.lastElementChild, k.empty ? ' no key' : '');
   [k.limit ? name(k.limit) : '\u2013', grouped(k.nodes), grouped(k.refusals)].forEach((value, i) => { text(cells[i], value); });
 }

@@ -3,6 +3,7 @@
 
 import { byId, el, keyed, setIcon, text, attr } from './dom.js';
 import { grouped, name, names, perPeriod, rate } from './format.js';
+import { classWords, rateWords, titleOf } from './overload.js';
 
 // some lists the first budgets of a summary entry, and how many more there are.
 const some = ({ count, names: first }, most) => names(first.slice(0, most)) + (count > most ? ` and ${count - most} more` : '');
@@ -64,8 +65,9 @@ function judgeNode(status) {
 const REFUSING = 0.01;
 const refusing = (b) => b.refuses_more || (perPeriod(b.sum_refused, b.unit) >= 0.01 && b.sum_refused > REFUSING * (b.sum_admitted + b.sum_refused));
 
-// traffic describes how many of budget b's requests are admitted and refused.
-function traffic(b, several) {
+// traffic describes how many of budget b's requests are admitted and refused. minute has its
+// last minute if it was overloaded then, since the current rates miss refusals in bursts.
+function traffic(b, several, minute) {
   const of = (n) => rate(n, b.unit);
   const refused = of(b.sum_refused) + (b.refuses_more ? ' or more' : '');
   const limit = b.adapt?.factor < 1 ? `limit lowered to ${of(b.adapt.rate)}` : `limit ${of(b.limit)}`;
@@ -73,13 +75,18 @@ function traffic(b, several) {
     ? `${of(b.sum_admitted + b.sum_refused)} admitted, ${limit}; ${refused} would be refused (shadow)`
     : `${of(b.sum_admitted)} admitted, ${limit}; ${refused} refused`;
   const part = refusing(b) && !b.shadow && !b.refuses_more ? ` (${Math.floor((100 * b.sum_refused) / (b.sum_admitted + b.sum_refused))}\u00a0%)` : '';
-  return (several ? `${name(b.title ?? b.name)}: ` : '') + words + part;
+  return (several ? `${name(b.title ?? b.name)}: ` : '') + words + part + (minute ? `. Last minute: ${classWords(minute)}` : '');
 }
 
+const flood = (o) => `${titleOf(o, 60)}: ${rateWords(o)}${o.classes.length > 1 ? ` \u00b7 ${classWords(o)}` : ''}`;
+
 // concerns lists the problems that have no tile.
-function concerns(status) {
-  const { budgets, refusing: short, idle } = status.summary;
+function concerns(status, { overloaded, flooded }) {
+  const { budgets, refusing: now, idle } = status.summary;
+  const lately = overloaded.filter((o) => !o.shadow).map((o) => titleOf(o));
+  const short = now.count > lately.length ? now : { count: lately.length, names: lately };
   return [
+    flooded.length && { level: 'warn', title: `${names(flooded.map((o) => titleOf(o)), 2)} ${flooded.length > 1 ? 'are' : 'is'} flooded` },
     short.count && { level: 'warn', title: `requests are refused${budgets > 1 ? ` in ${some(short, 2)}` : ''}` },
     idle.count && { level: 'warn', title: 'part of the limit cannot be shared' },
     status.alarms && { level: 'bad', title: 'there is an alarm' },
@@ -91,17 +98,23 @@ function concerns(status) {
 const RANK = { ok: 0, idle: 1, warn: 2, bad: 3 };
 
 // judge returns the headline for budget b, the tiles and a summary. Screen readers
-// announce the summary, so it has no figures that keep changing. keyTraffic is the
-// headline of a cluster that has only key limits.
-export function judge(status, b, keyTraffic) {
+// announce the summary, so it has no figures that keep changing. recent has keyTraffic, the
+// headline of a cluster with only key limits, and the lists of overloaded budgets and flooded keys.
+export function judge(status, b, recent) {
   const exceeded = status.summary.over.count > 0;
   const tiles = [judgeBudgets(status), judgeViews(status), judgeMembers(status), judgeNode(status)];
-  const all = [...tiles, ...concerns(status)];
+  const all = [...tiles, ...concerns(status, recent)];
   const level = all.reduce((worst, t) => (RANK[t.level] > RANK[worst] ? t.level : worst), 'ok');
   const wrong = all.slice(1).filter((t) => RANK[t.level] >= RANK.warn).map((t) => t.title.replace(/^This node is/, 'this node is'));
   const say = tiles[0].title + (wrong.length ? `${exceeded || status.summary.lowered.count ? ';' : ', but'} ${wrong.join(', ')}` : '');
   // An exceeded budget takes precedence over every other headline.
-  return { level, line: b && !exceeded ? traffic(b, status.summary.budgets > 1) : (!status.summary.budgets && keyTraffic) || tiles[0].title, say, tiles };
+  return { level, line: (!exceeded && headline(status, b, recent)) || tiles[0].title, say, tiles };
+}
+
+function headline(status, b, { keyTraffic, overloaded, flooded: [key] }) {
+  if (key && !(b?.sum_refused > key.refused)) return flood(key);
+  if (b) return traffic(b, status.summary.budgets > 1, overloaded.find((o) => o.name === b.name));
+  return !status.summary.budgets && keyTraffic;
 }
 
 // outdated marks judge's result as stale after the connection was lost.
