@@ -1,0 +1,201 @@
+//go:build edge
+
+package edge
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+
+	"github.com/subak-io/subak/testbed/fleet"
+)
+
+const dashboardDomains = `
+nodes: [{name: ams}, {name: fra}, {name: syd}]
+listeners: [{name: web, listen: "$LISTENER", backends: [{url: %q}], clearance: {ttl: 1h}}]
+key_limits:
+  - name: site
+    per: {host: true}
+    limit: 5/s
+    keys_file: %q
+    classes:
+      - {name: cleared, reserve: 60%%, match: {cleared: true}}
+      - {name: uncleared, reserve: 40%%}
+`
+
+// dashboardSend sends a request for a host, and returns the cookies that its response sets.
+func dashboardSend(client *http.Client, n *fleet.Node, host, path string, cookies ...*http.Cookie) []*http.Cookie {
+	r, _ := http.NewRequest(http.MethodGet, "http://"+n.Listener+path, nil)
+	r.Host = host
+	for _, c := range cookies {
+		r.AddCookie(c)
+	}
+	response, err := client.Do(r)
+	if err != nil {
+		return nil
+	}
+	defer response.Body.Close()
+	_, _ = io.Copy(io.Discard, response.Body)
+	return response.Cookies()
+}
+
+func dashboardClient(t *testing.T) *http.Client {
+	c := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 32}}
+	t.Cleanup(c.CloseIdleConnections)
+	return c
+}
+
+type dashboardTab struct {
+	t   *testing.T
+	ctx context.Context
+}
+
+func newDashboardTab(t *testing.T) dashboardTab {
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.NoSandbox, chromedp.DisableGPU, chromedp.Flag("no-proxy-server", true),
+		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.WSURLReadTimeout(2*time.Minute))
+	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
+	t.Cleanup(stop)
+	ctx, closeBrowser := chromedp.NewContext(allocator)
+	t.Cleanup(closeBrowser)
+	must(t, chromedp.Do(ctx, chromedp.EmulateViewport(1280, 900)))
+	return dashboardTab{t, ctx}
+}
+
+func (d dashboardTab) open(n *fleet.Node) {
+	must(d.t, chromedp.Do(d.ctx, chromedp.Navigate("http://"+n.AdminAddress)))
+}
+
+// await waits until the text of an element matches a pattern.
+func (d dashboardTab) await(selector, pattern string) {
+	d.t.Helper()
+	holds := fmt.Sprintf("new RegExp(%q, 's').test(document.querySelector(%q)?.innerText ?? '')", pattern, selector)
+	if _, err := chromedp.Run(d.ctx, chromedp.Poll[bool](holds, chromedp.WithPollingInterval(200*time.Millisecond), chromedp.WithPollingTimeout(time.Minute))); err != nil {
+		text, _ := chromedp.Run(d.ctx, chromedp.Evaluate[string]("document.body.innerText"))
+		d.t.Fatalf("%s does not match %s: %v\n%s", selector, pattern, err, text)
+	}
+}
+
+// look checks that the page fits a desktop and a phone, and saves pictures if $SUBAK_SCREENSHOTS is set.
+func (d dashboardTab) look(name string) {
+	d.t.Helper()
+	for _, width := range []int64{375, 1280} {
+		must(d.t, chromedp.Do(d.ctx, chromedp.EmulateViewport(width, 900)))
+		_, err := chromedp.Run(d.ctx, chromedp.Poll[bool]("document.documentElement.scrollWidth <= innerWidth", chromedp.WithPollingTimeout(time.Minute)))
+		must(d.t, err)
+		if dir := os.Getenv("SUBAK_SCREENSHOTS"); dir != "" {
+			png, err := chromedp.Run(d.ctx, chromedp.FullScreenshot(100))
+			must(d.t, err)
+			must(d.t, os.WriteFile(filepath.Join(dir, fmt.Sprint(name, "-", width, ".png")), png, 0o644))
+		}
+	}
+}
+
+func TestTheDashboardAndTopShowAFloodedDomain(t *testing.T) {
+	var arrived atomic.Int64
+	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/login" {
+			w.Header().Set("Subak-Clear", "true")
+		}
+		if r.Host == "shop.example" {
+			arrived.Add(1)
+		}
+	}))
+	t.Cleanup(origin.Close)
+	long := "www" + strings.Repeat(".abcdefghi", 25)
+	domains, file := []byte("shop.example,100/s\n"+long+",10/s\n"), filepath.Join(t.TempDir(), "domains.csv")
+	for i := range 100_000 {
+		domains = fmt.Appendf(domains, "d%d.example,100/s\n", i)
+	}
+	must(t, os.WriteFile(file, domains, 0o600))
+	f := fleet.New(t, fmt.Sprintf(dashboardDomains, origin.URL, file))
+	nodes := f.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "ams", "fra", "syd")
+	f.AwaitReady(nodes...)
+	ams, fra, syd, client := nodes[0], nodes[1], nodes[2], dashboardClient(t)
+	var clearance []*http.Cookie
+	f.Await("a visitor is cleared", func() bool {
+		clearance = dashboardSend(client, ams, "shop.example", "/login")
+		return len(clearance) > 0
+	})
+	// ams has only cleared visitors, so it refuses nothing.
+	fleet.Pace(t, 400, 32, func(turn int) { dashboardSend(client, []*fleet.Node{fra, fra, fra, syd}[turn%4], "shop.example", "/") })
+	fleet.Pace(t, 30, 8, func(int) { dashboardSend(client, ams, "shop.example", "/", clearance...) })
+	fleet.Pace(t, 60, 8, func(turn int) {
+		dashboardSend(client, fra, []string{long, long, long, fmt.Sprint("d", turn, ".example")}[turn%4], "/")
+	})
+
+	page := newDashboardTab(t)
+	page.open(ams)
+	page.await("#verdict-line", `^shop\.example: \d+.*/s admitted, limit 100/s; .* cleared .*, uncleared \d\d`)
+	page.await("#floods", `cleared.*uncleared.*fra.*syd.*ams`)
+
+	// Over a whole period, the reported rate is the one that the origin sees.
+	began, before := time.Now(), arrived.Load()
+	f.Await("a whole period is measured", func() bool { return time.Since(began) > 30*time.Second })
+	refused, err := ams.Admin.RefusedKeys(t.Context(), "site", 1)
+	must(t, err)
+	flood, seen := refused.Floods.List[0], float64(arrived.Load()-before)/time.Since(began).Seconds()
+	if t.Logf("the origin gets %.1f/s, and %.1f/s are reported", seen, flood.Admitted); math.Abs(flood.Admitted-seen) > 0.1*seen {
+		t.Error("they differ by more than a tenth")
+	}
+	page.look("domains")
+
+	for command, pattern := range map[string]string{
+		"top":                        `(?s)^shop\.example in site: .*limit 100/s.*class cleared.*class uncleared.*node fra.*node syd.*node ams.*\n` + long + ` in site`,
+		"status":                     `(?s)site .*token bucket.*\n +cleared +reserve 60% +[1-9]`,
+		"key show site shop.example": `classes +cleared 60%, uncleared 40%`,
+	} {
+		out := ams.MustRun(strings.Fields(command)...)
+		if t.Logf("subak %s\n%s", command, out); !regexp.MustCompile(pattern).MatchString(out) {
+			t.Errorf("it does not match %s", pattern)
+		}
+	}
+	if n, _ := fra.Metric(`budget_key_class_requests_total{class="uncleared",limit="site",result="refused"}`); n == 0 {
+		t.Error("the metric has no refusals of the class")
+	}
+
+	must(t, chromedp.Do(page.ctx, chromedp.Click("#floods .budget:last-child")))
+	syd.Kill()
+	page.await("#floods", "No answer from syd.*"+long)
+	page.look("domains-missing")
+}
+
+func TestTheDashboardOpensOnTheAttackedOfAThousandBudgets(t *testing.T) {
+	config := "nodes: [{name: ams}, {name: fra}, {name: syd}]\nbudgets:\n"
+	for i := range 1000 {
+		config += fmt.Sprintf("  - {name: d%03d, limit: 10/s, classes: [{name: cleared, reserve: 60%%}, {name: uncleared, reserve: 40%%}]}\n", i)
+	}
+	f := fleet.New(t, config+`listeners: [{name: web, listen: "$LISTENER", check: {enabled: true, path: /check}, default: {budget: d900, class: cleared}}]`)
+	f.Patience = 3 * time.Minute
+	nodes := f.Start(fleet.Options{Disk: true, Flags: []string{"--bootstrap"}}, "ams", "fra", "syd")
+	f.AwaitReady(nodes...)
+	client, page := dashboardClient(t), newDashboardTab(t)
+	// One burst at another node, which is over before the page opens.
+	var sent fleet.Admissions
+	stop := fleet.Pace(t, 2000, 32, func(turn int) {
+		if turn < 100 {
+			sent.Get(client, "http://"+nodes[1].Listener+"/check", nil)
+		}
+	})
+	f.Await("the burst is over", func() bool { return sent.Admitted()+sent.Refused() == 100 })
+	stop()
+
+	page.open(nodes[0])
+	page.await("#verdict-line", fmt.Sprintf(`^d900: .*Last minute: cleared %d\s%% refused`, sent.Refused()))
+	page.await("#overload", "fra")
+	page.look("budgets")
+	if code, text := nodes[0].Get("/v1/history?budget=d900"); code != http.StatusOK {
+		t.Errorf("the budget has no history: %s", text)
+	}
+}
