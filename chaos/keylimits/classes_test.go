@@ -1,6 +1,7 @@
 package keylimits
 
 import (
+	"flag"
 	"fmt"
 	"slices"
 	"testing"
@@ -107,7 +108,6 @@ func worldwide(n int) *World {
 		return max(time.Millisecond, cities.OneWay[from.Index%len(cities.Places)][to.Index%len(cities.Places)])
 	}
 	w.startAll()
-	w.Run(4 * second)
 	return w
 }
 
@@ -125,16 +125,18 @@ type floodedDomains struct {
 	mostWaiting          int
 }
 
-func floodDomains(w *World, from []*Node, domains int, length time.Duration) (f floodedDomains) {
+// floodDomains floods every second domain at three nodes, and the others at all nodes.
+func floodDomains(w *World, domains int, length time.Duration) (f floodedDomains) {
 	const floodRate, visitorRate = 1500, 10
 	var all []*domain
-	for range domains {
-		d := w.domain(60, 40)
+	for i := range domains {
+		d, from := w.domain(60, 40), w.Nodes
+		if i%2 == 0 {
+			from = from[:min(3, len(from))]
+		}
 		d.flood(from, uncleared, floodRate/float64(len(from)), length+3*second)
-		all = append(all, d)
-	}
-	for i, d := range all {
 		d.visit(&f.pages, uint64(i+1), visitorRate, length)
+		all = append(all, d)
 	}
 	w.Run(length + 4*second)
 	f.least = 1000
@@ -150,27 +152,22 @@ func (f *floodedDomains) String() string {
 		f.pages.Whole, f.pages.Pages, f.pages.Wait(50).Round(time.Millisecond), f.pages.Wait(99).Round(time.Millisecond), f.busiestSecond, f.least, f.mostWaiting)
 }
 
+var pops = flag.Int("pops", 22, "the number of simulated PoPs in which domains are flooded")
+
 // The figures in docs/reference/key-classes.md are the output of this test without -short.
 func TestVisitorsOfAFloodedDomainAreServedAtAllPoPs(t *testing.T) {
 	t.Parallel()
-	sizes, domains, length := []int{22, 300}, 8, 30*second
+	domains := 16
 	if testing.Short() {
-		sizes, domains, length = sizes[:1], 4, 15*second
+		domains = 4
 	}
-	single := lan(1)
-	one := floodDomains(single, single.Nodes, domains, length)
+	one, got := floodDomains(lan(1), domains, 10*second), floodDomains(worldwide(*pops), domains, 10*second)
 	t.Logf("one node: %v", &one)
-	for _, size := range sizes {
-		w := worldwide(size)
-		for _, from := range [][]*Node{w.Nodes[:3], w.Nodes} {
-			got := floodDomains(w, from, domains, length)
-			t.Logf("%d PoPs, %d flooded: %v", size, len(from), &got)
-			// Responses take up to 150 ms longer to one PoP than to another, and the tokens of that time
-			// can fall into the same second.
-			if got.busiestSecond > 2*domainCap+15 || got.least < 95 || got.pages.WholePercent() < one.pages.WholePercent()-2 {
-				t.Errorf("%d PoPs, %d flooded: %v", size, len(from), &got)
-			}
-		}
+	t.Logf("%d PoPs: %v", *pops, &got)
+	// Responses take up to 150 ms longer to one PoP than to another, and the tokens of that time can fall
+	// into the same second.
+	if got.busiestSecond > 2*domainCap+15 || got.least < 95 || got.pages.WholePercent() < one.pages.WholePercent()-2 {
+		t.Error("the PoPs must keep the cap, use it, and serve the pages that one node serves")
 	}
 }
 

@@ -6,18 +6,6 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// KeyClass is a guaranteed part of each key's limit. See docs/reference/key-classes.md.
-type KeyClass struct {
-	// Name identifies the class in metrics and on the dashboard. Required, unique in its limit.
-	Name string `yaml:"name"`
-	// Reserve is the class's guaranteed percentage of each key's limit. The reserves must add up to
-	// 100%. With 0%, the class uses only spare capacity. Required, unless the limit has one class.
-	Reserve Percent `yaml:"reserve"`
-	// Match selects the class's requests, with one match or a list of up to 16. A header counts only
-	// if it comes from trusted_peers. Required, except in the last class, which has all other requests.
-	Match Matches `yaml:"match,omitempty"`
-}
-
 func (l *KeyLimit) classes() (classes []policy.Class) {
 	for _, c := range l.Classes {
 		classes = append(classes, policy.Class{Name: c.Name, Reserve: int64(c.Reserve), Matches: c.Match.policy()})

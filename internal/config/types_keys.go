@@ -59,6 +59,18 @@ type KeyLimit struct {
 	CostOf string `yaml:"cost_of,omitempty"`
 }
 
+// KeyClass is a guaranteed part of each key's limit. See docs/reference/key-classes.md.
+type KeyClass struct {
+	// Name identifies the class in metrics and on the dashboard. Required, unique in its limit.
+	Name string `yaml:"name"`
+	// Reserve is the class's guaranteed percentage of each key's limit. The reserves must add up to
+	// 100%. With 0%, the class uses only spare capacity. Required, unless the limit has one class.
+	Reserve Percent `yaml:"reserve"`
+	// Match selects the class's requests, with one match or a list of up to 16. A header counts only
+	// if it comes from trusted_peers. Required, except in the last class, which has all other requests.
+	Match Matches `yaml:"match,omitempty"`
+}
+
 // KeySources is the value of a key limit's per field.
 type KeySources []KeySource
 

@@ -45,12 +45,20 @@ func (ch *Charge) InClass() bool { return ch.class != 0 }
 
 func (ch *Charge) classRule() *count.Class { return &ch.Entry.classes[ch.class-1] }
 
-// waitID returns the ID under which the charge waits for its key's owner.
-func (ch *Charge) waitID(probe bool) uint64 {
-	if ch.InClass() && !probe {
+// ClassID returns the charge's ID, made distinct for each class.
+func (ch *Charge) ClassID() uint64 {
+	if ch.InClass() {
 		return ch.classRule().Toggle(ch.ID)
 	}
 	return ch.ID
+}
+
+// waitID returns the ID under which the charge waits for its key's owner. A probe knows no classes.
+func (ch *Charge) waitID(probe bool) uint64 {
+	if probe {
+		return ch.ID
+	}
+	return ch.ClassID()
 }
 
 // DecideClasses is Decide for charges of which some may be in a class.

@@ -43,13 +43,14 @@ func (p *program) initCommand() *cobra.Command {
 		Short: "Write a first configuration, and print the commands that run it",
 		Long: `Write subak.yaml and a gossip key into this directory, and print what to do next.
 At a terminal, init prompts for settings that have no flag; otherwise it uses defaults.
-It overwrites configuration files only with --force, and never overwrites a key.
+It overwrites configuration files only with --force, and never overwrites a key or domains.csv.
 --job selects the use case:
 
 ` + jobList(),
 		Example: `  subak init
   subak init --nodes 3 --limit 100/s --backend localhost:3000
   subak init --job per-key --each 100/min --nodes 3
+  subak init --job edge --backend 10.0.1.1:80 --nodes 10.0.0.1,10.0.0.2,10.0.0.3
   subak init --job gateway --provider anthropic --limit 1000/min --tokens 450k/min --teams search,support
   subak init --job per-client --each 5/s --limit 1000/s --nodes 10.0.0.1,10.0.0.2,10.0.0.3`,
 		Args: cobra.NoArgs,
@@ -203,6 +204,13 @@ func (n *initRun) write(start *scaffold.Setup) (*initResult, error) {
 			return nil, &failure{exitBroken, err, "run subak init in a directory that you may write to"}
 		}
 		done.Written = append(done.Written, name)
+	}
+	for _, f := range start.Samples {
+		if exists(f.Name) {
+			done.Kept = append(done.Kept, f.Name)
+		} else {
+			files = append(files, f)
+		}
 	}
 	for _, f := range files {
 		if err := atomicfile.Publish(f.Name, atomicfile.Bytes([]byte(f.Text))); err != nil {

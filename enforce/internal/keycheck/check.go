@@ -112,11 +112,11 @@ func (h *Check) Close() {
 // Empty reports whether no limit applies.
 func (h *Check) Empty() bool { return h == nil || len(h.items) == 0 }
 
-// Identity returns a value that is equal for checks with the same keys, and 0 for a check without
+// Identity returns a value that is equal for checks with the same keys and classes, and 0 for a check without
 // keys.
 func (h *Check) Identity() (sum uint64) {
 	for i := 0; h != nil && i < len(h.items); i++ {
-		sum += h.items[i].key.ID
+		sum += h.items[i].key.ID + uint64(h.items[i].class)
 	}
 	return sum
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/subak-io/subak/internal/queue"
 )
 
-// chargeID identifies a charge's count together with its limit, which differs between plans.
-func chargeID(c *keylimit.Charge) uint64 { return c.ID + uint64(c.Rule.Limit) }
+// chargeID identifies a charge's count together with its class, and its limit, which differs between plans.
+func chargeID(c *keylimit.Charge) uint64 { return c.ClassID() + uint64(c.Rule.Limit) }
 
 // fixedCharges returns copies of the charges that have a fixed cost and are not in shadow mode.
 // Variable costs and holds are excluded because they may turn out to be zero.

@@ -27,6 +27,8 @@ type Job struct {
 	gateway bool
 	// limitAPI is set if the frontend is the limit API, which needs a token unless it is on loopback.
 	limitAPI bool
+	// list is a sample of a file that the user fills in, or zero.
+	list File
 }
 
 // Jobs returns all jobs. The first is the default.
@@ -44,6 +46,7 @@ func Jobs() []Job {
 		externalProxy("envoy", "Envoy asks the node about each request", envoyFrontend, "envoy-subak.yaml"),
 		gateway(),
 		limitAPI(),
+		edge(),
 	}
 }
 

@@ -56,6 +56,8 @@ type Setup struct {
 	Teams []string
 	// Variables names the environment variables that the user must set for a node.
 	Variables []string
+	// Samples are files that the user fills in. The caller writes those that do not exist yet.
+	Samples []File
 }
 
 // File is the name and the content of a generated file.
@@ -86,7 +88,9 @@ func New(o Options) (*Setup, error) {
 	for _, q := range Questions() {
 		if _, given := o.Answers[q.Name]; given && !o.Answers.Applies(q.Name) {
 			job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, q.Name) })]
-			if q.Name == Limit { // only per-key and api lack --limit, so the user probably meant --each
+			if list := p.job.list.Name; list != "" && (q.Name == Limit || q.Name == Each) {
+				return nil, &AnswerError{q.Name, "has no effect in the job " + p.job.Name, "leave it out, and write the limits into " + list}
+			} else if q.Name == Limit { // only per-key and api lack --limit, so the user probably meant --each
 				return nil, &AnswerError{q.Name, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key"}
 			}
 			return nil, &AnswerError{q.Name, "has no effect in the job " + p.job.Name, "leave it out, or choose --job " + job.Name}
@@ -114,7 +118,7 @@ func New(o Options) (*Setup, error) {
 			return nil, &AnswerError{Nodes, quote(n.name) + " cannot be a node's name", "write NAME=HOST, with a name of letters, digits, dots and dashes"}
 		}
 	}
-	return &Setup{p.files(), p.secrets(), p.steps(), p.nodes[0].name, p.teams, p.variables()}, nil
+	return &Setup{p.files(), p.secrets(), p.steps(), p.nodes[0].name, p.teams, p.variables(), p.samples()}, nil
 }
 
 // toAnswerError attributes the first error in a generated file to the answer that caused it.
@@ -124,6 +128,13 @@ func toAnswerError(err error) error {
 		return err
 	}
 	return &AnswerError{questionOf(faults[0].Field), faults[0].What, faults[0].Fix}
+}
+
+func (p *plan) samples() []File {
+	if p.job.list.Name == "" {
+		return nil
+	}
+	return []File{p.job.list}
 }
 
 func (p *plan) local() bool { return p.nodes[0].host == "" }
@@ -254,6 +265,9 @@ func (p *plan) startSteps() []Step {
 	secrets := p.secrets()
 	if p.job.gateway {
 		secrets = append(secrets, TeamFile)
+	}
+	for _, f := range p.samples() {
+		secrets = append(secrets, f.Name)
 	}
 	copyFiles := "Copy " + SharedFile + " and " + strings.Join(secrets, " and ") + " into a directory on"
 	if first := p.nodes[0]; len(p.nodes) == 1 {

@@ -30,7 +30,7 @@ func loadAll(t *testing.T, o Options) (nodes []*config.Config) {
 		start.Files = append(start.Files, File{name, strings.Repeat("A", 43) + "=\n"})
 	}
 	start.Files = append(start.Files, File{TeamFile, "search a-key-that-is-long-enough\n"})
-	for _, f := range start.Files {
+	for _, f := range slices.Concat(start.Files, start.Samples) {
 		if err := os.WriteFile(f.Name, []byte(f.Text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,100 @@
+package gate_test
+
+import (
+	"net/http"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// siteLimit gives each host 100/s, of which the requests that meet m have 60 %.
+func siteLimit(m policy.Match) policy.Limit {
+	return policy.Limit{
+		Name: "site", Per: []policy.Source{{From: policy.Host}},
+		Default: policy.Allowed{Amounts: []policy.Amount{{Units: 100, Period: time.Second}}},
+		Classes: []policy.Class{{Name: "first", Reserve: 600_000, Matches: []policy.Match{m}}, {Name: "rest", Reserve: 400_000}},
+	}
+}
+
+func goldPlan() policy.Match { return policy.Match{Headers: map[string]string{"X-Plan": "gold"}} }
+
+// served returns how many of n equal requests pass.
+func (k *keyed) served(n int, target string, header ...string) (passed int) {
+	for range n {
+		if k.do(target, header...).StatusCode == http.StatusOK {
+			passed++
+		}
+	}
+	return passed
+}
+
+func wantServed(t *testing.T, what string, got, want int) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: %d requests passed, want %d", what, got, want)
+	}
+}
+
+func TestAFloodedClassLeavesTheReserveOfAKey(t *testing.T) {
+	for _, path := range []string{"/", "/v1/check"} {
+		k, url := newKeyed(t, gate.Config{}, siteLimit(goldPlan())), "http://a.example"+path
+		wantServed(t, "the first burst", k.served(200, url), 70)
+		wantServed(t, "the same host in another spelling", k.served(1, "http://A.Example.:8080"+path), 0)
+		wantServed(t, "another host", k.served(70, "http://b.example"+path), 70)
+		k.Advance(time.Second)
+		wantServed(t, "the flood", k.served(200, url), 40)
+		wantServed(t, "the first class", k.served(200, url, "X-Plan: gold"), 60)
+	}
+}
+
+func TestAClientCannotChooseTheClassOfItsKey(t *testing.T) {
+	cfg := gate.Config{TrustedPeers: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
+	const proxy = "From: 10.0.0.1:1"
+	for name, c := range map[string]struct {
+		match  policy.Match
+		target string
+		header []string
+		want   int
+	}{
+		"a trusted header":       {goldPlan(), "/", []string{"X-Plan: gold", proxy}, 30},
+		"an untrusted header":    {goldPlan(), "/", []string{"X-Plan: gold"}, 0},
+		"a second value":         {goldPlan(), "/", []string{"X-Plan: gold", "X-Plan: free", proxy}, 0},
+		"the path":               {policy.Match{Path: "/pay/*"}, "/pay/a", nil, 30},
+		"a path with two senses": {policy.Match{Path: "/pay/*"}, "/pay/../search", nil, 0},
+		"a method override":      {policy.Match{Methods: []string{"POST"}}, "POST /", []string{"X-Http-Method-Override: GET"}, 0},
+	} {
+		k := newKeyed(t, cfg, siteLimit(c.match))
+		k.served(100, "/")
+		wantServed(t, name, k.served(100, c.target, c.header...), c.want)
+	}
+}
+
+func TestAKeysClassIsChargedOnlyIfTheOtherLimitsAdmitTheRequest(t *testing.T) {
+	k := newKeyed(t, gate.Config{}, keylimittest.Limit(80), siteLimit(goldPlan()))
+	wantServed(t, "the class", k.served(100, "/", "X-Api-Key: a"), 70)
+	k.Advance(5 * time.Second)
+	wantServed(t, "the rest of the key", k.served(100, "/", "X-Api-Key: a"), 10)
+	wantServed(t, "the rest of the class", k.served(100, "/", "X-Api-Key: b"), 60)
+}
+
+func TestARequestDoesNotQueueBehindAnotherClassOfItsKey(t *testing.T) {
+	backends := to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") })))
+	synctest.Test(t, func(t *testing.T) {
+		k := newKeyed(t, gate.Config{Wait: 10 * time.Second, Backends: backends}, siteLimit(goldPlan()))
+		wantServed(t, "the first burst", k.served(70, "/v1/check"), 70)
+		queued := make(chan int)
+		go func() { queued <- k.served(1, "/") }()
+		synctest.Wait()
+		began := time.Now()
+		if got := k.served(1, "/", "X-Plan: gold"); got != 1 || time.Since(began) > 0 {
+			t.Errorf("%d requests of the first class passed, after %v", got, time.Since(began))
+		}
+		k.Advance(time.Second)
+		wantServed(t, "the queued request", <-queued, 1)
+	})
+}

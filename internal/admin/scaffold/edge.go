@@ -1,0 +1,33 @@
+package scaffold
+
+// DomainFile is the list of domains of the job edge.
+const DomainFile = "domains.csv"
+
+const sampleDomains = "domain,limit\nexample.com,100/s\n*.shop.example,20/s\n"
+
+const edgeFile = `key_limits:
+  - name: site                # a cap for each domain, over all nodes
+    per: {host: true}
+    keys_file: ` + DomainFile + `
+    limit: 5/s                # shared by all hosts that the file lacks
+    classes:
+      - {name: cleared, reserve: 60%, match: {cleared: true}}
+      - {name: uncleared, reserve: 40%}
+  - name: visitor             # keeps one cookie from taking the whole class
+    per: {clearance: true}
+    limit: 20/s
+    burst: 200
+` + bareListener + `
+    clearance: {ttl: 1h, challenge: true}
+    refusal_page: true
+    headers: "off"            # do not show the caps to clients
+    rules: [{match: {cleared: true}, wait: 2s}]`
+
+func edge() Job {
+	job := proxy("edge", "a cap for each of many domains, with a reserve for cleared visitors", edgeFile)
+	job.list = File{DomainFile, sampleDomains}
+	job.purpose = "Put your domains and their caps into " + DomainFile + "; edits apply within seconds. Then send a request.\n" +
+		"Over the cap it gets 429; 502 means that your service does not answer"
+	job.command = "curl -i -H 'Host: example.com' {{.url}}"
+	return job
+}

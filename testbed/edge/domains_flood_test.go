@@ -1,0 +1,240 @@
+//go:build edge
+
+package edge
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/admin/scaffold"
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/internal/sim/visitors"
+)
+
+const (
+	cdnNodes, cdnDomains, cdnFlooded = 5, 100_000, 5
+	cdnCap                           = 100 // per second, and the burst
+	cdnLength                        = 40 * time.Second
+	// cdnTransit allows for the time between a decision and the request's arrival at the origin, which
+	// differs from one request to the next.
+	cdnTransit = 100 * time.Millisecond
+)
+
+func cdnDomain(i int) string { return fmt.Sprintf("site%d.example", i) }
+
+// cdn is five nodes that run the file of subak init --job edge, and their origin.
+type cdn struct {
+	cluster *rig.Cluster
+	client  *http.Client
+	sending sync.WaitGroup
+
+	mu       sync.Mutex
+	arrivals map[string][]time.Time // at the origin, by host
+}
+
+func startCDN(t *testing.T) *cdn {
+	c := &cdn{arrivals: map[string][]time.Time{}, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 512}, Timeout: 10 * time.Second}}
+	origin := httptest.NewServer(http.HandlerFunc(c.serveOrigin))
+	t.Cleanup(origin.Close)
+	var list strings.Builder
+	for i := range cdnDomains {
+		fmt.Fprintf(&list, "%s,%d/s\n", cdnDomain(i), cdnCap)
+	}
+	file := filepath.Join(t.TempDir(), scaffold.DomainFile)
+	must(t, os.WriteFile(file, []byte(list.String()), 0o600))
+	r, err := rig.New("cdn-")
+	must(t, err)
+	t.Cleanup(func() { c.client.CloseIdleConnections(); r.Close(0) })
+	cfg := rig.ClusterConfig{Binary: rig.Subak(), Policy: func(n rig.ClusterNode) string {
+		answers := scaffold.Answers{scaffold.JobName: "edge", scaffold.Backend: origin.URL, scaffold.Listen: n.Proxy}
+		setup, err := scaffold.New(scaffold.Options{Answers: answers, Free: func(netip.AddrPort) bool { return true }})
+		must(t, err)
+		text := setup.Files[0].Text
+		return strings.Replace(text[strings.Index(text, "key_limits:"):], scaffold.DomainFile, file, 1) + "    trusted_hops: 1\n"
+	}}
+	for i := range cdnNodes {
+		cfg.Nodes = append(cfg.Nodes, rig.ClusterNode{Name: fmt.Sprint("n", i)})
+	}
+	c.cluster, err = rig.NewCluster(r, cfg)
+	must(t, err)
+	for i := range cdnNodes {
+		must(t, c.cluster.Start(i))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	must(t, c.cluster.AwaitReady(ctx, nil, nil))
+	return c
+}
+
+func (c *cdn) serveOrigin(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/login" {
+		w.Header().Set("Subak-Clear", "true")
+		return
+	}
+	host := r.Host
+	if strings.HasSuffix(host, ".invalid") {
+		host = "invented"
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.arrivals[host] = append(c.arrivals[host], time.Now())
+}
+
+// cdnClient is one client of one domain.
+type cdnClient struct{ host, address, cookie string }
+
+// get returns the status, which is 0 after an error, and the cookie that the response sets.
+func (c *cdn) get(node int, from cdnClient, path string, navigation bool) (status int, cookie string) {
+	r, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+c.cluster.Node(node).Proxy+path, nil)
+	r.Host, r.Header["X-Forwarded-For"] = from.host, []string{from.address}
+	if from.cookie != "" {
+		r.Header.Set("Cookie", from.cookie)
+	}
+	if navigation {
+		r.Header.Set("Sec-Fetch-Mode", "navigate")
+		r.Header.Set("Accept", "text/html")
+	}
+	res, err := c.client.Do(r)
+	if err != nil {
+		return 0, ""
+	}
+	defer res.Body.Close()
+	_, _ = io.Copy(io.Discard, res.Body)
+	cookie, _, _ = strings.Cut(res.Header.Get("Set-Cookie"), ";")
+	return res.StatusCode, cookie
+}
+
+// login returns a cleared visitor in a network of its own.
+func (c *cdn) login(t *testing.T, host string, number int) cdnClient {
+	v := cdnClient{host: host, address: fmt.Sprintf("10.%d.%d.1", number/256, number%256)}
+	status, cookie := c.get(number%cdnNodes, v, "/login", false)
+	if v.cookie = cookie; cookie == "" {
+		t.Fatalf("the login at %s got status %d and no cookie", host, status)
+	}
+	return v
+}
+
+// flood sends requests at a fixed rate from began on, whether or not earlier ones have ended.
+func (c *cdn) flood(began time.Time, length time.Duration, rate int, nodes []int, from func(n int) cdnClient) {
+	c.sending.Go(func() {
+		for n := range rate * int(length/time.Second) {
+			time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second / time.Duration(rate))))
+			c.sending.Go(func() { c.get(nodes[n%len(nodes)], from(n), "/", false) })
+		}
+	})
+}
+
+func (c *cdn) load(tally *visitors.Tally, began time.Time, v visitors.Visit, from cdnClient) {
+	c.mu.Lock()
+	load := tally.Begin(v.Page)
+	c.mu.Unlock()
+	for i, offset := range v.Page {
+		c.sending.Go(func() {
+			due := began.Add(v.At + offset)
+			time.Sleep(time.Until(due))
+			status, _ := c.get(v.Node, from, fmt.Sprint("/page/", i), i == 0)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			load.End(status == http.StatusOK, time.Since(due))
+		})
+	}
+}
+
+func (c *cdn) series(t *testing.T) (lines int) {
+	page := c.cluster.Nodes[0].Metrics()
+	if strings.Contains(string(page), ".example") || strings.Contains(string(page), ".invalid") {
+		t.Error("a metric names a host")
+	}
+	return strings.Count(string(page), "\nbudget_")
+}
+
+// cdnExcess returns how many requests the origin got above the rate, in the worst interval.
+func cdnExcess(arrivals []time.Time, rate int) (most float64) {
+	var level float64
+	for i, at := range arrivals {
+		if i > 0 {
+			level = max(0, level-at.Sub(arrivals[i-1]).Seconds()*float64(rate))
+		}
+		level++
+		most = max(most, level)
+	}
+	return most
+}
+
+func TestFiveOfAHundredThousandDomainsAreFloodedAndTheirVisitorsAreServed(t *testing.T) {
+	defer rig.RaisePriority()()
+	c := startCDN(t)
+	traffic := visitors.Traffic{Pages: visitors.Typical(), Rate: 15, Nodes: slices.Repeat([]int{1}, cdnNodes)}
+	visits, clients := make([][]visitors.Visit, cdnFlooded), make([][]cdnClient, cdnFlooded)
+	for d := range visits {
+		visits[d] = traffic.Visits(uint64(d+1), cdnLength)
+		for i := range visits[d] {
+			clients[d] = append(clients[d], c.login(t, cdnDomain(d), 100*d+i))
+		}
+	}
+	shared := c.login(t, cdnDomain(0), 9999)
+
+	var cleared, others visitors.Tally
+	began, floodLength := time.Now().Add(2*time.Second), cdnLength+3*time.Second // the buckets are full again by then
+	for d := range visits {
+		c.flood(began, floodLength, 5*cdnCap, []int{d, (d + 1) % cdnNodes, (d + 2) % cdnNodes}, func(n int) cdnClient {
+			return cdnClient{host: cdnDomain(d), address: fmt.Sprintf("172.16.%d.%d", n/256%256, n%256)}
+		})
+		for i, v := range visits[d] {
+			c.load(&cleared, began, v, clients[d][i])
+		}
+	}
+	all := []int{0, 1, 2, 3, 4}
+	c.flood(began, floodLength, 3*cdnCap, all, func(int) cdnClient { return shared })
+	c.flood(began, floodLength, 2*cdnCap, all, func(n int) cdnClient { return cdnClient{host: fmt.Sprintf("h%d.invalid", n), address: "172.17.0.1"} })
+	traffic.Rate = 100
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, v := range traffic.Visits(99, cdnLength) {
+		c.load(&others, began, v, cdnClient{host: cdnDomain(cdnFlooded + random.IntN(cdnDomains-cdnFlooded)), address: "192.0.2.1"})
+	}
+	time.Sleep(time.Until(began.Add(cdnLength / 4)))
+	early := c.series(t)
+	c.sending.Wait()
+
+	must(t, c.cluster.Crashed())
+	t.Logf("cleared visitors of the flooded domains: %v", &cleared)
+	t.Logf("visitors of other domains: %v", &others)
+	if cleared.WholePercent() < 98 || others.Whole != others.Pages {
+		t.Error("cleared visitors must get 98 % of their pages whole, and those of other domains all")
+	}
+	if late := c.series(t); late > early+10 { // some series appear with their first event
+		t.Errorf("the metric series grew from %d to %d", early, late)
+	}
+	c.checkOrigins(t, floodLength)
+}
+
+func (c *cdn) checkOrigins(t *testing.T, length time.Duration) {
+	for host, arrivals := range c.arrivals {
+		rate := cdnCap
+		if host == "invented" {
+			rate = 5
+		}
+		if excess, most := cdnExcess(arrivals, rate), float64(rate)*(time.Second+cdnTransit).Seconds(); excess > most {
+			t.Errorf("%s got %.0f requests above its cap, and the burst is %d", host, excess, rate)
+		}
+	}
+	for d := range cdnFlooded {
+		arrivals := c.arrivals[cdnDomain(d)]
+		used := float64(len(arrivals)) / length.Seconds() / cdnCap * 100
+		if t.Logf("%s used %.1f %% of its cap, and at most %.0f of its burst", cdnDomain(d), used, cdnExcess(arrivals, cdnCap)); used < 95 {
+			t.Errorf("%s must use 95 %% of its cap", cdnDomain(d))
+		}
+	}
+}
