@@ -27,6 +27,7 @@ type record struct {
 	keyPeriod    time.Duration
 	status       int
 	cut, blocked bool
+	challenged   bool
 	lengths      [textFields]int32
 }
 
@@ -52,7 +53,7 @@ func (b *batch) size() int { return len(b.records)*recordBytes + len(b.text) }
 
 func (b *batch) add(e *Entry) {
 	r := record{time: e.Time, took: e.Took, client: e.Client, cost: e.Cost, bytes: e.Bytes, status: e.Status, cut: e.Cut, omitted: e.Omitted}
-	r.keyID, r.keyRemaining, r.waited = e.KeyID, e.KeyRemaining, e.Waited
+	r.keyID, r.keyRemaining, r.waited, r.challenged = e.KeyID, e.KeyRemaining, e.Waited, e.Challenged
 	r.keyUnits, r.keyPeriod, r.blocked = e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked
 	for i, field := range e.texts() {
 		s := *field
@@ -75,7 +76,7 @@ func (b *batch) entries() iter.Seq[*Entry] {
 		for i := range b.records {
 			r := &b.records[i]
 			e.Time, e.Took, e.Client, e.Cost, e.Bytes, e.Status, e.Cut = r.time, r.took, r.client, r.cost, r.bytes, r.status, r.cut
-			e.KeyID, e.KeyRemaining, e.Waited, e.Omitted = r.keyID, r.keyRemaining, r.waited, r.omitted
+			e.KeyID, e.KeyRemaining, e.Waited, e.Omitted, e.Challenged = r.keyID, r.keyRemaining, r.waited, r.omitted, r.challenged
 			e.KeyAmount.Units, e.KeyAmount.Period, e.KeyBlocked = r.keyUnits, r.keyPeriod, r.blocked
 			for k, n := range r.lengths {
 				*fields[k], text = text[:n], text[n:]

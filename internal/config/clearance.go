@@ -15,19 +15,6 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
-// Clearance configures the signed cookie that marks a confirmed visitor.
-type Clearance struct {
-	// TTL is how long a clearance lasts. A longer one spares visitors challenges, and lets an attacker
-	// collect more clearances. 10s to 30 days. Default 1h.
-	TTL time.Duration `yaml:"ttl" default:"1h"`
-	// Challenge lets a browser clear itself by a proof of work, when its request is refused or its
-	// class is overloaded. Default false: only a backend's Subak-Clear header clears a visitor.
-	Challenge bool `yaml:"challenge" default:"false"`
-}
-
-// OrSwitch lets the section be written as true.
-func (Clearance) OrSwitch() {}
-
 const minClearanceTTL, maxClearanceTTL = 10 * time.Second, 30 * 24 * time.Hour
 
 func (c *Clearance) setting() *clearance.Config {
@@ -162,12 +149,22 @@ func (d *linter) listenerClearance(path string, l *Listener, limitsClear bool) {
 		}
 		return
 	}
-	if l.Clearance.Challenge && len(readers) == 0 && !limitsClear {
+	if l.Clearance.Challenge && !limitsClear && !l.favorsCleared() {
 		d.warnf(path+".clearance.challenge", "is never shown, because no rule or key limit treats a cleared request better; add a class with match: {cleared: true}")
 	}
 	if checksOnly := len(l.Backends) == 0; checksOnly && !l.Quota.Enabled && l.TrustedHops == 0 {
 		d.warnf(path+".clearance", "is bound to the proxy's address instead of the visitor's network, and cannot see the request's method; set trusted_hops")
 	}
+}
+
+// favorsCleared reports whether a clearance can change a request's tenant or its charges.
+func (l *Listener) favorsCleared() bool {
+	byClearance := func(t *TenantSource) bool { return t != nil && t.Clearance }
+	chargesOther := func(r ClassRule) bool {
+		return r.Allow || len(r.Charges) > 0 || r.Budget != "" && Target{r.Budget, r.Class} != l.Default
+	}
+	return byClearance(l.Tenant) || slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return byClearance(r.Tenant) }) ||
+		slices.ContainsFunc(l.Rules, func(r ClassRule) bool { return r.Match.Cleared != nil }) && slices.ContainsFunc(l.Rules, chargesOther)
 }
 
 // clearanceDetails describes a listener's clearance and refusal page.

@@ -90,13 +90,21 @@ func casesWithoutBudgets(teamFile string) map[string]fieldCase {
 		"charges":             {written: "charges: [{budget: b}]", says: none},
 		"wait":                {written: "wait: 5s"},
 		"shed":                {written: "shed: {in_flight: 5}"},
-		"rewrite_host":        {written: "rewrite_host: true"},
-		"tls":                 {written: "tls: {cert_file: missing.pem, key_file: missing.pem}", says: "missing.pem"},
-		"limits":              {written: "limits: {in_flight: 1}", works: full},
-		"retry":               {written: "retry: {attempts: 3}"},
+		"clearance":           {written: "clearance: true"},
+		"refusal_page": {written: "refusal_page: true", works: func(f *frontend) {
+			f.send("GET /limited")
+			if got := f.send("GET /limited|Accept: text/html").Header().Get("Content-Type"); !strings.HasPrefix(got, "text/html") {
+				f.t.Errorf("a refused browser gets %s", got)
+			}
+		}},
+		"rewrite_host": {written: "rewrite_host: true"},
+		"tls":          {written: "tls: {cert_file: missing.pem, key_file: missing.pem}", says: "missing.pem"},
+		"limits":       {written: "limits: {in_flight: 1}", works: full},
+		"retry":        {written: "retry: {attempts: 3}"},
 
 		"tenant.header":             {written: byHeader + onePerTenant, works: perTenant},
 		"tenant.client":             {written: "tenant: {client: true}, " + onePerTenant, works: perTenant},
+		"tenant.clearance":          {written: "clearance: true, tenant: {clearance: true}, " + onePerTenant, works: perTenant},
 		"tenant.key":                {written: peers + "tenant: {client: true, key: A}, " + onePerTenant, says: "tenant.key: has no effect"},
 		"tenant.priority":           {written: "tenant: {client: true, priority: A}, " + onePerTenant, says: "tenant.priority: has no effect"},
 		"concurrency.per_tenant":    {written: byHeader + onePerTenant, works: perTenant},
@@ -116,7 +124,7 @@ func casesWithoutBudgets(teamFile string) map[string]fieldCase {
 		"rules.match.cookie":         {written: allow("cookie: {a: b}"), says: "lets any client exempt itself", works: exempts("GET /limited|Cookie: a=b")},
 		"rules.match.without_header": {written: allow("method: [GET], without_header: [A]"), works: exempts("GET /limited")},
 		"rules.match.except_network": {written: allow("except_network: [192.0.2.0/24]"), works: exempts("GET /limited|From: 10.0.0.1")},
-		"rules.match.cleared":        {written: allow("method: [GET], cleared: false"), works: exempts("GET /limited")},
+		"rules.match.cleared":        {written: "clearance: true, " + allow("method: [GET], cleared: false"), works: exempts("GET /limited")},
 		"rules.match.descriptor":     {written: allow("descriptor: {a: b}"), says: "is for Envoy's calls"},
 
 		"rules.wait":     {written: rule("wait: 1s")},

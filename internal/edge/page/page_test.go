@@ -1,0 +1,101 @@
+package page
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/edge/clearance"
+)
+
+func render(s *Set, p Page) (http.Header, string) {
+	w := httptest.NewRecorder()
+	s.Write(w, http.StatusTooManyRequests, &p)
+	return w.Header(), w.Body.String()
+}
+
+func TestOnlyABrowsersNavigationIsOne(t *testing.T) {
+	const html = "text/html,application/xhtml+xml,*/*;q=0.8"
+	for name, c := range map[string]struct {
+		header http.Header
+		want   bool
+	}{
+		"over HTTPS":     {http.Header{"Accept": {html}, "Sec-Fetch-Mode": {"navigate"}}, true},
+		"without TLS":    {http.Header{"Accept": {html}}, true},
+		"in a web view":  {http.Header{"Accept": {html}, "X-Requested-With": {"com.example.app"}}, true},
+		"fetch of HTML":  {http.Header{"Accept": {html}, "Sec-Fetch-Mode": {"cors"}}, false},
+		"jQuery":         {http.Header{"Accept": {"text/html, */*; q=0.01"}, "X-Requested-With": {"XMLHttpRequest"}}, false},
+		"image":          {http.Header{"Accept": {"image/avif,*/*"}}, false},
+		"Java's default": {http.Header{"Accept": {"text/html, image/gif, image/jpeg, *; q=.2, */*; q=.2"}}, false},
+		"no headers":     {http.Header{}, false},
+	} {
+		if got := IsNavigation(c.header); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyAGetWithAShortWaitReloads(t *testing.T) {
+	for _, own := range []string{"", "<h1>Ours</h1>"} {
+		for _, c := range []struct {
+			method  string
+			wait    int64
+			reloads bool
+		}{{"GET", 1, true}, {"GET", 600, true}, {"GET", 601, false}, {"GET", 0, false}, {"POST", 1, false}} {
+			h, body := render(New(own), Refusal(c.method, c.wait))
+			if strings.Contains(body, "<script") != c.reloads || !strings.HasPrefix(body, own) || (h.Get("Retry-After") == "") != (c.wait == 0) {
+				t.Errorf("%+v: got %v and %s", c, h, body)
+			}
+		}
+	}
+}
+
+func TestThePolicyAllowsOnlyThePagesOwnCode(t *testing.T) {
+	inline := regexp.MustCompile(`(?s)<(style|script)[^>]*>(.*?)</(?:style|script)>`)
+	for kind := range kinds {
+		h, body := render(New(""), Page{Kind: kind, Seconds: 1})
+		want := "default-src 'none'; base-uri 'none'; form-action 'none'; img-src data:"
+		for _, m := range inline.FindAllStringSubmatch(body, -1) {
+			want += "; " + m[1] + "-src " + hashSource(m[2])
+		}
+		if got := h.Get("Content-Security-Policy"); got != want || h.Get("Cache-Control") != "no-store" {
+			t.Errorf("%v: got %v, want the policy %s", kind, h, want)
+		}
+		if strings.Contains(body, "//") || len(body) > 3600 { // a larger response takes a second write
+			t.Errorf("%v has a URL or a comment, or has grown to %d bytes:\n%s", kind, len(body), body)
+		}
+	}
+}
+
+func TestCompactingKeepsTheStrings(t *testing.T) {
+	quoted, comment := regexp.MustCompile(`"[^"\n]*"`), regexp.MustCompile(`//.*`)
+	for _, source := range []string{challengeScript, retryScript, style} {
+		for _, text := range quoted.FindAllString(comment.ReplaceAllString(source, ""), -1) {
+			if !strings.Contains(compact(source), text) {
+				t.Errorf("%s was changed", text)
+			}
+		}
+	}
+}
+
+// A token can come from a client, so nothing but its canonical form may reach the page.
+func FuzzParse(f *testing.F) {
+	for _, p := range []Page{{Kind: Challenge, Seconds: 3600, Puzzle: clearance.Token{1, 16, 3}}, {Kind: Retry, Seconds: 5}, {Kind: Later}, {Kind: Form, Seconds: 1}} {
+		token := string(p.AppendToken(nil))
+		if got, ok := Parse(token); !ok || got != p {
+			f.Errorf("%s: got %+v, want %+v", token, got, p)
+		}
+		f.Add(token)
+	}
+	f.Add(`retry.1"><script>`)
+	f.Add(`challenge."><b>.1`)
+	f.Add("other.1")
+	safe := regexp.MustCompile(`^[a-z0-9.]+$`)
+	f.Fuzz(func(t *testing.T, token string) {
+		if p, ok := Parse(token); ok && !(safe.MatchString(token) && safe.Match(p.AppendToken(nil))) {
+			t.Errorf("accepted as %+v", p)
+		}
+	})
+}
