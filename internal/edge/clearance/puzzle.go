@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// puzzleWork makes a solution take 65,536 hashes on average, and 300,000 for one visitor in a hundred.
+// puzzleWork makes a solution take 32,768 hashes on average, and 150,000 for one visitor in a hundred.
 // One more bit would keep that visitor waiting for about two seconds on a slow phone.
-const puzzleWork = 16
+const puzzleWork = 15
 
 // nonce solves a puzzle if the SHA-256 of the token, followed by the nonce, begins with as many zero
 // bits as the token demands. internal/edge/page/challenge.js searches for one.
