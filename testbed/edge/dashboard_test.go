@@ -137,7 +137,7 @@ func TestTheDashboardAndTopShowAFloodedDomain(t *testing.T) {
 
 	page := newDashboardTab(t)
 	page.open(ams)
-	page.await("#verdict-line", `^shop\.example: \d+.*/s admitted, limit 100/s; .* cleared .*, uncleared \d\d`)
+	page.await("#verdict-line", `^shop\.example: \d+.*/s admitted, limit 100/s; .* cleared: .*, uncleared: \d\d`)
 	page.await("#floods", `cleared.*uncleared.*fra.*syd.*ams`)
 
 	// Over a whole period, the reported rate is the one that the origin sees.
@@ -192,7 +192,7 @@ func TestTheDashboardOpensOnTheAttackedOfAThousandBudgets(t *testing.T) {
 	stop()
 
 	page.open(nodes[0])
-	page.await("#verdict-line", fmt.Sprintf(`^d900: .*Last minute: cleared %d\s%% refused`, sent.Refused()))
+	page.await("#verdict-line", fmt.Sprintf(`^d900: .*cleared: %d\s%% refused in the last minute`, sent.Refused()))
 	page.await("#overload", "fra")
 	page.look("budgets")
 	if code, text := nodes[0].Get("/v1/history?budget=d900"); code != http.StatusOK {

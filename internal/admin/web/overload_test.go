@@ -45,7 +45,7 @@ func testItOpensOnTheAttackedBudgetAndKeepsAChoice(t *testing.T, b *browser) {
 	b.url = "http://" + serve(t, Config{Overload: o.collect}, &scripted{scene: sc, paused: true, ready: true}).Addr() + "/"
 	b.open()
 	b.waitForText("#plot-title", "b900")
-	b.waitForText("#verdict-line", "Last minute: cleared 82\u00a0% refused")
+	b.waitForText("#verdict-line", "cleared: 82\u00a0% refused in the last minute")
 	b.waitForText("#say", "requests are refused in b900")
 	b.waitForText("#overload", "No answer from syd")
 
@@ -84,7 +84,7 @@ func testItOpensOnTheFloodedDomainAndKeepsAChoice(t *testing.T, b *browser) {
 		s.Budgets, s.Keys = nil, &api.KeyCounter{Limits: []api.KeyLimitCount{{Name: "site"}}}
 	})
 	b.do(chromedp.Navigate(b.url))
-	b.waitForText("#verdict-line", hostileName+": 100/s admitted, limit 100/s; 930/s refused · cleared 0\u00a0%, uncleared 93\u00a0% refused")
+	b.waitForText("#verdict-line", hostileName+": 100/s admitted, limit 100/s; 930/s refused · cleared: all served, uncleared: 93\u00a0% refused")
 	b.waitForText("#floods", "fra")
 	b.wait(`document.title.startsWith('!')`)
 	if n := evaluate[int](b, `document.querySelectorAll('main img').length`); n != 0 {

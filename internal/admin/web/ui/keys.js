@@ -34,8 +34,9 @@ function drawFloods() {
   panel.draw(floods, shown, floods && chosen);
 }
 
-// flooded returns the keys that are flooded now. The one that is shown comes first.
-export const flooded = () => overload.significant(floods).sort((a, b) => (b.fingerprint === shown) - (a.fingerprint === shown));
+// flooded returns the keys that are flooded now. The one that is shown comes first. Refusing a blocked
+// key is no trouble, and scanners always send some requests for unlisted hosts.
+export const flooded = () => overload.significant(floods).filter((o) => !o.blocked).sort((a, b) => (b.fingerprint === shown) - (a.fingerprint === shown));
 
 // headline describes the recent traffic of the limit that refuses most.
 export const headline = () => summary;

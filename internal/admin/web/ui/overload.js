@@ -30,8 +30,8 @@ export function follow(list, shown) {
 export function classWords(o) {
   if (o.refusals_only) return '';
   const shown = new Set([o.classes.find(offered), o.classes.find(overloaded)]);
-  const words = (c) => `${o.classes.length > 1 ? `${name(c.name)} ` : ''}${percent(refusedPart(c))}`;
-  return `${[...shown].filter(Boolean).map(words).join(', ')} ${o.shadow ? 'would be refused' : 'refused'}`;
+  const result = (c) => (c.refused ? `${percent(refusedPart(c))} ${o.shadow ? 'would be refused' : 'refused'}` : 'all served');
+  return [...shown].filter(Boolean).map((c) => (o.classes.length > 1 ? `${name(c.name)}: ` : '') + result(c)).join(', ');
 }
 
 // rateWords compares what passes with the limit.

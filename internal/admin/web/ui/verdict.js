@@ -75,7 +75,7 @@ function traffic(b, several, minute) {
     ? `${of(b.sum_admitted + b.sum_refused)} admitted, ${limit}; ${refused} would be refused (shadow)`
     : `${of(b.sum_admitted)} admitted, ${limit}; ${refused} refused`;
   const part = refusing(b) && !b.shadow && !b.refuses_more ? ` (${Math.floor((100 * b.sum_refused) / (b.sum_admitted + b.sum_refused))}\u00a0%)` : '';
-  return (several ? `${name(b.title ?? b.name)}: ` : '') + words + part + (minute ? `. Last minute: ${classWords(minute)}` : '');
+  return (several ? `${name(b.title ?? b.name)}: ` : '') + words + part + (minute ? ` \u00b7 ${classWords(minute)} in the last minute` : '');
 }
 
 const flood = (o) => `${titleOf(o, 60)}: ${rateWords(o)}${o.classes.length > 1 ? ` \u00b7 ${classWords(o)}` : ''}`;
@@ -86,7 +86,7 @@ function concerns(status, { overloaded, flooded }) {
   const lately = overloaded.filter((o) => !o.shadow).map((o) => titleOf(o));
   const short = now.count > lately.length ? now : { count: lately.length, names: lately };
   return [
-    flooded.length && { level: 'warn', title: `${names(flooded.map((o) => titleOf(o)), 2)} ${flooded.length > 1 ? 'are' : 'is'} flooded` },
+    flooded.length && { level: 'warn', title: flooded.length > 1 ? 'several keys are flooded' : `${titleOf(flooded[0], 60)} is flooded` },
     short.count && { level: 'warn', title: `requests are refused${budgets > 1 ? ` in ${some(short, 2)}` : ''}` },
     idle.count && { level: 'warn', title: 'part of the limit cannot be shared' },
     status.alarms && { level: 'bad', title: 'there is an alarm' },
