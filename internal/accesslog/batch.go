@@ -32,8 +32,8 @@ type record struct {
 }
 
 const (
-	textFields  = 21
-	recordBytes = 216
+	textFields  = 22
+	recordBytes = 224
 	// keptMax is the maximum number of bytes copied from a string field. It is slightly above the
 	// longest logged length, so that the formatter can tell that a string must be truncated.
 	keptMax = pathMax + utf8.UTFMax
@@ -45,7 +45,7 @@ func (e *Entry) texts() [textFields]*string {
 	return [...]*string{
 		&e.Tenant, &e.Listener, &e.Frontend, &e.Method, &e.Host, &e.Path, &e.Domain, &e.UserAgent, &e.Traceparent,
 		(*string)(&e.Decision), &e.Cause, &e.Detail, &e.Budget, &e.Class, &e.Backend, &e.KeyLimit,
-		&e.Key, &e.KeyUnit, &e.KeySource, &e.KeyPlan, (*string)(&e.KeyAmount.Calendar),
+		&e.Key, &e.KeyUnit, &e.KeySource, &e.KeyPlan, &e.KeyClass, (*string)(&e.KeyAmount.Calendar),
 	}
 }
 

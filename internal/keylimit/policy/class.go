@@ -43,9 +43,7 @@ func (l *Limit) DescribeClasses() string {
 	for _, c := range l.Classes {
 		text := c.Name + " " + strconv.FormatFloat(float64(c.Reserve)*100/Whole, 'f', -1, 64) + "%"
 		if len(c.Matches) > 0 {
-			var selects Limit
-			selects.SetMatches(c.Matches)
-			text += " (" + selects.DescribeMatch() + ")"
+			text += " (" + describeMatches(c.Matches) + ")"
 		}
 		words = append(words, text)
 	}

@@ -113,8 +113,12 @@ func (l *Limit) DescribeMatch() string {
 	if l.OnlyCallers() {
 		return "calls that name it"
 	}
+	return describeMatches(l.Matches())
+}
+
+func describeMatches(all []Match) string {
 	var words []string
-	for _, m := range l.Matches() {
+	for _, m := range all {
 		words = append(words, m.String())
 	}
 	return strings.Join(words, "; or ")

@@ -96,7 +96,7 @@ function judge(k, plan) {
 }
 
 function facts(k, plan) {
-  const source = { override: 'by an override', keys: 'by its entry in the configuration', plan: `by the plan ${name(plan)}`, default: k.stated ? 'stated by callers' : 'the default' }[k.source];
+  const source = { override: 'by an override', keys: 'by its entry in the configuration', keys_file: 'by its line in keys_file', plan: `by the plan ${name(plan)}`, default: k.stated ? 'stated by callers' : 'the default' }[k.source];
   const when = (time) => new Date(time).toLocaleString();
   const refusals = limits.find((l) => l.name === k.name)?.keys.find((other) => other.fingerprint === k.fingerprint)?.refusals;
   return [
