@@ -43,13 +43,18 @@ func (a Auth) Read() (*teams.List, error) {
 	return list, err
 }
 
-// CheckKeyFiles reads the key file of every listener. The error is a [Faults].
+// CheckKeyFiles reads the key file of every listener, and every keys_file. The error is a [Faults].
 func (c *Config) CheckKeyFiles() error {
 	for _, l := range c.Listeners {
 		if l.Auth != nil {
 			if _, err := l.Auth.Read(); err != nil {
 				return err
 			}
+		}
+	}
+	for _, f := range c.KeysFiles() {
+		if _, err := f.Read(); err != nil {
+			return Faults{f.fault(err)}
 		}
 	}
 	return nil

@@ -34,6 +34,9 @@ func (c *Config) GuardedFiles() []GuardedFile {
 			files = append(files, GuardedFile{Path: l.Auth.KeyFile, Holds: "the teams' keys", Public: list != nil && list.OnlyDigests()})
 		}
 	}
+	for _, f := range c.KeysFiles() {
+		files = append(files, GuardedFile{Path: f.Path, Holds: "the keys of key limit " + f.Limit.Name, Public: !f.Limit.KeyIsSecret()})
+	}
 	for _, e := range c.Envoy {
 		files = append(files, GuardedFile{Path: e.TLS.KeyFile, Holds: "a private key for TLS"})
 	}

@@ -89,7 +89,7 @@ func (c *Config) CheckKeysFiles(s *Summary) (warnings []string, faults Faults) {
 func (f *KeysFile) fault(err error) Fault {
 	what, fix, _ := strings.Cut(err.Error(), "; fix: ")
 	if _, ok := errors.AsType[*fs.PathError](err); ok {
-		what, fix = unreadable(err, "let this user read it")
+		what, fix = unreadable(err, "create the file, and let this user read it")
 	}
 	return yamlfile.Origin{File: f.Path}.Fault("keys_file", what, cmp.Or(fix, "correct the file"))
 }

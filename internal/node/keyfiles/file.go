@@ -27,7 +27,7 @@ type file struct {
 var (
 	errChanging = errors.New("it changed while it was read")
 	errCutOff   = errors.New("it was rewritten in place and lacks its last keys, so it looks half written; " +
-		"fix: if it is complete, rename a copy of it into place")
+		"fix: if it is complete, end its last line with a line break, or rename a copy of it into place")
 )
 
 func stat(path string) fs.FileInfo {

@@ -26,7 +26,7 @@ import (
 )
 
 // pollEvery is the polling interval. A file is read once two polls have seen the same version of it.
-const pollEvery = 500 * time.Millisecond
+const pollEvery = 250 * time.Millisecond
 
 // Deps holds the dependencies on the node.
 type Deps struct {
