@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	commonv3 "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rlsv3 "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/frontend"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -138,7 +140,7 @@ func TestNodesFollowTheirFilesOfKeysAndCompareThem(t *testing.T) {
 	}
 	a := beginText(t, sa, text(sa, fileA))
 	sb := setup{name: "b", seed: a.node.gossip.Addr()}
-	b := beginText(t, sb, text(sb, ""))
+	b := beginText(t, sb, text(sb, fileB))
 	for _, l := range []*testNode{a, b} {
 		l.node.digests.mu.Lock()
 		l.node.digests.comparison.grace = 0
@@ -151,14 +153,22 @@ func TestNodesFollowTheirFilesOfKeysAndCompareThem(t *testing.T) {
 			return strings.Contains(a.alarmText(api.AlarmFilesDiffer), words) == want && strings.Contains(b.alarmText(api.AlarmFilesDiffer), words) == want
 		})
 	}
-	differ("both nodes report that one lacks the file", true)
-	mustLog(t, b.reload(text(sb, fileB+".missing")), "nothing is changed", "no such file")
-	mustLog(t, b.reload(text(sb, fileB)), "keys_file is in force")
+	differ("another amount raises the alarm", true)
 	os.WriteFile(fileA, []byte("a.example,5/min\nb.example,7/min\n"), 0o600)
-	differ("files that mean the same end the alarm", false)
-	os.WriteFile(fileB, []byte("a.example,5/min\nb.example,blocked\n"), 0o600)
-	differ("another amount raises it again", true)
-	if e := b.node.Keys().Limits().Entries[0]; !e.Configured(e.Hash([]byte("b.example")), "").Blocked {
+	differ("an edit to the same meaning ends it", false)
+	if e := a.node.Keys().Limits().Entries[0]; e.Configured(e.Hash([]byte("b.example")), "").String() != "7/min" {
 		t.Error("the edit is not in force")
+	}
+	mustLog(t, b.reload(text(sb, fileB+".missing")), "nothing is changed", "no such file")
+	b.reload(text(sb, ""))
+	eventually(t, "a node reports that it lacks the file", func() bool { return b.alarmText(api.AlarmFilesDiffer) != "" })
+	mustLog(t, b.reload(text(sb, fileB)), "keys_file is in force")
+}
+
+func TestAPeerThatSendsNoDigestLacksTheFileOfKeys(t *testing.T) {
+	var c fileComparison
+	own := []frontend.FileDigest{{Listener: keysFilePrefix + "site", Digest: 1}, {Listener: keysFilePrefix + "without"}}
+	if problems := c.compare(time.Now(), own, []string{"b"}); len(problems) != 1 || !strings.Contains(problems[0], "site differs from that at b") {
+		t.Errorf("the problems: %q", problems)
 	}
 }
