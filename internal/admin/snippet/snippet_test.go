@@ -118,3 +118,13 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		}
 	}
 }
+
+func TestARuleWithoutABudgetTakesNoQuota(t *testing.T) {
+	const listener = "listeners: [{name: x, listen: '127.0.0.1:1', on_unknown: deny, quota: {enabled: true}, " +
+		"rules: [{match: {path: /a}, tenant: {client: true}}, {match: {path: /b}, budget: b}]}]"
+	for proxy, want := range map[string]string{"nginx": `/\+\+a.* then return "pass" end`, "haproxy": `int\(0\).*/\+\+a.* # no limit`} {
+		if s, err := write(proxy, listener, Options{}); err != nil || !regexp.MustCompile(want).MatchString(s.Text) {
+			t.Errorf("%s: want %s; got %v and\n%s", proxy, want, err, s.Text)
+		}
+	}
+}
