@@ -34,6 +34,7 @@ func (k frontendChecker) listenerQuota(path string, l *Listener) {
 	} else if len(l.TrustedPeers) == 0 && l.Listen.IsValid() && !l.Listen.Addr().IsLoopback() {
 		k.Fault(path+".quota", fmt.Sprintf("lets anyone who reaches %v claim quotas", l.Listen), "list your proxies in trusted_peers, or listen on 127.0.0.1")
 	}
+	k.clearedTenantsWithQuotas(path, l)
 	if l.Check.Path == quota.Path {
 		k.Fault(path+".check.path", "is the path of quotas", "write /v1/check")
 	}

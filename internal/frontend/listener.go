@@ -91,7 +91,7 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 // refusalPage reads the file in refusal_page. A listener is also renewed for new limiters, which must
 // not fail because the file has since become unreadable.
 func (d *listener) refusalPage(l *config.Listener) (string, error) {
-	html, err := l.RefusalPage.Read()
+	html, err := l.ReadRefusalPage()
 	if err != nil && l.RefusalPage == d.cfg.RefusalPage {
 		d.deps.Log.Warn("the previous refusal page stays in use", "listener", l.Name, "err", err)
 		return d.page, nil
