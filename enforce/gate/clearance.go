@@ -27,6 +27,7 @@ type visitor struct {
 	overloaded   bool  // it must be challenged, because the class of one of its charges is overloaded
 	overloadedAt int32 // the index of that charge
 	challenged   bool
+	proxyGrants  bool // it came through ServeAsk, from a proxy that handles grantField
 }
 
 type clearanceCounters struct{ challenges, grants, valid, invalid atomic.Int64 }
@@ -125,7 +126,7 @@ func (g *Gate) grant(h http.Header, r *http.Request, c *call) {
 // offerGrant adds grantField to an admitted check. The public can reach the check path of a listener
 // with backends, so such a listener offers nothing.
 func (g *Gate) offerGrant(h http.Header, r *http.Request, c *call) {
-	if g.cfg.Clearance == nil || !c.Parsed.Trusted || len(g.cfg.Backends) > 0 {
+	if g.cfg.Clearance == nil || !c.Parsed.Trusted && !c.visitor.proxyGrants || len(g.cfg.Backends) > 0 {
 		return
 	}
 	if cookie := g.grantCookie(r, c); cookie != "" {

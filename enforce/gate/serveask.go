@@ -2,6 +2,7 @@ package gate
 
 import (
 	"context"
+	"crypto/tls"
 	"io"
 	"net/http"
 	"net/netip"
@@ -40,6 +41,9 @@ const (
 // host, followed by a "name: value" line for each header. Like a quota request, it carries the
 // digest of the proxy's generated configuration snippet in X-Subak-Keys.
 //
+// With the query scheme=http or scheme=https, an admission offers a clearance cookie as a check does.
+// A proxy must opt in like this, because earlier Lua modules pass all headers of a decision to the client.
+//
 // mayKeep allows the proxy to cache refusals. Set it only if the proxy's snippet matches the
 // current key limits, so that the proxy knows which parts of a request a refusal depends on.
 func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
@@ -61,7 +65,14 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	}
 	// The proxy would reuse a refusal for visitors with another clearance, or a page for an API client.
 	mayKeep = mayKeep && g.pages == nil
-	g.handle(w, parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep})
+	described, c := parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep}
+	if g.cfg.Clearance != nil {
+		scheme := r.URL.Query().Get("scheme")
+		if c.visitor.proxyGrants = scheme != ""; scheme == "https" {
+			described.TLS = &tls.ConnectionState{}
+		}
+	}
+	g.handle(w, described, c)
 }
 
 // parseDescribedRequest builds a request from lines that hold the client address, method, target
@@ -91,6 +102,7 @@ func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
 		if !g.cfg.QuietAdmitted {
 			g.responder.addQuota(w.Header(), nil, c, c.bill.Decided)
 		}
+		g.offerGrant(w.Header(), r, c)
 		w.WriteHeader(http.StatusOK)
 	case http.StatusTooManyRequests:
 		w.Header()[keepField] = []string{strconv.FormatFloat(c.refusalTTL().Seconds(), 'f', 3, 64)}

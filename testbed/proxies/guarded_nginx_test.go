@@ -61,8 +61,10 @@ func nginxSites() []guardedSite {
 		// A refusal by Subak must not reach the standby location, which assumes that the password
 		// was already checked.
 		{
-			host: "standby", outer: "recursive_error_pages on; error_page 400 403 429 500 502 503 = @standby; location @standby {" + pass + "}",
-			inner: basic + pass, credentials: password, refusals: []refusal{{path: "/api/x", status: 401}},
+			host: "standby", outer: "recursive_error_pages on; proxy_intercept_errors on; error_page 400 403 429 500 502 503 = @standby; location @standby {" + pass + "}",
+			inner: basic + pass, credentials: password, refusals: []refusal{
+				{path: "/api/x", status: 401}, {path: "/api/x", header: "Accept: text/html", status: 401},
+			},
 		},
 		// nginx applies only the first limit_req that a request meets.
 		{host: "limit-req", outer: "limit_req zone=wide burst=1000 nodelay;", inner: "limit_req zone=narrow; limit_req_status 420;" + pass, refusals: []refusal{
@@ -91,6 +93,11 @@ func nginxIntegrations() (all []integration) {
 			server := between(g.t, text, "listen "+g.site+";", "\n}\n")
 			forward := "proxy_pass       http://" + g.origin.addr
 			return shared, "OUTER" + replaceOnce(g.t, server, forward+between(g.t, server, forward, "}"), "INNER")
+		})
+		add("snippet with clearance", integration{node: clearanceNode, only: open}, func(g *guardedStage) (string, string) {
+			text, _ := g.snippet("nginx", "--door=nginx")
+			server, _ := g.snippet("nginx", "--door=nginx", "--server")
+			return text, "OUTER\n" + server + "location @site {\nINNER\n}"
 		})
 		quotas := func(g *guardedStage) (string, string) {
 			text, added := g.snippet("nginx", g.fallbackFlag(), "--module", g.module("nginx"))

@@ -160,6 +160,16 @@ func quotaNodeWith(keyLimits string) func(t *testing.T) *stage {
 	}
 }
 
+// clearanceNode starts a node whose listeners have clearances and the refusal page.
+func clearanceNode(t *testing.T) *stage {
+	r := prepareStage(t)
+	r.configure(func(text string) string {
+		return strings.ReplaceAll(text, "trusted_hops: 1\n", "trusted_hops: 1\n    clearance: true\n    refusal_page: true\n")
+	})
+	r.startNode()
+	return r
+}
+
 // everyKey is a key limit that matches all requests, so a proxy with quotas must consult its node
 // for each one.
 const everyKey = "key_limits: [{name: per-client, per: {client: true}, limit: 100000/s}]\n"

@@ -7,6 +7,9 @@
 --   txn.subak_retry_after  with the next two: the headers of a 429
 --   txn.subak_ratelimit
 --   txn.subak_policy
+--   txn.subak_cookie       the cookie for a visitor whom the backend clears
+--
+-- If Subak has a challenge or a refusal page for the client, the action sends it.
 --
 -- It has no loop and keeps nothing: timeouts, retries, health checks and the pool
 -- of connections are HAProxy's, as its configuration says.
@@ -15,6 +18,7 @@ local fields = {
 	["retry-after"] = "txn.subak_retry_after",
 	["ratelimit"] = "txn.subak_ratelimit",
 	["ratelimit-policy"] = "txn.subak_policy",
+	["x-subak-set-cookie"] = "txn.subak_cookie",
 }
 local statuses = { [200] = true, [429] = true, [403] = true, [400] = true }
 
@@ -26,6 +30,21 @@ local dropped = {
 	["content-length"] = true, ["expect"] = true,
 	["x-forwarded-method"] = true, ["x-forwarded-uri"] = true, ["x-forwarded-host"] = true,
 }
+
+-- The page must fit in HAProxy's buffer of 16 kB. Otherwise the client gets the plain 429.
+local function send_page(txn, address, token)
+	local page = core.httpclient():get({ url = "http://subak/v1/check/page?" .. token, dst = address })
+	if page == nil or page.status ~= 429 or #page.body > 14336 then
+		return
+	end
+	local reply = txn:reply({ status = 429, body = page.body })
+	for name, values in pairs(page.headers) do
+		if not dropped[name] then
+			reply:add_header(name, values[0])
+		end
+	end
+	txn:done(reply)
+end
 
 core.register_action("subak", { "http-req" }, function(txn, address)
 	local headers = {}
@@ -40,6 +59,7 @@ core.register_action("subak", { "http-req" }, function(txn, address)
 	headers["x-original-method"] = { txn.sf:method() }
 	headers["x-original-uri"] = { txn.sf:pathq() }
 	headers["x-forwarded-for"] = { txn.sf:src() }
+	headers["x-forwarded-proto"] = { txn.sf:ssl_fc() == "1" and "https" or "http" }
 
 	local answer = core.httpclient():get({
 		url = "http://subak/v1/check", dst = address, headers = headers,
@@ -53,5 +73,9 @@ core.register_action("subak", { "http-req" }, function(txn, address)
 		if values then
 			txn:set_var(variable, values[0])
 		end
+	end
+	local token = answer.headers and answer.headers["x-subak-page"]
+	if token then
+		send_page(txn, address, token[0])
 	end
 end, 1)

@@ -26,7 +26,8 @@ budgets and classes in the node's file. The output's first lines explain how to 
 
 nginx and HAProxy decide locally, from quotas that the node assigns. This requires
 quota: {enabled: true} on the node's listener, and a new snippet whenever the rules change.
-Caddy and Traefik query the node for each request. Envoy does either, depending on
+Caddy and Traefik query the node for each request. So does nginx, without Lua, for a listener
+that has clearance or refusal_page but no quotas. Envoy does either, depending on
 quota.enabled in the node's "envoy" section.`,
 		Example: `  subak snippet nginx /etc/subak/subak.yaml > /etc/nginx/conf.d/subak.conf
   subak snippet haproxy subak.yaml --into /etc/haproxy/haproxy.cfg
@@ -84,6 +85,7 @@ quota.enabled in the node's "envoy" section.`,
 	f.StringArrayVar(&o.Fallback, "fallback", nil, "`POLICY` while the node is unreachable: refuse or pass; for nginx and HAProxy also a rate, or BUDGET/CLASS=POLICY (default: refuse with quotas, otherwise pass)")
 	f.StringVar(&o.Module, "module", "", "`PATH` from which the proxy loads the Lua module (default: the installed one)")
 	f.StringVar(&o.Into.Path, "into", "", "HAProxy's own `FILE`: write the snippet into it, for each frontend that has the line \"# subak\"")
+	f.BoolVar(&o.Server, "server", false, "print the second file of nginx with forward-auth, which belongs in each server block")
 	f.BoolVar(&lua, "lua", false, "print the Lua module of nginx or HAProxy instead")
 	p.withFields(cmd)
 	return p.withJSON(cmd)
@@ -99,7 +101,7 @@ func writeSnippet(proxy string, cfg *config.Config, o snippet.Options) (s snippe
 		return s, err
 	}
 	s, err = snippet.Write(proxy, cfg, o)
-	if have, _ := os.ReadFile(o.Module); string(have) != snippet.Module(proxy) {
+	if have, _ := os.ReadFile(o.Module); s.Lua && string(have) != snippet.Module(proxy) {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("%s is missing or of another version; save the output of `subak snippet %s --lua` there, or name its place with --module", o.Module, proxy))
 	}
 	return s, err

@@ -37,8 +37,12 @@ func (p *plan) LuaKeys() string {
 	for i, name := range p.delegated.Headers {
 		names[i] = fmt.Sprintf("%q", name)
 	}
-	return fmt.Sprintf("{ digest = %q, headers = { %s }, path = %t, query = %t, client = %t }",
-		p.digest, strings.Join(names, ", "), p.delegated.Path, p.delegated.Query, p.delegated.Client)
+	clearance := ""
+	if p.Clearance != nil {
+		clearance = ", clearance = true"
+	}
+	return fmt.Sprintf("{ digest = %q, headers = { %s }, path = %t, query = %t, client = %t%s }",
+		p.digest, strings.Join(names, ", "), p.delegated.Path, p.delegated.Query, p.delegated.Client, clearance)
 }
 
 // wordPattern returns a regular expression that matches a path which contains word, or contains
@@ -104,6 +108,19 @@ func (f *frontend) delegateToNode() {
 		variable := "var(txn.subak_" + strings.ReplaceAll(strings.ToLower(name), "-", "_") + ")"
 		f.lines = append(f.lines, fmt.Sprintf("http-after-response add-header %s %%[%s] if { %[2]s -m found }", name, variable))
 	}
+	if f.Clearance != nil {
+		f.replaceClear()
+	}
+}
+
+// replaceClear emits the rules that replace a backend's Subak-Clear with the cookie that the node
+// has offered.
+func (f *frontend) replaceClear() {
+	const clears = " if { res.hdr(subak-clear) -i true } { var(txn.subak_cookie) -m found }"
+	f.comment("A backend's Subak-Clear becomes the cookie that clears the visitor.")
+	f.do("del-header Subak-Clear", "")
+	f.lines = append(f.lines, "http-response add-header Set-Cookie %[var(txn.subak_cookie)]"+clears,
+		"http-response set-header Cache-Control 'private, no-store'"+clears, "http-response del-header Subak-Clear")
 }
 
 // quotaFields lists the response headers that report the rate limit to an admitted client.

@@ -60,19 +60,7 @@ const (
 
 func (b *bucket) name() string { return b.budget + "/" + b.class }
 
-func (w *writer) quotas() (*plan, error) {
-	l, at, err := w.listener(func(l *config.Listener) string {
-		switch {
-		case len(l.Backends) > 0:
-			return "quota: {enabled: true} instead of backends"
-		case !l.Quota.Enabled:
-			return "quota: {enabled: true}"
-		}
-		return ""
-	})
-	if err != nil {
-		return nil, err
-	}
+func (w *writer) quotas(l *config.Listener, at netip.AddrPort) (*plan, error) {
 	p := &plan{Listener: l, Module: w.Module, node: at, counters: counters{tenant: 1, bucket: 2}, into: w.Into.Path}
 	p.delegated, p.digest = w.proxyPlan()
 	if l.FreePreflights {

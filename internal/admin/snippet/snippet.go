@@ -4,14 +4,16 @@
 // nginx and HAProxy decide locally, from quotas that the node assigns. The listener's rules are
 // translated into their configuration (quotas.go, nginx.go, haproxy.go), and they load a Lua module
 // from the lua directory. Envoy gets a filter that sends the descriptors which the frontend's rules
-// need (envoy.go). Caddy and Traefik query the node for each request. The text of each snippet is
-// in the templates directory.
+// need (envoy.go). Caddy and Traefik query the node for each request (checks.go), and so does nginx
+// for a listener that has clearances or a refusal page but no quotas. The text of each snippet is in
+// the templates directory.
 package snippet
 
 import (
 	"embed"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -32,7 +34,8 @@ type Options struct {
 	Frontend string   // name of the listener or Envoy frontend
 	Domain   string   // rate limit domain, for Envoy only
 	Address  string   // IP:PORT at which the proxy reaches the frontend
-	Module   string   // path of the Lua module; required for nginx and HAProxy
+	Module   string   // path of the Lua module; required for quotas
+	Server   bool     // print the part for nginx's server block, which only forward-auth has
 	Fallback []string // each [BUDGET/CLASS=]refuse|pass|RATE
 	Into     File     // the user's HAProxy configuration file, if the snippet is to be inserted into it
 }
@@ -42,6 +45,7 @@ type Options struct {
 type Snippet struct {
 	Text     string   `json:"text"`
 	Warnings []string `json:"warnings"`
+	Lua      bool     `json:"-"` // the text loads the proxy's [Module]
 }
 
 // Module returns the Lua module of a proxy, or "" if it needs none.
@@ -78,24 +82,62 @@ func Write(proxy string, cfg *config.Config, o Options) (Snippet, error) {
 	case o.Domain != "":
 		err = errors.New("--domain applies only to envoy")
 	case proxy == "nginx", proxy == "haproxy":
-		data, err = w.quotas()
+		data, err = w.quotasOrChecks()
 	default:
 		data, err = w.forwardAuth()
 	}
 	if err != nil {
 		return Snippet{}, err
 	}
-	t, err := template.New(proxy+".tmpl").Delims("<<", ">>").ParseFS(files, "templates/"+proxy+".tmpl")
+	return w.render(data)
+}
+
+func (w *writer) render(data any) (Snippet, error) {
+	p, quotas := data.(*plan)
+	name := w.proxy + ".tmpl"
+	switch nginxChecks := w.proxy == "nginx" && !quotas; {
+	case nginxChecks && w.Server:
+		name = "nginx_server.tmpl"
+	case nginxChecks:
+		name = "nginx_checks.tmpl"
+	case w.Server:
+		return Snippet{}, errors.New("--server applies only to nginx, for a listener with check and with clearance or refusal_page")
+	}
+	t, err := template.New(name).Delims("<<", ">>").ParseFS(files, "templates/"+name, "templates/nginx_clearance.tmpl")
 	if err != nil {
 		return Snippet{}, err
 	}
-	if p, ok := data.(*plan); ok && o.Into.Path != "" {
-		text, err := p.insert(t, o.Into)
-		return Snippet{text, w.warnings}, err
+	if quotas && w.Into.Path != "" {
+		text, err := p.insert(t, w.Into)
+		return Snippet{text, w.warnings, quotas}, err
 	}
 	var text strings.Builder
 	err = t.Execute(&text, data)
-	return Snippet{text.String(), w.warnings}, err
+	return Snippet{text.String(), w.warnings, quotas}, err
+}
+
+// quotasOrChecks returns the data of the templates for nginx and HAProxy.
+func (w *writer) quotasOrChecks() (any, error) {
+	l, at, err := w.listener(func(l *config.Listener) string {
+		switch {
+		case len(l.Backends) > 0:
+			return "quota: {enabled: true} instead of backends"
+		case l.Quota.Enabled:
+			return ""
+		case !hasPages(l):
+			return "quota: {enabled: true}"
+		case w.proxy == "nginx":
+			return lacksForChecks(l, http.StatusForbidden)
+		}
+		return "quota: {enabled: true}, or copy the files for forward-auth from docs/guides/haproxy.md"
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case l.Quota.Enabled:
+		return w.quotas(l, at)
+	}
+	return w.checks(l, at)
 }
 
 func (w *writer) warn(format string, args ...any) {
@@ -171,32 +213,4 @@ func (w *writer) listener(lacks func(*config.Listener) string) (*config.Listener
 		}
 	}
 	return l, at, err
-}
-
-// caddyFallbackPort is the port of a small server inside Caddy that responds to Caddy's rate limit
-// checks while the node is down. Without it, a failed check would end in a Caddy error.
-// handle_errors is no substitute: it cannot distinguish that error from the site's own refusals,
-// and it skips the directives that would have followed the check.
-const caddyFallbackPort = 7950
-
-// forwardAuth returns the data of the templates for Caddy and Traefik.
-func (w *writer) forwardAuth() (any, error) {
-	l, at, err := w.listener(func(l *config.Listener) string {
-		if !l.Check.Enabled || l.Check.RefusalStatus != 429 || l.TrustedHops == 0 {
-			return "check: {enabled: true, refusal_status: 429} and trusted_hops: 1"
-		}
-		return ""
-	})
-	if err != nil {
-		return nil, err
-	}
-	if strings.Trim(strings.ToLower(l.Check.Path), plainLetters+"/._~") != "" {
-		return nil, fmt.Errorf("check.path %q would change the meaning of %s's file; use letters, digits, slashes and dashes", l.Check.Path, w.proxy)
-	}
-	caddyPort := uint16(caddyFallbackPort)
-	if at.Port() == caddyPort {
-		caddyPort++
-	}
-	pass, err := w.passOrRefuse(true)
-	return map[string]any{"Name": l.Name, "Address": at, "Path": l.Check.Path, "Pass": pass, "CaddyPort": caddyPort}, err
 }

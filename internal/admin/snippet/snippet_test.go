@@ -64,10 +64,13 @@ func TestHAProxyFrom32OnNeverPausesAmongTheRules(t *testing.T) {
 
 func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 	const (
-		plain = "listeners:\n- name: x\n  listen: 127.0.0.1:1\n  budget: b\n"
-		quota = plain + "  quota: {enabled: true}\n"
-		two   = quota + "- {name: y, listen: '[::1]:2', budget: b, quota: {enabled: true}}\n"
-		files = "envoy: [{name: e, listen: '127.0.0.1:1', ratelimit: {dir: d}}]\n"
+		plain   = "listeners:\n- name: x\n  listen: 127.0.0.1:1\n  budget: b\n"
+		quota   = plain + "  quota: {enabled: true}\n"
+		two     = quota + "- {name: y, listen: '[::1]:2', budget: b, quota: {enabled: true}}\n"
+		files   = "envoy: [{name: e, listen: '127.0.0.1:1', ratelimit: {dir: d}}]\n"
+		check   = plain + "  trusted_hops: 1\n  check: {enabled: true}\n"
+		passes  = plain + "  trusted_hops: 1\n  check: {refusal_status: 429}\n"
+		classes = "key_limits: [{name: s, per: {host: true}, limit: 9/s, classes: [{name: a, reserve: 50%, match: {cleared: true}}, {name: b, reserve: 50%}]}]\n"
 	)
 	open := strings.Replace(quota, "127.0.0.1", "0.0.0.0", 1)
 	for _, tc := range []struct {
@@ -107,6 +110,16 @@ func TestSnippetsFitTheFileOrSayWhatToChange(t *testing.T) {
 		{"haproxy", quota, into("listen f\r\n\t# subak\r\n tcp-request content track-sc2 src\r\n# http-request track-sc1 src\r\n"), "track-sc1 var(txn.subak) "},
 		{"haproxy", quota, into("frontend f\n# subak\n" + "a track-sc0 b\na track-sc1 b\na track-sc2 b\n"), "your rules leave 0"},
 		{"traefik", plain + "  trusted_hops: 1\n  check: {refusal_status: 429}\n", Options{Fallback: []string{"5/s"}}, "can only refuse or pass"},
+		{"nginx", check, Options{}, "listener x needs quota: {enabled: true}"},
+		{"nginx", check + "  refusal_page: true\n", Options{}, "It needs no Lua"},
+		{"nginx", check + "  clearance: true\n", Options{Server: true, Fallback: []string{"refuse"}}, "@subak_silent {\n    return 403;"},
+		{"nginx", passes + "  clearance: true\n", Options{}, "refusal_status: 403} and trusted_hops: 1"},
+		{"nginx", quota, Options{Server: true}, "--server applies only to nginx, for a listener with check"},
+		{"haproxy", passes + "  clearance: true\n", Options{}, "docs/guides/haproxy.md"},
+		{"caddy", strings.Replace(passes, "check: {", "check: {enabled: true, ", 1) + "  clearance: true\n  backends: [{url: 'http://o'}]\n", Options{}, "needs to be without backends"},
+		{"caddy", passes, Options{}, "response_header_timeout 300ms"},
+		{"caddy", passes + classes, Options{}, "response_header_timeout 1500ms"},
+		{"traefik", passes + "  clearance: true\n", Options{}, "only the challenge clears visitors"},
 	} {
 		s, err := write(tc.proxy, tc.frontends, tc.o)
 		got := s.Text + strings.Join(s.Warnings, "\n")

@@ -306,6 +306,7 @@ core.register_action("subak_ask", { "http-req" }, function(txn)
 		request.headers[name] = table.move(values, 0, #values, 1, {})
 	end
 	request.host = (request.headers.host or {})[1] or ""
+	request.scheme = keys.clearance and txn.sf:ssl_fc() == "1" and "https" or "http"
 	local thread = txn.sf:thread()
 	local own = { clock = clock, log = core.Warning, with_socket = function(use) return with_socket(thread, use) end }
 	local decision = decision_for(request, txn:get_var "txn.subak_ask" == "strict", keys, own)
@@ -317,6 +318,7 @@ core.register_action("subak_ask", { "http-req" }, function(txn)
 	end
 	txn:set_var("txn.subak", 0)
 	txn:unset_var "txn.subak_tenant"
+	if decision.cookie then txn:set_var("txn.subak_cookie", decision.cookie) end
 	for name, value in pairs(decision.headers) do
 		txn:set_var(variable_of(name), value, true)
 	end

@@ -1,9 +1,11 @@
 -- Key limits. A proxy cannot count millions of keys, so its node decides the requests that such a
--- limit may match, budgets included. A request here has client, method, target, host and headers,
--- each header a list of values.
+-- limit may match, budgets included. A request here has client, method, target, host, scheme and
+-- headers, each header a list of values.
 
 local KEPT_BYTES_MAX = 4194304 -- size limit of the cache of refusals in each process
-local NOT_FOR_CLIENTS = { ["x-subak-keep"] = true, date = true, ["content-length"] = true, connection = true }
+local NOT_FOR_CLIENTS = {
+	["x-subak-keep"] = true, ["x-subak-page"] = true, ["x-subak-set-cookie"] = true, date = true, ["content-length"] = true, connection = true,
+}
 local NO_NODE = { status = 429, headers = { ["Retry-After"] = "1", ["Cache-Control"] = "no-store" }, body = "" }
 
 local kept, kept_bytes, kept_till = {}, 0, 0
@@ -32,8 +34,10 @@ local function ask_on(socket, keys, request)
 	for name, values in pairs(request.headers) do
 		for _, value in ipairs(values) do lines[#lines + 1] = name .. ": " .. value end
 	end
-	local status, headers, body = post(socket, "/v1/quota/ask", "application/octet-stream", keys, table.concat(lines, "\n"))
-	local decision = { status = status, headers = {}, body = body }
+	-- With the scheme, the node offers the cookie that the visitor gets if the backend sends Subak-Clear.
+	local path = keys.clearance and "/v1/quota/ask?scheme=" .. request.scheme or "/v1/quota/ask"
+	local status, headers, body = post(socket, path, "application/octet-stream", keys, table.concat(lines, "\n"))
+	local decision = { status = status, headers = {}, body = body, cookie = headers["X-Subak-Set-Cookie"] }
 	for name, value in pairs(headers) do
 		if name:lower() == "x-subak-keep" then decision.keep = min(tonumber(value) or 0, 1) end
 		if not NOT_FOR_CLIENTS[name:lower()] then decision.headers[name] = value end

@@ -169,7 +169,7 @@ function M.ask()
 	if not asks then return end
 	ngx.ctx.subak_asked = false
 	if not despite_exemption and select(2, classify(var, M)) == "exempt" then return end
-	local request = { client = var.remote_addr, method = var.request_method, target = var.request_uri, host = var.host, headers = {} }
+	local request = { client = var.remote_addr, method = var.request_method, target = var.request_uri, host = var.host, scheme = var.scheme, headers = {} }
 	for name, values in pairs(ngx.req.get_headers(0)) do
 		request.headers[name] = type(values) == "table" and values or { values }
 	end
@@ -179,6 +179,7 @@ function M.ask()
 	for name, value in pairs(decision.headers) do ngx.header[name] = value end
 	if decision.status == 200 then
 		ngx.ctx.subak_headers = decision.headers
+		if decision.cookie then var.subak_cookie = decision.cookie end -- unlike ngx.ctx, it survives an internal redirect
 		return
 	end
 	ngx.req.discard_body()

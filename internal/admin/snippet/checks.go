@@ -1,0 +1,79 @@
+package snippet
+
+import (
+	"fmt"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/edge/page"
+)
+
+// caddyFallbackPort is the port of a small server inside Caddy that responds to Caddy's rate limit
+// checks while the node is down. Without it, a failed check would end in a Caddy error.
+// handle_errors is no substitute: it cannot distinguish that error from the site's own refusals,
+// and it skips the directives that would have followed the check.
+const caddyFallbackPort = 7950
+
+// checkPlan is the template data with which a proxy sends the node a check for each request.
+type checkPlan struct {
+	Name, Path   string
+	Address      netip.AddrPort
+	Pass         bool   // requests pass while the node does not respond
+	Clearance    bool   // the listener has clearances
+	Timeout      string // for the node's response
+	BodyBytesMax int    // of the node's response
+	CaddyPort    uint16
+}
+
+// hasPages reports whether the listener may send browsers a page in place of a refusal.
+func hasPages(l *config.Listener) bool { return l.Clearance != nil || l.RefusalPage != "" }
+
+// lacksForChecks describes the settings that a listener lacks for a proxy that needs refusals with
+// the given status, or returns "" if it has them.
+func lacksForChecks(l *config.Listener, refusalStatus int) string {
+	switch {
+	case !l.Check.Enabled || l.Check.RefusalStatus != refusalStatus || l.TrustedHops == 0:
+		return fmt.Sprintf("check: {enabled: true, refusal_status: %d} and trusted_hops: 1", refusalStatus)
+	case l.Clearance != nil && len(l.Backends) > 0:
+		return "to be without backends, or it gives the proxy no cookies"
+	}
+	return ""
+}
+
+// forwardAuth returns the data of the templates for Caddy and Traefik.
+func (w *writer) forwardAuth() (*checkPlan, error) {
+	l, at, err := w.listener(func(l *config.Listener) string { return lacksForChecks(l, http.StatusTooManyRequests) })
+	if err != nil {
+		return nil, err
+	}
+	if w.proxy == "traefik" && l.Clearance != nil {
+		w.warn("traefik cannot replace a backend's Subak-Clear with the cookie, so only the challenge clears visitors")
+	}
+	return w.checks(l, at)
+}
+
+func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, err error) {
+	if strings.Trim(strings.ToLower(l.Check.Path), plainLetters+"/._~") != "" {
+		return nil, fmt.Errorf("check.path %q would change the meaning of %s's file; use letters, digits, slashes and dashes", l.Check.Path, w.proxy)
+	}
+	p = &checkPlan{
+		Name: l.Name, Path: l.Check.Path, Address: at, Clearance: l.Clearance != nil,
+		Timeout: "300ms", BodyBytesMax: 1024, CaddyPort: caddyFallbackPort,
+	}
+	if at.Port() == p.CaddyPort {
+		p.CaddyPort++
+	}
+	if hasPages(l) {
+		p.BodyBytesMax = 2 * page.FileBytesMax // the node appends a script to the file
+	}
+	// A limit with classes waits for the key's owner, however far away that is. A proxy that gave up
+	// sooner would let the waiting requests pass uncounted.
+	if hasPages(l) || slices.ContainsFunc(w.cfg.KeyLimits, func(k config.KeyLimit) bool { return len(k.Classes) > 0 }) {
+		p.Timeout = "1500ms"
+	}
+	p.Pass, err = w.passOrRefuse(true)
+	return p, err
+}
