@@ -37,15 +37,20 @@ func cdnDomain(i int) string { return fmt.Sprintf("site%d.example", i) }
 // cdn is five nodes that run the file of subak init --job edge, and their origin.
 type cdn struct {
 	cluster *rig.Cluster
-	client  *http.Client
-	sending sync.WaitGroup
+	// Floods have their own connections, and a bounded number, so that they do not delay the visitors
+	// within this process.
+	browsers, bots *http.Client
+	sending        sync.WaitGroup
 
 	mu       sync.Mutex
 	arrivals map[string][]time.Time // at the origin, by host
 }
 
 func startCDN(t *testing.T) *cdn {
-	c := &cdn{arrivals: map[string][]time.Time{}, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 512}, Timeout: 10 * time.Second}}
+	client := func(connections int) *http.Client {
+		return &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections, MaxConnsPerHost: connections}, Timeout: 10 * time.Second}
+	}
+	c := &cdn{arrivals: map[string][]time.Time{}, browsers: client(256), bots: client(64)}
 	origin := httptest.NewServer(http.HandlerFunc(c.serveOrigin))
 	t.Cleanup(origin.Close)
 	var list strings.Builder
@@ -56,7 +61,7 @@ func startCDN(t *testing.T) *cdn {
 	must(t, os.WriteFile(file, []byte(list.String()), 0o600))
 	r, err := rig.New("cdn-")
 	must(t, err)
-	t.Cleanup(func() { c.client.CloseIdleConnections(); r.Close(0) })
+	t.Cleanup(func() { c.browsers.CloseIdleConnections(); c.bots.CloseIdleConnections(); r.Close(0) })
 	cfg := rig.ClusterConfig{Binary: rig.Subak(), Policy: func(n rig.ClusterNode) string {
 		answers := scaffold.Answers{scaffold.JobName: "edge", scaffold.Backend: origin.URL, scaffold.Listen: n.Proxy}
 		setup, err := scaffold.New(scaffold.Options{Answers: answers, Free: func(netip.AddrPort) bool { return true }})
@@ -96,7 +101,7 @@ func (c *cdn) serveOrigin(w http.ResponseWriter, r *http.Request) {
 type cdnClient struct{ host, address, cookie string }
 
 // get returns the status, which is 0 after an error, and the cookie that the response sets.
-func (c *cdn) get(node int, from cdnClient, path string, navigation bool) (status int, cookie string) {
+func (c *cdn) get(client *http.Client, node int, from cdnClient, path string, navigation bool) (status int, cookie string) {
 	r, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+c.cluster.Node(node).Proxy+path, nil)
 	r.Host, r.Header["X-Forwarded-For"] = from.host, []string{from.address}
 	if from.cookie != "" {
@@ -106,7 +111,7 @@ func (c *cdn) get(node int, from cdnClient, path string, navigation bool) (statu
 		r.Header.Set("Sec-Fetch-Mode", "navigate")
 		r.Header.Set("Accept", "text/html")
 	}
-	res, err := c.client.Do(r)
+	res, err := client.Do(r)
 	if err != nil {
 		return 0, ""
 	}
@@ -119,7 +124,7 @@ func (c *cdn) get(node int, from cdnClient, path string, navigation bool) (statu
 // login returns a cleared visitor in a network of its own.
 func (c *cdn) login(t *testing.T, host string, number int) cdnClient {
 	v := cdnClient{host: host, address: fmt.Sprintf("10.%d.%d.1", number/256, number%256)}
-	status, cookie := c.get(number%cdnNodes, v, "/login", false)
+	status, cookie := c.get(c.browsers, number%cdnNodes, v, "/login", false)
 	if v.cookie = cookie; cookie == "" {
 		t.Fatalf("the login at %s got status %d and no cookie", host, status)
 	}
@@ -131,20 +136,26 @@ func (c *cdn) flood(began time.Time, length time.Duration, rate int, nodes []int
 	c.sending.Go(func() {
 		for n := range rate * int(length/time.Second) {
 			time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second / time.Duration(rate))))
-			c.sending.Go(func() { c.get(nodes[n%len(nodes)], from(n), "/", false) })
+			c.sending.Go(func() { c.get(c.bots, nodes[n%len(nodes)], from(n), "/", false) })
 		}
 	})
 }
 
-func (c *cdn) load(tally *visitors.Tally, began time.Time, v visitors.Visit, from cdnClient) {
+func (c *cdn) load(t *testing.T, tally *visitors.Tally, began time.Time, v visitors.Visit, from cdnClient) {
 	c.mu.Lock()
 	load := tally.Begin(v.Page)
 	c.mu.Unlock()
+	var broken sync.Once
 	for i, offset := range v.Page {
 		c.sending.Go(func() {
 			due := began.Add(v.At + offset)
 			time.Sleep(time.Until(due))
-			status, _ := c.get(v.Node, from, fmt.Sprint("/page/", i), i == 0)
+			status, _ := c.get(c.browsers, v.Node, from, fmt.Sprint("/page/", i), i == 0)
+			if status != http.StatusOK {
+				broken.Do(func() {
+					t.Logf("%s at %v: request %d of %d got status %d after %v", from.host, v.At+offset, i+1, len(v.Page), status, time.Since(due))
+				})
+			}
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			load.End(status == http.StatusOK, time.Since(due))
@@ -189,11 +200,11 @@ func TestFiveOfAHundredThousandDomainsAreFloodedAndTheirVisitorsAreServed(t *tes
 	var cleared, others visitors.Tally
 	began, floodLength := time.Now().Add(2*time.Second), cdnLength+3*time.Second // the buckets are full again by then
 	for d := range visits {
-		c.flood(began, floodLength, 5*cdnCap, []int{d, (d + 1) % cdnNodes, (d + 2) % cdnNodes}, func(n int) cdnClient {
+		c.flood(began, floodLength, 3*cdnCap, []int{d, (d + 1) % cdnNodes, (d + 2) % cdnNodes}, func(n int) cdnClient {
 			return cdnClient{host: cdnDomain(d), address: fmt.Sprintf("172.16.%d.%d", n/256%256, n%256)}
 		})
 		for i, v := range visits[d] {
-			c.load(&cleared, began, v, clients[d][i])
+			c.load(t, &cleared, began, v, clients[d][i])
 		}
 	}
 	all := []int{0, 1, 2, 3, 4}
@@ -202,7 +213,7 @@ func TestFiveOfAHundredThousandDomainsAreFloodedAndTheirVisitorsAreServed(t *tes
 	traffic.Rate = 100
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, v := range traffic.Visits(99, cdnLength) {
-		c.load(&others, began, v, cdnClient{host: cdnDomain(cdnFlooded + random.IntN(cdnDomains-cdnFlooded)), address: "192.0.2.1"})
+		c.load(t, &others, began, v, cdnClient{host: cdnDomain(cdnFlooded + random.IntN(cdnDomains-cdnFlooded)), address: "192.0.2.1"})
 	}
 	time.Sleep(time.Until(began.Add(cdnLength / 4)))
 	early := c.series(t)

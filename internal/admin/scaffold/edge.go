@@ -16,7 +16,7 @@ const edgeFile = `key_limits:
   - name: visitor             # keeps one cookie from taking the whole class
     per: {clearance: true}
     limit: 20/s
-    burst: 200
+    burst: 100                # the largest page, and little more
 ` + bareListener + `
     clearance: {ttl: 1h, challenge: true}
     refusal_page: true
