@@ -138,7 +138,8 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 		a.prepareStatusWait(c)
 	}
 	// A probe does not show whether a class is overloaded, and a navigation must not queue for its challenge.
-	if c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable(); c.keyCheck.Pay(ctx) {
+	c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable()
+	if c.keyCheck.Pay(ctx) {
 		// A check is refunded after its response. A proxied request must not be, because a client
 		// could then get the backend's work for free.
 		if proxied != nil && c.keyCheck.Late() && httpserver.Abandoned(ctx) {

@@ -1,6 +1,7 @@
 package gate_test
 
 import (
+	"context"
 	"net/http"
 	"net/netip"
 	"testing"
@@ -8,8 +9,12 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
 // siteLimit gives each host 100/s, of which the requests that meet m have 60 %.
@@ -97,4 +102,42 @@ func TestARequestDoesNotQueueBehindAnotherClassOfItsKey(t *testing.T) {
 		k.Advance(time.Second)
 		wantServed(t, "the queued request", <-queued, 1)
 	})
+}
+
+func TestClientsThatLeaveTakeNoTokensOfAnotherClass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		members := keylimittest.Three(t, 40*time.Millisecond)
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
+		for _, m := range members {
+			limits := keylimit.NewLimits([]policy.Limit{siteLimit(goldPlan())}, keylimit.Environment{Counter: m.Counter, Wall: time.Now})
+			site := limits.Entries[0]
+			charges, _ := site.AppendCharges(nil, site.Hash([]byte("a.example")), "", 1)
+			var owner bool
+			m.Counter.With(func(core *replication.Core, now int64) { _, owner = core.Inspect(now, &charges[0].Request) })
+			if site.SetClass(charges, 1, false); !owner && limits.DecideClasses(gone, charges) {
+				t.Error("a request was admitted without the owner's response")
+			}
+		}
+	})
+}
+
+func TestACostThatAClassCanNeverPayIsTooLarge(t *testing.T) {
+	limits := keylimittest.New(t, true, siteLimit(goldPlan())).Limits()
+	site := limits.Entries[0]
+	for cost, want := range map[int64]bool{70: true, 71: false} {
+		charges, _ := site.AppendCharges(nil, site.Hash([]byte{byte(cost)}), "", cost)
+		site.SetClass(charges, 1, false)
+		if ok := limits.DecideClasses(t.Context(), charges); ok != want || !ok && charges[0].Cause != wire.TooLarge {
+			t.Errorf("a cost of %d: %+v", cost, charges[0].Verdict)
+		}
+	}
+}
+
+func TestASpentMonthIsNoReasonForAChallenge(t *testing.T) {
+	site := siteLimit(policy.Match{Cleared: new(true)})
+	site.Default.Amounts = append(site.Default.Amounts, policy.Amount{Units: 1, Calendar: calendar.Month})
+	e := newWebEdge(newFixture(t, 100, 1000), gate.Config{}, site)
+	wantKind(t, e.get("/", navigation), "200")
+	wantKind(t, e.get("/", navigation), "429")
 }

@@ -53,12 +53,16 @@ func (ch *Charge) ClassID() uint64 {
 	return ch.ID
 }
 
-// waitID returns the ID under which the charge waits for its key's owner. A probe knows no classes.
-func (ch *Charge) waitID(probe bool) uint64 {
-	if probe {
-		return ch.ID
+// endWaitLocked decides a charge whose owner has not responded in time.
+func (c *Counter) endWaitLocked(ctx context.Context, ch *Charge, w *replication.Waiter, probe bool) {
+	switch now := c.nowLocked(); {
+	case probe || !ch.InClass(): // a probe knows no classes
+		c.core.Timeout(now, ch.ID, w)
+	case ctx.Err() != nil:
+		c.core.AbandonClass(now, ch.ClassID(), w)
+	default:
+		c.core.Timeout(now, ch.ClassID(), w)
 	}
-	return ch.ClassID()
 }
 
 // DecideClasses is Decide for charges of which some may be in a class.
@@ -80,7 +84,8 @@ func (c *Counter) classRefuses(charges []Charge) (refused bool) {
 	now := c.nowLocked()
 	for i := range charges {
 		ch := &charges[i]
-		if ch.Verdict = replication.Unknown(); ch.InClass() && !ch.Entry.Shadow {
+		ch.Verdict = replication.Unknown()
+		if ch.InClass() && !ch.Entry.Shadow {
 			if v, no := c.core.RefuseClass(now, &ch.Request, ch.classRule()); no {
 				ch.Verdict, refused = v, true
 			}

@@ -209,7 +209,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 		ch := &charges[i]
 		if ch.pending {
 			if !completed {
-				c.core.Timeout(c.nowLocked(), ch.waitID(probe), &w.slots[i].Waiter)
+				c.endWaitLocked(ctx, ch, &w.slots[i].Waiter, probe)
 			}
 			ch.Verdict, ch.paid, ch.pending = w.slots[i].verdict, w.slots[i].verdict.OK && !probe, false
 			if ch.paid {

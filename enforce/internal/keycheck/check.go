@@ -81,7 +81,8 @@ type item struct {
 	plan             string
 	cost             Cost
 	class            int  // the index in the limit's classes, if it has any
-	clearable        bool // with a clearance, the limit would not apply, or the class would be higher
+	avoidable        bool // with a clearance, the limit would not apply
+	clearable        bool // it is avoidable, or the class would be higher
 	team             bool // the key is a team name, and therefore not a secret
 	listed           bool // an operator has listed the key, and it is not a secret
 	// The limit takes its costs from a budget (cost_of), and this request is not charged to that

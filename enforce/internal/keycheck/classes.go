@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -65,7 +66,8 @@ func (h *Check) classify(it *item, f *match.Request) {
 	}
 	if h.MayChallenge && f.Clearance == 0 {
 		f.Clearance = 1
-		it.clearable = !it.matchesRequest(f) || it.classes != nil && it.classes.ofRequest(f) < it.class
+		it.avoidable = !it.matchesRequest(f)
+		it.clearable = it.avoidable || it.classes != nil && it.classes.ofRequest(f) < it.class
 		f.Clearance = 0
 	}
 }
@@ -81,11 +83,16 @@ func (h *Check) ClearanceHelps() (helps bool) {
 	for i := 0; h != nil && i < len(h.items); i++ {
 		it := &h.items[i]
 		if why := h.refusalOf(it); why != cause.None && !it.Shadow {
-			if !it.clearable || why != cause.KeyLimit {
+			if !it.clearable || why != cause.KeyLimit || !it.avoidable && h.refusedOutsideClass(it) {
 				return false
 			}
 			helps = true
 		}
 	}
 	return helps
+}
+
+// refusedOutsideClass reports whether an amount that all classes share, such as a month's, has refused.
+func (h *Check) refusedOutsideClass(it *item) bool {
+	return slices.ContainsFunc(h.charges[it.chargeSpan.from:it.chargeSpan.to], func(c keylimit.Charge) bool { return !c.OK && !c.InClass() })
 }

@@ -3,7 +3,7 @@ package scaffold
 // DomainFile is the list of domains of the job edge.
 const DomainFile = "domains.csv"
 
-const sampleDomains = "domain,limit\nexample.com,100/s\n*.shop.example,20/s\n"
+const sampleDomains = "domain,limit\nexample.com,100/s\n*.shop.example,50/s\n"
 
 const edgeFile = `key_limits:
   - name: site                # a cap for each domain, over all nodes
@@ -15,7 +15,7 @@ const edgeFile = `key_limits:
       - {name: uncleared, reserve: 40%}
   - name: visitor             # keeps one cookie from taking the whole class
     per: {clearance: true}
-    limit: 20/s
+    limit: 10/s               # keep it well below the smallest reserve of a domain
     burst: 100                # the largest page, and little more
 ` + bareListener + `
     clearance: {ttl: 1h, challenge: true}

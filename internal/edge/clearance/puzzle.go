@@ -26,11 +26,17 @@ func (t *Token) solvedBy(n nonce) bool {
 	return bits.LeadingZeros32(binary.BigEndian.Uint32(sum[:])) >= int(t[workAt])
 }
 
+// ParsePuzzle is ParseToken for a puzzle with the usual amount of work. It does not check the signature.
+func ParsePuzzle(text string) (t Token, ok bool) {
+	t, ok = ParseToken(text)
+	return t, ok && t[workAt] == puzzleWork
+}
+
 // Solve does the work of the challenge page, for tests and load generators. It takes a puzzle in
 // hexadecimal, and returns the value of [ProofCookie], or "" if the text is not such a puzzle.
 func Solve(puzzle string) string {
-	t, ok := ParseToken(puzzle)
-	if !ok || t[workAt] != puzzleWork {
+	t, ok := ParsePuzzle(puzzle)
+	if !ok {
 		return ""
 	}
 	var n nonce

@@ -71,7 +71,7 @@ func Parse(token string) (p Page, ok bool) {
 	if ok = p.Kind < kinds; p.Kind == Challenge {
 		var puzzle string
 		puzzle, rest, _ = strings.Cut(rest, ".")
-		p.Puzzle, ok = clearance.ParseToken(puzzle)
+		p.Puzzle, ok = clearance.ParsePuzzle(puzzle)
 	}
 	seconds, err := strconv.ParseUint(rest, 10, 63)
 	p.Seconds = int64(seconds)

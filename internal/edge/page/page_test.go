@@ -82,7 +82,7 @@ func TestCompactingKeepsTheStrings(t *testing.T) {
 
 // A token can come from a client, so nothing but its canonical form may reach the page.
 func FuzzParse(f *testing.F) {
-	for _, p := range []Page{{Kind: Challenge, Seconds: 3600, Puzzle: clearance.Token{1, 16, 3}}, {Kind: Retry, Seconds: 5}, {Kind: Later}, {Kind: Form, Seconds: 1}} {
+	for _, p := range []Page{{Kind: Challenge, Seconds: 3600, Puzzle: clearance.Token{1, 15, 3}}, {Kind: Retry, Seconds: 5}, {Kind: Later}, {Kind: Form, Seconds: 1}} {
 		token := string(p.AppendToken(nil))
 		if got, ok := Parse(token); !ok || got != p {
 			f.Errorf("%s: got %+v, want %+v", token, got, p)

@@ -87,6 +87,11 @@ func (c *Class) scale(r Rule, perToken int64) Rule {
 	return r
 }
 
+// Capacity returns the highest cost that a request of the class can have.
+func (c *Class) Capacity(r *Rule) int64 {
+	return r.Burst - min(wide.MulDiv(r.Burst, c.Leaves, Whole, MaxLimit), r.Burst-1)
+}
+
 // Floor returns the number of tokens that the class must leave in the key's bucket when it borrows.
 func (c *Class) Floor(k *Key, overloaded bool) int64 {
 	leaves, size := c.Leaves, k.rule.Burst

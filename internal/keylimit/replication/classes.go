@@ -29,13 +29,11 @@ func (c *Core) TakeClass(now int64, r *Request, class *count.Class) (v Verdict, 
 	if v, refused := c.RefuseClass(now, r, class); refused {
 		return v, true
 	}
-	to, substitute := c.cluster.route(r.ID)
-	if to == c.cluster.self {
+	if to, substitute := c.cluster.route(r.ID); to == c.cluster.self {
 		return c.owner.takeClass(r, class, r.Cost, substitute), true
 	}
-	if c.requester.flooded(class.Toggle(r.ID), to) {
-		return c.takeInFlood(r)
-	}
+	// Ask the owner even during a flood of new keys: an entry without space in the cache lasts only
+	// while requests wait for it.
 	return v, false
 }
 
@@ -43,7 +41,7 @@ func (c *Core) TakeClass(now int64, r *Request, class *count.Class) (v Verdict, 
 // takes no tokens.
 func (c *Core) RefuseClass(now int64, r *Request, class *count.Class) (v Verdict, refused bool) {
 	c.cluster.now = now
-	if r.Cost > r.Rule.Capacity() {
+	if r.Cost > class.Capacity(&r.Rule) {
 		return Verdict{Cause: wire.TooLarge}, true
 	}
 	if len(c.cluster.members) == 0 {
@@ -64,6 +62,24 @@ func (c *Core) WaitClass(now int64, r *Request, class *count.Class, w *Waiter) {
 	rk := c.requester.remoteKeyFor(c.requester.keys[own.ID], &own)
 	rk.class, rk.usedAt = class, now
 	c.requester.wait(&own, w)
+}
+
+// AbandonClass refuses a waiting request of a class whose client has left. Timeout could admit it, and
+// clients that leave on purpose would then spend tokens that the owner has not granted.
+func (c *Core) AbandonClass(now int64, id uint64, w *Waiter) {
+	c.cluster.now = now
+	if c.requester.removeWaiter(id, w) != nil {
+		w.Done(Verdict{Retry: time.Millisecond})
+	}
+}
+
+// decideClassLocally is decideLocally for a class. A flood makes all nodes time out together, so each
+// admits only its part. A refusal is not reported, because it shows no overload.
+func (rq *requester) decideClassLocally(rk *remoteKey, cost int64) Verdict {
+	if rq.refreshEstimate(rk).spendOptimistically(cost, max(1, rq.serving)) {
+		return rk.admitOnDebt(rq.now)
+	}
+	return Verdict{Retry: time.Second}
 }
 
 // refuseClass refuses a request from the owner's last response, or because the requests that are
@@ -108,6 +124,10 @@ func (c *cluster) sendTokenRequest(to *peer, a wire.TokenRequest) {
 
 // classView is what one class of a key may take.
 type classView struct {
+	id    uint64 // of the key's bucket
+	rule  *count.Rule
+	class *count.Class
+
 	available  int64
 	reserved   int64         // the whole tokens in the class's reserve bucket
 	retry      time.Duration // the time until a request of the given cost may pass
@@ -115,7 +135,8 @@ type classView struct {
 	overloaded bool
 }
 
-func (o *owner) viewClass(id uint64, r *count.Rule, class *count.Class, cost int64) (v classView) {
+func (o *owner) viewClass(id uint64, r *count.Rule, class *count.Class, cost int64) classView {
+	v := classView{id: id, rule: r, class: class}
 	var k, reserve count.Key
 	k.Open(o.counts, o.now, class.OverloadID(id), overloadRule())
 	v.overloaded = k.Started()
@@ -135,16 +156,16 @@ func (o *owner) viewClass(id uint64, r *count.Rule, class *count.Class, cost int
 
 // chargeClass counts n tokens in the key's bucket, and as many of them as it holds in the class's
 // reserve bucket.
-func (o *owner) chargeClass(id uint64, r *count.Rule, class *count.Class, v *classView, n int64, substitute bool) {
+func (o *owner) chargeClass(v *classView, n int64, substitute bool) {
 	if n == 0 {
 		return
 	}
 	var k count.Key
-	o.open(&k, id, r)
+	o.open(&k, v.id, v.rule)
 	o.charge(&k, n, substitute, 0)
 	if reserved := min(n, v.reserved); reserved > 0 {
-		rule, perToken := class.ReserveRule(*r)
-		o.open(&k, class.Toggle(id), &rule)
+		rule, perToken := v.class.ReserveRule(*v.rule)
+		o.open(&k, v.class.Toggle(v.id), &rule)
 		o.charge(&k, reserved*perToken, substitute, 0)
 	}
 }
@@ -165,7 +186,8 @@ func (o *owner) takeClass(r *Request, class *count.Class, n int64, substitute bo
 		o.stats.AtOwner++
 		return Verdict{Remaining: v.available, Reset: v.reset, Retry: max(v.retry, time.Millisecond)}
 	}
-	if o.chargeClass(r.ID, &r.Rule, class, &v, n, substitute); n > 0 {
+	if n > 0 {
+		o.chargeClass(&v, n, substitute)
 		o.stats.AtOwner++
 	}
 	return Verdict{OK: true, Overloaded: v.overloaded, Remaining: v.available - n, Reset: v.reset + r.Rule.RefillTime(n)}
@@ -178,14 +200,15 @@ func (o *owner) grantClass(a *pendingRequest) {
 		o.markOverloaded(id, &a.Class)
 	}
 	if a.Debt > 0 {
-		o.chargeClass(id, &a.Rule, &a.Class, new(o.viewClass(id, &a.Rule, &a.Class, 1)), a.Debt, a.Forwarded)
+		o.chargeClass(new(o.viewClass(id, &a.Rule, &a.Class, 1)), a.Debt, a.Forwarded)
 	}
 	before := o.viewClass(id, &a.Rule, &a.Class, minimum)
 	var n int64
 	if before.available >= minimum {
 		n = min(a.Need, before.available)
 	}
-	if o.chargeClass(id, &a.Rule, &a.Class, &before, n, a.Forwarded); n < a.Need {
+	o.chargeClass(&before, n, a.Forwarded)
+	if n < a.Need {
 		o.markOverloaded(id, &a.Class)
 	}
 	after := o.viewClass(id, &a.Rule, &a.Class, max(before.available-n+1, minimum))

@@ -134,6 +134,9 @@ func (rq *requester) refreshEstimate(rk *remoteKey) *remoteKey {
 	if rq.now >= max(rk.resetAt, rk.retryAt) {
 		var k count.Key
 		rq.openKey(&k, rq.counts, rk.countID(), &rk.rule)
+		if rk.class != nil {
+			k.Withhold(rk.class.Floor(&k, rk.overloaded))
+		}
 		rk.remaining, rk.optimistic, rk.final = max(0, k.Remaining), rk.debt+rk.request.debt, false
 		rk.resetAt = rq.now + max(int64(k.Reset()), recheckAfter)
 		rk.retryAt = rq.now + int64(k.WaitFor(1))
@@ -315,14 +318,23 @@ func (rq *requester) serve(rk *remoteKey, cause wire.Cause) {
 }
 
 func (rq *requester) timeout(id uint64, w *Waiter) {
-	rk := rq.keys[id]
-	if rk == nil {
-		return
-	}
-	if i := slices.Index(rk.waiters, w); i >= 0 {
-		rk.waiters = slices.Delete(rk.waiters, i, i+1)
+	if rk := rq.removeWaiter(id, w); rk != nil {
 		rq.decideLocally(rk, w)
 	}
+}
+
+// removeWaiter returns the key for which w was waiting, or nil if w is already decided.
+func (rq *requester) removeWaiter(id uint64, w *Waiter) *remoteKey {
+	rk := rq.keys[id]
+	if rk == nil {
+		return nil
+	}
+	i := slices.Index(rk.waiters, w)
+	if i < 0 {
+		return nil
+	}
+	rk.waiters = slices.Delete(rk.waiters, i, i+1)
+	return rk
 }
 
 // decideLocally decides a client request without the owner's response. It admits the request if the
@@ -334,14 +346,12 @@ func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 		return
 	}
 	rq.stats.TimedOut++
-	parts := 1
-	if rk.class != nil { // a flood makes all nodes time out together
-		parts = max(1, rq.serving)
-	}
 	switch {
 	case rk.rule.Strict:
 		w.Done(rk.refuse(rq.now, wire.Unreachable))
-	case rq.refreshEstimate(rk).spendOptimistically(w.cost, parts):
+	case rk.class != nil:
+		w.Done(rq.decideClassLocally(rk, w.cost))
+	case rq.refreshEstimate(rk).spendOptimistically(w.cost, 1):
 		w.Done(rk.admitOnDebt(rq.now))
 		rq.reportDebt(rk)
 	default:
