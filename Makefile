@@ -296,7 +296,7 @@ pages-test: ## visitors' pages and downloads at real nodes during a flood, besid
 	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))'
 
 .PHONY: edge-test
-edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: four minutes; RUN=regexp for some
+edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: about ten minutes; RUN=regexp for some
 	@scripts/check.sh edge-test $(GO) test -tags edge -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/edge
 
 .PHONY: overload-test

@@ -42,7 +42,9 @@ func MergeCharges(charges []Charge, from int) []Charge {
 		both.direct = mergeDirect(both.direct, c.direct)
 		c.direct = both.direct
 		burst := min(both.Rule.Burst, c.Rule.Burst)
-		if c.Rule.Limit < both.Rule.Limit {
+		if lower := c.Rule.Limit < both.Rule.Limit; lower && both.InClass() { // the new version's classes still apply
+			both.Rule, both.Amount = c.Rule, c.Amount
+		} else if lower {
 			*both = c
 		}
 		if both.Rule.Burst = burst; both.Rule.Estimated {

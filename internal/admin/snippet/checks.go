@@ -71,9 +71,15 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 	}
 	// A limit with classes waits for the key's owner, however far away that is. A proxy that gave up
 	// sooner would let the waiting requests pass uncounted.
-	if hasPages(l) || slices.ContainsFunc(w.cfg.KeyLimits, func(k config.KeyLimit) bool { return len(k.Classes) > 0 }) {
+	if hasPages(l) || w.waitsForOwners() {
 		p.Timeout = "1500ms"
 	}
 	p.Pass, err = w.passOrRefuse(true)
 	return p, err
+}
+
+// waitsForOwners reports whether a key limit has classes, so that a decision may take two round trips
+// to a distant node.
+func (w *writer) waitsForOwners() bool {
+	return slices.ContainsFunc(w.cfg.KeyLimits, func(k config.KeyLimit) bool { return len(k.Classes) > 0 })
 }

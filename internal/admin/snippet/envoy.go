@@ -20,6 +20,7 @@ const clientKey = "remote_address"
 // envoyPlan is the data of Envoy's template. Values in JSON are valid YAML.
 type envoyPlan struct {
 	Name, Domain, Address string
+	Timeout               string // of a call to the rate limit service
 	Quotas, Pass          bool
 	Actions               []string // only for the rate limit service (RLS), not for quotas
 	Buckets               []envoyBucket
@@ -55,7 +56,10 @@ func (w *writer) envoy() (*envoyPlan, error) {
 			return nil, err
 		}
 	}
-	p := &envoyPlan{Name: e.Name, Domain: inline(d.Name), Quotas: e.Quota.Enabled}
+	p := &envoyPlan{Name: e.Name, Domain: inline(d.Name), Quotas: e.Quota.Enabled, Timeout: "0.1s"}
+	if w.waitsForOwners() {
+		p.Timeout = "1.5s"
+	}
 	if p.Address, err = w.envoyAddress(e); err != nil {
 		return nil, err
 	}
