@@ -39,7 +39,7 @@ func newPaidAPI(t *testing.T, nodes string) *paidAPI {
 node: {key_wait: 1s, drain: 10m}
 budgets: [{name: origin, limit: 100000/s}]
 key_limits: [{name: plan, per: {header: X-Tenant}, limit: 1M/month}]
-listeners: [{name: door, listen: "$LISTENER", backends: [{url: %q}], default: {budget: origin}}]`, p.origin.URL))
+listeners: [{name: web, listen: "$LISTENER", backends: [{url: %q}], default: {budget: origin}}]`, p.origin.URL))
 	keys := "acme\n" // the key of slow requests
 	for i := range paidAPIKeys {
 		keys += fmt.Sprintln("customer", i)

@@ -17,7 +17,7 @@ import (
 )
 
 const monthlyCluster = `nodes: [{name: a}, {name: b}, {name: c}]
-listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}}]
+listeners: [{name: web, listen: "$LISTENER", check: {enabled: true, path: /check}}]
 key_limits: [{name: plans, per: {header: X-Key}, limit: 1M/month}]
 `
 

@@ -26,7 +26,7 @@ func TestPausesOfIdlePeersLeaveTheExportExact(t *testing.T) {
 	defer backend.Close()
 	f := fleet.New(t, "")
 	f.Config = fmt.Sprintf(`nodes: [{name: a}, {name: b}, {name: c}]
-listeners: [{name: door, listen: "$LISTENER", backends: [{url: %q}]}]
+listeners: [{name: web, listen: "$LISTENER", backends: [{url: %q}]}]
 key_limits:
   - {name: plans, per: {header: X-Key}, match: {path: /plans}, limit: 5M/month}
   - {name: strict, per: {header: X-Key}, match: {path: /strict}, limit: 5M/month, strict: true}

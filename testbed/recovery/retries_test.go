@@ -28,7 +28,7 @@ func TestARequestThatIsRetriedAfterAPauseIsBilledOnce(t *testing.T) {
 	defer backend.Close()
 	f := fleet.New(t, "")
 	f.Config = fmt.Sprintf(`nodes: [{name: a}, {name: b}, {name: c}]
-listeners: [{name: door, listen: "$LISTENER", check: {enabled: true, path: /check}, backends: [{url: %q}]}]
+listeners: [{name: web, listen: "$LISTENER", check: {enabled: true, path: /check}, backends: [{url: %q}]}]
 key_limits:
   - {name: plans, per: {header: X-Key}, limit: 1M/month}
   - {name: calls, limit: 1M/month}
