@@ -228,6 +228,35 @@ func TestACommandWhoseResultIsLostIsBilledOnce(t *testing.T) {
 	s.wantExact(t, s.invoices(4*second), "after the link has healed")
 }
 
+// The other nodes retry their commands elsewhere, and the owner finds them in its socket when it resumes.
+// Or it has executed them just before the pause, and sends the results afterwards.
+func TestCommandsToAnOwnerInALongPauseAreBilledOnce(t *testing.T) {
+	t.Parallel()
+	for _, pause := range []time.Duration{10 * second, 95 * second} {
+		for _, executed := range []bool{false, true} {
+			s, c := quietShop(1)
+			owner, others := s.around(c)
+			if executed {
+				s.cutLinks(func(from, _ int) bool { return from == owner.Index })
+				s.After(5*time.Millisecond, func() { owner.Pause(pause) })
+				s.After(second, func() { s.cutLinks(func(_, _ int) bool { return false }) })
+			} else {
+				owner.Pause(pause)
+			}
+			part := wire.Part{ID: c.ID, Rule: c.Rule, Cost: 7}
+			part.Rule.WindowLeft = s.monthEnd - s.Now
+			submit := func(op wire.Op, units int64) {
+				others[0].Submit(wire.Command{Op: op, Key: wire.NoBan(c.ID), Parts: []wire.Part{part}}, func(*wire.Result) { c.admitted += units })
+			}
+			submit(wire.Take, part.Cost)
+			if part.Actual = 10; !executed {
+				submit(wire.Settle, part.Actual-part.Cost)
+			}
+			s.wantExact(t, s.invoices(pause+4*second), fmt.Sprintf("after %v, executed before: %t", pause, executed))
+		}
+	}
+}
+
 // A node that resumes retransmits before it has read its peers' packets, so they ignore that attempt.
 func TestUsageIsReportedSoonAfterALongPause(t *testing.T) {
 	t.Parallel()

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/table"
@@ -11,6 +12,10 @@ import (
 // maxCalls bounds the commands that wait for a result. Further commands fail immediately. It also
 // bounds the abandoned attempts whose late results are undone.
 const maxCalls = 1 << 15
+
+// maxResultDelay is how long an abandoned attempt is remembered. An owner that is paused right after it
+// has executed a command sends the result when it resumes.
+const maxResultDelay = int64(time.Hour)
 
 // Call is a command, and the callback for its result.
 type Call struct {
@@ -167,8 +172,12 @@ func (cm *commander) handleCommand(request pendingRequest) {
 // replicas have served its keys meanwhile, and their copies arrive within a heartbeat. Refunds to one
 // shard merge to the higher sum, so a refund that is added to an outdated sum would be lost.
 func (cm *commander) awaitsCopies(m *wire.Command) bool {
-	paused := cm.now-cm.tickedAt > stall || cm.now-cm.stalledAt < cm.heartbeat()
-	return paused && cm.present > 1 && (m.Op == wire.Settle || m.Op == wire.Refund)
+	return cm.resumedWithin(cm.heartbeat()) && cm.present > 1 && (m.Op == wire.Settle || m.Op == wire.Refund)
+}
+
+// resumedWithin reports whether a pause of this process has ended less than the given time ago.
+func (cm *commander) resumedWithin(d int64) bool {
+	return cm.now-cm.tickedAt > stall || cm.now-cm.stalledAt < d
 }
 
 // relay sends a peer's command to the key's owner, and the result back to the peer.
@@ -294,7 +303,7 @@ func (cm *commander) tick() {
 		}
 		return call.finished
 	})
-	for late := &cm.abandoned; late.len() > maxCalls || late.len() > 0 && cm.now-late.items[late.head].sent > maxOwnerPause; {
+	for late := &cm.abandoned; late.len() > maxCalls || late.len() > 0 && cm.now-late.items[late.head].sent > maxResultDelay; {
 		delete(cm.attempts, late.pop().number)
 	}
 }

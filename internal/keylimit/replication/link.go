@@ -47,6 +47,9 @@ const (
 	// maxEchoAge is the maximum age of an echoed timestamp that verifies a new incarnation of the
 	// peer.
 	maxEchoAge = int64(3 * time.Second)
+	// staleAfter is the longest that a packet may wait for a paused process. It is below maxOwnerPause
+	// and retryTTL.
+	staleAfter = int64(20 * time.Second)
 	// The minimum round trip is tracked over a window of one to two times rttSpan.
 	rttSpan = int64(10 * time.Second)
 	// farAfter is how long the round trip must have been measured before a peer can be classified
@@ -176,6 +179,13 @@ func (l *Link) MoveFallbacks(to *Link) {
 // is the case if it waited in the socket of a paused process.
 func (l *Link) Expired(now int64, h *wire.Header) bool {
 	return now-h.Echo > maxEchoAge
+}
+
+// Stale reports whether a process that has just resumed must ignore a packet, whatever its items. The
+// sender has long since repeated them elsewhere, and the receipts that would keep them from taking effect
+// twice may have expired. If the sender does still wait, it retransmits the packet.
+func (l *Link) Stale(now int64, h *wire.Header) bool {
+	return h.Seq != 0 && h.From == l.peerIncarnation && now-h.Echo > staleAfter
 }
 
 // AllExpired reports whether the peer would ignore every packet with fallbacks that it has not

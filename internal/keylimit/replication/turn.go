@@ -35,7 +35,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	if !c.voter.checkMarker(p, &h) {
 		return
 	}
-	if in.BeginsWith(wire.KindExpiring) && p.link.Expired(now, &h) {
+	if in.BeginsWith(wire.KindExpiring) && p.link.Expired(now, &h) || c.commander.resumedWithin(maxWait) && p.link.Stale(now, &h) {
 		return
 	}
 	a := p.link.Receive(now, &h)
