@@ -48,6 +48,7 @@ func (n *Node) leave() {
 	if n.opts.Stopping != nil {
 		n.opts.Stopping(drain + n.removalMax() + savingMax)
 	}
+	n.keyAdmin.Leave()
 	n.durable.Leave()
 	n.keys.Leave()
 	n.frontends.SuspendQuotas()

@@ -232,6 +232,14 @@ func (mgr *Manager) exchange(ctx context.Context) {
 
 func (mgr *Manager) inRoster(name string) bool { return slices.Contains(mgr.deps.Members(), name) }
 
+// Leave makes a stopping node refuse further changes, unless it is the only member. The others may
+// remove it from the roster before it learns of that, and then take no records from it.
+func (mgr *Manager) Leave() {
+	if len(mgr.deps.Members()) > 1 {
+		mgr.withLock(func() { mgr.stopping = true })
+	}
+}
+
 // withLock calls f under the lock, and then wakes the callers of await.
 func (mgr *Manager) withLock(f func()) {
 	mgr.mu.Lock()

@@ -412,6 +412,21 @@ func TestANodeThatHasHandedOverRefusesChanges(t *testing.T) {
 	})
 }
 
+func TestAStoppingNodeRefusesChangesUnlessItIsTheOnlyMember(t *testing.T) {
+	inCluster(t, nil, func(c *cluster, a, b *node) {
+		block := api.KeyRequest{Name: "api", Key: "k"}
+		a.Leave()
+		_, err := a.Change(c.t.Context(), api.KeyBlock, block)
+		c.want(errors.Is(err, errStopping), true)
+		c.want(len(c.listed(a)), 0)
+
+		single := New(Deps{Name: "a", Members: func() []string { return []string{"a"} }, RPC: new(peer.RPC)})
+		single.Leave()
+		c.want(single.stopping, false)
+		c.want(c.change(b, api.KeyBlock, block).Nodes, 3)
+	})
+}
+
 func TestBadRequestsChangeNothingAndDoNotRepeatTheKey(t *testing.T) {
 	inCluster(t, nil, func(c *cluster, a, _ *node) {
 		const key = "sk-secret"
