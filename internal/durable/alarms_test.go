@@ -145,6 +145,37 @@ func TestTheLossOfTheOnlyCopyIsReported(t *testing.T) {
 	}
 }
 
+// Only b knows that a had the only copy. c has relied on b, and must not vouch for a once b is away.
+func TestTheLossOfTheOnlyCopyOutlastsRestarts(t *testing.T) {
+	for name, restart := range map[string]func(*cluster){
+		"of the node that reported it": func(c *cluster) { c.stop("b"); time.Sleep(15 * time.Second); c.start("b") },
+		"of all nodes in turn":         func(c *cluster) { inTurn("bca", time.Second, c.stop); inTurn("acb", 5*time.Second, c.start) },
+	} {
+		for _, copies := range []int{0, 2} {
+			t.Run(fmt.Sprint(name, copies), func(t *testing.T) {
+				inCluster(t, "abc", func(c *cluster) { c.copies, c.billed = copies, copies > 0 }, func(c *cluster) {
+					inTurn("cba", 3*time.Second, c.stop)
+					c.wipe("a")
+					c.start("abc")
+					c.expectLoss(15*time.Second, "a has restarted without its data")
+					restart(c)
+					c.expectLoss(30*time.Second, "a has restarted without its data")
+				})
+			})
+		}
+	}
+}
+
+// The other nodes have not reported their copies of c's first fact when c is destroyed.
+func TestTheLossOfTheNodeWithTheFirstFactRaisesNoAlarm(t *testing.T) {
+	inCluster(t, "abc", func(c *cluster) { c.copies, c.waiting = 0, "ab" }, func(c *cluster) {
+		c.crash("c")
+		c.wipe("c")
+		c.start("c")
+		c.expectNoLoss()
+	})
+}
+
 func TestNodesWithEmptyOrOutdatedDisksDoNotHideALoss(t *testing.T) {
 	inCluster(t, "ab", billed, func(c *cluster) {
 		c.stop("b")
@@ -237,6 +268,21 @@ func TestANodeThatWasCutOffBeforeItLostItsDiskLeavesAllThatTimeMissing(t *testin
 		c.start("c")
 		c.expectNoLoss()
 		c.expectMissing(cut, cut.Add(time.Minute), 5*time.Second)
+	})
+}
+
+func TestTheTimeOfAPartitionIsMissingOnBothSidesWhileItLasts(t *testing.T) {
+	inCluster(t, "abc", billed, func(c *cluster) {
+		c.partition("c")
+		time.Sleep(time.Minute)
+		now := time.Now()
+		for _, name := range c.running() {
+			if gaps := c.node(name).Missing(c.t.Context()); !slices.ContainsFunc(gaps, func(g Gap) bool { return !g.To.Before(now) }) {
+				t.Errorf("at %v, %s has only the gaps %+v", now, name, gaps)
+			}
+		}
+		c.partition("")
+		c.expectExact()
 	})
 }
 

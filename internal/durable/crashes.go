@@ -34,6 +34,9 @@ const (
 	cutOffMax = time.Hour
 )
 
+// CrashCause follows the node's name in the cause of a gap with Crash set.
+const CrashCause = " crashed or became unreachable"
+
 // writer is a peer's process that may have facts without another copy.
 type writer struct {
 	Node string `json:"node"`
@@ -122,13 +125,23 @@ func (t *tracker) recordOwnCrash(k *trackedKind, saved manifestKind) {
 func crashGap(k *trackedKind, node string, c Copy, from, to time.Time) Gap {
 	return Gap{
 		ID: fmt.Sprintf("%s%08x", crashIDPrefix(node), uint32(xxhash.Sum64(fmt.Appendln(nil, c)))), Kind: k.Name, Crash: true,
-		From: from, To: to, Expires: later(k.until, to),
-		Cause: fmt.Sprintf("%s may lack the last requests of %s, which ended or became unreachable before it had saved them or handed them over", k.Noun, node),
+		From: from, To: to, Expires: later(k.until, to), Cause: node + CrashCause,
 	}
 }
 
 func crashIDPrefix(node string) string {
 	return fmt.Sprintf("%s%08x-", crashPrefix, uint32(xxhash.Sum64String(node)))
+}
+
+// extendSilent moves the end of each absent writer's gap to the present, for up to cutOffMax. A node that
+// was only cut off is still admitting requests. The result is provisional, and must not be recorded.
+func extendSilent(now time.Time, gaps []Gap) []Gap {
+	for i := range gaps {
+		if g := &gaps[i]; g.Crash && g.Fatal > 0 && now.Sub(g.To) <= cutOffMax {
+			g.To, g.Expires = later(g.To, now), later(g.Expires, now)
+		}
+	}
+	return gaps
 }
 
 // extendCrash moves the end of a writer's gap to the present if the node has just returned without

@@ -18,8 +18,10 @@ func TestASingleNodeReportsEveryKindOfDamageAtOnceAndUntilItIsAccepted(t *testin
 		"at a, the file is damaged":       func(dir string) error { return os.Truncate(filepath.Join(dir, "facts"), 2) },
 		"at a, their files have vanished": func(dir string) error { return os.Remove(filepath.Join(dir, "facts")) },
 		"manifest.json is damaged":        func(dir string) error { return os.Truncate(filepath.Join(dir, manifestFile), 9) },
+		"manifest.json has vanished":      func(dir string) error { return os.Remove(filepath.Join(dir, manifestFile)) },
 		"the file is damaged": func(dir string) error { // as on the disk of an older release
 			os.Remove(filepath.Join(dir, manifestFile))
+			os.Remove(filepath.Join(dir, "manifest.written"))
 			return os.Truncate(filepath.Join(dir, "facts"), 0)
 		},
 	} {

@@ -30,6 +30,7 @@ type fileKind struct {
 	hasPeers func() bool
 	moved    atomic.Bool // its handover is complete before the node stops
 	full     atomic.Bool // its disk is full
+	expected bool        // it has no facts yet, but would get a copy of any
 }
 
 const fileText = "facts"
@@ -65,6 +66,9 @@ func (k *fileKind) Save(bool) error {
 
 func (k *fileKind) Progress() Progress {
 	p := Progress{Until: k.until, Stored: k.stored.Load(), SaveFails: k.full.Load()}
+	if k.expected {
+		p.Until, p.Expected = time.Time{}, true
+	}
 	if k.billed {
 		p.Billed, p.Copied, p.HandedOver, p.Flushed = true, k.hasPeers(), k.moved.Load(), k.moved.Load()
 	}
@@ -93,6 +97,7 @@ type cluster struct {
 	copies  int
 	until   time.Time
 	billed  bool
+	waiting string // the nodes that expect facts, but have none yet
 	size    int
 	packets atomic.Int64
 
@@ -162,7 +167,7 @@ func (c *cluster) reaches(from, to string) bool {
 
 func (c *cluster) start(names string) {
 	for name := range strings.SplitSeq(names, "") {
-		kind := &fileKind{copies: c.copies, until: c.until, billed: c.billed, hasPeers: func() bool {
+		kind := &fileKind{copies: c.copies, until: c.until, billed: c.billed, expected: strings.Contains(c.waiting, name), hasPeers: func() bool {
 			return slices.ContainsFunc(c.running(), func(peer string) bool { return c.reaches(name, peer) })
 		}}
 		if dir := c.dir(name); dir != "" {

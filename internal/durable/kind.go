@@ -116,6 +116,9 @@ type Progress struct {
 	// Until is when the last of the node's facts expires, such as the end of the longest window. It
 	// is zero if there are no facts, and Forever if some never expire.
 	Until time.Time
+	// Expected is true if this node will get a copy of the first fact. It then counts as a holder
+	// already, so that the node that records that fact does not look like its only holder.
+	Expected bool
 	// Stored is true if the kind has written files, which the next Load must find.
 	Stored bool
 	// Extent is the minimum file length that the next Load must find.

@@ -59,7 +59,7 @@ func (d *Driver) Missing(ctx context.Context) []Gap {
 		gaps := slices.DeleteFunc(slices.Clone(d.tracker.gaps), func(g Gap) bool { return g.Closed() })
 		d.mu.Unlock()
 		if !wait || ctx.Err() != nil {
-			return append(gaps, doubts...)
+			return extendSilent(time.Now(), append(gaps, doubts...))
 		}
 		select {
 		case <-ctx.Done():

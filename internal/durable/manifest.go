@@ -20,6 +20,8 @@ import (
 const (
 	manifestFile   = "manifest.json"
 	manifestFormat = 1
+	// writtenFile is an empty file that tells a deleted manifest from the disk of an older release.
+	writtenFile = "manifest.written"
 	// manifestSpare is the least number of spaces that follow the manifest in its file.
 	manifestSpare = 4096
 )
@@ -56,7 +58,7 @@ type manifestKind struct {
 }
 
 // readManifest reads the manifest in dir. It returns an empty one if the file belongs to another
-// cluster, or is missing, as on the disk of an older release.
+// cluster, or was never written, as on the disk of an older release.
 func readManifest(dir, cluster string) (manifest, error) {
 	if dir == "" {
 		return manifest{}, nil
@@ -69,6 +71,8 @@ func readManifest(dir, cluster string) (manifest, error) {
 	text, err := os.ReadFile(path)
 	var m manifest
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && wasWritten(dir):
+		return m, fmt.Errorf("%s has vanished", path)
 	case errors.Is(err, fs.ErrNotExist):
 		return m, nil
 	case err != nil:
@@ -79,6 +83,11 @@ func readManifest(dir, cluster string) (manifest, error) {
 		return manifest{}, nil
 	}
 	return m, nil
+}
+
+func wasWritten(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, writtenFile))
+	return err == nil
 }
 
 // writeManifest replaces the manifest. On a full disk it overwrites the file instead, which needs no
@@ -93,10 +102,13 @@ func writeManifest(dir string, m *manifest) error {
 		return err
 	}
 	path := filepath.Join(dir, manifestFile)
-	if err = atomicfile.Replace(atomicfile.File{Path: path, Data: padded(text, len(text)+manifestSpare)}); err == nil || overwrite(path, text) == nil {
-		return nil
+	if err = atomicfile.Replace(atomicfile.File{Path: path, Data: padded(text, len(text)+manifestSpare)}); err != nil && overwrite(path, text) != nil {
+		return err
 	}
-	return err
+	if !wasWritten(dir) {
+		_ = os.WriteFile(filepath.Join(dir, writtenFile), nil, 0o600) // the next save tries again
+	}
+	return nil
 }
 
 func padded(text []byte, size int) []byte {

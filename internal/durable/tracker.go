@@ -263,10 +263,11 @@ func (t *tracker) judge(now time.Time, k *trackedKind, view View) {
 	}
 }
 
-// expects reports whether a kind may get facts at any time that an invoice depends on. Nodes then
-// track its holders before the first fact, so that they notice the loss of a node that ran alone.
+// expects reports whether a kind may get facts at any time that an invoice or an allowance depends on.
+// Nodes then track its holders before the first fact, so that they notice the loss of a node that ran alone.
 func (t *tracker) expects(k *trackedKind) bool {
-	return k.progress.Billed || k.Name == Overrides && slices.ContainsFunc(t.kinds, func(other *trackedKind) bool { return other.progress.Billed })
+	return k.progress.Billed || k.progress.Expected ||
+		k.Name == Overrides && slices.ContainsFunc(t.kinds, func(other *trackedKind) bool { return other.progress.Billed })
 }
 
 func (t *tracker) overdue(now time.Time, k *trackedKind) bool {
@@ -344,7 +345,7 @@ func (t *tracker) manifest(now time.Time, cluster string) *manifest {
 	for _, k := range t.kinds {
 		x := manifestKind{
 			Generation: k.generation, Stored: k.progress.Stored, Extent: k.progress.Extent, Until: k.until, Holders: slices.Clone(k.list),
-			Origin: k.origin, Reported: slices.Clone(k.reported), Writers: slices.Clone(k.writers), Unsaved: t.unsaved(now, k),
+			Origin: t.unaidedOrigin(now, k), Reported: slices.Clone(k.reported), Writers: slices.Clone(k.writers), Unsaved: t.unsaved(now, k),
 			HandedOver: k.returned && !slices.ContainsFunc(k.list, func(x holder) bool { return x.Node == t.self }),
 		}
 		if next := t.successors(k); len(next) > 0 {

@@ -147,6 +147,22 @@ func (h *history) startHistory(now time.Time) {
 	*h = history{origin: max(now.UnixMilli(), h.origin+1), reportedAt: now}
 }
 
+// unaidedOrigin returns the origin with which this node continues if it stops waiting for the nodes that
+// it awaits. One of them may have reported an open gap, because it knew of a later holder than this node
+// did. This node's history then begins after that gap, so that it never vouches for the lost copies.
+func (t *tracker) unaidedOrigin(now time.Time, k *trackedKind) int64 {
+	origin := k.origin
+	if origin == 0 || len(k.awaited) == 0 || len(k.reported) > 0 {
+		return origin
+	}
+	for _, g := range t.gaps {
+		if g.Kind == k.Name && g.Fatal > 0 && g.Open(now) {
+			origin = max(origin, g.To.UnixMilli()+1)
+		}
+	}
+	return origin
+}
+
 // stepHistory follows the fate of the gaps that this node has reported.
 func (t *tracker) stepHistory(now time.Time, k *trackedKind) {
 	final := false
@@ -165,6 +181,7 @@ func (t *tracker) stepHistory(now time.Time, k *trackedKind) {
 	if t.accounted(k) {
 		for name := range k.awaited {
 			if _, reports := t.peers[name]; !reports {
+				k.origin = t.unaidedOrigin(now, k)
 				delete(k.awaited, name)
 			}
 		}

@@ -74,6 +74,7 @@ func (r *Replicator) Progress() (p durable.Progress) {
 	if !r.InUse() {
 		return p
 	}
+	p.Expected = r.caughtUp.Load()
 	if months := r.store.Counted(); len(months) > 0 {
 		_, end := r.store.Window(months[0])
 		p.Until, p.Stored = end.AddDate(0, r.store.monthsKept()-1, 0), r.store.Stored()

@@ -170,6 +170,18 @@ func TestASumIsNeverCompleteWithoutAPart(t *testing.T) {
 		c.expect(a, 0, "")
 		c.gaps.Report(durable.Gap{ID: "now", Kind: durable.Bill, Cause: "all disks burnt", Expires: durable.Forever, Accepted: time.Now()})
 		c.expect(a, 0, "all disks burnt")
+		c.gaps.Report(durable.Gap{ID: "log", Kind: durable.GapLog, Cause: "the manifest is damaged", Expires: durable.Forever})
+		c.expect(a, 0, "the manifest is damaged")
+	})
+}
+
+func TestANodeThatExpectsCountsIsAHolderBeforeTheFirst(t *testing.T) {
+	inCluster(t, "no count yet", func(c *testCluster) {
+		a := c.start("a", "")
+		a.store.Expect()
+		if p := a.Progress(); !p.Expected || !p.Until.IsZero() {
+			c.t.Errorf("the progress is %+v", p)
+		}
 	})
 }
 

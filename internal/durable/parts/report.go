@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/subak-io/subak/internal/durable"
 )
 
 // gatherTimeout is how long Gather waits for the other nodes. It is shorter than the timeout of the
@@ -115,8 +117,9 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	if oldest := b.Oldest(time.Now()); q.Month < oldest {
 		report.addGap(Interval{}, fmt.Sprintf("this node keeps no month before %s", oldest))
 	}
-	// Include losses that an operator has accepted, since the counts are still missing.
-	for _, g := range r.cfg.Gaps.List(r.cfg.Name) {
+	// Include losses that an operator has accepted, since the counts are still missing. A lost
+	// log of gaps may have listed any.
+	for _, g := range slices.Concat(r.cfg.Gaps.List(r.cfg.Name), r.cfg.Gaps.List(durable.GapLog)) {
 		if g.From.Before(end) && !g.To.Before(start) {
 			report.addGap(Interval{g.From, g.To}, g.Cause)
 		}

@@ -32,6 +32,8 @@ type allowanceStore struct {
 	// These fields may be read from other goroutines.
 	onDisk atomic.Bool
 	until  atomic.Int64 // Unix time at which the last day or month with a nonzero count ends, or 0
+	// granted is set while the node has units to spend, which proves that it has the cluster's counts.
+	granted atomic.Bool
 }
 
 // outdatedFile is the name to which the allowance state file is renamed when the node keeps

@@ -56,16 +56,19 @@ func (a *Accounts) Observe(t loop.Turn) {
 		return
 	}
 	var until int64
+	var granted bool
 	for _, s := range t.Core.Accounts().Allowances(t.Now) {
+		granted = granted || s.Here > 0
 		if s.Used > 0 {
 			until = max(until, s.Ends.Unix())
 		}
 	}
 	a.counts.until.Store(until)
+	a.counts.granted.Store(granted)
 }
 
 func (k allowanceKind) Progress() durable.Progress {
-	p := durable.Progress{Stored: k.counts.onDisk.Load()}
+	p := durable.Progress{Stored: k.counts.onDisk.Load(), Expected: k.counts.granted.Load()}
 	if until := k.counts.until.Load(); until != 0 {
 		p.Until = time.Unix(until, 0).UTC()
 	}
