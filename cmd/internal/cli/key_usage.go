@@ -89,13 +89,15 @@ func (p *program) printKeyUsage(usage *api.KeyUsage, keys []string) (err error) 
 		fmt.Fprintln(p.err, text)
 	}
 	if n := usage.Incomplete(); err == nil && n > 0 {
-		what := append([]string{fmt.Sprintf("the usage of %d of %d keys may be incomplete", n, len(keys))}, usage.Gaps...)
-		fix := "see each key's note"
-		if len(usage.Missing) > 0 {
-			what = append(what, "at_least is a lower bound, which may lack the usage of "+api.FormatIntervals(usage.Missing))
-			fix = "invoice at_least, or export again when the cause has ended"
+		what, fix := fmt.Sprintf("the usage of %d of %d keys may be incomplete", n, len(keys)), "see each key's note"
+		if len(usage.Gaps) > 0 {
+			what += ": " + strings.Join(usage.Gaps, "; ")
 		}
-		return &failure{exitBroken, errors.New(strings.Join(what, "; ")), fix}
+		if len(usage.Missing) > 0 {
+			what += "; missing times: " + api.FormatIntervals(usage.Missing)
+			fix = "invoice the lower bound at_least, or export again when the cause has ended"
+		}
+		return &failure{exitBroken, errors.New(what), fix}
 	}
 	return err
 }

@@ -31,7 +31,7 @@ listeners: [{name: edge, listen: "127.0.0.1:0", check: {enabled: true}}]
 		{"plans -", "=1+1\n" + many.String(), `^exit 0.*\n5999,[^\n]*check this key's spelling.*\n1 of the month's 3 requests belong to no listed key\n$`},
 		{"plans -", "ACME", `^exit 1.*\nACME,[\d-]+,,requests,0,[^\n]*differs only in case.*3 of the month's 3 requests`},
 		{"plans -", "staff", `^exit 0.*no monthly amount`},
-		{"plans - --month last", "k", `^exit 1.*\nk,[\d-]+,,requests,0,[^\n]*lower bound[^\n]*,[\d-]+T00:00:00Z/[\d-]+T00:00:00Z\n.*1 of 1 keys may be incomplete.*lower bound.*invoice at_least`},
+		{"plans - --month last", "k", `^exit 1.*\nk,[\d-]+,,requests,0,[^\n]*lower bound[^\n]*,[\d-]+T00:00:00Z/[\d-]+T00:00:00Z\n.*1 of 1 keys may be incomplete: .*missing times: .*invoice the lower bound at_least`},
 		{"plans - --month 1999-01", "k", `^exit 5.*only this month and the last`},
 		{"hourly -", "k", `^exit 5.*does not count months`},
 		{"plans -", "a;b", `^exit 2.*--column`},

@@ -115,11 +115,11 @@ func (u *KeyUsage) DescribeUnclaimed() string {
 	case *u.Unclaimed == 0:
 		return ""
 	}
-	text := fmt.Sprintf("%s of the month's %s %s belong to no listed key", u.FormatUnclaimed(), u.format(*u.Total), cmp.Or(u.Unit, "requests"))
-	if len(u.Gaps) > 0 {
-		text += ", or to the missing times"
+	format := "%s of the month's %s %s belong to no listed key"
+	if len(u.Gaps) > 0 { // the total is a lower bound too
+		format = "%s of at least %s %s belong to no listed key, or to the missing times"
 	}
-	return text
+	return fmt.Sprintf(format, u.FormatUnclaimed(), u.format(*u.Total), cmp.Or(u.Unit, "requests"))
 }
 
 // WriteCSV writes a header and one row for each key. keys are those of the request.
@@ -128,13 +128,13 @@ func (u *KeyUsage) WriteCSV(w io.Writer, keys []string) error {
 	if unit == "" {
 		unit = "requests"
 	}
-	gaps, missing := strings.Join(u.Gaps, ". "), FormatIntervals(u.Missing)
+	gaps, missing := strings.Join(u.Gaps, "; "), FormatIntervals(u.Missing)
 	if missing != "" {
-		gaps = "at_least is a lower bound, which may lack the usage of the times in the column missing. " + gaps
+		gaps = "at_least is a lower bound: " + gaps
 	}
 	idle := ""
 	if u.Unclaimed != nil && *u.Unclaimed > 0 {
-		idle = "no usage, while " + u.DescribeUnclaimed() + "; check this key's spelling"
+		idle = "no usage, but some usage belongs to no listed key; check this key's spelling"
 	}
 	_ = out.Write([]string{"key", "month", "used", "unit", "at_least", "fingerprint", "note", "missing"}) // out.Error returns the first error
 	for i, k := range u.Keys {

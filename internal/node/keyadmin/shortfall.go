@@ -1,7 +1,6 @@
 package keyadmin
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -39,29 +38,56 @@ func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
 	start, end, ended := v.month.Start, v.month.End, now.Sub(v.month.End)
 	soFar := v.within(start, now)
 	add := func(applies bool, times api.Interval, reason string) {
-		if !applies {
-			return
-		}
-		if s.times = append(s.times, times); !slices.Contains(s.reasons, reason) {
-			s.reasons = append(s.reasons, reason)
+		if applies {
+			s.times, s.reasons = append(s.times, times), append(s.reasons, reason)
 		}
 	}
 	add(len(v.silent) > 0, soFar, "no answer from "+strings.Join(v.silent, ", ")+" (unreachable, starting, or of an older release)")
 	add(!v.unreportedSince.IsZero() && v.unreportedSince.Before(end), v.within(v.unreportedSince, now), "a node cannot reach the owner of a key that it has admitted")
 	add(v.open, v.within(end.Add(-settleAfter), end), "by some node's clock the month ended less than a minute ago, and its counts are not final")
-	add(ended >= settleAfter && v.flags&replication.MonthArchived == 0, soFar, "the cluster has kept no counts of that month")
+	add(ended >= settleAfter && !v.wasKept(), soFar, "the cluster has kept no counts of that month")
 	add(v.flags&replication.MonthOlderNode != 0, soFar, "a node of an older release discarded its counts when the month ended")
 	add(v.flags&replication.MonthTableFull != 0, soFar, "counts were dropped because node.key_table was full")
 	add(v.flags&replication.MonthMoved != 0, soFar, "the calendar was changed during the month, or a node's clock was wrong by over a week")
-	for i := range v.gaps {
-		g := &v.gaps[i]
-		reason := "counts may have been lost (" + g.ID + " in subak loss list)"
-		if g.Crash { // which that command does not list
-			reason = cmp.Or(g.Cause, "a node crashed")
-		}
-		add(v.isAffectedBy(g), v.within(g.From, g.To), reason)
+	gaps := slices.DeleteFunc(slices.Clone(v.gaps), func(g durable.Gap) bool { return !v.isAffectedBy(&g) })
+	for _, g := range gaps {
+		s.times = append(s.times, v.within(g.From, g.To))
 	}
+	s.reasons = append(s.reasons, reasonsFor(gaps)...)
 	return s
+}
+
+// reasonsFor names all crashed nodes in one reason, and all losses in another.
+func reasonsFor(gaps []durable.Gap) (reasons []string) {
+	var crashed, losses []string
+	for _, g := range gaps {
+		switch node, named := strings.CutSuffix(g.Cause, durable.CrashCause); {
+		case !g.Crash:
+			losses = append(losses, g.ID)
+		case named:
+			crashed = append(crashed, node)
+		default:
+			crashed = append(crashed, "earlier nodes") // a full log has merged their records
+		}
+	}
+	list := func(names []string) string {
+		return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
+	}
+	if len(crashed) > 0 {
+		reasons = append(reasons, list(crashed)+durable.CrashCause)
+	}
+	if len(losses) > 0 {
+		reasons = append(reasons, "counts may have been lost ("+list(losses)+" in subak loss list)")
+	}
+	return reasons
+}
+
+// wasKept reports whether the cluster was keeping monthly counts when the month ended. If its nodes
+// had crashed with no counts on their disks, only the record of that crash shows it.
+func (v *monthEvidence) wasKept() bool {
+	return v.flags&replication.MonthArchived != 0 || slices.ContainsFunc(v.gaps, func(g durable.Gap) bool {
+		return g.Crash && v.isAffectedBy(&g) && !g.To.Before(v.month.End)
+	})
 }
 
 // isAffectedBy ignores whether the gap was accepted. That ends its alarm, but does not bring the
@@ -72,6 +98,8 @@ func (v *monthEvidence) isAffectedBy(g *durable.Gap) bool {
 		return false
 	case g.Crash:
 		return g.Kind == durable.KeyCounts
+	case g.Kind == durable.GapLog: // the record of any loss or crash may be gone
+		return true
 	}
 	// A key's counts cannot be found without the hash secret and the record of its last reset.
 	return g.Kind == durable.KeyCounts || g.Kind == durable.Secrets || g.Kind == durable.Overrides && !IsVoidGap(g.ID)
