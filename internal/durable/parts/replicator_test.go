@@ -177,9 +177,8 @@ func TestASumIsNeverCompleteWithoutAPart(t *testing.T) {
 
 func TestANodeThatExpectsCountsIsAHolderBeforeTheFirst(t *testing.T) {
 	inCluster(t, "no count yet", func(c *testCluster) {
-		a := c.start("a", "")
-		a.store.Expect()
-		if p := a.Progress(); !p.Expected || !p.Until.IsZero() {
+		c.start("a", "")
+		if p := c.start("b", "").Progress(); !p.Expected || !p.Until.IsZero() {
 			c.t.Errorf("the progress is %+v", p)
 		}
 	})
