@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,6 +57,8 @@ type cluster struct {
 	sent  bytes.Buffer // all bytes that the managers have sent
 }
 
+const pauseTime = 3 * time.Second
+
 type node struct {
 	*Manager
 	gaps   *durable.Driver
@@ -63,6 +66,7 @@ type node struct {
 	stop   func()
 	rpc    peer.RPC
 	serve  func(from string, stream io.ReadWriteCloser)
+	pause  atomic.Bool // stops the counter once, for pauseTime
 }
 
 // streams is a node's peer.Streams.
@@ -127,6 +131,9 @@ func (c *cluster) start(name, dir string, secret keylimit.Secret) *node {
 	counter := keylimit.NewCounter(keylimit.Config{
 		Name: name, Members: c.names, Tuning: replication.Tuning{MaxShards: 10_000, Wait: 10 * time.Millisecond}, Now: func() int64 { return int64(time.Since(began) + time.Hour) },
 		Send: func(peer string, b []byte) {
+			if n.pause.Swap(false) {
+				time.Sleep(pauseTime)
+			}
 			if to := c.reach(name, peer); to != nil {
 				to.limits.Receive(name, b)
 			}

@@ -50,3 +50,17 @@ func TestAnExportStatesWhatItsGapsMayHaveLost(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeReportsItsUsageLaterRightAfterAPause(t *testing.T) {
+	inCluster(t, nil, func(c *cluster, a, _ *node) {
+		delay := func() time.Duration {
+			began := time.Now()
+			_, _ = a.ownMonth(monthRequest{Report: true}) // the cluster keeps no month, so only the delay matters
+			return time.Since(began)
+		}
+		c.want(delay() < backlogTimeout, true)
+		a.pause.Store(true)
+		time.Sleep(pauseTime)
+		c.want(delay() >= backlogTimeout, true)
+	})
+}

@@ -25,6 +25,8 @@ const (
 	monthTimeout = 10 * time.Second
 	// reportTimeout is how long a node waits for the keys' owners to acknowledge its usage.
 	reportTimeout = time.Second
+	// backlogTimeout is how long a node that was paused delays each of an export's two reports.
+	backlogTimeout = 500 * time.Millisecond
 	// idsPerCall keeps a response below the size limit of an RPC, even if every count has the
 	// maximum number of shards.
 	idsPerCall = 2000
@@ -55,6 +57,7 @@ func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
 	}
 	var unreported time.Duration
 	if r.Report {
+		awaitBacklog(limits.Counter)
 		ctx, cancel := context.WithTimeout(context.Background(), reportTimeout)
 		defer cancel()
 		unreported = limits.ReportUsage(ctx)
@@ -65,6 +68,14 @@ func (mgr *Manager) ownMonth(r monthRequest) (monthResponse, error) {
 	}
 	open := limits.MonthAt(limits.Wall().Add(-settleAfter)).Number() <= r.Month
 	return monthResponse{Shards: shards, Flags: flags, Gaps: mgr.deps.Gaps.Missing(context.Background()), Unreported: unreported, Open: open}, nil
+}
+
+// awaitBacklog waits if this process has just been paused. It is then counting the requests that arrived
+// meanwhile, and is about to refund those whose clients have retried elsewhere.
+func awaitBacklog(c *keylimit.Counter) {
+	if c.Late(c.Now()) {
+		time.Sleep(backlogTimeout)
+	}
 }
 
 // monthReader reads the counts of one month from all nodes.
