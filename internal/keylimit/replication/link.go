@@ -228,15 +228,15 @@ func (l *Link) floor() uint64 {
 func (l *Link) Send(now int64, emit func(h wire.Header, body []byte)) {
 	timeout := 2*l.rtt + resendAfter
 	for i := range l.flight {
-		if p := &l.flight[i]; now >= p.resendAt {
+		p := &l.flight[i]
+		if now >= p.resendAt {
 			// Back off, so that a paused peer does not find a flood of duplicates when it resumes.
-			// A peer that is sending is not paused, and may have ignored the packet as expired.
-			backoff := (now - p.first) / 4
-			if l.ReceivedSince(now - maxBackoffWhileHeard) {
-				backoff = min(backoff, maxBackoffWhileHeard)
-			}
-			p.resendAt = now + max(timeout, backoff)
+			p.resendAt = now + max(timeout, (now-p.first)/4)
 			emit(l.Header(now, p.seq), p.body)
+		}
+		// A peer that is sending is not paused, and may have ignored the packet as expired.
+		if l.ReceivedSince(now - maxBackoffWhileHeard) {
+			p.resendAt = min(p.resendAt, now+max(timeout, maxBackoffWhileHeard))
 		}
 	}
 	for len(l.queue) > 0 && l.nextSeq-l.floor() < window {
