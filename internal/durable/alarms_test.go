@@ -300,6 +300,22 @@ func TestNodesThatWereCutOffDoNotVouchForEachOthersLosses(t *testing.T) {
 	})
 }
 
+func TestAReportThatWaitedDuringAPauseDoesNotShortenTheMissingTime(t *testing.T) {
+	start := time.Now()
+	a := newTracker(start, "a", &manifest{})
+	k := a.addKind(Description{Name: KeyCounts}, manifestKind{}, Loaded{}, 2)
+	// b has been unable to copy its facts since its 10th second.
+	for _, x := range []struct{ sent, read time.Duration }{{10, 10}, {11, 30}, {18, 30}} {
+		sent := start.Add(x.sent * time.Second)
+		a.receive(start.Add(x.read*time.Second), "b", &report{Version: 5, Started: 5, Began: ageOf(sent, start), Kinds: map[string]kindReport{
+			KeyCounts: {Generation: 7, Writes: true, Copied: ageOf(sent, start.Add(10*time.Second))},
+		}})
+	}
+	if got := k.writers[0].Copied.Sub(start).Round(time.Second); got != 10*time.Second {
+		t.Errorf("b's facts count as copied for its first %v", got)
+	}
+}
+
 func TestAFullLogStillCoversTheTimeOfEveryGap(t *testing.T) {
 	var log gapLog
 	day := func(i int) time.Time { return time.Unix(int64(i+1)*86400, 0) }

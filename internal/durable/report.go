@@ -63,6 +63,25 @@ type receivedReport struct {
 	at time.Time
 }
 
+// sender is what a node remembers of a peer's process, to tell how long its reports have waited.
+type sender struct {
+	started int64     // identifies the process
+	began   time.Time // its start on the receiver's clock, by its least delayed report
+	at      time.Time // its last report
+}
+
+// delayOf returns how long a report has waited, for example in the socket of this paused process. A
+// report states ages, so that delay makes all its times too late, including the sender's start.
+func (t *tracker) delayOf(now time.Time, from string, r *report) (delay time.Duration) {
+	const driftDivisor = 1000 // the rates of two clocks differ by less than that
+	began := r.Began.before(now)
+	if last, ok := t.senders[from]; ok && last.started == r.Started && !began.IsZero() {
+		delay = max(0, began.Sub(last.began)-now.Sub(last.at)/driftDivisor)
+	}
+	t.senders[from] = sender{r.Started, began.Add(-delay), now}
+	return delay
+}
+
 // observation is the information about one kind of state in one node's report. Its times are on the
 // receiver's clock.
 type observation struct {

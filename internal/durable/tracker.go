@@ -26,6 +26,7 @@ type tracker struct {
 	kinds                    []*trackedKind
 	gaps                     gapLog
 	peers                    map[string]receivedReport
+	senders                  map[string]sender // outlasts the entries of peers
 	stage                    stage
 	silence                  time.Duration // after which a peer counts as absent
 	steppedAt, stalledUntil  time.Time
@@ -72,6 +73,7 @@ type trackedKind struct {
 
 func newTracker(now time.Time, self string, m *manifest) *tracker {
 	t := &tracker{self: self, began: now, loaded: m.Version, started: max(now.UnixMilli(), m.Version+1), peers: map[string]receivedReport{}}
+	t.senders = map[string]sender{}
 	t.version, t.since, t.silence = t.loaded, cmp.Or(m.Since, now.UnixMilli()), silentReports*reportEvery(0)
 	for _, g := range m.Gaps {
 		t.gaps.add(g)
@@ -167,6 +169,7 @@ func (t *tracker) receive(now time.Time, from string, r *report) {
 		return // the network has delayed this report, which would make the sender a holder again
 	}
 	t.peers[from] = receivedReport{r, now}
+	delay := t.delayOf(now, from, r)
 	if r.Since > 0 {
 		t.since = min(t.since, r.Since)
 	}
@@ -179,6 +182,7 @@ func (t *tracker) receive(now time.Time, from string, r *report) {
 			k.until = later(k.until, time.UnixMilli(min(ms, Forever.UnixMilli())).UTC())
 		}
 		if from != t.self {
+			s.copied = s.copied.Add(-delay)
 			k.observeWriter(now, s)
 		}
 		if t.stage != serving {
@@ -202,6 +206,7 @@ func (t *tracker) step(now time.Time, view View, progress []Progress) (overdue [
 	}
 	t.steppedAt, t.silence = now, silentReports*reportEvery(len(view.Live))
 	maps.DeleteFunc(t.peers, func(_ string, p receivedReport) bool { return now.Sub(p.at) > t.silence })
+	maps.DeleteFunc(t.senders, func(_ string, s sender) bool { return now.Sub(s.at) > cutOffMax })
 	for i, k := range t.kinds {
 		t.advance(now, k, progress[i], view.Live)
 	}
