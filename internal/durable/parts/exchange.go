@@ -57,6 +57,17 @@ type Response struct {
 	Full    bool     `json:"full,omitempty"`
 }
 
+// known returns the IDs of the listed parts that have counts, whether or not the peer can read them.
+func (a *Response) known() []uint64 {
+	ids := slices.Clone(a.Damaged)
+	for _, h := range a.Heads {
+		if !h.Empty {
+			ids = append(ids, h.ID)
+		}
+	}
+	return ids
+}
+
 // digest hashes the IDs and versions of the listed parts, independently of their order. It skips
 // parts that may still change (open parts) unless openToo is set. IDs are random, so a sum is as
 // good as a hash function.

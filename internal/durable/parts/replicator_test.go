@@ -136,6 +136,21 @@ func TestASumIsNeverCompleteWithoutAPart(t *testing.T) {
 		c.start("b", "")
 		c.expect(a, 0, "b has crashed")
 	})
+	inCluster(t, "a peer lists a part that it cannot read", func(c *testCluster) {
+		dir := filepath.Join(c.t.TempDir(), "a")
+		a := c.start("a", dir)
+		a.count(3)
+		time.Sleep(2 * sealEvery)
+		if err := a.Save(true); err != nil {
+			c.t.Fatal(err)
+		}
+		a.crash()
+		c.start("a", dir)
+		if err := errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
+			c.t.Fatal(err)
+		}
+		c.expect(c.start("b", ""), 0, "missing or damaged")
+	})
 	inCluster(t, "it is removed instead", func(c *testCluster) {
 		a, b := c.start("a", ""), c.start("b", "")
 		b.count(3)

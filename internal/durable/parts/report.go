@@ -81,7 +81,13 @@ func (r *Replicator) Gather(ctx context.Context, q Query, visit func(body []byte
 	for _, peer := range s.running {
 		all.Go(func() {
 			x := r.exchange(ctx, peer, q.Month, true, s.running)
-			if x == nil || x.Failed {
+			if x == nil {
+				return
+			}
+			if x.Failed {
+				mu.Lock()
+				defer mu.Unlock()
+				s.damaged = append(s.damaged, x.Last.known()...)
 				return
 			}
 			for _, month := range x.Differing(time.Now()) {
@@ -135,7 +141,7 @@ type survey struct {
 	Query
 	running []string
 	open    map[string]uint64 // for each node that responded: the ID of its open part, or 0
-	damaged []uint64          // the parts whose files any node has lost
+	damaged []uint64          // the parts whose files any node has lost, or has failed to send
 	before  []Head            // the parts of the month before
 }
 
