@@ -21,7 +21,8 @@ import (
 // An owner that finds the header does not correct again. Two owners that had not received each
 // other's header have changed either the same shard or different ones. Two refunds to the same shard
 // merge to the higher amount, and so count once. Otherwise the receipt has two effects once its copies
-// have met, and the key's owner undoes all but the one with the lowest tag.
+// have met, and the key's owner undoes all but the largest, or among equals the one with the lowest tag.
+// They differ if one refund has stopped at a count of 0, because the other had already arrived.
 //
 // A receipt is in the slot of its count, so disks and snapshots have either both or neither.
 
@@ -105,7 +106,7 @@ func (c *Counts) undoDuplicate(now int64, receipt uint64) (done bool) {
 	header := records[at]
 	id, wasRefund := uint64(header.Used()>>2)<<32|uint64(header.Tag), header.Used()&1 != 0
 	effects := slices.DeleteFunc(records, func(l table.Shard) bool { return isHeader(l) || l.End() <= now || l.Used()&1 != 0 })
-	slices.SortFunc(effects, func(a, b table.Shard) int { return cmp.Compare(a.Tag, b.Tag) })
+	slices.SortFunc(effects, func(a, b table.Shard) int { return cmp.Or(cmp.Compare(b.Used(), a.Used()), cmp.Compare(a.Tag, b.Tag)) })
 	for i := 1; i < len(effects); i++ {
 		l := withTag(c.Find(id), effects[i].Tag)
 		if l == nil || l.End() <= now {
