@@ -69,7 +69,7 @@ func (image diskImage) damage(choice uint64) string {
 }
 
 func (r *run) backUp() error {
-	r.log.event(history.Noted, 0, "the disks are backed up")
+	r.log.event(history.Noted, 0, history.BackedUp)
 	for machine := range r.All().Each {
 		image, err := readDisk(r.cluster.DataDir(machine))
 		if err != nil {
@@ -101,7 +101,7 @@ func (r *run) harmDisk(s Step) (err error) {
 		switch s.Action {
 		case OldDisk:
 			i := s.Choice % uint64(len(r.backups[machine]))
-			image, kind, note = r.backups[machine][i], history.DiskOld, fmt.Sprintf("(backup %d)", i+1)
+			image, kind, note = r.backups[machine][i], history.DiskOld, fmt.Sprintf(history.OldDiskNote, i+1)
 		case DamageDisk:
 			if image, err = readDisk(dir); err != nil {
 				return err

@@ -15,6 +15,12 @@ const (
 	usageKind     = "usage"
 )
 
+// The notes of the events that copy the disks, and that put back one of the copies, counted from 1.
+const (
+	BackedUp    = "the disks are backed up"
+	OldDiskNote = "(backup %d)"
+)
+
 // detectLag is the time within which nodes report a loss: the 10 s after which a holder counts as
 // absent, and a margin.
 const detectLag = 15 * time.Second
@@ -50,7 +56,7 @@ func (h *History) Explains(l Loss) bool {
 
 // explainsLoss looks for an episode that may have destroyed state of the loss's kind. The loss must
 // have appeared after that episode and before the next, or be dated to it. Restoring a snapshot may
-// also report what an earlier episode has destroyed.
+// also report what an earlier episode has destroyed, and so may an old disk after a new bootstrap.
 func (c *checker) explainsLoss(l Loss) bool {
 	appeared := l.Seen
 	if i := slices.IndexFunc(c.Losses, func(other Loss) bool { return other.ID == l.ID }); i >= 0 {
@@ -66,7 +72,28 @@ func (c *checker) explainsLoss(l Loss) bool {
 		next := c.faults.episodes[i+1:]
 		if !appeared.Before(e.begin) && (len(next) == 0 || appeared.Before(next[0].begin)) ||
 			(Span{e.begin, e.end.Add(detectLag)}).overlaps(Span{l.Covers.Done, l.Covers.Done}) ||
-			slices.ContainsFunc(c.Restores, func(r Restore) bool { return r.Restored.overlaps(Span{e.begin, appeared}) }) {
+			slices.ContainsFunc(c.Restores, func(r Restore) bool { return r.Restored.overlaps(Span{e.begin, appeared}) }) ||
+			e.until(l.Seen).refounded && c.oldDiskReports(e, appeared) {
+			return true
+		}
+	}
+	return false
+}
+
+// oldDiskReports reports whether a loss appeared in a later episode than e, in which a disk was put back
+// that had been copied before e. Such a disk lists the copies that e has destroyed.
+func (c *checker) oldDiskReports(e *episode, appeared time.Time) bool {
+	since, backups := e.end, 0
+	for _, later := range c.faults.episodes {
+		if later.begin.After(since) && !later.begin.After(appeared) {
+			since = later.begin
+		}
+	}
+	for _, x := range c.Events {
+		var backup int
+		if x.Note == BackedUp && !x.At.After(e.begin) {
+			backups++
+		} else if _, err := fmt.Sscanf(x.Note, OldDiskNote, &backup); err == nil && backup <= backups && !x.At.Before(since) && x.At.Before(appeared) {
 			return true
 		}
 	}
