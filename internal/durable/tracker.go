@@ -270,9 +270,12 @@ func (t *tracker) judge(now time.Time, k *trackedKind, view View) {
 
 // expects reports whether a kind may get facts at any time that an invoice or an allowance depends on.
 // Nodes then track its holders before the first fact, so that they notice the loss of a node that ran alone.
-func (t *tracker) expects(k *trackedKind) bool {
-	return k.progress.Billed || k.progress.Expected ||
-		k.Name == Overrides && slices.ContainsFunc(t.kinds, func(other *trackedKind) bool { return other.progress.Billed })
+func (t *tracker) expects(k *trackedKind) bool { return k.progress.Expected || t.invoiced(k) }
+
+// invoiced reports whether the export of keys' usage depends on a kind. Nodes report such a kind even
+// while it has no facts.
+func (t *tracker) invoiced(k *trackedKind) bool {
+	return k.progress.Billed || k.Name == Overrides && slices.ContainsFunc(t.kinds, func(other *trackedKind) bool { return other.progress.Billed })
 }
 
 func (t *tracker) overdue(now time.Time, k *trackedKind) bool {

@@ -17,7 +17,7 @@ import (
 // last saves, the data since then may be missing even after the others return.
 func (t *tracker) gapsOf(now time.Time, k *trackedKind, lost []holder, fatal int) (gaps []Gap) {
 	expires := k.until
-	if k.returned && t.expects(k) {
+	if k.returned && t.invoiced(k) {
 		expires = later(expires, now.Add(unknownFor)) // the successors may have recorded facts since
 	}
 	if len(lost) == 0 || !now.Before(expires) {

@@ -64,7 +64,7 @@ func TestClearancesAndClassesThroughAnUpgradeAndARollback(t *testing.T) {
 	ams.MustRun("apply", "-f", r.File(rolloutClasses()))
 	r.Await("the change names the node to upgrade", func() bool {
 		out, _ := ams.Run("change")
-		return strings.Contains(out, "sin: has not adopted it; if it runs v0.4.0 or earlier, upgrade it")
+		return strings.Contains(out, "sin: has not adopted it yet; if that lasts and it runs v0.4.0 or earlier, upgrade it")
 	})
 	r.flood()
 	newGuest(t, rolloutHost(0)).solved(r.Fleet, "http://"+fra.Listener)

@@ -146,7 +146,7 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	case !n.Adopted && r.Canary != "" && r.Canary != n.Node:
 		return "waits for the end of the trial" + silent
 	case !n.Adopted && silent == "" && slices.ContainsFunc(r.Doc.KeyLimits, func(l policy.Limit) bool { return l.UsesEdgeSettings() }):
-		return "has not adopted it; if it runs v0.4.0 or earlier, upgrade it, because those lack a setting of the key limits"
+		return "has not adopted it yet; if that lasts and it runs v0.4.0 or earlier, upgrade it, because those lack a setting of the key limits"
 	case !n.Adopted:
 		return "has not adopted it" + silent
 	case n.Deferred:

@@ -68,10 +68,10 @@ func plainHeading(cell string) string {
 func keyColumn(header []string, l *policy.Limit) int {
 	source := l.Sources()[0]
 	return slices.IndexFunc(header, func(cell string) bool {
-		switch heading := plainHeading(cell); {
-		case source.From == policy.Host:
+		switch heading := plainHeading(cell); source.From {
+		case policy.Host:
 			return hostHeading.MatchString(heading)
-		case source.From == policy.Client:
+		case policy.Client:
 			return slices.Contains([]string{"client", "ip", "address", "ip address"}, heading)
 		default:
 			return keyHeading.MatchString(heading) || heading == plainHeading(cmp.Or(source.Name, string(source.From)))

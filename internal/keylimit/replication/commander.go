@@ -236,6 +236,9 @@ func (cm *commander) undo(a *attempt, granted *wire.Result) {
 		if p.Tag, p.Ticket, p.Actual = granted.Parts[i].Tag, granted.Parts[i].Ticket, 0; p.Rule.Strict {
 			p.Actual = p.Cost // the command did not charge it
 		}
+		if p.Rule.Kind == count.Bucket && cm.now-a.sent > maxOwnerPause {
+			p.Actual = p.Cost // the bucket has refilled since, so a refund would go to later requests
+		}
 		if p.Reserves() { // the retry has the same ticket, so only the cost was taken twice
 			p.Ticket, p.Reservation = count.Ticket{}, count.Reservation{}
 		}

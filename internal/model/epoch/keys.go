@@ -43,7 +43,7 @@ func diffKeyLimits(old, fresh []policy.Limit) (out []Difference) {
 			c.note("removed", words(a), "")
 		case a == nil:
 			c.note("added", "", words(b))
-			c.keyLimit(&policy.Limit{Per: b.Per, Default: b.Default, Unit: b.Unit, Concurrent: b.Concurrent}, b)
+			c.keyLimit(&policy.Limit{Per: b.Per, IPv4Prefix: b.IPv4Prefix, IPv6Prefix: b.IPv6Prefix, Default: b.Default, Unit: b.Unit, Concurrent: b.Concurrent}, b)
 		default:
 			c.keyLimit(a, b)
 			if a.IsBucket() != b.IsBucket() || a.Sliding != b.Sliding || a.Strict != b.Strict || (len(a.CountStatus) > 0) != (len(b.CountStatus) > 0) {

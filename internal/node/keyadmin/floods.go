@@ -164,7 +164,8 @@ func (mgr *Manager) describeFlood(subject overload.Subject, sum *api.Overloaded)
 	if e == nil {
 		return false
 	}
-	allowed, _ := e.AllowedFor(e.ByID(subject.Key), "")
+	key := e.ByID(subject.Key)
+	allowed, _ := e.Stricter(key, "").AllowedFor(key, "")
 	sum.Fingerprint, sum.Unit, sum.Shadow = api.Fingerprint(e.Name, subject.Key), "/s", e.Shadow
 	sum.Title = nameOf(e, subject.Key, sum.Title)
 	sum.Blocked, sum.RefusalsOnly = allowed.Blocked, len(e.Classes) == 0
