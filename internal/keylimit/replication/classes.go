@@ -141,7 +141,7 @@ func (o *owner) viewClass(id uint64, r *count.Rule, class *count.Class, cost int
 	k.Open(o.counts, o.now, class.OverloadID(id), overloadRule())
 	v.overloaded = k.Started()
 	o.open(&k, id, r)
-	//mutant:class-leaves-reserve set int64(0)
+	//mutant:class-leaves-reserve set 0*#
 	floor := class.Floor(&k, v.overloaded)
 	v.available, v.retry, v.reset = max(0, k.Remaining-floor), k.WaitFor(floor+cost), k.Reset()
 	if class.Reserve > 0 {

@@ -165,12 +165,13 @@ func (mgr *Manager) describeFlood(subject overload.Subject, sum *api.Overloaded)
 		return false
 	}
 	key := e.ByID(subject.Key)
-	allowed, _ := e.Stricter(key, "").AllowedFor(key, "")
+	enforced := e.Stricter(key, "")
+	allowed, _ := enforced.AllowedFor(key, "")
 	sum.Fingerprint, sum.Unit, sum.Shadow = api.Fingerprint(e.Name, subject.Key), "/s", e.Shadow
 	sum.Title = nameOf(e, subject.Key, sum.Title)
 	sum.Blocked, sum.RefusalsOnly = allowed.Blocked, len(e.Classes) == 0
 	timed := slices.DeleteFunc(slices.Clone(allowed.Amounts), func(a policy.Amount) bool { return a.Period == 0 })
-	if byPlan := len(e.Plans) > 0 && allowed == &e.Default; len(timed) > 0 && !byPlan && e.Unit == "" && e.CostOf == "" {
+	if byPlan := len(e.Plans) > 0 && allowed == &enforced.Default; len(timed) > 0 && !byPlan && e.Unit == "" && e.CostOf == "" {
 		a := slices.MinFunc(timed, func(a, b policy.Amount) int { return cmp.Compare(a.Period, b.Period) })
 		sum.Limit, sum.PeriodSeconds = float64(a.Units)/a.Period.Seconds(), int64(a.Period/time.Second)
 	}
