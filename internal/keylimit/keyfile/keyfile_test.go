@@ -86,18 +86,21 @@ func TestAFileReadsTheSameHoweverItIsSaved(t *testing.T) {
 func TestAmountsAreWrittenAsInTheConfiguration(t *testing.T) {
 	const both = "10/s and 1000/hour"
 	for text, want := range map[string]string{
-		"a.example,10/s,1000/hour":                       both,
-		"a.example,\"[1k/hour, 10/s]\"":                  both,
-		"a.example;10/s,1000/hour":                       both,
-		"a.example,10/s;1000/hour":                       both,
-		"a.example,10/s and 1000/hour":                   both,
-		"a.example,10/s 1000/hour":                       both,
-		"domain,limit\na.example,10/s,1000/hour":         both,
-		"host,per second,per hour\na.example,10,1000":    both,
-		"host,rps,requests per month\na.example,,5M":     "5000000/month",
-		"host,rps\na.example,Unlimited":                  "unlimited",
-		"a.example,BLOCKED":                              "blocked",
-		"host,limit,price\na.example,10/s,\"$20/month\"": "10/s",
+		"a.example,10/s,1000/hour":                          both,
+		"a.example,\"[1k/hour, 10/s]\"":                     both,
+		"a.example;10/s,1000/hour":                          both,
+		"a.example,10/s;1000/hour":                          both,
+		"a.example,10/s and 1000/hour":                      both,
+		"a.example,10/s 1000/hour":                          both,
+		"domain,limit\na.example,10/s,1000/hour":            both,
+		"host,per second,per hour\na.example,10,1000":       both,
+		"host,rps,requests per month\na.example,,5M":        "5000000/month",
+		"b.example,,1/day\na.example,10/s,1000/hour":        both,
+		"host,per second,quota\na.example,10/s,1000/hour":   both,
+		"host,limit,hourly quota\na.example,10/s,1000/hour": both,
+		"host,rps\na.example,Unlimited":                     "unlimited",
+		"a.example,BLOCKED":                                 "blocked",
+		"host,limit,price\na.example,10/s,\"$20/month\"":    "10/s",
 	} {
 		if list := mustRead(t, perHost(), text); amountOf(list, "a.example") != want || list.Skipped > 0 {
 			t.Errorf("%q gives %s %q, want %s", text, amountOf(list, "a.example"), list.Report(), want)
@@ -134,8 +137,11 @@ func TestABadLineIsNamedAndSkipped(t *testing.T) {
 			t.Errorf("%q: %d keys and the report %q, want %q", line, list.Len(), report, want)
 		}
 	}
-	for _, text := range []string{"c.example,100\na.example,1/s\n", "host,rps\nc.example,1,000\na.example,1\n"} {
-		if list := mustRead(t, perHost(), text); list.Skipped != 1 || list.Len() != 1 {
+	for _, text := range []string{
+		"c.example,100\na.example,1/s\n", "host,rps\nc.example,1,000\na.example,1\n",
+		"host,rps,notes\nc.example,1,000\na.example,1\n", "c.example,1,500/s\na.example,1/s\n",
+	} {
+		if list := mustRead(t, perHost(), text); list.Skipped != 1 || list.Len() != 1 || amountOf(list, "a.example") != "1/s" {
 			t.Errorf("%q: %d keys, %q", text, list.Len(), list.Report())
 		}
 	}
@@ -165,13 +171,14 @@ func (huge) Seek(int64, int) (int64, error) { return keyfile.MaxBytes + 1, nil }
 
 func TestAnUnusableFileIsRejected(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                            "has no keys",
-		"domain,limit\n":              "has no keys",
-		"domain,limit\na.example,5\n": "no line is valid; line 2",
-		"a.example,1/s\nb.exa":        "line 2 is not valid and has no line end",
-		"a.example,1/s\nb.example,10": "half written",
-		"a.example,1/s\n\x00\x00\x00": "zero bytes",
-		"PK\x03\x04":                  "a workbook",
+		"":                                "has no keys",
+		"domain,limit\n":                  "has no keys",
+		"domain,limit\na.example,5\n":     "no line is valid; line 2",
+		"a.example,1/s\nb.exa":            "line 2 is not valid and has no line end",
+		"a.example,1/s\nb.example,10":     "half written",
+		"a.example,1/s\n\x00\x00\x00":     "zero bytes",
+		strings.Repeat("acme,pro\n", 300): "has no keys",
+		"PK\x03\x04":                      "a workbook",
 		strings.Repeat("\r\n", keyfile.MaxLines) + "a.example,1/s": "more than 2000000 lines",
 	} {
 		if _, err := read(perHost(), text); err == nil || !strings.Contains(err.Error(), want) {

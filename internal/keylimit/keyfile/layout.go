@@ -22,6 +22,9 @@ var (
 	keyHeading    = regexp.MustCompile(`^((x )?api ?)?keys?$`)
 	amountHeading = regexp.MustCompile(`^(?:(?:rate |request )?(limit|rate|amount|cap|quota|max)s?(?: \d)?)? ?(?:in )?` +
 		`(?:(?:requests?|reqs?|r|calls|hits|tokens)? ?(?:/ ?|per )(\d* ?[a-z]+)|[rq]p([smhd]))?$`)
+	limitWord = regexp.MustCompile(`\b(limit|cap|quota)s?\b`)
+	// splitNumber matches two cells that an unquoted comma may have made of one number, as in 1,500/s.
+	splitNumber = regexp.MustCompile(`^\d{1,3},\d{3}(\D|$)`)
 )
 
 func isAmount(cell string) bool {
@@ -58,6 +61,8 @@ type layout struct {
 type column struct {
 	index  int
 	period string // what the heading adds to a plain number, such as "/s"
+	// optional is set if the column may hold something else, so that only an amount with a period counts.
+	optional bool
 }
 
 func plainHeading(cell string) string {
@@ -80,12 +85,15 @@ func keyColumn(header []string, l *policy.Limit) int {
 }
 
 // amountColumns returns the columns whose headings name amounts. A heading such as "requests/day"
-// may also stand above statistics, so it counts only if no heading has a word such as "limit".
+// may also stand above statistics, so it is optional if another heading is a word such as "limit".
 func amountColumns(header []string) []column {
-	var named, rates []column
+	var named, rates, others []column
 	for i, cell := range header {
 		m := amountHeading.FindStringSubmatch(plainHeading(cell))
 		if m == nil {
+			if limitWord.MatchString(plainHeading(cell)) {
+				others = append(others, column{index: i, optional: true})
+			}
 			continue
 		}
 		c := column{index: i}
@@ -98,10 +106,13 @@ func amountColumns(header []string) []column {
 			rates = append(rates, c)
 		}
 	}
-	if named != nil {
-		return named
+	if named == nil && rates == nil {
+		return nil
 	}
-	return rates
+	for i := range rates {
+		rates[i].optional = named != nil
+	}
+	return slices.Concat(named, rates, others)
 }
 
 func firstText(cells []string) int {
@@ -138,6 +149,7 @@ func findLayout(top []csvfile.Row, l *policy.Limit) (lay layout, skip int) {
 	if skip < len(top) {
 		lay.complete(top[max(first, skip)].Cells, l)
 	}
+	lay.key = max(lay.key, 0) // no row at the top looks like data
 	return lay, skip
 }
 
@@ -149,11 +161,18 @@ func (lay *layout) complete(cells []string, l *policy.Limit) {
 			lay.key = at
 		}
 	}
-	if lay.amounts == nil {
-		at := lay.key + 1
-		at += max(0, slices.IndexFunc(cells[min(at, len(cells)):], isAmount))
-		lay.amounts, lay.further = []column{{index: at}}, at+1
+	if lay.amounts != nil {
+		return
 	}
+	next := lay.key + 1
+	at := next + max(0, slices.IndexFunc(cells[min(next, len(cells)):], isAmount))
+	if at == next+1 && splitNumber.MatchString(cells[next]+","+cells[at]) {
+		at = next // reports the line, instead of reading 1,500/s as 500/s
+	}
+	for i := next; i < at; i++ { // these cells may be empty only in this row
+		lay.amounts = append(lay.amounts, column{index: i, optional: true})
+	}
+	lay.amounts, lay.further = append(lay.amounts, column{index: at}), at+1
 }
 
 func looksLikeKey(cell string) bool {
@@ -191,12 +210,12 @@ func (lay *layout) keyOf(cells []string, parts int) string {
 func (lay *layout) appendAmounts(to []byte, cells []string) []byte {
 	for _, c := range lay.amounts {
 		cell := cellAt(cells, c.index)
-		if cell == "" {
+		if cell == "" || c.optional && !isAmount(cell) {
 			continue
 		}
 		if to = append(to, cell...); c.period != "" && isNumber(cell) {
 			// An unquoted comma in 1,000 splits the number. Restore it, so that it is not read as 1.
-			if rest := cellAt(cells, c.index+1); len(cells) > len(lay.header) && isNumber(rest) {
+			if rest := cellAt(cells, c.index+1); isNumber(rest) && (len(cells) > len(lay.header) || len(rest) == 3 && rest[0] == '0' && isDigit(rest[1])) {
 				to = append(append(to, ','), rest...)
 			}
 			to = append(to, c.period...)
