@@ -300,6 +300,7 @@ func (c *Counter) inspectDirect(ctx context.Context, charges []Charge) bool {
 
 // refundDirect returns what commands have taken for the charges.
 func (c *Counter) refundDirect(ctx context.Context, charges []Charge, maxWait time.Duration) {
+	c.refundMonthly(charges)
 	commands := commandsFor(wire.Settle, charges, func(ch *Charge) bool {
 		return ch.direct != nil && ch.paid && !ch.wantsReservation() && (!ch.Rule.Strict || ch.held())
 	})
@@ -310,4 +311,20 @@ func (c *Counter) refundDirect(ctx context.Context, charges []Charge, maxWait ti
 		}
 	}
 	c.run(ctx, commands, maxWait)
+}
+
+// refundMonthly refunds the direct charges of monthly counts like ordinary ones, and leaves only their
+// holds to be closed. A settlement would have no effect at an owner to which the node that stood in
+// for it has not yet copied the charge, and the request would be invoiced.
+func (c *Counter) refundMonthly(charges []Charge) {
+	for i := range charges {
+		if ch := &charges[i]; ch.direct != nil && ch.paid && ch.Rule.Monthly() && !ch.Rule.Strict && !ch.wantsReservation() {
+			ch.Remaining = min(ch.Remaining+ch.Cost, ch.Rule.Capacity())
+			ch.advanceCalendar()
+			c.mu.Lock()
+			c.correctLocked(ch, 0)
+			c.unlock()
+			ch.paid = ch.held()
+		}
+	}
 }

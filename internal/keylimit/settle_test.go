@@ -110,3 +110,24 @@ func TestACostAboveAMonthlyLimitCountsInItsOwnMonth(t *testing.T) {
 		t.Errorf("the next month begins with %d of 10 left", charges[0].Remaining)
 	}
 }
+
+func TestARefundCountsAtAnOwnerThatHasNoCopyOfTheChargeYet(t *testing.T) {
+	for run := range 12 {
+		owner, replica, ttl := run%3, (run+1+run/3%2)%3, time.Duration(run/6)*time.Minute
+		onThree(t, []policy.Limit{perMonth(100_000)}, func(c threeNodes) {
+			c.members[owner].Kill()
+			time.Sleep(2 * time.Second)
+			frontend := 3 - owner - replica
+			charges, ok := c.decide(frontend, 100, ttl)
+			c.wantOpen(ok, nil)
+			c.members[replica].LosePacketsTo(c.members[owner])
+			c.members[owner].Reconnect()
+			time.Sleep(2 * time.Second)
+			c.at(frontend).Refund(charges)
+			time.Sleep(time.Second)
+			c.members[replica].LosePacketsTo(nil)
+			time.Sleep(3 * time.Second)
+			c.wantRemaining(100_000)
+		})
+	}
+}

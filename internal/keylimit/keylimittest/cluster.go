@@ -17,6 +17,7 @@ type Member struct {
 	keylimit.Service // provides Sums
 	Counter          *keylimit.Counter
 	dead             atomic.Bool
+	unreachable      atomic.Pointer[Member]
 	inbox            chan packet
 	pauses           chan time.Duration
 }
@@ -66,6 +67,9 @@ func (m *Member) Kill() { m.dead.Store(true) }
 // Reconnect undoes Kill, so that the member was only cut off.
 func (m *Member) Reconnect() { m.dead.Store(false) }
 
+// LosePacketsTo drops the member's packets to one peer, or to none if that is nil.
+func (m *Member) LosePacketsTo(peer *Member) { m.unreachable.Store(peer) }
+
 // Stats returns the statistics of the member's counter.
 func (m *Member) Stats() (s replication.Stats) {
 	m.Counter.With(func(core *replication.Core, _ int64) { s = core.Stats() })
@@ -85,7 +89,7 @@ func Three(t testing.TB, delay time.Duration) []*Member {
 			Name: names[i], Members: names, Tuning: replication.Tuning{MaxShards: 1 << 16, Wait: wait},
 			Now: func() int64 { return int64(time.Hour + time.Since(began)) },
 			Send: func(peer string, bytes []byte) {
-				if to := members[slices.Index(names, peer)]; !m.dead.Load() && !to.dead.Load() {
+				if to := members[slices.Index(names, peer)]; !m.dead.Load() && !to.dead.Load() && m.unreachable.Load() != to {
 					to.inbox <- packet{names[i], slices.Clone(bytes), time.Now().Add(delay)}
 				}
 			},
