@@ -136,5 +136,7 @@ func (c *checker) lostFirstBill(d *damage, begin time.Time) bool {
 // mayHaveRegrouped reports whether some nodes may have continued without a majority. Strict limits
 // may then have been exceeded, which the nodes report as a loss of counts.
 func (c *checker) mayHaveRegrouped(d *damage) bool {
-	return d.touched != 0 && (c.Mode == Regroup && d.separated != 0 || c.Mode != Refuse && 2*d.mostAway >= d.members.Len() && !d.scaled)
+	// One partition shrinks an automatic roster, and a second one may divide the rest.
+	divided := c.Auto && d.cut && d.separations > 1 && d.separated == d.members
+	return d.touched != 0 && (c.Mode == Regroup && d.separated != 0 || c.Mode != Refuse && (2*d.mostAway >= d.members.Len() && !d.scaled || divided))
 }

@@ -79,6 +79,16 @@ func (h *script) alarm(kind string, from time.Time) {
 	h.Losses = append(h.Losses, Loss{Seen: h.now, ID: h.now.String(), Kind: kind, Covers: Span{from, h.now}, Lasting: true})
 }
 
+// alarmAfterCuts records overlapping partitions under nodes: auto, and a loss of counts after them.
+func (h *script) alarmAfterCuts(cuts ...[]int) {
+	h.Auto = true
+	for _, nodes := range cuts {
+		h.event(Separated, nodes...)
+	}
+	h.settle()
+	h.alarm(countsKind, time.Time{})
+}
+
 // loseTwoDisks records five requests, and the loss of both copies of their count. It returns the time of the loss.
 func (h *script) loseTwoDisks() time.Time {
 	h.admit(a, Plain, 5)
@@ -240,6 +250,8 @@ func TestTheCheckerAcceptsWhatIsDocumentedAndNothingElse(t *testing.T) {
 			h.settle()
 			h.alarm(countsKind, time.Time{})
 		}, "no false alarm (key-counts)"},
+		{"one partition leaves a majority", Witness, func(h *script) { h.alarmAfterCuts([]int{a}) }, "no false alarm (key-counts)"},
+		{"two leave none", Witness, func(h *script) { h.alarmAfterCuts([]int{a}, []int{b, c}) }, ""},
 		{"an old loss does not explain a new alarm", Refuse, func(h *script) {
 			h.loseTwoDisks()
 			h.now = h.now.Add(time.Minute)
