@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/base/glob"
 )
 
@@ -27,6 +28,8 @@ type Matcher struct {
 
 type domain struct {
 	rules      []rule
+	indexKey   string // the descriptor's key, such as host, by whose value index finds the rules
+	index      *match.Index
 	class      *Target // nil: OnUnknown applies if no rule matches
 	afterwards bool
 }
@@ -90,7 +93,28 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 		}
 		c.rules = append(c.rules, n)
 	}
+	c.indexKey = mostVariedKey(d.Rules)
+	c.index = match.NewIndex(len(d.Rules), func(i int) []string { return []string{d.Rules[i].Match[c.indexKey]} })
 	return c, errors.Join(errs...)
+}
+
+// mostVariedKey returns the key for which the rules have the most different patterns that an index can find.
+func mostVariedKey(rules []Rule) (best string) {
+	seen, count := map[Pair]bool{}, map[string]int{}
+	for _, r := range rules {
+		for key, pattern := range r.Match {
+			if match.Indexable(pattern) && !seen[Pair{key, pattern}] {
+				seen[Pair{key, pattern}] = true
+				count[key]++
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(count)) {
+		if count[key] > count[best] {
+			best = key
+		}
+	}
+	return best
 }
 
 func (m *Matcher) targetOf(r Rule) (*Target, error) {
@@ -137,7 +161,14 @@ func (m *Matcher) find(domain string, pairs []Pair) (t *Target, known, afterward
 	if d == nil {
 		return m.fallback, false, false
 	}
-	for i := range d.rules {
+	var value string // a rule must match all values of a repeated key, so any of them finds it
+	for i := range pairs {
+		if pairs[i].Key == d.indexKey {
+			value = pairs[i].Value
+			break
+		}
+	}
+	for i := range d.index.Find(value).All {
 		if d.rules[i].matches(pairs) {
 			return d.rules[i].to, true, d.rules[i].afterwards
 		}

@@ -86,7 +86,7 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 	}
 	status = a.payKeys(ctx, c, proxied) // before the budgets, so that a request refused by a key limit does not count as demand
 	a.watchForwarding(c)
-	if !c.matchedRule && !c.wait.retrying && (len(a.rules.patterns) > 0 || c.keyCheck == nil) {
+	if !c.matchedRule && !c.wait.retrying && (a.rules.patterns.Len() > 0 || c.keyCheck == nil) {
 		a.counters.unknown.Add(1)
 	}
 	if status != http.StatusOK {

@@ -135,6 +135,8 @@ func (c *Config) proxy() proxy.Config {
 			p.RuleHeaders = append(p.RuleHeaders, http.CanonicalHeaderKey(name))
 		}
 	}
+	slices.Sort(p.RuleHeaders)
+	p.RuleHeaders = slices.Compact(p.RuleHeaders) // requests scan this list, so it must not grow with the rules
 	return p
 }
 

@@ -17,7 +17,7 @@ type ruleSet struct {
 	deps   *Deps
 	biller *charging.Biller
 
-	patterns     match.Rules
+	patterns     *match.Rules
 	charges      [][]charging.Charge   // indexed by rule
 	fallback     []charging.Charge     // for requests that no rule matches; nil without a default
 	backendSets  []charging.BackendSet // indexed by rule; the last entry is for the default
@@ -37,7 +37,7 @@ func (s *ruleSet) chargesFor(c *call) (charges []charging.Charge) {
 	rules, unmatched := s.patterns.Match(&c.Parsed, make([]int, 0, 4)) // avoids a heap allocation
 	c.Exempt = !unmatched
 	c.wait.set(s.cfg.waitOf(rules, unmatched))
-	if c.Backends = &s.backendSets[len(s.patterns)]; len(rules) > 0 {
+	if c.Backends = &s.backendSets[s.patterns.Len()]; len(rules) > 0 {
 		c.Backends = &s.backendSets[rules[0]]
 	}
 	for _, i := range rules {
@@ -105,13 +105,14 @@ func (s *ruleSet) freePreflight(f *match.Request) bool {
 
 func (s *ruleSet) compileRules() error {
 	var errs []error
+	patterns := make([]match.Rule, len(s.cfg.Rules))
 	for i, r := range s.cfg.Rules {
 		charges, err := s.chargesOf(r)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rules[%d]: %w", i, err))
 		}
 		s.readsMethods = s.readsMethods || len(r.Match.Methods) > 0
-		s.patterns, s.charges = append(s.patterns, match.Compile(match.Pattern(r.Match))), append(s.charges, charges)
+		patterns[i], s.charges = match.Compile(match.Pattern(r.Match)), append(s.charges, charges)
 	}
 	if s.cfg.OnUnknown == UnknownDefault {
 		var err error
@@ -121,9 +122,10 @@ func (s *ruleSet) compileRules() error {
 	}
 	for i, charges := range s.charges {
 		allow := s.cfg.Rules[i].Allow
-		s.patterns[i].Void = charges == nil && !allow
-		s.patterns[i].Cheap = allow || len(charges) > 0 && len(s.fallback) > 0 && charges[0].Cost < s.fallback[0].Cost
+		patterns[i].Void = charges == nil && !allow
+		patterns[i].Cheap = allow || len(charges) > 0 && len(s.fallback) > 0 && charges[0].Cost < s.fallback[0].Cost
 	}
+	s.patterns = match.NewRules(patterns)
 	return errors.Join(errs...)
 }
 

@@ -52,10 +52,11 @@ func FuzzRequestHead(f *testing.F) {
 	now := int64(1e9)
 	high := gate.Target{Budget: "b", Class: "high"}
 	var rules []gate.Rule
-	var matcher match.Rules
+	var compiled []match.Rule
 	for _, m := range []gate.Match{{Path: "/admin*"}, {Host: "secret.example"}, {Headers: map[string]string{"X-Plan": "gold"}}} {
-		rules, matcher = append(rules, gate.Rule{Match: m, Target: high}), append(matcher, match.Compile(match.Pattern(m)))
+		rules, compiled = append(rules, gate.Rule{Match: m, Target: high}), append(compiled, match.Compile(match.Pattern(m)))
 	}
+	matcher := match.NewRules(compiled)
 	g, err := gate.New(gate.Config{
 		Name: "fuzz", Default: gate.Target{Budget: "b", Class: "low"}, RetryBy: gate.RetryOff,
 		Backends: []gate.Backend{{URL: mustParse("http://backend.example/base/")}},

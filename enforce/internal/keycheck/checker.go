@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -62,7 +63,8 @@ func (ck *Checker) OpenOn(limits *keylimit.Limits) *Check {
 type compiled struct {
 	*keylimit.Limits
 	limits  []limit
-	stated  limit // the template for limits that callers state, which differ only in their Entry
+	byHost  *match.Index // of limits
+	stated  limit        // the template for limits that callers state, which differ only in their Entry
 	service *keylimit.Service
 
 	// StatusWaiters counts the requests that wait for a status at a frontend without a wait queue.
@@ -105,6 +107,7 @@ func compile(limits *keylimit.Limits, style answer.Style) *compiled {
 			c.limits = append(c.limits, l)
 		}
 	}
+	c.byHost = indexByHost(c.limits)
 	return c
 }
 

@@ -13,7 +13,7 @@ import (
 // classifier finds the class of a request in a limit with classes. A class can be more generous than
 // the next, so its conditions are matched like a listener's rules, and not like those of a limit.
 type classifier struct {
-	rules   match.Rules
+	rules   *match.Rules
 	classes []int    // the class of each rule
 	last    int      // the class of all other requests
 	headers []string // the headers that the rules read, in canonical form
@@ -24,15 +24,17 @@ func compileClasses(classes []policy.Class) *classifier {
 		return nil
 	}
 	c := &classifier{last: len(classes) - 1}
+	var rules []match.Rule
 	for index, class := range classes {
 		for i := range class.Matches {
 			m := &class.Matches[i]
-			c.rules, c.classes = append(c.rules, compileRule(m)), append(c.classes, index)
+			rules, c.classes = append(rules, compileRule(m)), append(c.classes, index)
 			for _, name := range m.HeaderNames() {
 				c.headers = append(c.headers, http.CanonicalHeaderKey(name))
 			}
 		}
 	}
+	c.rules = match.NewRules(rules)
 	c.headers = slices.Compact(slices.Sorted(slices.Values(c.headers)))
 	return c
 }

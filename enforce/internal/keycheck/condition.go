@@ -3,6 +3,7 @@ package keycheck
 import (
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/base/glob"
@@ -12,6 +13,7 @@ import (
 // condition is one compiled match of a limit.
 type condition struct {
 	rule match.Rule
+	host string // the pattern, in lower case
 
 	// The other fields are for Envoy descriptors, whose headers are matched through entries.
 	entries     []entryGlob
@@ -33,7 +35,7 @@ func compileRule(m *policy.Match) match.Rule {
 }
 
 func compileCondition(m *policy.Match) condition {
-	c := condition{rule: compileRule(m), onlyEnvoy: len(m.Descriptor) > 0, readsCookie: len(m.Cookies) > 0}
+	c := condition{rule: compileRule(m), host: strings.ToLower(m.Host), onlyEnvoy: len(m.Descriptor) > 0, readsCookie: len(m.Cookies) > 0}
 	for name, want := range m.Headers {
 		c.entries = append(c.entries, entryGlob{policy.Source{From: policy.Header, Name: name}, glob.New(want)})
 	}
@@ -44,6 +46,31 @@ func compileCondition(m *policy.Match) condition {
 		c.absent = append(c.absent, sourceOf(policy.Source{From: policy.Header, Name: name}))
 	}
 	return c
+}
+
+func indexByHost(limits []limit) *match.Index {
+	return match.NewIndex(len(limits), func(i int) (patterns []string) {
+		for k := range limits[i].conditions {
+			patterns = append(patterns, limits[i].conditions[k].host)
+		}
+		return patterns
+	})
+}
+
+// nextLimit returns the first limit at or after from that may apply to one of the descriptors, or
+// the number of limits.
+func (c *compiled) nextLimit(from int, all []Descriptor) int {
+	next := len(c.limits)
+	for i := range all {
+		f := &all[i].request
+		if f.Problem != "" { // see matchesDescriptor
+			return from
+		}
+		if run := c.byHost.Find(f.Hostname).From(from); len(run) > 0 {
+			next = min(next, run[0])
+		}
+	}
+	return next
 }
 
 func (l *limit) matchesRequest(f *match.Request) bool {

@@ -35,7 +35,7 @@ func (h *Check) AddDescriptors(all []Descriptor) {
 			}
 		}
 	}
-	for i := range h.limits {
+	for i := h.nextLimit(0, all); i < len(h.limits); i = h.nextLimit(i+1, all) {
 		l := &h.limits[i]
 		var best *Descriptor
 		maxParts := -1

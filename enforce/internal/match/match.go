@@ -3,8 +3,8 @@
 //
 // A request is interpreted in every way that an origin server might, so that no spelling of a URL
 // bypasses a rule (address.go, path.go, alias.go, method.go, pairs.go). Client addresses and header
-// values are accepted only from trusted peers (client.go). A typical request is parsed and matched without
-// an allocation.
+// values are accepted only from trusted peers (client.go). Only the rules that may match the request's
+// host are tested (index.go). A typical request is parsed and matched without an allocation.
 //
 // Everything here is a pure function. Rules are immutable, and safe for concurrent use.
 package match
@@ -139,6 +139,7 @@ type Rule struct {
 	methods []string
 	path    pathPattern
 	host    glob.Pattern
+	indexed string // the pattern for the host, from Host or else from Headers
 	headers []headerGlob
 	network []netip.Prefix
 	model   *glob.Pattern // nil matches any model, and requests without one
@@ -159,11 +160,15 @@ func Compile(m Pattern) Rule {
 		methods: m.Methods, path: newPathPattern(m.Path),
 		host: glob.New(strings.ToLower(m.Host)), network: m.Network, cleared: m.Cleared, except: m.ExceptNetwork,
 	}
+	r.indexed = strings.ToLower(m.Host)
 	if m.Model != "" {
 		r.model = new(glob.New(strings.ToLower(m.Model)))
 	}
 	for name, want := range m.Headers {
 		r.headers = append(r.headers, headerGlob{http.CanonicalHeaderKey(name), glob.New(want)})
+		if !Indexable(r.indexed) && strings.EqualFold(name, "Host") {
+			r.indexed = want
+		}
 	}
 	for _, name := range m.WithoutHeaders {
 		r.absent = append(r.absent, http.CanonicalHeaderKey(name))
@@ -178,13 +183,52 @@ func Compile(m Pattern) Rule {
 }
 
 // Rules are tried in order.
-type Rules []Rule
+type Rules struct {
+	list    []Rule
+	byHost  *Index
+	methods map[string]bool // those that some rule names
+}
+
+// NewRules indexes a list of rules, which must not change afterwards.
+func NewRules(list []Rule) *Rules {
+	rs := &Rules{list: list, methods: map[string]bool{}}
+	rs.byHost = NewIndex(len(list), func(i int) []string { return []string{list[i].indexed} })
+	for i := range list {
+		for _, method := range list[i].methods {
+			rs.methods[method] = true
+		}
+	}
+	return rs
+}
+
+// Len returns the number of rules.
+func (rs *Rules) Len() int { return len(rs.list) }
+
+// hostRules are the rules that may match one host.
+type hostRules struct {
+	list       []Rule // of all hosts
+	candidates *Candidates
+}
 
 // Match appends to found the indices of the rules under which the request is charged. There is
 // nearly always one or none, but a path that backends interpret differently can match several (see
 // path.go). unmatched is true if some interpretation of the path matches no rule, so that the
 // default applies too.
-func (rs Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
+func (rs *Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
+	return hostRules{rs.list, rs.byHost.Find(f.Hostname)}.match(f, found)
+}
+
+// Matching returns the indices of the rules that would each match the request if it were the only rule.
+func (rs *Rules) Matching(f *Request) (found []int) {
+	for i := range rs.byHost.Find(f.Hostname).All {
+		if _, unmatched := (hostRules{rs.list, &Candidates{entries: []int{i}}}).match(f, nil); !unmatched {
+			found = append(found, i)
+		}
+	}
+	return found
+}
+
+func (rs hostRules) match(f *Request, found []int) (_ []int, unmatched bool) {
 	found, unmatched = rs.matchReading(f, f.text, found)
 	for _, path := range f.otherReadings {
 		var missed bool
@@ -200,12 +244,13 @@ func (rs Rules) Match(f *Request, found []int) (_ []int, unmatched bool) {
 // addPossible appends the rules that match only some readings of the request's cookies, query or
 // address, unless an earlier rule has matched. Like an alias of the path, a second value for a
 // parameter can thus add a charge, but never removes one.
-func (rs Rules) addPossible(f *Request, found []int, unmatched bool) []int {
+func (rs hostRules) addPossible(f *Request, found []int, unmatched bool) []int {
+	end := len(rs.list)
 	if !unmatched {
-		rs = rs[:slices.Max(found)]
+		end = slices.Max(found)
 	}
-	for i := range rs {
-		if r := &rs[i]; !r.Void && r.matchesUnambiguous(f) && r.certainty(f) == possibly && r.coversPath(f) {
+	for i := range rs.candidates.All {
+		if r := &rs.list[i]; i < end && !r.Void && r.matchesUnambiguous(f) && r.certainty(f) == possibly && r.coversPath(f) {
 			found = append(found, i)
 		}
 	}
@@ -214,25 +259,25 @@ func (rs Rules) addPossible(f *Request, found []int, unmatched bool) []int {
 
 // matchReading appends the first rule that matches one interpretation of the path, and the rules
 // that match only an alias of it.
-func (rs Rules) matchReading(f *Request, path string, found []int) (_ []int, unmatched bool) {
+func (rs hostRules) matchReading(f *Request, path string, found []int) (_ []int, unmatched bool) {
 	first := rs.first(f, path)
 	if bare := trimSlash(path); first < 0 && bare != path {
 		first, path = rs.first(f, bare), bare
-		unmatched = first >= 0 && rs[first].Cheap
+		unmatched = first >= 0 && rs.list[first].Cheap
 	}
-	if first < 0 || rs[first].Void {
+	if first < 0 || rs.list[first].Void {
 		unmatched = true
 	} else {
 		found = append(found, first)
 	}
 	var names aliases
-	for i := range rs {
-		r := &rs[i]
+	for i := range rs.candidates.All {
+		r := &rs.list[i]
 		if i == first || r.Void {
 			continue
 		}
 		if names.folded == "" {
-			names = aliasesOf(path, f.Path, first >= 0 && rs[first].path.exact)
+			names = aliasesOf(path, f.Path, first >= 0 && rs.list[first].path.exact)
 		}
 		if names.match(&r.path) && !r.path.written.Matches(path) && r.matchesRest(f) && !rs.shadowed(i, f) {
 			found = append(found, i)
@@ -242,9 +287,9 @@ func (rs Rules) matchReading(f *Request, path string, found []int) (_ []int, unm
 }
 
 // first returns the first rule that matches with this path, or -1.
-func (rs Rules) first(f *Request, path string) int {
-	for i := range rs {
-		if r := &rs[i]; r.path.written.Matches(path) && r.matchesRest(f) {
+func (rs hostRules) first(f *Request, path string) int {
+	for i := range rs.candidates.All {
+		if r := &rs.list[i]; r.path.written.Matches(path) && r.matchesRest(f) {
 			return i
 		}
 	}
@@ -254,11 +299,11 @@ func (rs Rules) first(f *Request, path string) int {
 // shadowed reports whether, for this request, an earlier rule matches every path that rule i
 // matches, so that rule i cannot apply however the path is spelled. For example, an earlier rule
 // for the same path that requires a header shadows rule i for requests with that header.
-func (rs Rules) shadowed(i int, f *Request) bool {
+func (rs hostRules) shadowed(i int, f *Request) bool {
 	// Use rule i's pattern itself as a sample path, such as "/api/*". An earlier rule can match the
 	// character * in that path only with a wildcard, which would match any other text there too. So
 	// a rule that matches the sample matches every path that rule i does.
-	return rs.first(f, rs[i].path.text) != i
+	return rs.first(f, rs.list[i].path.text) != i
 }
 
 // matchesRest reports whether the request meets all of the rule's conditions other than the path.

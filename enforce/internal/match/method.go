@@ -34,12 +34,12 @@ func (r *Rule) coversMethod(f *Request) bool {
 // OtherMethods returns the request's method overrides (such as X-HTTP-Method-Override) that could
 // match different rules than its actual method. All methods that no rule names match the same
 // rules, so they are represented by a single "".
-func (rs Rules) OtherMethods(f *Request) (methods []string) {
+func (rs *Rules) OtherMethods(f *Request) (methods []string) {
 	for _, method := range f.overrides() {
 		if method == f.Method {
 			continue
 		}
-		if !slices.ContainsFunc(rs, func(r Rule) bool { return slices.Contains(r.methods, method) }) {
+		if !rs.methods[method] {
 			method = ""
 		}
 		if !slices.Contains(methods, method) {
@@ -50,7 +50,7 @@ func (rs Rules) OtherMethods(f *Request) (methods []string) {
 }
 
 // MatchAs is Match for the request with another method.
-func (rs Rules) MatchAs(f *Request, method string, found []int) (_ []int, unmatched bool) {
+func (rs *Rules) MatchAs(f *Request, method string, found []int) (_ []int, unmatched bool) {
 	own := f.Method
 	f.Method = method
 	found, unmatched = rs.Match(f, found)

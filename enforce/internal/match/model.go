@@ -10,7 +10,7 @@ func (r *Rule) matchesModel(f *Request) bool {
 
 // TurnsOnModel reports whether the rules that match a request depend on its language model, so that
 // the body must be read first.
-func (rs Rules) TurnsOnModel(f *Request) (turns bool) {
+func (rs *Rules) TurnsOnModel(f *Request) (turns bool) {
 	f.anyModel = true
 	found, unmatched := rs.Match(f, make([]int, 0, 4))
 	for _, method := range rs.OtherMethods(f) {
@@ -19,12 +19,13 @@ func (rs Rules) TurnsOnModel(f *Request) (turns bool) {
 		unmatched = unmatched || missed
 	}
 	for _, i := range found {
-		turns = turns || rs[i].model != nil
+		turns = turns || rs.list[i].model != nil
 	}
 	// Match omits a Void rule (one whose budget is missing), but such a rule still hides the rules
 	// after it.
-	for i := 0; unmatched && i < len(rs); i++ {
-		turns = turns || rs[i].Void && rs[i].model != nil && rs[i].Covers(f)
+	for i := range rs.byHost.Find(f.Hostname).All {
+		r := &rs.list[i]
+		turns = turns || unmatched && r.Void && r.model != nil && r.Covers(f)
 	}
 	f.anyModel = false
 	return turns

@@ -44,7 +44,7 @@ func TestCookiesAreReadInEveryWay(t *testing.T) {
 }
 
 func TestMatchingPlainCookiesAndParametersAllocatesNothing(t *testing.T) {
-	rules := Rules{Compile(Pattern{Query: map[string]string{"do": "edit"}, Cookies: map[string]string{"tier": "gold"}})}
+	rules := NewRules([]Rule{Compile(Pattern{Query: map[string]string{"do": "edit"}, Cookies: map[string]string{"tier": "gold"}})})
 	f := &Request{URI: "/?a=b&do=edit", Header: http.Header{"Cookie": {"a=1; tier=gold"}}}
 	allocations := testing.AllocsPerRun(10, func() {
 		if _, unmatched := rules.Match(f, make([]int, 0, 4)); unmatched {

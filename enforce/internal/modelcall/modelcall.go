@@ -38,7 +38,7 @@ type Listener struct {
 	SharedAccount  bool            // all clients use one provider account, whose own limits are hidden from them
 	FreePreflights bool
 
-	Rules       match.Rules
+	Rules       *match.Rules
 	RulePaths   []string // the path pattern of each rule
 	BackendSets []charging.BackendSet
 	Charges     []charging.Charge // of the default, the rules and the backends

@@ -69,10 +69,8 @@ func (c *Call) passes(in *incoming.Request, no *objects.Refusal) bool {
 func (c *Call) readTarget(r *http.Request, in *incoming.Request) *objects.Refusal {
 	f, o := &in.Parsed, c.objects
 	path, no := o.ReadPath(r.Method, f.Path, func() (patterns []string) {
-		for i := range c.Rules {
-			if _, unmatched := c.Rules[i:i+1].Match(f, nil); !unmatched {
-				patterns = append(patterns, c.RulePaths[i])
-			}
+		for _, i := range c.Rules.Matching(f) {
+			patterns = append(patterns, c.RulePaths[i])
 		}
 		return patterns
 	})

@@ -197,12 +197,16 @@ type Group struct {
 
 // renewGroups gives next a proxy for each of its groups.
 func (p *Proxy) renewGroups(next *Proxy, log *slog.Logger) {
+	named := make(map[string]*pool, len(p.groups))
+	for i, old := range slices.Backward(p.cfg.Groups) { // the first of equal names wins
+		named[old.Name] = p.groups[i].pool
+	}
 	for _, group := range next.cfg.Groups {
 		cfg := next.cfg
 		cfg.Backends, cfg.Groups, cfg.Steering = group.Backends, nil, nil
-		before := &pool{Deps: p.pool.Deps, turn: new(atomic.Uint64), groups: new(slotGroups), hosts: p.pool.hosts}
-		if i := slices.IndexFunc(p.cfg.Groups, func(old Group) bool { return old.Name == group.Name }); i >= 0 {
-			before = p.groups[i].pool
+		before := named[group.Name]
+		if before == nil {
+			before = &pool{Deps: p.pool.Deps, turn: new(atomic.Uint64), groups: new(slotGroups), hosts: p.pool.hosts}
 		}
 		next.groups = append(next.groups, &Proxy{cfg: cfg, pool: before.renew(&cfg, log), sharedState: p.sharedState})
 	}
