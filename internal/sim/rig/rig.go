@@ -95,6 +95,8 @@ type Launch struct {
 	Args []string
 	// Env is the child's entire environment; nil inherits that of this process.
 	Env []string
+	// Dir is the child's working directory; empty inherits that of this process.
+	Dir string
 	// Stdin gives the child a standard input that stays open until it stops. Otherwise it has
 	// none.
 	Stdin bool
@@ -111,7 +113,7 @@ type Launch struct {
 func (r *Rig) Start(l Launch) (*Process, error) {
 	p := &Process{name: l.Name, done: make(chan struct{})}
 	p.cmd = exec.Command(l.Path, l.Args...)
-	p.cmd.Env = l.Env
+	p.cmd.Env, p.cmd.Dir = l.Env, l.Dir
 	p.cmd.SysProcAttr = attributes(l.Start == nil)
 	// A grandchild that keeps the log open must not block Wait.
 	p.cmd.WaitDelay = time.Second
