@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # bench-peers.sh [flags of bench-peers]: build subak and the benchmark, compare Subak
-# with other limiters, and save the report. Exits with 1 if an expectation is not met.
+# with other limiters, and save the report. Exits with 1 if a figure is beyond its
+# regression bound, or could not be measured.
 # With "test" as the first argument, it runs the tests of the benchmark's own module
 # and a smoke run.
 set -euo pipefail

@@ -32,6 +32,7 @@ needs() {
 		old-traefik|bin/old-traefik/bin/traefik|conda-forge, apart|traefik=2.11.2|the proxy tests|
 		grpcurl|grpcurl|conda-forge|grpcurl=1.9.3|the proxy tests|
 		wrk|wrk|Debian|wrk|the load tool test and make bench-peers|
+		h2load|h2load|Debian|nghttp2-client|make bench-peers|
 		redis|redis-server|Debian|redis-server|make bench-peers and make clients-test|
 		qemu|qemu-aarch64-static qemu-aarch64|Debian|qemu-user-static|running the arm64 golden-hash test|
 		helm|helm|conda-forge|kubernetes-helm=4.2.0|make chart-test|kube

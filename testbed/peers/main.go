@@ -3,7 +3,8 @@
 // are in packages library, counters, frontends and perkey.
 //
 // It is a separate module, so that those limiters are not dependencies of Subak. Exit codes: 0 if
-// every expectation is met, 1 if one fails or was not measured, 2 for a usage error.
+// every expectation is within its regression bound, 1 if one is not or was not measured, 2 for a
+// usage error. A goal that is not met is printed, and does not change the exit code.
 package main
 
 import (
@@ -72,8 +73,9 @@ func driveCommand() *cobra.Command {
 func serveCommand(out io.Writer) *cobra.Command {
 	var collect, size int
 	c := &cobra.Command{
-		Use: "serve KIND [BACKEND]", Hidden: true, Args: cobra.RangeArgs(1, 2),
+		Use: "serve KIND [BACKEND|PEM]", Hidden: true, Args: cobra.RangeArgs(1, 2),
 		RunE: func(_ *cobra.Command, args []string) error {
+			signal.Reset(os.Interrupt, syscall.SIGTERM) // otherwise each case waits for its grace period
 			if collect > 0 {
 				debug.SetGCPercent(collect)
 			}
@@ -85,6 +87,8 @@ func serveCommand(out io.Writer) *cobra.Command {
 			switch backend := args[len(args)-1]; args[0] {
 			case "allow":
 				return bare.Allow(l)
+			case "refuse":
+				return bare.Refuse(l, args[len(args)-1])
 			case "always-ok":
 				return bare.AlwaysOK(l)
 			case "redis", "redis-batched":

@@ -37,12 +37,16 @@ func TestTheListNamesTheMainExpectations(t *testing.T) {
 		t.Fatalf("exit code %d, %s", code, errs)
 	}
 	for _, want := range []string{
-		"library/decision             <= 0.450", "library/coarse               <= 0.200", "library/cores                <= 0.200",
-		"library/refusal              <= 1.100", "library/allocs-admitted      <= 0 allocs",
-		"library/tenants              <= 0.620", "library/tenants-handle       <= 0.350", "counters/one                 <= 8 ns",
-		"frontend/rls                 >= 0.850", "frontend/rls-cpu             <= 1.150", "frontend/check               >= 0.950",
-		"frontend/proxy               >= 0.950", "frontend/proxy-p99           <= 1.200", "frontend/proxy-tuned         >= 1.600",
-		"stress/precise               <= ", "keys/rls-series              <= 0 series", "keys/check-memory            <= ",
+		"library/decision             goal <= 0.450", "library/coarse               goal <= 0.200", "library/cores                goal <= 0.200",
+		"library/refusal              goal <= 1.100", "library/allocs-admitted      goal <= 0 allocs",
+		"library/tenants              goal <= 0.620", "library/tenants-handle       goal <= 0.350", "counters/one                 goal <= 8 ns",
+		"frontend/rls                 goal >= 0.850", "frontend/rls-cpu             goal <= 1.150", "frontend/check               goal >= 0.950",
+		"frontend/proxy               goal >= 0.950", "frontend/proxy-p99           goal <= 1.200", "frontend/proxy-tuned         goal >= 1.600",
+		"stress/precise               goal <= ", "keys/rls-series              goal <= 0 series", "keys/check-memory            goal <= ",
+		"proxies/refused              goal <= 1.100", "proxies/forwarded            goal <= 1.400",
+		"http2/refused-1              goal <= 2.600", "http2/refused-16             goal <= 4.000",
+		"flood/cpu                    goal <= 0.500", "flood/pages-http1            goal <= 1.000", "flood/pages-http2-haproxy    goal <= 1.000",
+		"scale/hosts                  goal <= 1.100", "scale/budgets                goal <= 1.500",
 	} {
 		if !strings.Contains(out, "  "+want) {
 			t.Errorf("%q is not in the list", want)

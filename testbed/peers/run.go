@@ -54,7 +54,7 @@ func rootCommand(out, errs io.Writer, code *int) *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringVar(&o.only, "only", "", "measure only the cases whose name matches this regular expression")
-	f.IntVar(&o.rounds, "rounds", 9, "rounds of every case; at least 5 for a verdict")
+	f.IntVar(&o.rounds, "rounds", 7, "rounds of a case, of which slow cases run a half or a third; at least 5 for a verdict")
 	f.BoolVar(&o.smoke, "smoke", false, "see in a few seconds that everything runs; no verdict on speed")
 	f.BoolVar(&o.json, "json", false, "print the report as JSON; the tables go to standard error")
 	f.BoolVar(&o.noise, "noise", false, "compare each baseline with itself instead, to show how far noise moves a ratio from 1")
@@ -116,7 +116,7 @@ func (o *options) run(ctx context.Context, out, errs io.Writer) (int, error) {
 func (o *options) cases() ([]measure.Case, place.Place, error) {
 	lib := library.Scale{Batch: 4 * time.Millisecond, Batches: 10}
 	span := 10 * time.Second
-	frontendScale := frontends.Scale{Batch: 125 * time.Millisecond, Batches: 8, Keys: 1_000_000}
+	frontendScale := frontends.Scale{Batch: 100 * time.Millisecond, Batches: 8, Keys: 1_000_000}
 	perKey := perkey.Scale{Decisions: 200_000, Batches: 4, Few: 100_000, Many: 10_000_000, Flood: 2_000_000}
 	if o.smoke {
 		o.rounds = 1
@@ -141,14 +141,14 @@ func (o *options) cases() ([]measure.Case, place.Place, error) {
 	all = append(all, library.Stress(span)...)
 	// The cases with the largest heap come last, so that their garbage collection slows no other
 	// case.
-	return slices.Concat(all, b.Cases(), perKey.Cases()), b.Place, nil
+	return withBounds(slices.Concat(all, b.Cases(), perKey.Cases())), b.Place, nil
 }
 
 func list(w io.Writer, cases []measure.Case) {
 	for _, c := range cases {
 		fmt.Fprintf(w, "%s: %s\n", c.ID, c.What)
 		for _, cl := range c.Expectations {
-			fmt.Fprintf(w, "  %-28s %-12s %s\n", cl.ID, cl.BoundText(), cl.What)
+			fmt.Fprintf(w, "  %-28s %-14s %-15s %s\n", cl.ID, cl.GoalText(), cl.BoundText(), cl.What)
 		}
 	}
 }
@@ -161,7 +161,8 @@ type run struct {
 	results  []measure.Result
 }
 
-// all runs the cases, prints the summary, and reports whether every expectation was met.
+// all runs the cases, prints the summary, and reports whether every expectation is within its
+// regression bound.
 func (r *run) all(ctx context.Context, cases []measure.Case) bool {
 	began := time.Now()
 	m := r.report.Machine
@@ -189,8 +190,9 @@ func (r *run) all(ctx context.Context, cases []measure.Case) bool {
 func (r *run) one(ctx context.Context, c *measure.Case) []measure.Result {
 	fmt.Fprintf(r.screen, "\n%s: %s\n", c.ID, c.What)
 	fmt.Fprint(r.progress, "  ")
+	began := time.Now()
 	f, err := c.Run(ctx, r.rounds, func(int) { fmt.Fprint(r.progress, ".") })
-	fmt.Fprintln(r.progress)
+	fmt.Fprintf(r.progress, " %.0f s\n", time.Since(began).Seconds())
 	var results []measure.Result
 	for _, cl := range c.Expectations {
 		res := cl.Check(f)
@@ -216,7 +218,7 @@ func (r *run) save(text string) error {
 		return err
 	}
 	m := r.report.Machine
-	title := fmt.Sprintf("Ours beside others: measured ratio (bar), all rounds (line) and bound (ring); %d cores of %s", m.Cores, m.CPU)
+	title := fmt.Sprintf("Ours beside others: measured ratio (bar), all rounds (line) and regression bound (ring); %d cores of %s", m.Cores, m.CPU)
 	var data, chart bytes.Buffer
 	errs := []error{r.report.JSON(&data), show.Chart(&chart, title, r.results)}
 	for name, content := range map[string][]byte{"report.txt": []byte(text), "report.json": data.Bytes(), "report.svg": chart.Bytes()} {

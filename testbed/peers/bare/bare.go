@@ -2,6 +2,7 @@
 // against which the cost of one Subak frontend is measured.
 //
 //   - [Allow]: net/http with a handler that returns 204
+//   - [Refuse]: net/http over TLS with a handler that returns 429
 //   - [AlwaysOK]: grpc-go with a RateLimitService that always returns OK
 //   - [Proxy]: httputil.ReverseProxy, with default or tuned settings
 //   - [Backend]: the server behind the proxies; not a baseline, but cheap enough not to be the
@@ -29,6 +30,13 @@ func Allow(l net.Listener) error {
 	return http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	}))
+}
+
+// Refuse responds to every request with 429, over TLS. pemFile has the certificate and its key.
+func Refuse(l net.Listener, pemFile string) error {
+	return http.ServeTLS(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "Too Many Requests", http.StatusTooManyRequests)
+	}), pemFile, pemFile)
 }
 
 // AlwaysOK serves a RateLimitService that always returns OK. It still decodes the request, as any
@@ -91,8 +99,14 @@ func (p *pool) Put(b []byte) { p.p.Put(&b) }
 // SmallResponse is the usual size of the backend's response body in bytes, like a small API object.
 const SmallResponse = 512
 
-// Backend responds to every request with the same 200 response, as cheaply as possible. It
-// only scans for the end of the headers, so requests must have no body.
+// LoginPath is the path at which [Backend] confirms a visitor. The response asks Subak for a
+// clearance, and sets the cookie [VisitorCookie] for other proxies.
+const LoginPath, VisitorCookie = "/login", "visitor"
+
+const loginResponse = "HTTP/1.1 200 OK\r\nSubak-Clear: true\r\nSet-Cookie: " + VisitorCookie + "=1\r\nContent-Length: 0\r\n\r\n"
+
+// Backend responds to every request but a login with the same 200 response, as cheaply as possible.
+// It only scans for the end of the headers, so requests must have no body.
 func Backend(l net.Listener, responseSize int) error {
 	answer := fmt.Appendf(nil, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s",
 		responseSize, bytes.Repeat([]byte("x"), responseSize))
@@ -122,7 +136,11 @@ func respondToAll(c net.Conn, answer []byte) {
 			continue // requests are not pipelined, so the headers end the buffer
 		}
 		have = 0
-		if _, err := c.Write(answer); err != nil {
+		response := answer
+		if bytes.HasPrefix(buf, []byte("GET "+LoginPath+" ")) {
+			response = []byte(loginResponse)
+		}
+		if _, err := c.Write(response); err != nil {
 			return
 		}
 	}

@@ -41,7 +41,7 @@ func (s Scale) Cases(repo string) []measure.Case {
 func (s Scale) of(repo, id, what, expectation string, goroutines int) measure.Case {
 	probes := make([]*probe, 2)
 	c := measure.Case{ID: id, What: what, Show: []measure.Metric{measure.Nanos}, Batches: s.Batches}
-	c.Expectations = []measure.Expectation{{ID: id, What: expectation, Metric: measure.Nanos, Relation: measure.Difference, Other: 1, Bound: maxOverhead, Unit: "ns"}}
+	c.Expectations = []measure.Expectation{{ID: id, What: expectation, Metric: measure.Nanos, Relation: measure.Difference, Other: 1, Goal: maxOverhead, Unit: "ns"}}
 	c.Open = func(ctx context.Context) (func(), error) {
 		r, err := rig.New("bench-peers-")
 		if err != nil {

@@ -8,7 +8,8 @@
 // server limits the rate when each has one core.
 //
 // A closed loop measures maximum throughput, CPU per request and the latency at saturation.
-// [Driver.At] measures the latency at a fixed rate instead.
+// [Driver.At] measures the latency at a fixed rate instead. A [Flood] is a closed loop that runs in
+// the background, and [Visitors] load pages meanwhile.
 //
 // # Units
 //
@@ -28,6 +29,7 @@ import (
 	"crypto/x509"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -63,6 +65,8 @@ type Target struct {
 	Request []byte
 	// Method is the path of an HTTP/2 request. For gRPC, that is /package.Service/Method.
 	Method string
+	// Host is the authority of an HTTP/2 request. Empty means the server's address.
+	Host string
 	// Vary, if positive, is the offset in Request at which a key of 8 hexadecimal digits is
 	// written. Requests cycle through Keys distinct keys. If Keys is 0, no key repeats.
 	Vary int
@@ -75,13 +79,15 @@ type Target struct {
 	Zipf float64
 	// Empty requires HTTP responses to have no body. Any 2xx status is accepted.
 	Empty bool
-	// Refusals also accepts the status 429 over HTTP/1.1. A batch's Value is the number of those.
+	// Refusals also accepts the status 429. A batch's Value is the number of those.
 	Refusals bool
 	// Reconnect opens a connection for each HTTP/1.1 request. The request should ask the server to
 	// close it.
 	Reconnect bool
 	// Certificate, if set, enables TLS. It is the server's self-signed certificate, in PEM.
 	Certificate []byte
+	// Ramp is the time over which the connections of a [Flood] begin to send.
+	Ramp time.Duration
 	// ResponsePrefix is the prefix that every gRPC response message must have.
 	ResponsePrefix []byte
 }
@@ -96,6 +102,9 @@ type Driver struct {
 	conns   []conn // parallel to raw
 	keys    atomic.Uint32
 	refused atomic.Int64 // in the current batch
+	served  atomic.Int64 // successful HTTP responses since the start
+	// failed, unless nil, counts responses with a status of 500 or more, which then end no batch.
+	failed *atomic.Int64
 	drawn   []uint32     // the precomputed key sequence, if Zipf is set
 }
 
@@ -116,35 +125,59 @@ func Dial(t Target) (*Driver, error) {
 	}
 	addrs := strings.Split(t.Addr, ",")
 	for i := range max(t.Conns, 1) {
-		raw, err := t.connect(addrs[i%len(addrs)])
+		raw, err := t.connect(nil, addrs[i%len(addrs)])
 		if err != nil {
 			d.Close()
 			return nil, fmt.Errorf("drive: %w", err)
 		}
-		switch d.raw = append(d.raw, raw); t.Kind {
-		case HTTP:
-			d.conns = append(d.conns, &httpConn{d: d, raw: raw, request: bytes.Clone(t.Request), buf: make([]byte, maxResponseSize)})
-		case Redis:
-			d.conns = append(d.conns, &redisConn{d: d, raw: raw, request: bytes.Clone(t.Request), in: bufio.NewReader(raw)})
-		default:
-			d.conns = append(d.conns, newRPC(d, raw))
-		}
+		d.raw, d.conns = append(d.raw, raw), append(d.conns, d.newConn(raw))
 	}
 	return d, nil
 }
 
-func (t *Target) connect(addr string) (net.Conn, error) {
-	dialer := &net.Dialer{Timeout: timeout, KeepAlive: -1}
+func (d *Driver) newConn(raw net.Conn) conn {
+	switch d.target.Kind {
+	case HTTP:
+		return &httpConn{d: d, raw: raw, request: bytes.Clone(d.target.Request), buf: make([]byte, maxResponseSize)}
+	case Redis:
+		return &redisConn{d: d, raw: raw, request: bytes.Clone(d.target.Request), in: bufio.NewReader(raw)}
+	}
+	return newRPC(d, raw)
+}
+
+// connect opens a connection to addr. from is the local address, or nil for any.
+func (t *Target) connect(from net.Addr, addr string) (net.Conn, error) {
+	dialer := &net.Dialer{Timeout: timeout, KeepAlive: -1, LocalAddr: from}
 	if t.Certificate == nil {
 		return dialer.Dial("tcp", addr)
 	}
-	config := &tls.Config{RootCAs: x509.NewCertPool(), NextProtos: []string{"http/1.1"}}
-	config.RootCAs.AppendCertsFromPEM(t.Certificate)
-	if t.Kind != HTTP {
-		config.NextProtos = []string{"h2"}
+	protocol := "h2"
+	if t.Kind == HTTP {
+		protocol = "http/1.1"
 	}
-	return tls.DialWithDialer(dialer, "tcp", addr, config)
+	return tls.DialWithDialer(dialer, "tcp", addr, tlsConfig(t.Certificate, protocol))
 }
+
+// CipherSuite is the only cipher suite that the generator accepts, so that all servers do the same
+// work. It is the one that Go's servers choose on a CPU with AES instructions.
+const CipherSuite = "TLS_AES_128_GCM_SHA256"
+
+// tlsConfig offers only X25519, because Go's servers would otherwise choose a costlier
+// post-quantum key exchange that older versions of OpenSSL lack.
+func tlsConfig(certificate []byte, protocol string) *tls.Config {
+	config := &tls.Config{RootCAs: x509.NewCertPool(), NextProtos: []string{protocol}, CurvePreferences: []tls.CurveID{tls.X25519}}
+	config.RootCAs.AppendCertsFromPEM(certificate)
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		if suite := tls.CipherSuiteName(s.CipherSuite); suite != CipherSuite {
+			return fmt.Errorf("the server chose %s, want %s", suite, CipherSuite)
+		}
+		return nil
+	}
+	return config
+}
+
+// errStatus marks a response whose status the target does not allow.
+var errStatus = errors.New("unexpected status")
 
 // Close closes the connections.
 func (d *Driver) Close() {

@@ -36,7 +36,7 @@ func (c *httpConn) run(more func() bool, h *load.Histogram) error {
 
 func (c *httpConn) exchange() error {
 	if c.d.target.Reconnect {
-		next, err := c.d.target.connect(c.raw.RemoteAddr().String())
+		next, err := c.d.target.connect(nil, c.raw.RemoteAddr().String())
 		if err != nil {
 			return err
 		}
@@ -75,9 +75,13 @@ func (c *httpConn) readResponse() error {
 		}
 		if c.d.target.Refusals && bytes.HasPrefix(c.buf, []byte("HTTP/1.1 429")) {
 			c.d.refused.Add(1)
-		} else if !bytes.HasPrefix(c.buf, []byte("HTTP/1.1 2")) {
+		} else if bytes.HasPrefix(c.buf, []byte("HTTP/1.1 2")) {
+			c.d.served.Add(1)
+		} else if c.d.failed != nil && bytes.HasPrefix(c.buf, []byte("HTTP/1.1 5")) {
+			c.d.failed.Add(1)
+		} else {
 			line, _, _ := bytes.Cut(c.buf[:head], []byte("\r\n"))
-			return fmt.Errorf("answer %q, want success", line)
+			return fmt.Errorf("%w: answer %q, want success", errStatus, line)
 		}
 		length, err := bodyLength(c.buf[:head+2])
 		if err != nil {

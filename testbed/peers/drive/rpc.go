@@ -3,9 +3,11 @@ package drive
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -60,7 +62,7 @@ func newRPC(d *Driver, raw net.Conn) *rpcConn {
 	_ = c.frames.WriteWindowUpdate(0, windowMax-65535)
 	c.request = append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(d.target.Request))), d.target.Request...)
 	c.dec = hpack.NewDecoder(4096, c.field)
-	c.first, c.head = headerBlocks(raw.RemoteAddr().String(), &d.target)
+	c.first, c.head = headerBlocks(cmp.Or(d.target.Host, raw.RemoteAddr().String()), &d.target)
 	for range max(d.target.Streams, 1) {
 		c.idle = append(c.idle, &call{})
 	}
@@ -189,8 +191,15 @@ func (c *rpcConn) headers(f *http2.HeadersFrame, h *load.Histogram) error {
 	if _, err := c.dec.Write(f.HeaderBlockFragment()); err != nil {
 		return fmt.Errorf("answer: %w", err)
 	}
-	if c.httpStatus != "200" {
-		return fmt.Errorf("status %q, want 200", c.httpStatus)
+	switch {
+	case c.httpStatus == "429" && c.d.target.Refusals:
+		c.d.refused.Add(1)
+	case c.d.failed != nil && strings.HasPrefix(c.httpStatus, "5"):
+		c.d.failed.Add(1)
+	case c.httpStatus != "200":
+		return fmt.Errorf("%w %q, want 200", errStatus, c.httpStatus)
+	case !c.isGRPC():
+		c.d.served.Add(1)
 	}
 	if !f.StreamEnded() {
 		return nil

@@ -25,7 +25,11 @@ type pipes struct {
 
 // generator is the net/rpc service of the load generator process. Its parent calls Dial only while no
 // batch runs.
-type generator struct{ drivers []*Driver }
+type generator struct {
+	drivers  []*Driver
+	flood    *Flood
+	visitors *Visitors
+}
 
 // Dial connects to one more target.
 func (g *generator) Dial(t Target, index *int) error {
@@ -48,6 +52,30 @@ func (g *generator) Drive(o Order, b *measure.Reading) (err error) {
 	default:
 		*b, err = g.drivers[o.Index].For(o.Span)
 	}
+	return err
+}
+
+// StartFlood starts the generator's only flood, which lasts until the process exits.
+func (g *generator) StartFlood(t Target, _ *bool) (err error) {
+	g.flood, err = StartFlood(t)
+	return err
+}
+
+// FloodCounts returns the counts of the flood that StartFlood started.
+func (g *generator) FloodCounts(_ bool, counts *FloodCounts) (err error) {
+	*counts, err = g.flood.Counts()
+	return err
+}
+
+// LogIn prepares the generator's visitors.
+func (g *generator) LogIn(s Site, _ *bool) (err error) {
+	g.visitors, err = LogIn(s)
+	return err
+}
+
+// Visit makes the visitors of LogIn load their pages.
+func (g *generator) Visit(span time.Duration, b *measure.Reading) (err error) {
+	*b, err = g.visitors.Visit(span)
 	return err
 }
 
@@ -82,5 +110,25 @@ func (r *Remote) Dial(t Target) (index int, err error) {
 // Drive makes the generator process run a batch, and returns the measurements.
 func (r *Remote) Drive(o Order) (b measure.Reading, err error) {
 	err = r.client.Call("Generator.Drive", o, &b)
+	return b, err
+}
+
+// StartFlood is [StartFlood] in the generator process.
+func (r *Remote) StartFlood(t Target) error {
+	return r.client.Call("Generator.StartFlood", t, new(bool))
+}
+
+// FloodCounts is [Flood.Counts] in the generator process.
+func (r *Remote) FloodCounts() (c FloodCounts, err error) {
+	err = r.client.Call("Generator.FloodCounts", true, &c)
+	return c, err
+}
+
+// LogIn is [LogIn] in the generator process.
+func (r *Remote) LogIn(s Site) error { return r.client.Call("Generator.LogIn", s, new(bool)) }
+
+// Visit is [Visitors.Visit] in the generator process.
+func (r *Remote) Visit(span time.Duration) (b measure.Reading, err error) {
+	err = r.client.Call("Generator.Visit", span, &b)
 	return b, err
 }

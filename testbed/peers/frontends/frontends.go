@@ -13,6 +13,9 @@
 // runs alone, with default frontend settings, and with limits that the load never reaches unless
 // the case measures refusals. Any unexpected response fails the batch.
 //
+// The cases flood/* instead start each server with the settings of a web edge, anew for each
+// batch; see [floodTrial].
+//
 // # Units
 //
 // Requests per second and latencies are measured by the generator. CPU is that of the entire server
@@ -110,18 +113,18 @@ func (s server) cpu() (time.Duration, error) {
 	return own + more, err
 }
 
-// atLeast expects that the throughput of the contender at index side is at least bound times that
+// atLeast expects that the throughput of the contender at index side is at least goal times that
 // of the contender at index other.
-func atLeast(id, what string, side, other int, bound float64) measure.Expectation {
-	return measure.Expectation{ID: id, What: what, Metric: measure.Rate, Side: side, Other: other, Sense: measure.AtLeast, Bound: bound}
+func atLeast(id, what string, side, other int, goal float64) measure.Expectation {
+	return measure.Expectation{ID: id, What: what, Metric: measure.Rate, Side: side, Other: other, Sense: measure.AtLeast, Goal: goal}
 }
 
-// atMost expects that metric m of the first contender is at most bound times that of the second.
-func atMost(id, what string, m measure.Metric, bound float64) measure.Expectation {
-	return measure.Expectation{ID: id, What: what, Metric: m, Other: 1, Bound: bound}
+// atMost expects that metric m of the first contender is at most goal times that of the second.
+func atMost(id, what string, m measure.Metric, goal float64) measure.Expectation {
+	return measure.Expectation{ID: id, What: what, Metric: m, Other: 1, Goal: goal}
 }
 
-// reportOnly removes an expectation's bound, so that its value is only reported.
+// reportOnly removes an expectation's goal and bound, so that its value is only reported.
 func reportOnly(c measure.Expectation) measure.Expectation {
 	c.Sense = measure.NoBound
 	return c

@@ -16,12 +16,13 @@ import (
 
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/peers/drive"
 )
 
 func TestNodesOfAllFrontendsHaveAValidConfiguration(t *testing.T) {
 	for name, frontend := range map[string]string{
 		"check": checkListener, "check with tenants": tenantListener, "proxy": proxyListener("127.0.0.1:9"), "rls": rpcFrontend(""), "rls with tenants": rpcFrontend("api_key"),
-		"access log": loggingListener("127.0.0.1:9", "all", "access.log"),
+		"access log": loggingListener("127.0.0.1:9", "all", "access.log"), "host rules": hostsListener(3),
 	} {
 		for _, tenants := range []string{"", keyTenants} {
 			if _, err := config.Parse(name, []byte(nodeFile("127.0.0.1:7", "127.0.0.1:8", "127.0.0.1:9", unreachedLimit, tenants, frontend))); err != nil {
@@ -76,6 +77,47 @@ Transfer/sec:      4.49MB
 	} {
 		if r, err := parseWrk(bad); err == nil {
 			t.Errorf("%s: %+v without an error", name, r)
+		}
+	}
+}
+
+func TestH2loadMustHaveHadEveryRequestServedOrRefused(t *testing.T) {
+	const usual = `TLS Protocol: TLSv1.3
+Cipher: TLS_AES_128_GCM_SHA256
+Application protocol: h2
+progress: 100% done
+
+finished in 412.50ms, 2424.24 req/s, 1.10MB/s
+requests: 1000 total, 1000 started, 1000 done, 5 succeeded, 995 failed, 0 errored, 0 timeout
+status codes: 5 2xx, 0 3xx, 995 4xx, 0 5xx
+`
+	if r, err := parseH2load(usual, 1000); err != nil || r.Ops != 1000 || r.Value != 995 || r.Elapsed != 412500*time.Microsecond {
+		t.Errorf("%+v, %v", r, err)
+	}
+	for good, bad := range map[string]string{usual: "", ": h2": ": http/1.1", "AES_128": "AES_256", "995 4xx, 0 5xx": "994 4xx, 1 5xx"} {
+		if r, err := parseH2load(strings.Replace(usual, good, bad, 1), 1000); err == nil {
+			t.Errorf("with %q: %+v without an error", bad, r)
+		}
+	}
+}
+
+func TestAFloodThatWasNotLimitedAsClaimedFailsItsBatch(t *testing.T) {
+	f := new(Bench).newFloodTrial(drive.HTTP2, 200, 100, time.Second)
+	for _, tc := range []struct {
+		name   string
+		d      defence
+		counts drive.FloodCounts
+		wantOK bool
+	}{
+		{"refused beyond the cap", f.node(), drive.FloodCounts{Served: 500, Refused: 9000}, true},
+		{"held beyond the cap", f.nginxQueueing(), drive.FloodCounts{Served: 200}, true},
+		{"served beyond the cap", f.node(), drive.FloodCounts{Served: 700, Refused: 9000}, false},
+		{"mostly server errors", f.node(), drive.FloodCounts{Served: 500, Refused: 100, Failed: 9000}, false},
+		{"closed again and again", f.node(), drive.FloodCounts{Served: 500, Refused: 9000, Reconnects: 201}, false},
+		{"refused instead of held", f.haproxyTarpit(), drive.FloodCounts{Served: 200, Refused: 1}, false},
+	} {
+		if err := f.check(tc.d, tc.counts, 4*time.Second); (err == nil) != tc.wantOK {
+			t.Errorf("%s: %v, want success: %v", tc.name, err, tc.wantOK)
 		}
 	}
 }

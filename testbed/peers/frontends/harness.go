@@ -23,9 +23,9 @@ type harness struct {
 	bench   *Bench
 	rig     *rig.Rig
 	gen     *drive.Remote
-	order   io.Closer // closing it makes the generator exit
-	servers []server  // one per contender
-	backend string    // address of the backend behind nginx or HAProxy
+	orders  []io.Closer // closing one makes its generator exit
+	servers []server    // one per contender
+	backend string      // address of the backend behind nginx or HAProxy
 }
 
 // server is a process that is measured.
@@ -48,12 +48,10 @@ func (r *harness) opener(t drive.Target, contenders ...contender) func(context.C
 		if r.rig, err = rig.New("bench-peers-"); err != nil {
 			return nil, err
 		}
-		in, out, err := r.rig.Pipe(b.launch("the load generator", b.Place.Rest, b.Self, "drive"))
-		if err != nil {
+		if r.gen, err = r.generator(); err != nil {
 			r.rig.Close(0)
 			return nil, err
 		}
-		r.gen, r.order = drive.NewRemote(out, in), in
 		for _, v := range contenders {
 			if err := r.startContender(ctx, t, v); err != nil {
 				r.close()
@@ -62,6 +60,17 @@ func (r *harness) opener(t drive.Target, contenders ...contender) func(context.C
 		}
 		return r.close, nil
 	}
+}
+
+// generator starts a load generator.
+func (r *harness) generator() (*drive.Remote, error) {
+	b := r.bench
+	in, out, err := r.rig.Pipe(b.launch("the load generator", b.Place.Rest, b.Self, "drive"))
+	if err != nil {
+		return nil, err
+	}
+	r.orders = append(r.orders, in)
+	return drive.NewRemote(out, in), nil
 }
 
 // startContender starts a contender, connects the load generator to it, and warms up both.
@@ -83,7 +92,9 @@ func (r *harness) startContender(ctx context.Context, t drive.Target, v contende
 }
 
 func (r *harness) close() {
-	r.order.Close()
+	for _, o := range r.orders {
+		o.Close()
+	}
 	r.rig.Close(grace)
 }
 
@@ -126,10 +137,17 @@ func (r *harness) nodeWithLimit(ctx context.Context, perSecond int, tenants, tex
 	if err := n.Configure(nodeFile(ports[2], ports[1], ports[0], perSecond, tenants, text)); err != nil {
 		return server{}, err
 	}
-	if err := n.Launch(r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap")); err != nil {
+	return r.launchNode(ctx, n, ports[0])
+}
+
+// launchNode starts a configured node whose frontend is at addr, and waits until it is ready.
+func (r *harness) launchNode(ctx context.Context, n *rig.Node, addr string) (server, error) {
+	l := r.bench.launch("", r.bench.Place.Server, r.bench.Node, "run", "--config", n.File, "--bootstrap")
+	l.Dir = r.rig.Dir // subak init writes relative paths
+	if err := n.Launch(l); err != nil {
 		return server{}, err
 	}
-	return server{process: n.Process(), addr: ports[0], node: n}, n.Process().Await(ctx, "readiness", n.Ready)
+	return server{process: n.Process(), addr: addr, node: n}, n.Process().Await(ctx, "readiness", n.Ready)
 }
 
 func nodeFile(gossip, admin, frontend string, perSecond int, tenants, text string) string {

@@ -12,7 +12,7 @@ import (
 // request builds an HTTP/1.1 request with a browser's usual headers.
 func request(path string, more ...string) []byte {
 	var b strings.Builder
-	fmt.Fprintf(&b, "GET %s HTTP/1.1\r\nHost: www.example.com\r\n", path)
+	fmt.Fprintf(&b, "GET %s HTTP/1.1\r\nHost: %s\r\n", path, domain)
 	for _, f := range append(more, "User-Agent: bench-peers/1", "Accept: */*") {
 		fmt.Fprintf(&b, "%s\r\n", f)
 	}
@@ -114,7 +114,11 @@ func (b *Bench) Noise() []measure.Case {
 	tuned := proxies()[1]
 	allow, ok := ofBaseline("net/http, 204", "allow"), ofBaseline("grpc-go, always OK", "always-ok")
 	same := func(id string) []measure.Expectation {
-		return []measure.Expectation{reportOnly(atLeast(id, "a baseline beside itself", 0, 1, 0))}
+		return []measure.Expectation{
+			reportOnly(atLeast(id, "a baseline beside itself", 0, 1, 0)),
+			reportOnly(atMost(id+"-cpu", "its CPU for each request", measure.CPU, 0)),
+			reportOnly(atMost(id+"-p99", "its p99", measure.Tail, 0)),
+		}
 	}
 	return []measure.Case{
 		b.frontendCase("noise/check", "net/http twice", checkTarget(), same("noise/check"), allow, allow),
@@ -127,6 +131,8 @@ func (b *Bench) Noise() []measure.Case {
 func (b *Bench) Cases() []measure.Case {
 	all := []measure.Case{b.rls(), b.check(), b.proxy(), b.accessLog()}
 	all = append(all, b.proxyCases()...)
+	all = append(all, b.http2Refusals(1, 2.6), b.http2Refusals(16, 4), b.hostRules(), b.idleBudgets())
+	all = append(all, b.floodCases()...)
 	all = append(all, b.quotaCases()...)
 	all = append(all, b.wrk("wrk/check", "forward-auth", checkTarget(), "/v1/check", checkFields(), checks()...)...)
 	all = append(all, b.wrk("wrk/proxy", "reverse proxy", proxyTarget(), proxyPath, nil, proxies()...)...)

@@ -21,7 +21,7 @@ const idleBytesMax = 20_000
 func (b *Bench) idle() measure.Case {
 	const id = "proxies/idle"
 	conns := 10_000
-	memory := measure.Expectation{ID: id, What: "resident memory for an idle connection", Bound: idleBytesMax, Unit: "bytes"}
+	memory := measure.Expectation{ID: id, What: "resident memory for an idle connection", Goal: idleBytesMax, Unit: "bytes"}
 	if b.Scale.Smoke { // with few connections, the garbage collector's headroom dominates the figure
 		conns, memory = 100, reportOnly(memory)
 	}

@@ -28,8 +28,8 @@ func (b *Bench) keys(id, what string, t drive.Target, v contender) measure.Case 
 		after, seriesAfter, err3 := s.size()
 		return []float64{float64(after-before) / 1e6, float64(seriesAfter - seriesBefore), float64(batch.Ops)}, cmp.Or(err1, err2, err3, r.checkTenantsDistinguished(t, s))
 	}, []string{"memory grew by", "metric series grew by", "keys that were sent"},
-		measure.Expectation{ID: id + "-memory", What: "resident memory that a node gains by them", Bound: growthMax, Unit: "MB"},
-		measure.Expectation{ID: id + "-series", What: "metric series that it gains by them", Bound: 0, Unit: "series"},
+		measure.Expectation{ID: id + "-memory", What: "resident memory that a node gains by them", Goal: growthMax, Unit: "MB"},
+		measure.Expectation{ID: id + "-series", What: "metric series that it gains by them", Goal: 0, Unit: "series"},
 		measure.Expectation{ID: id + "-sent", What: "keys that were sent, all admitted", Sense: measure.NoBound, Unit: "keys"})
 	c.Open = r.opener(t, v)
 	return c

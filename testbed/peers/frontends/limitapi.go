@@ -33,12 +33,12 @@ func (b *Bench) limitAPI() measure.Case {
 	t := limitAPITarget(drive.HTTP, fmt.Appendf(nil,
 		"POST /v1/limit HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body))
 	c := measure.Case{
-		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
+		ID: id, Batches: 2, RoundsDivisor: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
 		What: fmt.Sprintf("one call under 100/min for one of 100,000 keys, %d in flight", t.Conns),
 		Expectations: []measure.Expectation{
 			atMost(id+"-cpu", "limit API: CPU of three nodes per call, beside a script in Redis with one replica", measure.CPU, 1.5),
 			reportOnly(atMost(id+"-p99", "the p99 beside that", measure.Tail, 0)),
-			{ID: id + "-check-cpu", What: "forward-auth: CPU of three nodes per check, beside that script", Metric: measure.CPU, Side: 2, Other: 1, Bound: 1.5},
+			{ID: id + "-check-cpu", What: "forward-auth: CPU of three nodes per check, beside that script", Metric: measure.CPU, Side: 2, Other: 1, Goal: 1.5},
 		},
 	}
 	api := func(ctx context.Context, r *harness) (server, error) {

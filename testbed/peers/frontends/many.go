@@ -33,7 +33,7 @@ func (b *Bench) amongMany() measure.Case {
 	t := rpcTarget(0)
 	t.Conns = 2 * replicas
 	return b.withBackgroundCPU(measure.Case{
-		ID: id, Batches: min(4, b.Scale.Batches), Show: []measure.Metric{measure.CPU},
+		ID: id, Batches: min(4, b.Scale.Batches), RoundsDivisor: 3, Show: []measure.Metric{measure.CPU},
 		What:         fmt.Sprintf("RLS: one call at three nodes, for one of %d keys in turn and for one of %d", many, few),
 		Expectations: []measure.Expectation{atMost(id+"-flat", "CPU of all nodes for a decision among many keys, beside one among few", measure.CPU, flatWithin)},
 	}, t, ofFilled("many keys", many), ofFilled("few keys", few))

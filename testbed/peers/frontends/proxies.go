@@ -31,12 +31,12 @@ type traffic struct {
 	target   drive.Target
 	size     int     // of the backend's response body; 0 means small
 	tls      bool    // between the client and the proxy
-	bound    float64 // on Subak's CPU time per request, as a multiple of nginx's; 0 means none
+	goal     float64 // for Subak's CPU time per request, as a multiple of nginx's; 0 means none
 
 	pem []byte // with tls, the certificate and its key
 }
 
-// proxyCases compares the reverse proxy with nginx, HAProxy and Caddy. The cases without a bound
+// proxyCases compares the reverse proxy with nginx, HAProxy and Caddy. The cases without a goal
 // show whether a gain for small requests is paid for elsewhere.
 func (b *Bench) proxyCases() (cases []measure.Case) {
 	small := drive.Target{Kind: drive.HTTP, Conns: proxyConns, Request: request(proxyPath)}
@@ -45,8 +45,8 @@ func (b *Bench) proxyCases() (cases []measure.Case) {
 	closing.Reconnect, closing.Request = true, request(proxyPath, "Connection: close")
 	multiplexed := drive.Target{Kind: drive.HTTP2, Conns: proxyConns / rpcStreams, Streams: rpcStreams, Method: proxyPath}
 	for _, t := range []traffic{
-		{id: "refused", what: "a refused GET", target: flood, bound: 1.5},
-		{id: "forwarded", what: "a small GET", target: small, bound: 2},
+		{id: "refused", what: "a refused GET", target: flood, goal: 1.1},
+		{id: "forwarded", what: "a small GET", target: small, goal: 1.4},
 		{id: "tls", what: "a small GET over TLS", target: small, tls: true},
 		{id: "http2", what: "a small GET over HTTP/2 and TLS", target: multiplexed, tls: true},
 		{id: "reconnect", what: "a small GET on a new connection", target: closing},
@@ -60,26 +60,46 @@ func (b *Bench) proxyCases() (cases []measure.Case) {
 func (b *Bench) proxyCase(t *traffic) measure.Case {
 	id := "proxies/" + t.id
 	expectations := []measure.Expectation{
-		atMost(id, t.what+": CPU beside nginx with limit_req", measure.CPU, t.bound),
+		atMost(id, t.what+": CPU beside nginx with limit_req", measure.CPU, t.goal),
 		{ID: id + "-haproxy", What: "beside HAProxy with a stick table", Metric: measure.CPU, Other: 2, Sense: measure.NoBound},
 		{ID: id + "-caddy", What: "beside Caddy without a limiter", Metric: measure.CPU, Other: 3, Sense: measure.NoBound},
 	}
-	if t.bound == 0 {
-		expectations[0] = reportOnly(expectations[0])
-	}
 	if t.tls {
-		cert, key := rig.NewCertificate()
-		t.target.Certificate, t.pem = cert, slices.Concat(cert, key)
+		t.useTLS()
 	}
 	c := b.frontendCase(id, fmt.Sprintf("reverse proxy: %s, %d in flight", t.what, proxyConns), t.target, expectations,
 		contender{"subak run", t.startNode}, t.other(nginx, t.nginxSite), t.other(haproxy, t.haproxySite), t.other(caddy, t.caddySite))
 	c.Batches = max(c.Batches/2, 1) // twice as many sides as usual
+	if t.goal == 0 {
+		c.Expectations[0], c.RoundsDivisor = reportOnly(expectations[0]), 3
+	}
 	if t.target.Refusals {
 		for i := range c.Sides {
 			c.Sides[i].Batch = requireRefusals(c.Sides[i].Batch)
 		}
 	}
 	return c
+}
+
+// useTLS creates the ECDSA certificate that all proxies of the case share.
+func (t *traffic) useTLS() {
+	cert, key := rig.NewCertificate()
+	t.tls, t.target.Certificate, t.pem = true, cert, slices.Concat(cert, key)
+}
+
+// nginxTLS returns the end of nginx's listen directive, and the directives for TLS.
+func nginxTLS(pemFile string) string {
+	return fmt.Sprintf(" ssl http2; ssl_protocols TLSv1.3; ssl_conf_command Ciphersuites %s; ssl_certificate %[2]s; ssl_certificate_key %[2]s", drive.CipherSuite, pemFile)
+}
+
+// haproxyTLS returns the end of HAProxy's bind line.
+func haproxyTLS(pemFile string) string {
+	return fmt.Sprintf(" ssl alpn h2,http/1.1 ciphersuites %s crt %s", drive.CipherSuite, pemFile)
+}
+
+// nodeTLS returns the line that gives a node's listener TLS.
+func nodeTLS(pemFile string) string {
+	return fmt.Sprintf("    tls: {cert_file: %[1]q, key_file: %[1]q}\n", pemFile)
 }
 
 // requireRefusals fails a batch in which the server admitted more than its limit explains.
@@ -118,7 +138,7 @@ func (t *traffic) startNode(ctx context.Context, r *harness) (server, error) {
 	}
 	listener := proxyListener(r.backend)
 	if t.tls {
-		listener += fmt.Sprintf("    tls: {cert_file: %[1]q, key_file: %[1]q}\n", pemFile)
+		listener += nodeTLS(pemFile)
 	}
 	return r.nodeWithLimit(ctx, t.limit(), "", listener)
 }
@@ -145,7 +165,7 @@ func (t *traffic) other(p otherProxy, site func(pemFile string) string) contende
 func (t *traffic) nginxSite(pemFile string) string {
 	var secure string
 	if t.tls {
-		secure = fmt.Sprintf(" ssl http2; ssl_protocols TLSv1.3; ssl_certificate %[1]s; ssl_certificate_key %[1]s", pemFile)
+		secure = nginxTLS(pemFile)
 	}
 	return fmt.Sprintf(`limit_req_zone $server_port zone=api:1m rate=%[1]dr/s;
 limit_req_status 429;
@@ -160,7 +180,7 @@ server {
 func (t *traffic) haproxySite(pemFile string) string {
 	var secure string
 	if t.tls {
-		secure = " ssl alpn h2,http/1.1 crt " + pemFile
+		secure = haproxyTLS(pemFile)
 	}
 	return fmt.Sprintf(`defaults
     mode http

@@ -35,12 +35,12 @@ func (b *Bench) versusRedis() measure.Case {
 	t := zipfTarget()
 	contenders := append(nodesAndRedis(), ofRedis("the same, requests batched", "redis-batched"))
 	cpu := func(id, what string, side int) measure.Expectation {
-		return measure.Expectation{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Bound: 1.5}
+		return measure.Expectation{ID: id, What: what, Metric: measure.CPU, Side: side, Sense: measure.AtLeast, Goal: 1.5}
 	}
 	batchedTail := reportOnly(atMost(id+"-batched-p99", "the p99 beside that", measure.Tail, 0))
 	batchedTail.Other = 2
 	c := measure.Case{
-		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
+		ID: id, Batches: 2, RoundsDivisor: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Busy, measure.Mid, measure.Tail},
 		What: fmt.Sprintf("RLS: one call for one of a million keys, by Zipf's law, %d in flight", t.Conns*t.Streams),
 		Expectations: []measure.Expectation{
 			cpu(id, "key limits: decisions for each CPU second of all processes, beside counting in Redis", 1),
@@ -64,7 +64,7 @@ func (b *Bench) withoutCounting() measure.Case {
 	const id = "perkey/no-counting"
 	t := zipfTarget()
 	c := measure.Case{
-		ID: id, Batches: 2, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Mid, measure.Tail},
+		ID: id, Batches: 2, RoundsDivisor: 3, Show: []measure.Metric{measure.Rate, measure.CPU, measure.Mid, measure.Tail},
 		What:         "RLS: the calls of perkey/redis, at servers that count nothing",
 		Expectations: []measure.Expectation{reportOnly(atMost(id+"-p99", "the p99 of servers that count nothing, beside counting in Redis", measure.Tail, 0))},
 	}

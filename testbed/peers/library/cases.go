@@ -18,10 +18,10 @@ func (s Scale) Cases() []measure.Case {
 	return append(all, s.tenants()...)
 }
 
-// atMost expects that the time per decision of the limiter at index side is at most bound times
+// atMost expects that the time per decision of the limiter at index side is at most goal times
 // that of the limiter at index other.
-func atMost(id, what string, side, other int, bound float64) measure.Expectation {
-	return measure.Expectation{ID: id, What: what, Metric: measure.Nanos, Side: side, Other: other, Bound: bound}
+func atMost(id, what string, side, other int, goal float64) measure.Expectation {
+	return measure.Expectation{ID: id, What: what, Metric: measure.Nanos, Side: side, Other: other, Goal: goal}
 }
 
 // reportOnly reports the ratio of the times per decision of two sides, without a bound.
@@ -59,7 +59,7 @@ func (s Scale) decision() measure.Case {
 // closeCallFactor multiplies the number of batches in cases whose two figures are almost equal.
 const closeCallFactor = 4
 
-// tie bounds the ratio of two figures that should be equal, with a margin for noise.
+// tie is the goal for the ratio of two figures that should be equal.
 const tie = 1.1
 
 // refusals compares decisions that refuse with those that admit.
@@ -156,7 +156,7 @@ func (s Scale) allocations() measure.Case {
 	} {
 		c.Expectations = append(c.Expectations, measure.Expectation{
 			ID: "library/allocs-" + k.name, What: "allocations of " + k.what, Metric: measure.Value,
-			Relation: measure.Alone, Side: len(c.Sides), Bound: 0, Unit: "allocs",
+			Relation: measure.Alone, Side: len(c.Sides), Goal: 0, Unit: "allocs",
 		})
 		c.Sides = append(c.Sides, allocs(k.name, k.l))
 	}

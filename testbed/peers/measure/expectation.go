@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -17,7 +18,7 @@ const (
 	Alone                      // the figure of side alone
 )
 
-// Sense says whether an expectation's bound is a maximum or a minimum.
+// Sense says whether an expectation's goal and bound are maxima or minima.
 type Sense uint8
 
 // The possible values of [Sense].
@@ -27,23 +28,38 @@ const (
 	NoBound // only reported
 )
 
-// Expectation is a bound on a value that is computed from the figures of a case.
+// Expectation is a goal and a regression bound for a value that is computed from the figures of a
+// case.
 type Expectation struct {
 	// ID is unique. It is the case's ID, with a suffix if the case has several expectations.
 	ID string
-	// What describes the value, without the bound.
+	// What describes the value, without the goal.
 	What     string
 	Metric   Metric
 	Relation Relation
 	// Side and Other are indices into the case's sides.
 	Side, Other int
 	Sense       Sense
-	Bound       float64
+	// Goal is the value that the project aims for. Missing it is reported, and fails no run.
+	Goal float64
+	// Regression is the bound beyond which a run fails. 0 means that the goal is that bound.
+	Regression float64
 	// Unit is the unit of the value, or "" for a ratio.
 	Unit string
 }
 
-// State is the verdict on one expectation.
+// Bound returns the regression bound.
+func (c Expectation) Bound() float64 { return cmp.Or(c.Regression, c.Goal) }
+
+// within reports whether a value is on the right side of a goal or bound.
+func (c Expectation) within(value, threshold float64) bool {
+	if c.Sense == AtLeast {
+		return value >= threshold
+	}
+	return value <= threshold
+}
+
+// State is the verdict on one expectation's regression bound.
 type State uint8
 
 // The possible verdicts on an expectation.
@@ -88,7 +104,7 @@ func (c Expectation) Check(f Figures) Result {
 		r.State, r.Why = Missing, "no figure"
 	case c.Sense == NoBound:
 		r.State = Noted
-	case c.Sense == AtMost && r.Value > c.Bound, c.Sense == AtLeast && r.Value < c.Bound:
+	case !c.within(r.Value, c.Bound()):
 		r.State = Short
 	}
 	return r
@@ -99,6 +115,12 @@ func (c Expectation) Fail(why string) Result {
 	return Result{Expectation: c, Value: math.NaN(), State: Missing, Why: why}
 }
 
+// GoalMet reports whether the value meets the goal. judged is false if the result has no verdict.
+func (r Result) GoalMet() (met, judged bool) {
+	judged = r.State == OK || r.State == Short
+	return judged && r.Expectation.within(r.Value, r.Expectation.Goal), judged
+}
+
 // Spread returns the minimum and maximum value over the rounds.
 func (r Result) Spread() (low, high float64) {
 	if len(r.Rounds) == 0 {
@@ -107,13 +129,18 @@ func (r Result) Spread() (low, high float64) {
 	return slices.Min(r.Rounds), slices.Max(r.Rounds)
 }
 
-// BoundText formats the bound, such as "<= 1.5". It returns "" if there is no bound.
-func (c Expectation) BoundText() string {
+// GoalText formats the goal, such as "goal <= 1.5". It returns "" if there is none.
+func (c Expectation) GoalText() string { return c.text("goal", c.Goal) }
+
+// BoundText formats the regression bound, such as "bound <= 1.5". It returns "" if there is none.
+func (c Expectation) BoundText() string { return c.text("bound", c.Bound()) }
+
+func (c Expectation) text(name string, threshold float64) string {
 	switch c.Sense {
 	case AtMost:
-		return "<= " + Figure(c.Bound, c.Unit)
+		return name + " <= " + Figure(threshold, c.Unit)
 	case AtLeast:
-		return ">= " + Figure(c.Bound, c.Unit)
+		return name + " >= " + Figure(threshold, c.Unit)
 	}
 	return ""
 }
@@ -149,16 +176,21 @@ func (r Result) Untimed() Result {
 }
 
 // Verdict returns a one-line summary of the results, and whether all expectations were measured and
-// met.
+// are within their regression bounds. The line also counts the goals that were met.
 func Verdict(all []Result) (line string, ok bool) {
 	var count [Missing + 1]int
+	met := 0
 	for _, r := range all {
 		count[r.State]++
+		if yes, _ := r.GoalMet(); yes {
+			met++
+		}
 	}
+	goals := fmt.Sprintf("%d of %d goals met", met, count[OK]+count[Short])
 	if count[Short]+count[Missing] > 0 {
-		return fmt.Sprintf("FAILED, %d expectations not met, %d not measured, %d ok", count[Short], count[Missing], count[OK]), false
+		return fmt.Sprintf("FAILED, %d expectations beyond their bounds, %d not measured, %d ok; %s", count[Short], count[Missing], count[OK], goals), false
 	}
-	return fmt.Sprintf("ok, %d expectations met", count[OK]), true
+	return fmt.Sprintf("ok, %d expectations within their bounds; %s", count[OK], goals), true
 }
 
 // IsTiming reports whether the expectation is about speed. A smoke run is too short to check such

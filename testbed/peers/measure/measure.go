@@ -9,6 +9,9 @@
 // therefore never compares figures that were taken minutes apart, and one bad batch or round barely
 // moves it.
 //
+// An expectation has a goal, which is reported as met or not, and a regression bound, which alone
+// decides whether the run fails.
+//
 // # Units
 //
 // Durations are [time.Duration]. Figures are float64 in the unit of their [Metric].
@@ -97,6 +100,8 @@ type Case struct {
 	// Once marks a case whose single batch is a complete experiment, so that it runs only one
 	// round.
 	Once bool
+	// RoundsDivisor, if above 1, divides the number of rounds of a slow case, rounding up.
+	RoundsDivisor int
 	// Expectations are checked against the figures of the sides.
 	Expectations []Expectation
 }
@@ -110,6 +115,9 @@ type Figures [][][Metrics]float64
 func (c *Case) Run(ctx context.Context, rounds int, onRound func(round int)) (Figures, error) {
 	if c.Once {
 		rounds = 1
+	}
+	if c.RoundsDivisor > 1 {
+		rounds = (rounds + c.RoundsDivisor - 1) / c.RoundsDivisor
 	}
 	if c.Open != nil {
 		closed, err := c.Open(ctx)

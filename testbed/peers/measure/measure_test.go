@@ -85,7 +85,7 @@ func rows(m Metric, ours, theirs []float64) Figures {
 // Ratios are computed within each round, because a slow machine slows both sides of that round.
 func TestARatioIsTheMedianOfTheRatiosOfEachRound(t *testing.T) {
 	f := rows(Nanos, []float64{10, 400, 30}, []float64{20, 1000, 50})
-	r := Expectation{Metric: Nanos, Relation: Ratio, Other: 1, Bound: 0.5}.Check(f)
+	r := Expectation{Metric: Nanos, Relation: Ratio, Other: 1, Goal: 0.5}.Check(f)
 	if want := []float64{0.5, 0.4, 0.6}; !slices.Equal(r.Rounds, want) || r.Value != 0.5 || r.State != OK {
 		t.Errorf("%v, median %v, %v; want %v, 0.5, ok", r.Rounds, r.Value, r.State, want)
 	}
@@ -99,7 +99,7 @@ func TestARatioDoesNotDependOnTheSpeedOfARound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 9).Draw(t, "rounds")
 		a, b := rapid.SliceOfN(figure, n, n).Draw(t, "a"), rapid.SliceOfN(figure, n, n).Draw(t, "b")
-		c := Expectation{Metric: Rate, Relation: Ratio, Other: 1, Bound: 1}
+		c := Expectation{Metric: Rate, Relation: Ratio, Other: 1, Goal: 1}
 		before := c.Check(rows(Rate, a, b))
 		for i := range n {
 			slow := math.Ldexp(1, rapid.IntRange(-8, 8).Draw(t, "slower")) // a power of two, so that scaling is exact
@@ -139,7 +139,7 @@ func TestVerdictOnOneExpectation(t *testing.T) {
 		{"no figure and no bound", Ratio, NoBound, 0, nan, 10, Missing, nan},
 		{"by zero", Ratio, AtLeast, 0.5, 4, 0, Missing, math.Inf(1)},
 	} {
-		c := Expectation{Metric: Nanos, Relation: tc.relation, Other: 1, Sense: tc.sense, Bound: tc.bound}
+		c := Expectation{Metric: Nanos, Relation: tc.relation, Other: 1, Sense: tc.sense, Goal: tc.bound}
 		r := c.Check(rows(Nanos, []float64{tc.ours}, []float64{tc.theirs}))
 		if r.State != tc.want || r.Value != tc.value && !(math.IsNaN(r.Value) && math.IsNaN(tc.value)) {
 			t.Errorf("%s: %v, %v; want %v, %v", tc.name, r.Value, r.State, tc.value, tc.want)
@@ -162,6 +162,41 @@ func TestOneMissedOrMissingExpectationFailsTheRun(t *testing.T) {
 		line, ok := Verdict(append(slices.Clone(good), tc.more...))
 		if ok != tc.want || ok != strings.HasPrefix(line, "ok, 1 ") {
 			t.Errorf("%s: %v %q, want %v", tc.name, ok, line, tc.want)
+		}
+	}
+}
+
+func TestOnlyTheRegressionBoundDecidesTheRun(t *testing.T) {
+	for _, tc := range []struct {
+		name               string
+		sense              Sense
+		goal, bound, value float64
+		wantMet, wantOK    bool
+	}{
+		{"a tie with the goal", AtMost, 1, 1.5, 1, true, true},
+		{"between goal and bound", AtMost, 1, 1.5, 1.01, false, true},
+		{"beyond the bound", AtMost, 1, 1.5, 1.51, false, false},
+		{"a regression that still meets the goal", AtMost, 1, 0.5, 0.6, true, false},
+		{"between a minimal goal and its bound", AtLeast, 1, 0.5, 0.9, false, true},
+		{"below a minimal bound", AtLeast, 1, 0.5, 0.4, false, false},
+		{"an exact expectation", AtMost, 0, 0, 1, false, false},
+	} {
+		c := Expectation{Metric: Nanos, Relation: Alone, Sense: tc.sense, Goal: tc.goal, Regression: tc.bound}
+		r := c.Check(rows(Nanos, []float64{tc.value}, []float64{0}))
+		met, judged := r.GoalMet()
+		line, ok := Verdict([]Result{r})
+		if !judged || met != tc.wantMet || ok != tc.wantOK || met != strings.HasSuffix(line, "1 of 1 goals met") {
+			t.Errorf("%s: goal met %v, %q; want %v, and ok %v", tc.name, met, line, tc.wantMet, tc.wantOK)
+		}
+	}
+}
+
+func TestASlowCaseRunsFewerRounds(t *testing.T) {
+	for rounds, want := range map[int]int{1: 1, 6: 2, 7: 3} {
+		c := turns(new(strings.Builder), 1)
+		c.RoundsDivisor = 3
+		if f, err := c.Run(t.Context(), rounds, nil); err != nil || len(f) != want {
+			t.Errorf("%d of %d rounds, %v; want %d", len(f), rounds, err, want)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func (s Scale) decision() measure.Case {
 			})},
 		},
 		Expectations: []measure.Expectation{
-			{ID: id, What: "a key's decision, beside an RWMutex map of x/time/rate", Metric: measure.Nanos, Other: 1, Bound: 0.6},
+			{ID: id, What: "a key's decision, beside an RWMutex map of x/time/rate", Metric: measure.Nanos, Other: 1, Goal: 0.6},
 			{ID: id + "-allocs", What: "its allocations", Metric: measure.Value, Relation: measure.Alone, Side: 2, Unit: "allocs"},
 		},
 	}
@@ -142,9 +142,9 @@ func liveHeap() (live, kept float64) {
 	return float64(m.HeapAlloc), float64(m.Sys - m.HeapReleased)
 }
 
-func (s Scale) memory(id, what string, bound float64, unit string) measure.Expectation {
-	c := measure.Expectation{ID: id, What: what, Metric: measure.Value, Relation: measure.Alone, Bound: bound, Unit: unit}
-	if s.Smoke || bound == 0 {
+func (s Scale) memory(id, what string, goal float64, unit string) measure.Expectation {
+	c := measure.Expectation{ID: id, What: what, Metric: measure.Value, Relation: measure.Alone, Goal: goal, Unit: unit}
+	if s.Smoke || goal == 0 {
 		c.Sense = measure.NoBound
 	}
 	return c

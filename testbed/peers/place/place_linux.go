@@ -44,6 +44,12 @@ func Pin(cores, path string, args []string) error {
 		return fmt.Errorf("bind to cores %s: %w", cores, err)
 	}
 	_ = unix.Setpriority(unix.PRIO_PROCESS, 0, rig.Priority) // best effort
+	// Go raises its limit of open files at startup, but lowers it again for other programs unless it
+	// was set explicitly. nginx needs it for thousands of connections.
+	var files syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil {
+		_ = syscall.Setrlimit(syscall.RLIMIT_NOFILE, &files) // best effort
+	}
 	if path, err = exec.LookPath(path); err != nil {
 		return err
 	}

@@ -34,15 +34,17 @@ type Machine struct {
 
 // ExpectationResult is the JSON form of an expectation and its result.
 type ExpectationResult struct {
-	ID     string   `json:"id"`
-	What   string   `json:"what"`
-	Value  number   `json:"value"`
-	Bound  *float64 `json:"bound,omitempty"`
-	Sense  string   `json:"sense,omitempty"` // at_most or at_least
-	Unit   string   `json:"unit,omitempty"`
-	State  string   `json:"state"` // ok, short, noted or missing
-	Why    string   `json:"why,omitempty"`
-	Rounds []number `json:"rounds,omitempty"`
+	ID      string   `json:"id"`
+	What    string   `json:"what"`
+	Value   number   `json:"value"`
+	Bound   *float64 `json:"bound,omitempty"` // the regression bound, which decides State
+	Goal    *float64 `json:"goal,omitempty"`
+	GoalMet *bool    `json:"goal_met,omitempty"` // absent without a verdict
+	Sense   string   `json:"sense,omitempty"`    // at_most or at_least
+	Unit    string   `json:"unit,omitempty"`
+	State   string   `json:"state"` // ok, short, noted or missing
+	Why     string   `json:"why,omitempty"`
+	Rounds  []number `json:"rounds,omitempty"`
 }
 
 // CaseResult is the JSON form of a case and its figures.
@@ -99,11 +101,13 @@ func (r *Report) AddResults(all []measure.Result) {
 			State: words[res.State], Why: res.Why, Rounds: numbers(res.Rounds),
 		}
 		if res.Expectation.Sense != measure.NoBound {
-			bound := res.Expectation.Bound
-			c.Bound, c.Sense = &bound, "at_most"
+			c.Bound, c.Goal, c.Sense = new(res.Expectation.Bound()), new(res.Expectation.Goal), "at_most"
 			if res.Expectation.Sense == measure.AtLeast {
 				c.Sense = "at_least"
 			}
+		}
+		if met, judged := res.GoalMet(); judged {
+			c.GoalMet = &met
 		}
 		r.Expectations = append(r.Expectations, c)
 	}

@@ -77,13 +77,25 @@ func Expectations(w io.Writer, results []measure.Result) {
 		if low, high := r.Spread(); len(r.Rounds) > 1 && !math.IsNaN(low) {
 			spread = fmt.Sprintf("(%s to %s)", measure.Figure(low, ""), measure.Figure(high, ""))
 		}
-		t.Add("  "+r.State.String(), r.Expectation.ID, measure.Figure(r.Value, r.Expectation.Unit), r.Expectation.BoundText(), spread, strings.TrimSuffix(r.Expectation.What+": "+r.Why, ": "))
+		c := r.Expectation
+		t.Add("  "+r.State.String(), c.ID, measure.Figure(r.Value, c.Unit), c.BoundText(), goal(r), spread, strings.TrimSuffix(c.What+": "+r.Why, ": "))
 	}
-	fmt.Fprint(w, t.Text("", 1, 3, 4, 5))
+	fmt.Fprint(w, t.Text("", 1, 3, 4, 5, 6))
+}
+
+// goal returns the goal of a result, and whether it was met if there is a verdict.
+func goal(r measure.Result) string {
+	switch met, judged := r.GoalMet(); {
+	case met:
+		return r.Expectation.GoalText() + " met"
+	case judged:
+		return r.Expectation.GoalText() + " NOT MET"
+	}
+	return r.Expectation.GoalText()
 }
 
 // Chart draws the expectations that are ratios and have a bound: a bar for the measured value, a
-// line for the range over all rounds, and a ring at the bound.
+// line for the range over all rounds, and a ring at the regression bound. The label states the goal.
 func Chart(w io.Writer, title string, results []measure.Result) error {
 	const width, rowHeight = 900, 26 // pixels
 	p := report.Plot{Title: title, Width: width, X: report.Axis{Max: 1}}
@@ -99,10 +111,10 @@ func Chart(w io.Writer, title string, results []measure.Result) error {
 		}
 		low, high := r.Spread()
 		bars.Points = append(bars.Points, report.Point{X: r.Value, Y: row})
-		bounds.Points = append(bounds.Points, report.Point{X: r.Expectation.Bound, Y: row})
+		bounds.Points = append(bounds.Points, report.Point{X: r.Expectation.Bound(), Y: row})
 		p.Series = append(p.Series, report.Series{Points: []report.Point{{X: low, Y: row}, {X: high, Y: row}}})
-		p.Y.Names = append(p.Y.Names, fmt.Sprintf("%s (%s) %s", measure.Figure(r.Value, ""), r.Expectation.BoundText(), r.Expectation.ID))
-		p.X.Max = max(p.X.Max, 1.05*high, 1.05*r.Expectation.Bound)
+		p.Y.Names = append(p.Y.Names, fmt.Sprintf("%s (%s) %s", measure.Figure(r.Value, ""), goal(r), r.Expectation.ID))
+		p.X.Max = max(p.X.Max, 1.05*high, 1.05*r.Expectation.Bound())
 	}
 	p.Series, p.Height = append([]report.Series{kept, short, bounds}, p.Series...), rowHeight*float64(len(p.Y.Names))
 	_, err := io.WriteString(w, p.SVG())

@@ -19,9 +19,9 @@ func sample() (*measure.Case, measure.Figures, []measure.Result) {
 		ID: "frontend/x", What: "one <request>", Show: []measure.Metric{measure.Rate, measure.CPU, measure.Tail},
 		Sides: []measure.Side{{Name: "ours"}, {Name: "theirs"}},
 		Expectations: []measure.Expectation{
-			{ID: "frontend/x", What: "rate", Metric: measure.Rate, Other: 1, Sense: measure.AtLeast, Bound: 0.95},
+			{ID: "frontend/x", What: "rate", Metric: measure.Rate, Other: 1, Sense: measure.AtLeast, Goal: 0.95, Regression: 0.92},
 			{ID: "frontend/x-cpu", What: "CPU", Metric: measure.CPU, Other: 1, Sense: measure.NoBound},
-			{ID: "frontend/x-p99", What: "p99", Metric: measure.Tail, Other: 1, Bound: 1.2},
+			{ID: "frontend/x-p99", What: "p99", Metric: measure.Tail, Other: 1, Goal: 1.2},
 		},
 	}
 	f := make(measure.Figures, 3)
@@ -45,9 +45,9 @@ func TestACaseIsATableOfItsSidesAndExpectations(t *testing.T) {
 	want := `              rate  CPU each  p99
   ours     9100 /s    110 us    ?
   theirs  10000 /s    100 us    ?
-  SHORT    frontend/x      0.910  >= 0.950  (0.900 to 0.920)  rate
-  -        frontend/x-cpu  1.099            (1.087 to 1.111)  CPU
-  MISSING  frontend/x-p99      ?  <= 1.200                    p99: no figure
+  SHORT    frontend/x      0.910  bound >= 0.920  goal >= 0.950 NOT MET  (0.900 to 0.920)  rate
+  -        frontend/x-cpu  1.099                                         (1.087 to 1.111)  CPU
+  MISSING  frontend/x-p99      ?  bound <= 1.200  goal <= 1.200                            p99: no figure
 `
 	if b.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
@@ -74,8 +74,9 @@ func TestTheReportIsJSONWithNullForWhatIsMissing(t *testing.T) {
 	}
 	var got struct {
 		Claims []struct {
-			ID, State, Sense string
-			Value, Bound     *float64
+			ID, State, Sense   string
+			Value, Bound, Goal *float64
+			GoalMet            *bool `json:"goal_met"`
 		}
 		Cases []struct {
 			Sides []struct {
@@ -88,10 +89,10 @@ func TestTheReportIsJSONWithNullForWhatIsMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	first, noted, missing := got.Claims[0], got.Claims[1], got.Claims[2]
-	if first.State != "short" || *first.Value != 0.91 || *first.Bound != 0.95 || first.Sense != "at_least" {
+	if first.State != "short" || *first.Value != 0.91 || *first.Bound != 0.92 || *first.Goal != 0.95 || *first.GoalMet || first.Sense != "at_least" {
 		t.Errorf("%+v", first)
 	}
-	if noted.State != "noted" || noted.Bound != nil {
+	if noted.State != "noted" || noted.Bound != nil || noted.Goal != nil || noted.GoalMet != nil {
 		t.Errorf("%+v", noted)
 	}
 	if missing.State != "missing" || missing.Value != nil || missing.Sense != "at_most" {

@@ -46,7 +46,7 @@ func Case(id, name string, now func() int64, coarse bool, span time.Duration) me
 		earned := float64(o.rate) * o.took.Seconds()
 		return []float64{float64(o.over), float64(o.offered) / earned, 100 * float64(o.admitted) / earned, float64(o.admitted)}, err
 	}, []string{"over rate*t + burst, worst window", "offered beside the rate", "rate that was used", "admitted"},
-		measure.Expectation{ID: id, What: "tokens above rate*t + burst, in the worst window of any length", Bound: float64(cores), Unit: "tokens"},
+		measure.Expectation{ID: id, What: "tokens above rate*t + burst, in the worst window of any length", Goal: float64(cores), Unit: "tokens"},
 		measure.Expectation{ID: id + "-offered", What: "what was offered, in multiples of the rate", Sense: measure.NoBound, Unit: "x"},
 		measure.Expectation{ID: id + "-used", What: "how much of the rate was admitted", Sense: measure.NoBound, Unit: "%"},
 		measure.Expectation{ID: id + "-admitted", What: "how much was admitted", Sense: measure.NoBound, Unit: "tokens"})

@@ -17,7 +17,7 @@ func TestAShortStressKeepsTheBound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := c.Expectations[0].Check(f); r.State != measure.OK || r.Expectation.Bound != float64(runtime.GOMAXPROCS(0)) {
+	if r := c.Expectations[0].Check(f); r.State != measure.OK || r.Expectation.Goal != float64(runtime.GOMAXPROCS(0)) {
 		t.Errorf("%v tokens above the bound: %v", r.Value, r.State)
 	}
 	if admitted := c.Expectations[3].Check(f).Value; admitted <= 0 {

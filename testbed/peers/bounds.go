@@ -1,0 +1,92 @@
+package main
+
+import (
+	"math"
+
+	"github.com/subak-io/subak/testbed/peers/measure"
+)
+
+// The margins are the factors by which a figure may be worse than its record before a run fails.
+// docs/internals/benchmarks.md compares them with the noise.
+const (
+	mean  = 1.25 // for times, rates and CPU time, which average thousands of operations
+	tail  = 2.0  // for a p99 of thousands of requests
+	pages = 4.0  // for a p99 of about a hundred pages, which one stall of the machine decides
+)
+
+// record is the worst value that a run has given for an expectation, on any machine, since the last
+// deliberate change of that speed.
+type record struct{ worst, margin float64 }
+
+// records returns the records by expectation. Every regression bound follows one rule: it is the
+// record, made worse by its margin. Lower a record after a speed-up, and raise it only for a run
+// that was slower without a change to the code, or for a cost that was accepted.
+//
+// An expectation without a record has its goal as its bound. Those are the exact counts, the limits
+// on memory, and the nanoseconds that counters add, which noise does not bring near their goals.
+func records() map[string]record {
+	return map[string]record{
+		"library/decision":       {0.31, mean},
+		"library/decision-raw":   {0.31, mean},
+		"library/coarse":         {0.17, mean},
+		"library/coarse-raw":     {0.17, mean},
+		"library/cores":          {0.28, mean},
+		"library/cores-coarse":   {0.28, mean},
+		"library/refusal":        {1.08, mean},
+		"library/cores-refusal":  {1.07, mean},
+		"library/tenants":        {0.66, mean},
+		"library/tenants-handle": {0.33, mean},
+		"library/tenants-fair":   {0.65, mean},
+
+		"frontend/rls":         {1.50, mean},
+		"frontend/rls-cpu":     {0.66, mean},
+		"frontend/check":       {1.64, mean},
+		"frontend/proxy":       {1.89, mean},
+		"frontend/proxy-p99":   {0.54, tail},
+		"frontend/proxy-tuned": {2.00, mean},
+		"frontend/access-log":  {0.93, mean},
+		"quotas/nginx":         {0.90, mean},
+		"quotas/haproxy":       {0.95, mean},
+
+		"proxies/refused":   {1.32, mean},
+		"proxies/forwarded": {1.98, mean},
+		"http2/refused-1":   {3.5, mean},
+		"http2/refused-16":  {4.9, mean},
+		"scale/hosts":       {1.1, mean},
+		"scale/budgets":     {1.5, mean},
+
+		"flood/cpu":                 {0.5, mean},
+		"flood/pages-http1":         {1, pages},
+		"flood/pages-http1-haproxy": {1, pages},
+		"flood/pages-http2":         {1, pages},
+		"flood/pages-http2-haproxy": {1, pages},
+
+		"perkey/redis":         {1.53, mean},
+		"perkey/same-rate-p99": {0.71, tail},
+		"perkey/api-cpu":       {2.36, mean},
+		"perkey/api-check-cpu": {1.79, mean},
+		"perkey/nodes-flat":    {1.04, mean},
+		"perkey/decision":      {0.603, mean},
+	}
+}
+
+// bound returns the regression bound, rounded to hundredths.
+func (r record) bound(sense measure.Sense) float64 {
+	if sense == measure.AtLeast {
+		return math.Round(100*r.worst/r.margin) / 100
+	}
+	return math.Round(100*r.worst*r.margin) / 100
+}
+
+// withBounds sets the regression bound of each expectation that has a record.
+func withBounds(cases []measure.Case) []measure.Case {
+	all := records()
+	for _, c := range cases {
+		for i, e := range c.Expectations {
+			if r, ok := all[e.ID]; ok {
+				c.Expectations[i].Regression = r.bound(e.Sense)
+			}
+		}
+	}
+	return cases
+}

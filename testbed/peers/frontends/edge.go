@@ -1,0 +1,199 @@
+package frontends
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/peers/bare"
+	"github.com/subak-io/subak/testbed/peers/drive"
+	"github.com/subak-io/subak/testbed/peers/measure"
+)
+
+const (
+	domain       = "www.example.com"
+	floodStreams = 16 // requests in flight on each HTTP/2 connection of a flood
+	// Visitors ask for half of a cap of 1,000/s, which is less than their reserve.
+	pagesPerSecond, pageRequests = 25, 20
+	patience                     = 5 * time.Second
+)
+
+// floodTrial is a flood of one domain at a web edge, over TLS. Each batch starts its server anew,
+// because a proxy that holds requests would otherwise still work on them during the next side's batch.
+type floodTrial struct {
+	traffic
+	bench     *Bench
+	perSecond int // the domain's cap
+	visitors  int // each loads one page
+	// The flood runs for settle before the measurement, which lasts for span.
+	settle, span time.Duration
+}
+
+func (b *Bench) newFloodTrial(kind drive.Kind, conns, perSecond int, span time.Duration) *floodTrial {
+	f := &floodTrial{bench: b, perSecond: perSecond, settle: 2 * time.Second, span: span}
+	if b.Scale.Smoke {
+		conns, f.perSecond, f.settle, f.span = 10, 100, 0, 2*b.Scale.Batch
+	}
+	f.target = drive.Target{Kind: kind, Conns: conns, Streams: floodStreams, Request: request("/"), Method: "/", Host: domain, Ramp: f.settle / 2}
+	f.useTLS()
+	return f
+}
+
+func (b *Bench) floodCases() []measure.Case {
+	return []measure.Case{b.floodCPU(), b.floodPages("http1", "HTTP/1.1", drive.HTTP), b.floodPages("http2", "HTTP/2", drive.HTTP2)}
+}
+
+// floodCPU compares the cores that a flood keeps busy.
+func (b *Bench) floodCPU() measure.Case {
+	const id = "flood/cpu"
+	f := b.newFloodTrial(drive.HTTP2, 200, 100, 2*time.Second)
+	c := f.newCase(f.node(), f.nginxRefusing(), f.haproxyRefusing(), f.nginxQueueing())
+	c.ID, c.What = id, fmt.Sprintf("a flood from %d HTTP/2 connections with %d streams each, at a domain with a cap of %d/s", f.target.Conns, floodStreams, f.perSecond)
+	c.Show = []measure.Metric{measure.Rate, measure.Busy}
+	c.Expectations = []measure.Expectation{
+		atMost(id, "CPU under an HTTP/2 flood, with the edge settings, beside nginx with limit_req", measure.Busy, 0.5),
+		{ID: id + "-haproxy", What: "beside HAProxy with a stick table", Metric: measure.Busy, Other: 2, Sense: measure.NoBound},
+		{ID: id + "-queue", What: "beside nginx if it queues the flood", Metric: measure.Busy, Other: 3, Sense: measure.NoBound},
+		f.percentage(id+"-used", "the part of the cap that the node still serves", 0, 90),
+	}
+	return c
+}
+
+// floodPages compares the time that visitors wait for their pages during a flood.
+func (b *Bench) floodPages(suffix, protocol string, kind drive.Kind) measure.Case {
+	id := "flood/pages-" + suffix
+	f := b.newFloodTrial(kind, 2000, 1000, 5*time.Second)
+	f.visitors = max(int(pagesPerSecond*f.span.Seconds()), 1)
+	c := f.newCase(f.node(), f.nginxQueueing(), f.haproxyTarpit(), f.nginxRefusing())
+	c.ID, c.What = id, fmt.Sprintf("%d visitors load a page of %d requests each, during a flood from %d %s connections", f.visitors, pageRequests, f.target.Conns, protocol)
+	c.Show = []measure.Metric{measure.Busy, measure.Mid, measure.Tail, measure.Value}
+	c.Expectations = []measure.Expectation{
+		atMost(id, "p99 page time under an "+protocol+" flood, beside nginx that queues it", measure.Tail, 1),
+		{ID: id + "-haproxy", What: "the same beside HAProxy with a tarpit", Metric: measure.Tail, Other: 2, Goal: 1},
+		{ID: id + "-refusing", What: "the same beside nginx that refuses it", Metric: measure.Tail, Other: 3, Sense: measure.NoBound},
+		f.percentage(id+"-whole", "pages that arrive whole under that flood", 0, 100),
+		reportOnly(f.percentage(id+"-whole-nginx", "the same at nginx that queues it", 1, 0)),
+		reportOnly(f.percentage(id+"-whole-haproxy", "the same at HAProxy", 2, 0)),
+		reportOnly(f.percentage(id+"-whole-refusing", "the same at nginx that refuses it", 3, 0)),
+	}
+	return c
+}
+
+// percentage expects a minimum of one side's Value. A stalled machine can lower that, so a smoke
+// run only reports it.
+func (f *floodTrial) percentage(id, what string, side int, goal float64) measure.Expectation {
+	c := measure.Expectation{ID: id, What: what, Metric: measure.Value, Relation: measure.Alone, Side: side, Sense: measure.AtLeast, Goal: goal, Unit: "%"}
+	if f.bench.Scale.Smoke {
+		return reportOnly(c)
+	}
+	return c
+}
+
+func (f *floodTrial) newCase(defences ...defence) measure.Case {
+	c := measure.Case{RoundsDivisor: 3}
+	for _, d := range defences {
+		c.Sides = append(c.Sides, measure.Side{Name: d.name, Batch: func(ctx context.Context) (measure.Reading, error) { return f.batch(ctx, d) }})
+	}
+	return c
+}
+
+// batch starts a server, floods it, and measures it.
+func (f *floodTrial) batch(ctx context.Context, d defence) (none measure.Reading, _ error) {
+	r := &harness{bench: f.bench}
+	stop, err := r.opener(f.target)(ctx)
+	if err != nil {
+		return none, err
+	}
+	defer stop()
+	s, err := d.start(ctx, r)
+	if err != nil {
+		return none, err
+	}
+	defer s.process.Kill() // a graceful stop would wait for the flood's requests
+	measured := func() (measure.Reading, error) { return f.responses(ctx, r, s) }
+	if f.visitors > 0 {
+		if measured, err = f.logIn(r, s, d); err != nil {
+			return none, err
+		}
+	}
+	began, err := f.start(ctx, r, s, d)
+	if err != nil {
+		return none, err
+	}
+	reading, err1 := s.withCPU(measured)
+	counts, err2 := r.gen.FloodCounts()
+	return reading, cmp.Or(err2, err1, f.check(d, counts, time.Since(began)))
+}
+
+// start starts the flood and lets it settle. It returns a time before the first request.
+func (f *floodTrial) start(ctx context.Context, r *harness, s server, d defence) (time.Time, error) {
+	t, began := f.target, time.Now()
+	t.Addr = s.addr
+	if err := r.gen.StartFlood(t); err != nil {
+		return began, err
+	}
+	var failed error
+	err := s.process.Await(ctx, "the flood's first responses", func() bool {
+		var c drive.FloodCounts
+		c, failed = r.gen.FloodCounts()
+		return failed != nil || c.Served > 0 && (d.holds || c.Refused > 0)
+	})
+	return began, cmp.Or(failed, err, rig.Sleep(ctx, f.settle))
+}
+
+// responses counts the flood's responses during the span. The reading's Value is the percentage of
+// the cap that was served.
+func (f *floodTrial) responses(ctx context.Context, r *harness, s server) (measure.Reading, error) {
+	began := time.Now()
+	before, err1 := r.gen.FloodCounts()
+	err2 := rig.Sleep(ctx, f.span)
+	var after drive.FloodCounts
+	var err3 error
+	err4 := s.process.Await(ctx, "a response", func() bool { // a smoke run's span can pass without one
+		after, err3 = r.gen.FloodCounts()
+		return err3 != nil || after != before
+	})
+	served, took := after.Served-before.Served, time.Since(began)
+	return measure.Reading{
+		Ops: served + after.Refused - before.Refused, Elapsed: took, Value: 100 * float64(served) / took.Seconds() / float64(f.perSecond),
+	}, cmp.Or(err1, err2, err3, err4)
+}
+
+// logIn prepares the visitors, and returns the function that loads their pages. They have their own
+// process, so that they do not wait behind the flood's goroutines.
+func (f *floodTrial) logIn(r *harness, s server, d defence) (func() (measure.Reading, error), error) {
+	visitors, err := r.generator()
+	if err != nil {
+		return nil, err
+	}
+	visit := func() (measure.Reading, error) {
+		pages, err := visitors.Visit(f.span)
+		// Broken pages at a proxy with its best settings would flatter Subak.
+		if err == nil && d.holds && pages.Value < 90 && !f.bench.Scale.Smoke {
+			err = fmt.Errorf("only %.0f %% of the pages were whole, so these settings are no fair baseline", pages.Value)
+		}
+		return pages, err
+	}
+	return visit, visitors.LogIn(drive.Site{
+		Addr: s.addr, Host: domain, Certificate: f.target.Certificate, LoginPath: bare.LoginPath,
+		Visitors: f.visitors, Resources: pageRequests - 1, Patience: patience,
+	})
+}
+
+// check fails a batch whose flood was not limited in the way that the case claims.
+func (f *floodTrial) check(d defence, c drive.FloodCounts, took time.Duration) error {
+	const burstSeconds = 2
+	switch {
+	case float64(c.Served) > float64(f.perSecond)*(took.Seconds()+burstSeconds):
+		return fmt.Errorf("%d requests of the flood were served in %v, beyond the cap of %d/s", c.Served, took, f.perSecond)
+	case c.Failed > (c.Served+c.Refused)/20:
+		return fmt.Errorf("%d requests of the flood got server errors, and only %d were served or refused", c.Failed, c.Served+c.Refused)
+	case c.Reconnects > int64(f.target.Conns):
+		return fmt.Errorf("the flood's %d connections were closed %d times, so it consisted of handshakes", f.target.Conns, c.Reconnects)
+	case d.holds && c.Refused > 0 && took < tarpitTime:
+		return fmt.Errorf("%d requests of the flood were refused instead of held", c.Refused)
+	}
+	return nil
+}
