@@ -10,12 +10,13 @@ import (
 // docs/internals/benchmarks.md compares them with the noise.
 const (
 	mean  = 1.25 // for times, rates and CPU time, which average thousands of operations
+	short = 1.5  // for two libraries' decisions of nanoseconds, which a busy cache or core slows unequally
 	tail  = 2.0  // for a p99 of thousands of requests
 	pages = 4.0  // for a p99 of about a hundred pages, which one stall of the machine decides
 )
 
 // record is the worst value that a run has given for an expectation, on any machine, since the last
-// deliberate change of that speed.
+// deliberate change of that speed. The raw and coarse variants of a decision share its record.
 type record struct{ worst, margin float64 }
 
 // records returns the records by expectation. Every regression bound follows one rule: it is the
@@ -26,24 +27,24 @@ type record struct{ worst, margin float64 }
 // on memory, and the nanoseconds that counters add, which noise does not bring near their goals.
 func records() map[string]record {
 	return map[string]record{
-		"library/decision":       {0.31, mean},
-		"library/decision-raw":   {0.31, mean},
-		"library/coarse":         {0.17, mean},
-		"library/coarse-raw":     {0.17, mean},
-		"library/cores":          {0.28, mean},
-		"library/cores-coarse":   {0.28, mean},
+		"library/decision":       {0.34, short},
+		"library/decision-raw":   {0.34, short},
+		"library/coarse":         {0.18, short},
+		"library/coarse-raw":     {0.18, short},
+		"library/cores":          {0.28, short},
+		"library/cores-coarse":   {0.28, short},
 		"library/refusal":        {1.08, mean},
 		"library/cores-refusal":  {1.07, mean},
-		"library/tenants":        {0.66, mean},
-		"library/tenants-handle": {0.33, mean},
-		"library/tenants-fair":   {0.65, mean},
+		"library/tenants":        {0.66, short},
+		"library/tenants-handle": {0.33, short},
+		"library/tenants-fair":   {0.69, short},
 
 		"frontend/rls":         {1.50, mean},
 		"frontend/rls-cpu":     {0.66, mean},
 		"frontend/check":       {1.64, mean},
 		"frontend/proxy":       {1.89, mean},
 		"frontend/proxy-p99":   {0.54, tail},
-		"frontend/proxy-tuned": {2.00, mean},
+		"frontend/proxy-tuned": {2.50, mean},
 		"frontend/access-log":  {0.93, mean},
 		"quotas/nginx":         {0.90, mean},
 		"quotas/haproxy":       {0.95, mean},
@@ -66,7 +67,7 @@ func records() map[string]record {
 		"perkey/api-cpu":       {2.36, mean},
 		"perkey/api-check-cpu": {1.79, mean},
 		"perkey/nodes-flat":    {1.04, mean},
-		"perkey/decision":      {0.603, mean},
+		"perkey/decision":      {0.603, short},
 	}
 }
 

@@ -105,7 +105,7 @@ type Driver struct {
 	served  atomic.Int64 // successful HTTP responses since the start
 	// failed, unless nil, counts responses with a status of 500 or more, which then end no batch.
 	failed *atomic.Int64
-	drawn   []uint32     // the precomputed key sequence, if Zipf is set
+	drawn  []uint32 // the precomputed key sequence, if Zipf is set
 }
 
 // conn is one connection to the target.

@@ -20,14 +20,15 @@ import (
 // settings.
 type defence struct {
 	contender
-	holds bool // it leaves the flood's excess requests unanswered, instead of refusing them
+	holds  bool // it leaves the flood's excess requests unanswered, instead of refusing them
+	pauses bool // it slows a connection down only after a burst of refusals
 }
 
 // tarpitTime is longer than a batch, which is the best case for HAProxy.
 const tarpitTime = 30 * time.Second
 
 func (f *floodTrial) node() defence {
-	return defence{contender: contender{"subak run", f.startEdgeNode}}
+	return defence{contender: contender{"subak run", f.startEdgeNode}, pauses: true}
 }
 
 // startEdgeNode runs the file that subak init --job edge writes, and adds only TLS.
@@ -72,7 +73,7 @@ func (f *floodTrial) nginxRefusing() defence {
 // sends only as fast as it is served.
 func (f *floodTrial) nginxQueueing() defence {
 	_, uncleared := f.reserves()
-	return defence{f.nginx("nginx, queueing", fmt.Sprintf("burst=100000 delay=%d", uncleared)), true}
+	return defence{contender: f.nginx("nginx, queueing", fmt.Sprintf("burst=100000 delay=%d", uncleared)), holds: true}
 }
 
 // nginx takes the parameters of limit_req for uncleared requests. A zone skips requests whose key
@@ -100,7 +101,7 @@ func (f *floodTrial) haproxyRefusing() defence {
 }
 
 func (f *floodTrial) haproxyTarpit() defence {
-	return defence{f.haproxy("haproxy, tarpit", "tarpit"), true}
+	return defence{contender: f.haproxy("haproxy, tarpit", "tarpit"), holds: true}
 }
 
 // haproxy takes the action for uncleared requests beyond their rate. It counts only admitted

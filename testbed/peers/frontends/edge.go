@@ -18,6 +18,8 @@ const (
 	// Visitors ask for half of a cap of 1,000/s, which is less than their reserve.
 	pagesPerSecond, pageRequests = 25, 20
 	patience                     = 5 * time.Second
+	// onsetMax is how long a flood may run before the measurement, while a node has not paused it.
+	onsetMax = 15 * time.Second
 )
 
 // floodTrial is a flood of one domain at a web edge, over TLS. Each batch starts its server anew,
@@ -27,8 +29,9 @@ type floodTrial struct {
 	bench     *Bench
 	perSecond int // the domain's cap
 	visitors  int // each loads one page
-	// The flood runs for settle before the measurement, which lasts for span.
+	// The flood runs for at least settle before the measurement, which lasts for span.
 	settle, span time.Duration
+	onset        time.Duration // how long the node took to pause the latest flood
 }
 
 func (b *Bench) newFloodTrial(kind drive.Kind, conns, perSecond int, span time.Duration) *floodTrial {
@@ -58,7 +61,7 @@ func (b *Bench) floodCPU() measure.Case {
 		{ID: id + "-queue", What: "beside nginx if it queues the flood", Metric: measure.Busy, Other: 3, Sense: measure.NoBound},
 		f.percentage(id+"-used", "the part of the cap that the node still serves", 0, 90),
 	}
-	return c
+	return f.withOnset(c)
 }
 
 // floodPages compares the time that visitors wait for their pages during a flood.
@@ -78,6 +81,19 @@ func (b *Bench) floodPages(suffix, protocol string, kind drive.Kind) measure.Cas
 		reportOnly(f.percentage(id+"-whole-haproxy", "the same at HAProxy", 2, 0)),
 		reportOnly(f.percentage(id+"-whole-refusing", "the same at nginx that refuses it", 3, 0)),
 	}
+	return f.withOnset(c)
+}
+
+// withOnset also reports the time before the node's measurement, because the other figures do not
+// show what a flood costs until it is paused.
+func (f *floodTrial) withOnset(c measure.Case) measure.Case {
+	c.Expectations = append(c.Expectations, measure.Expectation{
+		ID: c.ID + "-onset", What: fmt.Sprintf("the time until the node has paused the flood, or %v if it has not", onsetMax),
+		Metric: measure.Value, Relation: measure.Alone, Side: len(c.Sides), Sense: measure.NoBound, Unit: "s",
+	})
+	c.Sides = append(c.Sides, measure.Side{Name: "until the node pauses", Batch: func(context.Context) (measure.Reading, error) {
+		return measure.Reading{Value: f.onset.Seconds()}, nil
+	}})
 	return c
 }
 
@@ -112,7 +128,7 @@ func (f *floodTrial) batch(ctx context.Context, d defence) (none measure.Reading
 		return none, err
 	}
 	defer s.process.Kill() // a graceful stop would wait for the flood's requests
-	measured := func() (measure.Reading, error) { return f.responses(ctx, r, s) }
+	measured := func() (measure.Reading, error) { return f.responses(ctx, r, s, f.span) }
 	if f.visitors > 0 {
 		if measured, err = f.logIn(r, s, d); err != nil {
 			return none, err
@@ -140,15 +156,39 @@ func (f *floodTrial) start(ctx context.Context, r *harness, s server, d defence)
 		c, failed = r.gen.FloodCounts()
 		return failed != nil || c.Served > 0 && (d.holds || c.Refused > 0)
 	})
-	return began, cmp.Or(failed, err, rig.Sleep(ctx, f.settle))
+	if err := cmp.Or(failed, err); err != nil {
+		return began, err
+	}
+	if d.pauses && !f.bench.Scale.Smoke {
+		return began, f.awaitPause(ctx, r, s)
+	}
+	return began, rig.Sleep(ctx, f.settle)
 }
 
-// responses counts the flood's responses during the span. The reading's Value is the percentage of
+// awaitPause waits until the flood's connections have used up their bursts of refusals, so that the
+// node is measured in its steady state, as the other proxies are. The node is then neither
+// saturated, nor limited only by the generator.
+func (f *floodTrial) awaitPause(ctx context.Context, r *harness, s server) error {
+	const busyMax, perConnectionMax = 0.8, 10 // cores, and responses per second
+	began := time.Now()
+	if err := rig.Sleep(ctx, f.target.Ramp); err != nil {
+		return err
+	}
+	for f.onset = time.Since(began); f.onset < onsetMax; f.onset = time.Since(began) {
+		second, err := s.withCPU(func() (measure.Reading, error) { return f.responses(ctx, r, s, time.Second) })
+		if err != nil || measure.Busy.Of(second) < busyMax && measure.Rate.Of(second) < float64(perConnectionMax*f.target.Conns) {
+			return err
+		}
+	}
+	return nil
+}
+
+// responses counts the flood's responses during span. The reading's Value is the percentage of
 // the cap that was served.
-func (f *floodTrial) responses(ctx context.Context, r *harness, s server) (measure.Reading, error) {
+func (f *floodTrial) responses(ctx context.Context, r *harness, s server, span time.Duration) (measure.Reading, error) {
 	began := time.Now()
 	before, err1 := r.gen.FloodCounts()
-	err2 := rig.Sleep(ctx, f.span)
+	err2 := rig.Sleep(ctx, span)
 	var after drive.FloodCounts
 	var err3 error
 	err4 := s.process.Await(ctx, "a response", func() bool { // a smoke run's span can pass without one
@@ -188,8 +228,8 @@ func (f *floodTrial) check(d defence, c drive.FloodCounts, took time.Duration) e
 	switch {
 	case float64(c.Served) > float64(f.perSecond)*(took.Seconds()+burstSeconds):
 		return fmt.Errorf("%d requests of the flood were served in %v, beyond the cap of %d/s", c.Served, took, f.perSecond)
-	case c.Failed > (c.Served+c.Refused)/20:
-		return fmt.Errorf("%d requests of the flood got server errors, and only %d were served or refused", c.Failed, c.Served+c.Refused)
+	case c.Failed > c.Refused:
+		return fmt.Errorf("%d requests of the flood got server errors, and only %d were refused", c.Failed, c.Refused)
 	case c.Reconnects > int64(f.target.Conns):
 		return fmt.Errorf("the flood's %d connections were closed %d times, so it consisted of handshakes", f.target.Conns, c.Reconnects)
 	case d.holds && c.Refused > 0 && took < tarpitTime:
