@@ -36,6 +36,7 @@
 //     (internal/tenant/reserve.go).
 //   - In step 8: a bucket that holds a period (internal/admit/period.go).
 //   - After step 8: a wait for tokens from peers (internal/charging/fetch.go).
+//   - After step 9: a connection with too many refusals is paused (gate/pause.go).
 //   - In step 10: failover between backends with budgets (internal/proxy/failover.go).
 //   - In step 12: pacing of the response by an egress budget (internal/charging/egress.go).
 //

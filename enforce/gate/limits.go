@@ -31,6 +31,13 @@ type Limits struct {
 	// are closed as soon as they are accepted. The default follows from the process's memory, and is
 	// at least twice InFlight.
 	Connections int
+	// ConnectionsPerClient is the number of connections that one client address, or IPv6 /64, may have
+	// open. Further ones are closed before the TLS handshake. Trusted proxies are exempt. Default none.
+	ConnectionsPerClient int
+	// Refusals is how many requests per second a Gate may refuse on one connection, after a burst of
+	// up to 100, before its Server pauses reading from that connection. Trusted proxies are exempt.
+	// Default none. See docs/reference/floods.md.
+	Refusals float64
 	// HeaderTimeout is the time within which a TLS handshake, and then a request's
 	// head, must have arrived. Default 10 s.
 	HeaderTimeout time.Duration
@@ -65,6 +72,9 @@ func (l Limits) validate() error {
 	}
 	if l.BodyBytes < 0 || l.InFlight < 0 || l.Connections < 0 {
 		errs = append(errs, errors.New("limits: body_bytes, in_flight and connections must not be negative"))
+	}
+	if l.ConnectionsPerClient < 0 || l.Refusals != 0 && !(l.Refusals >= 1) {
+		errs = append(errs, errors.New("limits: connections_per_client must not be negative, and refusals must be 0 or at least 1"))
 	}
 	if l.HeaderTimeout < 0 || l.IdleTimeout < 0 {
 		errs = append(errs, errors.New("limits: header_timeout and idle_timeout must not be negative"))

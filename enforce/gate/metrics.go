@@ -158,6 +158,8 @@ func NewServerCollector(servers func() []*Server) prometheus.Collector {
 	c := &collector[*Server]{label: "listener", things: servers, name: func(s *Server) string { return s.name }}
 	c.one("gate_connections", "Open client connections.", func(s *Server) int64 { return s.server.Counts().Open })
 	c.one("gate_connections_refused_total", "Connections closed at once because there were too many.", func(s *Server) int64 { return s.server.Counts().Refused })
+	c.one("gate_client_connections_refused_total", "Connections closed at once because their client had reached limits.connections_per_client.", func(s *Server) int64 { return s.server.Counts().RefusedPerClient })
+	c.one("gate_connections_paused", "Connections that are not being read because they exceed limits.refusals. The requests that they hold back are in no counter.", (*Server).PausedConnections)
 	c.one("gate_misframed_total", "HTTP/1 connections refused because requests on them could be framed in two ways.", func(s *Server) int64 { return s.server.Counts().Misframed })
 	c.one("gate_unfinished_heads_closed_total", "Connections closed because unfinished request heads took too much memory; the oldest goes first.", func(s *Server) int64 { return s.server.Counts().Evicted })
 	c.one("gate_proxy_protocol_failures_total", "Connections from proxy_protocol_from that did not begin with a valid header.", func(s *Server) int64 { return s.server.Counts().BadProxyHeaders })

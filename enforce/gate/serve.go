@@ -58,6 +58,9 @@ func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 	} else {
 		g.serve(w, r, c)
 	}
+	if g.cfg.Limits.Refusals > 0 {
+		g.reportToConnection(r, c)
+	}
 	g.refundUndelivered(w, r, c)
 	c.keyCheck.Close()
 	g.releaseRequest(w, r, c)
@@ -82,7 +85,7 @@ func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 // concurrency slot.
 func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	if problem := g.proxy.Arrive(r); problem != nil {
-		if !g.rejectWithPage(w, r, c, problem) {
+		if c.Problem = problem; !g.rejectWithPage(w, r, c, problem) {
 			g.responder.reject(w, r, problem)
 		}
 		return

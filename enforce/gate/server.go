@@ -41,6 +41,7 @@ func NewServer(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 		HeaderBytes: l.HeaderBytes, Connections: l.Connections, HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout,
 		WriteStall: l.WriteStall, TLS: cfg.TLS,
 		ProxyProtocolFrom: cfg.ProxyProtocolFrom, KeepsBodies: cfg.KeepsBodies(),
+		Refusals: l.Refusals, PauseMax: l.longestPause(), ConnectionsPerClient: l.ConnectionsPerClient, Proxies: cfg.proxies(),
 	}, h, logOf(log, cfg.Name))
 	if err != nil {
 		return nil, err

@@ -56,6 +56,7 @@ func (k frontendChecker) listener(path string, l *Listener) {
 	}
 	k.tls(path+".tls", &l.TLS)
 	k.limits(path+".limits", &l.Limits)
+	k.floodLimits(path+".limits", l)
 	between(k.Report, path+".retry.attempts", l.Retry.Attempts, 0, maxAttempts, "write 1, or 0 for none")
 	k.tenant(path+".tenant", l.Tenant, l.Auth != nil)
 	k.egress(path+".egress", l.Egress)

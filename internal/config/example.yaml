@@ -493,6 +493,11 @@ listeners:
       # that follow from the node's memory and file descriptors.
       in_flight: 0
       connections: 0
+      # Open connections of one client address. Default 0: no limit.
+      connections_per_client: 2000
+      # Refused requests on one connection, beyond which the node pauses reading
+      # from it. Default none. Neither limit applies to trusted_peers.
+      refusals: 20/s
       # Time to send a request's headers. 100ms to 1h. Default 10s.
       header_timeout: 10s
       # How long a client may stall while it uploads, or while it reads a response.

@@ -66,6 +66,7 @@ func (l *Limits) bounds() gate.Limits {
 		HeaderBytes: int(l.HeaderBytes), BodyBytes: int64(l.BodyBytes), InFlight: l.InFlight, Connections: l.Connections,
 		HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout, StreamIdle: l.StreamIdle,
 		BodyStall: orNever(l.BodyStall), WriteStall: orNever(l.WriteStall),
+		ConnectionsPerClient: l.ConnectionsPerClient, Refusals: l.refusalsPerSecond(),
 	}
 }
 

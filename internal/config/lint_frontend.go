@@ -25,6 +25,7 @@ func (d *linter) listeners() {
 		}
 		d.frontend(path, l.TLS, l.OnUnknown)
 		d.withoutBudgets(path, l)
+		d.floodLimits(path+".limits", l)
 		if c := l.Concurrency; c != nil && c.Queue == 0 {
 			d.unused(path+".concurrency", c, "without a queue", "queue_timeout")
 		}

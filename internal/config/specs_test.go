@@ -132,7 +132,7 @@ listeners:
     on_unknown: allow
     default: {budget: origin, class: lo}
     tls: {cert_file: /c, key_file: /k, client_ca_file: /a, min_version: 1.3}
-    limits: {header_bytes: 1KiB, body_bytes: 2MB, in_flight: 3, connections: 4, header_timeout: 5s, body_stall: 0s, write_stall: 6s, idle_timeout: 8s, stream_idle: 9s}
+    limits: {header_bytes: 1KiB, body_bytes: 2MB, in_flight: 3, connections: 4, connections_per_client: 2, refusals: 90/min, header_timeout: 5s, body_stall: 0s, write_stall: 6s, idle_timeout: 8s, stream_idle: 9s}
     retry: {attempts: 0}
     tenant: {client: true}
     egress: {budget: out, class: hi}
@@ -161,7 +161,7 @@ listeners:
 		OnUnknown: gate.UnknownAllow, Default: gate.Target{Budget: "origin", Class: "lo"},
 		TLS: &gate.TLS{CertFile: "/c", KeyFile: "/k", ClientCAFile: "/a", MinVersion: tls.VersionTLS13},
 		Limits: gate.Limits{
-			HeaderBytes: 1024, BodyBytes: 2_000_000, InFlight: 3, Connections: 4,
+			HeaderBytes: 1024, BodyBytes: 2_000_000, InFlight: 3, Connections: 4, ConnectionsPerClient: 2, Refusals: 1.5,
 			HeaderTimeout: 5 * time.Second, BodyStall: -1, WriteStall: 6 * time.Second, IdleTimeout: 8 * time.Second, StreamIdle: 9 * time.Second,
 		},
 		Retry: gate.Retry{Attempts: -1}, Tenant: gate.TenantSource{Client: true}, Egress: gate.Target{Budget: "out", Class: "hi"},

@@ -171,6 +171,14 @@ type Limits struct {
 	// Default 0: one for each 64 KiB of the node's memory, or each 128 KiB with TLS, and at least
 	// twice in_flight.
 	Connections int `yaml:"connections" default:"0"`
+	// ConnectionsPerClient limits the connections of one client address (for IPv6, its /64); further
+	// ones are closed before the TLS handshake. Trusted proxies are exempt, so list your load balancer
+	// in trusted_peers or proxy_protocol_from. Default 0: unlimited.
+	ConnectionsPerClient int `yaml:"connections_per_client,omitempty" default:"0"`
+	// Refusals is the rate of refused requests that one connection may get, after a burst of up to 100.
+	// Beyond it, the node pauses reading from the connection. Trusted proxies are exempt. 1/s to 1M/s.
+	// Default none. See docs/reference/floods.md.
+	Refusals *Amount `yaml:"refusals,omitempty"`
 	// HeaderTimeout is how long a client may take to send its request headers. 100ms to 1h. Default
 	// 10s.
 	HeaderTimeout time.Duration `yaml:"header_timeout" default:"10s"`

@@ -358,6 +358,17 @@ func (m *Manager) InFlight() (requests int64) {
 	return requests
 }
 
+// PausedConnections returns the number of connections that the listeners do not read because of
+// limits.refusals.
+func (m *Manager) PausedConnections() (connections int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.listeners {
+		connections += d.lease.server.(*gate.Server).PausedConnections()
+	}
+	return connections
+}
+
 // Close releases the sockets, the connections to backends and the access log.
 func (m *Manager) Close() (err error) {
 	for _, d := range m.end() {

@@ -72,14 +72,14 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 	if err != nil {
 		return renewal{}, fmt.Errorf("node: listener %q: %w", l.Name, err)
 	}
-	r := renewal{restart: "TLS, limits, PROXY protocol or mode", discard: g.Close, commit: func() {
+	r := renewal{restart: "TLS, limits, proxies or mode", discard: g.Close, commit: func() {
 		d.cfg, d.keys, d.keepsBodies, d.page = *l, keys, gc.KeepsBodies(), gc.RefusalHTML
 		if d.gate.Store(g); before != nil {
 			before.Close()
 		}
 	}}
 	if before != nil && d.cfg.TLS == l.TLS && reflect.DeepEqual(d.cfg.Limits, l.Limits) && checksOnly(&d.cfg) == checksOnly(l) &&
-		d.keepsBodies == gc.KeepsBodies() && slices.Equal(d.cfg.ProxyProtocolFrom, l.ProxyProtocolFrom) {
+		d.keepsBodies == gc.KeepsBodies() && slices.Equal(d.cfg.ProxyProtocolFrom, l.ProxyProtocolFrom) && l.SameProxies(&d.cfg) {
 		return r, nil
 	}
 	if r.server, err = gate.NewServer(gc, d, d.deps.Log); err != nil {

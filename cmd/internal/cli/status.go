@@ -134,6 +134,7 @@ func statusPage(s *api.Status) *page {
 	p.labelled("ALARM", alarmWords(s.Alarms)...)
 	p.labelled("RELOAD", s.Reload.Problems...)
 	p.labelled("UNPRICED", s.Unpriced...)
+	p.labelled("PAUSED", pausedWords(s)...)
 	p.labelled("TAKEOVER", takeoverWords(s)...)
 	p.labelled("IDLE", once(idleWords(s))...)
 	p.labelled("LOWERED", loweredWords(s)...)

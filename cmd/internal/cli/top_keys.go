@@ -51,6 +51,9 @@ func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []str
 		if all.Keys != nil {
 			p.refusedKeys(all.Keys)
 		}
+		if status, err := c.Page(ctx, api.PageQuery{Limit: 1}); err == nil { // the figures are worth showing without this remark
+			p.lines("", pausedWords(&status))
+		}
 		return a.show(all, p)
 	})
 }

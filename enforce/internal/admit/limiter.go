@@ -24,6 +24,7 @@ type Limiter struct {
 	waited            []waited        // by class
 	deficits          []deficit       // by class
 	overloads         []overload      // by class
+	withheld          []*withheld     // by class
 	completedCost     []atomic.Int64  // by class: the average cost passed to ChargeCompleted, or 0
 	hasCompletedCosts atomic.Bool     // ChargeCompleted has been called for some class
 	successor         atomic.Pointer[Limiter]
@@ -43,10 +44,11 @@ func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, 
 		buckets: buckets, tenants: tenants, repeats: repeats, shadow: shadow, coarse: buckets.Coarse(),
 		backoffs: make([]repeatBackoff, len(tenants)), lastRefusals: make([]lastRefusals, len(tenants)), waited: make([]waited, len(tenants)),
 		completedCost: make([]atomic.Int64, len(tenants)), deficits: make([]deficit, len(tenants)), origin: &adapt.Origin{},
-		overloads: make([]overload, len(tenants)),
+		overloads: make([]overload, len(tenants)), withheld: make([]*withheld, len(tenants)),
 	}
 	l.origin.CountBy(l.admitted)
 	for k, table := range tenants {
+		l.withheld[k] = new(withheld)
 		if table.Fair() != nil {
 			l.fair |= 1 << k
 		}
@@ -65,6 +67,7 @@ func (l *Limiter) Inherit(before *Limiter, from []int) {
 			l.deficits[k].advice.Store(before.deficits[old].advice.Load())
 			l.overloads[k].from.Store(before.overloads[old].from.Load())
 			l.overloads[k].until.Store(before.overloads[old].until.Load())
+			l.withheld[k] = before.withheld[old]
 			l.tenants[k].Inherit(before.tenants[old])
 		}
 	}

@@ -101,6 +101,8 @@ type Queue struct {
 	ByTenant, Cold bool
 	// Offered is the total cost of the requests that wait for fetched tokens with [Fetch.Offered].
 	Offered int64
+	// Withheld and WithheldRepeats are the units per second that paused connections would request.
+	Withheld, WithheldRepeats int64
 }
 
 // Awaited returns the queue state that was recently passed to ReportWaiting.
@@ -110,6 +112,7 @@ func (l *Limiter) Awaited(now int64, class int) (q Queue) {
 	}
 	w := &l.waited[class]
 	q.Offered = l.buckets.Waiters(class).Offered()
+	q.Withheld, q.WithheldRepeats = l.withheld[class].fresh.Load(), l.withheld[class].repeats.Load()
 	recent := func(at *atomic.Int64) bool { return at.Load() != 0 && now-at.Load() < awaitedFor }
 	if q.ByTenant, q.Cold = recent(&w.tenantLimitedAt), recent(&w.coldAt); recent(&w.reportedAt) {
 		q.Units = w.backlog.Load()

@@ -5,10 +5,13 @@ import (
 	"io"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/socket"
 )
 
 // conns tracks the open connections of one server, whether they are served by net/http, by the fast
@@ -20,9 +23,10 @@ import (
 // Deadlines stay exact, except that after a pause of the process they may be one sweep late. Sweeps
 // run only while there are connections.
 type conns struct {
-	begin  time.Time
-	coarse atomic.Int64 // time of the last sweep, nanoseconds after begin
-	heads  openHeads
+	begin   time.Time
+	coarse  atomic.Int64 // time of the last sweep, nanoseconds after begin
+	heads   openHeads
+	clients clients
 
 	mu   sync.Mutex // guards the following fields; acquired before conn.mu
 	all  map[*conn]struct{}
@@ -107,6 +111,11 @@ type conn struct {
 	stall   time.Duration // 0 means no limit
 	reading atomic.Bool   // a Read is in progress
 	renewal atomic.Int64  // when to extend the write deadline, in nanoseconds after conns.begin
+	closed  atomic.Bool
+
+	// Set by admitClient, if they apply.
+	client atomic.Pointer[netip.Prefix] // for whom the connection is counted
+	pauser atomic.Pointer[Pauser]
 
 	mu sync.Mutex
 	// want is the requested read deadline, and armed the one set on the socket, both in nanoseconds
@@ -118,8 +127,24 @@ func (c *conn) Read(p []byte) (int, error) {
 	c.reading.Store(true)
 	n, err := c.Conn.Read(p)
 	c.reading.Store(false)
+	// An HTTP/2 connection that its client has closed may have a long backlog of cancelled requests.
+	// They get no response whose failure would end the connection.
+	if pauser := c.pauser.Load(); pauser != nil && n > 0 && pauser.hold(c.interrupted) && pauser.multiplexed.Load() && socket.HungUp(c.raw()) {
+		return 0, io.EOF
+	}
 	c.head.grow(n)
 	return n, err
+}
+
+// longPast stands for any read deadline before the server was created. net/http sets such a deadline
+// to interrupt a read.
+const longPast = 1
+
+// interrupted reports whether a Read must return at once.
+func (c *conn) interrupted() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.want == longPast || c.closed.Load()
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
@@ -127,7 +152,10 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	defer c.mu.Unlock()
 	c.want = 0
 	if !t.IsZero() {
-		c.want = max(1, int64(t.Sub(c.of.begin)))
+		c.want = max(longPast, int64(t.Sub(c.of.begin)))
+	}
+	if c.want == longPast {
+		c.pauser.Load().signal()
 	}
 	return c.arm()
 }
@@ -184,6 +212,11 @@ func (c *conn) CloseWrite() error { return CloseWrite(c.Conn) }
 func (c *conn) Close() error {
 	c.of.drop(c)
 	c.head.await(false)
+	c.closed.Store(true)
+	c.pauser.Load().signal()
+	if client := c.client.Swap(nil); client != nil {
+		c.of.clients.removeAfter(*client, c.pauser.Load().debt())
+	}
 	return c.Conn.Close()
 }
 

@@ -23,6 +23,7 @@ const (
 type relayed struct {
 	net.Conn
 	client net.Addr
+	named  bool   // client is from the header, and not the load balancer
 	ahead  []byte // bytes that were read after the PROXY header
 }
 
@@ -79,7 +80,7 @@ func (s *Server) readRelay(c *conn, r *relayed) (ok bool) {
 	// Use the header's source address only for a proxied connection. Any other connection is the
 	// load balancer's own, such as a health check.
 	if client, ok := header.SourceAddr.(*net.TCPAddr); ok && header.Command.IsProxy() {
-		r.client = client
+		r.client, r.named = client, true
 	}
 	r.ahead, _ = in.Peek(in.Buffered())
 	_ = c.SetReadDeadline(time.Time{})
@@ -101,10 +102,15 @@ func awaitLine(in *bufio.Reader) {
 
 func (s *Server) failRelay(r *relayed, err error) {
 	s.relay.failures.Add(1)
-	now, next := int64(time.Since(s.conns.begin)), s.relay.nextWarn.Load()
-	if now >= next && s.relay.nextWarn.CompareAndSwap(next, now+int64(warnEvery)) {
+	if s.mayWarn(&s.relay.nextWarn) {
 		s.log.Warn("connection closed: its peer is in proxy_protocol_from, but sent no valid PROXY header; "+
 			"fix: turn the PROXY protocol on at the load balancer, also for its health checks, or take this peer off the list",
 			"peer", r.client.String(), "err", err)
 	}
+}
+
+// mayWarn limits the rate of one kind of warning. nextWarn is in nanoseconds after conns.begin.
+func (s *Server) mayWarn(nextWarn *atomic.Int64) bool {
+	now, next := int64(time.Since(s.conns.begin)), nextWarn.Load()
+	return now >= next && nextWarn.CompareAndSwap(next, now+int64(warnEvery))
 }

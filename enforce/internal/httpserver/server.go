@@ -7,6 +7,7 @@
 // decide when a request ends (guarded.go). For a FastHandler, simple requests bypass
 // net/http's server (fastpath.go). Partially received request heads share a bounded amount of
 // memory (heads.go). A load balancer may supply the client's address (proxyprotocol.go).
+// A client's connections may be limited (clients.go), and paused after too many refusals (pause.go).
 // shutdown.go has the order in which connections end.
 //
 // A Server is safe for concurrent use. Its goroutines end with Serve, except those of connections,
@@ -46,6 +47,15 @@ type Config struct {
 	KeepsBodies bool
 	// ProxyProtocolFrom are the peers that must begin with a header of the PROXY protocol.
 	ProxyProtocolFrom []netip.Prefix
+
+	// Refusals is per second and connection. The handler reports them to [PauserOf]. 0 means no limit.
+	Refusals float64
+	// PauseMax is the longest pause. It must be well below the handler's timeouts, IdleTimeout and
+	// the interval of pings, which keep running.
+	PauseMax             time.Duration
+	ConnectionsPerClient int // 0 means no limit
+	// Proxies are the peers that are neither paused nor limited by ConnectionsPerClient.
+	Proxies []netip.Prefix
 }
 
 // HeaderBytesMax is the largest Config.HeaderBytes.
@@ -62,14 +72,15 @@ const streamsMax, streamWindow = 250, 128 << 10
 
 // Server serves one listener.
 type Server struct {
-	cfg   Config
-	http  *http.Server
-	fast  FastHandler     // nil if net/http serves all requests
-	files *tlsfiles.Files // nil without TLS
-	tls   *tls.Config     // nil without TLS
-	log   *slog.Logger
-	conns *conns
-	relay relays
+	cfg    Config
+	http   *http.Server
+	fast   FastHandler     // nil if net/http serves all requests
+	files  *tlsfiles.Files // nil without TLS
+	tls    *tls.Config     // nil without TLS
+	log    *slog.Logger
+	conns  *conns
+	relay  relays
+	pauses *pauses // nil without Config.Refusals
 
 	refused, misframed, handshakes atomic.Int64
 
@@ -84,6 +95,9 @@ func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	s := &Server{cfg: cfg, log: log, conns: newConns(), leaving: newStage(), stopped: newStage(), ending: newStage(), closed: newStage()}
 	if fast, ok := h.(FastHandler); ok && fastpath.Enabled() {
 		s.fast = fast
+	}
+	if cfg.Refusals > 0 {
+		s.pauses = s.newPauses()
 	}
 	s.conns.heads.capacity = max(headsCapacity, minLargeHeads*int64(cfg.HeaderBytes))
 	s.http = &http.Server{
@@ -156,6 +170,7 @@ func (s *Server) accept(ln net.Listener) (net.Conn, error) {
 		case c == nil:
 			s.refused.Add(1)
 			raw.Close()
+		case !isRelayed && !s.admitClient(c):
 		case s.files == nil && s.fast == nil && !isRelayed:
 			return s.guard(c), nil
 		default:
@@ -175,7 +190,7 @@ func (s *Server) guard(c net.Conn) *guarded {
 // prepare reads the PROXY header, performs the TLS handshake and runs the fast path, as configured,
 // and then hands the connection to net/http.
 func (s *Server) prepare(c *conn) {
-	if r, ok := c.Conn.(*relayed); ok && !s.readRelay(c, r) {
+	if r, ok := c.Conn.(*relayed); ok && !(s.readRelay(c, r) && s.admitClient(c)) {
 		return
 	}
 	if s.files == nil {
@@ -248,11 +263,19 @@ func (l *single) Close() error { return nil }
 // Counts holds a server's connection statistics.
 type Counts struct {
 	Open, Refused, Misframed, FailedHandshakes, Evicted, BadProxyHeaders int64
+	Paused, RefusedPerClient                                             int64
 }
 
 // Counts returns the current connection statistics.
 func (s *Server) Counts() Counts {
-	return Counts{s.conns.count(), s.refused.Load(), s.misframed.Load(), s.handshakes.Load(), s.conns.heads.evicted.Load(), s.relay.failures.Load()}
+	n := Counts{
+		Open: s.conns.count(), Refused: s.refused.Load(), Misframed: s.misframed.Load(), FailedHandshakes: s.handshakes.Load(),
+		Evicted: s.conns.heads.evicted.Load(), BadProxyHeaders: s.relay.failures.Load(), RefusedPerClient: s.conns.clients.refused.Load(),
+	}
+	if s.pauses != nil {
+		n.Paused = s.pauses.paused.Load()
+	}
+	return n
 }
 
 // Files returns the certificate files, or nil without TLS.

@@ -133,3 +133,26 @@ func (h *Check) RefuseFor(short queue.Shortfall) bool {
 	h.report(false)
 	return true
 }
+
+// Refill describes the amount that has refused the request for longest: its identity, the time after
+// which its capacity is lost unless it is used, and the time before which it has none. slotFill stands
+// for the time in which holds end. All are zero if no count has refused the request.
+func (h *Check) Refill(slotFill time.Duration) (id uint64, fill, retry time.Duration) {
+	for i := 0; h != nil && i < len(h.charges); i++ {
+		c := &h.charges[i]
+		if !c.Refuses() || c.Retry < retry {
+			continue
+		}
+		switch why := causeOf(c); {
+		case why.Final():
+			return 0, 0, 0
+		case why == cause.Concurrent, why == cause.Held:
+			id, fill, retry = c.ClassID(), slotFill, 0
+		case c.Rule.Kind == count.Bucket:
+			id, fill, retry = c.ClassID(), max(c.Reset, c.Retry), c.Retry
+		default: // a window may begin with its first request, so any delay loses some of its capacity
+			id, fill, retry = c.ClassID(), c.Rule.Period/4, c.Retry
+		}
+	}
+	return id, fill, retry
+}

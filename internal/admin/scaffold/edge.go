@@ -21,6 +21,9 @@ const edgeFile = `key_limits:
     clearance: {ttl: 1h, challenge: true}
     refusal_page: true
     headers: "off"            # do not show the caps to clients
+    limits:                   # behind a load balancer, list it in trusted_peers, or these limit all visitors together
+      refusals: 1/s           # for each connection, after a burst; beyond it the node pauses reading
+      connections_per_client: 2000   # 300 browsers behind one address open up to 1,800
     rules: [{match: {cleared: true}, wait: 2s}]`
 
 func edge() Job {

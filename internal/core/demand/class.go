@@ -29,6 +29,8 @@ type class struct {
 	bursts            bursts
 	stocked           bool // the bucket needs only the mean request rate; see stockedRequests
 
+	withheldFresh, withheldRepeats withheld
+
 	// When the class last had a request, a repeat, a refusal, and a refusal by a tenant's limit.
 	// Lease clock; 0 for never.
 	offeredAt, repeatedAt, refusedAt, tenantAt int64
@@ -47,9 +49,11 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	// A request that waits for tokens from peers is counted only when its wait ends, but it has
 	// arrived already. One that waits in the Go library was counted on arrival.
 	waiting, _ := l.Savings().Waiting(k)
-	waiting -= l.Awaited(now, k).Offered
+	awaited, elapsed := l.Awaited(now, k), time.Duration(now-c.readAt)
+	waiting -= awaited.Offered
 	c.arrived = max(is.Offered-was.Offered+waiting-c.uncounted, 0)
 	c.uncounted += c.arrived - (is.Offered - was.Offered)
+	c.arrived += c.withheldFresh.take(awaited.Withheld, elapsed, m.cfg.Limit)
 	c.freshRate, jumped = c.fresh.update(now, c.arrived)
 	c.debtRate = allocator.Rate(min(l.Debt(now, k), int64(m.cfg.Limit/allocator.Unit)+1)) * allocator.Unit
 	if c.arrived > 0 {
@@ -68,8 +72,9 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	if is.Retries != was.Retries {
 		repeats = max(0, l.Repeats(k)-c.repeats)
 	}
-	if repeats > 0 {
-		c.repeats, c.repeatedAt = c.repeats+repeats, now
+	c.repeats += repeats
+	if repeats += c.withheldRepeats.take(awaited.WithheldRepeats, elapsed, m.cfg.Limit); repeats > 0 {
+		c.repeatedAt = now
 		if c.repeat == nil {
 			c.repeat = newGauge(m.cfg.Tick, m.cfg.Pace)
 			c.repeat.update(c.readAt, 0)

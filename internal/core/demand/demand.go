@@ -4,7 +4,7 @@
 // targets and loans.
 //
 // demand.go has the [Meter], and class.go the estimates of one class. burst.go and arrivals.go
-// handle bursts such as web pages. pace.go and refill.go handle
+// handle bursts such as web pages, and withheld.go paused connections. pace.go and refill.go handle
 // budgets with low rates. idle.go saves work for budgets without traffic. stall.go and starved.go
 // compensate for a process that is short of CPU. docs/reference/demand.md explains the model.
 package demand

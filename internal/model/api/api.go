@@ -49,6 +49,9 @@ type Status struct {
 	TickMillis float64 `json:"tick_ms"`
 	TermMillis float64 `json:"term_ms"`
 	Alarms     []Alarm `json:"alarms,omitempty"`
+	// PausedConnections is how many connections this node does not read because of limits.refusals.
+	// The requests that they hold back are not counted as refused.
+	PausedConnections int64 `json:"paused_connections,omitempty"`
 	// Unpriced describes what this node could not price in the last day's calls to models.
 	Unpriced []string `json:"unpriced,omitempty"`
 	// Tenants is true if /v1/tenants has data.

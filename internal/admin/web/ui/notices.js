@@ -12,6 +12,10 @@ export function show(status, b) {
   const { problems, need_restart: restart } = status.reload ?? {};
   if (problems) all.push({ key: 'reload', level: 'bad', title: 'The configuration file is not in force', lines: problems });
   if (restart) all.push({ key: 'restart', level: 'warn', title: 'These changes need a restart', lines: [restart.join(', ')] });
+  if (status.paused_connections) {
+    const lines = [`This node has paused ${status.paused_connections} with too many refusals, so the flood is larger than its refusals show.`];
+    all.push({ key: 'paused', level: 'warn', title: 'Connections are paused', lines });
+  }
   const stuck = status.membership?.words.slice(1);
   if (stuck?.length) all.push({ key: 'roster', level: 'bad', title: status.membership.majority ? 'The roster is stuck' : 'This node does not reach a majority', lines: stuck });
   if (b?.adapt?.factor < 1) all.push({ key: 'adapt', level: 'warn', title: 'The limit follows the origin', lines: [b.adapt.words, b.adapt.seen].filter(Boolean) });

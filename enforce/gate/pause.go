@@ -1,0 +1,86 @@
+package gate
+
+import (
+	"net/http"
+	"net/netip"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/httpserver"
+	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/enforce/internal/modelcall"
+)
+
+// This file reports requests to their connections, for Limits.Refusals. internal/httpserver/pause.go
+// does the pausing.
+
+const (
+	// pauseMax is half of the time without input after which an HTTP/2 client is pinged.
+	pauseMax = 15 * time.Second
+	// slotFill stands for the time in which a limit on concurrent requests frees its slots, which is unknown.
+	slotFill = 200 * time.Millisecond
+)
+
+// longestPause returns a bound under which no timeout expires because of a pause. l must have its defaults.
+func (l Limits) longestPause() time.Duration {
+	longest := pauseMax
+	for _, timeout := range []time.Duration{l.IdleTimeout, l.BodyStall, l.WriteStall, l.StreamIdle} {
+		if timeout > 0 {
+			longest = min(longest, timeout/2)
+		}
+	}
+	return longest
+}
+
+// proxies returns the peers whose connections carry many clients. An empty TrustedPeers trusts every
+// peer, but only TrustedHops says that there is a proxy.
+func (c *Config) proxies() []netip.Prefix {
+	if len(c.TrustedPeers) == 0 && c.TrustedHops > 0 {
+		return []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+	}
+	return c.TrustedPeers
+}
+
+// reportToConnection counts a served request at its connection. Every request that is not admitted
+// counts as a refusal, also if its client has cancelled it. A check never does, because a proxy admits
+// a request whose check is late.
+func (g *Gate) reportToConnection(r *http.Request, c *call) {
+	connection := httpserver.PauserOf(r.Context())
+	switch f := &c.Parsed; {
+	case connection == nil, c.viaServeAsk, g.isCheck(r):
+	case c.verdict == http.StatusOK, f.Team != "" && f.Path == modelcall.TeamLimitsPath:
+		connection.Admitted()
+	default:
+		connection.Refused(c.refusedBy(r), r.ProtoMajor)
+		if !f.Trusted && isInternal(f.Client) {
+			if client := match.LastForwarded(f.Header); client.IsValid() {
+				g.admitter.proxies.record(f.Client, client, g.deps.Now())
+			}
+		}
+	}
+}
+
+// refusedBy describes the limit that has refused a request.
+func (c *call) refusedBy(request *http.Request) (r httpserver.Refusal) {
+	switch {
+	case request.Context().Err() != nil: // a client that cancels would not use the limit
+	case c.Problem != nil && c.Problem.Retry:
+		r.Fill = slotFill
+	case c.verdict != http.StatusTooManyRequests:
+	case c.keyRefused:
+		r.Limit.Key, r.Fill, r.Retry = c.keyCheck.Refill(slotFill)
+	case !c.bill.Free():
+		charge, t := c.bill.Primary()
+		if t.Cause().Final() {
+			break
+		}
+		r.Limit = httpserver.LimitID{Budget: charge.To.Budget, Class: charge.To.Name}
+		r.Fill, r.Withheld, r.Cost = t.Limiter.FillTime(), t.Withheld(), t.Request.Cost
+		if t.Cause().OfTenant() || t.Limiter.Fair(t.Request.Class) { // the refusal of another tenant says nothing of this one's tokens
+			r.Limit.Key, r.Retry = t.Request.Tenant, t.RetryAfter(c.bill.Decided)
+		}
+	}
+	return r
+}
+
+// PausedConnections returns the number of connections that are paused because of Limits.Refusals.
+func (s *Server) PausedConnections() int64 { return s.server.Counts().Paused }

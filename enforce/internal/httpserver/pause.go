@@ -1,0 +1,262 @@
+package httpserver
+
+import (
+	"container/list"
+	"context"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// A connection that gets more than Config.Refusals is paused: conn.Read holds back the next input that
+// arrives. That is below TLS, and so works for HTTP/1 and HTTP/2 alike. Because the pause follows the
+// read, a connection whose client has stopped sending is not paused, and is seen to close.
+//
+// A pause must not leave a limit unused. But if every pause ended before the limit's bucket is full,
+// each connection would get all of its streams refused several times a second. So the paused
+// connections of a limit form a queue, and are resumed early only while that limit refuses nobody:
+// first one, and then resumeGrowth times as many in each step, until the next refusal shows that the
+// bucket is empty again. A resumed connection keeps its debt, and is read until it is refused.
+
+const (
+	// resumeSteps is how many steps fit into the time in which a limit's bucket fills.
+	resumeSteps  = 4
+	resumeGrowth = 4
+	// resumeStepMin gives the resumed connections time to be refused before more are resumed.
+	resumeStepMin = 25 * time.Millisecond
+	// withheldMax keeps the sum over all connections from overflowing.
+	withheldMax = 1 << 36
+)
+
+// LimitID identifies a limit within a listener.
+type LimitID struct {
+	Budget, Class string
+	Key           uint64
+}
+
+// Refusal describes why a request was refused. The zero value is for a request that no later
+// capacity would admit.
+type Refusal struct {
+	Limit LimitID
+	// Fill is the time after which the limit's capacity is lost unless it is used. Retry is the time
+	// before which it has none.
+	Fill, Retry time.Duration
+	// Withheld, if not nil, is a sum to which the connection adds while it is paused: the requests per
+	// second that its client would send, times Cost.
+	Withheld *atomic.Int64
+	Cost     int64
+}
+
+// pauses holds the paused connections of a server.
+type pauses struct {
+	// The longest pause. Only HTTP/1 has a timeout for a request's head, which may be half read.
+	longestHTTP1, longestHTTP2 time.Duration
+
+	begin   time.Time
+	leaving <-chan struct{}
+	paused  atomic.Int64
+
+	mu     sync.Mutex // guards the following fields, and those of each resumeQueue and Pauser
+	rate   refusalRate
+	queues map[LimitID]*resumeQueue
+}
+
+func (s *Server) newPauses() *pauses {
+	return &pauses{
+		longestHTTP1: min(s.cfg.PauseMax, s.cfg.HeaderTimeout/2), longestHTTP2: s.cfg.PauseMax,
+		begin: s.conns.begin, leaving: s.leaving.Done(), rate: newRefusalRate(s.cfg.Refusals), queues: map[LimitID]*resumeQueue{},
+	}
+}
+
+// resumeQueue holds the paused connections that one limit has refused. It exists while there are any.
+type resumeQueue struct {
+	conns     list.List // of *Pauser, the longest paused first
+	due, step time.Duration
+	batch     int // how many connections to resume when due
+	timer     *time.Timer
+}
+
+// Pauser counts the requests and refusals of one connection, and pauses it. It is safe for concurrent
+// use.
+type Pauser struct {
+	of          *pauses
+	requests    atomic.Int64
+	until       atomic.Int64  // the end of the pause, in nanoseconds after pauses.begin; 0 for none
+	large       atomic.Bool   // true only if account.large is
+	multiplexed atomic.Bool   // the connection uses HTTP/2
+	wake        chan struct{} // the pause may have to end; capacity 1
+
+	// Guarded by pauses.mu.
+	account   refusalAccount
+	client    clientRate
+	last      Refusal // the latest one with a limit
+	refusedAt time.Duration
+}
+
+// PauserOf returns the Pauser of a request's connection, or nil if that connection is never paused.
+func PauserOf(request context.Context) *Pauser {
+	if wrapped, ok := request.Value(connKey{}).(net.Conn); ok {
+		if c := connOf(wrapped); c != nil {
+			return c.pauser.Load()
+		}
+	}
+	return nil
+}
+
+// Admitted counts a request that was not refused.
+func (p *Pauser) Admitted() {
+	if p.requests.Add(1); p.large.Load() {
+		return
+	}
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	p.account.admit(time.Since(p.of.begin), &p.of.rate)
+	p.large.Store(p.account.large)
+}
+
+// Refused counts a refused request, whose HTTP version is protoMajor.
+func (p *Pauser) Refused(r Refusal, protoMajor int) {
+	s, requests, longest := p.of, p.requests.Add(1), p.of.longestHTTP1
+	if protoMajor == 2 {
+		p.multiplexed.Store(true)
+		longest = s.longestHTTP2
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Since(s.begin)
+	if p.account.paidAt <= now { // the first refusal of a flood
+		p.client = clientRate{since: now, before: requests}
+	}
+	until := p.account.refuse(now, longest, &s.rate)
+	if until <= now {
+		return
+	}
+	if p.until.Store(int64(until)); r.Fill <= 0 {
+		return
+	}
+	p.last, p.refusedAt = r, now
+	if q := s.queues[r.Limit]; q != nil {
+		was := q.due
+		if q.restart(now, &r); q.due < was { // a timer that fires too early sets itself again
+			q.timer.Reset(q.due - now)
+		}
+	}
+}
+
+func (q *resumeQueue) restart(refusedAt time.Duration, r *Refusal) {
+	q.due = refusedAt + max(r.Retry, r.Fill/resumeSteps)
+	q.step, q.batch = max(r.Fill/resumeSteps, resumeStepMin), 1
+}
+
+// hold waits until the connection's pause is over, or until interrupted reports true after a signal.
+// It returns false if there was no pause.
+func (p *Pauser) hold(interrupted func() bool) (paused bool) {
+	until := p.until.Load()
+	if until == 0 {
+		return false
+	}
+	left := time.Duration(until) - time.Since(p.of.begin)
+	if left <= 0 {
+		p.until.CompareAndSwap(until, 0)
+		return false
+	}
+	defer p.enter()()
+	// The connections of a flood are paused at about the same time, and must not all resume together.
+	// The rest of the debt lengthens the next pause.
+	timer := time.NewTimer(left - rand.N(left)/2)
+	defer timer.Stop()
+	for p.until.Load() != 0 && !interrupted() {
+		select {
+		case <-p.wake:
+		case <-timer.C:
+			p.until.Store(0)
+		case <-p.of.leaving:
+			return true
+		}
+	}
+	return true
+}
+
+// enter records the connection as paused, until leave is called.
+func (p *Pauser) enter() (leave func()) {
+	s := p.of
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now, r := time.Since(s.begin), p.last
+	withheld := min(p.client.pause(now, p.requests.Load()), withheldMax/max(r.Cost, 1)) * r.Cost
+	if s.paused.Add(1); r.Withheld != nil {
+		r.Withheld.Add(withheld)
+	}
+	dequeue := func() {}
+	if r.Fill > 0 {
+		dequeue = s.enqueueLocked(p, now)
+	}
+	return func() {
+		if s.paused.Add(-1); r.Withheld != nil {
+			r.Withheld.Add(-withheld)
+		}
+		dequeue()
+	}
+}
+
+// enqueueLocked adds a connection to the queue of the limit that has last refused it.
+func (s *pauses) enqueueLocked(p *Pauser, now time.Duration) (dequeue func()) {
+	id := p.last.Limit
+	q := s.queues[id]
+	if q == nil {
+		q = &resumeQueue{}
+		q.restart(p.refusedAt, &p.last)
+		q.timer = time.AfterFunc(q.due-now, func() { s.resume(q) })
+		s.queues[id] = q
+	}
+	entry := q.conns.PushBack(p)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if q.conns.Remove(entry); q.conns.Len() == 0 {
+			q.timer.Stop()
+			delete(s.queues, id)
+		}
+	}
+}
+
+// resume ends the pauses of the next batch of connections, if it is due.
+func (s *pauses) resume(q *resumeQueue) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if q.conns.Len() == 0 {
+		return
+	}
+	now := time.Since(s.begin)
+	if now >= q.due {
+		for entry, n := q.conns.Front(), 0; entry != nil && n < q.batch; entry, n = entry.Next(), n+1 {
+			p := entry.Value.(*Pauser)
+			p.last = Refusal{}
+			p.until.Store(0)
+			p.signal()
+		}
+		q.due, q.batch = now+q.step, min(q.batch, q.conns.Len())*resumeGrowth
+	}
+	q.timer.Reset(q.due - now)
+}
+
+func (p *Pauser) signal() {
+	if p != nil {
+		select {
+		case p.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// debt returns how long the connection needs to pay for all of its refusals, including the burst.
+func (p *Pauser) debt() time.Duration {
+	if p == nil {
+		return 0
+	}
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	return max(p.account.paidAt-time.Since(p.of.begin), 0)
+}
