@@ -159,7 +159,10 @@ func (c *guarded) pass(p []byte) int {
 		}
 		c.complete.Store(true)
 	}
-	c.multiplexed.Store(c.framing.state == opaque)
+	if c.framing.state == opaque {
+		c.multiplexed.Store(true)
+		startBatching(c.Conn)
+	}
 	c.surplus.Store(c.framing.state != opaque && (len(c.ahead) > 0 || !c.framing.between()))
 	return n
 }

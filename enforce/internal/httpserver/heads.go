@@ -50,6 +50,8 @@ func headOf(c net.Conn) *head {
 	switch c := c.(type) {
 	case *conn:
 		return &c.head
+	case *batched:
+		return &c.head
 	case *guarded:
 		return c.head
 	case *guardedTLS:

@@ -8,7 +8,7 @@
 // net/http's server (fastpath.go). Partially received request heads share a bounded amount of
 // memory (heads.go). A load balancer may supply the client's address (proxyprotocol.go).
 // A client's connections may be limited (clients.go), and paused after too many refusals (pause.go).
-// shutdown.go has the order in which connections end.
+// The writes of HTTP/2 are combined (batch.go). shutdown.go has the order in which connections end.
 //
 // A Server is safe for concurrent use. Its goroutines end with Serve, except those of connections,
 // which end with Shutdown or Close.
@@ -101,7 +101,7 @@ func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	}
 	s.conns.heads.capacity = max(headsCapacity, minLargeHeads*int64(cfg.HeaderBytes))
 	s.http = &http.Server{
-		Handler:           h,
+		Handler:           withStack(h),
 		ReadHeaderTimeout: cfg.HeaderTimeout,
 		IdleTimeout:       cfg.IdleTimeout,
 		MaxHeaderBytes:    cfg.HeaderBytes,
@@ -172,7 +172,7 @@ func (s *Server) accept(ln net.Listener) (net.Conn, error) {
 			raw.Close()
 		case !isRelayed && !s.admitClient(c):
 		case s.files == nil && s.fast == nil && !isRelayed:
-			return s.guard(c), nil
+			return s.guard(newBatched(c)), nil
 		default:
 			go s.prepare(c)
 		}
@@ -194,7 +194,7 @@ func (s *Server) prepare(c *conn) {
 		return
 	}
 	if s.files == nil {
-		if g := s.guard(c); s.fast == nil || s.serveFast(g, nil) {
+		if g := s.guard(newBatched(c)); s.fast == nil || s.serveFast(g, nil) {
 			s.handOver(g)
 		}
 		return
@@ -205,6 +205,7 @@ func (s *Server) prepare(c *conn) {
 	}
 	state := t.ConnectionState()
 	if state.NegotiatedProtocol == "h2" {
+		startBatching(t.NetConn())
 		s.handOver(t)
 		return
 	}
@@ -217,7 +218,7 @@ func (s *Server) prepare(c *conn) {
 func (s *Server) handshake(c *conn) *tls.Conn {
 	ctx, cancel := context.WithTimeout(s.stopped, s.cfg.HeaderTimeout)
 	defer cancel()
-	t := tls.Server(c, s.tls)
+	t := tls.Server(newBatched(c), s.tls)
 	err := t.HandshakeContext(ctx)
 	if err == nil {
 		return t
