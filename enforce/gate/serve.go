@@ -41,6 +41,7 @@ type call struct {
 
 	watch   *charging.Watch // nil unless some budget has an adaptive limit
 	backend string          // the host of the last backend tried
+	ended   *proxy.Exchange // nil unless the request was forwarded, and nothing in the gate still observes it
 }
 
 // ServeHTTP checks one request against the limits, and then forwards or refuses it.
@@ -157,6 +158,8 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	if problem != nil {
 		g.responder.writeProblem(w, r, problem)
+	} else if holds.open == nil && c.watch == nil && c.measurement == nil && !c.model.On() {
+		c.ended = x
 	}
 }
 

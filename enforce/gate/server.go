@@ -56,10 +56,10 @@ type fastGate struct{ *Gate }
 // FastPathAwaitsBodies is false, because a request is refused without waiting for its body.
 func (fastGate) FastPathAwaitsBodies() bool { return false }
 
-// releaseRequest lets the server reuse a request's memory, unless the request was forwarded: a
-// transport may still read it after the response.
+// releaseRequest lets the server reuse a request's memory, unless a transport may still read it. An
+// exchange is recycled only on the fast path, because any other caller may still read the headers.
 func (g *Gate) releaseRequest(w http.ResponseWriter, r *http.Request, c *call) {
-	if c.verdict == http.StatusTooManyRequests || g.isCheck(r) {
+	if c.verdict == http.StatusTooManyRequests || g.isCheck(r) || c.ended != nil && httpserver.OnFastPath(w) && c.ended.Recycle() {
 		httpserver.Release(w)
 	}
 }

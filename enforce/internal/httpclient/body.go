@@ -8,7 +8,10 @@ import (
 )
 
 // wholeBody is a copy of a body that arrived with its head. It holds no connection.
-type wholeBody struct{ rest string }
+type wholeBody struct {
+	rest string
+	of   *Plain
+}
 
 // Read returns io.EOF with the last bytes, as net/http's bodies do.
 func (b *wholeBody) Read(p []byte) (int, error) {

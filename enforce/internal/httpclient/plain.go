@@ -3,6 +3,7 @@ package httpclient
 import (
 	"net/http"
 	"net/textproto"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,12 +12,6 @@ import (
 
 // plainMax bounds the size of a plain response, which is copied once more than another.
 const plainMax = 4 << 10
-
-// plainResponse is a response with its body, in one allocation.
-type plainResponse struct {
-	http.Response
-	body wholeBody
-}
 
 // parsePlain returns what http.ReadResponse would, if received is exactly one plain response, and
 // otherwise nil. A plain response is a final HTTP/1.1 response that keeps the connection open, and
@@ -65,7 +60,12 @@ func parsePlain(received []byte, r *http.Request) *http.Response {
 		return nil
 	}
 
-	header, values := make(http.Header, len(fields)), make([]string, len(fields))
+	p := plains.Get().(*Plain)
+	if p.header == nil {
+		p.header = make(http.Header, len(fields))
+	}
+	p.values = slices.Grow(p.values, len(fields))[:len(fields)]
+	header, values := p.header, p.values
 	for i, f := range fields {
 		if earlier, repeated := header[f.name]; repeated {
 			header[f.name] = append(earlier, f.value)
@@ -74,14 +74,14 @@ func parsePlain(received []byte, r *http.Request) *http.Response {
 			header[f.name] = values[i : i+1 : i+1]
 		}
 	}
-	res := &plainResponse{body: wholeBody{rest}, Response: http.Response{
+	p.res = http.Response{
 		Status: status, StatusCode: code, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		Header: header, ContentLength: int64(len(rest)), Body: http.NoBody, Request: r,
-	}}
-	if rest != "" {
-		res.Body = &res.body
 	}
-	return &res.Response
+	if rest != "" {
+		p.body, p.res.Body = wholeBody{rest, p}, &p.body
+	}
+	return &p.res
 }
 
 // cutLine splits s after its first line. ok is false unless that line ends in CRLF.

@@ -11,14 +11,15 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/subak-io/subak/enforce/internal/httpclient"
 	"github.com/subak-io/subak/enforce/internal/match"
 )
 
 // Exchange sends one admitted request until a backend responds, or no attempt is left. Its parts
 // build the request, choose the backends, record their health and relay the response.
 //
-// It is one allocation that fills its size class. It is not reused, because the transport may still
-// use parts of it after the response.
+// It is one allocation. The transport may still use parts of it after the response, so it is reused
+// only through Recycle.
 type Exchange struct {
 	outbound
 	picker   picker
@@ -32,8 +33,10 @@ type Exchange struct {
 	trace    httptrace.ClientTrace
 	cancel   context.CancelCauseFunc // cancels the last attempt; set only if it may use HTTP/2
 	surplus  surplusGuard
+	plain    *httpclient.Plain // the last response, or nil unless it is plain
 	slots    heldSlots
 
+	shared        bool // another goroutine may have seen the request
 	connected     bool // see Connected
 	hasConnection bool // the transport has taken a connection for this attempt
 	overHTTP1     bool // the proxy's own transport has taken an HTTP/1 connection
@@ -59,7 +62,8 @@ type Call struct {
 // Prepare builds the outgoing request, except for the backend's address. The caller must always
 // call End.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
-	x := &Exchange{outbound: outbound{proxy: p, request: requestOf(r, f, c.Placement)}, slots: p.pool.takeSlots(r, c.Class)}
+	x := exchanges.Get().(*Exchange)
+	x.proxy, x.request, x.slots = p, requestOf(r, f, c.Placement), p.pool.takeSlots(r, c.Class)
 	x.picker, x.last, x.Response = picker{outbound: &x.outbound, seat: c.Seat}, attempt{outbound: &x.outbound}, Response{attempt: &x.last, w: w}
 	x.trace.Got1xxResponse = x.informational
 	// The GotConn hook treats a second connection as a resend by the transport. A custom transport

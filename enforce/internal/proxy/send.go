@@ -124,6 +124,7 @@ func (x *Exchange) roundTrip() (res *http.Response, err error) {
 		x.enableReplay()
 		res, err = x.sendOnce(wire.transport)
 	}
+	x.trackOwnership(res)
 	if res, err = x.surplus.check(x.out, res, err); errors.Is(err, errStale) {
 		res, err = wire.fresh.RoundTrip(x.out)
 	}
