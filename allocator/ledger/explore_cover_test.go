@@ -26,6 +26,7 @@ func fieldTreatment() map[string]map[string]string {
 		derived    = "follows from fields that are written"
 		shown      = "only reported"
 		lower      = "a lower component, which the ledger also holds"
+		skipsOnly  = "only skips the books that have no loans"
 		oneBudget  = "all epochs of a world have the same budget"
 		recomputed = "every pass of the explorer computes it before a rule reads it"
 	)
@@ -34,11 +35,11 @@ func fieldTreatment() map[string]map[string]string {
 			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch,
 			"books": "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
 		},
-		"loanbook.Books": {"books": "", "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": "", "withheld": ""},
+		"loanbook.Books": {"books": "", "tracked": skipsOnly, "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": "", "withheld": ""},
 		"loanbook.Book": {
 			"name": "a world has one budget", "granularity": derived, "index": "", "base": derived, "ceiling": "", "withheld": "", "Demand": recomputed, "Pressure": shown,
 			"in": "", "caps": "", "out": "", "outTotal": derived, "outUntil": derived, "outKnown": derived, "own": recomputed, "ownReported": shown,
-			"loans": "", "pubCeiling": shown, "changed": shown, "want": recomputed, "keep": recomputed, "releasedNow": shown,
+			"loans": "", "pubCeiling": shown, "changed": shown, "want": recomputed, "keep": recomputed, "releasedNow": shown, "tracked": skipsOnly,
 		},
 		"loanbook.borrowed": {"amount": "", "end": ""},
 		"loanbook.lentRow":  {"seq": "", "borrowerInc": "", "borrowerSeq": "", "amount": "", "end": ""},

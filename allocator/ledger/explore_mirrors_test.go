@@ -26,7 +26,7 @@ import (
 // TestMirrorTypesMatchTheComponents checks that the fields match.
 
 type booksMirror struct {
-	books            []*bookMirror
+	books, tracked   []*bookMirror
 	listed, nodes    int
 	layouts          []*layoutMirror
 	frozen, withheld bool
@@ -64,7 +64,7 @@ type bookMirror struct {
 	pubCeiling        allocator.Rate
 	want              []model.Loan
 	keep, releasedNow allocator.Rate
-	changed           bool
+	changed, tracked  bool
 }
 
 type tableMirror struct {
@@ -254,6 +254,10 @@ func cloneLedger(l *Ledger) *Ledger {
 	cloneSlices(&to.books)
 	for i, b := range from.books {
 		to.books[i] = cloneBook(b)
+	}
+	cloneSlices(&to.tracked)
+	for i, b := range from.tracked {
+		to.tracked[i] = to.books[slices.Index(from.books, b)]
 	}
 	cloneSlices(&to.layouts)
 	for i, y := range from.layouts {

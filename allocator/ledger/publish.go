@@ -41,7 +41,7 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 		Node: l.cfg.Self, Inc: own.Inc, Seq: own.Seq, Term: l.cfg.Term,
 		Epoch: l.epoch.ID, Acked: l.chain.Acked(), Recovering: l.incarnation.Recovering(),
 		Digest: l.digest, Clock: rowClock(now), Pressures: l.pressures(),
-		Heard: l.heardVector(now), Extra: epochchain.Announced[NodeID](l.chain), Sections: make([]Section, len(listed)),
+		Heard: l.heardVector(now), Extra: epochchain.Announced[NodeID](l.chain),
 	}
 	term := l.cfg.Term
 	if l.voter.Voting() {
@@ -51,13 +51,14 @@ func (l *Ledger) Publish(now int64, seqHint uint64) *Row {
 		r.Tagged = r.Tagged.With(TagTakeover, ballot.New(flags, n, votes))
 	}
 	r.Tagged = r.Tagged.With(tagSupport, l.support())
-	for i, b := range listed {
+	for _, b := range listed {
 		l.lending.Lend(now, b, term)
-		l.fillSection(now, b, r, &r.Sections[i])
 	}
+	r.Sections = l.sections(now, r)
 	for _, b := range l.books.All()[len(listed):] {
 		b.Unlist()
 	}
+	l.books.Untrack()
 	l.last = r
 	return r
 }
@@ -76,12 +77,41 @@ func rowClock(now int64) uint32 {
 	return 1<<32 - 1
 }
 
-// fillSection writes the ceiling, demand, loans and releases of b into s, a section of r.
-func (l *Ledger) fillSection(now int64, b *loanbook.Book, r *Row, s *Section) {
-	s.Ceiling, s.Demand = l.lending.Offered(now, b), make([]allocator.Rate, len(b.Demand))
-	if !l.books.Frozen() {
-		copy(s.Demand, b.Demand)
+// sections returns the sections of r. Rows never change, so r shares with the previous row whatever is
+// the same in both. A budget that has not changed then allocates nothing.
+func (l *Ledger) sections(now int64, r *Row) (sections []Section) {
+	listed := l.books.Listed()
+	shared := l.last != nil && len(l.last.Sections) == len(listed)
+	if shared {
+		sections = l.last.Sections
+	} else {
+		sections = make([]Section, len(listed))
 	}
+	for i, b := range listed {
+		was := &sections[i]
+		s := Section{Ceiling: l.lending.Offered(now, b), Demand: was.Demand}
+		sameDemand := !l.books.Frozen() && slices.Equal(was.Demand, b.Demand)
+		if !sameDemand {
+			if s.Demand = make([]allocator.Rate, len(b.Demand)); !l.books.Frozen() {
+				copy(s.Demand, b.Demand)
+			}
+		}
+		if b.Tracked() {
+			l.fillLoans(b, r, &s)
+		}
+		if sameDemand && s.Ceiling == was.Ceiling && slices.Equal(s.Loans, was.Loans) && slices.Equal(s.Caps, was.Caps) {
+			continue
+		}
+		if shared {
+			sections, shared = slices.Clone(sections), false
+		}
+		sections[i] = s
+	}
+	return sections
+}
+
+// fillLoans writes the loans and releases of b into s, a section of r.
+func (l *Ledger) fillLoans(b *loanbook.Book, r *Row, s *Section) {
 	if n := len(b.Published()); n > 0 {
 		s.Loans = make([]Loan, n)
 	}

@@ -43,13 +43,15 @@ func (d *Decoder) only(row *ledger.Row, f *copyFrame) error {
 }
 
 // changes rebuilds row.Sections by applying a delta to the publisher's newest merged row. It
-// allocates only for the changed parts, and one slice of section headers.
+// allocates only for the changed parts, and one slice of section headers if any section differs. Often
+// none does, because a delta repeats earlier changes.
 func (d *Decoder) changes(row *ledger.Row, f *rowFrame) error {
 	base, err := d.baseOf(row, f)
 	if err != nil {
 		return err
 	}
-	row.Sections = slices.Clone(base.Sections)
+	row.Sections = base.Sections
+	shared := true
 	r := &reader{b: f.sections}
 	for at := -1; r.left() > 0; {
 		step := r.varint(MaxSections*maskSize, "sections")
@@ -58,14 +60,26 @@ func (d *Decoder) changes(row *ledger.Row, f *rowFrame) error {
 		if mask == 0 || at >= len(row.Sections) {
 			r.fail(ReasonRange, "sections")
 		}
-		if r.why == ReasonNone {
-			d.change(r, &row.Sections[at], mask, row.Seq, f.Ref)
-		}
 		if err := r.err(); err != nil {
 			return err
 		}
+		s := row.Sections[at]
+		if d.change(r, &s, mask, row.Seq, f.Ref); r.why != ReasonNone {
+			return r.err()
+		}
+		if equalSections(&s, &row.Sections[at]) {
+			continue
+		}
+		if shared {
+			row.Sections, shared = slices.Clone(row.Sections), false
+		}
+		row.Sections[at] = s
 	}
 	return nil
+}
+
+func equalSections(a, b *ledger.Section) bool {
+	return a.Ceiling == b.Ceiling && slices.Equal(a.Demand, b.Demand) && slices.Equal(a.Loans, b.Loans) && slices.Equal(a.Caps, b.Caps)
 }
 
 // mergedOf returns the newest gossip row that this node has applied from the publisher of row, or

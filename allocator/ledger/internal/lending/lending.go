@@ -66,7 +66,12 @@ func (d *Manager) Offered(now int64, b *loanbook.Book) allocator.Rate {
 // node: k's loans, acknowledgements, and releases (early returns of a loan).
 func (d *Manager) Apply(k int, r *peers.Row) {
 	lease, mine := d.peers.Lease(r)
-	for _, b := range d.books.All() {
+	for section, b := range r.Layout.Books() {
+		if _, lends := r.Offer(section); lends && b != nil {
+			d.books.Track(b)
+		}
+	}
+	for _, b := range d.books.Tracked() {
 		amount, release := r.With(d.cfg.Self, b)
 		b.Borrow(k, amount, lease)
 		if d.refuses(k) {
@@ -113,7 +118,7 @@ func (d *Manager) RecordBorrowers(now int64) (save bool) {
 	if !d.mayLend() {
 		return false
 	}
-	for _, b := range d.books.Listed() {
+	for _, b := range d.books.Tracked() {
 		for _, w := range b.Requested() {
 			if d.mayBorrow(now, w.To) {
 				d.disk.AddBorrower(w.To)
@@ -130,6 +135,7 @@ func (d *Manager) RecordBorrowers(now int64) (save bool) {
 func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 	plan := d.feasible(now, b)
 	for _, x := range plan {
+		d.books.Track(b)
 		b.Lend(x, d.peers.Own().Seq, d.peers.Row(x.To).Seq, d.peers.MergedAt(x.To)+d.cfg.LeaseWait(term))
 		if !d.disk.Borrowers().Has(x.To) {
 			if d.disk.AddBorrower(x.To); !d.disk.HasSavedBorrower(x.To) {
@@ -143,7 +149,7 @@ func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 // feasible reduces the loans that this node intends to make in budget b to those that its next
 // gossip row may really grant. The result is valid until the next call.
 func (d *Manager) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
-	if !d.mayLend() {
+	if len(b.Requested()) == 0 || !d.mayLend() {
 		return nil
 	}
 	d.plan = b.Plan(now, d.lendable(now, b), func(k int) (inc uint64) {
@@ -197,7 +203,7 @@ func (d *Manager) termFor(now int64, b *loanbook.Book, plan []loanbook.Planned) 
 // LoanTerm returns the term of all loans in a row published at now, in 256ths of the full term.
 func (d *Manager) LoanTerm(now int64) int {
 	n := ballot.FullTerm
-	for _, b := range d.books.Listed() {
+	for _, b := range d.books.Tracked() {
 		if b.HasTakeover() {
 			n = min(n, d.termFor(now, b, d.feasible(now, b)))
 		}

@@ -25,6 +25,7 @@ func (d *Manager) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, 
 		b.ResetRequests(targets[self])
 		for _, x := range d.market.Loans(self) {
 			b.RequestLoan(d.chain.Epoch().Roster[x.To], x.Amount)
+			d.books.Track(b)
 		}
 	}
 	return b.PendingChange(d.Offered(now, b), d.feasible(now, b)), b.Released() - before

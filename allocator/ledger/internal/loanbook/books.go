@@ -13,6 +13,7 @@ type Books struct {
 	// order. The remaining books belong to budgets that the epoch removed, and are kept until their
 	// loans end.
 	books    []*Book
+	tracked  []*Book // see Track
 	listed   int
 	nodes    int
 	layouts  []*Layout
@@ -131,6 +132,7 @@ func (s *Books) Recalled(now int64) bool {
 // that the current config epoch assigns to this node.
 func (s *Books) Activate() {
 	s.books = s.Listed() // drop the books of removed budgets; their loans ended before this node acknowledged the epoch
+	s.tracked = slices.DeleteFunc(s.tracked, func(b *Book) bool { return b.index < 0 })
 	s.bind(s.layouts...)
 	s.withheld = false
 	for _, b := range s.books {
@@ -148,7 +150,7 @@ func (s *Books) Restore(name string, ceiling allocator.Rate) {
 
 // Restart clears the books for a new incarnation. Only the demand stays.
 func (s *Books) Restart() {
-	s.books, s.withheld = s.Listed(), false
+	s.books, s.tracked, s.withheld = s.Listed(), nil, false
 	s.bind(s.layouts...)
 	for _, b := range s.books {
 		*b = Book{Demand: b.Demand, name: b.name, granularity: b.granularity, index: b.index, base: b.base}
@@ -193,7 +195,7 @@ func (s *Books) MarkChanged() {
 
 // BorrowedFrom returns how much is borrowed from k over all budgets, expired or not.
 func (s *Books) BorrowedFrom(k int) (total allocator.Rate) {
-	for _, b := range s.books {
+	for _, b := range s.tracked {
 		if k >= 0 && k < s.nodes {
 			total = model.AddSat(total, b.in[k].amount)
 		}
@@ -203,26 +205,19 @@ func (s *Books) BorrowedFrom(k int) (total allocator.Rate) {
 
 // LendsTo reports whether any book still lists a loan to k.
 func (s *Books) LendsTo(k int) bool {
-	return slices.ContainsFunc(s.books, func(b *Book) bool { return len(b.out[k]) > 0 })
+	return slices.ContainsFunc(s.tracked, func(b *Book) bool { return len(b.out[k]) > 0 })
 }
 
 // HasOpenLoans reports whether a loan or a release is outstanding with any node in the range
 // [first, end).
 func (s *Books) HasOpenLoans(first, end int) bool {
-	for _, b := range s.books {
-		for k := first; k < min(end, s.nodes); k++ {
-			if b.in[k].amount > 0 || b.caps[k].Seq != 0 || len(b.out[k]) > 0 {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.tracked, func(b *Book) bool { return b.hasOpenLoans(first, min(end, s.nodes)) })
 }
 
 // NextEvent returns when the next outstanding loan from this node expires.
 func (s *Books) NextEvent(now int64) int64 {
 	next := int64(model.Forever)
-	for _, b := range s.books {
+	for _, b := range s.tracked {
 		b.Outstanding(now)
 		next = min(next, model.Ahead(now, b.outUntil))
 	}

@@ -21,6 +21,9 @@ type Layout struct {
 // Epoch returns the config epoch that y describes.
 func (y *Layout) Epoch() *model.Epoch { return y.epoch }
 
+// Books returns the loan book of each section, or nil for a budget that has no book here.
+func (y *Layout) Books() []*Book { return y.books }
+
 // Section returns the index of budget b's section in a gossip row with this layout, or -1 if there
 // is none.
 func (y *Layout) Section(b *Book) int {

@@ -6,8 +6,8 @@
 // whether the base is usable and which nodes may borrow.
 //
 // lent.go is the lender's side and borrowed.go the borrower's. plan.go limits the loans of the next
-// row, books.go holds the books of all budgets, and layout.go maps a row's sections to them. The
-// types are not safe for concurrent use.
+// row, books.go holds the books of all budgets, and layout.go maps a row's sections to them.
+// tracked.go lists the books that have loans. The types are not safe for concurrent use.
 package loanbook
 
 import (
@@ -52,6 +52,7 @@ type Book struct {
 	keep        allocator.Rate // this node's own target rate; new loans must leave at least this much unlent
 	releasedNow allocator.Rate // released since this node's newest row
 	changed     bool           // see TakeChanged
+	tracked     bool           // see Books.Track
 }
 
 // Pressure has the fields of ledger.Pressure.
