@@ -53,6 +53,9 @@ type Buckets interface {
 	AllowWaiting(class int, limit WaitLimit)
 	// SetShortage passes the set of classes whose demand in the cluster exceeds what they get.
 	SetShortage(now int64, classes uint64)
+	// Watch makes the limiter raise s after every change to its counters or queues, and when a proxy
+	// asks for a quota. nil ends that. The result is false if some changes would not raise s.
+	Watch(s *Signal) bool
 	// Arrive begins a request that waits as it would at a frontend. It is for simulators.
 	Arrive(now int64, a Arrival) Attempt
 }

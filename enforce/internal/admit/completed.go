@@ -63,7 +63,7 @@ func (t *Ticket) CountCheck(now int64) {
 	}
 	more := t.Limiter.completedCost[t.Request.Class].Load() - t.Request.Cost
 	if more > 0 && t.tenant.CountMoreRefused(t.why, more, again) {
-		t.stripe.CountRefused(more, again)
+		t.stripe.CountRefused(t.Limiter.buckets, more, again)
 	}
 }
 

@@ -52,10 +52,10 @@ func (l *Limiter) Decide(now int64, class int, cost int64) Verdict {
 		// This order is faster: the memory loads in recordRefusal would have to wait for the atomic
 		// add in CountRefused if they came after it.
 		l.recordRefusal(now, class, why)
-		c.CountRefused(cost, false)
+		c.CountRefused(g, cost, false)
 		return Verdict{l.shadow, why, -1}
 	}
-	c.CountAdmitted(cost, false, from != class)
+	c.CountAdmitted(g, cost, false, from != class)
 	return Verdict{OK: true, From: int8(from)}
 }
 
@@ -69,7 +69,7 @@ func (l *Limiter) DecideRequest(now int64, r *Request, p *keyed.Place) Verdict {
 		if m.Impatient() {
 			if why := l.cachedRefusal(c, now, r, true); why != cause.None {
 				why = l.attributeToOrigin(now, why)
-				c.CountRefused(r.Cost, true)
+				c.CountRefused(l.buckets, r.Cost, true)
 				l.recordRefusal(now, r.Class, why)
 				return Verdict{l.shadow, why, -1}
 			}

@@ -69,6 +69,9 @@ func (s *SharedBuckets) AllowWaiting(class int, limit sharedbucket.WaitLimit) {
 	s.tenants[class].Fair().SetBatch(limit.Batch)
 }
 
+// Watch implements sharedbucket.Buckets.
+func (s *SharedBuckets) Watch(signal *sharedbucket.Signal) bool { return s.buckets.Watch(signal) }
+
 // Arrive implements sharedbucket.Buckets.
 func (s *SharedBuckets) Arrive(now int64, a sharedbucket.Arrival) sharedbucket.Attempt {
 	r := Request{Class: a.Class, Cost: a.Cost, Tenant: a.Tenant, Name: a.Name}

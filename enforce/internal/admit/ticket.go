@@ -207,17 +207,17 @@ func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	switch {
 	case t.why == cause.None:
 		t.tenant.CountAdmitted(int(t.core), dominant, t.mark)
-		t.stripe.CountAdmitted(r.Cost, again, int(t.from) != r.Class)
+		t.stripe.CountAdmitted(l.buckets, r.Cost, again, int(t.from) != r.Class)
 		if t.mark.Known() {
 			t.mark.Admitted(now)
 		}
 	case t.stripe == nil || r.Cost < 1: // an invalid request is not counted
 	case !t.tenant.CountRefused(now, t.why, again): // over the tenant's own limit, so not demand of the class
 	case again:
-		t.stripe.CountRefused(r.Cost, true)
+		t.stripe.CountRefused(l.buckets, r.Cost, true)
 		t.mark.RefusedAgain()
 	default:
-		t.stripe.CountRefused(r.Cost, false)
+		t.stripe.CountRefused(l.buckets, r.Cost, false)
 		if r.Client != 0 && l.repeats != nil {
 			if wait == ownWait {
 				wait = t.RetryAfter(now)

@@ -18,7 +18,7 @@ func (t *Ticket) Offer(now int64) (counted bool) {
 	if !t.resolve(now) || !t.tenant.Offer(now) {
 		return false
 	}
-	t.stripe.CountRefused(t.Request.Cost, false)
+	t.stripe.CountRefused(t.Limiter.buckets, t.Request.Cost, false)
 	return true
 }
 
@@ -41,7 +41,7 @@ func (t *Ticket) countAgain(now int64) {
 		// counter. Increment this counter first, so that a concurrent call of Repeats never
 		// mistakes the waiting request for an early retry.
 		t.Limiter.waited[r.Class].units.Add(r.Cost)
-		t.stripe.CountAdmitted(r.Cost, true, int(t.from) != r.Class)
+		t.stripe.CountAdmitted(t.Limiter.buckets, r.Cost, true, int(t.from) != r.Class)
 	}
 }
 
@@ -74,6 +74,7 @@ func (t *Ticket) ReportWaiting(now int64, rest time.Duration, inLane, inPool int
 		w.backlog.Store(units)
 		w.reportedAt.Store(now | 1)
 	}
+	t.Limiter.buckets.Notify()
 }
 
 // served subtracts an admitted request from the backlog, so that a short queue stops counting as
@@ -89,6 +90,7 @@ func (w *waited) served(cost int64) {
 func (t *Ticket) ReportWaitingCold(now int64) {
 	if t.valid() {
 		t.Limiter.waited[t.Request.Class].coldAt.Store(now | 1)
+		t.Limiter.buckets.Notify()
 	}
 }
 

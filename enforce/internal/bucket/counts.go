@@ -1,10 +1,28 @@
 package bucket
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/subak-io/subak/internal/sharedbucket"
+)
+
+// Watch implements Watch of sharedbucket.Buckets. It fails while tokens are leased to cores, because
+// [Stripe.Pay] counts without calling Notify. Leases begin only with a decision that calls it.
+func (g *Group) Watch(s *sharedbucket.Signal) bool {
+	g.signal.Store(s)
+	for _, w := range g.waiters {
+		w.signal.Store(s)
+	}
+	return g.seg.Load().leased == 0
+}
+
+// Notify must be called after every change to a value from which demand is measured. The control
+// loop does not read those values while the budget sleeps.
+func (g *Group) Notify() { g.signal.Load().Raise() }
 
 // CountAdmitted counts admitted units. again means that the units were already counted as demand.
 // borrowed means that another class's tokens paid for them.
-func (c *Stripe) CountAdmitted(cost int64, again, borrowed bool) {
+func (c *Stripe) CountAdmitted(g *Group, cost int64, again, borrowed bool) {
 	if again {
 		c.again.admitted.Add(cost)
 	} else {
@@ -13,15 +31,17 @@ func (c *Stripe) CountAdmitted(cost int64, again, borrowed bool) {
 	if borrowed {
 		c.borrowed.Add(cost)
 	}
+	g.Notify()
 }
 
 // CountRefused counts refused units. again means that they already counted as demand.
-func (c *Stripe) CountRefused(cost int64, again bool) {
+func (c *Stripe) CountRefused(g *Group, cost int64, again bool) {
 	if again {
 		c.again.refused.Add(cost)
 	} else {
 		c.refused.Add(cost)
 	}
+	g.Notify()
 }
 
 // Report counts the units that an external proxy admitted and refused, and charges the admitted
@@ -30,6 +50,7 @@ func (g *Group) Report(class int, admitted, refused int64) {
 	c := g.Stripe(class)
 	c.admitted.Add(admitted)
 	c.refused.Add(refused)
+	g.Notify()
 	g.allowance.add(untimed, -admitted)
 	if refused > 0 {
 		g.allowance.covers(untimed, 1) // records a refusal, so that an empty allowance balance is refilled

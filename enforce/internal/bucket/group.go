@@ -26,12 +26,13 @@ type Config struct {
 
 // Group holds the token buckets of one budget: one for the budget itself and one for each class.
 type Group struct {
-	// Read-only after New, apart from seg, which changes with the share.
+	// Read-only after New, apart from seg, which changes with the share, and signal.
 	seg            atomic.Pointer[segment]
-	spent          []spentCounter // [0] the budget, [1+k] class k
-	stripes        []Stripe       // [core<<shift+k]
-	mask           int            // masks a core's number; one less than a power of two
-	shift          uint           // 1<<shift is at least classes
+	spent          []spentCounter                      // [0] the budget, [1+k] class k
+	stripes        []Stripe                            // [core<<shift+k]
+	mask           int                                 // masks a core's number; one less than a power of two
+	shift          uint                                // 1<<shift is at least classes
+	signal         atomic.Pointer[sharedbucket.Signal] // see Watch
 	classes        int
 	lends, borrows []bool
 	shape          shape

@@ -236,6 +236,7 @@ func (g *Group) Settle(now int64, class, from int, delta, ahead int64) {
 	g.allowance.add(now, -delta)
 	if class >= 0 {
 		g.corrections[class].sum.Add(delta)
+		g.Notify()
 	}
 }
 

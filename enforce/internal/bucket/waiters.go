@@ -13,6 +13,7 @@ type Waiters struct {
 	offered        atomic.Int64 // the part of waiting that has been counted as demand already
 	all, behind    atomic.Int64 // the fields of sharedbucket.WaitLimit
 	wakeup         atomic.Pointer[sharedbucket.Wakeup]
+	signal         atomic.Pointer[sharedbucket.Signal] // see Group.Watch
 }
 
 // Waiters returns the waiters of a class.
@@ -46,6 +47,7 @@ func (w *Waiters) Fetchable() int64 { return BoundCost(w.all.Load()) * Unit }
 func (w *Waiters) Join(cost int64) {
 	w.waiting.Add(cost)
 	w.total.Add(cost)
+	w.signal.Load().Raise() // before the control loop is woken, so that it reads this budget
 	w.wakeup.Load().Trigger()
 }
 

@@ -75,7 +75,7 @@ func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) al
 	if uint(class) >= uint(c.buckets.Classes()) || !c.buckets.Open(now) {
 		return 0
 	}
-	if c.on.Store(true); c.buckets.KeepsBucket() {
+	if c.turnOn(); c.buckets.KeepsBucket() {
 		return 0 // until the node has reacted to Delegating
 	}
 	c.mu.Lock()
@@ -87,6 +87,11 @@ func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) al
 		}
 	}
 	return minimum
+}
+
+func (c *Schedule) turnOn() {
+	c.on.Store(true)
+	c.buckets.Notify()
 }
 
 // Delegating reports whether delegation is in use.
@@ -211,7 +216,7 @@ func (c *Schedule) Cover(until int64) {
 // Reserve withholds a rate from the local buckets, because the node may have delegated that rate to
 // proxies before it restarted.
 func (c *Schedule) Reserve(now int64, rate allocator.Rate, until int64) {
-	c.on.Store(true)
+	c.turnOn()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.put(grant{-1, previousIncarnation, dropExpired([]Quota{{until, min(max(rate, 0), bucket.MaxRate)}}, now)})

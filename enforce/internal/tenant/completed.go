@@ -28,7 +28,7 @@ func (t *Tenant) CountMoreRefused(why cause.Cause, units int64, again bool) (dem
 			u.repeated.Add(units)
 		}
 		if t.limit != nil && why != cause.Blocked {
-			t.limit.Stripe(0).CountRefused(units, false)
+			t.limit.Stripe(0).CountRefused(t.limit, units, false)
 		}
 	}
 	return !why.OfTenant()

@@ -27,7 +27,7 @@ func (t *Tenant) served(core int, dominant int64, offered bool) {
 		u.surcharge.Add(dominant - cost*bucket.Unit)
 	}
 	if t.limit != nil {
-		t.limit.StripeOf(core, 0).CountAdmitted(cost, false, false)
+		t.limit.StripeOf(core, 0).CountAdmitted(t.limit, cost, false, false)
 	}
 	if offered {
 		u.repeated.Add(cost)
@@ -47,6 +47,7 @@ func (t *Tenant) CountRefused(now int64, why cause.Cause, again bool) (demand bo
 	}
 	if !demand {
 		t.table.excess.Add(t.cost)
+		t.table.buckets.Notify()
 	}
 	return demand
 }
@@ -64,7 +65,7 @@ func (t *Tenant) refused(now int64, why cause.Cause, again bool) {
 		u.repeated.Add(cost)
 	}
 	if t.limit != nil && why != cause.Blocked {
-		t.limit.Stripe(0).CountRefused(cost, false)
+		t.limit.Stripe(0).CountRefused(t.limit, cost, false)
 	}
 	if st.account != nil {
 		st.account.recordRefusal(now, why)
@@ -116,7 +117,7 @@ func (t *Tenant) Offer(now int64) (counted bool) {
 		return false
 	}
 	if t.checkLimit(now) != cause.None {
-		t.limit.Stripe(0).CountRefused(t.cost, false) // count the demand, or this node might never get a share of the tenant's limit
+		t.limit.Stripe(0).CountRefused(t.limit, t.cost, false) // count the demand, or this node might never get a share of the tenant's limit
 		return false
 	}
 	if t.fair != nil {
@@ -132,7 +133,7 @@ func (t *Tenant) AddWaitingDemand(units int64) {
 		t.fair.registry.usageOf(t.account, 0).repeated.Add(-units)
 	}
 	if t.limit != nil {
-		t.limit.Stripe(0).CountRefused(units, false)
+		t.limit.Stripe(0).CountRefused(t.limit, units, false)
 	}
 }
 

@@ -73,7 +73,7 @@ func (tb *Table) Try(now, cost int64, key uint64, p *keyed.Place) bool {
 		b.Return(key, need)
 		return false
 	}
-	own.CountAdmitted(cost, false, false)
+	own.CountAdmitted(g, cost, false, false)
 	return true
 }
 
@@ -137,7 +137,7 @@ func (f *Fair) Try(now int64, r *Request) bool {
 		advance(&tag.Value, front, window, step)
 	}
 	if !leased {
-		own.CountAdmitted(r.Cost, false, false)
+		own.CountAdmitted(g, r.Cost, false, false)
 	}
 	e.requests.Add(1)
 	if r.Cost != 1 {

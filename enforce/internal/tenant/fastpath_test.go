@@ -44,7 +44,7 @@ func (c class) lease(now int64) {
 	own := c.buckets.StripeOf(0, 0)
 	for range 3000 {
 		c.buckets.Take(own, now, 0, 1)
-		own.CountAdmitted(1, false, false)
+		own.CountAdmitted(c.buckets, 1, false, false)
 	}
 }
 

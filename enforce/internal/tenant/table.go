@@ -104,5 +104,6 @@ func (tb *Table) Counts() (excess, evicted int64) {
 func (tb *Table) ReportExcess(units int64) {
 	if tb != nil && tb.tenantRate != nil {
 		tb.excess.Add(units)
+		tb.buckets.Notify()
 	}
 }
