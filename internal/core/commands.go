@@ -68,6 +68,7 @@ func (c *Core) Leave(now int64, wallMillis uint64) {
 // config epoch. If SetFile returns an error, nothing has changed.
 func (c *Core) SetFile(now int64, file epoch.File) error {
 	before := c.node.File
+	c.changes.FileChanged()
 	if c.node.File = file; !c.shares.Resized(c.changes.Document()) {
 		return nil
 	}

@@ -279,8 +279,9 @@ func (n *Node) Metrics() prometheus.Gatherer { return n.reg }
 // its cost in the budgets, a request adds 1 for each key limit that checks it, and 1 for each
 // envoyproxy/ratelimit counter that it updates.
 func (n *Node) RequestedCost() (sum int64) {
+	var buffer [enforce.MaxClasses]enforce.Counts
 	for _, b := range n.inForce.Load().budgets {
-		counts := make([]enforce.Counts, len(b.Classes))
+		counts := buffer[:len(b.Classes)]
 		b.Limiter.Counts(counts)
 		for _, c := range counts {
 			sum += c.Admitted + c.Refused

@@ -112,15 +112,16 @@ func tuneGC(ctx context.Context, goGC string, n *node.Node) {
 	h := gcTuner{percent: idleGOGC}
 	now := samples()
 	metrics.Read(now)
-	for set := idleGOGC; ; {
-		last, before := now[0].Value.Uint64(), n.RequestedCost()
+	for set, cost := idleGOGC, n.RequestedCost(); ; {
+		last, before := now[0].Value.Uint64(), cost
 		if !clock.Sleep(ctx, clock.UntilBeat(time.Second)) {
 			return
 		}
 		metrics.Read(now)
 		live := now[1].Value.Uint64()
 		h.ownsKeys = n.CountsKeys()
-		percent := h.next(n.RequestedCost()-before, now[0].Value.Uint64()-last, live)
+		cost = n.RequestedCost()
+		percent := h.next(cost-before, now[0].Value.Uint64()-last, live)
 		if percent = gogcIgnoringTables(percent, live, now[2].Value.Uint64()); percent != set {
 			set = percent
 			debug.SetGCPercent(set)

@@ -21,6 +21,9 @@ type Tracker struct {
 	watch   trialWatch
 	stalled stalled
 	offered bool // this node's file has no periods or costs left to add to the config; see offerSizes
+	// sizedFully is a configuration to which this node's file adds nothing, so that offerSizes need not
+	// compare all budgets again at every tick.
+	sizedFully *epoch.Document
 }
 
 // Peers sends epochs, best effort.

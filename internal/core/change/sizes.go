@@ -19,7 +19,11 @@ import (
 func (c *Tracker) offerSizes(now int64) {
 	present, file := c.Document(), c.node.File
 	c.offered = c.offered && present.Sizes != nil
-	if file.Content != c.lineage.cur.Content || c.offered && !file.Sizes.AddsModeTo(present.Sizes) || !c.maySize(now) {
+	switch {
+	case file.Content != c.lineage.cur.Content || !c.maySize(now):
+		return
+	case present == c.sizedFully || c.offered && !file.Sizes.AddsModeTo(present.Sizes):
+		c.offered, c.sizedFully = true, present
 		return
 	}
 	wanted := c.sized(present)
@@ -27,13 +31,16 @@ func (c *Tracker) offerSizes(now int64) {
 		wanted = wanted.WithSizes(wanted.Sizes.Raised(file.Sizes))
 	}
 	if maps.Equal(wanted.Sizes, present.Sizes) {
-		c.offered = true
+		c.offered, c.sizedFully = true, present
 		return
 	}
 	if r, err := c.derive(now, epoch.Edit{Document: wanted.Clone()}, false); err == nil {
 		_ = c.commit(now, r)
 	}
 }
+
+// FileChanged must be called when this node's file has been replaced.
+func (c *Tracker) FileChanged() { c.sizedFully = nil }
 
 // maySize reports whether this is a good time for an epoch that only adds periods and costs: the
 // cluster has several members, and all of them could activate the epoch immediately.
