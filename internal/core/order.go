@@ -30,7 +30,7 @@ func (c *Core) pass(now int64, wallMillis uint64, tick bool) (wake int64) {
 		c.shares.Tick(now)
 		c.changes.Tick(now)
 		if c.members.Tick(now) {
-			c.shares.MarkAll()
+			c.shares.MarkAwake()
 		}
 		c.clocks.check(now)
 		c.disk.Retry(now)
@@ -78,7 +78,7 @@ func (c *Core) publish(now int64, wallMillis uint64) {
 	row := led.Publish(now, wallMillis/uint64(c.cfg.Tick.Milliseconds()))
 	quiet := led.Quiet()
 	if !quiet {
-		c.shares.MarkAll() // the row may have increased the loans of any budget
+		c.shares.MarkLent(row)
 	}
 
 	//   7. Lower the limiters before a peer can use the capacity that the row gives away (rule

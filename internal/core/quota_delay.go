@@ -24,10 +24,10 @@ func (g *quotaGuard) shouldDelay(now int64, row *ledger.Row, packet []byte, set 
 		return true
 	}
 	delete(g.delayed, row.Node)
-	for i, b := range g.budgets {
+	for _, b := range set.Awake() {
 		if b.Limiter.Carving() && g.recallsDelegated(now, b, row) {
 			g.delayed[row.Node] = delayedRow{row, slices.Clone(packet)}
-			set.Mark(i)
+			set.Mark(b.Index)
 			return true
 		}
 	}
@@ -61,9 +61,9 @@ func (g *quotaGuard) advance(now int64, set *share.Set, merge func(now int64, ro
 		g.node.Ledger.Freeze(true)
 		set.MarkAll()
 	}
-	for i, b := range g.budgets {
+	for _, b := range set.Awake() {
 		if b.Limiter.Carving() {
-			set.Mark(i)
+			set.Mark(b.Index)
 			g.awaitQuotas(now, b)
 			if b.Doc.TakeoverPPM != nil && b.Limiter.Carved(now, nil) > 0 {
 				g.node.Ledger.RenewOften(now)

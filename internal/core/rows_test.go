@@ -31,16 +31,18 @@ type testNetwork struct {
 
 // testNode is one core with its fake outbox.
 type testNode struct {
-	p       *testNetwork
-	index   int
-	core    *Core
-	sent    []sentPacket
-	kinds   map[wire.Kind]int
-	drops   map[string]int
-	saves   int
-	saved   uint64 // the version on disk
-	full    bool   // the disk fails
-	sending func() // called as a packet leaves; may be nil
+	p        *testNetwork
+	index    int
+	core     *Core
+	sent     []sentPacket
+	kinds    map[wire.Kind]int
+	drops    map[string]int
+	saves    int
+	saved    uint64 // the version on disk
+	stored   ledger.Stored
+	received bool   // a packet has been delivered since the field was last reset
+	full     bool   // the disk fails
+	sending  func() // called as a packet leaves; may be nil
 }
 
 type sentPacket struct {
@@ -124,10 +126,11 @@ func (b *testNode) SendTo(name string, packet []byte) error {
 	return nil
 }
 
-func (b *testNode) Save(ledger.Stored) error {
+func (b *testNode) Save(s ledger.Stored) error {
 	if b.full {
 		return errors.New("disk full")
 	}
+	b.stored = s
 	b.saves, b.saved = b.saves+1, b.core.Ledger().StoredVersion()
 	return nil
 }
@@ -153,6 +156,7 @@ func (p *testNetwork) deliver() {
 			}
 			if h, _ := wire.Peek(l.packet); p.lost == nil || !p.lost(i, l.to, h.Kind) {
 				p.boxes[l.to].core.Receive(p.now+1, b.name(), l.packet)
+				p.boxes[l.to].received = true
 			}
 		}
 	}

@@ -206,9 +206,7 @@ func (m *Meter) allowWaiting(l *enforce.Limiter, k int, behind bool) {
 func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	c, s := m.classes[k], &m.Supplies[k]
 	b, was := &c.bursts, c.bursts.refill
-	// While the node has that rate to spare anyway, a refill needs no demand, and so no gossip.
-	spare := allocator.Rate(l.Savings().Rate(now, k)) - c.freshRate
-	if b.drained || !s.Fetches || c.refills || was == 0 && spare >= s.Base/100*refillPercent {
+	if !m.mayNeedRefill(now, l, k) {
 		b.refill, b.lowSince = 0, 0
 		return false
 	}
@@ -250,6 +248,14 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		m.burstAt = now
 	}
 	return was == 0 && steps >= refillSteps/4
+}
+
+// mayNeedRefill reports whether the demand of class k depends on how full its bucket is.
+func (m *Meter) mayNeedRefill(now int64, l *enforce.Limiter, k int) bool {
+	c, s := m.classes[k], &m.Supplies[k]
+	// While the node has that rate to spare anyway, a refill needs no demand, and so no gossip.
+	spare := allocator.Rate(l.Savings().Rate(now, k)) - c.freshRate
+	return !c.bursts.drained && s.Fetches && !c.refills && (c.bursts.refill != 0 || spare < s.Base/100*refillPercent)
 }
 
 // borrowedFrom reports whether another class than k is taking tokens of other classes at this node.

@@ -5,8 +5,9 @@
 //
 // demand.go has the [Meter], and class.go the estimates of one class. burst.go and arrivals.go
 // handle bursts such as web pages, and withheld.go paused connections. pace.go and refill.go handle
-// budgets with low rates. idle.go saves work for budgets without traffic. stall.go and starved.go
-// compensate for a process that is short of CPU. docs/reference/demand.md explains the model.
+// budgets with low rates. idle.go and sleep.go save work for budgets without traffic. stall.go and
+// starved.go compensate for a process that is short of CPU. docs/reference/demand.md explains the
+// model.
 package demand
 
 import (
@@ -54,6 +55,7 @@ type Meter struct {
 	counts, before []enforce.Counts // the last two readings
 	recent         recent
 	idle           idleRun
+	group          *sleepGroup // nil unless the meter sleeps
 	stalls         stalls
 	burstAt        int64            // see HasBursts
 	first, second  []allocator.Rate // scratch buffers for Claim

@@ -12,6 +12,8 @@ import (
 // Pace.recent if that is longer.
 type recent struct{ older, newer reading }
 
+const recentMin = time.Second
+
 type reading struct {
 	at     int64 // lease clock
 	counts []enforce.Counts
@@ -24,7 +26,7 @@ func newRecent(classes int, now int64) recent {
 
 // note takes a reading if the last one is old enough.
 func (r *recent) note(now int64, counts []enforce.Counts, p Pace) {
-	if now-r.newer.at < int64(max(p.recent, time.Second)) {
+	if now-r.newer.at < int64(max(p.recent, recentMin)) {
 		return
 	}
 	r.older, r.newer = r.newer, r.older

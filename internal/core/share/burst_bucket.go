@@ -18,10 +18,11 @@ import (
 type sizing struct {
 	// byRate is set once the node has stopped announcing that it keeps its buckets. Its buckets
 	// follow its rate from byRateFrom on.
-	byRate     bool
-	byRateFrom int64
-	leaving    bool
-	roundTrips map[string]*time.Duration
+	byRate       bool
+	byRateFrom   int64
+	wokenForRate bool // the budgets have been woken since byRate was set
+	leaving      bool
+	roundTrips   map[string]*time.Duration
 
 	// As of the last Settle: the other members whose buckets follow their rate, and whether this node
 	// exchanges tokens with any member.
@@ -69,6 +70,10 @@ func (s *Set) readSizing(now int64) {
 	}
 	if z.anyKeeps != kept {
 		s.MarkAll()
+	}
+	if z.byRate && !z.wokenForRate { // every budget must resize its buckets at byRateFrom
+		z.wokenForRate = true
+		s.wakeAll()
 	}
 }
 

@@ -25,6 +25,7 @@ type Explanation struct {
 
 // Explain refreshes the view and says how a class at a roster position got its target.
 func (s *Set) Explain(now int64, b *Budget, class, position int, frozen bool) (Explanation, error) {
+	s.wake(b)
 	s.refreshView(now, b)
 	view := s.source.View(b)
 	if err := b.Alloc.SetCeilings(s.entitled(b, view)); err != nil {

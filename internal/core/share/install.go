@@ -14,8 +14,12 @@ import (
 // Install programs the limiter of each budget that is marked for recomputation (stale) with its new
 // schedule, and clears the marks.
 func (s *Set) Install(now int64) {
-	for i, b := range s.budgets {
-		if s.aged || s.isStale(i) {
+	budgets := s.awake
+	if end := s.node.ScheduleEnd(); end != s.scheduleEnd && (s.aged || s.allStale) {
+		budgets, s.scheduleEnd = s.budgets, end // the schedule of a sleeping budget also ends with the membership lease
+	}
+	for _, b := range budgets {
+		if s.aged || s.isStale(b.Index) {
 			s.installOne(now, b)
 		}
 	}
@@ -25,6 +29,8 @@ func (s *Set) Install(now int64) {
 
 // InstallAll programs every limiter with its schedule, without clearing the stale marks.
 func (s *Set) InstallAll(now int64) {
+	s.wakeAll()
+	s.scheduleEnd = s.node.ScheduleEnd()
 	for _, b := range s.budgets {
 		s.installOne(now, b)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Plane serializes changes to a limiter's schedule. Both the control loop and the watchdog, which
@@ -19,9 +20,10 @@ type Plane struct {
 	static      []allocator.Rate
 	staticTotal allocator.Rate
 	staticFrom  int64
-	leaseEnd    int64 // schedules end at this time; see cut
-	byWatchdog  bool  // the static share is in force
-	retired     bool  // nothing is admitted any more
+	leaseEnd    int64                // schedules end at this time; see cut
+	byWatchdog  bool                 // the static share is in force
+	retired     bool                 // nothing is admitted any more
+	signal      *sharedbucket.Signal // nil unless the budget sleeps
 }
 
 // set installs the control loop's schedule.
@@ -64,6 +66,17 @@ func (p *Plane) overridden() bool {
 	return p.byWatchdog
 }
 
+// watch makes the limiter and the watchdog raise signal when they change something that the control
+// loop must see. It returns false if the control loop cannot rely on that.
+func (p *Plane) watch(signal *sharedbucket.Signal) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.signal = signal
+	return p.limiter.Savings().Watch(signal) && !p.byWatchdog
+}
+
+func (p *Plane) unwatch() { p.watch(nil) }
+
 // TakeOver lets the watchdog install the static fallback share, if that is safe and the function
 // stalled returns true. stalled is called with the lock held.
 //
@@ -80,6 +93,7 @@ func (p *Plane) TakeOver(now int64, stalled func() bool) {
 	p.limiter.Origin().Enforce(p.limiter.Origin().Lowered(), 0)
 	p.limiter.SetSchedule(now, cut([]enforce.Step{{Until: math.MaxInt64, Total: p.staticTotal, Classes: p.static}}, p.leaseEnd))
 	p.byWatchdog = true
+	p.signal.Raise()
 }
 
 // cut truncates a schedule at the time until, unless that is 0. A limiter admits nothing after its

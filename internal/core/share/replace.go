@@ -9,11 +9,13 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/model/epoch"
+	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Draft builds the budgets for a new config epoch from the current budgets, without putting them in
 // force. All steps that can fail happen here, so that errors occur before the epoch is adopted.
 func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
+	s.wakeAll() // the new meters continue the current ones
 	budgets := make([]*Budget, len(rec.Doc.Budgets))
 	isAdded := s.addedBy(rec)
 	for i := range budgets {
@@ -54,8 +56,9 @@ func (s *Set) addedBy(rec *epoch.Record) func(name string) bool {
 // Replace puts in force the budgets that Draft built, after the ledger has adopted their config
 // epoch. Any reduced rates are already enforced when it returns (rule "lower-first").
 func (s *Set) Replace(now int64, budgets []*Budget) {
+	s.wakeAll()
 	old := s.budgets
-	s.budgets = budgets
+	s.budgets, s.awake, s.signals = budgets, slices.Clone(budgets), sharedbucket.NewSignals(len(budgets))
 	s.readSizing(now)
 	s.node.Ledger.DeferAck(s.grantsEnd(now))
 	for _, b := range budgets {

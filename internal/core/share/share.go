@@ -8,13 +8,16 @@
 //
 // Other files adjust the targets: for tenants (curve.go), for overloaded origins (shed.go), for
 // nodes that return after a takeover (takeover.go), and for very low limits (turns.go).
-// shared_bucket.go and burst_bucket.go size the buckets and exchange their tokens. stale.go skips unchanged budgets, plane.go has the watchdog's fallback, and
-// replace.go rebuilds the budgets for a new config epoch.
+// shared_bucket.go and burst_bucket.go size the buckets and exchange their tokens. stale.go skips
+// unchanged budgets, and sleep.go unused ones. plane.go has the watchdog's fallback, and replace.go
+// rebuilds the budgets for a new config epoch.
 //
 // There are two hooks: [Source] for the comparison builds, and [Quotas] for Envoy.
 package share
 
 import (
+	"slices"
+
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
@@ -41,7 +44,14 @@ type Set struct {
 
 	nextTicket int // the budget at which takeTurns begins
 
-	allStale bool
+	awake    []*Budget            // the budgets that are not sleeping, in the epoch's order
+	signals  sharedbucket.Signals // by budget
+	sleepers demand.Sleepers
+	// NeverSleep keeps all budgets awake. Tests use it to check that sleeping changes no result.
+	NeverSleep  bool
+	scheduleEnd int64 // ScheduleEnd when all limiters, including the sleeping ones, were last programmed
+
+	allStale bool   // applies to the budgets that are awake
 	stale    []bool // by budget
 	aged     bool   // all schedules are due for a periodic refresh
 	agedAt   int64  // when a tick last triggered a refresh of all budgets
@@ -142,7 +152,9 @@ func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 	if s.sizing.leaving = leaving; leaving {
 		s.node.Ledger.DeferHandover(s.grantsEnd(now))
 	}
-	for _, b := range s.budgets {
+	awake := s.Awake()
+	s.sleepers.Skip(now, s.node.Tick) // after Awake, because the woken budgets take this reading themselves
+	for _, b := range awake {
 		if b.Pace().HoldsPeriod {
 			r.Busy = s.stepShared(now, b) || r.Busy
 		}
@@ -152,6 +164,7 @@ func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 			r.Busy = s.stepBurst(now, b) || r.Busy
 		}
 		if b.Idle() {
+			s.trySleep(now, b)
 			continue
 		}
 		r.Jumped, r.Busy = r.Jumped || jumped && !leaving, r.Busy || busy
@@ -163,6 +176,7 @@ func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 			pressures++
 		}
 	}
+	s.awake = slices.DeleteFunc(s.awake, (*Budget).Asleep)
 	if pressures > ledger.MaxPressures {
 		s.node.CountDrop(PressuresFull)
 	}

@@ -160,6 +160,7 @@ func (s *Set) ReceiveMessage(now int64, from string, value []byte) {
 	if !ok {
 		s.node.CountDrop("savings-malformed")
 	} else if b := Named(s.budgets, n.Budget); b != nil && b.shared.account.Buckets != nil {
+		s.wake(b)
 		s.refreshPeers(now, b)
 		if b.Resupplied = true; n.Kind == sharedbucket.Request && n.Urgency != sharedbucket.NoShortage {
 			b.PeerAsked()

@@ -10,12 +10,13 @@ import (
 // Between ticks, Settle and Install process only the budgets that are marked stale (in need of
 // recomputation), so handling a peer's row is cheap however many budgets there are. The renewal of
 // a loan does not mark its budget, because the new expiry need not reach the limiter before the
-// next tick.
+// next tick. The periodic refreshes skip sleeping budgets (sleep.go).
 
 // idleSettleInterval is how often a node without loans refreshes all limiter schedules.
 const idleSettleInterval = int64(time.Second)
 
-// Tick marks all budgets as stale while the node has loans, because loans expire without any event.
+// Tick marks the awake budgets as stale while the node has loans, because loans expire without any
+// event.
 func (s *Set) Tick(now int64) {
 	quiet := s.node.Ledger.Quiet()
 	if !quiet || !s.wasQuiet {
@@ -33,11 +34,34 @@ func (s *Set) atRest(now int64, b *Budget) bool {
 	return b.satisfied && !b.due && b.Doc.TakeoverPPM == nil && v.Self >= 0 && v.Ceilings[v.Self] == s.node.Ledger.Ceiling(now, b.Index)
 }
 
-// MarkAll marks all budgets as stale.
-func (s *Set) MarkAll() { s.allStale = true }
+// MarkAll wakes all budgets, and marks them as stale.
+func (s *Set) MarkAll() {
+	s.wakeAll()
+	s.allStale = true
+}
 
-// Mark marks one budget as stale.
+// MarkAwake marks the budgets that are not sleeping as stale. That is enough when the membership
+// lease has been renewed.
+func (s *Set) MarkAwake() { s.allStale = true }
+
+// MarkLent marks the budgets whose loans this node's new row may have changed. row may be nil. A
+// sleeping budget lends nothing, but rule "lower-first" should not depend on that.
+func (s *Set) MarkLent(row *ledger.Row) {
+	if s.MarkAwake(); row == nil {
+		return
+	}
+	for i := range row.Sections {
+		if len(row.Sections[i].Loans) > 0 {
+			s.wake(s.budgets[i])
+		}
+	}
+}
+
+// Mark wakes one budget, and marks it as stale.
 func (s *Set) Mark(b int) {
+	if b < len(s.budgets) {
+		s.wake(s.budgets[b])
+	}
 	for b >= len(s.stale) {
 		s.stale = append(s.stale, false)
 	}
@@ -51,7 +75,7 @@ func (s *Set) isStale(b int) bool { return s.allStale || b < len(s.stale) && s.s
 // because the validity of a release depends on which rows the peer had received.
 func (s *Set) MarkRow(before, row *ledger.Row) {
 	if before == nil || before.Inc != row.Inc || before.Epoch != row.Epoch || row.Epoch != s.node.Epoch.ID || len(before.Sections) != len(row.Sections) {
-		s.allStale = true
+		s.MarkAll()
 		return
 	}
 	if !slices.EqualFunc(before.Pressures, row.Pressures, ledger.Pressure.Equal) {
@@ -59,18 +83,18 @@ func (s *Set) MarkRow(before, row *ledger.Row) {
 			s.Mark(p.Section)
 		}
 	}
-	if SameMemory(before.Sections, row.Sections) {
-		return
-	}
 	for i := range row.Sections {
-		if !sameSection(&before.Sections[i], &row.Sections[i]) {
+		switch section := &row.Sections[i]; {
+		case !sameSection(&before.Sections[i], section):
 			s.Mark(i)
+		case len(section.Loans) > 0: // a repeated loan may have become valid, which Settle finds out
+			s.wake(s.budgets[i])
 		}
 	}
 }
 
-// SameMemory reports whether two rows' sections are the same slice. The decoder reuses the slice if
-// a row has the same content as its predecessor, and has no loans or releases.
+// SameMemory reports whether two rows' sections are the same slice. The ledger and the decoder
+// usually reuse the slice if a row has the same content as its predecessor.
 func SameMemory(a, b []ledger.Section) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }

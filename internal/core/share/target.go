@@ -12,7 +12,9 @@ import (
 // ledger lend, recall and release capacity to move towards those targets.
 func (s *Set) Settle(now int64) {
 	s.readSizing(now)
-	for i, b := range s.budgets {
+	for n := 0; n < len(s.awake); n++ { // the MarkAll below extends s.awake
+		b := s.awake[n]
+		i := b.Index
 		// The first budget is always settled: its view shows whether the live nodes changed.
 		if s.node.Ledger.News(i) || i == 0 || s.aged && !s.atRest(now, b) {
 			s.Mark(i)

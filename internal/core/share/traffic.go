@@ -26,7 +26,7 @@ func trafficPlace(b *Budget, class int) uint64 {
 // AppendTraffic appends this node's traffic to a row's extension field.
 func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
 	end := len(dst) + trafficMax
-	for _, b := range s.budgets {
+	for _, b := range s.awake {
 		if !b.Refills() && !b.HasBursts(now) {
 			continue
 		}

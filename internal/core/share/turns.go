@@ -93,15 +93,15 @@ func (s *Set) beginsHere(rec *epoch.Record, isNew bool) bool {
 // use it, and reports whether a change should be gossiped immediately.
 func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 	tickets, peersRead := 0, false
-	for _, b := range s.budgets {
+	for _, b := range s.awake {
 		if b.turn.ticket != 0 {
 			tickets++
 		}
 	}
 	// Begin at the budget that first went without a ticket last time, so that it gets the next free one.
-	start, denied := s.nextTicket, false
-	for i := range s.budgets {
-		b := s.budgets[(start+i)%len(s.budgets)]
+	start, denied := s.firstAwakeFrom(s.nextTicket%max(len(s.budgets), 1)), false
+	for i := range s.awake {
+		b := s.awake[(start+i)%len(s.awake)]
 		t := &b.turn
 		if b.Pace().Turn == 0 || s.node.Pos < 0 {
 			*t = turn{}
@@ -140,7 +140,7 @@ func (s *Set) takeTurns(now int64, leaving bool) (changed bool) {
 // and stores that in Budget.peerQueue. It also accepts a new budget's initial tokens if a peer
 // hands them to this node.
 func (s *Set) readPeerTickets(now int64) {
-	for _, b := range s.budgets {
+	for _, b := range s.awake {
 		b.peerQueue = queue{}
 	}
 	for pos, m := range s.node.Epoch.Roster {
@@ -156,6 +156,9 @@ func (s *Set) readPeerTickets(now int64) {
 				break
 			}
 			b := s.budgets[index]
+			if b.Asleep() { // this node takes no turns in that budget
+				continue
+			}
 			if ticket != 0 {
 				b.peerQueue.add(incarnation{pos, row.Inc}, ticket)
 				if own := b.turn.ticket; own == 0 || ticket < own || ticket == own && pos < s.node.Pos {
@@ -266,7 +269,7 @@ func (b *Budget) waitForTurn() time.Duration {
 // of a new budget's initial tokens.
 func (s *Set) AppendTurns(now int64, dst []byte) []byte {
 	handovers := 0
-	for _, b := range s.budgets {
+	for _, b := range s.awake {
 		var to incarnation
 		if first := &b.turn.first; first.to != (incarnation{}) && now < first.until && handovers < TicketsMax/4 {
 			to = first.to

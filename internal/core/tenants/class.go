@@ -33,6 +33,7 @@ type class struct {
 	credits  credits
 	self     ledger.NodeID
 	crowding crowding
+	unused   bool // isUnused at the last Tick
 
 	known              map[epoch.TenantID]*tenant
 	local              []*tenant // tenants with requests at this node, heaviest first
@@ -113,6 +114,12 @@ func units(r allocator.Rate) float64 { return float64(r) / float64(allocator.Uni
 // level returns the fair share of a tenant of weight 1, in units per second, or 0 if the class is
 // not overloaded.
 func (c *class) level() float64 { return units(c.budget.Divisions[c.index].Level) }
+
+// isUnused reports whether no node has tenants in the class, so that its weights and curves cannot
+// have changed since the last tick.
+func (c *class) isUnused() bool {
+	return len(c.known) == 0 && len(c.curves) == 0 && c.crowding == nil && c.rest.requests == 0 && c.budget.Asleep()
+}
 
 // collect adds the limiter's new counts to the rates.
 func (c *class) collect(now int64, record Recorder) {

@@ -74,6 +74,10 @@ func (t *Tracker) Collect(now int64) {
 func (t *Tracker) Tick(now int64) {
 	t.Collect(now)
 	for _, c := range t.classes {
+		if c.unused = c.isUnused(); c.unused {
+			c.updateBalances(now, t.node.Tick) // only records the time
+			continue
+		}
 		c.expire(now)
 		c.updateBalances(now, t.node.Tick)
 		c.updateCrowding(t.node.Epoch.Roster)
@@ -85,7 +89,9 @@ func (t *Tracker) Tick(now int64) {
 func (t *Tracker) update(now int64) {
 	t.writePart(now)
 	for _, c := range t.classes {
-		t.apply(c)
+		if !c.unused {
+			t.apply(c)
+		}
 	}
 }
 

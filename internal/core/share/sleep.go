@@ -1,0 +1,100 @@
+package share
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+)
+
+// A node may have a thousand budgets, of which few are in use. A budget sleeps while no node has demand
+// for it, and this node enforces exactly its base. Sample, Settle and Install would then compute the
+// same results again and again, so they skip it. Its limiter keeps deciding requests.
+//
+// Sleeping must change no result. So a budget is woken by everything that could change one, before the
+// step that would have seen the change:
+//
+//   - Its limiter raises a signal when it is used, and so does the watchdog.
+//   - Mark and MarkAll wake it. They cover the peers' rows and liveness, the ledger's standing, the
+//     activation of an epoch, the kill switch, and the components that adjust targets.
+//   - ReceiveMessage, Explain, Draft, Replace and InstallAll wake the budgets that they use.
+//
+// Only the expiry of the membership lease reaches a budget while it sleeps; see Install.
+
+// Awake returns the budgets that are not sleeping, in the epoch's order. The result is valid until a
+// sleeping budget is marked.
+func (s *Set) Awake() []*Budget {
+	for i := range s.signals.Take() {
+		s.wake(s.budgets[i])
+	}
+	return s.awake
+}
+
+// trySleep puts a budget to sleep if it is unused. Call it after a reading that found its meter idle.
+// The caller removes the budget from s.awake.
+func (s *Set) trySleep(now int64, b *Budget) {
+	// The first budget never sleeps, because its view shows whether the live nodes changed.
+	if s.NeverSleep || b.Index == 0 || s.isStale(b.Index) || !s.unused(now, b) || !b.CanSleep(now, b.Limiter) {
+		return
+	}
+	if s.node.Ledger.News(b.Index) {
+		s.Mark(b.Index) // as the next Settle would
+		return
+	}
+	// A request updates its counter and then looks for a signal. Here the order is the reverse. So a
+	// concurrent request either raises the signal, or is seen by the check that follows.
+	if b.Plane.watch(s.signals.Of(b.Index)) && b.Unchanged(now, b.Limiter) && !b.Limiter.Carving() {
+		b.Sleep(&s.sleepers)
+	} else {
+		b.Plane.unwatch()
+	}
+}
+
+// unused reports whether the budget has no demand at any node, and nothing that changes with time:
+// no loan, takeover vote, proxy quota, exchange of tokens, or pending change of the configuration.
+func (s *Set) unused(now int64, b *Budget) bool {
+	led, v, account := s.node.Ledger, &b.View, b.shared.account
+	switch {
+	case !s.atRest(now, b) || !led.Usable() || led.Active() != s.node.Epoch.ID || !slices.Equal(v.Live, s.live):
+		return false
+	case len(v.Pressures) > 0 || slices.ContainsFunc(v.Demand, func(d allocator.Rate) bool { return d != 0 }):
+		return false
+	case len(b.steps) != 1 || b.steps[0] != ledger.Step{Until: math.MaxInt64, Rate: s.node.Base(b.Index)}:
+		return false
+	case !account.Quiet() || account.Settling() || s.sizing.byRate && account.Buckets != nil:
+		return false
+	}
+	return !b.Limiter.Carving() && b.ShedTo() == 0 && !b.Paused()
+}
+
+func (s *Set) wake(b *Budget) {
+	if b.Asleep() {
+		b.resume()
+		s.awake = slices.Insert(s.awake, s.firstAwakeFrom(b.Index), b)
+	}
+}
+
+func (s *Set) wakeAll() {
+	if len(s.awake) == len(s.budgets) {
+		return
+	}
+	for _, b := range s.budgets {
+		if b.Asleep() {
+			b.resume()
+		}
+	}
+	s.awake = slices.Clone(s.budgets)
+}
+
+func (b *Budget) resume() {
+	b.Plane.unwatch()
+	b.Resume()
+}
+
+// firstAwakeFrom returns the position in s.awake of the first budget whose index is at least index.
+func (s *Set) firstAwakeFrom(index int) int {
+	i, _ := slices.BinarySearchFunc(s.awake, index, func(b *Budget, index int) int { return cmp.Compare(b.Index, index) })
+	return i
+}
