@@ -42,12 +42,15 @@ func StartFlood(t Target) (*Flood, error) {
 	t.Refusals = true
 	f := &Flood{d: &Driver{target: t, failed: new(atomic.Int64)}}
 	f.ctx, f.fail = context.WithCancelCause(context.Background())
-	conns := make([]net.Conn, t.Conns)
+	conns := make([]floodConn, t.Conns)
 	var dialing sync.WaitGroup
 	for first := range dialers {
 		dialing.Go(func() {
 			for i := first; i < len(conns) && f.ctx.Err() == nil; i += dialers {
-				conns[i] = f.connect(i)
+				var err error
+				if conns[i], err = f.connect(i); err != nil {
+					f.fail(fmt.Errorf("flood: connection %d: %w", i, err))
+				}
 			}
 		})
 	}
@@ -55,42 +58,57 @@ func StartFlood(t Target) (*Flood, error) {
 	if err := context.Cause(f.ctx); err != nil {
 		return nil, err
 	}
-	for i, raw := range conns {
+	for i, c := range conns {
 		f.running.Go(func() {
 			time.Sleep(t.Ramp * time.Duration(i) / time.Duration(len(conns)))
-			f.send(i, raw)
+			f.send(i, c)
 		})
 	}
 	return f, nil
 }
 
-// connect opens connection i, which closes when the flood ends. If it cannot, the flood fails.
-func (f *Flood) connect(i int) net.Conn {
-	raw, err := f.d.target.connect(loopback(floodNetwork, i), f.d.target.Addr)
-	if err != nil {
-		f.fail(fmt.Errorf("flood: connection %d: %w", i, err))
-		return nil
-	}
-	context.AfterFunc(f.ctx, func() { raw.Close() })
-	return raw
+// floodConn is an open connection of a flood.
+type floodConn struct {
+	conn
+	raw net.Conn
 }
 
-func (f *Flood) send(i int, raw net.Conn) {
+// connect opens connection i, which closes when the flood ends.
+func (f *Flood) connect(i int) (floodConn, error) {
+	raw, err := f.d.target.connect(loopback(floodNetwork, i), f.d.target.Addr)
+	if err != nil {
+		return floodConn{}, err
+	}
+	context.AfterFunc(f.ctx, func() { raw.Close() })
+	c := f.d.newConn(raw)
+	// Without a request, this only sends the preface of HTTP/2, for which servers do not wait long.
+	return floodConn{c, raw}, c.run(func() bool { return false }, nil)
+}
+
+func (f *Flood) send(i int, c floodConn) {
+	const retry = 100 * time.Millisecond
 	var unused load.Histogram
-	for ; raw != nil; raw = f.connect(i) {
-		err := f.d.newConn(raw).run(func() bool { return true }, &unused)
-		if raw.Close(); errors.Is(err, errStatus) {
+	var err error
+	for {
+		if err == nil {
+			err = c.run(func() bool { return true }, &unused)
+			c.raw.Close()
+		} else { // a saturated server can time out a handshake
+			time.Sleep(retry)
+		}
+		if errors.Is(err, errStatus) {
 			f.fail(fmt.Errorf("flood: %w", err))
 		}
 		if f.ctx.Err() != nil {
 			return
 		}
 		f.reconnects.Add(1)
+		c, err = f.connect(i)
 	}
 }
 
-// Counts returns the totals so far. It returns an error once a connection could not be opened, or a
-// response had a status that it does not count.
+// Counts returns the totals so far. It returns an error once a response had a status that it does not
+// count.
 func (f *Flood) Counts() (FloodCounts, error) {
 	return FloodCounts{f.d.served.Load(), f.d.refused.Load(), f.d.failed.Load(), f.reconnects.Load()}, context.Cause(f.ctx)
 }

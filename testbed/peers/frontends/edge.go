@@ -31,7 +31,8 @@ type floodTrial struct {
 	visitors  int // each loads one page
 	// The flood runs for at least settle before the measurement, which lasts for span.
 	settle, span time.Duration
-	onset        time.Duration // how long the node took to pause the latest flood
+	// These describe the node's latest batch.
+	onsetSeconds, nodeErrors float64
 }
 
 func (b *Bench) newFloodTrial(kind drive.Kind, conns, perSecond int, span time.Duration) *floodTrial {
@@ -84,16 +85,19 @@ func (b *Bench) floodPages(suffix, protocol string, kind drive.Kind) measure.Cas
 	return f.withOnset(c)
 }
 
-// withOnset also reports the time before the node's measurement, because the other figures do not
-// show what a flood costs until it is paused.
+// withOnset also reports what the flood did to the node before it was paused, because the other
+// figures do not show that.
 func (f *floodTrial) withOnset(c measure.Case) measure.Case {
-	c.Expectations = append(c.Expectations, measure.Expectation{
-		ID: c.ID + "-onset", What: fmt.Sprintf("the time until the node has paused the flood, or %v if it has not", onsetMax),
-		Metric: measure.Value, Relation: measure.Alone, Side: len(c.Sides), Sense: measure.NoBound, Unit: "s",
-	})
-	c.Sides = append(c.Sides, measure.Side{Name: "until the node pauses", Batch: func(context.Context) (measure.Reading, error) {
-		return measure.Reading{Value: f.onset.Seconds()}, nil
-	}})
+	add := func(suffix, what, unit string, value *float64) {
+		c.Expectations = append(c.Expectations, measure.Expectation{
+			ID: c.ID + "-" + suffix, What: what, Metric: measure.Value, Relation: measure.Alone, Side: len(c.Sides), Sense: measure.NoBound, Unit: unit,
+		})
+		c.Sides = append(c.Sides, measure.Side{Name: "subak run, " + suffix, Batch: func(context.Context) (measure.Reading, error) {
+			return measure.Reading{Value: *value}, nil
+		}})
+	}
+	add("onset", fmt.Sprintf("the time until the node has paused the flood, or %v if it has not", onsetMax), "s", &f.onsetSeconds)
+	add("errors", "the flood's requests that got a server error from the node", "requests", &f.nodeErrors)
 	return c
 }
 
@@ -140,6 +144,9 @@ func (f *floodTrial) batch(ctx context.Context, d defence) (none measure.Reading
 	}
 	reading, err1 := s.withCPU(measured)
 	counts, err2 := r.gen.FloodCounts()
+	if d.pauses {
+		f.nodeErrors = float64(counts.Failed)
+	}
 	return reading, cmp.Or(err2, err1, f.check(d, counts, time.Since(began)))
 }
 
@@ -174,13 +181,15 @@ func (f *floodTrial) awaitPause(ctx context.Context, r *harness, s server) error
 	if err := rig.Sleep(ctx, f.target.Ramp); err != nil {
 		return err
 	}
-	for f.onset = time.Since(began); f.onset < onsetMax; f.onset = time.Since(began) {
+	for {
+		if f.onsetSeconds = time.Since(began).Seconds(); f.onsetSeconds >= onsetMax.Seconds() {
+			return nil
+		}
 		second, err := s.withCPU(func() (measure.Reading, error) { return f.responses(ctx, r, s, time.Second) })
 		if err != nil || measure.Busy.Of(second) < busyMax && measure.Rate.Of(second) < float64(perConnectionMax*f.target.Conns) {
 			return err
 		}
 	}
-	return nil
 }
 
 // responses counts the flood's responses during span. The reading's Value is the percentage of
@@ -228,7 +237,7 @@ func (f *floodTrial) check(d defence, c drive.FloodCounts, took time.Duration) e
 	switch {
 	case float64(c.Served) > float64(f.perSecond)*(took.Seconds()+burstSeconds):
 		return fmt.Errorf("%d requests of the flood were served in %v, beyond the cap of %d/s", c.Served, took, f.perSecond)
-	case c.Failed > c.Refused:
+	case c.Failed > c.Refused && (!d.pauses || f.visitors == 0): // otherwise the node's pages show the harm
 		return fmt.Errorf("%d requests of the flood got server errors, and only %d were refused", c.Failed, c.Refused)
 	case c.Reconnects > int64(f.target.Conns):
 		return fmt.Errorf("the flood's %d connections were closed %d times, so it consisted of handshakes", f.target.Conns, c.Reconnects)
