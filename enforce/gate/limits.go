@@ -34,9 +34,9 @@ type Limits struct {
 	// ConnectionsPerClient is the number of connections that one client address, or IPv6 /64, may have
 	// open. Further ones are closed before the TLS handshake. Trusted proxies are exempt. Default none.
 	ConnectionsPerClient int
-	// Refusals is how many requests per second a Gate may refuse on one connection, after a burst of
-	// up to 100, before its Server pauses reading from that connection. Trusted proxies are exempt.
-	// Default none. See docs/reference/floods.md.
+	// Refusals is how many requests per second a Gate may refuse on one connection, after a burst,
+	// before its Server pauses reading from that connection. Trusted proxies are exempt. Default none.
+	// See docs/reference/floods.md.
 	Refusals float64
 	// HeaderTimeout is the time within which a TLS handshake, and then a request's
 	// head, must have arrived. Default 10 s.

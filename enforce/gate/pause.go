@@ -20,7 +20,7 @@ const (
 	slotFill = 200 * time.Millisecond
 )
 
-// longestPause returns a bound under which no timeout expires because of a pause. l must have its defaults.
+// longestPause returns a bound under which no timeout expires during one pause. l must have its defaults.
 func (l Limits) longestPause() time.Duration {
 	longest := pauseMax
 	for _, timeout := range []time.Duration{l.IdleTimeout, l.BodyStall, l.WriteStall, l.StreamIdle} {
@@ -40,16 +40,22 @@ func (c *Config) proxies() []netip.Prefix {
 	return c.TrustedPeers
 }
 
-// reportToConnection counts a served request at its connection. Every request that is not admitted
-// counts as a refusal, also if its client has cancelled it. A check never does, because a proxy admits
-// a request whose check is late.
-func (g *Gate) reportToConnection(r *http.Request, c *call) {
-	connection := httpserver.PauserOf(r.Context())
-	switch f := &c.Parsed; {
-	case connection == nil, c.viaServeAsk, g.isCheck(r):
-	case c.verdict == http.StatusOK, f.Team != "" && f.Path == modelcall.TeamLimitsPath:
+// reportAdmitted is called before a request is forwarded, because a browser asks for the rest of a page
+// while the document is still arriving.
+func reportAdmitted(r *http.Request) {
+	if connection := httpserver.PauserOf(r.Context()); connection != nil {
 		connection.Admitted()
-	default:
+	}
+}
+
+// reportToConnection counts a served request as a refusal if it was not admitted, also if its client
+// has cancelled it. A check never counts, because a proxy admits a request whose check is late.
+func (g *Gate) reportToConnection(r *http.Request, c *call) {
+	f := &c.Parsed
+	if c.verdict == http.StatusOK || c.viaServeAsk || g.isCheck(r) || f.Team != "" && f.Path == modelcall.TeamLimitsPath {
+		return
+	}
+	if connection := httpserver.PauserOf(r.Context()); connection != nil {
 		connection.Refused(c.refusedBy(r), r.ProtoMajor)
 		if !f.Trusted && isInternal(f.Client) {
 			if client := match.LastForwarded(f.Header); client.IsValid() {

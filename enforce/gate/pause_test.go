@@ -22,7 +22,7 @@ import (
 )
 
 // site is a listener in virtual time. Its budget admits 100 requests a second. It refuses /denied for
-// good, and its backend responds to /busy with 429.
+// good, lets /queued wait, and its backend responds to /busy with 429.
 type site struct {
 	t      *testing.T
 	gate   *gate.Gate
@@ -53,6 +53,7 @@ func withSite(t *testing.T, cfg gate.Config, test func(*site)) {
 		cfg.Name, cfg.Backends, cfg.OnUnknown, cfg.RetryBy = "edge", to(mustURL("http://origin")), gate.UnknownDeny, gate.RetryOff
 		cfg.Rules = []gate.Rule{
 			{Match: gate.Match{Path: "/busy"}, Allow: true},
+			{Match: gate.Match{Path: "/queued"}, Target: gate.Target{Budget: "origin", Class: "low", Cost: 50}, Wait: time.Minute},
 			{Match: gate.Match{Path: "/limited"}, Target: gate.Target{Budget: "origin", Class: "low"}},
 		}
 		s := &site{t: t, socket: newPipes()}
@@ -279,19 +280,19 @@ func TestWhichConnectionsArePaused(t *testing.T) {
 }
 
 func TestPipelinedRequestsArePaidFor(t *testing.T) {
-	withSite(t, gate.Config{Limits: gate.Limits{Refusals: 50}}, func(s *site) {
+	withSite(t, gate.Config{Limits: gate.Limits{Refusals: 2}}, func(s *site) {
 		c, began := s.dial("192.0.2.1"), time.Now()
-		go io.WriteString(c, strings.Repeat("GET /denied HTTP/1.1\r\nHost: site\r\n\r\n", 800))
+		go io.WriteString(c, strings.Repeat("GET /denied HTTP/1.1\r\nHost: site\r\n\r\n", 160))
 		in := bufio.NewReader(c)
-		for range 800 {
+		for range 160 {
 			res, err := http.ReadResponse(in, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			io.Copy(io.Discard, res.Body)
 		}
-		if took := time.Since(began); took < 11*time.Second || took > 14*time.Second { // the last read is not paid for yet
-			t.Errorf("700 refusals beyond the burst took %v at 50/s", took)
+		if took := time.Since(began); took < 28*time.Second || took > 30*time.Second {
+			t.Errorf("60 refusals beyond the burst took %v at 2/s", took)
 		}
 	})
 }
@@ -411,4 +412,24 @@ func TestAClosedConnectionIsCountedUntilItsRefusalsArePaidFor(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAConnectionThatIsClosedBeyondItsBurstTakesSeveralPlaces(t *testing.T) {
+	withSite(t, gate.Config{Limits: gate.Limits{ConnectionsPerClient: 3, Refusals: 1}}, func(s *site) {
+		c := s.connect("192.0.2.1", "", true)
+		s.timeFor(c, 90, "/denied", 403)
+		var streams sync.WaitGroup
+		for range 30 {
+			streams.Go(func() { statusOn(s.t.Context(), c, "/queued") })
+		}
+		synctest.Wait()
+		c.Close() // cancels the requests that wait, which are then refused after the close
+		streams.Wait()
+		if synctest.Wait(); s.accepts("192.0.2.1", "") {
+			t.Error("the client could connect again at once")
+		}
+		if time.Sleep(61 * time.Second); !s.accepts("192.0.2.1", "") || !s.accepts("192.0.2.1", "") || !s.accepts("192.0.2.1", "") {
+			t.Error("the client does not have all of its places after a minute")
+		}
+	})
 }

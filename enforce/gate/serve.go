@@ -115,6 +115,9 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	switch c.verdict {
 	case http.StatusOK:
+		if g.cfg.Limits.Refusals > 0 {
+			reportAdmitted(r)
+		}
 		g.forward(w, r, c)
 	case http.StatusTooManyRequests:
 		g.refuse(w, r, c)

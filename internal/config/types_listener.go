@@ -175,7 +175,7 @@ type Limits struct {
 	// ones are closed before the TLS handshake. Trusted proxies are exempt, so list your load balancer
 	// in trusted_peers or proxy_protocol_from. Default 0: unlimited.
 	ConnectionsPerClient int `yaml:"connections_per_client,omitempty" default:"0"`
-	// Refusals is the rate of refused requests that one connection may get, after a burst of up to 100.
+	// Refusals is the rate of refused requests that one connection may get, after a burst.
 	// Beyond it, the node pauses reading from the connection. Trusted proxies are exempt. 1/s to 1M/s.
 	// Default none. See docs/reference/floods.md.
 	Refusals *Amount `yaml:"refusals,omitempty"`

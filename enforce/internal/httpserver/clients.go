@@ -16,6 +16,7 @@ import (
 const (
 	closedCountedMax = 1 << 15
 	closedCountedFor = time.Minute
+	excessPlacesMax  = 15 // see place.close
 )
 
 // clients counts the connections of each client, for Config.ConnectionsPerClient.
@@ -23,9 +24,19 @@ type clients struct {
 	refused  atomic.Int64
 	nextWarn atomic.Int64 // in nanoseconds after conns.begin
 
-	mu     sync.Mutex // guards the following fields
+	mu     sync.Mutex // guards the following fields; acquired before pauses.mu
 	counts map[netip.Prefix]int
 	closed int // the connections in counts that are closed
+}
+
+// place is what one connection adds to its client's count.
+type place struct {
+	of     *clients
+	client netip.Prefix
+
+	// Guarded by clients.mu.
+	size  int
+	timer *time.Timer // runs release; nil unless the connection is closed and still counted
 }
 
 // admitClient applies the limits that depend on the client's address, once that is known. It closes c
@@ -39,15 +50,16 @@ func (s *Server) admitClient(c *conn) (ok bool) {
 		return true
 	}
 	if most := s.cfg.ConnectionsPerClient; most > 0 {
-		if !s.conns.clients.add(client, most) {
+		p := s.conns.clients.add(client, most)
+		if p == nil {
 			s.refuseClient(client)
 			_ = c.Close()
 			return false
 		}
-		c.client.Store(&client)
+		c.place.Store(p)
 	}
 	if s.pauses != nil {
-		c.pauser.Store(&Pauser{of: s.pauses, wake: make(chan struct{}, 1)})
+		c.pauser.Store(&Pauser{of: s.pauses, conn: c, wake: make(chan struct{}, 1)})
 	}
 	return true
 }
@@ -76,38 +88,57 @@ func (s *Server) refuseClient(client netip.Prefix) {
 	}
 }
 
-func (s *clients) add(client netip.Prefix, most int) (ok bool) {
+// add returns nil if the client has no free place.
+func (s *clients) add(client netip.Prefix, most int) *place {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.counts[client] >= most {
-		return false
+		return nil
 	}
 	if s.counts == nil {
 		s.counts = map[netip.Prefix]int{}
 	}
 	s.counts[client]++
-	return true
+	return &place{of: s, client: client, size: 1}
 }
 
-// removeAfter stops counting a closed connection after a delay.
-func (s *clients) removeAfter(client netip.Prefix, delay time.Duration) {
+// close releases the place of a closed connection, or keeps it until the connection's refusals are
+// paid for. pauser may be nil. It is called again for each refusal after the close, because an HTTP/2
+// connection can end before its handlers have run.
+//
+// A connection that is closed beyond its burst takes a further place for each refusal in excess. Such
+// a client has usually sent hundreds of streams at once, of which only a few count as debt.
+func (p *place) close(pauser *Pauser) {
+	s := p.of
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if delay == 0 || s.closed == closedCountedMax {
-		s.removeLocked(client)
+	debt, excess := pauser.debt()
+	if debt == 0 || p.timer == nil && s.closed == closedCountedMax {
+		p.resizeLocked(0)
 		return
 	}
-	s.closed++
-	time.AfterFunc(min(delay, closedCountedFor), func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.closed--
-		s.removeLocked(client)
-	})
+	p.resizeLocked(1 + min(excess, excessPlacesMax))
+	if p.timer == nil {
+		s.closed++
+		p.timer = time.AfterFunc(closedCountedFor, p.release)
+	}
+	p.timer.Reset(min(debt, closedCountedFor))
 }
 
-func (s *clients) removeLocked(client netip.Prefix) {
-	if s.counts[client]--; s.counts[client] == 0 {
-		delete(s.counts, client)
+func (p *place) release() {
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	if p.resizeLocked(0); p.timer != nil {
+		p.timer.Stop()
+		p.timer = nil
+		p.of.closed--
+	}
+}
+
+func (p *place) resizeLocked(size int) {
+	counts := p.of.counts
+	counts[p.client] += size - p.size
+	if p.size = size; counts[p.client] == 0 {
+		delete(counts, p.client)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"io"
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -114,7 +113,7 @@ type conn struct {
 	closed  atomic.Bool
 
 	// Set by admitClient, if they apply.
-	client atomic.Pointer[netip.Prefix] // for whom the connection is counted
+	place  atomic.Pointer[place]
 	pauser atomic.Pointer[Pauser]
 
 	mu sync.Mutex
@@ -212,12 +211,18 @@ func (c *conn) CloseWrite() error { return CloseWrite(c.Conn) }
 func (c *conn) Close() error {
 	c.of.drop(c)
 	c.head.await(false)
-	c.closed.Store(true)
-	c.pauser.Load().signal()
-	if client := c.client.Swap(nil); client != nil {
-		c.of.clients.removeAfter(*client, c.pauser.Load().debt())
+	if !c.closed.Swap(true) {
+		c.pauser.Load().signal()
+		c.settlePlace()
 	}
 	return c.Conn.Close()
+}
+
+// settlePlace updates the count of the connection's client, if the connection is closed.
+func (c *conn) settlePlace() {
+	if p := c.place.Load(); p != nil && c.closed.Load() {
+		p.close(c.pauser.Load())
+	}
 }
 
 // CloseWrite half-closes c, if it can do that.

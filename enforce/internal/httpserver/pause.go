@@ -82,6 +82,7 @@ type resumeQueue struct {
 // use.
 type Pauser struct {
 	of          *pauses
+	conn        *conn
 	requests    atomic.Int64
 	until       atomic.Int64  // the end of the pause, in nanoseconds after pauses.begin; 0 for none
 	large       atomic.Bool   // true only if account.large is
@@ -116,13 +117,16 @@ func (p *Pauser) Admitted() {
 	p.large.Store(p.account.large)
 }
 
-// Refused counts a refused request, whose HTTP version is protoMajor.
+// Refused counts a refused request, whose HTTP version is protoMajor. On HTTP/1 it may wait.
 func (p *Pauser) Refused(r Refusal, protoMajor int) {
 	s, requests, longest := p.of, p.requests.Add(1), p.of.longestHTTP1
 	if protoMajor == 2 {
 		p.multiplexed.Store(true)
 		longest = s.longestHTTP2
+	} else {
+		p.hold(p.conn.interrupted) // a pause that is still due means that the request was pipelined, and so was read before it
 	}
+	defer p.conn.settlePlace()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Since(s.begin)
@@ -251,12 +255,14 @@ func (p *Pauser) signal() {
 	}
 }
 
-// debt returns how long the connection needs to pay for all of its refusals, including the burst.
-func (p *Pauser) debt() time.Duration {
+// debt returns how long the connection needs to pay for all of its refusals, and how many of them are
+// beyond its burst.
+func (p *Pauser) debt() (d time.Duration, excess int) {
 	if p == nil {
-		return 0
+		return 0, 0
 	}
 	p.of.mu.Lock()
 	defer p.of.mu.Unlock()
-	return max(p.account.paidAt-time.Since(p.of.begin), 0)
+	d = max(p.account.paidAt-time.Since(p.of.begin), 0)
+	return d, int(max(d-p.account.burst(&p.of.rate), 0) / p.of.rate.interval)
 }

@@ -55,12 +55,16 @@ func (a *refusalAccount) admit(now time.Duration, rate *refusalRate) {
 // dropped, so that no pause lasts longer.
 func (a *refusalAccount) refuse(now, pauseMax time.Duration, rate *refusalRate) (until time.Duration) {
 	a.paidAt = max(a.paidAt, now) + rate.interval
-	burst := rate.small
-	if a.large = a.large || a.paidAt-now > burst && rate.takeSpareBurst(now); a.large {
-		burst = rate.large
+	a.large = a.large || a.paidAt-now > rate.small && rate.takeSpareBurst(now)
+	a.paidAt = min(a.paidAt, now+a.burst(rate)+pauseMax)
+	return a.paidAt - a.burst(rate)
+}
+
+func (a *refusalAccount) burst(rate *refusalRate) time.Duration {
+	if a.large {
+		return rate.large
 	}
-	a.paidAt = min(a.paidAt, now+burst+pauseMax)
-	return a.paidAt - burst
+	return rate.small
 }
 
 // clientRate estimates how many requests a client would send without pauses. Its methods take the

@@ -79,10 +79,11 @@ func testNoticesAreInTheWordsOfTheNode(t *testing.T, b *browser) {
 			st.Budgets[0].Idle = []api.Idle{idle}
 			st.Budgets[0].Adapt = &api.Adapt{Factor: 0.4, Rate: 400, Words: "lowered since noon", Seen: "it throttles"}
 			st.Alarms = []api.Alarm{{Kind: api.AlarmDisk, Words: "the disk is full"}}
+			st.PausedConnections = 7
 			st.Reload = api.Reload{Problems: []string{"line 7 is wrong"}, NeedRestart: []string{"gossip.tick"}}
 		}
 	})
-	for _, want := range []string{idle.Words, idle.Fix, "the disk is full", "line 7 is wrong", "gossip.tick", "lowered since noon", "it throttles"} {
+	for _, want := range []string{idle.Words, idle.Fix, "the disk is full", "line 7 is wrong", "gossip.tick", "lowered since noon", "it throttles", "has paused 7"} {
 		b.waitForText("#notices", want)
 	}
 	b.waitForText("#tiles", "Limit lowered")
