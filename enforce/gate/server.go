@@ -58,6 +58,7 @@ func (fastGate) FastPathAwaitsBodies() bool { return false }
 
 // releaseRequest lets the server reuse a request's memory, unless a transport may still read it. An
 // exchange is recycled only on the fast path, because any other caller may still read the headers.
+// The fast path reads them again only for trailers, which such a response lacks.
 func (g *Gate) releaseRequest(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.verdict == http.StatusTooManyRequests || g.isCheck(r) || c.ended != nil && httpserver.OnFastPath(w) && c.ended.Recycle() {
 		httpserver.Release(w)

@@ -29,6 +29,7 @@ type batched struct {
 	taken   sync.Cond  // pending was taken, or err was set
 	pending *[]byte    // nil if empty
 	sending bool       // the goroutine of send exists
+	closing bool       // TLS has set a write deadline, as it does for its last alert
 	err     error      // set once a write has failed, or by Close
 }
 
@@ -73,7 +74,14 @@ func (b *batched) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (b *batched) fullLocked() bool { return b.pending != nil && len(*b.pending) >= batchMax }
+// fullLocked leaves room for the last alert of TLS, because Server.Close waits for that write.
+func (b *batched) fullLocked() bool {
+	most := batchMax
+	if b.closing {
+		most *= 2
+	}
+	return b.pending != nil && len(*b.pending) >= most
+}
 
 // send writes batches until none is left.
 func (b *batched) send() {
@@ -103,7 +111,13 @@ func (b *batched) send() {
 // SetWriteDeadline implements net.Conn. TLS ends a connection by writing an alert and then setting a
 // deadline that has passed, which must not discard what was written before.
 func (b *batched) SetWriteDeadline(t time.Time) error {
-	if b.on.Load() && !t.IsZero() {
+	if !b.on.Load() {
+		return b.conn.SetWriteDeadline(t)
+	}
+	b.mu.Lock()
+	b.closing = !t.IsZero()
+	b.mu.Unlock()
+	if !t.IsZero() {
 		return b.limitLastBatches()
 	}
 	return b.conn.SetWriteDeadline(t)

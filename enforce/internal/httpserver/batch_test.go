@@ -71,6 +71,20 @@ func TestWhatWasWrittenBeforeCloseStillArrives(t *testing.T) {
 	}
 }
 
+func TestTheLastAlertOfTLSDoesNotWaitForAFullBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server, _ := batchedPipe(t, time.Minute)
+		io.WriteString(server, "first")
+		synctest.Wait()
+		server.Write(make([]byte, batchMax-1))
+		began := time.Now()
+		server.SetWriteDeadline(began.Add(5 * time.Second))
+		if _, err := io.WriteString(server, "alert"); err != nil || time.Since(began) > 0 {
+			t.Errorf("the alert took %v: %v", time.Since(began), err)
+		}
+	})
+}
+
 func TestAClosedConnectionEndsAlthoughItsClientNeverReads(t *testing.T) {
 	for name, c := range map[string]struct {
 		stall, within time.Duration
