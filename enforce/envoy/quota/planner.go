@@ -30,8 +30,11 @@ type planner struct {
 	proxies      map[string]*stream // polling proxies, by the name that each sends as its holder
 	lastResponse int64              // sequence number of the last response to a proxy
 	pools        []*pool
-	unpooled     []*sub // subscriptions that belong to no pool
-	buckets      int    // total over all streams
+	active       []*pool // the pools that are not steady; see steady.go
+	checkedAt    int64   // when the steady pools were last checked
+	steadyUntil  int64   // the rates of all steady pools are reserved until this time; 0 if there are none
+	unpooled     []*sub  // subscriptions that belong to no pool
+	buckets      int     // total over all streams
 	orphans      orphans
 	stopped      bool
 	counters     counters
@@ -49,6 +52,7 @@ type stream struct {
 	returned   bool   // the Envoy admitted requests before this stream opened, so it may still have assignments
 	returnedAt int64
 	polledAt   int64 // of a polling proxy
+	session    session
 	subs       map[string]*sub
 	full       string // why a bucket of the latest message was refused; empty if none was
 }
@@ -126,6 +130,7 @@ func sortedSubs(st *stream) []*sub {
 // drop removes a subscription (one bucket of one stream). The rates of its unexpired assignments
 // stay reserved in its class's pool.
 func (p *planner) drop(now int64, s *sub) {
+	p.endSession(now, s.stream) // or the proxy could go on renewing this bucket's quota
 	if s.pool != nil {
 		s.pool.leave(s, now)
 	} else {
@@ -207,7 +212,7 @@ func (p *planner) join(now int64, s *sub) {
 	}
 	s.target, s.cost = t, 1
 	if t != nil && !t.Allow {
-		s.cost, s.pool = t.Cost, p.poolOf(t)
+		s.cost, s.pool = t.Cost, p.poolOf(now, t)
 	}
 	if s.pool == nil {
 		p.unpooled = append(p.unpooled, s)
@@ -217,10 +222,12 @@ func (p *planner) join(now int64, s *sub) {
 	s.at, s.resumeAs = now, s.resumeKey()
 }
 
-// poolOf finds or creates a target's pool. It returns nil if the target has no limiter.
-func (p *planner) poolOf(t *envoy.Target) *pool {
+// poolOf finds or creates a target's pool, and activates it for a new subscription. It returns nil
+// if the target has no limiter.
+func (p *planner) poolOf(now int64, t *envoy.Target) *pool {
 	for _, x := range p.pools {
 		if x.budget == t.Budget && x.name == t.Class {
+			p.activate(now, x)
 			return x
 		}
 	}
@@ -228,12 +235,13 @@ func (p *planner) poolOf(t *envoy.Target) *pool {
 	if !x.find(p.limits) {
 		return nil
 	}
-	p.pools = append(p.pools, x)
+	p.pools, p.active = append(p.pools, x), append(p.active, x)
 	return x
 }
 
 // renew switches the planner to a new configuration and new limiters.
 func (p *planner) renew(now int64, cfg Config, limits enforce.Limits) {
+	p.endSessions(now, func(*stream) bool { return true })
 	p.cfg, p.limits = cfg, limits
 	p.t = timing{int64(cfg.TTL), int64(cfg.Transit)} // assignments already sent keep their TTL
 	p.pools = slices.DeleteFunc(p.pools, func(x *pool) bool {
@@ -245,6 +253,7 @@ func (p *planner) renew(now int64, cfg Config, limits enforce.Limits) {
 		}
 		return true
 	})
+	p.active = slices.Clone(p.pools)
 	for _, id := range slices.Sorted(maps.Keys(p.streams)) {
 		st := p.streams[id]
 		for _, s := range sortedSubs(st) {
@@ -278,11 +287,14 @@ func (p *planner) turn(now int64) []action {
 	p.out = nil
 	p.orphans.expire(now)
 	p.evictIdle(now, p.unpooled)
-	for _, x := range p.pools {
+	p.checkSteady(now)
+	for i := 0; i < len(p.active); i++ { // an eviction can activate further pools
+		x := p.active[i]
 		p.evictIdle(now, x.subs)
 		x.feedDemand(now)
 		p.planPool(now, x)
 	}
+	p.active = slices.DeleteFunc(p.active, func(x *pool) bool { return p.settle(now, x) })
 	p.evictProxies()
 	p.blankets(now, p.unpooled, gate.UnknownAllow == p.cfg.OnUnknown)
 	p.out = append(pending, p.out...)
@@ -337,6 +349,7 @@ func (p *planner) planPool(now int64, x *pool) {
 		p.counters.postponed++ // the share changed during planning; the next round sees the new value
 		return
 	}
+	x.total = total
 	for _, s := range x.subs {
 		p.send(now, s, ttl, horizon)
 	}
@@ -437,7 +450,7 @@ func (p *planner) blankets(now int64, subs []*sub, pass bool) {
 
 // idle reports whether there is nothing to do until the next report.
 func (p *planner) idle(now int64) bool {
-	counting := slices.ContainsFunc(p.pools, func(x *pool) bool { return x.departedCounts.admitted+x.departedCounts.refused > 0 })
+	counting := slices.ContainsFunc(p.active, func(x *pool) bool { return x.departedCounts.admitted+x.departedCounts.refused > 0 })
 	return len(p.streams)+len(p.proxies) == 0 && p.outstanding(now) == 0 && !counting
 }
 

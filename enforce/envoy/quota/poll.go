@@ -32,6 +32,9 @@ type pollRequest struct {
 	Last    bool        `json:"last"` // the proxy is stopping, and admits no more requests
 	More    bool        `json:"more"` // a poll for the proxy's other buckets follows at once
 	Buckets []bucketUse `json:"buckets"`
+	// Session is that of the latest response, or 0 to begin one. It is nil if the proxy always polls
+	// for all buckets.
+	Session *int64 `json:"session"`
 }
 
 // use holds a proxy's counts since its previous poll, in budget units.
@@ -45,9 +48,12 @@ type bucketUse struct {
 	Budget string `json:"budget"`
 	Class  string `json:"class"`
 	Cost   int64  `json:"cost"`
+	Got    int64  `json:"got"` // replaces the poll's Got for this bucket, unless it is 0
 	use
 	Tenants []tenantUse `json:"tenants"`
 }
+
+func (b *bucketUse) used() bool { return b.use != use{} || len(b.Tenants) > 0 }
 
 type tenantUse struct {
 	Name string `json:"name"`
@@ -60,6 +66,8 @@ type pollResponse struct {
 	Again   float64       `json:"again"`
 	Buckets []bucketQuota `json:"buckets"`
 	Full    string        `json:"full,omitempty"` // why buckets of existing classes are missing
+	Session int64         `json:"session,omitempty"`
+	Renew   float64       `json:"renew,omitempty"` // the new time to live of the session's steady quotas
 }
 
 type bucketQuota struct {
@@ -70,6 +78,7 @@ type bucketQuota struct {
 	Burst  float64 `json:"burst"`
 	TTL    float64 `json:"ttl"`
 	Shadow bool    `json:"shadow,omitempty"`
+	Steady bool    `json:"steady,omitempty"`
 }
 
 func parsePoll(body []byte) (*pollRequest, error) {
@@ -158,7 +167,7 @@ func (s *Service) handlePoll(q *pollRequest) (pollResponse, error) {
 	if !ok {
 		return pollResponse{}, fmt.Errorf("the node already serves %d proxies", p.cfg.Streams)
 	}
-	full := p.proxies[q.Holder].full // a planning round evicts a proxy that has no buckets
+	st := p.proxies[q.Holder] // a planning round evicts a proxy that has no buckets
 	for i := range q.Buckets {
 		s.countTenants(&q.Buckets[i])
 	}
@@ -172,13 +181,16 @@ func (s *Service) handlePoll(q *pollRequest) (pollResponse, error) {
 	if s.unsaved {
 		return pollResponse{}, errors.New("the node cannot save its quotas; see its log")
 	}
-	response := p.respondToPoll(now, subs)
-	response.Full = full
+	response := p.respondInSession(now, st, subs, !q.More)
+	response.Full = st.full
 	return response, nil
 }
 
 // countTenants adds a bucket's per-tenant counts to the node's usage statistics.
 func (s *Service) countTenants(b *bucketUse) {
+	if b.Limited == 0 && len(b.Tenants) == 0 {
+		return
+	}
 	l, class, ok := s.planner.limits.Limiter(b.Budget, b.Class)
 	if !ok {
 		return

@@ -25,6 +25,14 @@ type pool struct {
 	departedCounts backlog        // counts from removed subscriptions that are still to be fed to the limiter
 	local          localDemand
 	excess         [2]acceptedExcess
+	counts         []enforce.Counts // scratch buffer
+
+	total allocator.Rate // the rate that the latest plan could delegate
+	// steady is the sum of the subscriptions' rates, and the end of its reservation. It is nil while the
+	// pool is active. Otherwise the subscriptions are out of date; see planner.activate.
+	steady     *enforce.Hold
+	inUseUntil int64 // the pool counts as having demand until this time
+	steadyFrom int64 // the pool stays active at least until this time
 }
 
 // localDemand estimates the demand for the class at the node's other frontends.
@@ -68,6 +76,7 @@ func (p *pool) find(limits enforce.Limits) bool {
 	l, class, ok := limits.Limiter(p.budget, p.name)
 	if ok {
 		p.limiter, p.class, p.burst = l, class, l.Burst()
+		p.counts = make([]enforce.Counts, class+1)
 	}
 	return ok
 }
@@ -75,14 +84,22 @@ func (p *pool) find(limits enforce.Limits) bool {
 // feedDemand passes reported counts to the limiter, and measures the demand at the node's other
 // frontends.
 func (p *pool) feedDemand(now int64) {
+	before := p.fed
 	for _, s := range p.subs {
 		admitted, refused := s.meter.feed(now)
 		p.feed(admitted, refused)
 	}
 	p.feed(p.departedCounts.feed(now))
-	counts := make([]enforce.Counts, p.class+1)
-	p.limiter.Counts(counts)
-	p.local.record(now, counts[p.class].Offered-p.fed)
+	p.local.record(now, p.offeredLocally())
+	if p.fed != before || p.local.smooth > 0 {
+		p.inUseUntil = now + recentUse
+	}
+}
+
+// offeredLocally returns the units that the node's other frontends have been offered so far.
+func (p *pool) offeredLocally() int64 {
+	p.limiter.Counts(p.counts)
+	return p.counts[p.class].Offered - p.fed
 }
 
 func (p *pool) feed(admitted, refused int64) {
@@ -132,6 +149,9 @@ func (p *pool) stranded(now int64) (sum allocator.Rate) {
 
 // outstanding returns the total rate that data planes may be spending from the pool.
 func (p *pool) outstanding(now int64) allocator.Rate {
+	if p.steady != nil {
+		return p.steady.Rate
+	}
 	sum := p.stranded(now)
 	for _, s := range p.subs {
 		sum += s.outstanding(now)

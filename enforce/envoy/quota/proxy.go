@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -33,7 +34,9 @@ const (
 	// proxyNew is how long a proxy's new bucket is assumed to have as much demand as the busiest
 	// proxy bucket of its class. The new bucket may belong to a reloaded HAProxy, which takes over
 	// all of its predecessor's requests at once.
-	proxyNew  = int64(2 * pollInterval)
+	proxyNew = int64(2 * pollInterval)
+	// recentUse is how long after its latest request a proxy's bucket counts as in use.
+	recentUse = int64(10 * time.Second)
 	maxIssued = 64
 )
 
@@ -44,6 +47,7 @@ type pollState struct {
 	offer           enforce.Hold   // the rate reserved for the next response
 	target          allocator.Rate // the rate that this proxy will get once other subscriptions have released theirs
 	issued          []issuedQuota  // quotas that the proxy may be enforcing, oldest first
+	acknowledged    bool           // the proxy has acknowledged a quota since the pool became active or its session ended
 }
 
 type issuedQuota struct {
@@ -62,6 +66,7 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 		st = &stream{subs: map[string]*sub{}}
 		p.proxies[q.Holder] = st
 	}
+	p.continueSession(now, st, q)
 	st.polledAt, st.full = now, ""
 	for i := range q.Buckets {
 		b := &q.Buckets[i]
@@ -70,11 +75,17 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 			b.Tenants = nil
 			continue
 		}
-		p.capProxyReport(now, s, q, b)
 		p.counters.reports++
-		s.poll.polledAt = now
-		s.meter.poll(now, units(b.Admitted, 1), units(b.Refused, 1), s.cost)
-		s.confirm(now, q.Got)
+		if b.used() {
+			p.activate(now, s.pool)
+			s.pool.steadyFrom = now + steadyAfterUse
+		}
+		if s.pool.steady == nil {
+			p.capProxyReport(now, s, q, b)
+			s.poll.polledAt = now
+			s.meter.poll(now, units(b.Admitted, 1), units(b.Refused, 1), s.cost)
+			s.confirm(now, cmp.Or(b.Got, q.Got))
+		}
 		if q.Last {
 			s.rates = nil
 			p.drop(now, s)
@@ -95,7 +106,7 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 	if !p.hasSpaceForBucket(st) {
 		return nil
 	}
-	x := p.poolOf(&envoy.Target{Budget: b.Budget, Class: b.Class})
+	x := p.poolOf(now, &envoy.Target{Budget: b.Budget, Class: b.Class})
 	if x == nil {
 		p.counters.unknown++
 		return nil
@@ -112,6 +123,10 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 func (s *sub) confirm(now, got int64) {
 	a := s.poll
 	at := slices.IndexFunc(a.issued, func(x issuedQuota) bool { return x.number == got })
+	if at >= 0 {
+		a.acknowledged = true
+		delete(s.stream.session.changed, s.key)
+	}
 	a.issued = slices.DeleteFunc(a.issued[max(at, 0):], func(x issuedQuota) bool { return x.Until <= now })
 	s.rates = nil
 	for _, x := range a.issued {
@@ -125,6 +140,11 @@ func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 	p.lastResponse++
 	out := pollResponse{Number: p.lastResponse, Again: pollInterval.Seconds(), Buckets: make([]bucketQuota, len(subs))}
 	for i, s := range subs {
+		if s.pool.steady != nil {
+			out.Buckets[i] = s.quota(s.reserved, p.renewSteady(now, s.stream))
+			out.Buckets[i].Steady = true
+			continue
+		}
 		rate, ttl := s.poll.offer.Rate, min(proxyTTL, p.t.ttlWithin(s.poll.offer.Until-now))
 		// The reserved rate expires too soon to be useful. Send a rate of 0 instead, because a
 		// quota that expired would make the proxy switch to its fallback limit.
@@ -135,16 +155,20 @@ func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 			out.Again = fastPollInterval.Seconds()
 		}
 		s.give(issuedQuota{out.Number, enforce.Hold{Until: p.t.horizon(now, ttl), Rate: rate}})
-		b := bucketQuota{
-			Budget: s.pool.budget, Class: s.pool.name, Cost: s.cost, Shadow: s.pool.limiter.Shadow(),
-			Rate: float64(rate) / float64(unit), TTL: time.Duration(ttl).Seconds(),
-		}
-		if rate > 0 {
-			b.Burst = float64(max(earned(rate, int64(s.pool.burst)), s.cost*unit)) / float64(unit)
-		}
-		out.Buckets[i] = b
+		out.Buckets[i] = s.quota(rate, ttl)
 	}
 	return out
+}
+
+func (s *sub) quota(rate allocator.Rate, ttl int64) bucketQuota {
+	b := bucketQuota{
+		Budget: s.pool.budget, Class: s.pool.name, Cost: s.cost, Shadow: s.pool.limiter.Shadow(),
+		Rate: float64(rate) / float64(unit), TTL: time.Duration(ttl).Seconds(),
+	}
+	if rate > 0 {
+		b.Burst = float64(max(earned(rate, int64(s.pool.burst)), s.cost*unit)) / float64(unit)
+	}
+	return b
 }
 
 func (s *sub) give(x issuedQuota) {
@@ -202,7 +226,7 @@ func padDemands(now int64, live []*sub, demand []allocator.Rate, total allocator
 		if s.poll == nil {
 			continue
 		}
-		if s.meter.busy != 0 && now-s.meter.busy < int64(10*time.Second) {
+		if s.meter.busy != 0 && now-s.meter.busy < recentUse {
 			demand[i] += min(allocator.Rate(4*s.cost*unit), total/8/allocator.Rate(len(live)))
 		}
 		busiest = max(busiest, demand[i])

@@ -272,7 +272,7 @@ func (s *Service) Feed() {
 }
 
 func (s *Service) feed(now int64) {
-	for _, x := range s.planner.pools {
+	for _, x := range s.planner.active {
 		x.feedDemand(now)
 	}
 }

@@ -149,13 +149,14 @@ func (p *planner) inherit(former []Assignment, at int64) {
 	}
 }
 
-// assignments returns the assignments to persist across a restart, in a stable order.
+// assignments returns the assignments to persist across a restart, in a stable order. It omits
+// steady pools, because only a change of a proxy's rate is a reason to persist anything.
 func (p *planner) assignments() []Assignment {
-	all := make([]Assignment, 0, len(p.orphans.byKey)+p.buckets)
+	all := make([]Assignment, 0, len(p.orphans.byKey)+len(p.active))
 	for _, key := range slices.Sorted(maps.Keys(p.orphans.byKey)) {
 		all = append(all, Assignment{Key: key}) // keep the key, so that this orphan's Envoy is not mistaken for another
 	}
-	for _, x := range p.pools {
+	for _, x := range p.active {
 		for _, s := range x.subs {
 			all = append(all, s.assignment())
 		}

@@ -69,7 +69,9 @@ func (s *sub) outstanding(now int64) allocator.Rate {
 // silent reports whether the data plane has stopped reporting the bucket.
 func (s *sub) silent(now int64) bool {
 	if s.poll != nil { // a proxy may poll for its buckets in batches
-		return now-s.stream.polledAt > proxySilent || now-s.poll.polledAt > proxyTTL
+		// Without demand, nobody needs a slow proxy's rate, and moving it would keep the pool active.
+		patient := s.stream.session.number != 0 && now >= s.pool.inUseUntil
+		return now-s.stream.polledAt > proxySilent && !patient || now-s.poll.polledAt > proxyTTL
 	}
 	return s.meter.silent(now)
 }

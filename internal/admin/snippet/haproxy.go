@@ -18,10 +18,10 @@ const (
 	wordsMax, valuesMax = 64, 40
 	// peerPort is the port of HAProxy's peers section, chosen near the gossip port.
 	peerPort = 7949
-	// tickets and refusals are the file names of two HAProxy pattern lists that the Lua module
+	// tickets, refusals and suspended are the file names of HAProxy pattern lists that the Lua module
 	// fills at run time. The names are different spellings of /dev/null, so that the lists are
 	// distinct and start empty.
-	tickets, refusals = "/dev/./null", "/dev/././null"
+	tickets, refusals, suspended = "/dev/./null", "/dev/././null", "/dev/./././null"
 )
 
 func (b *bucket) id() int64 { return int64(b.Number) * ticketSpacing }
@@ -113,8 +113,8 @@ func (p *plan) HAProxyFrontend() ([]string, error) {
 	f.declareOverridden()
 	f.classify()
 	f.delegateToNode()
-	f.comment("The module fills the lists that are read from /dev/null here. This Lua runs only during a start or reload.")
-	f.do("lua.subak_wait", " { stopping } || !{ int(9999999999) -m int -f "+tickets+" }")
+	f.comment("The module fills the lists that are read from /dev/null here. This Lua runs only during a start or reload, and when an idle class gets a request.")
+	f.do("lua.subak_wait", " { stopping } || !{ int(9999999999) -m int -f "+tickets+" } || { var(txn.subak),map_str("+suspended+") -m found }")
 	f.tenants()
 	f.comment("The request draws a ticket, and passes if the list has its number.")
 	sc := fmt.Sprint("sc", p.counters.bucket)

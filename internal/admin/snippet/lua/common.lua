@@ -50,6 +50,17 @@ local function assign(state, quota)
 	state.tokens = min(state.tokens, quota.burst)
 end
 
+-- A poll carries only the buckets that are in use. The node marks the quota of an idle bucket as
+-- steady, and each response of the same session then renews it without listing it. A poll that
+-- names no session is a full one: it has all buckets, and its response begins a new session. The
+-- poll after a failure or a response of another session is a full one.
+--
+-- is_idle reports whether a bucket that has just got a steady quota may leave the polls. It must be
+-- full, so that its tokens are ready for the next request without a refill.
+local function is_idle(state, counts)
+	return state.tokens >= state.burst and counts.admitted == 0 and counts.refused == 0 and counts.limited == 0
+end
+
 local function retry_after(state, bucket)
 	local rate = state.at < state.till and state.rate or tonumber(bucket.fallback) or 0
 	return rate > 0 and min(60, max(1, math.ceil((1 - state.tokens) / rate))) or 1
@@ -85,8 +96,8 @@ local function encode_tenant(name, counts, cost)
 end
 
 local function encode_bucket(bucket, counts, tenants)
-	return ('{"budget":"%s","class":"%s","cost":%.0f,%s,"tenants":[%s]}'):format(
-		bucket.budget, bucket.class, bucket.cost, encode_counts(counts, bucket.cost), table.concat(tenants, ","))
+	return ('{"budget":"%s","class":"%s","cost":%.0f,%s%s,"tenants":[%s]}'):format(bucket.budget, bucket.class, bucket.cost,
+		bucket.got and ('"got":%.0f,'):format(bucket.got) or "", encode_counts(counts, bucket.cost), table.concat(tenants, ","))
 end
 
 local function number_in(object, field)
@@ -99,12 +110,16 @@ end
 local function decode(body, sent)
 	local answer = { number = number_in(body, "answer"), again = min(max(number_in(body, "again"), 0.02), 0.5), quotas = {} }
 	answer.full = body:match '"full":"(.-)"'
+	answer.session = body:find('"session":', 1, true) and number_in(body, "session")
+	answer.renewed_till = body:find('"renew":', 1, true) and sent + min(number_in(body, "renew"), 10)
 	for object in (body:match '"buckets":(%b[])' or error("the answer has no buckets", 0)):gmatch "%b{}" do
 		local cost = max(1, number_in(object, "cost"))
 		local quota = {
 			rate = number_in(object, "rate") / cost,
 			burst = min(number_in(object, "burst") / cost, UNLIMITED),
 			till = sent + min(number_in(object, "ttl"), 10),
+			number = answer.number,
+			steady_in = object:find('"steady":true', 1, true) and answer.session,
 		}
 		if object:find '"shadow":true' then quota.rate, quota.burst, quota.shadow = UNLIMITED, UNLIMITED, true end
 		answer.quotas[key_of { budget = object:match '"budget":"(.-)"', class = object:match '"class":"(.-)"', cost = cost }] = quota
@@ -138,8 +153,9 @@ end
 
 -- exchange reports usage to the node and returns the new quotas.
 local function exchange(socket, question, keys)
+	local optional = (question.more and '"more":true,' or "") .. (question.session and ('"session":%.0f,'):format(question.session) or "")
 	local status, _, body = post(socket, "/v1/quota", "application/json", keys, ('{"holder":"%s","got":%.0f,"last":%s,%s"buckets":[%s]}'):format(
-		question.holder, question.got, tostring(question.last or false), question.more and '"more":true,' or "", table.concat(question.buckets, ",")))
+		question.holder, question.got, tostring(question.last or false), optional, table.concat(question.buckets, ",")))
 	return status == 200 and decode(body, question.sent) or unexpected(status, body)
 end
 
@@ -148,7 +164,7 @@ local function reporter(settings, log)
 	local before
 	return function(ok, answer)
 		local problem = not ok and tostring(answer) or nil
-		for _, bucket in ipairs(ok and settings.buckets or {}) do
+		for _, bucket in ipairs(ok and answer.asked or {}) do
 			if not answer.quotas[key_of(bucket)] then
 				problem = answer.full or ("it has no class %s/%s; run subak snippet again"):format(bucket.budget, bucket.class)
 			end

@@ -1,6 +1,9 @@
 -- HAProxy. Lua in a request would halve its throughput, so requests draw numbered tickets
 -- from a stick table instead. An ACL lists the numbers that pass, and a task extends that
 -- list as tokens are earned. If the task stalls, the tickets run out.
+--
+-- An idle bucket with a steady quota is suspended: it is neither refilled nor polled for. It is then
+-- in the map SUSPENDED, so that its next request runs Lua, which resumes it.
 
 local settings = assert(load("return " .. assert(os.getenv "SUBAK_QUOTAS", "SUBAK_QUOTAS is not set; see subak snippet haproxy")))()
 for part = 2, settings.parts or 1 do -- a variable has space for only some hundred buckets
@@ -9,8 +12,8 @@ for part = 2, settings.parts or 1 do -- a variable has space for only some hundr
 end
 local keys = assert(load("return " .. (os.getenv "SUBAK_KEYS" or "nil")))()
 
--- HAProxy names a list by the file that it was read from, and these two begin empty.
-local TICKETS, REFUSALS = "/dev/./null", "/dev/././null"
+-- HAProxy names a list by the file that it was read from, and these three begin empty.
+local TICKETS, REFUSALS, SUSPENDED = "/dev/./null", "/dev/././null", "/dev/./././null"
 local SPACING = 10000000000 -- between the ticket numbers of two buckets
 local WRAP = 1 << 32 -- HAProxy's counters wrap around at this value
 local STARTED = "9999999999" -- in TICKETS once requests no longer wait for a first quota
@@ -18,7 +21,11 @@ local TICK = 0.01 -- also the resolution of the clock
 -- Buckets in one poll. HAProxy's Lua socket stalls until its timeout whenever a response fills its
 -- buffer of 16 kB, and a bucket's quota takes up to 240 bytes.
 local BATCH = 60
+-- The same within a session, where a quota may be marked as steady, and the number of quotas that the node
+-- may add to its last response.
+local SESSION_BATCH, ADDED_MAX = 56, 24
 local IDLE_REFILLS = 100 -- idle buckets that are refilled in one tick; further ones take turns
+local UNUSED = 1 -- seconds without a request after which a bucket takes turns even while it fills
 local RELOAD_MAX = 30 -- seconds in which the tables of the old process may arrive
 local WAIT_MAX, WAITING_MAX = 1, 1000 -- seconds and requests, during a reload
 
@@ -81,6 +88,28 @@ local function set_shadow(bucket, shadow)
 	change(TICKETS, tostring(bucket.id + WRAP))
 end
 
+-- HAProxy can interrupt a task between any two Lua instructions. So only the task that refills changes
+-- the list of active buckets, and others pass it buckets with table.insert, which is atomic.
+local active, resumed, by_key = {}, {}, {}
+local any_suspended = false -- among the active buckets
+local renewal = { till = 0 } -- the session, and the end of its steady quotas
+local started, young_till -- the date in milliseconds, and a time of the clock
+
+local function set_marked(bucket, marked)
+	if marked == bucket.marked then return end
+	if marked then core.set_map(SUSPENDED, tostring(bucket.id), "1") else core.del_map(SUSPENDED, tostring(bucket.id)) end
+	bucket.marked = marked
+end
+
+-- suspend_if_idle takes two polls. The first only marks the bucket, because a request that has just missed
+-- the mark may still draw a ticket. Tenants are listed as long as a reload may bring their old counts.
+local function suspend_if_idle(bucket, now)
+	local idle = bucket.steady_in ~= nil and is_idle(bucket.state, bucket) and not (bucket.usage and now < young_till)
+	bucket.suspended = idle and bucket.marked
+	any_suspended = any_suspended or bucket.suspended
+	set_marked(bucket, idle)
+end
+
 local function refill(bucket)
 	local state, drawn, failed = bucket.state, counters(bucket.id)
 	local requests, refused = since(bucket.drawn, drawn), since(bucket.failed, failed)
@@ -88,15 +117,20 @@ local function refill(bucket)
 	bucket.drawn, bucket.failed = drawn, failed
 	bucket.admitted, bucket.refused = bucket.admitted + requests - refused, bucket.refused + refused
 	local now, quota = clock(), bucket.next
+	local latest = renewal
+	if bucket.steady_in and bucket.steady_in == latest.session then state.till = max(state.till, latest.till) end
 	advance(state, bucket, now, requests - refused, now)
 	if quota then
 		assign(state, quota)
 		set_shadow(bucket, quota.shadow)
+		bucket.steady_in, bucket.got = quota.steady_in, quota.number
+		suspend_if_idle(bucket, now)
 	end
 	-- Another thread may have drawn a valid ticket and not yet have looked it up.
 	bucket.behind = requests <= bucket.offered and min(bucket.behind + requests, 10000) or 0
 	local offered = max(0, floor(state.tokens))
-	bucket.offered, bucket.idle = offered, requests == 0 and offered == bucket.offered
+	if requests > 0 then bucket.used_at = now end
+	bucket.offered, bucket.idle = offered, requests == 0 and (offered == bucket.offered or now > bucket.used_at + UNUSED)
 	offer(bucket, drawn + 1 - bucket.behind, bucket.behind + bucket.offered)
 	bucket.unclaimed = bucket.offered
 	if quota then bucket.next = nil end
@@ -104,8 +138,6 @@ local function refill(bucket)
 	if wait ~= bucket.wait then set_wait(bucket, bucket.id, wait) end
 	bucket.wait = wait
 end
-
-local started, young_till -- the date in milliseconds, and a time of the clock
 
 -- inherited reports whether a stick table entry was inherited in a reload. The old process has
 -- already reported the counts of such an entry.
@@ -148,22 +180,32 @@ local function report_of(bucket, now, last)
 end
 
 -- enforce hands quotas to the task that refills, and returns when they are in force.
-local function enforce(quota_of)
-	for _, bucket in ipairs(settings.buckets) do bucket.next = quota_of(bucket) end
-	for _, bucket in ipairs(settings.buckets) do
+local function enforce(quotas)
+	for bucket, quota in pairs(quotas) do
+		bucket.next = quota
+		table.insert(resumed, bucket)
+	end
+	for bucket in pairs(quotas) do
 		while bucket.next do sleep(TICK / 2) end
 	end
 end
 
+local function enforce_nothing(till)
+	local quotas = {}
+	for _, bucket in ipairs(settings.buckets) do quotas[bucket] = { rate = 0, burst = 0, till = till } end
+	enforce(quotas)
+end
+
 local socket
 local got = {} -- by batch: the number of the latest response that is in force
+local session -- that of the next poll, or nil for a full poll
+local can_suspend -- false with a snippet that lacks the map SUSPENDED
 
--- ask_for polls for one batch of buckets, beginning at the index first.
-local function ask_for(first, last)
-	local question = { holder = holder, got = got[first] or 0, last = last, sent = clock(), buckets = {} }
-	question.more = first + BATCH <= #settings.buckets
-	for i = first, min(first + BATCH - 1, #settings.buckets) do
-		table.insert(question.buckets, report_of(settings.buckets[i], question.sent, last))
+-- ask_for completes a question with one batch of buckets, and sends it.
+local function ask_for(question, buckets, first, size)
+	question.holder, question.got, question.sent, question.buckets = holder, got[first] or got[1] or 0, clock(), {}
+	for i = first, min(first + size - 1, #buckets) do
+		table.insert(question.buckets, report_of(buckets[i], question.sent, question.last))
 	end
 	if not socket then
 		socket = core.tcp()
@@ -173,22 +215,42 @@ local function ask_for(first, last)
 	return exchange(socket, question, keys)
 end
 
-local function ask(last)
-	if last then enforce(function() return { rate = 0, burst = 0, till = math.huge } end) end
-	local answer, numbers = { quotas = {}, again = math.huge }, {}
-	for first = 1, max(#settings.buckets, 1), BATCH do
-		local part = ask_for(first, last)
-		numbers[first], answer.again, answer.full = part.number, min(answer.again, part.again), answer.full or part.full
+-- ask_in_batches merges the responses to all batches of a poll. Within a session, the last batch leaves
+-- space for the quotas that the node adds.
+local function ask_in_batches(last)
+	local answer = { quotas = {}, numbers = {}, again = math.huge, asked = settings.buckets, session = session }
+	local size, count = BATCH, #settings.buckets
+	if session then
+		local list = active
+		answer.asked = table.move(list, 1, #list, 1, {})
+		size, count = SESSION_BATCH, #answer.asked + ADDED_MAX
+	end
+	for first = 1, max(count, 1), size do
+		local question = { last = last, more = first + size <= count, session = can_suspend and (answer.session or 0) }
+		local part = ask_for(question, answer.asked, first, size)
+		answer.interrupted = answer.interrupted or (session or first > 1) and part.session ~= answer.session
+		answer.session, answer.renewed_till = part.session, part.renewed_till
+		answer.numbers[first], answer.again, answer.full = part.number, min(answer.again, part.again), answer.full or part.full
 		for key, quota in pairs(part.quotas) do answer.quotas[key] = quota end
 	end
-	enforce(function(bucket)
-		local quota = answer.quotas[key_of(bucket)]
-		if quota then -- allow for the coarse clock
-			quota.burst, quota.till = max(min(quota.burst, 1), quota.burst - quota.rate * TICK), quota.till - 2 * TICK
-		end
-		return quota
-	end)
-	got = numbers
+	return answer
+end
+
+local function ask(last)
+	if last then
+		session = nil
+		enforce_nothing(math.huge)
+	end
+	local answer, quotas = ask_in_batches(last), {}
+	for key, quota in pairs(answer.quotas) do -- allow for the coarse clock
+		quota.burst, quota.till = max(min(quota.burst, 1), quota.burst - quota.rate * TICK), quota.till - 2 * TICK
+		if by_key[key] then quotas[by_key[key]] = quota end
+	end
+	enforce(quotas) -- before the renewal, which must not apply to a bucket whose quota the response replaces
+	got, session = answer.numbers, not answer.interrupted and answer.session or nil
+	if session and (answer.renewed_till or session ~= renewal.session) then
+		renewal = { session = session, till = (answer.renewed_till or 0) - 2 * TICK }
+	end
 	return answer
 end
 
@@ -203,16 +265,17 @@ local function keep_asking()
 	local report = reporter(settings, core.Warning)
 	local date = core.now()
 	started, young_till = date.sec * 1000 + date.usec // 1000, clock() + RELOAD_MAX
+	can_suspend = pcall(core.del_map, SUSPENDED, "0")
 	while true do
 		local last = finished()
 		local ok, answer = pcall(ask, last)
 		if socket and (last or not ok) then
 			pcall(socket.close, socket)
-			socket = nil
+			socket, session = nil, nil
 		end
 		if last then return end
 		report(ok, answer)
-		if not got[1] then enforce(function() return { rate = 0, burst = 0, till = 0 } end) end
+		if not got[1] then enforce_nothing(0) end
 		sleep(ok and answer.again or AGAIN)
 	end
 end
@@ -223,9 +286,38 @@ local function can_wait(bucket, now)
 	return bucket.idle and not bucket.next and (now + 2 * TICK < state.till or state.at >= state.till)
 end
 
+-- update_active removes the suspended buckets from the active ones, and adds those that were resumed. It
+-- resumes all buckets whose quotas the latest renewal does not cover, so that their tickets expire in time.
+local function update_active(now, before)
+	local latest = renewal
+	local expiring = now + 2 * TICK >= latest.till
+	local all = #active < #settings.buckets and (expiring or latest.session ~= before.session)
+	if not (all or any_suspended or #resumed > 0) then return latest end
+	local list = {}
+	local function keep(bucket)
+		if bucket.suspended and (expiring or bucket.steady_in ~= latest.session) then bucket.suspended = false end
+		bucket.listed_active = not bucket.suspended
+		list[#list + 1] = bucket.listed_active and bucket or nil
+	end
+	for _, bucket in ipairs(all and settings.buckets or active) do keep(bucket) end
+	while #resumed > 0 do
+		local bucket = table.remove(resumed)
+		if bucket.requested then
+			bucket.requested, bucket.used_at = false, now
+			set_marked(bucket, false)
+		end
+		bucket.suspended, bucket.idle = false, false
+		if not bucket.listed_active then keep(bucket) end
+	end
+	active, any_suspended = list, false
+	return latest
+end
+
+local starting = true -- then the time until which requests wait for a first quota, and then nil
+
 local function keep_refilling()
-	local starting, problem = clock() + WAIT_MAX, nil
-	local turns, turn = (#settings.buckets + IDLE_REFILLS - 1) // IDLE_REFILLS, 0
+	local problem, turn, applied = nil, 0, renewal
+	starting = clock() + WAIT_MAX
 	core.add_acl(TICKETS, "0:" .. WRAP) -- requests that no limit applies to
 	for _, bucket in ipairs(settings.buckets) do
 		begin(bucket.state, clock())
@@ -234,8 +326,9 @@ local function keep_refilling()
 	end
 	while true do
 		local now = clock()
-		turn = turn + 1
-		for i, bucket in ipairs(settings.buckets) do
+		turn, applied = turn + 1, update_active(now, applied)
+		local turns = (#active + IDLE_REFILLS - 1) // IDLE_REFILLS
+		for i, bucket in ipairs(active) do
 			if (i + turn) % turns == 0 or not can_wait(bucket, now) then
 				local ok, why = pcall(refill, bucket) -- an error would end the task
 				if not ok and why ~= problem then
@@ -258,18 +351,26 @@ for i, bucket in ipairs(settings.buckets) do
 	bucket.table = bucket.table or "subak_tenants_" .. i
 	bucket.drawn, bucket.failed, bucket.over, bucket.listed = 0, 0, 0, 0
 	bucket.offered, bucket.behind, bucket.unclaimed = 0, 0, 0
+	bucket.marked, bucket.used_at, by_key[key_of(bucket)] = false, -UNUSED, bucket
 end
 
 local waiting = 0
 
 -- In a reload the new process has no tokens yet, and the old one loses its counters. Their
--- requests wait for a ticket, so that traffic within the limit is not refused.
+-- requests wait for a ticket, so that traffic within the limit is not refused. The action also
+-- runs for a bucket in SUSPENDED, whose request does not wait.
 core.register_action("subak_wait", { "http-req" }, function(txn)
 	local bucket = settings.buckets[txn:get_var "txn.subak" // SPACING]
-	if not bucket or waiting >= WAITING_MAX then return end
+	if not bucket then return end
+	if not bucket.requested then
+		bucket.requested = true
+		table.insert(resumed, bucket)
+	end
+	local stopping = txn.sf:stopping() == "1"
+	if not (starting or stopping) or waiting >= WAITING_MAX then return end
 	waiting = waiting + 1
 	local deadline = clock() + WAIT_MAX
-	if txn.sf:stopping() == "1" then sleep(3 * TICK) end
+	if stopping then sleep(3 * TICK) end
 	while bucket.unclaimed < 1 and clock() < deadline do sleep(TICK) end
 	bucket.unclaimed, waiting = bucket.unclaimed - 1, waiting - 1
 end)

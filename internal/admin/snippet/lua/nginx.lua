@@ -1,6 +1,10 @@
 -- nginx. The buckets are in shared memory, which a reload keeps. A request takes its token
 -- from a counter there with one atomic step. Every few milliseconds a worker locks the
 -- bucket and refills that counter. Worker 0 requests quotas from the node.
+--
+-- A bucket with a steady quota has the number of its session in shared memory. The number is
+-- positive while the bucket is left out of the polls. The first refill for a request negates it,
+-- and adds the bucket to the list "used", from which worker 0 returns it to the polls.
 
 local ffi = require "ffi"
 assert(ffi.os == "Linux", "subak: quotas need Linux; use forward-auth elsewhere")
@@ -18,23 +22,34 @@ local ngx, var, find, is_internal, C = ngx, ngx.var, ngx.re.find, ngx.req.is_int
 local shared, tenant_clocks, usage = ngx.shared.subak, ngx.shared.subak_tenants, ngx.shared.subak_usage
 local timespec, state = ffi.new "long[2]", State()
 local settings, classify, names_max
+local by_key, counted = {}, {} -- the buckets, and the set of those for which this worker may have counts
 
 local function clock()
 	C.subak_clock_gettime(CLOCK_BOOTTIME, timespec)
 	return tonumber(timespec[0]) + tonumber(timespec[1]) * 1e-9
 end
 
+-- renew applies the latest renewal to the state of a bucket whose quota is steady.
+local function renew(bucket, polling)
+	local steady_in = shared:get(bucket.steady)
+	if not steady_in or steady_in == 0 then return end
+	local till = shared:get "renewed" -- before "session", or it could be that of a later session
+	if math.abs(steady_in) == shared:get "session" then state.till = max(state.till, till) end
+	if steady_in > 0 and (polling or shared:rpush("used", bucket.left)) then shared:safe_set(bucket.steady, -steady_in) end
+end
+
 -- refill also adds this worker's counts to the shared ones, and lets change edit the state.
 -- It returns false if another worker has the lock.
-local function refill(bucket, change, argument)
+local function refill(bucket, change)
 	if not shared:safe_add(bucket.lock, true, LOCK_TTL) then return false end
 	ffi.copy(state, shared:get(bucket.state), STATE_SIZE)
+	renew(bucket, change ~= nil)
 	local left = shared:get(bucket.left)
 	advance(state, bucket, clock(), state.offered - left, max(state.due, (shared:get(bucket.late))))
 	state.admitted, state.refused = state.admitted + bucket.admitted, state.refused + bucket.refused
 	state.limited = state.limited + bucket.limited
 	clear(bucket)
-	if change then change(state, argument) end
+	if change then change(state) end
 	bucket.shadow = state.rate == UNLIMITED
 	state.offered, bucket.wait = floor(state.tokens), retry_after(state, bucket)
 	bucket.due = state.at + (state.rate > 0 and min(max(state.burst / state.rate / 50, GAP_MIN), GAP_MAX) or GAP_MIN)
@@ -45,11 +60,14 @@ local function refill(bucket, change, argument)
 	return true
 end
 
-local function take(bucket, now)
+local function refill_if_due(bucket, now)
 	if now >= bucket.due and not refill(bucket) then
 		bucket.due = now + GAP_MIN
 		shared:safe_set(bucket.late, bucket.due)
 	end
+end
+
+local function take(bucket)
 	if shared:incr(bucket.left, -1) >= 0 then
 		bucket.admitted = bucket.admitted + 1
 		return true
@@ -138,7 +156,7 @@ local function take_for(name, bucket, now)
 			return false, limit, math.ceil(early)
 		end
 	end
-	local ok = take(bucket, now)
+	local ok = take(bucket)
 	if key and not ok then tenant_clocks:incr(key, -step) end
 	count_tenant(bucket, name, ok and "admitted" or "refused")
 	return ok
@@ -226,11 +244,14 @@ function M.check()
 	local number, source = classify(var, M)
 	local bucket = settings.buckets[number]
 	if not bucket then return number ~= "pass" and "403" or nil end
-	local ok, limit, wait
-	if source then
-		ok, limit, wait = take_for(tenant_name(source), bucket, clock())
+	local name = source and tenant_name(source)
+	local now, ok, limit, wait = clock(), nil, nil, nil
+	counted[bucket] = true
+	refill_if_due(bucket, now)
+	if name then
+		ok, limit, wait = take_for(name, bucket, now)
 	else
-		ok = take(bucket, clock())
+		ok = take(bucket)
 	end
 	if ok then return end
 	if not limit then return refuse(settings.refusal(bucket.name, bucket.wait)) end
@@ -272,25 +293,65 @@ function M.client_between(first, last)
 	return #bytes == #first and first <= bytes and bytes <= last
 end
 
--- flush moves this worker's counts to shared memory, for worker 0 to report. It also picks up shadow mode.
+-- flush moves this worker's counts to shared memory, for worker 0 to report.
 local function flush()
-	for _, bucket in ipairs(settings.buckets) do
-		if bucket.admitted + bucket.refused + bucket.limited > 0 or bucket.limits then refill(bucket) end
+	for bucket in pairs(counted) do
 		if bucket.names > 0 then
 			local list = {}
 			for name, counts in pairs(bucket.tenants) do list[#list + 1] = encode_tenant(name, counts, bucket.cost) end
 			if usage:rpush(bucket.left, table.concat(list, ",")) then bucket.tenants, bucket.names = {}, 0 end
 		end
+		if refill(bucket) and bucket.names == 0 then counted[bucket] = nil end
 	end
 end
 
-local function edit(bucket, change, argument)
-	while not refill(bucket, change, argument) do ngx.sleep(0.001) end
+local function edit(bucket, change)
+	while not refill(bucket, change) do ngx.sleep(0.001) end
+end
+
+local session -- that of worker 0's next poll, or nil for a full poll
+local polled = {} -- the set of buckets for that poll
+
+local function next_buckets()
+	for _ = 1, shared:llen "used" or 0 do
+		local bucket = by_key[shared:lpop "used"]
+		if bucket then polled[bucket] = true end
+	end
+	if not session then return settings.buckets end
+	local list = {}
+	for bucket in pairs(polled) do list[#list + 1] = bucket end
+	return list
+end
+
+-- enforce puts a quota in force, and decides whether the next poll has its bucket.
+local function enforce(bucket, quota)
+	edit(bucket, function(counts)
+		assign(state, quota)
+		local idle = session and quota.steady_in == session and is_idle(state, counts)
+		if shared:safe_set(bucket.steady, idle and session or 0) and idle then polled[bucket] = nil else polled[bucket] = true end
+	end)
+end
+
+-- follow applies a response. The renewal comes after the quotas, because it must not apply to a
+-- bucket whose quota the response replaces.
+local function follow(answer)
+	for _, bucket in ipairs(answer.asked) do polled[bucket] = true end
+	for key, quota in pairs(answer.quotas) do
+		if by_key[key] then enforce(by_key[key], quota) end
+	end
+	if session and session ~= answer.session then
+		session = nil
+	elseif session then
+		if answer.renewed_till then shared:safe_set("renewed", answer.renewed_till) end
+	elseif answer.session and shared:safe_set("renewed", 0) and shared:safe_set("session", answer.session) then
+		session = answer.session
+	end
 end
 
 local function ask(socket)
-	local question = { holder = shared:get "holder", got = shared:get "got" or 0, sent = clock(), buckets = {} }
-	for i, bucket in ipairs(settings.buckets) do
+	local asked = next_buckets()
+	local question = { holder = shared:get "holder", got = shared:get "got" or 0, session = session or 0, sent = clock(), buckets = {} }
+	for i, bucket in ipairs(asked) do
 		local tenants = {}
 		for j = 1, bucket.usage and usage:llen(bucket.left) or 0 do tenants[j] = usage:lpop(bucket.left) end
 		edit(bucket, function(counts)
@@ -302,10 +363,8 @@ local function ask(socket)
 	must(socket:connect(settings.host, settings.port))
 	local answer = exchange(socket, question, settings.keys)
 	socket:setkeepalive()
-	for _, bucket in ipairs(settings.buckets) do
-		local quota = answer.quotas[bucket.left]
-		if quota then edit(bucket, assign, quota) end
-	end
+	answer.asked = asked
+	follow(answer)
 	shared:safe_set("got", answer.number) -- last, because it acknowledges that all quotas are in force
 	return answer
 end
@@ -321,6 +380,7 @@ local function poll(report)
 	shared:delete "asking"
 	report(ok, answer)
 	if ok then return answer.again end
+	session = nil
 	socket:close()
 	for _, bucket in ipairs(shared:get "got" and {} or settings.buckets) do edit(bucket, expire) end
 	return AGAIN
@@ -333,7 +393,7 @@ local function prepare_limits(bucket)
 	end
 	bucket.named = bucket.named or {}
 	local function prepare(limit) -- the key includes the rate, so a changed rate resets the tenants
-		limit.key, bucket.limits = ("%s %g "):format(bucket.name, limit.rate or 0), true
+		limit.key = ("%s %g "):format(bucket.name, limit.rate or 0)
 	end
 	if bucket.limit then prepare(bucket.limit) end
 	for _, limit in pairs(bucket.named) do prepare(limit) end
@@ -349,6 +409,7 @@ function M.start(given)
 		local key = key_of(bucket)
 		bucket.left, bucket.state, bucket.lock, bucket.late = key, key .. " state", key .. " lock", key .. " late"
 		bucket.name, bucket.due, bucket.wait, bucket.tenants, bucket.names = bucket.budget .. "/" .. bucket.class, 0, 1, {}, 0
+		bucket.steady, by_key[key] = key .. " idle", bucket
 		prepare_limits(bucket)
 		shared:safe_add(bucket.left, 0)
 		shared:safe_add(bucket.late, 0)
