@@ -55,7 +55,11 @@ func TestTwoProxiesStayWithinTheBoundThroughReloadsAndACrash(t *testing.T) {
 		nginx.pollSlowly("admissions", func() bool { return seen.Admitted() > before+40 })
 	}
 	flood(nginx.reload, haproxy.reload)
-	flood(r.node.Kill, func() { r.launchNode("--bootstrap") })
+	flood(r.node.Kill, func() {
+		r.launchNode("--bootstrap")
+		// Otherwise the old quotas alone could end the flood before the new node responds.
+		nginx.pollSlowly("the new node", func() bool { return r.readyz() == http.StatusOK })
+	})
 	// Allow for the burst, one request per worker, and the full bucket of an HAProxy that was
 	// stalled.
 	seen.CheckBound(t, 40, 10+8+10)
