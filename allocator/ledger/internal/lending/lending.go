@@ -149,7 +149,8 @@ func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 // feasible reduces the loans that this node intends to make in budget b to those that its next
 // gossip row may really grant. The result is valid until the next call.
 func (d *Manager) feasible(now int64, b *loanbook.Book) []loanbook.Planned {
-	if len(b.Requested()) == 0 || !d.mayLend() {
+	// A tracked book needs Plan even without requests, because Plan also prunes its expired loans.
+	if !b.Tracked() && len(b.Requested()) == 0 || !d.mayLend() {
 		return nil
 	}
 	d.plan = b.Plan(now, d.lendable(now, b), func(k int) (inc uint64) {
