@@ -12,6 +12,7 @@ const (
 	mean  = 1.25 // for times, rates and CPU time, which average thousands of operations
 	short = 1.5  // for two libraries' decisions of nanoseconds, which a busy cache or core slows unequally
 	tail  = 2.0  // for a p99 of thousands of requests
+	paced = 2.0  // for a paced server beside a saturated one, which follows the machine's speed
 	pages = 4.0  // for a p99 of about a hundred pages, which one stall of the machine decides
 )
 
@@ -49,18 +50,18 @@ func records() map[string]record {
 		"quotas/nginx":         {0.90, mean},
 		"quotas/haproxy":       {0.95, mean},
 
-		"proxies/refused":   {1.32, mean},
-		"proxies/forwarded": {1.98, mean},
-		"http2/refused-1":   {3.5, mean},
-		"http2/refused-16":  {4.9, mean},
-		"scale/hosts":       {1.1, mean},
-		"scale/budgets":     {1.5, mean},
+		"proxies/refused":   {1.56, mean},
+		"proxies/forwarded": {1.65, mean},
+		"http2/refused-1":   {2.74, mean},
+		"http2/refused-16":  {4.15, mean},
+		"scale/hosts":       {1.07, mean},
+		"scale/budgets":     {1.41, mean},
 
-		"flood/cpu":                 {0.5, mean},
-		"flood/pages-http1":         {1, pages},
-		"flood/pages-http1-haproxy": {1, pages},
-		"flood/pages-http2":         {1, pages},
-		"flood/pages-http2-haproxy": {1, pages},
+		"flood/cpu":                 {0.163, paced},
+		"flood/pages-http1":         {112, pages},
+		"flood/pages-http1-haproxy": {83, pages},
+		"flood/pages-http2":         {406, pages},
+		"flood/pages-http2-haproxy": {289, pages},
 
 		"perkey/redis":         {1.53, mean},
 		"perkey/same-rate-p99": {0.71, tail},

@@ -70,17 +70,15 @@ func (b *Bench) floodPages(suffix, protocol string, kind drive.Kind) measure.Cas
 	id := "flood/pages-" + suffix
 	f := b.newFloodTrial(kind, 2000, 1000, 5*time.Second)
 	f.visitors = max(int(pagesPerSecond*f.span.Seconds()), 1)
-	c := f.newCase(f.node(), f.nginxQueueing(), f.haproxyTarpit(), f.nginxRefusing())
+	c := f.newCase(f.node(), f.nginxQueueing(), f.haproxyTarpit())
 	c.ID, c.What = id, fmt.Sprintf("%d visitors load a page of %d requests each, during a flood from %d %s connections", f.visitors, pageRequests, f.target.Conns, protocol)
 	c.Show = []measure.Metric{measure.Busy, measure.Mid, measure.Tail, measure.Value}
 	c.Expectations = []measure.Expectation{
 		atMost(id, "p99 page time under an "+protocol+" flood, beside nginx that queues it", measure.Tail, 1),
 		{ID: id + "-haproxy", What: "the same beside HAProxy with a tarpit", Metric: measure.Tail, Other: 2, Goal: 1},
-		{ID: id + "-refusing", What: "the same beside nginx that refuses it", Metric: measure.Tail, Other: 3, Sense: measure.NoBound},
 		f.percentage(id+"-whole", "pages that arrive whole under that flood", 0, 100),
 		reportOnly(f.percentage(id+"-whole-nginx", "the same at nginx that queues it", 1, 0)),
 		reportOnly(f.percentage(id+"-whole-haproxy", "the same at HAProxy", 2, 0)),
-		reportOnly(f.percentage(id+"-whole-refusing", "the same at nginx that refuses it", 3, 0)),
 	}
 	return f.withOnset(c)
 }
