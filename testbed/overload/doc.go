@@ -2,6 +2,9 @@
 // and a full disk. Real nodes are started with the commands that subak init prints, each cluster on a
 // small file system of its own, in namespaces that the tests create.
 //
+// It also checks that the edge job serves visitors beside clients that cancel streams, never read or
+// reconnect at once.
+//
 // The tests need the build tag overload: run make overload-test. The flag -flood sets the duration
 // of the flood.
 package overload

@@ -128,8 +128,10 @@ func (c *conn) Read(p []byte) (int, error) {
 	c.reading.Store(false)
 	// An HTTP/2 connection that its client has closed may have a long backlog of cancelled requests.
 	// They get no response whose failure would end the connection.
-	if pauser := c.pauser.Load(); pauser != nil && n > 0 && pauser.hold(c.interrupted) && pauser.multiplexed.Load() && socket.HungUp(c.raw()) {
-		return 0, io.EOF
+	if pauser := c.pauser.Load(); pauser != nil && n > 0 {
+		if pauser.read(n); pauser.hold(c.interrupted) && pauser.multiplexed.Load() && socket.HungUp(c.raw()) {
+			return 0, io.EOF
+		}
 	}
 	c.head.grow(n)
 	return n, err

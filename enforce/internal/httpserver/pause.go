@@ -26,6 +26,9 @@ const (
 	resumeGrowth = 4
 	// resumeStepMin gives the resumed connections time to be refused before more are resumed.
 	resumeStepMin = 25 * time.Millisecond
+	// unansweredMax is how many bytes an HTTP/2 connection may send after a pause without an admission.
+	// net/http discards cancelled and excess streams before they can be refused.
+	unansweredMax = 32 << 10
 	// withheldMax keeps the sum over all connections from overflowing.
 	withheldMax = 1 << 36
 )
@@ -86,6 +89,7 @@ type Pauser struct {
 	requests    atomic.Int64
 	until       atomic.Int64  // the end of the pause, in nanoseconds after pauses.begin; 0 for none
 	large       atomic.Bool   // true only if account.large is
+	unanswered  atomic.Int64  // 1 + the bytes read since the last pause; 0 after an admission
 	multiplexed atomic.Bool   // the connection uses HTTP/2
 	wake        chan struct{} // the pause may have to end; capacity 1
 
@@ -108,6 +112,7 @@ func PauserOf(request context.Context) *Pauser {
 
 // Admitted counts a request that was not refused.
 func (p *Pauser) Admitted() {
+	p.unanswered.Store(0)
 	if p.requests.Add(1); p.large.Load() {
 		return
 	}
@@ -154,6 +159,23 @@ func (q *resumeQueue) restart(refusedAt time.Duration, r *Refusal) {
 	q.step, q.batch = max(r.Fill/resumeSteps, resumeStepMin), 1
 }
 
+// read counts n bytes of input. It begins the longest pause if a connection that is still in debt keeps
+// sending after a pause, and nothing is admitted.
+func (p *Pauser) read(n int) {
+	was := p.unanswered.Load()
+	if was == 0 || !p.multiplexed.Load() || !p.unanswered.CompareAndSwap(was, was+int64(n)) || was <= unansweredMax {
+		return
+	}
+	s := p.of
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p.unanswered.Store(0)
+	if now := time.Since(s.begin); p.account.paidAt > now {
+		p.account.paidAt, p.last = now+p.account.burst(&s.rate)+s.longestHTTP2, Refusal{}
+		p.until.Store(int64(now + s.longestHTTP2))
+	}
+}
+
 // hold waits until the connection's pause is over, or until interrupted reports true after a signal.
 // It returns false if there was no pause.
 func (p *Pauser) hold(interrupted func() bool) (paused bool) {
@@ -166,6 +188,7 @@ func (p *Pauser) hold(interrupted func() bool) (paused bool) {
 		p.until.CompareAndSwap(until, 0)
 		return false
 	}
+	p.unanswered.Store(1)
 	defer p.enter()()
 	// The connections of a flood are paused at about the same time, and must not all resume together.
 	// The rest of the debt lengthens the next pause.
