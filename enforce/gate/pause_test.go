@@ -225,6 +225,26 @@ func TestAFloodOfManyConnectionsGetsSmallBurstsAndAVisitorKeepsTheLargeOne(t *te
 	})
 }
 
+func TestAnAdmissionEarnsNoLargeBurstFromAFloodedLimit(t *testing.T) {
+	withSite(t, gate.Config{Limits: gate.Limits{Refusals: 1}}, func(s *site) {
+		var conns []*http.ClientConn
+		for i := range 80 {
+			conns = append(conns, s.connect("192.0.2.1", "", false))
+			if i < 40 {
+				s.timeFor(conns[i], 1, "/busy", http.StatusTooManyRequests) // from the backend, so it is an admission
+			}
+		}
+		// With their large bursts, the 40 admitted connections alone would get 4,000 refusals.
+		if _, refused, _ := s.flood(conns, 1, "/limited", 2*time.Second); refused > 2000 {
+			t.Errorf("the flood got %d refusals", refused)
+		}
+		visitor := s.connect("192.0.2.2", "", true)
+		if took := s.timeFor(visitor, 1, "/busy", http.StatusTooManyRequests) + s.timeFor(visitor, 80, "/denied", 403); took != 0 {
+			t.Errorf("a page that another rule refuses took %v", took)
+		}
+	})
+}
+
 func TestConnectionsThatArePausedTogetherResumeAtDifferentTimes(t *testing.T) {
 	withSite(t, gate.Config{Limits: gate.Limits{Refusals: 1}}, func(s *site) {
 		var conns []*http.ClientConn

@@ -97,12 +97,14 @@ func (c *guarded) awaitWriteError() error {
 }
 
 // awaitReader returns when HTTP/2's reader has processed all frames that have arrived, which includes
-// any cancellation of the request. The reader has done so when it waits for more input.
+// any cancellation of the request. The reader has done so when it waits for more input. A paused
+// reader is not awaited. The checks become rarer, because an overloaded node makes them for every request.
 func (c *conn) awaitReader(request context.Context) {
-	for began := time.Now(); request.Err() == nil && time.Since(began) < backlogWait; time.Sleep(time.Millisecond) {
-		if !socket.Readable(c.raw()) && c.reading.Load() {
+	for began, wait := time.Now(), time.Millisecond; request.Err() == nil && time.Since(began) < backlogWait; wait *= 2 {
+		if c.pauser.Load().isPaused() || c.reading.Load() && !socket.Readable(c.raw()) {
 			return
 		}
+		time.Sleep(wait)
 	}
 }
 

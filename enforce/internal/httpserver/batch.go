@@ -45,6 +45,9 @@ func newBatched(c *conn) *batched {
 func startBatching(c net.Conn) {
 	if b, ok := c.(*batched); ok {
 		b.on.Store(true)
+		if p := b.pauser.Load(); p != nil {
+			p.multiplexed.Store(true)
+		}
 	}
 }
 

@@ -29,6 +29,9 @@ const (
 	// unansweredMax is how many bytes an HTTP/2 connection may send after a pause without an admission.
 	// net/http discards cancelled and excess streams before they can be refused.
 	unansweredMax = 32 << 10
+	// floodConnections is how many connections must be paused for one limit before its refusals get only
+	// the small burst.
+	floodConnections = 10
 	// withheldMax keeps the sum over all connections from overflowing.
 	withheldMax = 1 << 36
 )
@@ -60,6 +63,7 @@ type pauses struct {
 	begin   time.Time
 	leaving <-chan struct{}
 	paused  atomic.Int64
+	turns   *turns
 
 	mu     sync.Mutex // guards the following fields, and those of each resumeQueue and Pauser
 	rate   refusalRate
@@ -69,7 +73,7 @@ type pauses struct {
 func (s *Server) newPauses() *pauses {
 	return &pauses{
 		longestHTTP1: min(s.cfg.PauseMax, s.cfg.HeaderTimeout/2), longestHTTP2: s.cfg.PauseMax,
-		begin: s.conns.begin, leaving: s.leaving.Done(), rate: newRefusalRate(s.cfg.Refusals), queues: map[LimitID]*resumeQueue{},
+		begin: s.conns.begin, leaving: s.leaving.Done(), turns: newTurns(), rate: newRefusalRate(s.cfg.Refusals), queues: map[LimitID]*resumeQueue{},
 	}
 }
 
@@ -90,6 +94,7 @@ type Pauser struct {
 	until       atomic.Int64  // the end of the pause, in nanoseconds after pauses.begin; 0 for none
 	large       atomic.Bool   // true only if account.large is
 	unanswered  atomic.Int64  // 1 + the bytes read since the last pause; 0 after an admission
+	served      atomic.Bool   // the latest request was admitted
 	multiplexed atomic.Bool   // the connection uses HTTP/2
 	wake        chan struct{} // the pause may have to end; capacity 1
 
@@ -113,6 +118,7 @@ func PauserOf(request context.Context) *Pauser {
 // Admitted counts a request that was not refused.
 func (p *Pauser) Admitted() {
 	p.unanswered.Store(0)
+	p.served.Store(true)
 	if p.requests.Add(1); p.large.Load() {
 		return
 	}
@@ -125,8 +131,7 @@ func (p *Pauser) Admitted() {
 // Refused counts a refused request, whose HTTP version is protoMajor. On HTTP/1 it may wait.
 func (p *Pauser) Refused(r Refusal, protoMajor int) {
 	s, requests, longest := p.of, p.requests.Add(1), p.of.longestHTTP1
-	if protoMajor == 2 {
-		p.multiplexed.Store(true)
+	if p.served.Store(false); protoMajor == 2 {
 		longest = s.longestHTTP2
 	} else {
 		p.hold(p.conn.interrupted) // a pause that is still due means that the request was pipelined, and so was read before it
@@ -138,15 +143,16 @@ func (p *Pauser) Refused(r Refusal, protoMajor int) {
 	if p.account.paidAt <= now { // the first refusal of a flood
 		p.client = clientRate{since: now, before: requests}
 	}
-	until := p.account.refuse(now, longest, &s.rate)
-	if until <= now {
+	q := s.queues[r.Limit]
+	until := p.account.refuse(now, longest, &s.rate, q != nil && q.conns.Len() >= floodConnections)
+	if p.large.Store(p.account.large); until <= now {
 		return
 	}
 	if p.until.Store(int64(until)); r.Fill <= 0 {
 		return
 	}
 	p.last, p.refusedAt = r, now
-	if q := s.queues[r.Limit]; q != nil {
+	if q != nil {
 		was := q.due
 		if q.restart(now, &r); q.due < was { // a timer that fires too early sets itself again
 			q.timer.Reset(q.due - now)
@@ -173,6 +179,25 @@ func (p *Pauser) read(n int) {
 	if now := time.Since(s.begin); p.account.paidAt > now {
 		p.account.paidAt, p.last = now+p.account.burst(&s.rate)+s.longestHTTP2, Refusal{}
 		p.until.Store(int64(now + s.longestHTTP2))
+	}
+}
+
+// delay holds back input that has just been read, and reports whether the connection was paused.
+func (p *Pauser) delay(interrupted func() bool) (paused bool) {
+	if !p.isPaused() {
+		p.awaitTurn() // first, because refusals of the earlier input may begin a pause meanwhile
+	}
+	if paused = p.hold(interrupted); paused {
+		p.awaitTurn()
+	}
+	return paused
+}
+
+// awaitTurn does nothing after an admission. The first request on HTTP/1 needs no turn either, because
+// it comes alone.
+func (p *Pauser) awaitTurn() {
+	if isNew := p.requests.Load() == 0; !p.served.Load() && (!isNew || p.multiplexed.Load()) {
+		p.of.turns.await(!isNew)
 	}
 }
 
@@ -257,7 +282,9 @@ func (s *pauses) resume(q *resumeQueue) {
 		return
 	}
 	now := time.Since(s.begin)
-	if now >= q.due {
+	if now >= q.due && s.turns.backlogged() { // the limit refuses nobody only because requests are waiting to be read
+		q.due = now + q.step
+	} else if now >= q.due {
 		for entry, n := q.conns.Front(), 0; entry != nil && n < q.batch; entry, n = entry.Next(), n+1 {
 			p := entry.Value.(*Pauser)
 			p.last = Refusal{}
@@ -268,6 +295,8 @@ func (s *pauses) resume(q *resumeQueue) {
 	}
 	q.timer.Reset(q.due - now)
 }
+
+func (p *Pauser) isPaused() bool { return p != nil && p.until.Load() != 0 }
 
 func (p *Pauser) signal() {
 	if p != nil {

@@ -12,7 +12,8 @@ import "time"
 //     a document before it asks for the rest of the page.
 //   - It takes one of the server's spare bursts, which only a flood exhausts.
 //
-// At a high rate, either burst is at least one second of the rate.
+// It loses the large burst when a flooded limit refuses it, because many of a flood's first requests
+// are admitted too. At a high rate, either burst is at least one second of the rate.
 const (
 	smallBurst, largeBurst = 10, 100
 	spareBursts            = 10
@@ -53,9 +54,9 @@ func (a *refusalAccount) admit(now time.Duration, rate *refusalRate) {
 //
 // The requests that were read together with this one overdraw the bucket. Debt beyond pauseMax is
 // dropped, so that no pause lasts longer.
-func (a *refusalAccount) refuse(now, pauseMax time.Duration, rate *refusalRate) (until time.Duration) {
+func (a *refusalAccount) refuse(now, pauseMax time.Duration, rate *refusalRate, flooded bool) (until time.Duration) {
 	a.paidAt = max(a.paidAt, now) + rate.interval
-	a.large = a.large || a.paidAt-now > rate.small && rate.takeSpareBurst(now)
+	a.large = !flooded && (a.large || a.paidAt-now > rate.small && rate.takeSpareBurst(now))
 	a.paidAt = min(a.paidAt, now+a.burst(rate)+pauseMax)
 	return a.paidAt - a.burst(rate)
 }

@@ -7,7 +7,8 @@
 // decide when a request ends (guarded.go). For a FastHandler, simple requests bypass
 // net/http's server (fastpath.go). Partially received request heads share a bounded amount of
 // memory (heads.go). A load balancer may supply the client's address (proxyprotocol.go).
-// A client's connections may be limited (clients.go), and paused after too many refusals (pause.go).
+// A client's connections may be limited (clients.go), and paused after too many refusals (pause.go,
+// turns.go).
 // The writes of HTTP/2 are combined (batch.go). shutdown.go has the order in which connections end.
 //
 // A Server is safe for concurrent use. Its goroutines end with Serve, except those of connections,
