@@ -228,14 +228,11 @@ func TestAFloodOfManyConnectionsGetsSmallBurstsAndAVisitorKeepsTheLargeOne(t *te
 func TestAnAdmissionEarnsNoLargeBurstFromAFloodedLimit(t *testing.T) {
 	withSite(t, gate.Config{Limits: gate.Limits{Refusals: 1}}, func(s *site) {
 		var conns []*http.ClientConn
-		for i := range 80 {
+		for range 80 {
 			conns = append(conns, s.connect("192.0.2.1", "", false))
-			if i < 40 {
-				s.timeFor(conns[i], 1, "/busy", http.StatusTooManyRequests) // from the backend, so it is an admission
-			}
 		}
-		// With their large bursts, the 40 admitted connections alone would get 4,000 refusals.
-		if _, refused, _ := s.flood(conns, 1, "/limited", 2*time.Second); refused > 2000 {
+		// The first request of each connection is admitted. With large bursts, there would be 8,000 refusals.
+		if _, refused, _ := s.flood(conns, 1, "/limited", 2*time.Second); refused > 2500 {
 			t.Errorf("the flood got %d refusals", refused)
 		}
 		visitor := s.connect("192.0.2.2", "", true)

@@ -82,7 +82,7 @@ func (s *Server) clientOf(c *conn) (client netip.Prefix, isClient bool) {
 func (s *Server) refuseClient(client netip.Prefix) {
 	s.conns.clients.refused.Add(1)
 	if s.mayWarn(&s.conns.clients.nextWarn) {
-		s.log.Warn("connection closed: its client has reached limits.connections_per_client; "+
+		s.log.Warn("connection closed: its client has reached limits.connections_per_client, counting closed connections that had refusals; "+
 			"fix: if it is your proxy or load balancer, list it in trusted_peers or proxy_protocol_from; if many visitors share the address, raise the limit",
 			"client", client.String(), "limit", s.cfg.ConnectionsPerClient)
 	}

@@ -3,6 +3,7 @@ package httpserver
 import (
 	"container/list"
 	"context"
+	"hash/maphash"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -29,9 +30,6 @@ const (
 	// unansweredMax is how many bytes an HTTP/2 connection may send after a pause without an admission.
 	// net/http discards cancelled and excess streams before they can be refused.
 	unansweredMax = 32 << 10
-	// floodConnections is how many connections must be paused for one limit before its refusals get only
-	// the small burst.
-	floodConnections = 10
 	// withheldMax keeps the sum over all connections from overflowing.
 	withheldMax = 1 << 36
 )
@@ -67,13 +65,15 @@ type pauses struct {
 
 	mu     sync.Mutex // guards the following fields, and those of each resumeQueue and Pauser
 	rate   refusalRate
+	floods floods
 	queues map[LimitID]*resumeQueue
 }
 
 func (s *Server) newPauses() *pauses {
 	return &pauses{
 		longestHTTP1: min(s.cfg.PauseMax, s.cfg.HeaderTimeout/2), longestHTTP2: s.cfg.PauseMax,
-		begin: s.conns.begin, leaving: s.leaving.Done(), turns: newTurns(), rate: newRefusalRate(s.cfg.Refusals), queues: map[LimitID]*resumeQueue{},
+		begin: s.conns.begin, leaving: s.leaving.Done(), turns: newTurns(),
+		rate: newRefusalRate(s.cfg.Refusals), floods: floods{seed: maphash.MakeSeed()}, queues: map[LimitID]*resumeQueue{},
 	}
 }
 
@@ -143,8 +143,7 @@ func (p *Pauser) Refused(r Refusal, protoMajor int) {
 	if p.account.paidAt <= now { // the first refusal of a flood
 		p.client = clientRate{since: now, before: requests}
 	}
-	q := s.queues[r.Limit]
-	until := p.account.refuse(now, longest, &s.rate, q != nil && q.conns.Len() >= floodConnections)
+	until := p.account.refuse(now, longest, &s.rate, r.Fill > 0 && s.floods.refuse(now, r.Limit))
 	if p.large.Store(p.account.large); until <= now {
 		return
 	}
@@ -152,7 +151,7 @@ func (p *Pauser) Refused(r Refusal, protoMajor int) {
 		return
 	}
 	p.last, p.refusedAt = r, now
-	if q != nil {
+	if q := s.queues[r.Limit]; q != nil {
 		was := q.due
 		if q.restart(now, &r); q.due < was { // a timer that fires too early sets itself again
 			q.timer.Reset(q.due - now)

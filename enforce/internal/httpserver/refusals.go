@@ -1,6 +1,9 @@
 package httpserver
 
-import "time"
+import (
+	"hash/maphash"
+	"time"
+)
 
 // This file has the arithmetic of pause.go. Times are durations since the server was created.
 
@@ -40,10 +43,30 @@ func (r *refusalRate) takeSpareBurst(now time.Duration) (ok bool) {
 	return ok
 }
 
+// A limit is flooded once it has refused floodBurst requests more than one for each floodInterval.
+const floodBurst, floodInterval = 1000, 10 * time.Millisecond
+
+// floods has a token bucket for the refusals of each limit. There may be a million limits, so they
+// share buckets by hash; few are flooded at a time.
+type floods struct {
+	seed   maphash.Seed
+	fullAt [1024]time.Duration
+}
+
+// refuse counts a refusal, and reports whether its limit is flooded.
+func (f *floods) refuse(now time.Duration, limit LimitID) (flooded bool) {
+	fullAt := &f.fullAt[maphash.Comparable(f.seed, limit)%uint64(len(f.fullAt))]
+	if flooded = *fullAt-now >= floodBurst*floodInterval; !flooded {
+		*fullAt = max(*fullAt, now) + floodInterval
+	}
+	return flooded
+}
+
 // refusalAccount is the token bucket of one connection.
 type refusalAccount struct {
-	paidAt time.Duration // when the bucket is full again
-	large  bool          // the connection has the large burst
+	paidAt  time.Duration // when the bucket is full again
+	large   bool          // the connection has the large burst
+	inFlood bool          // a flooded limit has refused it since the bucket was last full
 }
 
 func (a *refusalAccount) admit(now time.Duration, rate *refusalRate) {
@@ -55,8 +78,9 @@ func (a *refusalAccount) admit(now time.Duration, rate *refusalRate) {
 // The requests that were read together with this one overdraw the bucket. Debt beyond pauseMax is
 // dropped, so that no pause lasts longer.
 func (a *refusalAccount) refuse(now, pauseMax time.Duration, rate *refusalRate, flooded bool) (until time.Duration) {
+	a.inFlood = flooded || a.inFlood && a.paidAt > now
 	a.paidAt = max(a.paidAt, now) + rate.interval
-	a.large = !flooded && (a.large || a.paidAt-now > rate.small && rate.takeSpareBurst(now))
+	a.large = !a.inFlood && (a.large || a.paidAt-now > rate.small && rate.takeSpareBurst(now))
 	a.paidAt = min(a.paidAt, now+a.burst(rate)+pauseMax)
 	return a.paidAt - a.burst(rate)
 }
