@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -97,6 +98,9 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 	// may still own keys, and any counts that it receives after its final save are lost when it
 	// exits.
 	doubtful = doubtful || len(save.trailer.Lacks) > 0 || len(without(live, s.Stopped...)) < len(live)
+	if len(save.trailer.Lacks) > 0 { // the data of the absent nodes is only as recent as the old checkpoint
+		s.Taken = cmp.Or(old.Taken, k.clusterSince().UTC())
+	}
 	s.until = save.trailer.Until
 	kept := old.chunks()
 	if doubtful {

@@ -353,3 +353,22 @@ func TestTheCheckpointDoesNotGrowWhileNodesAreUnreachable(t *testing.T) {
 		}
 	})
 }
+
+// The time of the checkpoint is where the gap begins if all nodes are then lost.
+func TestACheckpointWithoutSomeCountsKeepsTheTimeOfTheLastWholeOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPods(t)
+		p.fill(12)
+		p.addUnshared("c", 20)
+		unsaved := time.Now()
+		p.kill("b")
+		p.kill("c")
+		p.addUnshared("a", 21)
+		time.Sleep(20 * storeEvery)
+		_, data := p.secret.state()
+		s, err := decodeCheckpoint(data, "shop")
+		if got := len(dataOf(s.chunks(), durable.KeyCounts)); err != nil || got != 13 || s.Taken.After(unsaved) {
+			t.Errorf("the checkpoint has %d counts as of %v, and lacks one from %v: %v", got, s.Taken, unsaved, err)
+		}
+	})
+}
