@@ -445,8 +445,11 @@ func TestAConnectionThatIsClosedBeyondItsBurstTakesSeveralPlaces(t *testing.T) {
 		if synctest.Wait(); s.accepts("192.0.2.1", "") {
 			t.Error("the client could connect again at once")
 		}
-		if time.Sleep(61 * time.Second); !s.accepts("192.0.2.1", "") || !s.accepts("192.0.2.1", "") || !s.accepts("192.0.2.1", "") {
-			t.Error("the client does not have all of its places after a minute")
+		time.Sleep(61 * time.Second)
+		for places := range 3 {
+			if !s.accepts("192.0.2.1", "") {
+				t.Errorf("the client has only %d of its places after a minute", places)
+			}
 		}
 	})
 }

@@ -28,8 +28,8 @@ func TestEveryUseOfAWatchedLimiterRaisesItsSignal(t *testing.T) {
 	}{
 		"admission":                  {full, func(l limiter) { l.Decide(now, 0, 1) }},
 		"refusal":                    {empty, func(l limiter) { l.Decide(now, 0, 1) }},
-		"admission of a client":      {full, func(l limiter) { l.DecideClient(now, 0, 1, 9) }},
-		"refusal of a client":        {empty, func(l limiter) { l.DecideClient(now, 0, 1, 9) }},
+		"admission of a client":      {full, func(l limiter) { l.DecideRequest(now, enforce.Request{Cost: 1, Client: 9}) }},
+		"refusal of a client":        {empty, func(l limiter) { l.DecideRequest(now, enforce.Request{Cost: 1, Client: 9}) }},
 		"bounded tenant":             {bounded, func(l limiter) { l.DecideRequest(now, one) }},
 		"excess of a tenant":         {bounded, func(l limiter) { l.DecideRequest(now, enforce.Request{Cost: 50, Tenant: 7}) }},
 		"fair tenant":                {shared, func(l limiter) { l.DecideRequest(now, one) }},
