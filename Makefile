@@ -119,7 +119,7 @@ BENCHED = $$(git grep -l '^func Benchmark' -- '*_test.go' ':!testbed/peers' | xa
 bench: ## run the Go benchmarks; they print figures and check no target
 	@scripts/check.sh bench $(GO) test -run '^$$' -bench . -benchmem -benchtime $(BENCHTIME) $(BENCHED)
 
-bench-peers: ## compare speed with other limiters and bare servers; up to 20 minutes on a quiet machine
+bench-peers: ## compare speed with other limiters and bare servers; about 20 minutes on a quiet machine
 	@scripts/bench-peers.sh
 
 recorded: ## check token counting against the recorded provider responses (VCR cassettes) in DIR
