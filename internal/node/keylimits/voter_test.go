@@ -166,6 +166,22 @@ func TestTheFounderOfANewLineageServesAtOnceAndReportsTheLoss(t *testing.T) {
 	})
 }
 
+func TestANodeThatRegroupsUnderAnotherFounderDoesNotListItselfAsAbsent(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.limits = hourly(true)
+		w.start(Deps{Name: "a"})
+		w.start(Deps{Name: "b"})
+		c := w.start(Deps{Name: "c", Recovery: Recovery{Mode: "regroup", After: time.Minute}})
+		w.awaitReady(w.all()...)
+		w.members, w.lineage = []string{"b"}, 2
+		s := w.setting()
+		s.Regroups = 1
+		c.Apply(s)
+		time.Sleep(2 * time.Second)
+		c.expectGap("after the regroup", "without the counts of a (")
+	})
+}
+
 func TestABootstrappedMajorityNeedsNoOperator(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.limits = hourly(true)
