@@ -233,3 +233,43 @@ func TestASnapshotFromAnEarlierMinorityDoesNotReduceTheFractionOfALaterOne(t *te
 	send(4)
 	c.want(t, 12, 1)
 }
+
+// Packets overtake each other, and the nodes adopt the new roster one after another.
+func TestAMembershipChangeRefusesNoStrictRequestAndCountsItTwiceAtMost(t *testing.T) {
+	t.Parallel()
+	const adoption = 20 * time.Millisecond
+	interrupted := 0
+	for seed := range uint64(20) {
+		w := NewWorld(seed, 5)
+		w.Slots = 64
+		w.Delay = func(_, _ *Node) time.Duration {
+			return []time.Duration{300 * time.Microsecond, 3 * time.Millisecond}[w.Rand.IntN(2)]
+		}
+		w.startAll()
+		keys := w.clients(60, strictly(perHour(20)))
+		for _, c := range keys {
+			c.call(w.Nodes[0]) // a failed vote on a key's first request would be refunded
+		}
+		w.Run(second)
+		soon := func(f func()) { w.After(time.Duration(w.Rand.Int64N(int64(adoption))), f) }
+		for _, n := range w.Nodes {
+			soon(func() {
+				n.With(func(core *replication.Core, now int64) { core.SetMembers(now, []string{"n0", "n1", "n2", "n3"}) })
+			})
+		}
+		for i, c := range keys {
+			soon(func() { c.call(w.Nodes[i%4]) })
+		}
+		w.Run(second)
+		for _, c := range keys {
+			c.want(t, 2, 0)
+			used := c.used(w.Nodes[0])
+			if interrupted += used - 2; used < 2 || used > 3 {
+				t.Fatalf("seed %d: two requests were counted %d times", seed, used)
+			}
+		}
+	}
+	if interrupted == 0 {
+		t.Error("no vote was interrupted")
+	}
+}

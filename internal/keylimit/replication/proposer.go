@@ -16,6 +16,9 @@ const roundTimeout = int64(1500 * time.Millisecond)
 // without waiting. It is longer than the interruption that a startup or a membership change causes.
 const outageAfter = int64(5 * time.Second)
 
+// catchUpWait is the longest time for which a failed round's requests wait for voters to catch up.
+const catchUpWait = int64(200 * time.Millisecond)
+
 // proposer is the owner's role for strict limits: it runs a voting round before it grants tokens.
 //
 // The units of a counter shard are numbered. A round claims the numbers between the shard's old and
@@ -41,7 +44,7 @@ type strictKey struct {
 	number uint64 // the current round, or 0 if there is none
 	roster uint64
 	ends   int64
-	resume int64 // the end of the backoff after a failed round
+	resume int64 // the end of the backoff after a failed round, or 0
 	taken  count.Taken
 	grants []granted
 	tally  tally
@@ -112,7 +115,7 @@ func (pr *proposer) handleRequest(a pendingRequest) {
 // process responds to the queued token requests that need no vote, and starts a round for the
 // others.
 func (pr *proposer) process(d *strictKey) {
-	if d.number != 0 || len(d.queue) == 0 || pr.now < d.resume {
+	if d.number != 0 || len(d.queue) == 0 || pr.backsOff(d) {
 		return
 	}
 	var k count.Key
@@ -240,8 +243,7 @@ func (pr *proposer) lostDispute(d *strictKey) bool {
 
 // fail aborts a voting round, and queues its token requests again. The round's units stay counted,
 // because a competing owner may have granted the same units. They are refunded only if this round
-// created the counter shard. Since each failure wastes units, the next round waits for a tick, so
-// that whatever caused the failure, such as a membership change, can reach this node.
+// created the counter shard.
 func (pr *proposer) fail(d *strictKey) {
 	if d.taken.From == 0 {
 		rule := d.grants[0].Rule
@@ -253,6 +255,22 @@ func (pr *proposer) fail(d *strictKey) {
 		d.queue = slices.Insert(d.queue, 0, d.grants[i].pendingRequest)
 	}
 	d.number, d.grants, d.resume = 0, nil, pr.now+busyTick
+}
+
+// backsOff reports whether a key's next round must wait because the last one failed. Each failure
+// wastes units, so it waits for a tick, in which the cause, such as a membership change, can reach
+// this node. It then waits briefly for members to catch up, because their transfers of counts could
+// overtake the proposal while the round needs every vote.
+func (pr *proposer) backsOff(d *strictKey) bool {
+	if d.resume == 0 || pr.now >= d.resume+catchUpWait {
+		return false
+	}
+	return pr.now < d.resume || slices.ContainsFunc(pr.peers, func(p *peer) bool {
+		if p == pr.self {
+			return p.member && !pr.voter.caughtUp
+		}
+		return p.member && p.live && !p.silent && (p.hello.Roster != pr.roster || p.hello.Weight != wire.CaughtUp)
+	})
 }
 
 func (pr *proposer) refund(id uint64, rule *count.Rule, tag uint32, n int64) {
@@ -296,7 +314,7 @@ func (pr *proposer) tick() {
 		pr.quorumAt = pr.now
 	}
 	pr.open = slices.DeleteFunc(pr.open, func(d *strictKey) bool {
-		if d.number != 0 && (pr.now >= d.ends || pr.lostDispute(d)) {
+		if d.number != 0 && (pr.now >= d.ends || d.roster != pr.roster || pr.lostDispute(d)) {
 			pr.fail(d)
 		}
 		pr.process(d)
