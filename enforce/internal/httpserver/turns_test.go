@@ -1,8 +1,10 @@
 package httpserver
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestANewConnectionDoesNotWaitBehindRefusedOnes(t *testing.T) {
@@ -24,6 +26,44 @@ func TestANewConnectionDoesNotWaitBehindRefusedOnes(t *testing.T) {
 		<-queue.refused
 		if synctest.Wait(); queue.waiting.Load() != 0 {
 			t.Errorf("%d connections still wait", queue.waiting.Load())
+		}
+	})
+}
+
+func TestNoConnectionIsResumedEarlyWhileReadersWaitForTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const fill = time.Second
+		s := &pauses{begin: time.Now(), turns: newTurns(), queues: map[LimitID]*resumeQueue{}}
+		p := &Pauser{of: s, wake: make(chan struct{}, 1), last: Refusal{Fill: fill}}
+		p.until.Store(int64(time.Minute))
+		s.turns.waiting.Store(int64(cap(s.turns.held)) + 1)
+		defer p.enter()()
+		if time.Sleep(5 * fill); !p.isPaused() {
+			t.Error("the connection was resumed despite the backlog")
+		}
+		s.turns.waiting.Store(0)
+		if time.Sleep(fill / 2); p.isPaused() {
+			t.Error("the connection is still paused after the backlog")
+		}
+	})
+}
+
+type checkedContext struct {
+	context.Context
+	checks int
+}
+
+func (c *checkedContext) Err() error {
+	c.checks++
+	return nil
+}
+
+func TestWaitingForABusyReaderTakesFewChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		request, began := &checkedContext{Context: t.Context()}, time.Now()
+		new(conn).awaitReader(request)
+		if took := time.Since(began); request.checks > 12 || took < backlogWait || took > 2*backlogWait {
+			t.Errorf("%d checks in %s", request.checks, took)
 		}
 	})
 }
