@@ -16,8 +16,8 @@ const roundTimeout = int64(1500 * time.Millisecond)
 // without waiting. It is longer than the interruption that a startup or a membership change causes.
 const outageAfter = int64(5 * time.Second)
 
-// catchUpWait is the longest time for which a failed round's requests wait for voters to catch up.
-const catchUpWait = int64(200 * time.Millisecond)
+// catchUpWait is the age up to which the request of a failed round waits for voters to catch up.
+const catchUpWait = roundTimeout / 3
 
 // proposer is the owner's role for strict limits: it runs a voting round before it grants tokens.
 //
@@ -118,6 +118,7 @@ func (pr *proposer) process(d *strictKey) {
 	if d.number != 0 || len(d.queue) == 0 || pr.backsOff(d) {
 		return
 	}
+	d.resume = 0
 	var k count.Key
 	rule := d.queue[0].Rule
 	possible := pr.quorumAvailable(&rule)
@@ -262,15 +263,13 @@ func (pr *proposer) fail(d *strictKey) {
 // this node. It then waits briefly for members to catch up, because their transfers of counts could
 // overtake the proposal while the round needs every vote.
 func (pr *proposer) backsOff(d *strictKey) bool {
-	if d.resume == 0 || pr.now >= d.resume+catchUpWait {
-		return false
-	}
-	return pr.now < d.resume || slices.ContainsFunc(pr.peers, func(p *peer) bool {
+	catchesUp := func(p *peer) bool {
 		if p == pr.self {
-			return p.member && !pr.voter.caughtUp
+			return pr.voter.wantsTransfer()
 		}
-		return p.member && p.live && !p.silent && (p.hello.Roster != pr.roster || p.hello.Weight != wire.CaughtUp)
-	})
+		return p.member && p.live && !p.silent && (p.hello.Roster != pr.roster || p.hello.WantsTransfer)
+	}
+	return pr.now < d.resume || d.resume != 0 && pr.now-d.queue[0].arrived < catchUpWait && slices.ContainsFunc(pr.peers, catchesUp)
 }
 
 func (pr *proposer) refund(id uint64, rule *count.Rule, tag uint32, n int64) {

@@ -90,7 +90,7 @@ func (k *Keys) watchVote(r *run) {
 	if s.Regroups > w.regroups {
 		if w.regroups = s.Regroups; len(leftBehind) > 0 && hasStrict(s.Limits) {
 			isSelf := func(name string) bool { return name == k.deps.Name } // the new roster begins with its founder alone
-			k.reportLoss("had no majority, and began the cluster anew", slices.DeleteFunc(slices.Clone(leftBehind), isSelf))
+			k.reportLoss("had no majority, and began the cluster anew, possibly", slices.DeleteFunc(slices.Clone(leftBehind), isSelf))
 		}
 	}
 	//mutant:merge-is-reported set false
