@@ -40,22 +40,29 @@ func (c *Config) proxies() []netip.Prefix {
 	return c.TrustedPeers
 }
 
-// reportAdmitted is called before a request is forwarded, because a browser asks for the rest of a page
-// while the document is still arriving.
-func reportAdmitted(r *http.Request) {
-	if connection := httpserver.PauserOf(r.Context()); connection != nil {
-		connection.Admitted()
+// beginTransfer reports that a request's body or response is about to be transferred. The caller must
+// call EndTransfer on the result, which is nil if the connection is never paused.
+func (g *Gate) beginTransfer(r *http.Request) (connection *httpserver.Pauser) {
+	if g.cfg.Limits.Refusals > 0 {
+		connection = httpserver.PauserOf(r.Context())
+		connection.BeginTransfer()
 	}
+	return connection
 }
 
 // reportToConnection counts a served request as a refusal if it was not admitted, also if its client
 // has cancelled it. A check never counts, because a proxy admits a request whose check is late.
 func (g *Gate) reportToConnection(r *http.Request, c *call) {
 	f := &c.Parsed
-	if c.verdict == http.StatusOK || c.viaServeAsk || g.isCheck(r) || f.Team != "" && f.Path == modelcall.TeamLimitsPath {
+	isCheck := c.viaServeAsk || g.isCheck(r)
+	if !isCheck && (c.verdict == http.StatusOK || f.Team != "" && f.Path == modelcall.TeamLimitsPath) {
 		return
 	}
-	if connection := httpserver.PauserOf(r.Context()); connection != nil {
+	switch connection := httpserver.PauserOf(r.Context()); {
+	case connection == nil:
+	case isCheck:
+		connection.Checked()
+	default:
 		connection.Refused(c.refusedBy(r), r.ProtoMajor)
 		if !f.Trusted && isInternal(f.Client) {
 			if client := match.LastForwarded(f.Header); client.IsValid() {

@@ -29,6 +29,7 @@ type site struct {
 	server *gate.Server
 	socket *pipes
 	log    bytes.Buffer // read it after synctest.Wait
+	latest net.Conn     // the socket of the latest call of connect
 }
 
 // addressed is a connection from a given address.
@@ -49,6 +50,7 @@ func withSite(t *testing.T, cfg gate.Config, test func(*site)) {
 			if r.URL.Path == "/busy" {
 				w.WriteHeader(http.StatusTooManyRequests)
 			}
+			io.Copy(io.Discard, r.Body)
 		})).transport(t, true)
 		cfg.Name, cfg.Backends, cfg.OnUnknown, cfg.RetryBy = "edge", to(mustURL("http://origin")), gate.UnknownDeny, gate.RetryOff
 		cfg.Rules = []gate.Rule{
@@ -119,7 +121,7 @@ func (s *site) connect(from, preamble string, h2 bool) *http.ClientConn {
 	tr := s.socket.transport(s.t, h2)
 	tr.DialContext = func(context.Context, string, string) (net.Conn, error) {
 		c := s.dial(from)
-		if preamble != "" {
+		if s.latest = c; preamble != "" {
 			io.WriteString(c, preamble)
 		}
 		return c, nil
@@ -328,6 +330,34 @@ func TestManyStreamsUseTheLimitAndStayNearTheirRateOfRefusals(t *testing.T) {
 	})
 }
 
+func TestAnAdmittedUploadWaitsForOnlyOnePause(t *testing.T) {
+	withSite(t, gate.Config{Limits: gate.Limits{Refusals: 1}}, func(s *site) {
+		c := s.connect("192.0.2.1", "", true)
+		body, upload := io.Pipe()
+		status := make(chan int, 1)
+		go func() {
+			r, _ := http.NewRequest(http.MethodPost, "http://site/limited", body)
+			res, err := c.RoundTrip(r)
+			if err != nil {
+				status <- 0
+				return
+			}
+			res.Body.Close()
+			status <- res.StatusCode
+		}()
+		synctest.Wait()
+		if s.timeFor(c, 103, "/denied", http.StatusForbidden) == 0 {
+			t.Fatal("the connection was not paused")
+		}
+		began := time.Now()
+		upload.Write(make([]byte, 512<<10))
+		upload.Close()
+		if got := <-status; got != http.StatusOK || time.Since(began) > 3*time.Second {
+			t.Errorf("the upload got %d after %s", got, time.Since(began))
+		}
+	})
+}
+
 func TestNoTimeoutEndsAPausedConnection(t *testing.T) {
 	for _, limits := range []gate.Limits{{Refusals: 1}, {Refusals: 1, IdleTimeout: time.Second}, {Refusals: 1, HeaderTimeout: 500 * time.Millisecond}} {
 		for h2, streams := range map[bool]int{false: 1, true: 20} {
@@ -440,7 +470,9 @@ func TestAConnectionThatIsClosedBeyondItsBurstTakesSeveralPlaces(t *testing.T) {
 			streams.Go(func() { statusOn(s.t.Context(), c, "/queued") })
 		}
 		synctest.Wait()
-		c.Close() // cancels the requests that wait, which are then refused after the close
+		// The requests that wait are refused after the close. c.Close could cancel some of them first,
+		// and their refusals would pause the connection before the node has seen it close.
+		s.latest.Close()
 		streams.Wait()
 		if synctest.Wait(); s.accepts("192.0.2.1", "") {
 			t.Error("the client could connect again at once")

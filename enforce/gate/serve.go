@@ -99,6 +99,7 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	defer c.release()
 	if c.model.On() {
+		defer g.beginTransfer(r).EndTransfer() // the body is read before the decision
 		g.readClearance(c)
 		g.matchModelCall(w, r, c)
 	} else {
@@ -115,8 +116,10 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	switch c.verdict {
 	case http.StatusOK:
-		if g.cfg.Limits.Refusals > 0 {
-			reportAdmitted(r)
+		// Reported first, because a browser asks for the rest of a page while the document is still arriving.
+		if connection := g.beginTransfer(r); connection != nil {
+			defer connection.EndTransfer()
+			connection.Admitted()
 		}
 		g.forward(w, r, c)
 	case http.StatusTooManyRequests:

@@ -94,7 +94,8 @@ type Pauser struct {
 	until       atomic.Int64  // the end of the pause, in nanoseconds after pauses.begin; 0 for none
 	large       atomic.Bool   // true only if account.large is
 	unanswered  atomic.Int64  // 1 + the bytes read since the last pause; 0 after an admission
-	served      atomic.Bool   // the latest request was admitted
+	transfers   atomic.Int32  // see BeginTransfer
+	served      atomic.Bool   // the latest request was admitted, or was a check
 	multiplexed atomic.Bool   // the connection uses HTTP/2
 	wake        chan struct{} // the pause may have to end; capacity 1
 
@@ -126,6 +127,24 @@ func (p *Pauser) Admitted() {
 	defer p.of.mu.Unlock()
 	p.account.admit(time.Since(p.of.begin), &p.of.rate)
 	p.large.Store(p.account.large)
+}
+
+// Checked records a request that counts neither as admitted nor as refused, and must not be delayed.
+func (p *Pauser) Checked() { p.served.Store(true) }
+
+// BeginTransfer explains the connection's input until EndTransfer: it may be a request's body, or the
+// flow control of a response. Both methods do nothing if p is nil.
+func (p *Pauser) BeginTransfer() {
+	if p != nil {
+		p.transfers.Add(1)
+	}
+}
+
+// EndTransfer ends what BeginTransfer has begun.
+func (p *Pauser) EndTransfer() {
+	if p != nil {
+		p.transfers.Add(-1)
+	}
 }
 
 // Refused counts a refused request, whose HTTP version is protoMajor. On HTTP/1 it may wait.
@@ -165,10 +184,10 @@ func (q *resumeQueue) restart(refusedAt time.Duration, r *Refusal) {
 }
 
 // read counts n bytes of input. It begins the longest pause if a connection that is still in debt keeps
-// sending after a pause, and nothing is admitted.
+// sending after a pause, while nothing is admitted or transferred.
 func (p *Pauser) read(n int) {
 	was := p.unanswered.Load()
-	if was == 0 || !p.multiplexed.Load() || !p.unanswered.CompareAndSwap(was, was+int64(n)) || was <= unansweredMax {
+	if was == 0 || !p.multiplexed.Load() || p.transfers.Load() > 0 || !p.unanswered.CompareAndSwap(was, was+int64(n)) || was <= unansweredMax {
 		return
 	}
 	s := p.of
@@ -295,7 +314,9 @@ func (s *pauses) resume(q *resumeQueue) {
 	q.timer.Reset(q.due - now)
 }
 
-func (p *Pauser) isPaused() bool { return p != nil && p.until.Load() != 0 }
+func (p *Pauser) isPaused() bool {
+	return p != nil && p.until.Load() != 0 && p.until.Load() > int64(time.Since(p.of.begin))
+}
 
 func (p *Pauser) signal() {
 	if p != nil {

@@ -48,6 +48,32 @@ func TestNoConnectionIsResumedEarlyWhileReadersWaitForTurns(t *testing.T) {
 	})
 }
 
+func TestWhichReadsWaitForATurn(t *testing.T) {
+	for name, tc := range map[string]struct {
+		prepare func(*Pauser)
+		waiting int64
+	}{
+		"after a refusal":        {func(*Pauser) {}, 1},
+		"after an expired pause": {func(p *Pauser) { p.until.Store(1) }, 1},
+		"after a check":          {(*Pauser).Checked, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &Pauser{of: &pauses{begin: time.Now().Add(-time.Second), turns: newTurns()}}
+			queue := p.of.turns
+			for range cap(queue.held) {
+				queue.held <- struct{}{}
+			}
+			p.requests.Store(1)
+			tc.prepare(p)
+			go p.delay(func() bool { return false })
+			if synctest.Wait(); queue.waiting.Load() != tc.waiting {
+				t.Errorf("%s: %d reads wait, want %d", name, queue.waiting.Load(), tc.waiting)
+			}
+			<-queue.held
+		})
+	}
+}
+
 type checkedContext struct {
 	context.Context
 	checks int
