@@ -17,7 +17,8 @@ const roundTimeout = int64(1500 * time.Millisecond)
 const outageAfter = int64(5 * time.Second)
 
 // catchUpWait is the age up to which the request of a failed round waits for voters to catch up.
-const catchUpWait = roundTimeout / 3
+// It is below the time after which proxies give up on a check and admit the request.
+const catchUpWait = int64(200 * time.Millisecond)
 
 // proposer is the owner's role for strict limits: it runs a voting round before it grants tokens.
 //
