@@ -54,15 +54,10 @@ func (g *Gate) beginTransfer(r *http.Request) (connection *httpserver.Pauser) {
 // has cancelled it. A check never counts, because a proxy admits a request whose check is late.
 func (g *Gate) reportToConnection(r *http.Request, c *call) {
 	f := &c.Parsed
-	isCheck := c.viaServeAsk || g.isCheck(r)
-	if !isCheck && (c.verdict == http.StatusOK || f.Team != "" && f.Path == modelcall.TeamLimitsPath) {
+	if c.verdict == http.StatusOK || c.viaServeAsk || g.isCheck(r) || f.Team != "" && f.Path == modelcall.TeamLimitsPath {
 		return
 	}
-	switch connection := httpserver.PauserOf(r.Context()); {
-	case connection == nil:
-	case isCheck:
-		connection.Checked()
-	default:
+	if connection := httpserver.PauserOf(r.Context()); connection != nil {
 		connection.Refused(c.refusedBy(r), r.ProtoMajor)
 		if !f.Trusted && isInternal(f.Client) {
 			if client := match.LastForwarded(f.Header); client.IsValid() {

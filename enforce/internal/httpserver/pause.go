@@ -95,7 +95,7 @@ type Pauser struct {
 	large       atomic.Bool   // true only if account.large is
 	unanswered  atomic.Int64  // 1 + the bytes read since the last pause; 0 after an admission
 	transfers   atomic.Int32  // see BeginTransfer
-	served      atomic.Bool   // the latest request was admitted, or was a check
+	served      atomic.Bool   // the latest request was admitted
 	multiplexed atomic.Bool   // the connection uses HTTP/2
 	wake        chan struct{} // the pause may have to end; capacity 1
 
@@ -128,9 +128,6 @@ func (p *Pauser) Admitted() {
 	p.account.admit(time.Since(p.of.begin), &p.of.rate)
 	p.large.Store(p.account.large)
 }
-
-// Checked records a request that counts neither as admitted nor as refused, and must not be delayed.
-func (p *Pauser) Checked() { p.served.Store(true) }
 
 // BeginTransfer explains the connection's input until EndTransfer: it may be a request's body, or the
 // flow control of a response. Both methods do nothing if p is nil.

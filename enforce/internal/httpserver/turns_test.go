@@ -55,7 +55,7 @@ func TestWhichReadsWaitForATurn(t *testing.T) {
 	}{
 		"after a refusal":        {func(*Pauser) {}, 1},
 		"after an expired pause": {func(p *Pauser) { p.until.Store(1) }, 1},
-		"after a check":          {(*Pauser).Checked, 0},
+		"after an admission":     {func(p *Pauser) { p.served.Store(true) }, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &Pauser{of: &pauses{begin: time.Now().Add(-time.Second), turns: newTurns()}}
