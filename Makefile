@@ -103,9 +103,10 @@ PURE += internal/keylimit/(count|replication|table|wire) internal/ratelimit/tree
 PURE += internal/core internal/core/(allowance|change|chunked|drift|local|membership|rows|share|steering|tenants)
 IS_PURE = '^(github.com/subak-io/subak|\.)/($(subst $() ,|,$(PURE)))$$'
 
-# By default the detector makes each package wait a second before it exits.
+# By default the detector makes each package wait a second before it exits. It slows chaos/nodes to
+# about ten minutes on two busy cores, which is the default timeout.
 race: ## run the tests of all packages that start goroutines under the race detector
-	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 scripts/check.sh race $(GO_TEST) -short -race $$($(GO) list $(SLOW_FIRST) | grep -vE $(IS_PURE))
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 scripts/check.sh race $(GO_TEST) -short -race -timeout 30m $$($(GO) list $(SLOW_FIRST) | grep -vE $(IS_PURE))
 
 baseline: $(GOLANGCI) ## lint and test the comparison build, whose code is not in the shipped binary
 	@$(GOLANGCI) run --build-tags baseline,subak_portable ./cmd/internal/cli ./chaos/scenarios ./internal/core ./internal/node ./enforce/internal/bucket
