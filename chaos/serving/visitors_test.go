@@ -141,6 +141,23 @@ func TestPagesArriveWholeAsAtOneNode(t *testing.T) {
 	}
 }
 
+// Nobody can use a rate while it moves between nodes, so steady traffic should move little of it.
+func TestSteadyTrafficAtQuietNodesLeavesTheRestOfTheLimitToAFlood(t *testing.T) {
+	t.Parallel()
+	const limit, nodes = 700, 3
+	distant := engine.Matrix(nodes, func(i, j int) int64 { return int64(i+j) * int64(55*time.Millisecond) })
+	got := site{delay: distant, limit: limit, pages: visitors.Typical()}.run(t, seeds(3), func(trial service.Trial) (service.Result, error) {
+		trial.Groups, trial.Streams = nil, []service.Stream{{Request: engine.Request{Class: 1, Cost: 1}, Rate: limit}}
+		for i := range 2 * nodes {
+			trial.Streams = append(trial.Streams, service.Stream{Request: engine.Request{Class: i % 2, Cost: 1}, Node: i / 2, Rate: 0.3 * limit / nodes})
+		}
+		return trial.Run()
+	})
+	if t.Logf("%.1f %% of the limit used", got.usedPercent); got.usedPercent < 97.5 {
+		t.Error("want 97.5 %")
+	}
+}
+
 // A cluster that starts during a flood has stored no tokens anywhere.
 func TestPagesArriveAtAClusterThatStartedDuringAFlood(t *testing.T) {
 	t.Parallel()

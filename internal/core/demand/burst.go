@@ -233,9 +233,12 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	} else if b.lowSince == 0 {
 		b.lowSince = now | 1
 	}
+	lasting, steady := b.arrivals.lasting(micro(l.LargestCost()))
 	switch {
 	case steps < 2, c.freshRate > max(s.Base, s.Target): // the class is not even getting the rate of its requests
 		b.refill = 0
+	case was == 0 && steps < refillSteps/2 && steady && lasting > 0 && c.freshRate > 0:
+		// Under steady traffic the level drifts at random. Many small refills would keep rate in transit.
 	case b.lowSince != 0 && !within(now, b.lowSince, lowFor):
 		b.refill = max(s.Base-c.freshRate, 0)
 	default:
