@@ -125,12 +125,14 @@ func (r *session) newCluster() error {
 		n := rig.ClusterNode{
 			Name: p.Name, Weight: p.Weight, Host: r.host(i), Gossip: r.at(i, gossipPort), Proxy: r.at(i, proxyPort),
 			Absent: slices.Contains(s.Absent, p.Name), Routing: r.routing(i),
+			// A request that waits for tokens would count as in transit, and hold one of the few connections of its stream.
+			NoWait: s.Visitors == "",
 		}
 		if slices.Contains(s.Cluster.NAT, p.Name) {
 			n.Advertise = netip.AddrPortFrom(public(i), publicPort+uint16(i)).String()
 		}
 		if o := s.Cluster.Older; o != nil && slices.Contains(o.Nodes, p.Name) && r.opt.Variant == evidence.Subak {
-			n.Binary = r.opt.Binaries.Older[o.Commit]
+			n.Binary, n.NoWait = r.opt.Binaries.Older[o.Commit], false // a release never waits by default, and may lack the field
 		}
 		cfg.Nodes = append(cfg.Nodes, n)
 	}

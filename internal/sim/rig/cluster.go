@@ -48,6 +48,8 @@ type ClusterNode struct {
 	// Routing, if not empty, holds YAML lines that configure the backends of the node's listener.
 	// They replace the default backend, [ClusterConfig.Origin].
 	Routing []string
+	// NoWait makes the node's listener refuse at once instead of waiting for the tokens of peers.
+	NoWait bool
 }
 
 // Class is one class of the budget. Its requests are those whose path begins with

@@ -50,6 +50,9 @@ func (c *Cluster) File(i int, state string) string {
 		f("key_limits: %s", c.cfg.KeyLimits)
 	}
 	b.WriteString(c.cfg.listener(n.Proxy, n.Routing))
+	if n.NoWait {
+		b.WriteString("    wait: 0s\n")
+	}
 	return b.String()
 }
 
