@@ -22,7 +22,7 @@ import (
 // save memory. A value below idleGOGC would cost more CPU time than the memory is worth. A node
 // with a large live heap (many tenants) gets the default.
 const (
-	idleGOGC         = 85
+	idleGOGC         = 60
 	minIdleGOGC      = 15  // minimum GOGC while the node is idle
 	defaultGOGC      = 100 // GOGC under load with a large live heap
 	maxBusyGOGC      = 800 // maximum GOGC under load

@@ -51,7 +51,7 @@ func TestAnIdleHeapDoesNotGrowForABriefPeak(t *testing.T) {
 	for i, second := range []struct {
 		live uint64
 		want int
-	}{{400, idleGOGC}, {500, 48}, {400, idleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, idleGOGC}} {
+	}{{400, idleGOGC}, {500, 28}, {400, idleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, minIdleGOGC}, {800, idleGOGC}} {
 		if got := h.next(0, 1, second.live); got != second.want {
 			t.Errorf("second %d with %d live: %d percent, want %d", i, second.live, got, second.want)
 		}
