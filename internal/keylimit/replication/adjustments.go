@@ -31,7 +31,8 @@ import (
 // A link gives its adjustments up only if the receiving process has ended, or if the sender must stop
 // waiting; by then their packets have expired (see Link.Expired). The sender then routes them anew.
 // An adjustment can thus count twice only if its receiver applied it, every acknowledgement was lost,
-// and one of the two processes then ended or was removed from the cluster.
+// and one of the two processes then ended or was removed from the cluster. In the same case, a grant
+// is refunded although it was used. Receivers therefore acknowledge both without delay.
 //
 // For example, c has a lease of 40 tokens from the owner a, whose count is 300.
 //
@@ -153,9 +154,6 @@ func (c *cluster) undoGrant(in *wire.TokenResponse) {
 }
 
 func (o *owner) handleAdjustment(from *peer, a *wire.Adjustment) {
-	// If this node crashed after replicating the change but before acknowledging it, the sender would
-	// repeat it.
-	from.link.AckSoon()
 	lease, settled := a.Lease, a.Units+a.Unspent
 	a.Lease = 0
 	switch to, _ := o.route(a.ID); {

@@ -35,7 +35,8 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	if !c.voter.checkMarker(p, &h) {
 		return
 	}
-	if in.BeginsWith(wire.KindExpiring) && p.link.Expired(now, &h) || c.commander.resumedWithin(maxWait) && p.link.Stale(now, &h) {
+	hasFallback := in.BeginsWith(wire.KindExpiring)
+	if hasFallback && p.link.Expired(now, &h) || c.commander.resumedWithin(maxWait) && p.link.Stale(now, &h) {
 		return
 	}
 	a := p.link.Receive(now, &h)
@@ -51,6 +52,11 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	if p.silent {
 		cl.stats.Lapses++
 		p.silent, cl.changedAt = false, now
+	}
+	// A sender that gives up on an acknowledgement applies the fallback. If this node paused or crashed
+	// first, an adjustment would count twice, and a grant that has been used would be refunded.
+	if hasFallback {
+		p.link.AckSoon()
 	}
 	if a.New {
 		c.read(p, h.Stamp)
