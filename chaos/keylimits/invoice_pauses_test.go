@@ -2,11 +2,25 @@ package keylimits
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
+
+// command sends a request as the limit API does.
+func (s *shop) command(c *customer, n *Node, cost int64) {
+	part := wire.Part{ID: c.ID, Rule: c.Rule, Cost: cost}
+	part.Rule.WindowLeft = s.monthEnd - s.Now
+	n.Submit(commandOn(wire.Take, part, 0), func(result *wire.Result) {
+		if result != nil && result.OK {
+			c.admitted += cost
+		}
+	})
+}
+
+func (s *shop) upTo(d time.Duration) time.Duration { return time.Duration(s.Rand.Int64N(int64(d))) }
 
 // A stopping owner refunds the grants that were not acknowledged. The pause begins before the grant
 // arrives, or after it has been used.
@@ -17,9 +31,7 @@ func TestARequestJustBeforeAPauseIsBilledAlthoughItsOwnerStops(t *testing.T) {
 			s, c := quietShop(1)
 			owner, others := s.around(c)
 			if byCommand {
-				part := wire.Part{ID: c.ID, Rule: c.Rule, Cost: 7}
-				part.Rule.WindowLeft = s.monthEnd - s.Now
-				others[0].Submit(wire.Command{Op: wire.Take, Key: wire.NoBan(c.ID), Parts: []wire.Part{part}}, func(*wire.Result) { c.admitted += part.Cost })
+				s.command(c, others[0], 7)
 			} else {
 				s.estimate(c, others[0], 7)
 			}
@@ -31,20 +43,56 @@ func TestARequestJustBeforeAPauseIsBilledAlthoughItsOwnerStops(t *testing.T) {
 	}
 }
 
-func TestInvoicesStayExactWhenAllOtherNodesAreDeployedDuringAPause(t *testing.T) {
+// The command is retried at the replica. The owner's result then arrives, but its copy of the charge
+// does not, and the refund cannot reach the owner.
+func TestALateResultIsRefundedAlthoughItsOwnerFailsAgain(t *testing.T) {
+	t.Parallel()
+	for i := range 2 {
+		s, c := quietShop(1)
+		owner, others := s.around(c)
+		s.cutLinks(func(from, _ int) bool { return from == owner.Index })
+		s.command(c, others[i], 7)
+		s.Run(second / 2)
+		s.cutLinks(func(from, to int) bool { return to == owner.Index || from == owner.Index && to != others[i].Index })
+		s.Run(second / 4)
+		s.isolate(owner.Index)
+		s.Run(3 * second)
+		s.cutLinks(func(_, _ int) bool { return false })
+		s.wantExact(t, s.invoices(4*second), "sent by "+others[i].Name)
+	}
+}
+
+// Each fault begins while token requests and commands are in flight.
+func TestInvoicesStayExactThroughOverlappingPausesAndDeploys(t *testing.T) {
 	t.Parallel()
 	for seed := *first; seed < *first+*seeds; seed++ {
-		s := newShop(seed, 3, false)
-		s.Run(second + time.Duration(s.Rand.Int64N(int64(second))))
-		for i := range 4 * len(s.customers) {
-			s.send(s.customers[i/4], s.Nodes[s.Rand.IntN(3)])
+		s := newShop(seed, 3+int(seed%3), false)
+		s.open = false
+		var faults []string
+		resumes := map[*Node]time.Duration{}
+		for range 5 {
+			awake := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return resumes[n] > s.Now })
+			for i := range 6 * len(s.customers) {
+				if c, n := s.customers[i/6], s.Nodes[s.Rand.IntN(len(s.Nodes))]; i%2 == 0 {
+					s.After(s.upTo(2*time.Millisecond), func() { s.send(c, n) })
+				} else if !c.Rule.Strict {
+					s.After(s.upTo(2*time.Millisecond), func() { s.command(c, n, 1) })
+				}
+			}
+			s.Run(s.upTo(2 * time.Millisecond))
+			switch n := awake[s.Rand.IntN(len(awake))]; {
+			case len(awake) == 1:
+			case s.Rand.IntN(2) == 0:
+				faults = append(faults, fmt.Sprintf("%v: deploy of %s", s.Now, n.Name))
+				s.deploy(n, true)
+			default:
+				pause := s.upTo([]time.Duration{second, 4 * second, 12 * second}[s.Rand.IntN(3)])
+				faults = append(faults, fmt.Sprintf("%v: pause of %s for %v", s.Now, n.Name, pause))
+				resumes[n] = s.Now + pause
+				n.Pause(pause)
+			}
+			s.Run(s.upTo([]time.Duration{second / 4, 2 * second}[s.Rand.IntN(2)]))
 		}
-		s.Run(time.Duration(s.Rand.Int64N(int64(2 * time.Millisecond))))
-		pause := second + time.Duration(s.Rand.Int64N(int64(15*second)))
-		s.Nodes[0].Pause(pause)
-		s.Run(time.Duration(s.Rand.Int64N(int64(2 * second))))
-		s.deploy(s.Nodes[1], seed%2 == 0)
-		s.deploy(s.Nodes[2], seed%2 == 0)
-		s.wantExact(t, s.invoices(pause+4*second), fmt.Sprint("seed ", seed))
+		s.wantExact(t, s.invoices(16*second), fmt.Sprintf("seed %d, %q", seed, faults))
 	}
 }

@@ -101,7 +101,7 @@ func (s *shop) send(c *customer, n *Node) {
 				n.With(func(same *replication.Core, now int64) {
 					if same == core {
 						c.admitted, c.unanswered = c.admitted+r.Cost, c.unanswered-2
-						core.Correct(now, &r, v.Tag)
+						core.CorrectCurrent(now, &r, v.Tag)
 					}
 				})
 			})

@@ -239,6 +239,11 @@ func (cm *commander) undo(a *attempt, granted *wire.Result) {
 		if p.Rule.Kind == count.Bucket && cm.now-a.sent > maxOwnerPause {
 			p.Actual = p.Cost // the bucket has refilled since, so a refund would go to later requests
 		}
+		// A settlement has no effect at a substitute without a copy of the charge, which would then be invoiced.
+		if left := p.Rule.WindowLeft - time.Duration(cm.now-a.sent); left > 0 && counted(p) && cm.adjustable(a.to, &p.Rule) {
+			cm.adjust(&wire.Adjustment{ID: p.ID, Rule: monthlyRule(left), Units: -p.Cost, Tag: p.Tag, Current: true})
+			p.Actual = p.Cost
+		}
 		if p.Reserves() { // the retry has the same ticket, so only the cost was taken twice
 			p.Ticket, p.Reservation = count.Ticket{}, count.Reservation{}
 		}
