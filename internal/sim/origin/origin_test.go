@@ -141,6 +141,9 @@ func TestPromptPeaksLeaveOutWhatWasLongUnderWay(t *testing.T) {
 	if all, err := o.Check(Expectation{Spread: 2 * time.Hour}); err != nil || all.Peaks[0][0] != 4 || all.Slower[0] != 0 {
 		t.Errorf("with a spread of 2 h: %+v, want all four", all)
 	}
+	if all, err := o.Check(Expectation{Slots: 3, Spread: 500 * time.Millisecond, CountSlow: true}); err != nil || all.Bound.OK() || all.Slower[0] != 0 {
+		t.Errorf("with the slow arrival: %+v, want four arrivals, above the bound of three", all)
+	}
 	if r := o.Report(); r.Transit.Max < time.Second || r.Transit.P50 > 500*time.Millisecond {
 		t.Errorf("transit %+v of one slow and one prompt", r.Transit)
 	}

@@ -78,6 +78,8 @@ type Expectation struct {
 	Burst   time.Duration `json:"burst_ns"`
 	Slots   int64         `json:"slots"`
 	Spread  time.Duration `json:"spread_ns"`
+	// CountSlow also counts the arrivals whose transit time exceeded Spread, which is stricter.
+	CountSlow bool `json:"count_slow,omitempty"`
 }
 
 // Change is a new limit, in requests/s, that applies from time At.
@@ -105,7 +107,7 @@ func (c *Expectation) config(windows []time.Duration) (bound.Config, error) {
 }
 
 // CheckResult is the result of [Origin.Check]. It covers only the logged arrivals whose transit
-// time from the load generator was at most Expectation.Spread.
+// time from the load generator was at most Expectation.Spread, unless CountSlow is set.
 type CheckResult struct {
 	Expectation Expectation `json:"claim"`
 	Peaks       [][]int     `json:"peaks"`  // [phase][window]
@@ -131,7 +133,7 @@ func (o *Origin) Check(c Expectation) (CheckResult, error) {
 	}
 	prompt := newPeaks(windows)
 	for _, e := range log {
-		if e.transit > int64(c.Spread) {
+		if e.transit > int64(c.Spread) && !c.CountSlow {
 			j.Slower[e.phase]++
 			continue
 		}
