@@ -15,6 +15,8 @@ const (
 	// Traffic is steady if the variance of those counts is at most steadyDispersion times their mean.
 	// The ratio is 1 for independent requests, and about 8 for pages of 20 requests.
 	steadyDispersion = 2.5
+	// Fewer windows suffice to show steady traffic, if they have more requests than a large page.
+	steadyWindowsMin, steadyRequestsMin = 3, 80
 	// horizon is about the time that a fetch takes. The requests of the next horizon are predicted
 	// from those of the last.
 	horizon = 100 * time.Millisecond
@@ -27,6 +29,7 @@ type arrivals struct {
 	counts     [1 + windows]int64 // counts[0] is still being filled, until countedTo
 	countedTo  int64
 	largeUntil int64
+	steadyRate allocator.Rate // the lowest mean since the traffic was last steady
 }
 
 // add records the arrivals since the last call, and returns the time since then.
@@ -48,27 +51,49 @@ func (a *arrivals) add(now, arrived int64) time.Duration {
 // steady, that is its mean, and otherwise the rate of the quietest window. request is the cost of
 // one request.
 func (a *arrivals) lasting(request int64) (rate allocator.Rate, steady bool) {
+	if mean, steady := meanOf(a.counts[1:], request); steady {
+		return mean, true
+	}
+	return perSecond(slices.Min(a.counts[1:]), window), false
+}
+
+// meanOf returns the mean rate of some windows, and whether their traffic is steady.
+func meanOf(counts []int64, request int64) (rate allocator.Rate, steady bool) {
 	// The sums are exact for any count that matters, so rounding cannot differ between machines.
 	var sum, squares float64
 	var mean int64
-	for _, count := range a.counts[1:] {
+	size := float64(len(counts))
+	for _, count := range counts {
 		n := float64(count / request)
-		sum, squares, mean = sum+n, squares+float64(n*n), mean+count/windows
+		sum, squares, mean = sum+n, squares+float64(n*n), mean+count/int64(len(counts))
 	}
-	if steady = float64(windows*squares)-float64(sum*sum) <= steadyDispersion*windows*sum; steady {
-		return perSecond(mean, window), true
+	return perSecond(mean, window), float64(size*squares)-float64(sum*sum) <= steadyDispersion*size*sum
+}
+
+// lastingMax returns the most that the traffic should demand without its bursts. Steady traffic gets
+// twice its mean, which leaves its demand to the estimator, because that is less noisy.
+func (a *arrivals) lastingMax(request int64) allocator.Rate {
+	mean, steady := meanOf(a.counts[1:], request)
+	if steady {
+		a.steadyRate = mean
+		return 2 * mean
 	}
-	return perSecond(slices.Min(a.counts[1:]), window), false
+	// Traffic that has just begun would empty its bucket before it has lasted through all windows.
+	for n := windows - 1; n >= steadyWindowsMin; n-- {
+		if rate, steady := meanOf(a.counts[1:1+n], request); steady && rate > perSecond(request, time.Duration(n)*window/steadyRequestsMin) {
+			return 2 * rate
+		}
+	}
+	// A short stall of the node or of the network empties one window, but hardly lowers the mean.
+	a.steadyRate = min(a.steadyRate, mean)
+	return max(a.steadyRate, perSecond(slices.Min(a.counts[1:]), window))
 }
 
 // demandMax returns the most that the class should demand if others need the rate. That is the rate
 // of its lasting traffic, unless the traffic is too large for stored tokens to absorb. draining means
 // that the class's bucket is less than half full.
 func (a *arrivals) demandMax(request int64, large, draining bool) allocator.Rate {
-	rate, steady := a.lasting(request)
-	if steady { // leave steady traffic to the estimator, which is less noisy
-		rate *= 2
-	}
+	rate := a.lastingMax(request)
 	if large { // until the windows contain only the new traffic
 		a.largeUntil = a.readAt + int64((1+windows)*window)
 	}

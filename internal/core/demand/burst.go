@@ -43,6 +43,9 @@ const (
 	refillPercent, lowFor = 70, 2 * time.Second
 	// refillSteps is the resolution of that demand. The top 2/refillSteps of a bucket demand nothing.
 	refillSteps = 16
+	// Steady traffic has its own rate, so its bucket can refill slowly, which moves less rate between
+	// nodes: at 1/steadyRefillParts of the base, or steadyRefillMin requests a second if that is more.
+	steadyRefillParts, steadyRefillMin = 8, 10
 )
 
 // Supply is what the allocation gives one class at this node.
@@ -162,6 +165,9 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	if s.Fetches && s.Base > 0 && !m.cfg.Pace.slow() {
 		tokens, size := buckets.Level(now, k)
 		most := b.arrivals.demandMax(request, large, tokens < size/2 || b.flooded)
+		if within(now, c.refusedAt, time.Second) { // stored tokens are not enough, so the node must not lend its base
+			most = max(most, s.Base)
+		}
 		if c.freshRate > max(most, s.Spare) {
 			m.burstAt = now
 		}
@@ -234,15 +240,22 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		b.lowSince = now | 1
 	}
 	lasting, steady := b.arrivals.lasting(micro(l.LargestCost()))
+	steady = steady && lasting > 0 && c.freshRate > 0
 	switch {
 	case steps < 2, c.freshRate > max(s.Base, s.Target): // the class is not even getting the rate of its requests
 		b.refill = 0
-	case was == 0 && steps < refillSteps/2 && steady && lasting > 0 && c.freshRate > 0:
+	case was == 0 && steps < refillSteps/2 && steady:
 		// Under steady traffic the level drifts at random. Many small refills would keep rate in transit.
+	case steady && b.paced > 0 && b.paced < pacedFor:
+		// The class is about to stop waiting, so it first asks for more of its reserve.
+		b.refill = max(s.Reserve-c.freshRate, 0)
 	case b.lowSince != 0 && !within(now, b.lowSince, lowFor):
 		b.refill = max(s.Base-c.freshRate, 0)
 	default:
 		b.refill = allocator.Rate(wide.MulDiv(int64(s.Base), (steps+1)*refillPercent, refillSteps*100, int64(s.Base)))
+	}
+	if steady && lasting > s.Base/4 {
+		b.refill = min(b.refill, max(s.Base/steadyRefillParts, allocator.Rate(micro(steadyRefillMin*l.LargestCost()))))
 	}
 	if !within(now, c.offeredAt, lowFor) { // the tokens went to peers, whose own demand comes first
 		b.refill = min(b.refill, max(s.Leftover, s.Spare))

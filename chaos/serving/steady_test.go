@@ -1,0 +1,149 @@
+package serving
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/sim"
+	"github.com/subak-io/subak/internal/sim/engine"
+	"github.com/subak-io/subak/internal/sim/topology"
+)
+
+// steadySite is five distant nodes whose clients send single requests, and do not wait for tokens.
+type steadySite struct {
+	*engine.World
+	setup           engine.Setup
+	random          sim.Rand
+	offered, served [2]float64 // by class
+	stalledTo       [5]int64   // by node; requests are read only then
+}
+
+func newSteadySite(t *testing.T, seed uint64, limit int64) *steadySite {
+	five := topology.Five()
+	setup := engine.DefaultSetup(seed, limit, engine.Matrix(5, func(i, j int) int64 { return int64(five.OneWay[i][j]) }))
+	setup.Weights, setup.Burst, setup.InsurancePPM = five.Weights(), time.Second/2, 100_000
+	s := &steadySite{World: engine.New(setup), setup: setup, random: sim.NewRand(seed)}
+	s.Start()
+	s.Run(5 * time.Second)
+	t.Cleanup(func() {
+		if s.CheckAdmissions(); s.Err() != nil {
+			t.Errorf("seed %d: %v", seed, s.Err())
+		}
+	})
+	return s
+}
+
+// weight returns a node's part of the limit.
+func (s *steadySite) weight(node int) float64 {
+	var sum int64
+	for _, w := range s.setup.Weights {
+		sum += w
+	}
+	return float64(s.setup.Weights[node]) / float64(sum)
+}
+
+// share returns the rate that a node enforces, as a part of the limit.
+func (s *steadySite) share(node int) float64 {
+	return float64(s.Hosts[node].Share("b0")) / float64(allocator.Unit) / float64(s.setup.Limits[0])
+}
+
+// send starts random arrivals at one node, whose rate is a part of the limit.
+func (s *steadySite) send(node, class int, part float64) {
+	gap := -math.Log(float64(s.random.Uint64()>>11+1)/(1<<53)) / (part * float64(s.setup.Limits[0]))
+	s.At(s.Now+int64(gap*1e6)*1000, engine.Custom, func() {
+		s.send(node, class, part)
+		s.At(max(s.Now, s.stalledTo[node]), engine.Custom, func() {
+			s.offered[class]++
+			s.Hosts[node].Serve(engine.Request{Class: class, Cost: 1, NoWait: true}, func(served bool, _ time.Duration) {
+				if served {
+					s.served[class]++
+				}
+			})
+		})
+	})
+}
+
+// sendEverywhere spreads a part of the limit for each class over the nodes, by their weights.
+func (s *steadySite) sendEverywhere(parts ...float64) {
+	for node := range s.Hosts {
+		for class, part := range parts {
+			s.send(node, class, part*s.weight(node))
+		}
+	}
+}
+
+// lowestShare runs for a time, and returns a node's lowest share as a part of its base.
+func (s *steadySite) lowestShare(node int, span time.Duration) float64 {
+	const step = 50 * time.Millisecond
+	lowest := math.Inf(1)
+	for range span / step {
+		s.Run(step)
+		lowest = min(lowest, s.share(node)/s.weight(node))
+	}
+	return lowest
+}
+
+func TestSteadyTrafficGetsItsRateSoonAfterItBeginsBesideAFlood(t *testing.T) {
+	t.Parallel()
+	var served, offered float64
+	for seed := range seeds(6) {
+		s := newSteadySite(t, 1+seed, 1800)
+		s.sendEverywhere(0.5, 0.3)
+		s.send(0, 1, 0.6)
+		s.Run(2 * time.Second)
+		served, offered = served+s.served[0], offered+s.offered[0]
+	}
+	if t.Logf("%.1f %% of the first class are served in its first 2 s", 100*served/offered); served < 0.992*offered {
+		t.Error("want 99.2 %")
+	}
+}
+
+func TestSteadyTrafficKeepsItsRateAfterAShortStall(t *testing.T) {
+	t.Parallel()
+	s := newSteadySite(t, 1, 1800)
+	s.sendEverywhere(0.5, 0.3)
+	s.send(0, 1, 0.6)
+	for range 5 { // each stall begins in another part of the meter's windows
+		s.Run(3050 * time.Millisecond)
+		s.stalledTo[4] = s.Now + int64(220*time.Millisecond)
+		s.Run(time.Second)
+		if got := s.lowestShare(4, 2*time.Second); got < 0.7 {
+			t.Errorf("the node's share falls to %.2f of its base, although its traffic is 0.8", got)
+		}
+	}
+}
+
+func TestRefillsOfSteadyTrafficKeepLittleRateInTransit(t *testing.T) {
+	t.Parallel()
+	const readings = 600
+	s := newSteadySite(t, 1, 1400)
+	s.sendEverywhere(0.35, 0.25)
+	s.send(2, 1, 0.8)
+	s.Run(5 * time.Second)
+	var enforced float64
+	for range readings {
+		s.Run(50 * time.Millisecond)
+		for node := range s.Hosts {
+			enforced += s.share(node) / readings
+		}
+	}
+	if t.Logf("the nodes enforce %.2f %% of the limit", 100*enforced); enforced < 0.995 {
+		t.Error("want 99.5 %")
+	}
+}
+
+func TestANodeThatRestartsInAnOverloadHasItsBaseWithinASecond(t *testing.T) {
+	t.Parallel()
+	s := newSteadySite(t, 1, 600)
+	s.sendEverywhere(1.2, 0.8)
+	s.Run(3 * time.Second)
+	s.Hosts[0].Kill()
+	s.Run(4 * time.Second)
+	s.Hosts[0].Start(false)
+	s.Run(time.Second)
+	if got := s.lowestShare(0, 2*time.Second); got < 0.99 {
+		t.Errorf("the node refuses requests, but has only %.2f of its base", got)
+	}
+}
