@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/subak-io/subak/internal/keylimit/replication"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -94,5 +95,31 @@ func TestInvoicesStayExactThroughOverlappingPausesAndDeploys(t *testing.T) {
 			s.Run(s.upTo([]time.Duration{second / 4, 2 * second}[s.Rand.IntN(2)]))
 		}
 		s.wantExact(t, s.invoices(16*second), fmt.Sprintf("seed %d, %q", seed, faults))
+	}
+}
+
+// A strict count is on every node, and so must be the record of the units that nobody got.
+func TestAnyOneNodeHasALowerBoundOnAStrictKeysUsage(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(6) {
+		s, c := quietShop(seed)
+		c.Rule.Strict = true
+		owner, others := s.around(c)
+		s.estimate(c, others[0], 7)
+		s.Run(second)
+		s.estimate(c, others[seed%2], 7)
+		s.Run(300 * time.Microsecond) // the owner has proposed, but will get no vote
+		s.isolate(owner.Index)
+		s.Run(3 * second)
+		s.cutLinks(func(_, _ int) bool { return false })
+		s.wantExact(t, s.invoices(80*second), fmt.Sprint("seed ", seed))
+		for _, n := range s.Nodes {
+			n.With(func(core *replication.Core, now int64) {
+				shards, _, _ := core.ReadMonth(now, thisMonth, []uint64{c.ID}, nil)
+				if got := replication.SumMonth(shards)[c.ID]; got > c.admitted {
+					t.Errorf("seed %d: %s alone would bill %d for %d", seed, n.Name, got, c.admitted)
+				}
+			})
+		}
 	}
 }

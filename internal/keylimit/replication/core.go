@@ -92,8 +92,8 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.archive = &archive{cluster: c.cluster, counts: c.counts, strict: strict, replicator: c.replicator}
 	c.replicator.archive = c.archive
 	c.voter = &voter{cluster: c.cluster, counts: strict}
-	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, keys: map[uint64]*strictKey{}, quorumAt: now}
-	c.requester = &requester{cluster: c.cluster, counts: c.counts, strict: strict, archive: c.archive, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
+	c.proposer = &proposer{cluster: c.cluster, voter: c.voter, counts: strict, ordinary: c.counts, keys: map[uint64]*strictKey{}, quorumAt: now}
+	c.requester = &requester{cluster: c.cluster, counts: c.counts, proposer: c.proposer, archive: c.archive, keys: map[uint64]*remoteKey{}, balanceCache: newBalanceCache(len(c.cluster.slots))}
 	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
 	c.owner.archive = c.archive
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}, tickedAt: now, stalledAt: now - maxWait}

@@ -266,7 +266,7 @@ func (o *owner) settle(m *wire.Command, p *wire.Part) bool {
 		o.proposer.refund(p.ID, &p.Rule, p.Tag, -by.Cost)
 		o.requester.correctStrictBill(&by, p.Tag, false)
 	default:
-		o.noteStrictDoubt(p.ID, &p.Rule, -by.Cost)
+		o.proposer.noteStrictDoubt(p.ID, &p.Rule, -by.Cost)
 		o.requester.correctStrictBill(&by, p.Tag, false)
 	}
 	return open

@@ -63,7 +63,7 @@ func (o *owner) watchRelays() {
 		r := o.relays[number]
 		r.repeated = true
 		o.relays[number] = r
-		o.noteStrictDoubt(r.ID, &r.Rule, r.Need)
+		o.proposer.noteStrictDoubt(r.ID, &r.Rule, r.Need)
 		o.handleRequest(r.from, &r.TokenRequest)
 	}
 }

@@ -29,10 +29,11 @@ const catchUpWait = int64(200 * time.Millisecond)
 // limit too.
 type proposer struct {
 	*cluster
-	voter  *voter
-	counts *count.Counts
-	keys   map[uint64]*strictKey
-	open   []*strictKey
+	voter    *voter
+	counts   *count.Counts
+	ordinary *count.Counts // the table of the limits that are not strict
+	keys     map[uint64]*strictKey
+	open     []*strictKey
 	// quorumAt is the last tick at which a quorum was available for limits of any period.
 	quorumAt int64
 }

@@ -40,7 +40,7 @@ const (
 type requester struct {
 	*cluster
 	counts       *count.Counts // the local table, which may have a replicated copy of a key's count
-	strict       *count.Counts
+	proposer     *proposer
 	archive      *archive
 	keys         map[uint64]*remoteKey
 	balanceCache balanceCache
@@ -451,7 +451,7 @@ func (rq *requester) watch(rk *remoteKey) {
 	}
 	to, _ := rq.route(rk.id)
 	if request := &rk.request; request.to != nil && rq.shouldRetry(request, rk.id, to) {
-		rq.noteStrictDoubt(rk.id, &rk.rule, request.need+request.debt)
+		rq.proposer.noteStrictDoubt(rk.id, &rk.rule, request.need+request.debt)
 		rk.debt, rk.resentNumber, rk.resentDebt = rk.debt+request.debt, request.number, request.debt
 		request.to, request.debt = nil, 0
 	}

@@ -128,7 +128,7 @@ func (rq *requester) takeReturns(isLost func(*pendingReturn) bool) (lost []wire.
 		switch r := &rq.returning[i]; {
 		case r.session == r.to.session && r.to.link.Delivered(r.mark):
 		case r.Rule.Strict && isLost(r):
-			rq.noteStrictDoubt(r.ID, &r.Rule, r.Tokens)
+			rq.proposer.noteStrictDoubt(r.ID, &r.Rule, r.Tokens)
 		case isLost(r):
 			r.All = false // the resent return must not end a new lease that this node has taken since
 			lost = append(lost, r.TokenReturn)

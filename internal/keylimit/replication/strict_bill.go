@@ -35,10 +35,25 @@ func (c *cluster) billStrict(id uint64, r *count.Rule, units int64) {
 }
 
 // noteStrictDoubt records doubtful units of a strict monthly count. It ignores other counts.
-func (c *cluster) noteStrictDoubt(id uint64, r *count.Rule, units int64) {
-	if r.Strict && r.Monthly() {
-		c.adjust(&wire.Adjustment{ID: doubtID(id), Rule: monthlyRule(r.WindowLeft), Units: units})
+//
+// Their shard is stored like the strict count, at every member, so that a loss of disks cannot leave
+// that count without it. It is also an ordinary shard, because only those are sure to be handed over
+// when this node stops. An export merges the two copies by their tag.
+func (pr *proposer) noteStrictDoubt(id uint64, r *count.Rule, units int64) {
+	if !r.Strict || !r.Monthly() || units == 0 {
+		return
 	}
+	var k count.Key
+	id, rule := doubtID(id), monthlyRule(r.WindowLeft)
+	k.Open(pr.counts, pr.now, id, &rule)
+	got, ok := k.Take(units, count.TakeOptions{})
+	if !ok { // the strict table is full
+		pr.adjust(&wire.Adjustment{ID: id, Rule: rule, Units: units})
+		return
+	}
+	shard, _ := k.Copy(got.Tag)
+	pr.ordinary.Put(pr.now, shard)
+	pr.announce(id)
 }
 
 // correctStrictBill applies a correction to the bill. A refund of the last month's units goes to that
@@ -48,7 +63,7 @@ func (rq *requester) correctStrictBill(r *Request, tag uint32, current bool) {
 	charged := func(l table.Shard) bool { return l.Tag == tag && l.End() > rq.now }
 	switch {
 	case !r.Rule.Strict:
-	case r.Cost > 0 || current || slices.ContainsFunc(rq.strict.Find(r.ID), charged):
+	case r.Cost > 0 || current || slices.ContainsFunc(rq.proposer.counts.Find(r.ID), charged):
 		rq.billStrict(r.ID, &r.Rule, r.Cost)
 	default:
 		if m := rq.archive.endingAt(rq.now + int64(lateBillTTL)); m != nil && m.End <= rq.now {
