@@ -168,13 +168,16 @@ func (e *Entry) FormerHashes(key Key) []uint64 {
 // overrideUnderAll returns the latest of a key's overrides under all hash secrets. The result's
 // Reset field always comes from the override under the current secret, because a reset affects only
 // the count IDs that are derived from the same secret.
+//
+// An override may be moved meanwhile. A move publishes the copy, then the copy's timestamp, and then the
+// removal. Reading in the opposite order therefore finds the override under at least one hash.
 func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 	overrides, history := e.env.Overrides, e.env.Former.history
-	o, found := overrides.Find(key.ID)
 	if history == nil {
-		return o, found
+		return overrides.Find(key.ID)
 	}
-	latest, _ := history.Stamps(key.ID)
+	var former Override
+	var formerStamp int64
 	misplaced := false
 	for _, hash := range e.FormerHashes(key) {
 		stamp, _ := history.Stamps(hash)
@@ -182,17 +185,25 @@ func (e *Entry) overrideUnderAll(key Key) (Override, bool) {
 			continue
 		}
 		other, _ := overrides.Find(hash)
-		// If the timestamps are equal, an override wins over a removal, as it does with a single
-		// secret.
-		//mutant:later-across-secrets set false
-		later := stamp > latest || stamp == latest && o.Allowed == nil && other.Allowed != nil
-		if later {
-			latest, o.Allowed, o.Unit, o.Ends, found = stamp, other.Allowed, other.Unit, other.Ends, true
+		if isLater(other, stamp, former, formerStamp) {
+			former, formerStamp = other, stamp
 		}
-		misplaced = misplaced || later || other.Allowed != nil
+		misplaced = misplaced || other.Allowed != nil
+	}
+	stamp, _ := history.Stamps(key.ID)
+	o, found := overrides.Find(key.ID)
+	//mutant:later-across-secrets set false
+	if isLater(former, formerStamp, o, stamp) {
+		o.Allowed, o.Unit, o.Ends, found, misplaced = former.Allowed, former.Unit, former.Ends, true, true
 	}
 	if misplaced {
 		history.Move(e, key)
 	}
 	return o, found
+}
+
+// isLater reports whether a takes precedence over b. If the timestamps are equal, an override wins over
+// a removal, as it does with a single secret.
+func isLater(a Override, aStamp int64, b Override, bStamp int64) bool {
+	return aStamp > bStamp || aStamp == bStamp && a.Allowed != nil && b.Allowed == nil
 }
