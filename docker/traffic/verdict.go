@@ -33,7 +33,7 @@ func printVerdict(ctx context.Context, s *cluster) error {
 		return err
 	}
 	j, err := client.Check(ctx, origin.Expectation{
-		Limit: s.limit, Burst: s.burst, Slots: s.slots(), Spread: min(r.Transit.P99, spreadMax),
+		Limit: s.limit, Burst: s.burst, Slots: s.slots(), Spread: min(r.Transit.P99, spreadMax), TryAll: true,
 	})
 	if err != nil {
 		return err

@@ -136,14 +136,9 @@ func (r *session) addOrigin(out *evidence.Run) {
 	o.Spread = spreadOf(seen.Transit)
 	expectation := origin.Expectation{
 		Limit: out.Limit, Changes: limitChanges(out.Limit, out.Limits, zero), Burst: out.Burst,
-		Slots: int64(r.nodes * len(out.Classes)), Spread: o.Spread, CountSlow: true,
+		Slots: int64(r.nodes * len(out.Classes)), Spread: o.Spread, TryAll: true,
 	}
-	// If the bound holds for all arrivals, it does not matter how many were slow, as after a node's start.
 	j, err := r.origin.Check(expectation)
-	if err == nil && !j.Bound.OK() {
-		expectation.CountSlow = false
-		j, err = r.origin.Check(expectation)
-	}
 	if err != nil {
 		r.record.event("origin", -1, failedKind, "%v", err)
 		r.record.fill(out)

@@ -141,8 +141,11 @@ func TestPromptPeaksLeaveOutWhatWasLongUnderWay(t *testing.T) {
 	if all, err := o.Check(Expectation{Spread: 2 * time.Hour}); err != nil || all.Peaks[0][0] != 4 || all.Slower[0] != 0 {
 		t.Errorf("with a spread of 2 h: %+v, want all four", all)
 	}
-	if all, err := o.Check(Expectation{Slots: 3, Spread: 500 * time.Millisecond, CountSlow: true}); err != nil || all.Bound.OK() || all.Slower[0] != 0 {
-		t.Errorf("with the slow arrival: %+v, want four arrivals, above the bound of three", all)
+	for slots, excluded := range map[int64]uint64{4: 0, 3: 1, 2: 1} {
+		got, err := o.Check(Expectation{Slots: slots, Spread: 500 * time.Millisecond, TryAll: true})
+		if err != nil || got.Bound.OK() != (slots > 2) || got.Slower[0] != excluded {
+			t.Errorf("with a bound of %d: %+v, want %d excluded", slots, got, excluded)
+		}
 	}
 	if r := o.Report(); r.Transit.Max < time.Second || r.Transit.P50 > 500*time.Millisecond {
 		t.Errorf("transit %+v of one slow and one prompt", r.Transit)
