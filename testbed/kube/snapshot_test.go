@@ -121,7 +121,7 @@ func TestCountsBlocksAndTheBillOutliveAllPods(t *testing.T) {
 
 func TestAnUpgradeThatReplacesTheWitnessAtZeroReplicasIsReportedAsALoss(t *testing.T) {
 	t.Parallel()
-	r := newRelease(t, "replaced", "restricted")
+	r := newRelease(t, "force-replaced", "restricted")
 	r.helm("install", chart, "--values=testdata/billed.yaml", "--disable-openapi-validation", "--no-hooks", "--set=replicas=1",
 		"--set=config.budgets[0].allowances[0]=1G tokens/month")
 	restart := func(upgrades int, flags ...string) {

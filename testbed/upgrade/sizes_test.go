@@ -104,6 +104,15 @@ func agreesOnSizes(t *testing.T, old release) {
 		t.Errorf("the files are said to differ: %v", differs)
 	}
 
+	// Each node raises the cost to that of its file once, in a tick after the epoch has become active.
+	// Before that, the released node would undo the reload below. It sends a few packets in each tick.
+	sent := func() float64 {
+		packets, _ := sin.Metric("budget_gossip_sent_packets_total")
+		return packets
+	}
+	atFirst := sent()
+	f.Await("some ticks of the released node", func() bool { return sent() > atFirst+20 })
+
 	// A reload lowers the cluster's request cost only if it happens at the node whose file had set
 	// that cost.
 	before := fra.Status().Epoch
