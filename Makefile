@@ -255,8 +255,9 @@ testbed-check: bin/testbed ## what this machine lacks for the testbed
 contention: bin/testbed ## the eight contention scenarios on real processes beside the simulator
 	@bin/testbed run --group contention --out $(REPORTS)/contention
 
-# The settings of make build, so that these tests use its cache.
-RELEASE_TEST = GOFLAGS="-trimpath $$($(GO) env GOFLAGS)" scripts/check.sh $@ $(GO) test -tags release -count=1 -parallel 4 -v
+# The settings of make build, so that these tests use its cache. With a cold cache, the ten builds of
+# install-test take longer than the default timeout.
+RELEASE_TEST = GOFLAGS="-trimpath $$($(GO) env GOFLAGS)" scripts/check.sh $@ $(GO) test -tags release -count=1 -parallel 4 -timeout 30m -v
 .PHONY: released api-check upgrade-test upgrade-last install-test
 
 released:
