@@ -43,8 +43,8 @@ const (
 	refillPercent, lowFor = 70, 2 * time.Second
 	// refillSteps is the resolution of that demand. The top 2/refillSteps of a bucket demand nothing.
 	refillSteps = 16
-	// Steady traffic has its own rate, so its bucket can refill slowly, which moves less rate between
-	// nodes: at 1/steadyRefillParts of the base, or steadyRefillMin requests a second if that is more.
+	// Steady traffic has its own rate, so its bucket refills slowly instead, which moves less rate between
+	// nodes: at up to 1/steadyRefillParts of the base, or steadyRefillMin requests a second if that is more.
 	steadyRefillParts, steadyRefillMin = 8, 10
 )
 
@@ -246,9 +246,9 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		b.refill = 0
 	case was == 0 && steps < refillSteps/2 && steady:
 		// Under steady traffic the level drifts at random. Many small refills would keep rate in transit.
-	case steady && b.paced > 0 && b.paced < pacedFor:
+	case steady && b.paced > 0 && b.paced < pacedFor && c.freshRate < s.Reserve:
 		// The class is about to stop waiting, so it first asks for more of its reserve.
-		b.refill = max(s.Reserve-c.freshRate, 0)
+		b.refill = s.Reserve - c.freshRate
 	case b.lowSince != 0 && !within(now, b.lowSince, lowFor):
 		b.refill = max(s.Base-c.freshRate, 0)
 	default:
