@@ -22,6 +22,10 @@ import (
 // expires close enough to that end to be archived with the month.
 const lateBillTTL = 30 * time.Second
 
+// maxDoubtShards bounds a key's shards of doubtful units in the strict table, which cannot evict them.
+// Each process has its own. Further units are only in the ordinary table.
+const maxDoubtShards = 8
+
 // The IDs are saved to disk, so these functions must not change.
 func billID(id uint64) uint64  { return table.First(table.SlotOf(id)) | mix(id+2)/table.Slots | 1 }
 func doubtID(id uint64) uint64 { return table.First(table.SlotOf(id)) | mix(id+4)/table.Slots | 1 }
@@ -45,15 +49,16 @@ func (pr *proposer) noteStrictDoubt(id uint64, r *count.Rule, units int64) {
 	}
 	var k count.Key
 	id, rule := doubtID(id), monthlyRule(r.WindowLeft)
-	k.Open(pr.counts, pr.now, id, &rule)
-	got, ok := k.Take(units, count.TakeOptions{})
-	if !ok { // the strict table is full
-		pr.adjust(&wire.Adjustment{ID: id, Rule: rule, Units: units})
-		return
+	if k.Open(pr.counts, pr.now, id, &rule); len(pr.counts.Find(id)) < maxDoubtShards {
+		if got, ok := k.Take(units, count.TakeOptions{}); ok {
+			shard, _ := k.Copy(got.Tag)
+			pr.ordinary.Put(pr.now, shard)
+			pr.announce(id)
+			return
+		}
 	}
-	shard, _ := k.Copy(got.Tag)
-	pr.ordinary.Put(pr.now, shard)
-	pr.announce(id)
+	// Forwarded keeps the owner from adding these units to another node's shard.
+	pr.adjust(&wire.Adjustment{ID: id, Rule: rule, Units: units, Forwarded: true})
 }
 
 // correctStrictBill applies a correction to the bill. A refund of the last month's units goes to that
