@@ -246,6 +246,7 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		b.refill = 0
 	case was == 0 && steps < refillSteps/2 && steady:
 		// Under steady traffic the level drifts at random. Many small refills would keep rate in transit.
+		return false
 	case steady && b.paced > 0 && b.paced < pacedFor && c.freshRate < s.Reserve:
 		// The class is about to stop waiting, so it first asks for more of its reserve.
 		b.refill = s.Reserve - c.freshRate
