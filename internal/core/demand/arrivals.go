@@ -91,9 +91,13 @@ func (a *arrivals) lastingMax(request int64) allocator.Rate {
 
 // demandMax returns the most that the class should demand if others need the rate. That is the rate
 // of its lasting traffic, unless the traffic is too large for stored tokens to absorb. draining means
-// that the class's bucket is less than half full.
-func (a *arrivals) demandMax(request int64, large, draining bool) allocator.Rate {
+// that the class's bucket is less than half full, and starved that the process is short of CPU.
+func (a *arrivals) demandMax(request int64, large, draining, starved bool) allocator.Rate {
 	rate := a.lastingMax(request)
+	if starved { // the node reads requests late and in batches, so only their mean says what clients send
+		mean, _ := meanOf(a.counts[1:], request)
+		rate = min(rate, mean)
+	}
 	if large { // until the windows contain only the new traffic
 		a.largeUntil = a.readAt + int64((1+windows)*window)
 	}

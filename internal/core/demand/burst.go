@@ -164,7 +164,7 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 
 	if s.Fetches && s.Base > 0 && !m.cfg.Pace.slow() {
 		tokens, size := buckets.Level(now, k)
-		most := b.arrivals.demandMax(request, large, tokens < size/2 || b.flooded)
+		most := b.arrivals.demandMax(request, large, tokens < size/2 || b.flooded, m.Starved)
 		if within(now, c.refusedAt, time.Second) { // stored tokens are not enough, so the node must not lend its base
 			most = max(most, s.Base)
 		}
@@ -240,6 +240,9 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		b.lowSince = now | 1
 	}
 	lasting, steady := b.arrivals.lasting(micro(l.LargestCost()))
+	if m.Starved && b.arrivals.steadyRate > s.Base/4 { // the bursts come from reading requests late, not from clients
+		lasting, steady = b.arrivals.steadyRate, true
+	}
 	steady = steady && lasting > 0 && c.freshRate > 0
 	switch {
 	case steps < 2, c.freshRate > max(s.Base, s.Target): // the class is not even getting the rate of its requests

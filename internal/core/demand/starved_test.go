@@ -1,6 +1,7 @@
 package demand
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -67,5 +68,38 @@ func TestAStarvedNodeKeepsItsDemandUpToItsBaseWhileRequestsCome(t *testing.T) {
 		if got := int64(m.Demand[0] / allocator.Unit); got < c.want*95/100 || got > c.want*105/100 {
 			t.Errorf("%s: a demand of %d/s, want %d", name, got, c.want)
 		}
+	}
+}
+
+func TestAStarvedNodeDoesNotTakeItsBacklogForABurst(t *testing.T) {
+	const limit, share, step = 2000 * allocator.Unit, 210 * allocator.Unit, 20 * time.Millisecond
+	alloc, err := allocator.New(allocator.Spec{Budget: limit, Weights: []int64{1, 4}, Classes: []allocator.ClassSpec{{Name: "c", Reservation: limit}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	now, l := int64(time.Hour), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1, Burst: time.Second}, 0)
+	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: share, Classes: []allocator.Rate{share}}})
+	m := New(Config{Classes: 1, Limit: limit, Tick: 200 * time.Millisecond, Pace: Pace{Burst: time.Second}}, now)
+	m.Supplies[0] = Supply{Base: alloc.Base(0, 0), Target: share, Reserve: limit, Satisfied: true, Fetches: true}
+	run := func(rate int64, length time.Duration) (highest int64) {
+		for range length / step {
+			now += int64(step)
+			for range rate / 50 {
+				l.Decide(now, 0, 1)
+			}
+			m.Read(now, l, nil, false)
+			m.Claim(now, alloc, 0, false)
+			highest = max(highest, int64(m.Demand[0]/allocator.Unit))
+		}
+		return highest
+	}
+	run(200, 5*time.Second)
+	m.Starved = true
+	run(50, 500*time.Millisecond)
+	if got := max(run(500, 240*time.Millisecond), run(200, time.Second)); got > 210 {
+		t.Errorf("a demand of %d/s after the node has read its backlog, want the 200/s that clients send", got)
+	}
+	if got := run(1000, 500*time.Millisecond); got < 950 {
+		t.Errorf("a demand of %d/s after a rise to 1000/s", got)
 	}
 }
