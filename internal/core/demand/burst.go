@@ -58,6 +58,7 @@ type Supply struct {
 	Reserve  allocator.Rate // of the class in the entire cluster
 	Level    allocator.Rate // in an overloaded fair class, the share of a tenant in the entire cluster
 	Fetches  bool           // some peer can give tokens to this node
+	Shrinks  bool           // a loan to some peer would take a part of this node's bucket with it
 }
 
 // bursts is the state of one class for this file. Amounts are micro-units.
@@ -263,6 +264,11 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	}
 	if !within(now, c.offeredAt, lowFor) { // the tokens went to peers, whose own demand comes first
 		b.refill = min(b.refill, max(s.Leftover, s.Spare))
+		if s.Shrinks && steps < refillSteps/2 && b.refill > s.Spare {
+			// Each new loan would discard these tokens, so the refill would take rate from peers for ever.
+			b.refill = 0
+			return false
+		}
 	}
 	if b.refill -= b.refill % ledger.DemandGrain; b.refill > 0 {
 		m.burstAt = now

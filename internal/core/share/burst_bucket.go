@@ -169,7 +169,7 @@ func (s *Set) supply(b *Budget) {
 		b.Supplies[k] = demand.Supply{
 			Base: b.shedAlloc().BaseInForce(k, pos), Target: target, Satisfied: target >= asked,
 			Spare: max(spare+min(asked, b.Doc.Spec.Budget), 0), Reserve: b.scaledDown(b.Doc.Spec.Classes[k].Reservation),
-			Leftover: b.leftover(k, pos), Fetches: s.exchanges(b) && !b.cappedAt(pos),
+			Leftover: b.leftover(k, pos), Fetches: s.exchanges(b) && !b.cappedAt(pos), Shrinks: len(s.sizing.peersByRate) > 0,
 		}
 		if len(b.Divisions) > 0 && b.Divisions[k] != nil {
 			b.Supplies[k].Level = b.Divisions[k].Level
