@@ -24,13 +24,13 @@ type marker struct {
 	around                    []ast.Node // the nodes that contain stmt, outermost first
 }
 
-// walk calls visit with every file of the tree whose name ends in one of the suffixes.
+// walk calls visit with each of the project's own files whose name ends in one of the suffixes.
 func walk(tree fs.FS, visit func(path, text string) error, suffixes ...string) error {
 	return fs.WalkDir(tree, ".", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != "." && (path == "bin" || d.Name()[0] == '.'):
+		case d.IsDir() && path != "." && (path == "bin" || d.Name() == "node_modules" || d.Name()[0] == '.'):
 			return fs.SkipDir
 		case !d.Type().IsRegular() || !slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(path, s) }):
 			return nil
