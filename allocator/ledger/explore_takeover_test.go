@@ -71,8 +71,8 @@ func worldOfALoweredLimit() *smallWorld {
 	w.edit(a)
 	w.crashes = 1
 	w.withoutC(3)
-	w.start = append(w.start, move{kind: operate, node: a})
-	return w.depths(4, 14)
+	// The edit is a move of the search, because the whole budget is in use only before it.
+	return w.depths(5, 15)
 }
 
 func (x *encoder) takeover(now int64, l *Ledger) {
