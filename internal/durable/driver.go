@@ -220,9 +220,12 @@ func (d *Driver) keepSaving(ctx context.Context, kind int) {
 		start := time.Now()
 		_ = d.save(ctx, kind, false)
 		took := time.Since(start)
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(earlySavePauseFactor*took, every)):
+		// In virtual time a save is instant, and timers that are due at once can crash Go's race detector.
+		if took > 0 {
+			select {
+			case <-ctx.Done():
+			case <-time.After(min(earlySavePauseFactor*took, every)):
+			}
 		}
 		rest = min(max(every, savePauseFactor*took), SaveEveryMax) - (time.Since(start) - took)
 	}
