@@ -1,6 +1,7 @@
 package share
 
 import (
+	"slices"
 	"time"
 
 	"github.com/subak-io/subak/allocator"
@@ -77,10 +78,18 @@ func (s *Set) readSizing(now int64) {
 	}
 }
 
-// grantsEnd returns the time by which this node's grants have expired, if some peer would not wait for
-// that before it uses this node's base. Otherwise it returns 0.
-func (s *Set) grantsEnd(now int64) (end int64) {
-	for _, b := range s.budgets {
+// mayGrow reports whether the epoch next may give some node a larger bucket for b than it has for old.
+func (s *Set) mayGrow(next *ledger.Epoch, b, old *Budget) bool {
+	was, is := &s.node.Epoch.Budgets[old.Index], &next.Budgets[b.Index]
+	return !slices.Equal(s.node.Epoch.Roster, next.Roster) || b.Pace().Burst > old.Pace().Burst ||
+		is.Takeover != was.Takeover || is.SoftPPM != was.SoftPPM ||
+		!slices.EqualFunc(is.Base, was.Base, func(is, was allocator.Rate) bool { return is <= was })
+}
+
+// grantsEnd returns the time by which this node's grants for some budgets have expired, if some peer
+// would not wait for that before it uses this node's base. Otherwise it returns 0.
+func (s *Set) grantsEnd(now int64, budgets ...*Budget) (end int64) {
+	for _, b := range budgets {
 		if len(s.sizing.peersByRate) > 0 && !b.Pace().HoldsPeriod {
 			end = max(end, b.shared.account.GrantsEnd(now))
 		}

@@ -60,8 +60,10 @@ func (s *Set) Replace(now int64, budgets []*Budget) {
 	old := s.budgets
 	s.budgets, s.awake, s.signals = budgets, slices.Clone(budgets), sharedbucket.NewSignals(len(budgets))
 	s.readSizing(now)
-	s.node.Ledger.DeferAck(s.grantsEnd(now))
 	for _, b := range budgets {
+		if b.shared.mayGrow {
+			s.node.Ledger.DeferAck(s.grantsEnd(now, b))
+		}
 		if b.Limiter == nil {
 			b.Limiter = enforce.NewLimiter(b.shape, now)
 			b.Plane = &Plane{limiter: b.Limiter}

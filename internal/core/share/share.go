@@ -150,7 +150,7 @@ const (
 func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 	pos, pressures := s.node.Pos, 0
 	if s.sizing.leaving = leaving; leaving {
-		s.node.Ledger.DeferHandover(s.grantsEnd(now))
+		s.node.Ledger.DeferHandover(s.grantsEnd(now, s.budgets...))
 	}
 	awake := s.Awake()
 	s.sleepers.Skip(now, s.node.Tick) // after Awake, because the woken budgets take this reading themselves

@@ -20,6 +20,7 @@ type sharedState struct {
 	counts      []enforce.Counts
 
 	isNew   bool // see sharedbucket.Config.New
+	mayGrow bool // the latest epoch may give some node a larger bucket
 	classes []string
 	rates   []int64 // by class: this node's part of the rate own
 	own     allocator.Rate
@@ -65,6 +66,7 @@ func (s *Set) draftShared(rec *epoch.Record, b, old *Budget, isNew bool) {
 	j := &b.shared
 	if old != nil {
 		*j = old.shared
+		j.mayGrow = s.mayGrow(rec.Epoch, b, old)
 		// Do not start with a full bucket if the nodes' weights have changed. Bucket capacity may
 		// have moved to this node from a peer that has already filled that capacity with tokens,
 		// which would then be issued twice.
