@@ -228,6 +228,11 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		size -= size / 2
 		b.drained = tokens >= size-size/8
 	}
+	steady, busy := m.steadiness(l, k)
+	if busy { // filling all of a large bucket would take rate from overloaded peers for many seconds
+		page, _ := m.page(l, k)
+		size = min(size, max(size/4, toleratedPages*page))
+	}
 	lacks := size - max(tokens, 0)
 	// Lasting traffic may be spending the tokens of another class, so that its own bucket stays
 	// empty. More rate would then only overflow the budget's bucket.
@@ -240,11 +245,6 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	} else if b.lowSince == 0 {
 		b.lowSince = now | 1
 	}
-	lasting, steady := b.arrivals.lasting(micro(l.LargestCost()))
-	if m.Starved && b.arrivals.steadyRate > s.Base/4 { // the bursts come from reading requests late, not from clients
-		lasting, steady = b.arrivals.steadyRate, true
-	}
-	steady = steady && lasting > 0 && c.freshRate > 0
 	switch {
 	case steps < 2, c.freshRate > max(s.Base, s.Target): // the class is not even getting the rate of its requests
 		b.refill = 0
@@ -259,7 +259,7 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	default:
 		b.refill = allocator.Rate(wide.MulDiv(int64(s.Base), (steps+1)*refillPercent, refillSteps*100, int64(s.Base)))
 	}
-	if steady && lasting > s.Base/4 {
+	if busy {
 		b.refill = min(b.refill, max(s.Base/steadyRefillParts, allocator.Rate(micro(steadyRefillMin*l.LargestCost()))))
 	}
 	if !within(now, c.offeredAt, lowFor) { // the tokens went to peers, whose own demand comes first
@@ -274,6 +274,18 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		m.burstAt = now
 	}
 	return was == 0 && steps >= refillSteps/4
+}
+
+// steadiness reports whether class k has steady traffic, and whether that exceeds a quarter of its base.
+func (m *Meter) steadiness(l *enforce.Limiter, k int) (steady, busy bool) {
+	c, busyRate := m.classes[k], m.Supplies[k].Base/4
+	a := &c.bursts.arrivals
+	lasting, steady := a.lasting(micro(l.LargestCost()))
+	if m.Starved && a.steadyRate > busyRate { // the bursts come from reading requests late, not from clients
+		lasting, steady = a.steadyRate, true
+	}
+	steady = steady && lasting > 0 && c.freshRate > 0
+	return steady, steady && lasting > busyRate
 }
 
 // mayNeedRefill reports whether the demand of class k depends on how full its bucket is.
