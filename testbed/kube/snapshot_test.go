@@ -145,7 +145,7 @@ func TestAnUpgradeThatReplacesTheWitnessAtZeroReplicasIsReportedAsALoss(t *testi
 	r.expectBill(calls, "")
 
 	restart(1, "--force-replace", "--server-side=false") // the last upgrade finds both objects empty
-	r.expectBill(0, "subak-replaced-witness")
+	r.expectBill(0, "subak-force-replaced-witness")
 	for _, loss := range []string{"the counts of keys", "the allowances", "started from its file"} {
 		r.awaitNodes(1, "the alarm loss names "+loss, func(p *pod, _ api.Status) bool {
 			_, losses := p.get("http://127.0.0.1:7947"+api.LossesPath, adminToken)
