@@ -73,7 +73,7 @@ type bursts struct {
 	paced   time.Duration // see readPacing
 	pacedAt int64         // when paced last changed
 
-	// drained is set if the bucket is empty because of a flood or a restart. It then takes no rate
+	// drained is set if the bucket lacks tokens because of a flood, a restart or a change. It then takes no rate
 	// from other nodes until a request within the guarantee, here or at a peer, shows a need.
 	drained    bool
 	refill     allocator.Rate
@@ -314,6 +314,14 @@ func (m *Meter) HasBursts(now int64) bool { return within(now, m.burstAt, window
 func (m *Meter) PeerAsked() {
 	for _, c := range m.classes {
 		c.bursts.drained = c.bursts.flooded
+	}
+}
+
+// BucketsGrew records that a change or a restart has enlarged the buckets. No request has used the
+// tokens that they now lack, so idle classes take no rate from other nodes for them.
+func (m *Meter) BucketsGrew(now int64) {
+	for _, c := range m.classes {
+		c.bursts.drained = c.bursts.drained || !within(now, c.offeredAt, lowFor)
 	}
 }
 

@@ -144,7 +144,10 @@ func (s *Set) sizeBurst(now int64, b *Budget) {
 		t.LentWithRate += int64(led.Lent(now, b.Index, id))
 	}
 	t.Rates = j.rates
-	j.account.Configure(now, t)
+	settling := j.account.Settling()
+	if j.account.Configure(now, t); settling && !j.account.Settling() {
+		b.BucketsGrew(now)
+	}
 }
 
 // splitByBase divides a rate among the classes, in proportion to their bases at this node.
