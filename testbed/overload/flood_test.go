@@ -65,7 +65,11 @@ func TestEveryJobSurvivesAFloodWithAStalledOrigin(t *testing.T) {
 		send := f.sender()
 		f.stop = offer(t, floodRate, f.clients, func(ctx context.Context, n int) int { return send(ctx, n, false) })
 	}
-	for began := time.Now(); time.Since(began) < *floodFor; time.Sleep(time.Second) {
+	// A busy machine sends fewer requests, so the flood can need longer to use up the burst of each log.
+	unsampled := func(f *flooded) bool {
+		return *floodFor >= 20*time.Second && !strings.Contains(f.read("refused.log"), `"omitted":`)
+	}
+	for end := time.Now().Add(*floodFor); time.Since(end) < 0 || time.Since(end) < time.Minute && slices.ContainsFunc(all, unsampled); time.Sleep(time.Second) {
 		for _, f := range all {
 			f.measure()
 		}
@@ -84,7 +88,7 @@ func TestEveryJobSurvivesAFloodWithAStalledOrigin(t *testing.T) {
 		if f.statuses[0] > 0 || f.statuses[http.StatusTooManyRequests] == 0 {
 			t.Errorf("%s left requests without a response, or refused none", f.job)
 		}
-		if *floodFor >= 20*time.Second && !strings.Contains(f.read("refused.log"), `"omitted":`) {
+		if unsampled(f) {
 			t.Errorf("%s: the access log does not say that it has omitted refusals", f.job)
 		}
 	}
