@@ -317,8 +317,8 @@ func (m *Meter) PeerAsked() {
 	}
 }
 
-// BucketsGrew records that a change or a restart has enlarged the buckets. No request has used the
-// tokens that they now lack, so idle classes take no rate from other nodes for them.
+// BucketsGrew records that a change or a restart has enlarged the buckets. Idle classes take no rate
+// from other nodes to fill the new part. That also ends a refill in progress, until a peer asks again.
 func (m *Meter) BucketsGrew(now int64) {
 	for _, c := range m.classes {
 		c.bursts.drained = c.bursts.drained || !within(now, c.offeredAt, lowFor)
