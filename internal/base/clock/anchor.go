@@ -128,18 +128,17 @@ func (a *anchor) follow(before, after uint64, t int64) *anchor {
 // calibrate measures the CPU counter's rate. Extrapolation starts only after two consecutive
 // measurements agree.
 func (a *anchor) calibrate(before, after uint64, t int64) *anchor {
-	if a.fromBoot != 0 && t-a.fromBoot < calibrateMin {
+	if a.fromBoot == 0 {
+		return &anchor{boot: a.boot, counts: true, from: after, fromBoot: t, rate: a.rate}
+	}
+	if t-a.fromBoot < calibrateMin {
 		return a
 	}
-	n := &anchor{boot: a.boot, counts: true, from: after, fromBoot: t, rate: a.rate}
-	if a.fromBoot == 0 {
-		return n
-	}
 	r, ok := rate(after-a.from, t-a.fromBoot)
-	n.rate = r
 	if ok && took(before, after, r) > readMax {
 		return a // this reading was too slow, so wait for the next
 	}
+	n := &anchor{boot: a.boot, counts: true, from: after, fromBoot: t, rate: r}
 	if !ok || !agree(r, a.rate) {
 		return n
 	}

@@ -250,3 +250,13 @@ func TestTheCPUsCounterRises(t *testing.T) {
 		t.Error("the counter reads 0")
 	}
 }
+
+// While the OS clock is too slow for a calibration, every decision attempts one.
+func TestSlowReadingsAllocateNothing(t *testing.T) {
+	c := &counter{now: 1e9, hz: 2e9, anchor: &anchor{counts: true}}
+	c.read(2 * readMax)
+	c.pass(calibrateMin)
+	if n := testing.AllocsPerRun(100, func() { c.read(2 * readMax) }); n != 0 {
+		t.Errorf("%v allocations for a reading", n)
+	}
+}
