@@ -179,8 +179,8 @@ func hottestCrash() report.Claim {
 	l := newLab(5, 0, 0.9)
 	l.set(3, 8)
 	l.Run(6 * time.Second)
-	if l.enforced(3) < 4*allocator.Rate(labBase)*allocator.Unit {
-		panic("figures: the hot node borrowed nothing")
+	if l.enforced(3) < max(l.ideal()[3]/100*99, 3*allocator.Rate(labBase)*allocator.Unit) {
+		panic("figures: the hot node has not borrowed its share")
 	}
 	l.Hosts[3].Kill()
 	l.set(3, 0)
