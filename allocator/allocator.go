@@ -48,7 +48,7 @@ type Allocator struct {
 	spare           *spareRound // nil until ShareSpare is called
 	moves           *moves      // loans between classes; recorded for Explain only
 	capacityScratch []Rate      // by location, scratch of addWithinCaps
-	lendScratch     [5][]Rate   // by class, scratch of lendInProportion
+	lendScratch     [5][]Rate   // by class, scratch of borrow and lendInProportion
 	column          [3][]Rate   // by class, scratch of Split and SetCeilings
 	reservedRates   []Rate      // by class: configured reservations, used as proportions for a location with no base
 }

@@ -23,24 +23,31 @@ func (a *Allocator) setQuotas() {
 		c := &a.classes[k]
 		c.lent, c.borrowed, c.quota = 0, 0, c.reserve
 	}
-	switch a.spec.Mode {
-	case ClassFirst:
-		for k := range a.classes {
-			a.useOwn(k)
-		}
-		for k := range a.classes {
-			a.borrow(k)
-		}
-	case PoolFirst:
-		for k := range a.classes {
-			a.useOwn(k)
-			a.borrow(k)
-		}
-	case Paper:
+	if a.spec.Mode == Paper {
 		a.lendInProportion()
+	} else {
+		a.lendByPriority()
 	}
 	a.preempt()
 	a.repay()
+}
+
+// lendByPriority implements the modes ClassFirst and PoolFirst. In PoolFirst, higher classes borrow
+// a class's spare capacity before it can use that itself. A class that can preempt is the exception,
+// because it would only pass the loss on to the classes below it.
+func (a *Allocator) lendByPriority() {
+	ownFirst := func(k int) bool { return a.spec.Mode == ClassFirst || a.canPreempt(k) }
+	for k := range a.classes {
+		if ownFirst(k) {
+			a.useOwn(k)
+		}
+	}
+	for k := range a.classes {
+		if !ownFirst(k) {
+			a.useOwn(k)
+		}
+		a.borrow(k)
+	}
 }
 
 // useOwn covers class k's deficits (its cells' demand above their bases) from the class's own spare
@@ -85,15 +92,64 @@ func (a *Allocator) lend(v, k int, x Rate) {
 // priority first. That includes capacity which a class needs itself, unless useOwn has already run
 // for that class.
 func (a *Allocator) borrow(k int) {
-	want := a.classes[k].want
-	for v := len(a.classes) - 1; v >= 0 && want > 0; v-- {
+	if a.classes[k].want == 0 {
+		return
+	}
+	claims := a.lendScratch[0]
+	a.setClaims(claims, k)
+	a.borrowUnclaimed(k, claims)
+	if a.classes[k].preempts { // it has priority over the claims of later classes
+		clear(claims)
+		a.borrowUnclaimed(k, claims)
+	}
+}
+
+// borrowUnclaimed borrows for class k. It leaves each lender enough spare capacity for the claim on
+// it, which a later class then takes as a loan or by preemption.
+func (a *Allocator) borrowUnclaimed(k int, claims []Rate) {
+	c := &a.classes[k]
+	for v := len(a.classes) - 1; v >= 0 && c.borrowed < c.want; v-- {
 		from := &a.classes[v]
-		if x := min(want, from.spare, from.lendMax-from.lent); v != k && x > 0 {
+		available := min(from.spare, max(from.lendMax, from.unprotected())-from.lent)
+		if x := min(c.want-c.borrowed, from.lendMax-from.lent, available-claims[v]); v != k && x > 0 {
 			a.lend(v, k, x)
-			want -= x
 		}
 	}
 }
+
+// setClaims computes what the classes after k would preempt from each class if nothing were lent.
+//
+// Take reservations of 30, 20 and 50 and demands of 100, 40 and 30, where only the second class
+// preempts. If the third lent its idle 20 to the first, it would lose another 20 to the second, and
+// would do better by overstating its demand (law 9). It therefore keeps them for the second class.
+func (a *Allocator) setClaims(claims []Rate, k int) {
+	clear(claims)
+	v := len(a.classes) - 1
+	for j := k + 1; j < v; j++ {
+		c := &a.classes[j] // its want is already set if it can preempt, and otherwise it claims nothing
+		for need := c.want; c.preempts && need > 0 && v > j; {
+			x := min(need, a.classes[v].unprotected()-claims[v])
+			claims[v] += x
+			if need -= x; need > 0 {
+				v--
+			}
+		}
+	}
+}
+
+// canPreempt reports whether class k preempts, and a lower class has something to lose. In mode
+// Paper, that includes loans, because a lower class borrows while k still has unmet demand.
+func (a *Allocator) canPreempt(k int) bool {
+	for v := k + 1; v < len(a.classes) && a.classes[k].preempts; v++ {
+		if a.spec.Mode == Paper || a.classes[v].unprotected() > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// unprotected returns the part of the class's reservation that can be preempted.
+func (c *class) unprotected() Rate { return c.reserve - max(c.protect, c.floor) }
 
 // lendInProportion implements mode Paper. Every class first covers its own unmet demand. The
 // remaining spare capacity is taken from the classes in proportion to what each may lend, and given
@@ -159,7 +215,7 @@ func (a *Allocator) pair(out, in []Rate) {
 func (a *Allocator) preempt() {
 	for k := range a.classes {
 		c := &a.classes[k]
-		if !c.preempts {
+		if !a.canPreempt(k) {
 			continue
 		}
 		asked, capacity := uint64(c.met)+uint64(c.unmet), uint64(c.reserve)+uint64(c.borrowMax)-uint64(c.quota)

@@ -69,9 +69,7 @@
 //  7. Renaming locations moves no target by more than 3 units (a ceiling above
 //     a location's base scales the unit that its base may differ by).
 //  8. The result is the same on every architecture and build.
-//  9. Under MaxMin, a cell gains nothing by overstating its demand. There is a
-//     known gap if its class lends to one class (or the insurance) that does not
-//     preempt, and is preempted by a later one: it then loses both amounts.
+//  9. Under MaxMin, a cell gains nothing by overstating its demand.
 //  10. A cycle takes O(KN + K^2) for any demand, and allocates no memory.
 //  11. Except in mode PoolFirst, the cells of a class together get their demand
 //     up to the class's reservation. Only preemption and credits can take from

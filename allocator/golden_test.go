@@ -1,6 +1,7 @@
 package allocator
 
 import (
+	"slices"
 	"testing"
 )
 
@@ -54,9 +55,19 @@ func (m *mixer) cells(s *Spec) {
 	}
 }
 
+func withoutLowerPreemption(sc scenario) *scenario {
+	sc.spec.Classes = slices.Clone(sc.spec.Classes)
+	for k := 1; k < len(sc.spec.Classes); k++ {
+		sc.spec.Classes[k].Preempts = false
+	}
+	return &sc
+}
+
 // The golden hashes hold on every architecture and build (law 8). The generator
 // is integer-only and needs no int wider than 32 bits. A change here means that
-// nodes of two versions would disagree: it needs a new protocol version.
+// nodes of two versions would disagree on targets. That cannot exceed the limit, but
+// leaves capacity unused during an upgrade. Only the correction of a wrong result
+// justifies it, and docs/reference/compatibility.md must list the case.
 func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -66,16 +77,17 @@ func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 		ceilings     bool
 		want         uint32
 		classFirst   uint32 // the hash of the same scenarios in mode ClassFirst
+		released     uint32 // the hash if no class but the first preempts, which is the same in every release
 	}{
-		{"small", 400, 6, 4, 1000, false, 0x6ee2edff, 0xab4a3c8a},
-		{"wide", 12, 700, 3, 1 << 40, false, 0x7af0304f, 0x5e27bd92},
-		{"huge", 200, 25, 4, 1 << 60, false, 0x8a6502f7, 0xb2467053},
-		{"classes", 40, 30, 64, 1 << 45, true, 0xfdc0e3d0, 0x98a41127},
-		{"ceilings", 200, 40, 4, 1 << 36, true, 0x42c7968c, 0x1e24042f},
+		{"small", 400, 6, 4, 1000, false, 0x6e9bd180, 0x9451c1f1, 0xd54a70fd},
+		{"wide", 12, 700, 3, 1 << 40, false, 0x7af0304f, 0x5e27bd92, 0xb32dcd72},
+		{"huge", 200, 25, 4, 1 << 60, false, 0x8a6502f7, 0xb2467053, 0xbcad6082},
+		{"classes", 40, 30, 64, 1 << 45, true, 0x2c36edfa, 0x419363e7, 0xbaad8771},
+		{"ceilings", 200, 40, 4, 1 << 36, true, 0xc7fed179, 0x1e24042f, 0x92fa7644},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := mixer(len(c.name))
-			var hash, classFirst uint32
+			var hash, classFirst, released uint32
 			for range c.runs {
 				sc := m.draw(int(1+m.below(c.nodes)), int(1+m.below(c.class)), c.maximum, c.ceilings)
 				a := sc.build(t)
@@ -83,11 +95,12 @@ func TestLaw8GoldenHashesAreTheSameOnEveryBuild(t *testing.T) {
 				split := make([]Rate, a.Classes())
 				a.Split(split, a.NodeBase(0), 0, out)
 				hash = hash*31 + Digest(out, a.base, split, []Rate{a.Parked()})
+				released = released*31 + Digest(run(t, withoutLowerPreemption(sc).build(t), sc.demand))
 				sc.spec.Mode = ClassFirst
 				classFirst = classFirst*31 + Digest(run(t, sc.build(t), sc.demand))
 			}
-			if hash != c.want || classFirst != c.classFirst {
-				t.Errorf("got %#08x and %#08x, want %#08x and %#08x", hash, classFirst, c.want, c.classFirst)
+			if hash != c.want || classFirst != c.classFirst || released != c.released {
+				t.Errorf("got %#08x, want %#08x", []uint32{hash, classFirst, released}, []uint32{c.want, c.classFirst, c.released})
 			}
 		})
 	}

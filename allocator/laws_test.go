@@ -361,23 +361,3 @@ func TestLaw9InflatingAReportUnderMaxMinGainsNothing(t *testing.T) {
 		}
 	})
 }
-
-// A known gap in law 9. Closing it would change the golden hashes, and so needs a new protocol
-// version. The property above finds it in rare searches, as with -rapid.seed=98822541042862208.
-func TestAClassThatLendsIsPreemptedAsIfItHadNot(t *testing.T) {
-	for _, c := range []struct {
-		firstPreempts    bool
-		honest, inflated Rate
-	}{{false, 10, 30}, {true, 0, 0}} {
-		sc := scenario{spec: Spec{Budget: 100, Mode: ClassFirst, Weights: []int64{1}, Classes: []ClassSpec{
-			{Reservation: 30, Borrow: Unlimited, Protect: Whole, Preempts: c.firstPreempts},
-			{Reservation: 20, Borrow: Unlimited, Protect: Whole, Preempts: true},
-			{Reservation: 50, Lend: Unlimited, Rule: MaxMin},
-		}}}
-		a := sc.build(t)
-		honest, inflated := run(t, a, []Rate{100, 40, 30})[2], run(t, a, []Rate{100, 40, 50})[2]
-		if honest != c.honest || inflated != c.inflated {
-			t.Errorf("%+v: the last class gets %d for a demand of 30, and %d for 50", c, honest, inflated)
-		}
-	}
-}

@@ -53,13 +53,13 @@ func refAllocate(s Spec, ceilings, demand []Rate) (target []Rate, parked Rate) {
 	}
 	r.setUp()
 	r.clampDemand(demand)
-	switch s.Mode {
-	case Paper:
+	switch {
+	case s.Mode == Paper:
 		r.paper()
-	case PoolFirst:
-		r.poolFirst()
-	case ClassFirst:
+	case s.Mode == ClassFirst && !r.preemptsAfterABorrower():
 		r.classFirst()
+	default:
+		r.inTurn()
 	}
 	r.preempt()
 	return r.place()
@@ -179,28 +179,69 @@ func (r *reference) spares() (spare []*big.Int) {
 	return spare
 }
 
-func (r *reference) poolFirst() {
+// preemptsAfterABorrower reports whether a class that preempts follows one that does not.
+func (r *reference) preemptsAfterABorrower() bool {
+	for k, c := range r.classes[1:] {
+		if c.preempts && !r.classes[k].preempts {
+			return true
+		}
+	}
+	return false
+}
+
+// inTurn lets the classes borrow one after the other, highest first.
+func (r *reference) inTurn() {
 	spare := r.spares()
-	var topWant *big.Int
-	var lendable []*big.Int
-	for _, c := range r.classes {
-		lendable = append(lendable, c.lendMax)
+	var want, lent []*big.Int
+	for k := range r.classes {
+		want, lent = append(want, nil), append(lent, new(big.Int))
+		if r.hasVictim(k) || r.spec.Mode == ClassFirst {
+			want[k] = r.selfServe(k, spare, want[0])
+		}
 	}
 	for k, c := range r.classes {
-		want := r.selfServe(k, spare, topWant)
-		if k == 0 {
-			topWant = want
+		if want[k] == nil {
+			want[k] = r.selfServe(k, spare, want[0])
 		}
-		for v := len(r.classes) - 1; v >= 0; v-- {
+		missing := want[k]
+		borrow := func(v int, offer *big.Int) {
 			if v == k {
-				continue
+				return
 			}
-			x := bigMin(want, bigMin(spare[v], lendable[v]))
-			want, spare[v], lendable[v] = sub(want, x), sub(spare[v], x), sub(lendable[v], x)
+			x := bigMin(bigMin(missing, positive(offer)), sub(r.classes[v].lendMax, lent[v]))
+			missing, spare[v], lent[v] = sub(missing, x), sub(spare[v], x), plus(lent[v], x)
 			c.quota, r.classes[v].quota = plus(c.quota, x), sub(r.classes[v].quota, x)
+		}
+		for v, w := range slices.Backward(r.classes) {
+			obtainable := sub(bigMax(w.lendMax, w.unprotected()), lent[v])
+			borrow(v, sub(bigMin(spare[v], obtainable), r.claim(k, v, want)))
+		}
+		for v := len(r.classes) - 1; v >= 0 && c.preempts; v-- {
+			borrow(v, spare[v])
 		}
 	}
 }
+
+// claim returns what the preempting classes between k and v want from class v, after they have taken
+// all that they can from the classes below it.
+func (r *reference) claim(k, v int, want []*big.Int) *big.Int {
+	sum := new(big.Int)
+	for j, c := range r.classes {
+		if j > v {
+			sum = sub(sum, c.unprotected())
+		} else if k < j && j < v && r.hasVictim(j) {
+			sum = plus(sum, want[j])
+		}
+	}
+	return bigMin(positive(sum), r.classes[v].unprotected())
+}
+
+// hasVictim reports whether class k may preempt a part of a lower class's reservation.
+func (r *reference) hasVictim(k int) bool {
+	return r.classes[k].preempts && slices.ContainsFunc(r.classes[k+1:], func(c *refClass) bool { return c.unprotected().Sign() > 0 })
+}
+
+func (c *refClass) unprotected() *big.Int { return sub(c.reserve, bigMax(c.protect, bigSum(c.floor))) }
 
 // classFirst works on totals: the classes offer what is left after they have served themselves, the
 // highest classes receive the amount that is both offered and wanted, and the lowest give it.
@@ -275,7 +316,7 @@ func (r *reference) headroomCapacity(c *refClass) *big.Int {
 
 func (r *reference) preempt() {
 	for k, c := range r.classes {
-		if !c.preempts {
+		if !c.preempts || r.spec.Mode != Paper && !r.hasVictim(k) {
 			continue
 		}
 		capacity := sub(plus(c.reserve, c.borrowMax), c.quota)

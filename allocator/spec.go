@@ -14,8 +14,8 @@ const (
 	// PoolFirst guarantees each cell its own base, but does not guarantee a class its reservation.
 	// The unused base of all classes forms one pool, from which the classes draw in priority order:
 	// first their own unused base, then that of the lowest class upward. A higher class can
-	// therefore take base that a lower class needs at another location. PoolFirst is the zero value,
-	// but Subak's configuration defaults to [ClassFirst].
+	// therefore take base that a lower class needs at another location, unless that class can preempt.
+	// PoolFirst is the zero value, but Subak's configuration defaults to [ClassFirst].
 	PoolFirst Mode = iota
 	// Paper first covers each class's deficits from its own spare capacity, and lends only the
 	// remainder, in proportion to what each class can lend and wants.

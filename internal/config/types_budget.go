@@ -117,8 +117,8 @@ type Class struct {
 	// can take. 0% to 100%. Default 100%.
 	Protect Percent `yaml:"protect" default:"100%"`
 	// Preempts lets the class take the unprotected reserve of lower-priority classes, even while
-	// they use it. Their reserves are then not guaranteed. If a higher class does not preempt too, or
-	// has insurance, those classes can gain by overstating demand, even with maxmin. Default false.
+	// they use it. Their reserves are then not guaranteed. It also gets the idle part of that
+	// capacity before higher classes that do not preempt. Default false.
 	Preempts bool `yaml:"preempts" default:"false"`
 	// Tenants shares the class fairly among tenants (customers, teams or client addresses), or caps
 	// each tenant. Default none: the budget's setting. See docs/reference/tenants.md.
