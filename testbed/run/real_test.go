@@ -84,6 +84,23 @@ func runFromMemory(t *testing.T) (binary string) {
 	return binary
 }
 
+// lockOwnCode keeps this process's executable in memory, if that is permitted. Otherwise, code that
+// runs for the first time may wait for a busy disk while a request's timeout runs.
+func lockOwnCode(t *testing.T) {
+	t.Helper()
+	f, err := os.Open("/proc/self/exe")
+	must(t, err)
+	defer func() { must(t, f.Close()) }()
+	info, err := f.Stat()
+	must(t, err)
+	code, err := unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
+	must(t, err)
+	t.Cleanup(func() { must(t, unix.Munmap(code)) })
+	if err := unix.Mlock(code); err != nil {
+		t.Logf("the test's code is not locked in memory: %v", err)
+	}
+}
+
 func TestAScenarioRunsAndIsTornDown(t *testing.T) {
 	if !isolated {
 		t.Skipf("no namespaces of our own here: %s", strings.Join(wan.Check(), "; "))
@@ -93,6 +110,8 @@ func TestAScenarioRunsAndIsTornDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	binary := runFromMemory(t)
+	lockOwnCode(t)
+	defer rig.RaisePriority()() // as the testbed's command does, because requests have real timeouts
 	logs, asked := t.TempDir(), false
 	r, err := Run(t.Context(), &s, Options{
 		Binaries: Binaries{Subak: binary, Version: "test"}, Logs: logs,
@@ -103,7 +122,7 @@ func TestAScenarioRunsAndIsTornDown(t *testing.T) {
 	}
 	for _, e := range r.Events {
 		if e.Kind == failedKind {
-			t.Errorf("not done: %s", e.Text)
+			t.Errorf("not done: %s; signs of a busy machine: %q", e.Text, r.Busy)
 		}
 	}
 	if r.Length != s.Length(evidence.Subak) {
