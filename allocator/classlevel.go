@@ -34,7 +34,7 @@ func (a *Allocator) setQuotas() {
 
 // lendByPriority implements the modes ClassFirst and PoolFirst. In PoolFirst, higher classes borrow
 // a class's spare capacity before it can use that itself. A class that can preempt is the exception,
-// because it would only pass the loss on to the classes below it.
+// because it would pass the loss on to the classes below it.
 func (a *Allocator) lendByPriority() {
 	ownFirst := func(k int) bool { return a.spec.Mode == ClassFirst || a.canPreempt(k) }
 	for k := range a.classes {

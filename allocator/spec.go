@@ -89,7 +89,8 @@ type ClassSpec struct {
 	Protect PPM
 	// Preempts lets the class cover unmet demand with the unprotected capacity of lower classes.
 	// Those classes then lose the guarantee that they keep as much of their reservation as they
-	// need.
+	// need. Except in mode Paper, the class also gets the idle part of that capacity before the
+	// insurance and before higher classes that do not preempt.
 	Preempts bool
 	// Rule says how the class divides scarce capacity among its locations.
 	Rule Rule
@@ -106,8 +107,8 @@ type Spec struct {
 	Mode         Mode
 	Headroom     Headroom
 	// InsurancePPM is extra headroom for class 0, as a fraction of each location's class 0 demand
-	// (0 to Whole). It is served after all class 0 demand and before the deficits of lower classes.
-	// It leaves capacity idle on purpose.
+	// (0 to Whole). It is served after all class 0 demand and before the deficits of lower classes,
+	// apart from what those could preempt. It leaves capacity idle on purpose.
 	InsurancePPM PPM
 }
 

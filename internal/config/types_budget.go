@@ -36,8 +36,8 @@ type Budget struct {
 	// by-base.
 	Headroom Headroom `yaml:"headroom" default:"by-base"`
 	// Insurance is spare capacity for the highest-priority class, as a percentage of its demand. It
-	// is set aside before lower classes may borrow, even if it stays unused. 0% to 100%. Default
-	// 0%.
+	// is set aside before lower classes may borrow, even if it stays unused, but not from capacity
+	// that they would preempt. 0% to 100%. Default 0%.
 	Insurance Percent `yaml:"insurance" default:"0%"`
 	// Credits is how long lending between classes is tracked for repayment. A class that has lent
 	// gets spare capacity first, regardless of priority, and is repaid from the borrower's
@@ -116,9 +116,10 @@ type Class struct {
 	// Protect is the fraction of the reserve that neither credit repayment nor a preempting class
 	// can take. 0% to 100%. Default 100%.
 	Protect Percent `yaml:"protect" default:"100%"`
-	// Preempts lets the class take the unprotected reserve of lower-priority classes, even while
-	// they use it. Their reserves are then not guaranteed. It also gets the idle part of that
-	// capacity before higher classes that do not preempt. Default false.
+	// Preempts lets the class take the unprotected reserve of lower-priority classes (none by default),
+	// even while they use it. Except in mode paper, the class gets idle unprotected reserve before the
+	// insurance and before higher classes that do not preempt. In pool-first, a class that can preempt
+	// lends only what it does not need at any node. Default false.
 	Preempts bool `yaml:"preempts" default:"false"`
 	// Tenants shares the class fairly among tenants (customers, teams or client addresses), or caps
 	// each tenant. Default none: the budget's setting. See docs/reference/tenants.md.
