@@ -97,6 +97,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.owner = newOwner(c.cluster, c.replicator, c.proposer, c.requester)
 	c.owner.archive = c.archive
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}, tickedAt: now, stalledAt: now - maxWait}
+	c.proposer.resumedWithin = c.commander.resumedWithin
 	//mutant:copy-holds drop
 	c.counts.Replicate = c.replicator.copy
 	c.SetMembers(now, members)

@@ -99,6 +99,7 @@
 //   - fastpath.go, probe.go: the common request, and checks that take no tokens
 //   - flood.go, deferred.go: floods of new keys, and requests from peers that are not live yet
 //   - adjustments.go, strict_bill.go: keeping monthly counts exact, for invoices
+//   - strict_refresh.go: reading a strict count from the voters after a pause
 //   - archive.go, archive_read.go: keeping and reading last month's counts
 //   - archive_spread.go: finding the month of a count when clocks differ
 //   - archive_totals.go: each limit's usage by all keys in a month

@@ -36,6 +36,9 @@ type proposer struct {
 	open     []*strictKey
 	// quorumAt is the last tick at which a quorum was available for limits of any period.
 	quorumAt int64
+
+	resumedWithin func(d int64) bool // see commander.resumedWithin
+	refreshes     []refresh
 }
 
 // strictKey is a strict key with pending token requests. It has at most one voting round at a time,
@@ -99,6 +102,13 @@ func (pr *proposer) voteOf(p *peer, rule *count.Rule) wire.Weight {
 }
 
 func (pr *proposer) handleRequest(a pendingRequest) {
+	if a.Debt == 0 || !pr.resumedWithin(maxWait) || !pr.startRefresh(a) {
+		pr.accept(a)
+	}
+}
+
+// accept counts a token request's debt, and queues the request.
+func (pr *proposer) accept(a pendingRequest) {
 	if a.Debt > 0 {
 		var k count.Key
 		k.Open(pr.counts, pr.now, a.ID, &a.Rule)
@@ -153,7 +163,7 @@ func (pr *proposer) process(d *strictKey) {
 // to all voters. It extends the units' validity by the round trip to the most distant voter, since
 // they cannot be used before the vote ends.
 func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.Duration) {
-	voters := slices.DeleteFunc(slices.Clone(pr.peers), func(p *peer) bool { return !p.member || p == pr.self })
+	voters := pr.otherMembers()
 	var slowest int64
 	for _, p := range voters {
 		slowest = max(slowest, p.link.Distance())
@@ -179,6 +189,10 @@ func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.D
 	}
 }
 
+func (pr *proposer) otherMembers() []*peer {
+	return slices.DeleteFunc(slices.Clone(pr.peers), func(p *peer) bool { return !p.member || p == pr.self })
+}
+
 // handleVote merges the counter shards in a vote, and tallies the vote. If the voter's copy of the
 // proposed shard was already higher than this round's starting amount, another round may have
 // claimed the same units, so the vote does not count.
@@ -190,6 +204,7 @@ func (pr *proposer) propose(d *strictKey, k *count.Key, n int64, validFor time.D
 func (pr *proposer) handleVote(from *peer, v *wire.Vote) {
 	d := pr.keys[v.ID]
 	if d == nil || d.number != v.Round || d.number == 0 || !from.member {
+		pr.handleRefreshVote(from, v)
 		return
 	}
 	var recorded int64
@@ -286,7 +301,7 @@ func (pr *proposer) refund(id uint64, rule *count.Rule, tag uint32, n int64) {
 // announce sends a key's shards to all members after a change that needs no vote, namely a debt or
 // a refund.
 func (pr *proposer) announce(id uint64) {
-	others := slices.DeleteFunc(slices.Clone(pr.peers), func(p *peer) bool { return !p.member || p == pr.self })
+	others := pr.otherMembers()
 	shards := pr.counts.Find(id)
 	for i := range shards {
 		if shards[i].End() > pr.now {
@@ -314,6 +329,7 @@ func (pr *proposer) tick() {
 	if pr.quorumAvailable(nil) {
 		pr.quorumAt = pr.now
 	}
+	pr.finishRefreshes()
 	pr.open = slices.DeleteFunc(pr.open, func(d *strictKey) bool {
 		if d.number != 0 && (pr.now >= d.ends || d.roster != pr.roster || pr.lostDispute(d)) {
 			pr.fail(d)

@@ -1,0 +1,52 @@
+package keylimit_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// Each node in turn pauses while one of its requests turns out to cost more, and another node admits
+// a request. In one of the runs, the paused node owns the key.
+func TestAStrictCountKeepsACostThatIsReportedDuringAPause(t *testing.T) {
+	limit := policy.Limit{
+		Name: "tokens", Strict: true, Per: []policy.Source{{From: policy.Tenant}},
+		Default: policy.Allowed{Amounts: []policy.Amount{{Units: 1000, Calendar: calendar.Month}}},
+	}
+	for run := range 9 {
+		paused, pause := run%3, []time.Duration{500 * time.Millisecond, 2 * time.Second, 10 * time.Second}[run/3]
+		synctest.Test(t, func(t *testing.T) {
+			members := keylimittest.Three(t, time.Millisecond)
+			admit := func(node int, cost int64) (*keylimit.Limits, *keylimit.Charge) {
+				limits := keylimit.NewLimits([]policy.Limit{limit}, keylimit.Environment{Counter: members[node].Counter, Wall: time.Now})
+				e := limits.Entries[0]
+				charges, _ := e.AppendCharges(nil, e.Hash([]byte("search")), "", cost)
+				if !limits.Decide(t.Context(), charges) {
+					t.Fatalf("node %d refuses: %+v", node, charges[0].Verdict)
+				}
+				return limits, &charges[0]
+			}
+			limits, first := admit(paused, 10)
+			time.Sleep(time.Second)
+			members[paused].Pause(pause)
+			resumes := time.Now().Add(pause)
+			for _, m := range members { // as if its socket's buffer were full
+				m.LosePacketsTo(members[paused])
+				time.AfterFunc(pause, func() { m.LosePacketsTo(nil) })
+			}
+			time.Sleep(400 * time.Millisecond)
+			admit((paused+1)%3, 200)
+			time.Sleep(time.Until(resumes) - 10*time.Millisecond)
+			limits.Correct(first, 50)
+			time.Sleep(5 * time.Second)
+			if _, last := admit(paused, 1); last.Remaining != 749 {
+				t.Errorf("node %d paused for %v: %d units remain, want 749", paused, pause, last.Remaining)
+			}
+		})
+	}
+}
