@@ -166,7 +166,7 @@ func (s *Sums) subtract(by replication.Request, units int64) {
 	by.Cost = -units
 	c.mu.Lock()
 	c.core.Correct(c.nowLocked(), &by, count.AnyShard)
-	c.mu.Unlock() // does not wake the goroutine that sends packets, so that this refund and the following Add share a packet
+	c.mu.Unlock() // does not wake the goroutine that sends packets, so that this refund and the following Add can share a packet
 }
 
 // Total returns the sum after an Add.

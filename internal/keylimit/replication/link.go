@@ -217,6 +217,9 @@ func (l *Link) Mark() uint64 { return l.nextSeq + uint64(len(l.queue)) }
 // Delivered reports whether all items before a mark were acknowledged, or abandoned.
 func (l *Link) Delivered(mark uint64) bool { return l.floor() >= mark || l.Backlog() == 0 }
 
+// Unsent reports whether the last item before a mark is in the packet to which items are now added.
+func (l *Link) Unsent(mark uint64) bool { return len(l.queue) > 0 && mark == l.Mark() }
+
 func (l *Link) floor() uint64 {
 	if len(l.flight) > 0 {
 		return l.flight[0].seq

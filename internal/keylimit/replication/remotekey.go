@@ -92,6 +92,7 @@ type remoteKey struct {
 	refusedUntil int64 // until this time, token requests report that this node has refused requests
 
 	admittedOptimistically bool // a client request was admitted without tokens since the last token request
+	awaitsRefund           bool // see requester.awaitRefund
 
 	overlapUntil int64 // leasing is enabled until this time, because two client requests waited for the owner at once
 

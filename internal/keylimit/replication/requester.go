@@ -50,6 +50,7 @@ type requester struct {
 	leasing   []*remoteKey // the keys with leased tokens
 	reportDue int64
 	returning []pendingReturn
+	awaited   []pendingReturn // see awaitRefund
 }
 
 // take decides a client request without waiting, if possible. It uses leased tokens or a cached
@@ -155,6 +156,7 @@ func (rq *requester) wait(r *Request, w *Waiter) {
 	}
 	rk.waiters = append(rk.waiters, w)
 	rq.stats.Waited++
+	rq.awaitRefund(rk)
 	rq.sendRequest(rk)
 }
 
@@ -164,12 +166,12 @@ func (rq *requester) markActive(rk *remoteKey) {
 	}
 }
 
-// sendRequest sends a token request for a key, unless one is already in flight or the key has no
-// owner yet.
+// sendRequest sends a token request for a key, unless one is already in flight, the key has no
+// owner yet, or a refund must arrive first.
 func (rq *requester) sendRequest(rk *remoteKey) {
 	rq.markActive(rk)
 	to, substitute := rq.route(rk.id)
-	if rk.request.to != nil || to == nil {
+	if rk.request.to != nil || to == nil || rk.awaitsRefund {
 		return
 	}
 	rq.returnTokens(rk)
@@ -396,6 +398,7 @@ func (rq *requester) correct(r *Request, tag uint32, current bool) {
 
 func (rq *requester) tick(gap int64) {
 	rq.watchReturns()
+	rq.sendAfterRefunds()
 	rq.reportLeases()
 	rq.active = slices.DeleteFunc(rq.active, func(rk *remoteKey) bool {
 		rq.watch(rk)

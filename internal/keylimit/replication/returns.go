@@ -108,6 +108,40 @@ func (rq *requester) sendReturnOnce(to *peer, b *wire.TokenReturn) *peer {
 	return to
 }
 
+// awaitRefund delays the next token request of a sum until the owner has acknowledged this node's last
+// refund, unless both can share a packet. Packets are processed in any order, and the order matters
+// because a sum stops at 0. Concurrent client requests have no order, so they start no such wait.
+func (rq *requester) awaitRefund(rk *remoteKey) {
+	if !rk.rule.Sum || rk.awaitsRefund || rk.request.to != nil {
+		return
+	}
+	for i := len(rq.returning) - 1; i >= 0; i-- {
+		if r := &rq.returning[i]; r.ID == rk.id && r.inTransit() && !r.to.link.Unsent(r.mark) {
+			rk.awaitsRefund, rq.awaited = true, append(rq.awaited, *r)
+			return
+		}
+	}
+}
+
+func (r *pendingReturn) inTransit() bool {
+	return r.session == r.to.session && r.to.live && !r.to.silent && !r.to.link.Delivered(r.mark)
+}
+
+// sendAfterRefunds sends the token requests that no longer await a refund.
+func (rq *requester) sendAfterRefunds() {
+	rq.awaited = slices.DeleteFunc(rq.awaited, func(r pendingReturn) bool {
+		if r.inTransit() {
+			return false
+		}
+		if rk := rq.keys[r.ID]; rk != nil {
+			if rk.awaitsRefund = false; rk.busy() {
+				rq.sendRequest(rk)
+			}
+		}
+		return true
+	})
+}
+
 // watchReturns resends to the next owner the token returns that a silent or dead owner has not
 // acknowledged.
 func (rq *requester) watchReturns() {

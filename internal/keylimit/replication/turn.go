@@ -61,6 +61,7 @@ func (c *Core) Receive(now int64, from string, packet []byte) {
 	if a.New {
 		c.read(p, h.Stamp)
 	}
+	c.requester.sendAfterRefunds()
 }
 
 // read dispatches each item of the current packet to the role that handles it.
