@@ -43,9 +43,12 @@ func TestAStrictCountKeepsACostThatIsReportedDuringAPause(t *testing.T) {
 			admit((paused+1)%3, 200)
 			time.Sleep(time.Until(resumes) - 10*time.Millisecond)
 			limits.Correct(first, 50)
-			time.Sleep(5 * time.Second)
+			time.Sleep(20 * time.Millisecond)
 			if _, last := admit(paused, 1); last.Remaining != 749 {
 				t.Errorf("node %d paused for %v: %d units remain, want 749", paused, pause, last.Remaining)
+			}
+			if late := time.Since(resumes); late > 500*time.Millisecond {
+				t.Errorf("node %d paused for %v: its next request is admitted %v after the pause", paused, pause, late)
 			}
 		})
 	}

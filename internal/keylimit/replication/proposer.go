@@ -127,7 +127,7 @@ func (pr *proposer) accept(a pendingRequest) {
 // process responds to the queued token requests that need no vote, and starts a round for the
 // others.
 func (pr *proposer) process(d *strictKey) {
-	if d.number != 0 || len(d.queue) == 0 || pr.backsOff(d) {
+	if d.number != 0 || len(d.queue) == 0 || pr.backsOff(d) || pr.isRefreshing(d.id) {
 		return
 	}
 	d.resume = 0
@@ -329,7 +329,7 @@ func (pr *proposer) tick() {
 	if pr.quorumAvailable(nil) {
 		pr.quorumAt = pr.now
 	}
-	pr.finishRefreshes()
+	pr.watchRefreshes()
 	pr.open = slices.DeleteFunc(pr.open, func(d *strictKey) bool {
 		if d.number != 0 && (pr.now >= d.ends || d.roster != pr.roster || pr.lostDispute(d)) {
 			pr.fail(d)

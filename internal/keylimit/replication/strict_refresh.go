@@ -13,32 +13,50 @@ import (
 // higher amount, so a debt on top of the outdated amount would be lost. The node therefore first
 // reads the key's shards from a majority, with a proposal that claims no units.
 
-// refresh is a token request with a debt that waits for the voters' shards.
+// refreshTimeout leaves a request time for its voting round.
+const refreshTimeout = roundTimeout / 2
+
+// refresh is a token request with a debt that waits for the voters' shards. The key's other requests
+// wait too, since the debt may exhaust it.
 type refresh struct {
 	request pendingRequest
 	round   uint64
-	votes   int
+	askedAt int64
+	voters  []*peer
 }
 
-// startRefresh reports whether the request now waits. A key without a shard needs no refresh,
-// because its debt goes into a new one.
+// startRefresh reports whether the request now waits.
 func (pr *proposer) startRefresh(a pendingRequest) bool {
-	shards := pr.counts.Find(a.ID)
-	i := slices.IndexFunc(shards, func(l table.Shard) bool { return l.End() > pr.now })
-	if i < 0 || !pr.self.member || len(pr.members) == 1 || len(pr.refreshes) >= maxDeferred {
+	r := refresh{request: a, round: pr.number(), voters: []*peer{pr.self}}
+	if !pr.self.member || len(pr.members) == 1 || len(pr.refreshes) >= maxDeferred || !pr.askVoters(&r) {
 		return false
 	}
-	p := wire.Proposal{Round: pr.number(), Roster: pr.roster, Shard: count.CopyOf(pr.now, &shards[i])}
+	pr.refreshes = append(pr.refreshes, r)
+	return true
+}
+
+// askVoters reports false if the key has no shard. Its debt then goes into a new one, which is safe.
+func (pr *proposer) askVoters(r *refresh) bool {
+	shards := pr.counts.Find(r.request.ID)
+	i := slices.IndexFunc(shards, func(l table.Shard) bool { return l.End() > pr.now })
+	if i < 0 {
+		return false
+	}
+	p := wire.Proposal{Round: r.round, Roster: pr.roster, Shard: count.CopyOf(pr.now, &shards[i])}
 	p.Code(pr.begin(wire.KindProposal))
 	pr.voter.broadcast(pr.otherMembers())
-	pr.refreshes = append(pr.refreshes, refresh{request: a, round: p.Round, votes: 1})
+	r.askedAt = pr.now
 	return true
+}
+
+func (pr *proposer) isRefreshing(id uint64) bool {
+	return slices.ContainsFunc(pr.refreshes, func(r refresh) bool { return r.request.ID == id })
 }
 
 // handleRefreshVote merges the shards in a vote, if a refresh waits for it.
 func (pr *proposer) handleRefreshVote(from *peer, v *wire.Vote) {
 	i := slices.IndexFunc(pr.refreshes, func(r refresh) bool { return r.round == v.Round && r.request.ID == v.ID })
-	if i < 0 || !from.member {
+	if i < 0 || !from.member || slices.Contains(pr.refreshes[i].voters, from) {
 		return
 	}
 	for _, shard := range v.Shards[:v.Len] {
@@ -46,18 +64,25 @@ func (pr *proposer) handleRefreshVote(from *peer, v *wire.Vote) {
 			pr.counts.Merge(pr.now, shard, false)
 		}
 	}
-	pr.refreshes[i].votes++
-	pr.finishRefreshes()
+	r := &pr.refreshes[i]
+	if r.voters = append(r.voters, from); len(r.voters) >= pr.majority() {
+		pr.finishRefresh(i)
+	}
 }
 
-// finishRefreshes accepts the requests that have a majority. It also accepts those that have timed
-// out, before their senders repeat the debt.
-func (pr *proposer) finishRefreshes() {
-	pr.refreshes = slices.DeleteFunc(pr.refreshes, func(r refresh) bool {
-		done := r.votes >= pr.majority() || pr.now-r.request.arrived > roundTimeout
-		if done {
-			pr.accept(r.request)
+// watchRefreshes asks again, because voters do not respond while they consider this node dead.
+func (pr *proposer) watchRefreshes() {
+	for i := len(pr.refreshes) - 1; i >= 0; i-- {
+		if r := &pr.refreshes[i]; pr.now-r.request.arrived > refreshTimeout {
+			pr.finishRefresh(i)
+		} else if pr.now-r.askedAt >= idleTick {
+			pr.askVoters(r)
 		}
-		return done
-	})
+	}
+}
+
+func (pr *proposer) finishRefresh(i int) {
+	request := pr.refreshes[i].request
+	pr.refreshes = slices.Delete(pr.refreshes, i, i+1)
+	pr.accept(request)
 }
