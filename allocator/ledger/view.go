@@ -56,6 +56,16 @@ func (l *Ledger) View(now int64, b int, v *View) {
 	}
 }
 
+// PeerSection returns the index of budget b in the Sections of [Ledger.PeerRow], or -1 if there is
+// none. That row may belong to another epoch, with other budgets.
+func (l *Ledger) PeerSection(k NodeID, b int) int {
+	r := l.peers.Row(int(k))
+	if r == nil {
+		return -1
+	}
+	return r.Layout.Section(l.book(b))
+}
+
 // noteRow copies one budget's data into the view from r, the gossip row of the member at position
 // i. section is that budget's index in r, or -1 if r has no data for it.
 func (v *View) noteRow(i int, r *Row, section int) {

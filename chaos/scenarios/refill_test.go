@@ -115,3 +115,27 @@ func TestNodesWithSmallCallsLeaveTheRestOfTheLimitToABatch(t *testing.T) {
 		})
 	}
 }
+
+// Without the measured traffic, the status would show a peer's demand for refills as admissions.
+func TestAPeersTrafficStaysKnownWhileAChangeSpreads(t *testing.T) {
+	t.Parallel()
+	w := newRefillWorld(t, refillCase{limit: 60_000, takes: time.Second})
+	w.call(1, typicalCost)
+	w.Run(3 * time.Second)
+	h := w.Hosts[0]
+	peer := h.Core.Epoch().Roster[1].ID
+	before, _ := h.Core.PeerTraffic(peer, h.Budget("tokens"), 0)
+
+	d := h.Core.Document().Clone()
+	d.Budgets = append(d.Clone().Budgets, d.Budgets...)
+	d.Budgets[0].Name = "added"
+	if _, err := h.Core.Apply(h.Reading(), uint64(w.Now/1e6)+1, core.Change{Document: d}); err != nil {
+		t.Fatal(err)
+	}
+	if got, ok := h.Core.PeerTraffic(peer, h.Budget("tokens"), 0); !ok || got != before || got.Admitted == 0 {
+		t.Errorf("the peer's traffic is %+v (known: %t), and was %+v", got, ok, before)
+	}
+	if got, ok := h.Core.PeerTraffic(peer, h.Budget("added"), 0); ok {
+		t.Errorf("the peer has the traffic %+v in a budget that it does not know yet", got)
+	}
+}

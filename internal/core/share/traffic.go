@@ -19,8 +19,8 @@ import (
 // trafficMax is the size of the extension field, in bytes, at which no further class is added.
 const trafficMax = 128
 
-func trafficPlace(b *Budget, class int) uint64 {
-	return uint64(b.Index*allocator.MaxClasses + class)
+func trafficPlace(section, class int) uint64 {
+	return uint64(section*allocator.MaxClasses + class)
 }
 
 // AppendTraffic appends this node's traffic to a row's extension field.
@@ -32,7 +32,7 @@ func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
 		}
 		for k := 0; k < b.Classes() && len(dst) < end; k++ {
 			t := b.Traffic(now, k)
-			for _, x := range [...]uint64{trafficPlace(b, k), uint64(max(t.Admitted, 0)), uint64(max(t.Refused, 0))} {
+			for _, x := range [...]uint64{trafficPlace(b.Index, k), uint64(max(t.Admitted, 0)), uint64(max(t.Refused, 0))} {
 				dst = binary.AppendUvarint(dst, x)
 			}
 		}
@@ -40,13 +40,18 @@ func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
 	return dst
 }
 
-// PeerTraffic returns the traffic of a class in a peer's newest row, if the row has it.
+// PeerTraffic returns the traffic of a class in a peer's newest row, if the row has it. Like the
+// demand whose estimate it replaces, it may come from a row of another epoch.
 func (s *Set) PeerTraffic(id ledger.NodeID, b *Budget, class int) (demand.Traffic, bool) {
 	row, part := s.node.PeerPart(id, ledger.TagTraffic)
-	if part == nil || row.Epoch != s.node.Epoch.ID {
+	if part == nil {
 		return demand.Traffic{}, false
 	}
-	return findTraffic(part, trafficPlace(b, class))
+	section := s.node.Ledger.PeerSection(id, b.Index)
+	if section < 0 || len(row.Sections[section].Demand) != b.Classes() {
+		return demand.Traffic{}, false
+	}
+	return findTraffic(part, trafficPlace(section, class))
 }
 
 func findTraffic(part []byte, place uint64) (demand.Traffic, bool) {
