@@ -131,3 +131,50 @@ func TestARefundCountsAtAnOwnerThatHasNoCopyOfTheChargeYet(t *testing.T) {
 		})
 	}
 }
+
+// The paused node receives nothing, as if its socket's buffer were full. The pauses end at different
+// times between two heartbeats.
+func TestHoldsAreRenewedAndSettledRightAfterAPause(t *testing.T) {
+	hourly := policy.Limit{Name: "spend", Default: policy.Allowed{Amounts: []policy.Amount{{Units: 100_000, Period: time.Hour}}}}
+	for period, limit := range map[string]policy.Limit{"hour": hourly, "month": perMonth(100_000)} {
+		for run := range 24 {
+			paused, pause := run%3, []time.Duration{500, 1300, 2000, 2550, 10_000, 10_070, 10_140, 40_000}[run/3]*time.Millisecond
+			t.Run(fmt.Sprintf("%s/node=%d/%v", period, paused, pause), func(t *testing.T) {
+				onThree(t, []policy.Limit{limit}, func(c threeNodes) { c.settleAroundPause(paused, pause) })
+			})
+		}
+	}
+}
+
+func (c threeNodes) settleAroundPause(paused int, pause time.Duration) {
+	before := c.estimates(2, 0, 100)
+	time.Sleep(time.Second)
+	c.members[paused].Pause(pause)
+	resumes := time.Now().Add(pause)
+	for _, m := range c.members {
+		m.LosePacketsTo(c.members[paused])
+		time.AfterFunc(pause, func() { m.LosePacketsTo(nil) })
+	}
+	c.wantOpen(c.at(paused+1).Settle(c.Context(), before[0], 10))
+	during := c.estimates(3, paused+1, 100)
+	time.Sleep(time.Until(resumes))
+	var all sync.WaitGroup
+	all.Go(func() { c.wantOpen(c.at(paused).Settle(c.Context(), before[1], 20)) })
+	all.Go(func() { c.wantOpen(c.at(paused).Settle(c.Context(), during[0], 1000)) })
+	all.Go(func() { c.wantOpen(c.at(paused).Renew(c.Context(), during[1], time.Minute)) })
+	time.Sleep(300 * time.Millisecond)
+	c.wantOpen(c.at(paused+2).Settle(c.Context(), during[2], 30))
+	all.Wait()
+	time.Sleep(3 * time.Second)
+	c.wantRemaining(100_000 - 10 - 20 - 1000 - 100 - 30)
+}
+
+func TestAHoldThatExpiresSoonAfterAPauseIsRenewedInTime(t *testing.T) {
+	duringEachPause(t, func(c threeNodes, paused int, pause time.Duration) {
+		h := c.parallel(1, 1, pause+150*time.Millisecond)[0]
+		time.Sleep(10 * time.Millisecond)
+		c.members[paused].Pause(pause)
+		time.Sleep(pause)
+		c.wantOpen(c.at(paused).Renew(c.Context(), h, time.Minute))
+	})
+}

@@ -132,6 +132,9 @@ func (c *Counts) findOpen(now int64, id uint64, t Ticket) *table.Shard {
 	return nil
 }
 
+// IsOpen reports whether a hold is open.
+func (c *Counts) IsOpen(now int64, id uint64, t Ticket) bool { return c.findOpen(now, id, t) != nil }
+
 // CloseHold closes a hold, and reports whether it was open. own is set if this process opened it or
 // was handed its write right, which is true for at most one call in the whole cluster.
 func (c *Counts) CloseHold(now int64, id uint64, t Ticket) (wasOpen, own bool) {

@@ -54,6 +54,7 @@ type commander struct {
 	postponed bool                // some call may await a debt; see reservations.go
 	tickedAt  int64
 	stalledAt int64 // when this process last resumed after a pause
+	copiesDue int64 // when it expects to have the changes that it has missed in that pause
 }
 
 // Submit has the key's owner execute a command. If this node is the owner, call.Done usually runs
@@ -169,10 +170,25 @@ func (cm *commander) handleCommand(request pendingRequest) {
 }
 
 // awaitsCopies reports whether a command must wait because this process has just been paused. The
-// replicas have served its keys meanwhile, and their copies arrive within a heartbeat. Refunds to one
-// shard merge to the higher sum, so a refund that is added to an outdated sum would be lost.
+// replicas have served its keys meanwhile, so it lacks the holds that they have opened. And refunds to
+// one shard merge to the higher sum, so a refund that is added to an outdated sum would be lost.
 func (cm *commander) awaitsCopies(m *wire.Command) bool {
-	return cm.resumedWithin(cm.heartbeat()) && cm.present > 1 && (m.Op == wire.Settle || m.Op == wire.Refund)
+	if outdated := cm.now-cm.tickedAt > stall || cm.now < cm.copiesDue; !outdated || cm.present <= 1 {
+		return false
+	}
+	if m.Op == wire.Renew { // a known hold could expire during the wait
+		return slices.ContainsFunc(m.Parts, func(p wire.Part) bool { return !cm.owner.counts.IsOpen(cm.now, p.ID, p.Ticket) })
+	}
+	return m.Op == wire.Settle || m.Op == wire.Refund
+}
+
+// copyDelay returns the time that the replicas' copies take to arrive after a pause. A peer that has
+// declared this node dead sends none until one of its heartbeats is echoed in one of this node's.
+func (cm *commander) copyDelay(pause int64) int64 {
+	if pause > (deadHeartbeats-2)*cm.heartbeat() { // the last packet may have left over a heartbeat before the pause
+		return max(cm.heartbeat(), min(3*cm.heartbeat(), maxWait/2))
+	}
+	return cm.heartbeat()
 }
 
 // resumedWithin reports whether a pause of this process has ended less than the given time ago.
@@ -288,7 +304,7 @@ func (cm *commander) giveUp(call *Call) {
 
 func (cm *commander) tick() {
 	if gap := cm.now - cm.tickedAt; gap > stall {
-		cm.stalledAt = cm.now
+		cm.stalledAt, cm.copiesDue = cm.now, max(cm.copiesDue, cm.now+cm.copyDelay(gap))
 		for _, call := range cm.calls { // the owners are not to blame for this time
 			call.since = min(call.since+gap, cm.now)
 		}
