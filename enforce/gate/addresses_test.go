@@ -110,7 +110,10 @@ func newReplicas(t *testing.T, scheme string, cfg gate.Config, addresses ...stri
 		})}
 		s.Protocols.SetHTTP1(true)
 		s.Protocols.SetUnencryptedHTTP2(true)
+		serving := make(chan struct{})
+		s.BaseContext = func(net.Listener) context.Context { close(serving); return context.Background() }
 		go s.Serve(ln)
+		<-serving // until then, Close would leave the listener open
 		t.Cleanup(func() { s.Close() })
 		r.servers = append(r.servers, s)
 	}
