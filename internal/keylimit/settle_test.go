@@ -178,3 +178,29 @@ func TestAHoldThatExpiresSoonAfterAPauseIsRenewedInTime(t *testing.T) {
 		c.wantOpen(c.at(paused).Renew(c.Context(), h, time.Minute))
 	})
 }
+
+func TestAHoldThatExpiresSoonAfterAPauseIsSettledInTime(t *testing.T) {
+	duringEachPause(t, func(c threeNodes, paused int, pause time.Duration) {
+		h := c.parallel(1, 1, pause+150*time.Millisecond)[0]
+		time.Sleep(10 * time.Millisecond)
+		c.members[paused].Pause(pause)
+		time.Sleep(pause)
+		c.wantOpen(c.at(paused).Settle(c.Context(), h, 0))
+		time.Sleep(time.Second)
+		c.wantRemaining(100_000)
+	})
+}
+
+func TestASlotIsFreedAtOnceAfterAPause(t *testing.T) {
+	for paused := range 3 {
+		onThree(t, fourAtOnce(), func(c threeNodes) {
+			h := c.parallel(1, 1, time.Minute)[0]
+			c.members[paused].Pause(time.Second)
+			time.Sleep(time.Second)
+			resumed := time.Now()
+			if c.wantOpen(c.at(paused).Settle(c.Context(), h, 0)); time.Since(resumed) > 100*time.Millisecond {
+				c.Errorf("node %d took %v", paused, time.Since(resumed))
+			}
+		})
+	}
+}

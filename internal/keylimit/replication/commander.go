@@ -31,6 +31,7 @@ type Call struct {
 	prefer   *peer    // if set, it executes the command in place of the key's owner
 	attempt  *attempt // the one whose result is expected, or nil
 	relayed  bool     // the command came from another node, which does the retrying
+	extended bool     // see extendHolds
 	finished bool
 }
 
@@ -141,7 +142,11 @@ func (cm *commander) send(call *Call, forwarded bool) {
 	} else if p != nil && cm.now-call.since < maxWait/2 {
 		return // it has just responded, so its next heartbeat should make it live
 	}
-	if to == nil || to.congested() || to == cm.self && cm.awaitsCopies(&call.Command) {
+	if to == nil || to.congested() {
+		return
+	}
+	if to == cm.self && cm.awaitsCopies(&call.Command) {
+		cm.extendHolds(call)
 		return
 	}
 	if cm.awaitsDebt(call) {
@@ -176,10 +181,21 @@ func (cm *commander) awaitsCopies(m *wire.Command) bool {
 	if outdated := cm.now-cm.tickedAt > stall || cm.now < cm.copiesDue; !outdated || cm.present <= 1 {
 		return false
 	}
-	if m.Op == wire.Renew { // a known hold could expire during the wait
-		return slices.ContainsFunc(m.Parts, func(p wire.Part) bool { return !cm.owner.counts.IsOpen(cm.now, p.ID, p.Ticket) })
+	if m.Op != wire.Settle && m.Op != wire.Renew {
+		return m.Op == wire.Refund
 	}
-	return m.Op == wire.Settle || m.Op == wire.Refund
+	return slices.ContainsFunc(m.Parts, func(p wire.Part) bool {
+		corrects := m.Op == wire.Settle && !p.Concurrent && p.Actual != p.Cost
+		return corrects || !cm.owner.counts.IsOpen(cm.now, p.ID, p.Ticket)
+	})
+}
+
+// extendHolds keeps a call's holds from expiring while it awaits copies.
+func (cm *commander) extendHolds(call *Call) {
+	for i := 0; !call.extended && i < len(call.Parts); i++ {
+		cm.owner.counts.RenewHold(cm.now, call.Parts[i].ID, call.Parts[i].Ticket, time.Duration(maxWait))
+	}
+	call.extended = true
 }
 
 // copyDelay returns the time that the replicas' copies take to arrive after a pause. A peer that has
