@@ -152,11 +152,8 @@ func (mgr *Manager) saveLoop(ctx context.Context) {
 	}
 }
 
-// save makes all changes so far durable, or raises an alarm.
-func (mgr *Manager) save() error {
-	mgr.saving.Lock()
-	defer mgr.saving.Unlock()
-	err := mgr.saveLocked()
+// updateAlarm raises or clears the alarm, given the result of a save.
+func (mgr *Manager) updateAlarm(err error) {
 	if err != nil {
 		text := fmt.Sprintf("the overrides of keys cannot be saved in %s, so a restart of all nodes may lose changes; fix: make room there, or repair the disk", mgr.deps.DataDir)
 		if mgr.problem.Swap(&text) == nil {
@@ -165,7 +162,6 @@ func (mgr *Manager) save() error {
 	} else if mgr.file.enabled() {
 		mgr.problem.Store(nil)
 	}
-	return err
 }
 
 // DiskProblem says why the overrides are not being saved, with the fix, or is empty.
@@ -176,13 +172,17 @@ func (mgr *Manager) DiskProblem() string {
 	return ""
 }
 
-func (mgr *Manager) saveLocked() (err error) {
+// save makes all changes so far durable, or raises an alarm.
+func (mgr *Manager) save() (err error) {
+	mgr.saving.Lock()
+	defer mgr.saving.Unlock()
 	mgr.mu.Lock()
 	batch, changes, known, behind := mgr.unsaved, mgr.changes, mgr.set.Retained(), mgr.saved < mgr.changes
 	mgr.unsaved = nil
 	mgr.mu.Unlock()
 	f := &mgr.file
 	if !f.enabled() || !behind && (f.appendable || f.lines == 0) {
+		mgr.updateAlarm(nil)
 		return nil
 	}
 	if !f.appendable || f.lines > 2*known+spareLines || f.add(batch) != nil {
@@ -191,6 +191,7 @@ func (mgr *Manager) saveLocked() (err error) {
 		mgr.mu.Unlock()
 		err = f.replace(all)
 	}
+	mgr.updateAlarm(err) // before the waiting command returns, so that the next status agrees with it
 	mgr.withLock(func() {
 		if mgr.tried = changes; err == nil {
 			mgr.saved = changes
