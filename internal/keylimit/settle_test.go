@@ -169,23 +169,34 @@ func (c threeNodes) settleAroundPause(paused int, pause time.Duration) {
 	c.wantRemaining(100_000 - 10 - 20 - 1000 - 100 - 30)
 }
 
-func TestAHoldThatExpiresSoonAfterAPauseIsRenewedInTime(t *testing.T) {
+// afterOwnersPause runs a test when the key's owner resumes, with a hold that has 140 ms left.
+func afterOwnersPause(t *testing.T, test func(c threeNodes, owner int, h keylimit.Hold)) {
+	runs := 0
 	duringEachPause(t, func(c threeNodes, paused int, pause time.Duration) {
-		h := c.parallel(1, 1, pause+150*time.Millisecond)[0]
+		charges, ok := c.decide(paused, 1, pause+150*time.Millisecond)
+		if c.wantOpen(ok, nil); c.members[paused].Stats().AtOwner == 0 {
+			return
+		}
+		runs++
 		time.Sleep(10 * time.Millisecond)
 		c.members[paused].Pause(pause)
 		time.Sleep(pause)
-		c.wantOpen(c.at(paused).Renew(c.Context(), h, time.Minute))
+		test(c, paused, keylimit.HoldOf(charges))
+	})
+	if runs == 0 {
+		t.Error("no paused node owned the key")
+	}
+}
+
+func TestAHoldThatExpiresSoonAfterAPauseIsRenewedInTime(t *testing.T) {
+	afterOwnersPause(t, func(c threeNodes, owner int, h keylimit.Hold) {
+		c.wantOpen(c.at(owner).Renew(c.Context(), h, time.Minute))
 	})
 }
 
 func TestAHoldThatExpiresSoonAfterAPauseIsSettledInTime(t *testing.T) {
-	duringEachPause(t, func(c threeNodes, paused int, pause time.Duration) {
-		h := c.parallel(1, 1, pause+150*time.Millisecond)[0]
-		time.Sleep(10 * time.Millisecond)
-		c.members[paused].Pause(pause)
-		time.Sleep(pause)
-		c.wantOpen(c.at(paused).Settle(c.Context(), h, 0))
+	afterOwnersPause(t, func(c threeNodes, owner int, h keylimit.Hold) {
+		c.wantOpen(c.at(owner).Settle(c.Context(), h, 0))
 		time.Sleep(time.Second)
 		c.wantRemaining(100_000)
 	})
