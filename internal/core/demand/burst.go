@@ -45,6 +45,7 @@ const (
 	refillSteps = 16
 	// Steady traffic has its own rate, so its bucket refills slowly instead, which moves less rate between
 	// nodes: at up to 1/steadyRefillParts of the base, or steadyRefillMin requests a second if that is more.
+	// A much slower refill leaves small buckets empty, and refuses requests within their reserve.
 	steadyRefillParts, steadyRefillMin = 8, 10
 )
 
