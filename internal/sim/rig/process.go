@@ -187,5 +187,8 @@ func (p *Process) Usage() (Usage, error) {
 	if err != nil {
 		return Usage{}, fmt.Errorf("usage of %s: %w", p.name, err)
 	}
+	if stat.VSize == 0 { // an exiting process releases its memory before it can be waited for
+		return Usage{}, fmt.Errorf("usage of %s: it is exiting", p.name)
+	}
 	return Usage{RSS: int64(stat.ResidentMemory()), CPU: int64(stat.CPUTime() * 1e9)}, nil
 }

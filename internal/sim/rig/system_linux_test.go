@@ -3,6 +3,7 @@ package rig
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"syscall"
 	"testing"
 	"time"
@@ -78,5 +79,19 @@ func TestAPausedChildDoesNothingUntilItIsResumed(t *testing.T) {
 	}
 	if _, err := p.Usage(); err == nil {
 		t.Error("a dead child uses something")
+	}
+}
+
+func TestAChildThatHasExitedHasNoUsageEvenBeforeItIsWaitedFor(t *testing.T) {
+	p := &Process{name: "true", cmd: exec.CommandContext(t.Context(), "true")}
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = p.cmd.Wait() }()
+	if err := p.Await(t.Context(), "its exit", func() bool { return state(t, p) == "Z" }); err != nil {
+		t.Fatal(err)
+	}
+	if u, err := p.Usage(); err == nil {
+		t.Errorf("usage %+v, want an error", u)
 	}
 }
