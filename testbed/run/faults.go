@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -123,16 +124,23 @@ func (d *activeFault) do(ctx context.Context, band *evidence.Band) error {
 	return fmt.Errorf("no way to do %q", d.Kind)
 }
 
-// doctorWait is the timeout for one run of subak doctor.
-const doctorWait = 20 * time.Second
+const (
+	doctorWait = 20 * time.Second       // the timeout for one run of subak doctor
+	doctorGap  = 200 * time.Millisecond // between the starts at two nodes
+)
 
-// doctor runs subak doctor on each node's host.
+// doctor runs subak doctor on each node's host. The hosts share one machine, so the commands start
+// in turn and without the testbed's raised priority. Otherwise they delay the load, which the nodes
+// see as a drop in demand.
 func (d *activeFault) doctor(ctx context.Context) error {
-	return each(d.nodes, func(_, i int) error {
+	return each(d.nodes, func(k, i int) error {
+		if err := rig.Sleep(ctx, time.Duration(k)*doctorGap); err != nil {
+			return err
+		}
 		ctx, cancel := context.WithTimeout(ctx, doctorWait)
 		defer cancel()
 		var said bytes.Buffer
-		cmd := exec.CommandContext(ctx, d.opt.Binaries.Subak, "doctor", "--config", d.cluster.Nodes[i].File)
+		cmd := exec.CommandContext(ctx, "nice", "-n", strconv.Itoa(-rig.Priority), d.opt.Binaries.Subak, "doctor", "--config", d.cluster.Nodes[i].File)
 		cmd.Stdout, cmd.Stderr = &said, &said
 		if err := d.host(i).Start(cmd); err != nil {
 			return err
