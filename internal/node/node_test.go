@@ -136,8 +136,12 @@ func beginText(t *testing.T, s setup, text string) *testNode {
 		opts.DrainMax = 0
 	}
 	if s.watched != "" {
-		cfg.Node.Watch, opts.Files = true, []string{s.watched}
+		opts.Files = []string{s.watched}
 		opts.Load = func() (*config.Config, error) { return config.Load(opts.Files, []string{"SUBAK_WATCH=true"}, nil) }
+		// With a configuration from another source, the node would conclude that the file has changed.
+		if cfg, err = opts.Load(); err != nil {
+			t.Fatal(err)
+		}
 	}
 	isolate(t, cfg)
 	load := opts.Load

@@ -67,5 +67,7 @@ func TestAWatchedFileThatChangedWhileTheNodeWasDownIsAProblem(t *testing.T) {
 	a.end()
 	s.limit = 5000
 	s.saveWith(t, s.limit)
-	begin(t, s).awaitProblem("when this node started")
+	a = begin(t, s)
+	eventually(t, "a is ready again", func() bool { return a.status().Ready })
+	a.awaitProblem("when this node started")
 }
