@@ -30,6 +30,9 @@ type arrivals struct {
 	countedTo  int64
 	largeUntil int64
 	steadyRate allocator.Rate // the lowest mean since the traffic was last steady
+
+	// batchedUntil is when the windows no longer contain requests that a starved process read late.
+	batchedUntil int64
 }
 
 // add records the arrivals since the last call, and returns the time since then.
@@ -46,6 +49,8 @@ func (a *arrivals) add(now, arrived int64) time.Duration {
 	a.counts[0] += arrived
 	return time.Duration(elapsed)
 }
+
+func (a *arrivals) batched() bool { return a.readAt < a.batchedUntil }
 
 // lasting returns the rate of the traffic that has lasted through all windows. If the traffic is
 // steady, that is its mean, and otherwise the rate of the quietest window. request is the cost of
@@ -91,10 +96,10 @@ func (a *arrivals) lastingMax(request int64) allocator.Rate {
 
 // demandMax returns the most that the class should demand if others need the rate. That is the rate
 // of its lasting traffic, unless the traffic is too large for stored tokens to absorb. draining means
-// that the class's bucket is less than half full, and starved that the process is short of CPU.
-func (a *arrivals) demandMax(request int64, large, draining, starved bool) allocator.Rate {
+// that the class's bucket is less than half full.
+func (a *arrivals) demandMax(request int64, large, draining bool) allocator.Rate {
 	rate := a.lastingMax(request)
-	if starved { // the node reads requests late and in batches, so only their mean says what clients send
+	if a.batched() { // the node reads requests late and in batches, so only their mean says what clients send
 		mean, _ := meanOf(a.counts[1:], request)
 		rate = min(rate, mean)
 	}

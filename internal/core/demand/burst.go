@@ -150,6 +150,9 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	waiting, waited := buckets.Waiting(k)
 	arrived := micro(c.arrived)
 	elapsed := min(b.arrivals.add(now, arrived), horizon)
+	if m.Starved {
+		b.arrivals.batchedUntil = now + int64((1+windows)*window-starvedFor) // Starved itself lasts for the rest
+	}
 	earned := sharedbucket.Amount(int64(max(s.Base, s.Target)), elapsed)
 	m.readPacing(now, l, k, elapsed)
 
@@ -166,7 +169,7 @@ func (m *Meter) readBursts(now int64, l *enforce.Limiter, k int) (jumped bool) {
 
 	if s.Fetches && s.Base > 0 && !m.cfg.Pace.slow() {
 		tokens, size := buckets.Level(now, k)
-		most := b.arrivals.demandMax(request, large, tokens < size/2 || b.flooded, m.Starved)
+		most := b.arrivals.demandMax(request, large, tokens < size/2 || b.flooded)
 		if within(now, c.refusedAt, time.Second) { // stored tokens are not enough, so the node must not lend its base
 			most = max(most, s.Base)
 		}
@@ -261,7 +264,7 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 		b.refill = allocator.Rate(wide.MulDiv(int64(s.Base), (steps+1)*refillPercent, refillSteps*100, int64(s.Base)))
 	}
 	if busy {
-		b.refill = min(b.refill, max(s.Base/steadyRefillParts, allocator.Rate(micro(steadyRefillMin*l.LargestCost()))))
+		b.refill = min(b.refill, m.steadyRefillMax(l, k))
 	}
 	if !within(now, c.offeredAt, lowFor) { // the tokens went to peers, whose own demand comes first
 		b.refill = min(b.refill, max(s.Leftover, s.Spare))
@@ -277,12 +280,24 @@ func (m *Meter) readRefill(now int64, l *enforce.Limiter, k int) (began bool) {
 	return was == 0 && steps >= refillSteps/4
 }
 
+// steadyRefillMax returns the highest rate at which class k refills its bucket under steady traffic.
+func (m *Meter) steadyRefillMax(l *enforce.Limiter, k int) allocator.Rate {
+	c := m.classes[k]
+	most := max(m.Supplies[k].Base/steadyRefillParts, allocator.Rate(micro(steadyRefillMin*l.LargestCost())))
+	if m.Starved {
+		// A backlog both drains the bucket and raises the measured rate, and must count only once.
+		// Half of the refill remains, because the traffic may really have risen.
+		most -= min(max(c.freshRate-c.rateBeforeStarved, 0), most/2)
+	}
+	return most
+}
+
 // steadiness reports whether class k has steady traffic, and whether that exceeds a quarter of its base.
 func (m *Meter) steadiness(l *enforce.Limiter, k int) (steady, busy bool) {
 	c, busyRate := m.classes[k], m.Supplies[k].Base/4
 	a := &c.bursts.arrivals
 	lasting, steady := a.lasting(micro(l.LargestCost()))
-	if m.Starved && a.steadyRate > busyRate { // the bursts come from reading requests late, not from clients
+	if a.batched() && a.steadyRate > busyRate { // the bursts come from reading requests late, not from clients
 		lasting, steady = a.steadyRate, true
 	}
 	steady = steady && lasting > 0 && c.freshRate > 0

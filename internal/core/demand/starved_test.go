@@ -71,17 +71,19 @@ func TestAStarvedNodeKeepsItsDemandUpToItsBaseWhileRequestsCome(t *testing.T) {
 	}
 }
 
-func TestAStarvedNodeDoesNotTakeItsBacklogForABurst(t *testing.T) {
+// starvedMeter sets up a meter with a base of 400/s that has run short of CPU under steady traffic of
+// 200/s. run offers it a rate, and returns the highest demand.
+func starvedMeter(t *testing.T, burst time.Duration) (_ *Meter, run func(rate int64, length time.Duration) int64) {
 	const limit, share, step = 2000 * allocator.Unit, 210 * allocator.Unit, 20 * time.Millisecond
 	alloc, err := allocator.New(allocator.Spec{Budget: limit, Weights: []int64{1, 4}, Classes: []allocator.ClassSpec{{Name: "c", Reservation: limit}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	now, l := int64(time.Hour), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1, Burst: time.Second}, 0)
+	now, l := int64(time.Hour), enforce.NewLimiter(enforce.LimiterConfig{Classes: 1, Cores: 1, Burst: burst}, 0)
 	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: share, Classes: []allocator.Rate{share}}})
-	m := New(Config{Classes: 1, Limit: limit, Tick: 200 * time.Millisecond, Pace: Pace{Burst: time.Second}}, now)
+	m := New(Config{Classes: 1, Limit: limit, Tick: 200 * time.Millisecond, Pace: Pace{Burst: burst}}, now)
 	m.Supplies[0] = Supply{Base: alloc.Base(0, 0), Target: share, Reserve: limit, Satisfied: true, Fetches: true}
-	run := func(rate int64, length time.Duration) (highest int64) {
+	run = func(rate int64, length time.Duration) (highest int64) {
 		for range length / step {
 			now += int64(step)
 			for range rate / 50 {
@@ -95,11 +97,35 @@ func TestAStarvedNodeDoesNotTakeItsBacklogForABurst(t *testing.T) {
 	}
 	run(200, 5*time.Second)
 	m.Starved = true
+	return &m, run
+}
+
+func TestAStarvedNodeDoesNotTakeItsBacklogForABurst(t *testing.T) {
+	_, run := starvedMeter(t, time.Second)
 	run(50, 500*time.Millisecond)
 	if got := max(run(500, 240*time.Millisecond), run(200, time.Second)); got > 210 {
 		t.Errorf("a demand of %d/s after the node has read its backlog, want the 200/s that clients send", got)
 	}
 	if got := run(1000, 500*time.Millisecond); got < 950 {
 		t.Errorf("a demand of %d/s after a rise to 1000/s", got)
+	}
+}
+
+func TestAStarvedNodeDoesNotDemandItsBacklogTwice(t *testing.T) {
+	_, run := starvedMeter(t, time.Second/2)
+	run(150, 2*time.Second)
+	if got := max(run(250, 2*time.Second), run(200, time.Second)); got < 240 || got > 255 {
+		t.Errorf("a demand of %d/s, want the 200/s that clients send and 50/s for the backlog", got)
+	}
+}
+
+func TestABacklogIsNoBurstAfterTheShortageHasEnded(t *testing.T) {
+	m, run := starvedMeter(t, time.Second/2)
+	run(50, 500*time.Millisecond)
+	run(500, 240*time.Millisecond)
+	run(200, starvedFor)
+	m.Starved = false
+	if got := run(200, 2*time.Second); got > 200+36+50 {
+		t.Errorf("a demand of %d/s, want at most the 200/s that clients send, their backlog of 72 over 2 s, and a slow refill of 50/s", got)
 	}
 }
