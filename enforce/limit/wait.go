@@ -152,7 +152,7 @@ func wait(ctx context.Context, t handle, n int64) error {
 	} else {
 		var ticket admit.Ticket
 		b, _ := decide(&ticket, t, n)
-		if err := b.permanentError(&ticket); ticket.OK() || err != nil && (b.err != nil || !ticket.CanFetch()) {
+		if err := b.permanentError(&ticket); ticket.OK() || err != nil && (b.err != nil || !ticket.CanFetch(admit.FetchWaitMax)) {
 			return err
 		}
 		counted = !ticket.Cause().OfTenant()
@@ -192,7 +192,7 @@ func (w *waiter) fetchOnArrival(t handle, ahead int64) bool {
 
 // beginFetch makes the node fetch the tokens that a ticket lacks, if it may.
 func (w *waiter) beginFetch(ticket *admit.Ticket) bool {
-	if !ticket.CanFetch() {
+	if !ticket.CanFetch(admit.FetchWaitMax) {
 		return false
 	}
 	ticket.BeginFetch(&w.fetch)

@@ -93,7 +93,7 @@ func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
 func (w *Work) awaitFetch(ctx context.Context) bool {
 	fetches := make([]admit.Fetch, len(w.tickets))
 	for i := range w.tickets {
-		if t := &w.tickets[i]; !t.OK() && t.Cause() != cause.Sibling && !t.CanFetch() {
+		if t := &w.tickets[i]; !t.OK() && t.Cause() != cause.Sibling && !t.CanFetch(admit.FetchWaitMax) {
 			return false
 		}
 		fetches[i].Offered = true

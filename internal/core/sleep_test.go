@@ -140,7 +140,7 @@ func (s *scenario) event(b *testNode) {
 		}})
 	case 4, 5, 6, 7: // a page, whose requests may wait for the tokens of peers
 		for range 1 + s.random.IntN(100) {
-			s.attempts = append(s.attempts, budget().Limiter.Savings().Arrive(s.now, sharedbucket.Arrival{Cost: 1}))
+			s.attempts = append(s.attempts, budget().Limiter.Savings().Arrive(s.now, sharedbucket.Arrival{Cost: 1, Wait: time.Second}))
 		}
 	case 8:
 		s.cutOffTo[b.index] = s.after(14 * time.Second)

@@ -98,7 +98,7 @@ type Arrival struct {
 	Cost   int64
 	Tenant uint64
 	Name   string
-	NoWait bool
+	Wait   time.Duration // how long it may wait for fetched tokens
 }
 
 // Attempt is a simulated request that may wait for fetched tokens.

@@ -27,11 +27,11 @@ func (l *Limiter) MayFetch(class int) bool {
 	return l.Has(class) && l.buckets.Waiters(class).Open(l.Fair(class))
 }
 
-// CanFetch reports whether a refused request may begin to wait for fetched tokens. A client that
-// ignores Retry-After gets only tokens that are at hand.
-func (t *Ticket) CanFetch() bool {
+// CanFetch reports whether a refused request may begin to wait for fetched tokens, if it can wait
+// for the time most. A client that ignores Retry-After gets only tokens that are at hand.
+func (t *Ticket) CanFetch(most time.Duration) bool {
 	w := t.waiters()
-	return w != nil && !t.mark.Repeat() && w.Admits(t.Request.Cost, !t.why.OfTenant() && t.tenant.FarBehind())
+	return w != nil && !t.mark.Repeat() && w.Admits(t.Request.Cost, !t.why.OfTenant() && t.tenant.FarBehind(), most)
 }
 
 // LacksTokens reports whether the request was refused only because a bucket had too few tokens.

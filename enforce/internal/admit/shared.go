@@ -1,6 +1,8 @@
 package admit
 
 import (
+	"time"
+
 	"github.com/subak-io/subak/enforce/internal/bucket"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -75,26 +77,27 @@ func (s *SharedBuckets) Watch(signal *sharedbucket.Signal) bool { return s.bucke
 // Arrive implements sharedbucket.Buckets.
 func (s *SharedBuckets) Arrive(now int64, a sharedbucket.Arrival) sharedbucket.Attempt {
 	r := Request{Class: a.Class, Cost: a.Cost, Tenant: a.Tenant, Name: a.Name}
-	return &attempt{ticket: Ticket{Limiter: (*Limiter)(s), Request: r}, arrived: now, noWait: a.NoWait}
+	return &attempt{ticket: Ticket{Limiter: (*Limiter)(s), Request: r}, arrived: now, most: min(a.Wait, FetchWaitMax)}
 }
 
 // attempt is a request that waits for fetched tokens as it would at a frontend.
 type attempt struct {
-	ticket        Ticket
-	arrived       int64
-	fetch         Fetch
-	waits, noWait bool
+	ticket  Ticket
+	arrived int64
+	fetch   Fetch
+	most    time.Duration
+	waits   bool
 }
 
 // Try implements sharedbucket.Attempt.
 func (a *attempt) Try(now int64) (admitted, done bool) {
 	t := &a.ticket
-	if t.Limiter, t.Request.Class = t.Limiter.Latest(t.Request.Class); now-a.arrived < int64(FetchWaitMax) && !a.noWait && (a.waits || t.Limiter.MayFetch(t.Request.Class)) {
-		if t.Waits = true; t.Decide(now) {
+	if t.Limiter, t.Request.Class = t.Limiter.Latest(t.Request.Class); now-a.arrived < int64(a.most) && (a.waits || t.Limiter.MayFetch(t.Request.Class)) {
+		if t.Waits, t.Queued = true, a.waits; t.Decide(now) {
 			a.fetch.End()
 			return true, true
 		}
-		if a.waits = t.CanFetch() || a.waits && t.LacksTokens(); a.waits {
+		if a.waits = t.CanFetch(a.most) || a.waits && t.LacksTokens(); a.waits {
 			t.BeginFetch(&a.fetch)
 			return false, false
 		}

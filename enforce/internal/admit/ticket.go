@@ -28,6 +28,9 @@ type Ticket struct {
 	// Waits means that the request will be queued and retried if refused, so a refusal is not
 	// counted.
 	Waits bool
+	// Queued means that the request has been waiting for fetched tokens. Other requests must leave
+	// those tokens for it.
+	Queued bool
 
 	ahead   int64 // the prepaid part of Extra, until the cost is corrected
 	counted int64 // see Admitted

@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -34,8 +35,11 @@ func (w *Waiters) Open(orBehind bool) bool {
 	return w.all.Load() > 0 || orBehind && w.behind.Load() > 0
 }
 
-// Admits reports whether a further request of that cost may wait.
-func (w *Waiters) Admits(cost int64, behind bool) bool {
+// Admits reports whether a further request of that cost may wait, if it can wait for the time most.
+func (w *Waiters) Admits(cost int64, behind bool, most time.Duration) bool {
+	if most <= 0 {
+		return false
+	}
 	units := w.waiting.Load() + cost
 	return units <= w.all.Load() || behind && units <= w.behind.Load()
 }

@@ -194,7 +194,7 @@ func (p *pacer) attempt(n int, depth queue.Depth, waited time.Duration) queue.At
 	rest := min(max(t.RetryAfter(now), time.Millisecond), recheckEvery)
 	if waited >= admit.FetchWaitMax {
 		p.fetch.End()
-	} else if t.CanFetch() {
+	} else if t.CanFetch(admit.FetchWaitMax) {
 		t.BeginFetch(&p.fetch)
 		rest = min(rest, MinPollInterval)
 	}

@@ -53,7 +53,7 @@ func (bill *Bill) PayOrFetch(ctx context.Context, w *FetchWait, pay func() (admi
 func (bill *Bill) awaitsTokens(begun bool) bool {
 	tickets := bill.tickets()
 	for i := range tickets {
-		if t := &tickets[i]; refuses(t) && !t.CanFetch() && (!begun || !t.LacksTokens()) {
+		if t := &tickets[i]; refuses(t) && !t.CanFetch(admit.FetchWaitMax) && (!begun || !t.LacksTokens()) {
 			return false
 		}
 	}

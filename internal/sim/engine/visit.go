@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -20,6 +21,8 @@ type Request struct {
 	Tenant        string // may be empty
 	// NoWait makes the frontend refuse at once, instead of waiting for fetched tokens.
 	NoWait bool
+	// Wait is how long the request may wait for fetched tokens. 0 means the reverse proxy's second.
+	Wait time.Duration
 }
 
 // lane holds the waiting requests of one host that have the same budget, class and tenant, in the
@@ -52,7 +55,10 @@ func (h *Host) Serve(r Request, done func(served bool, wait time.Duration)) {
 		return
 	}
 	h.CheckExpiry()
-	a := sharedbucket.Arrival{Class: r.Class, Cost: r.Cost, Name: r.Tenant, NoWait: r.NoWait}
+	a := sharedbucket.Arrival{Class: r.Class, Cost: r.Cost, Name: r.Tenant, Wait: cmp.Or(r.Wait, time.Second)}
+	if r.NoWait {
+		a.Wait = 0
+	}
 	if r.Tenant != "" {
 		a.Tenant = xxhash.Sum64String(r.Tenant)
 	}
