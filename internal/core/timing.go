@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/core/demand"
 	"github.com/subak-io/subak/internal/core/local"
 	"github.com/subak-io/subak/internal/core/rows"
 	"github.com/subak-io/subak/internal/core/share"
@@ -37,7 +36,6 @@ type timing struct {
 	busyAt             int64 // when the node last had any demand
 	published          int64 // when the last row was built
 	listenEnd          int64 // deadline for delaying the first row; see listening
-	starvation         demand.StarvationDetector
 }
 
 // takeTick reports whether a tick is due, and if so schedules the next one.
@@ -59,7 +57,7 @@ func (t *timing) sampleIfDue(now int64, tick, leaving bool) (jumped bool) {
 }
 
 func (t *timing) sample(now int64, leaving bool) (jumped bool) {
-	s := t.shares.Sample(now, leaving, t.starvation.Observe(now, time.Duration(now-t.sampleDue)))
+	s := t.shares.Sample(now, leaving)
 	if s.Busy {
 		t.busyAt = now
 	}

@@ -103,6 +103,6 @@ func (a *attempt) Try(now int64) (admitted, done bool) {
 		}
 	}
 	a.fetch.End()
-	t.Waits = false
+	t.Waits, t.Queued = false, a.waits
 	return t.Decide(now), true
 }

@@ -133,6 +133,9 @@ func (t *Ticket) takeClass(now int64) (from int, why cause.Cause) {
 	if buckets.HoldsPeriod() {
 		return t.takeFromShared(now)
 	}
+	if !t.Queued && buckets.Owed(now, class, cost) && !t.tenant.FarBehind() {
+		return -1, cause.Class
+	}
 	if t.mark.Repeat() && !t.tenant.Fair() {
 		if why := t.Limiter.cachedRefusal(t.stripe, now, &t.Request, t.mark.Impatient()); why != cause.None {
 			return -1, why

@@ -23,7 +23,7 @@
 //
 // A class with too few tokens may charge another class's bucket instead of its own, starting with
 // the class of lowest priority. The lender must remain half full, and so must hold the request's
-// cost plus half its size. No rate moves and nothing is repaid, so a lender that becomes busy
+// cost plus half its size. A lower borrower must leave more, so a higher one is served first. No rate moves and nothing is repaid, so a lender that becomes busy
 // immediately has half its burst and its entire rate.
 //
 // For example, classes A and B each have 100 units/s and a burst of one second, and all buckets are

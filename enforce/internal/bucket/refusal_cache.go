@@ -54,7 +54,7 @@ func (c *Stripe) refuseEmpty(v View, class, k int, cost int64, changes uint64) c
 	if g := v.g; k == class && g.borrows != nil && g.borrows[class] {
 		for other, lends := range g.lends {
 			if lends && other != class {
-				until = min(until, v.unitAt(other, v.s.lines[1+other].kept))
+				until = min(until, v.unitAt(other, uint64(v.keptFrom(other, class))))
 			}
 		}
 	}

@@ -135,7 +135,7 @@ func (g *Group) chain(from []point, t0 int64, steps []Step) *segment {
 		case capacity.Burst == 0:
 			s.sizeForPeriod(capacity)
 		default:
-			s.sizeForBurst(capacity, sh, role{lends: g.lends != nil, deep: deep})
+			s.sizeForBurst(capacity, sh, role{lends: g.lends != nil, deep: deep}, g.lends)
 		}
 		for k := range len(s.lines) - 1 {
 			s.lines[1+k].possibleLease = sh.leaseSize(s.lines, k)

@@ -80,7 +80,7 @@ func (s *segment) borrowed(r *sharedbucket.Capacity) (held int64) {
 // a part of the size follows the rate, so a node that has lent all of its rate keeps tokens for its
 // next burst of requests. The classes' sizes may add up to more than the budget's, which alone
 // enforces the bound.
-func (s *segment) sizeForBurst(r *sharedbucket.Capacity, sh shape, as role) {
+func (s *segment) sizeForBurst(r *sharedbucket.Capacity, sh shape, as role, lends []bool) {
 	held, budget := s.borrowed(r), &s.lines[0]
 	all := max(r.Own, 0) + held + sharedbucket.Amount(int64(budget.rate), sharedbucket.RateDepth(r.Burst))
 	if all == 0 && budget.rate == 0 {
@@ -96,6 +96,13 @@ func (s *segment) sizeForBurst(r *sharedbucket.Capacity, sh shape, as role) {
 	}
 	as.lends = as.lends && classes > 1
 	budget.resize(all, sh, as)
+	// A small bucket that lends needs space above its lower half, or it overflows while borrowers are
+	// refused.
+	for k, lends := range lends {
+		if ln := &s.lines[1+k]; lends && ln.cap > 0 {
+			ln.cap = max(ln.cap, min(ln.kept+uint64(DeepRequests/2*sh.largest*Unit), budget.cap))
+		}
+	}
 }
 
 // sizeForPeriod resizes the buckets of a new segment for a shared bucket that holds a period. A

@@ -4,17 +4,18 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/wide"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
 
 // Waiters counts the requests of one class that wait for tokens from peers. Concurrent requests
 // may exceed its limits slightly, which affects only who waits, never how much is admitted.
 type Waiters struct {
-	waiting, total atomic.Int64 // units that wait now, and that have ever waited
-	offered        atomic.Int64 // the part of waiting that has been counted as demand already
-	all, behind    atomic.Int64 // the fields of sharedbucket.WaitLimit
-	wakeup         atomic.Pointer[sharedbucket.Wakeup]
-	signal         atomic.Pointer[sharedbucket.Signal] // see Group.Watch
+	waiting, total      atomic.Int64 // units that wait now, and that have ever waited
+	offered             atomic.Int64 // the part of waiting that has been counted as demand already
+	all, behind, earned atomic.Int64 // the fields of sharedbucket.WaitLimit
+	wakeup              atomic.Pointer[sharedbucket.Wakeup]
+	signal              atomic.Pointer[sharedbucket.Signal] // see Group.Watch
 }
 
 // Waiters returns the waiters of a class.
@@ -22,7 +23,9 @@ func (g *Group) Waiters(class int) *Waiters { return g.waiters[class] }
 
 // Allow sets how many units may wait at once.
 func (w *Waiters) Allow(limit sharedbucket.WaitLimit) {
-	if w.all.Load() != limit.All || w.behind.Load() != limit.Behind || w.wakeup.Load() != limit.Wakeup { // every request reads these
+	// Every request reads these fields, so write them only if they change.
+	if w.all.Load() != limit.All || w.behind.Load() != limit.Behind || w.earned.Load() != limit.EarnedPercent || w.wakeup.Load() != limit.Wakeup {
+		w.earned.Store(limit.EarnedPercent)
 		w.wakeup.Store(limit.Wakeup)
 		w.all.Store(limit.All)
 		w.behind.Store(limit.Behind)
@@ -40,8 +43,24 @@ func (w *Waiters) Admits(cost int64, behind bool, most time.Duration) bool {
 	if most <= 0 {
 		return false
 	}
-	units := w.waiting.Load() + cost
-	return units <= w.all.Load() || behind && units <= w.behind.Load()
+	limit := w.all.Load()
+	if behind {
+		limit = max(limit, w.behind.Load())
+	}
+	tooLate := wide.MulDiv(limit, w.earned.Load()*int64(max(time.Second-most, 0)), 100*int64(time.Second), limit)
+	return w.waiting.Load()+cost <= limit-tooLate
+}
+
+// Owed reports whether waiting requests need the tokens that a new request of that cost would take.
+// Without this check, new requests would take each token as it is earned, and the waiting ones would
+// time out. A full bucket is never withheld, because it would overflow.
+func (g *Group) Owed(now int64, class int, cost int64) bool {
+	waiting := g.waiters[class].waiting.Load()
+	if waiting <= 0 {
+		return false
+	}
+	v := g.At(now)
+	return v.Spendable(class) < min(BoundCost(waiting+cost)*Unit, v.Size(class))
 }
 
 // Fetchable returns an upper bound on the micro-units that waiting requests can get from peers.

@@ -65,7 +65,7 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 	if b.Refills() {
 		e.Words = append(e.Words, "Its demand depends on its bucket's level, not its traffic: at least its base until the bucket is full, and then almost zero.")
 	}
-	if _, reports := c.PeerTraffic(c.Epoch().Roster[i].ID, b, k); !b.Refills() && (reports || i == c.Position() && b.HasBursts(v.Now)) {
+	if _, reports := c.PeerTraffic(c.Epoch().Roster[i].ID, b, k); !b.Refills() && (reports || i == c.Position() && b.HasBursts()) {
 		e.Words = append(e.Words, "Stored tokens serve short bursts, so its demand leaves those out, and includes the rate that refills its bucket.")
 	}
 	e.Words = append(e.Words, v.originWords(b, k, i, e.Node)...)

@@ -9,25 +9,22 @@ import (
 
 // class estimates the rates of one class.
 type class struct {
-	fresh     *gauge
-	repeat    *gauge // measures repeats (early retries); nil while there are none
-	freshRate allocator.Rate
-	// rateBeforeStarved is freshRate from before the process ran short of CPU. It is kept while the
-	// shortage lasts and requests arrive.
-	rateBeforeStarved allocator.Rate
-	repeatRate        allocator.Rate
-	debtRate          allocator.Rate // the rate that would repay the class's token debt in one second
-	queueRate         allocator.Rate // the rate that would serve the class's queued requests soon
-	repeats           int64          // the limiter's count of repeats at the last reading
-	readAt            int64
-	arrived           int64 // the units that arrived between the last two readings
-	uncounted         int64 // the units that have arrived, but that the limiter has not counted yet
-	claiming          bool  // the class demands its entire base because it refused a request
-	cold              bool  // requests are queued until the class first gets a share, so its real demand is not visible yet
-	refills           bool  // the class's demand depends on its bucket level; see refill.go
-	full              bool  // the class's bucket is full
-	bursts            bursts
-	stocked           bool // the bucket needs only the mean request rate; see stockedRequests
+	fresh      *gauge
+	repeat     *gauge // measures repeats (early retries); nil while there are none
+	freshRate  allocator.Rate
+	repeatRate allocator.Rate
+	debtRate   allocator.Rate // the rate that would repay the class's token debt in one second
+	queueRate  allocator.Rate // the rate that would serve the class's queued requests soon
+	repeats    int64          // the limiter's count of repeats at the last reading
+	readAt     int64
+	arrived    int64 // the units that arrived between the last two readings
+	uncounted  int64 // the units that have arrived, but that the limiter has not counted yet
+	claiming   bool  // the class demands its entire base because it refused a request
+	cold       bool  // requests are queued until the class first gets a share, so its real demand is not visible yet
+	refills    bool  // the class's demand depends on its bucket level; see refill.go
+	full       bool  // the class's bucket is full
+	bursts     bursts
+	stocked    bool // the bucket needs only the mean request rate; see stockedRequests
 
 	withheldFresh, withheldRepeats withheld
 
@@ -58,9 +55,6 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c.debtRate = allocator.Rate(min(l.Debt(now, k), int64(m.cfg.Limit/allocator.Unit)+1)) * allocator.Unit
 	if c.arrived > 0 {
 		c.offeredAt = now
-	}
-	if !m.Starved || !within(now, c.offeredAt, starvedFor) {
-		c.rateBeforeStarved = c.freshRate
 	}
 	if is.Refused-is.Excess > was.Refused-was.Excess {
 		c.refusedAt = now
@@ -98,12 +92,18 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 // is about the time to obtain and return a loan, so a short queue wastes little capacity.
 const queuesPerSecond = 4
 
+// queueRate returns the rate that serves a queue of that many units soon.
+func (m *Meter) queueRate(units int64) allocator.Rate {
+	return allocator.Rate(min(units, int64(m.cfg.Limit/allocator.Unit)+1)) * allocator.Unit * queuesPerSecond
+}
+
 // readQueue adds the queued requests of class k to its demand estimates, as if they had been
 // refused. It reports whether the queue has more than doubled.
 func (m *Meter) readQueue(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	c, q := m.classes[k], l.Awaited(now, k)
 	was := c.queueRate
-	c.queueRate, c.cold = allocator.Rate(min(q.Units, int64(m.cfg.Limit/allocator.Unit)+1))*allocator.Unit*queuesPerSecond, q.Cold
+	c.queueRate = m.queueRate(q.Units)
+	c.cold = q.Cold
 	if q.Units > 0 {
 		c.offeredAt, c.refusedAt = now, now
 	}

@@ -147,7 +147,7 @@ const (
 )
 
 // Sample reads the meters and gives the demand to the ledger.
-func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
+func (s *Set) Sample(now int64, leaving bool) (r Sampled) {
 	pos, pressures := s.node.Pos, 0
 	if s.sizing.leaving = leaving; leaving {
 		s.node.Ledger.DeferHandover(s.grantsEnd(now, s.budgets...))
@@ -158,7 +158,6 @@ func (s *Set) Sample(now int64, leaving, starved bool) (r Sampled) {
 		if b.Pace().HoldsPeriod {
 			r.Busy = s.stepShared(now, b) || r.Busy
 		}
-		b.Starved = starved
 		jumped, busy := b.Read(now, b.Limiter, b.View.Pressures, pos >= 0 && b.Total[pos] < b.View.Ceilings[pos])
 		if !b.Pace().HoldsPeriod {
 			r.Busy = s.stepBurst(now, b) || r.Busy

@@ -27,7 +27,7 @@ func trafficPlace(section, class int) uint64 {
 func (s *Set) AppendTraffic(now int64, dst []byte) []byte {
 	end := len(dst) + trafficMax
 	for _, b := range s.awake {
-		if !b.Refills() && !b.HasBursts(now) {
+		if !b.Refills() && !b.HasBursts() {
 			continue
 		}
 		for k := 0; k < b.Classes() && len(dst) < end; k++ {

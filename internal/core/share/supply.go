@@ -1,0 +1,113 @@
+package share
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/core/demand"
+)
+
+// supply tells the budget's meter what the allocation gives each class at this node. The figures only
+// decide who waits and what is demanded, so they are estimates, and cheaper than more allocations.
+func (s *Set) supply(b *Budget) {
+	b.Resupplied = true
+	pos, n := s.node.Pos, len(b.Total)
+	if pos < 0 || len(b.View.Demand) != len(b.Target) {
+		clear(b.Supplies)
+		return
+	}
+	// What a class could get is what all classes do not use, and what lower classes have borrowed.
+	var obtainable allocator.Rate
+	for cell, target := range b.ShedTargets() {
+		obtainable += max(target-b.View.Demand[cell], 0)
+	}
+	for k := range slices.Backward(b.Supplies) {
+		used, reserve := b.usedBy(k)
+		ofClass := min(obtainable+used, b.written.Most[k])
+		obtainable += max(used-reserve, 0)
+		b.Supplies[k] = demand.Supply{
+			Base:      b.shedAlloc().BaseInForce(k, pos),
+			Reserve:   b.scaledDown(b.Doc.Spec.Classes[k].Reservation),
+			Most:      b.most(k, pos, ofClass),
+			Leftover:  b.leftover(k, pos, ofClass),
+			Stocked:   b.stocked(k, pos),
+			Satisfied: b.covers(k*n + pos),
+			Fetches:   s.exchanges(b) && !b.cappedAt(pos),
+			Collected: s.sizing.allCollect && b.Doc.Spec.Caps == nil,
+		}
+		// The rate of an overloaded fair class follows its tenants, and not a node's demand.
+		if len(b.Divisions) > 0 && b.Divisions[k] != nil && b.Divisions[k].Level > 0 {
+			b.Supplies[k].Level = b.Divisions[k].Level
+			b.Supplies[k].Most = b.ShedTargets()[k*n+pos]
+		}
+	}
+}
+
+// covers reports whether a cell's target covers its demand.
+func (b *Budget) covers(cell int) bool { return b.ShedTargets()[cell] >= b.View.Demand[cell] }
+
+// usedBy returns the part of a class's targets that it demands, and the sum of its bases.
+func (b *Budget) usedBy(k int) (used, reserve allocator.Rate) {
+	n := len(b.Total)
+	for i := range n {
+		used += min(b.ShedTargets()[k*n+i], b.View.Demand[k*n+i])
+		reserve += b.shedAlloc().BaseInForce(k, i)
+	}
+	return used, reserve
+}
+
+// most estimates what class k could get at one node, if the class could get ofClass in the cluster.
+// The node would share what satisfied nodes leave with the other short nodes, and would get at least
+// its part by weight.
+func (b *Budget) most(k, pos int, ofClass allocator.Rate) allocator.Rate {
+	n, left, own := len(b.Total), ofClass, b.View.Ceilings[pos]
+	var short, all allocator.Rate
+	for i, ceiling := range b.View.Ceilings {
+		all += ceiling
+		if i == pos || !b.covers(k*n+i) {
+			short += ceiling
+		} else {
+			left -= b.View.Demand[k*n+i]
+		}
+	}
+	return max(b.ShedTargets()[k*n+pos], scale(max(left, 0), own, max(short, 1)), scale(ofClass, own, max(all, 1)))
+}
+
+// leftover returns how much of its base class k could demand at one node, if all quiet nodes did so,
+// without taking any of ofClass from the nodes where it demands more than its base.
+func (b *Budget) leftover(k, pos int, ofClass allocator.Rate) allocator.Rate {
+	alloc, n, left := b.shedAlloc(), len(b.Total), ofClass
+	var quiet allocator.Rate
+	for i, demand := range b.View.Demand[k*n : k*n+n] {
+		if base := alloc.BaseInForce(k, i); i == pos || demand <= base {
+			quiet += base
+		} else {
+			left = max(left-demand, 0)
+		}
+	}
+	return scale(alloc.BaseInForce(k, pos), min(left, quiet), max(quiet, 1))
+}
+
+// stocked returns the sum of the bases of class k at the other nodes whose demand is covered.
+func (b *Budget) stocked(k, pos int) (sum allocator.Rate) {
+	n := len(b.Total)
+	for i := range n {
+		if i != pos && b.View.Live[i] && b.covers(k*n+i) {
+			sum += b.shedAlloc().BaseInForce(k, i)
+		}
+	}
+	return sum
+}
+
+// overflows reports whether a node has a rate, and gets all that it demands in every class.
+func (b *Budget) overflows(pos int) bool {
+	if len(b.View.Demand) != len(b.Target) {
+		return false
+	}
+	for cell := pos; cell < len(b.Target); cell += len(b.Total) {
+		if !b.covers(cell) {
+			return false
+		}
+	}
+	return b.Total[pos] > 0
+}
