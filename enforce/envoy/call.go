@@ -38,7 +38,7 @@ type result struct {
 	class  *class // nil if the descriptor has no class to charge
 	ticket int    // index into call.tickets, or -1
 	ok     bool   // this descriptor is within its own limits, even if another descriptor fails the call
-	denied bool   // refused by OnUnknown
+	denied bool   // refused by OnUnknown, or for a malformed host
 	exempt bool   // matched a rule with Allow
 	tenant string // the descriptor key whose value names the tenant
 	reason enforce.Reason
@@ -124,9 +124,12 @@ func (s *Service) count(ok bool) {
 
 // classify finds the class that a descriptor is charged to, and adds that charge to the call's list
 // of tickets. The result's ok is false if there is no such class and OnUnknown does not let the
-// descriptor pass.
+// descriptor pass, or if its host is malformed.
 func (s *Service) classify(c *call, d *descriptor) result {
 	pairs := c.pairs[d.from:d.to]
+	if s.matcher.hasMalformedHost(c.domain, pairs) {
+		return result{ticket: -1}
+	}
 	to, known, afterwards := s.matcher.find(c.domain, pairs)
 	if to != nil && to.Allow {
 		return result{ticket: -1, ok: true, exempt: true}

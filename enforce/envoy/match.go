@@ -23,7 +23,8 @@ type Matcher struct {
 	fallback *Target // nil: OnUnknown charges nothing
 	targets  []*Target
 
-	readsMethods bool // some rule matches by method
+	readsMethods bool            // some rule matches by method
+	hostDomains  map[string]bool // the domains in which some rule reads the host
 }
 
 type domain struct {
@@ -43,11 +44,12 @@ type rule struct {
 type keyGlob struct {
 	key  string
 	want glob.Pattern
+	port *glob.Pattern // set only for a host, whose name want matches
 }
 
 // NewMatcher compiles a configuration. It returns every error.
 func NewMatcher(cfg Config) (*Matcher, error) {
-	m := &Matcher{domains: map[string]*domain{}}
+	m := &Matcher{domains: map[string]*domain{}, hostDomains: map[string]bool{}}
 	errs := []error{cfg.validate()}
 	for i, d := range cfg.Domains {
 		if _, twice := m.domains[d.Name]; twice || d.Name == "" {
@@ -58,6 +60,9 @@ func NewMatcher(cfg Config) (*Matcher, error) {
 			errs = append(errs, fmt.Errorf("domains[%d] (%q): %w", i, d.Name, err))
 		}
 		m.domains[d.Name] = c
+		if slices.ContainsFunc(d.Rules, readsHost) {
+			m.hostDomains[d.Name] = true
+		}
 	}
 	if cfg.OnUnknown == gate.UnknownDefault {
 		var err error
@@ -88,13 +93,13 @@ func (m *Matcher) compile(d Domain) (*domain, error) {
 		}
 		n := rule{to: t, afterwards: d.CostsAfterwards || r.CostsAfterwards}
 		for _, key := range slices.Sorted(maps.Keys(r.Match)) {
-			n.match = append(n.match, keyGlob{key, glob.New(r.Match[key])})
+			n.match = append(n.match, newKeyGlob(key, r.Match[key]))
 			m.readsMethods = m.readsMethods || isMethod(key)
 		}
 		c.rules = append(c.rules, n)
 	}
 	c.indexKey = mostVariedKey(d.Rules)
-	c.index = match.NewIndex(len(d.Rules), func(i int) []string { return []string{d.Rules[i].Match[c.indexKey]} })
+	c.index = match.NewIndex(len(d.Rules), func(i int) []string { return []string{normalValue(c.indexKey, d.Rules[i].Match[c.indexKey])} })
 	return c, errors.Join(errs...)
 }
 
@@ -164,7 +169,7 @@ func (m *Matcher) find(domain string, pairs []Pair) (t *Target, known, afterward
 	var value string // a rule must match all values of a repeated key, so any of them finds it
 	for i := range pairs {
 		if pairs[i].Key == d.indexKey {
-			value = pairs[i].Value
+			value = normalValue(d.indexKey, pairs[i].Value)
 			break
 		}
 	}
@@ -195,7 +200,7 @@ func (k *keyGlob) matches(pairs []Pair) bool {
 		if pairs[i].Key != k.key {
 			continue
 		}
-		if !k.want.Matches(pairs[i].Value) {
+		if !k.matchesValue(pairs[i].Value) {
 			return false
 		}
 		found = true

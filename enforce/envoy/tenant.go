@@ -14,6 +14,7 @@ type tenantKeys struct{ name, key, priority string }
 
 func (s *Service) identifyTenant(pairs []Pair, by *tenantKeys, r *admit.Request) {
 	if name, ok := firstValue(pairs, by.name); ok {
+		name = normalValue(by.name, name)
 		r.Tenant, r.Name = s.deps.Hash(name), name
 	}
 	key, priority := uint64(0), enforce.Normal

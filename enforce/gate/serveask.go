@@ -85,7 +85,7 @@ func parseDescribedRequest(lines []string) *http.Request {
 	for _, line := range lines[4:] {
 		// nginx and HAProxy forward the headers that Connection lists, so drop Connection to keep
 		// those headers visible to the rules.
-		if name, value, ok := strings.Cut(line, ": "); ok && !strings.EqualFold(name, "Host") && !strings.EqualFold(name, "Connection") {
+		if name, value, ok := strings.Cut(line, ": "); ok && !strings.EqualFold(name, "Connection") {
 			r.Header.Add(name, value)
 		}
 	}
@@ -93,7 +93,11 @@ func parseDescribedRequest(lines []string) *http.Request {
 }
 
 func (g *Gate) serveAsked(w http.ResponseWriter, r *http.Request, c *call) {
+	// nginx describes the host without its port, so the Host header need only have the same name.
+	sent := r.Header["Host"]
+	delete(r.Header, "Host")
 	c.Parsed.Read(r, &match.Trust{})
+	c.Parsed.ConfirmHost(sent)
 	g.match(c)
 	c.verdict = g.admitter.decide(r.Context(), c, nil)
 	r.Header.Del("Content-Type") // the proxy treats status 200 as an admission, so a refused gRPC call must get 429 too

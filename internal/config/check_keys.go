@@ -212,6 +212,8 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 		spelt, err := p.Canonical(key)
 		if other, again := first[spelt]; p.PerHost() && err != nil {
 			k.Fault(at, "has a key that no request can have: "+err.Error(), "correct it")
+		} else if again && err == nil && mayRepeat(p, spelt) {
+			k.Warn(at, fmt.Sprintf("has the same host on line %d, and only one of the two applies; remove the other", k.Place(other).Line))
 		} else if p.PerHost() && again {
 			k.Fault(at, fmt.Sprintf("has the same host on line %d", k.Place(other).Line), "keep one of the two")
 		} else if err != nil {
@@ -225,6 +227,15 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 		}
 		first[spelt] = at
 	}
+}
+
+// mayRepeat reports whether a file may have two spellings of a key. Files that have them for an IPv6
+// host or a Host header were valid in a release, and must load. The spelling in normal form applies,
+// or else the first in sorted order.
+func mayRepeat(p *policy.Limit, key string) bool {
+	return slices.ContainsFunc(p.Per, func(s policy.Source) bool {
+		return s.IsHost() && (s.From == policy.Header || strings.Contains(key, "["))
+	})
 }
 
 // kind checks that burst and window have an amount to apply to. They do not apply to amounts per

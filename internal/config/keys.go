@@ -84,9 +84,11 @@ func (l *KeyLimit) policy() policy.Limit {
 	if len(l.Keys) > 0 {
 		p.Keys = map[string]policy.Allowed{}
 	}
-	for key, amounts := range l.Keys {
+	for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 		if spelt, err := p.Canonical(key); err == nil { // validation reports invalid keys
-			p.Keys[spelt] = amounts.allowed()
+			if _, again := p.Keys[spelt]; !again || key == spelt { // see mayRepeat
+				p.Keys[spelt] = l.Keys[key].allowed()
+			}
 		}
 	}
 	return p

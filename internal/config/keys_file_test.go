@@ -36,6 +36,18 @@ func TestCheckingReadsEveryFileOfKeys(t *testing.T) {
 	}
 }
 
+func TestSpellingsOfAHostThatWereDifferentKeysStillLoad(t *testing.T) {
+	for fields, want := range map[string]string{
+		`per: {host: true}, keys: {"[2001:db8:0::1]": 2/s, "[2001:db8::1]": 3/s}`: "map[[2001:db8::1]:3/s]",
+		`per: {header: Host}, keys: {a.example: 3/s, a.example.: 2/s}`:            "map[a.example:3/s]",
+	} {
+		c := mustLoadKeyed(t, keyedDoor+oneKeyLimit("limit: 1/s, "+fields))
+		if got := fmt.Sprint(c.KeyPolicy()[0].Keys); got != want || !strings.Contains(fmt.Sprint(c.Warnings()), "has the same host") {
+			t.Errorf("%s: got %s and the warnings %q, want %s", fields, got, c.Warnings(), want)
+		}
+	}
+}
+
 func TestHostsInKeysAreSpelledAsInRequests(t *testing.T) {
 	load := func(keys string) (*Config, error) {
 		return loadKeyed(t, keyedDoor+"key_limits: [{name: site, per: {host: true}, limit: 1/s, keys: {"+keys+"}}]\n")

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
@@ -73,7 +74,7 @@ func (m *Match) usesRequestLine() bool {
 // covers reports whether m matches every request that o does.
 func (m *Match) covers(o *Match) bool {
 	return (m.Model == "" || o.Model != "" && patternCovers(strings.ToLower(m.Model), strings.ToLower(o.Model))) &&
-		patternCovers(m.Path, o.Path) && patternCovers(m.Host, o.Host) &&
+		patternCovers(m.Path, o.Path) && patternCovers(hostname.Pattern(m.Host), hostname.Pattern(o.Host)) &&
 		allPatternsCover(m.Header, o.Header) && allPatternsCover(m.Cookie, o.Cookie) && allPatternsCover(m.Query, o.Query) &&
 		isSubset(m.WithoutHeader, o.WithoutHeader) && (len(m.Method) == 0 || len(o.Method) > 0 && isSubset(o.Method, m.Method)) &&
 		(m.Cleared == nil || o.Cleared != nil && *m.Cleared == *o.Cleared) &&
@@ -97,6 +98,16 @@ func (d *linter) patterns(path string, m *Match) {
 		d.warnf(path+".path", "has a ?, but the query is no part of the path; match it with query")
 	}
 	d.pattern(path+".path", m.Path)
-	d.pattern(path+".host", m.Host)
+	if hostname.CanMatch(m.Host) {
+		d.pattern(path+".host", m.Host)
+	}
+	d.hostPattern(path+".host", m.Host)
+	d.hostPattern(path+".header", m.policy().Headers["Host"])
 	d.pattern(path+".model", m.Model)
+}
+
+func (d *linter) hostPattern(path, pattern string) {
+	if !hostname.CanMatch(pattern) {
+		d.warnf(path, "matches no host; write a name without a port, in which only * stands for other text, as in *.example.com")
+	}
 }

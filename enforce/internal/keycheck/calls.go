@@ -10,6 +10,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/keyapi"
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -89,7 +90,7 @@ func (h *Check) addCall(l *limit, c *Call, key []string) (err error) {
 				return fmt.Errorf("part %d of a key of %s must be an IP address", k+1, l.Name)
 			}
 			part = ""
-		} else if it.per[k].From == policy.Host && !policy.IsCanonicalHost(part) {
+		} else if it.per[k].IsHost() && !hostname.IsNormal(part) && (part != "" || it.per[k].From == policy.Host) { // a header may be missing
 			if part, err = policy.CanonicalHost(strings.Clone(part)); err != nil { // the copy keeps the key from escaping
 				return fmt.Errorf("part %d of a key of %s: %w", k+1, l.Name, err)
 			}

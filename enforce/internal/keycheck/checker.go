@@ -120,13 +120,13 @@ func compileLimit(e *keylimit.Entry, style answer.Style) limit {
 	l.readsClient = slices.Contains(e.Per, policy.Source{From: policy.Client})
 	l.onlyEnvoy, l.direct = e.OnlyEnvoy(), e.Direct()
 	l.readsClearance = slices.Contains(e.Per, policy.Source{From: policy.Clearance})
-	l.readsPath = slices.Contains(e.Per, policy.Source{From: policy.Path}) || slices.Contains(e.Per, policy.Source{From: policy.Host})
+	l.readsPath = slices.Contains(e.Per, policy.Source{From: policy.Path}) || slices.ContainsFunc(e.Per, policy.Source.IsHost)
 	if e.OnlyCallers() {
 		return l
 	}
 	for _, m := range e.Matches() {
 		l.conditions = append(l.conditions, compileCondition(&m))
-		l.readsPath = l.readsPath || m.Path != "" || m.Host != ""
+		l.readsPath = l.readsPath || m.Path != "" || m.Host != "" || m.Headers["Host"] != ""
 	}
 	return l
 }

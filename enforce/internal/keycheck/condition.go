@@ -3,17 +3,17 @@ package keycheck
 import (
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/base/glob"
+	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // condition is one compiled match of a limit.
 type condition struct {
 	rule match.Rule
-	host string // the pattern, in lower case
+	host string // the pattern, in normal form
 
 	// The other fields are for Envoy descriptors, whose headers are matched through entries.
 	entries     []entryGlob
@@ -35,9 +35,13 @@ func compileRule(m *policy.Match) match.Rule {
 }
 
 func compileCondition(m *policy.Match) condition {
-	c := condition{rule: compileRule(m), host: strings.ToLower(m.Host), onlyEnvoy: len(m.Descriptor) > 0, readsCookie: len(m.Cookies) > 0}
+	c := condition{rule: compileRule(m), host: hostname.Pattern(m.Host), onlyEnvoy: len(m.Descriptor) > 0, readsCookie: len(m.Cookies) > 0}
 	for name, want := range m.Headers {
-		c.entries = append(c.entries, entryGlob{policy.Source{From: policy.Header, Name: name}, glob.New(want)})
+		header := policy.Source{From: policy.Header, Name: name}
+		if header.IsHost() {
+			want = hostname.Pattern(want)
+		}
+		c.entries = append(c.entries, entryGlob{header, glob.New(want)})
 	}
 	for name, want := range m.Descriptor {
 		c.entries = append(c.entries, entryGlob{policy.Source{From: policy.Descriptor, Name: name}, glob.New(want)})
@@ -131,12 +135,22 @@ func (d *Descriptor) withHeaders(names []string, all []Descriptor) match.Request
 
 func (c *condition) matchesEntries(d *Descriptor) bool {
 	for i := range c.entries {
-		g := &c.entries[i]
-		if !slices.ContainsFunc(d.Entries, func(e Entry) bool { return entryMatches(e.Key, g.Source) && g.want.Matches(e.Value) }) {
+		if !c.entries[i].matches(d) {
 			return false
 		}
 	}
 	return true
+}
+
+// matches is also true for a malformed host, so that the limit refuses the request.
+func (g *entryGlob) matches(d *Descriptor) bool {
+	if !g.IsHost() {
+		return slices.ContainsFunc(d.Entries, func(e Entry) bool { return entryMatches(e.Key, g.Source) && g.want.Matches(e.Value) })
+	}
+	if d.request.Hostname == "" {
+		return d.host() != ""
+	}
+	return g.want.Matches(d.request.Hostname)
 }
 
 // absentFromCall looks at all descriptors, because each shows only a part of the request.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/enforce/internal/match"
+	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/base/methodoverride"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 )
@@ -28,7 +29,7 @@ type Descriptor struct {
 func (h *Check) AddDescriptors(all []Descriptor) {
 	for i := range all {
 		d := &all[i]
-		d.request.Describe(d.first("method"), d.first("path"), d.first("host", "authority"), d.first("remote_address"))
+		d.request.Describe(d.first("method"), d.first("path"), d.host(), d.first("remote_address"))
 		for _, e := range d.Entries {
 			if methodoverride.IsHeader(e.Key) {
 				d.request.AddOverride(e.Value)
@@ -90,6 +91,15 @@ func (d *Descriptor) first(names ...string) string {
 	return ""
 }
 
+func (d *Descriptor) host() string {
+	for _, e := range d.Entries {
+		if hostname.IsDescriptorKey(e.Key) {
+			return e.Value
+		}
+	}
+	return ""
+}
+
 func entryMatches(key string, s policy.Source) bool {
 	return key == s.Name || s.From != policy.Descriptor && match.Alike(key, s.Name)
 }
@@ -116,6 +126,9 @@ func (d *Descriptor) read(s *source) (v value) {
 	case policy.Host:
 		return value{text: d.request.Hostname, seen: d.request.Hostname != ""}
 	case policy.Tenant:
+		if hostname.IsDescriptorKey(d.Tenant) {
+			return value{text: d.request.Hostname, seen: d.request.Hostname != ""}
+		}
 		name = policy.Source{From: policy.Descriptor, Name: d.Tenant}
 	case policy.Header:
 		if s.header == "Host" {

@@ -2,10 +2,15 @@ package match
 
 import (
 	"net/http"
-	"net/netip"
 	"net/url"
-	"strconv"
 	"strings"
+
+	"github.com/subak-io/subak/internal/base/hostname"
+)
+
+const (
+	malformedHost = "the host is malformed"
+	twoHosts      = "the host is given twice"
 )
 
 // Address is a request's host and path.
@@ -22,7 +27,7 @@ type Address struct {
 func addressOf(r *http.Request) (a Address, problem string) {
 	if h := r.Header["Host"]; len(h) > 0 { // only HTTP/2 leaves a Host header in the map, alongside :authority
 		if len(h) > 1 || !strings.EqualFold(h[0], r.Host) {
-			return a, "the host is given twice"
+			return a, twoHosts
 		}
 	}
 	target := r.RequestURI
@@ -36,8 +41,8 @@ func addressOf(r *http.Request) (a Address, problem string) {
 // set parses a request's target, which is a path or a URL, and its host.
 func (a *Address) set(target, host string) (problem string) {
 	var ok bool
-	if a.Host, a.Hostname, ok = normalHost(host); !ok {
-		return "the host is malformed"
+	if a.Host, a.Hostname, ok = hostname.Parse(host); !ok {
+		return malformedHost
 	}
 	if strings.IndexByte(target, '#') >= 0 {
 		return "the request target has a fragment"
@@ -48,6 +53,11 @@ func (a *Address) set(target, host string) (problem string) {
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil {
 			return "the request target is neither a path nor an HTTP URL"
 		}
+		if host != "" { // an Envoy descriptor need not have the host
+			if problem := a.confirmHost(u.Host); problem != "" {
+				return problem
+			}
+		}
 		// Take the path from the raw text, because url.Parse has re-encoded it.
 		_, path, _ = strings.Cut(path[len(u.Scheme+"://"):], "/")
 		path = "/" + path
@@ -55,56 +65,24 @@ func (a *Address) set(target, host string) (problem string) {
 	return a.setPath(path)
 }
 
-// normalHost returns a Host header in lower case, without a trailing dot, and with its port if it
-// has one. bare is the same without the port.
-func normalHost(h string) (host, bare string, ok bool) {
-	name, port := h, ""
-	at := strings.LastIndexByte(h, ':')
-	if at >= 0 && strings.IndexByte(h[at:], ']') < 0 {
-		name = h[:at]
-		if port = h[at+1:]; port != "" {
-			n, err := strconv.ParseUint(port, 10, 16)
-			if err != nil || port[0] == '+' {
-				return "", "", false
-			}
-			if port[0] == '0' {
-				port = strconv.FormatUint(n, 10)
-			}
+// ConfirmHost makes the request malformed unless each of the other hosts that it has is the same
+// name. An origin may choose its site by any of them.
+func (f *Request) ConfirmHost(others []string) {
+	for _, other := range others {
+		if f.Problem == "" {
+			f.Problem = f.confirmHost(other)
 		}
 	}
-	if bare, ok = normalName(name); !ok || bare == "" && h != "" {
-		return "", "", false
-	}
-	switch {
-	case port == "":
-		return bare, bare, true
-	case len(bare)+1+len(port) == len(h) && strings.HasPrefix(h, bare) && strings.HasSuffix(h, port):
-		return h, bare, true
-	}
-	return bare + ":" + port, bare, true
 }
 
-func normalName(name string) (string, bool) {
-	if strings.HasPrefix(name, "[") {
-		a, err := netip.ParseAddr(strings.TrimSuffix(name[1:], "]"))
-		if err != nil || !a.Is6() || a.Zone() != "" || name[len(name)-1] != ']' {
-			return "", false
-		}
-		return strings.ToLower(name), true
+func (a *Address) confirmHost(other string) (problem string) {
+	switch _, name, ok := hostname.Parse(other); {
+	case !ok:
+		return malformedHost
+	case name != a.Hostname:
+		return twoHosts
 	}
-	name = strings.TrimSuffix(name, ".")
-	upper := false
-	for i := range len(name) {
-		c := name[i]
-		upper = upper || 'A' <= c && c <= 'Z'
-		if c == '.' && (i == 0 || name[i-1] == '.') || !unreserved(c) || c == '~' {
-			return "", false
-		}
-	}
-	if upper {
-		name = strings.ToLower(name)
-	}
-	return name, true
+	return ""
 }
 
 // Rewrite replaces the request's path, for matching and for forwarding.

@@ -84,50 +84,6 @@ func TestWhatServersDifferInIsReadInEveryWay(t *testing.T) {
 	}
 }
 
-func TestAHostHasOneNormalFormOrNone(t *testing.T) {
-	for raw, want := range map[string][2]string{
-		"":                     {"", ""},
-		"example.com":          {"example.com", "example.com"},
-		"EXAMPLE.com.:80":      {"example.com:80", "example.com"},
-		"example.com:":         {"example.com", "example.com"},
-		"a_b.example:08080":    {"a_b.example:8080", "a_b.example"},
-		"10.0.0.1:1":           {"10.0.0.1:1", "10.0.0.1"},
-		"[::1]":                {"[::1]", "[::1]"},
-		"[2001:DB8::1]:443":    {"[2001:db8::1]:443", "[2001:db8::1]"},
-		"a:b":                  {},
-		"a:80:80":              {},
-		"a:+80":                {},
-		"a:99999":              {},
-		"::1":                  {},
-		"[::1":                 {},
-		"[::1]x":               {},
-		"[::1%25eth0]":         {},
-		"[1.2.3.4]":            {},
-		"a..b":                 {},
-		".a":                   {},
-		".":                    {},
-		":80":                  {},
-		"user@a":               {},
-		"a/b":                  {},
-		"a b":                  {},
-		"%61":                  {},
-		"caf\xc3\xa9":          {},
-		"a,b":                  {},
-		"example.com\x00.evil": {},
-	} {
-		host, bare, ok := normalHost(raw)
-		if want == [2]string{} && raw != "" {
-			if ok {
-				t.Errorf("%q: %q, want none", raw, host)
-			}
-			continue
-		}
-		if !ok || host != want[0] || bare != want[1] {
-			t.Errorf("%q: %q, %q, %v; want %q", raw, host, bare, ok, want)
-		}
-	}
-}
-
 func TestATargetIsReadFromEveryForm(t *testing.T) {
 	for _, tc := range []struct{ target, path, host string }{
 		{"/x?y=//..", "/x", "example.com"},

@@ -1,6 +1,10 @@
 package match
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/base/hostname"
+)
 
 // Covers reports whether any backend could interpret the request as one that the rule describes.
 // Key limits use this test, which is looser than Match: one matching header value is enough, from
@@ -71,7 +75,10 @@ func (f *Request) Describe(method, target, host, client string) {
 	f.Client, _ = parseHop(client) // a value that is not an IP address leaves Client unset
 	if target != "" {
 		f.Problem = f.set(target, host)
-	} else if _, f.Hostname, _ = normalHost(host); f.Hostname == "" && host != "" {
-		f.Problem = "the host is malformed"
+		return
+	}
+	var ok bool
+	if _, f.Hostname, ok = hostname.Parse(host); !ok {
+		f.Problem = malformedHost
 	}
 }

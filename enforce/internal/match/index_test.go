@@ -101,7 +101,8 @@ func TestALookupAmongManyHostsTestsFewRulesAndAllocatesNothing(t *testing.T) {
 			t.Errorf("%.30s: got %d candidates, want %v", host, len(got), want)
 		}
 		var f Request
-		f.Describe("GET", "/", host, "")
+		f.Describe("GET", "/", "", "")
+		f.Hostname = host // a request cannot have the longest, but an Envoy descriptor's other values can
 		allocations := testing.AllocsPerRun(10, func() {
 			if found, _ := rules.Match(&f, make([]int, 0, 4)); len(found) != 1 || found[0] != want[0] {
 				t.Errorf("%.30s: rule %d was not chosen", host, want[0])

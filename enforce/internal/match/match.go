@@ -17,6 +17,7 @@ import (
 	"unicode"
 
 	"github.com/subak-io/subak/internal/base/glob"
+	"github.com/subak-io/subak/internal/base/hostname"
 )
 
 // Request has the properties by which a request is classified.
@@ -79,6 +80,9 @@ func (f *Request) locate(r *http.Request) {
 // one of these families and passes the other through from the client. So a check that has both is
 // forged, and ok is false. With neither family, or without a trusted hop, the check request itself
 // is read.
+//
+// nginx takes the host from an absolute target, but can give the origin the client's Host header. It
+// therefore sends that header too, as X-Subak-Host.
 func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
 	if f.identify(r, t); !f.Trusted {
 		f.locate(r)
@@ -108,6 +112,9 @@ func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
 		f.Method = method[0]
 	}
 	f.URI, f.Problem = uri[0], f.set(uri[0], host)
+	if len(fwd) == 0 { // the proxies of the other family would pass on a client's copy
+		f.ConfirmHost(r.Header["X-Subak-Host"])
+	}
 	return true
 }
 
@@ -156,19 +163,23 @@ type headerGlob struct {
 
 // Compile returns the rule of a pattern.
 func Compile(m Pattern) Rule {
+	host := hostname.Pattern(m.Host)
 	r := Rule{
 		methods: m.Methods, path: newPathPattern(m.Path),
-		host: glob.New(strings.ToLower(m.Host)), network: m.Network, cleared: m.Cleared, except: m.ExceptNetwork,
+		host: glob.New(host), network: m.Network, cleared: m.Cleared, except: m.ExceptNetwork,
 	}
-	r.indexed = strings.ToLower(m.Host)
+	r.indexed = host
 	if m.Model != "" {
 		r.model = new(glob.New(strings.ToLower(m.Model)))
 	}
 	for name, want := range m.Headers {
-		r.headers = append(r.headers, headerGlob{http.CanonicalHeaderKey(name), glob.New(want)})
-		if !Indexable(r.indexed) && strings.EqualFold(name, "Host") {
-			r.indexed = want
+		if strings.EqualFold(name, "Host") {
+			want = hostname.Pattern(want)
+			if !Indexable(r.indexed) {
+				r.indexed = want
+			}
 		}
+		r.headers = append(r.headers, headerGlob{http.CanonicalHeaderKey(name), glob.New(want)})
 	}
 	for _, name := range m.WithoutHeaders {
 		r.absent = append(r.absent, http.CanonicalHeaderKey(name))

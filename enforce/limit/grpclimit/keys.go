@@ -63,7 +63,7 @@ func asRequest(ctx context.Context, method string) *http.Request {
 	for name, values := range md {
 		if name != ":authority" {
 			r.Header[http.CanonicalHeaderKey(name)] = values
-		} else if len(values) > 0 && !strings.ContainsAny(values[0], "/%") { // some clients send the path of a Unix socket
+		} else if len(values) > 0 && (r.RemoteAddr != "" || !strings.ContainsAny(values[0], "/%")) { // some clients send the path of a Unix socket
 			r.Host = values[0]
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/subak-io/subak/internal/base/hostname"
 )
 
 // index finds certificates by name. It is immutable.
@@ -64,7 +66,8 @@ func (x *index) byWildcard(name string) []*certificate {
 // choose returns the first valid certificate that the client supports, trying exact names before
 // wildcards. If none is valid, it returns an invalid one, so that the client can show the reason.
 func (x *index) choose(hello *tls.ClientHelloInfo, now time.Time) (invalid *tls.Certificate) {
-	name, algorithms := strings.ToLower(hello.ServerName), *hello
+	_, name, _ := hostname.Parse(hello.ServerName) // empty if it is malformed
+	algorithms := *hello
 	algorithms.ServerName = "" // SupportsCertificate would compare it too, but not with a common name
 	for _, list := range [...][]*certificate{x.byName[name], x.byWildcard(name)} {
 		for _, c := range list {

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/base/textfile"
 )
 
@@ -31,7 +32,7 @@ var errOther = errors.New("the file has no server certificate")
 type certificate struct {
 	tls.Certificate
 	file  string
-	names []string // in lower case; at least one
+	names []string // in normal form; at least one
 }
 
 // pair is the state of a certificate's file and its key's.
@@ -146,10 +147,10 @@ func firstCertificate(text []byte) (der []byte, err error) {
 // namesOf returns a certificate's DNS names, or else its common name if that looks like a domain.
 func namesOf(c *x509.Certificate) (names []string) {
 	for _, name := range c.DNSNames {
-		names = append(names, strings.ToLower(name))
+		names = append(names, hostname.Pattern(name))
 	}
 	if name := c.Subject.CommonName; len(names) == 0 && strings.Contains(name, ".") && !strings.Contains(name, " ") {
-		return []string{strings.ToLower(name)}
+		return []string{hostname.Pattern(name)}
 	}
 	return names
 }

@@ -3,10 +3,11 @@
 package samesite
 
 import (
-	"net"
 	"net/http"
 	"net/netip"
 	"strings"
+
+	"github.com/subak-io/subak/internal/base/hostname"
 )
 
 // Guard holds the host names under which a server may be reached.
@@ -22,8 +23,8 @@ type Guard struct {
 func New(hosts []string, dotless bool) *Guard {
 	g := &Guard{hosts: map[string]bool{"localhost": true}, dotless: dotless, origin: http.NewCrossOriginProtection()}
 	for _, h := range hosts {
-		if h != "" {
-			g.hosts[canonical(h)] = true
+		if name, ok := hostname.Written(h); ok {
+			g.hosts[name] = true
 		}
 	}
 	return g
@@ -45,22 +46,16 @@ func (g *Guard) IsCrossOrigin(r *http.Request) bool {
 // AllowsHost reports whether a Host header names this server. In a DNS rebinding attack, the header
 // has the attacker's host name.
 func (g *Guard) AllowsHost(host string) bool {
-	name := host
-	if h, _, err := net.SplitHostPort(host); err == nil {
-		name = h
-	}
-	name = canonical(name)
-	if g.hosts[name] || strings.HasSuffix(name, ".localhost") {
-		return true
-	}
-	if _, err := netip.ParseAddr(name); err == nil {
+	_, name, _ := hostname.Parse(host) // empty if the host is malformed
+	if g.hosts[name] || strings.HasSuffix(name, ".localhost") || isAddress(host) {
 		return true
 	}
 	return g.dotless && name != "" && !strings.Contains(name, ".")
 }
 
-// canonical is the lower-case name without brackets and closing dot.
-func canonical(name string) string {
-	name = strings.TrimSuffix(strings.TrimPrefix(name, "["), "]")
-	return strings.ToLower(strings.TrimSuffix(name, "."))
+// isAddress also accepts an IPv6 address with a zone, at which an operator may reach a node.
+func isAddress(host string) bool {
+	name, _ := hostname.SplitPort(host)
+	_, err := netip.ParseAddr(strings.Trim(name, "[]."))
+	return err == nil
 }

@@ -181,7 +181,7 @@ func looksLikeKey(cell string) bool {
 
 func looksLikeHost(cell string) bool {
 	_, err := policy.CanonicalHost(cell)
-	return err == nil && strings.Contains(cell, ".") && !isNumber(cell)
+	return err == nil && strings.Contains(cell, ".") && !isNumber(cell) && !strings.HasSuffix(cell, ":") // a title may end so
 }
 
 // looksLikeData reports whether a row without a valid amount is a bad line, rather than a title.

@@ -3,12 +3,10 @@ package policy
 import (
 	"errors"
 	"fmt"
-	"net/netip"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/net/idna"
+	"github.com/subak-io/subak/internal/base/hostname"
 )
 
 const (
@@ -19,8 +17,7 @@ const (
 	// lookups for one request.
 	MaxWildcardLabels = 10
 
-	maxHostBytes = 253
-	hostFix      = "; write a name such as example.com or *.example.com"
+	hostFix = "; write a name such as example.com or *.example.com"
 )
 
 // PerHost reports whether the key is the request's host alone. Only such a limit has wildcards.
@@ -30,7 +27,7 @@ func (l *Limit) PerHost() bool { return len(l.Per) == 1 && l.Per[0].From == Host
 // extracts from a browser's request: in lower case and punycode, without a port or a trailing dot.
 // It also accepts a wildcard and Unlisted. The error never contains the host.
 func CanonicalHost(host string) (string, error) {
-	if IsCanonicalHost(host) || host == Unlisted {
+	if hostname.IsNormal(host) || host == Unlisted {
 		return host, nil
 	}
 	switch {
@@ -39,22 +36,12 @@ func CanonicalHost(host string) (string, error) {
 	case strings.Contains(host, "/"):
 		return "", errors.New("a host has no scheme and no path" + hostFix)
 	}
-	if at := strings.LastIndexByte(host, ':'); at >= 0 {
-		if _, err := strconv.ParseUint(host[at+1:], 10, 16); err == nil {
-			host = host[:at]
-		}
-	}
-	if inner, ok := strings.CutPrefix(host, "["); ok {
-		if a, err := netip.ParseAddr(strings.TrimSuffix(inner, "]")); err == nil && a.Is6() && a.Zone() == "" && strings.HasSuffix(inner, "]") {
-			return strings.ToLower(host), nil
-		}
-	}
-	name, wildcard := strings.CutPrefix(host, "*.")
-	name = strings.TrimSuffix(toASCII(name), ".")
+	written, wildcard := strings.CutPrefix(host, "*.")
+	name, ok := hostname.Written(written)
 	switch {
-	case strings.Contains(name, "*"):
+	case strings.Contains(written, "*"):
 		return "", errors.New("a * can stand only for the first labels of a host" + hostFix)
-	case !IsCanonicalHost(name):
+	case !ok || wildcard && name[0] == '[':
 		return "", errors.New("it is not a host's name" + hostFix)
 	case wildcard && strings.Count(name, ".") >= MaxWildcardLabels:
 		return "", fmt.Errorf("a wildcard has at most %d labels after its *", MaxWildcardLabels)
@@ -64,30 +51,9 @@ func CanonicalHost(host string) (string, error) {
 	return name, nil
 }
 
-// toASCII converts a name by the rules of the WHATWG URL standard, which browsers follow. It returns
-// "" for a name that they reject.
-func toASCII(name string) string {
-	if !strings.ContainsFunc(name, func(r rune) bool { return r >= utf8.RuneSelf }) {
-		return strings.ToLower(name)
-	}
-	ascii, err := idna.New(idna.MapForLookup(), idna.BidiRule(), idna.StrictDomainName(false), idna.CheckHyphens(false)).ToASCII(name)
-	if err != nil {
-		return ""
-	}
-	return ascii
-}
-
-// IsCanonicalHost reports whether a host is a name that CanonicalHost would not change.
-func IsCanonicalHost(host string) bool {
-	last := byte('.')
-	for i := range len(host) {
-		c := host[i]
-		if c == '.' && last == '.' || !('a' <= c && c <= 'z' || '0' <= c && c <= '9' || c == '-' || c == '_' || c == '.') {
-			return false
-		}
-		last = c
-	}
-	return last != '.' && len(host) <= maxHostBytes
+// IsHost reports whether the source's value is the request's host.
+func (s Source) IsHost() bool {
+	return s.From == Host || s.From == Header && strings.EqualFold(s.Name, "Host")
 }
 
 // canonicalHost is CanonicalHost for a part of the limit's key.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/subak-io/subak/internal/base/clientaddr"
+	"github.com/subak-io/subak/internal/base/hostname"
 )
 
 // ClientBits returns how many bits of a client's IPv6 address are its key.
@@ -88,9 +89,11 @@ func (s Source) decode(part string, last bool) string {
 		return unescape(part)
 	case s.From == Path:
 		return path.Clean(unescape(part))
-	case s.From == Header && strings.EqualFold(s.Name, "Host") && strings.Count(part, ":") <= 1:
-		name, _, _ := strings.Cut(part, ":")
-		return strings.ToLower(name)
+	case s.From == Header && s.IsHost():
+		if name, ok := hostname.Written(part); ok {
+			return name
+		}
+		return strings.ToLower(part) // no request has this key, but a configuration with it must load
 	case !last: // undo the escaping of AppendPart
 		return strings.NewReplacer("%2C", Separator, "%2c", Separator, "%25", "%").Replace(part)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/subak-io/subak/internal/base/clientaddr"
 	"github.com/subak-io/subak/internal/base/glob"
+	"github.com/subak-io/subak/internal/base/hostname"
 )
 
 // Parts splits a key that an operator wrote into its parts. It returns nil if there are too few.
@@ -67,12 +68,17 @@ func (s Source) mistake(part string) string {
 		return "it has an invisible character; fix: type it again"
 	case s.From == Path && strings.ContainsAny(part, "?#"):
 		return "it has a query or a fragment, which are no part of a path; fix: write the path alone"
-	case s.From == Header && strings.EqualFold(s.Name, "Host") && (strings.Contains(part, "/") || strings.HasSuffix(part, ".")):
+	case s.From == Header && s.IsHost() && !isHost(part):
 		return "it is not a host's name; fix: write one such as api.example.com"
 	case strings.HasSuffix(part, "*"):
 		return "a * stands only for itself in a key; fix: name one key, or write a key limit with match"
 	}
 	return ""
+}
+
+func isHost(text string) bool {
+	_, ok := hostname.Written(text)
+	return ok
 }
 
 func isScheme(word string) bool {
@@ -121,7 +127,7 @@ func (m Match) excludes(s Source, part string) string {
 			return "the network " + strings.Join(m.Networks, " or ")
 		}
 	case s.From == Host && m.Host != "" && part != Unlisted && !strings.HasPrefix(part, "*"):
-		if pattern := glob.New(strings.ToLower(m.Host)); !pattern.Matches(part) {
+		if pattern := glob.New(hostname.Pattern(m.Host)); !pattern.Matches(part) {
 			return "the host " + m.Host
 		}
 	case s.From == Path && m.Path != "":
