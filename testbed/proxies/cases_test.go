@@ -121,6 +121,14 @@ func tenantCases() []frontendCase {
 				gets("GET /address|From: 127.0.0.2|X-Forwarded-For: 203.0.113.9", "address/c/each"),
 			},
 		},
+		{
+			name: "sites", tenants: "{each: 1/h}", needs: requests,
+			rules: []string{`{match: {path: "/sites*"}, budget: sites, tenant: {header: Host}}`},
+			steps: []step{
+				passes(1, "GET /sites|Host: a.test"), gets("GET /sites|Host: A.test.:80", "sites/c/each"), gets("GET /sites|Host: a.test..", "400"),
+				passes(1, "GET /sites|Host: [2001:db8::1]"), passes(1, "GET /sites|Host: [2001:db8::2]"), gets("GET /sites|Host: [2001:DB8::1]:80", "sites/c/each"),
+			},
+		},
 	}
 }
 

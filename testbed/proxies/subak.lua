@@ -29,6 +29,7 @@ local dropped = {
 	["transfer-encoding"] = true, ["upgrade"] = true, ["proxy-connection"] = true,
 	["content-length"] = true, ["expect"] = true,
 	["x-forwarded-method"] = true, ["x-forwarded-uri"] = true, ["x-forwarded-host"] = true,
+	["x-subak-host"] = true,
 }
 
 -- The page must fit in HAProxy's buffer of 16 kB. Otherwise the client gets the plain 429.

@@ -133,7 +133,7 @@ func (c frontendCase) awaitTokens(t *testing.T, ask requester) {
 	}
 	for _, path := range paths {
 		await(func() string {
-			return fmt.Sprintf("GET %s|X-Tenant: new-%d|X-Key: new-%[2]d|From: 127.1.%d.%d", path, round, round/200, 1+round%200)
+			return fmt.Sprintf("GET %s|X-Tenant: new-%d|X-Key: new-%[2]d|Host: new-%[2]d|From: 127.1.%d.%d", path, round, round/200, 1+round%200)
 		})
 	}
 }

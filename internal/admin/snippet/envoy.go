@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/base/methodoverride"
 	"github.com/subak-io/subak/internal/config"
 )
@@ -161,7 +162,10 @@ func (w *writer) predicate(match map[string]string) string {
 		if key != clientKey {
 			input = object{"@type": "type.googleapis.com/envoy.type.matcher.v3.HttpRequestHeaderMatchInput", "header_name": w.headerOf(key)}
 		}
-		pattern := strings.ReplaceAll(regexp.QuoteMeta(cmp.Or(match[key], "*")), `\*`, ".*")
+		pattern := re2(match[key], ".*")
+		if hostname.IsDescriptorKey(key) {
+			pattern = authorityRE2(match[key])
+		}
 		all = append(all, object{"single_predicate": object{
 			"input":       object{"name": key, "typed_config": input},
 			"value_match": object{"safe_regex": object{"google_re2": object{}, "regex": pattern}},
@@ -171,4 +175,24 @@ func (w *writer) predicate(match map[string]string) string {
 		return inline(all[0])
 	}
 	return inline(object{"and_matcher": object{"predicate": all}})
+}
+
+// re2 translates a wildcard pattern into a regular expression, with star for each wildcard.
+func re2(pattern, star string) string {
+	return strings.ReplaceAll(regexp.QuoteMeta(cmp.Or(pattern, "*")), `\*`, star)
+}
+
+// authorityRE2 matches every spelling of the hosts of a pattern. A wildcard does not extend into the
+// port, where a client could otherwise add the rest of a name.
+func authorityRE2(pattern string) string {
+	name, port := hostname.SplitPort(pattern)
+	star := "[^:]*"
+	if name == "" || name == "*" || name[0] == '[' {
+		star = ".*"
+	}
+	text := "(?i)" + re2(hostname.Pattern(name), star) + `\.*`
+	if port == "" {
+		return text + "(:.*)?"
+	}
+	return text + ":0*" + re2(port, ".*")
 }

@@ -68,6 +68,7 @@ func TestEnvoysSnippetsAreValidByItsOwnTypes(t *testing.T) {
 		{"0.0.0.0:8083", rules, false, `header_name: "api-key", descriptor_key: "api_key"`},
 		{"unix:/run/s.sock", "[]", false, `{pipe: {path: "/run/s.sock"}}`},
 		{"[::1]:8083", rules, true, `"regex":"/a\\.b/.*"`},
+		{"[::1]:8083", `[{match: {host: "*.Shop.example."}}]`, true, `"regex":"(?i)[^:]*\\.shop\\.example\\.*(:.*)?"`},
 		{"127.0.0.1:8083", "[]", true, "DENY_ALL"},
 	} {
 		s, err := write("envoy", fmt.Sprintf("envoy: [{name: e, listen: %q, on_unknown: deny, quota: {enabled: %v}, domains: [{name: edge, budget: b, rules: %s}]}]",

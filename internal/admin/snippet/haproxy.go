@@ -169,6 +169,7 @@ func (f *frontend) classify() {
 		malformed += "|" + dotSegment
 	}
 	f.do("deny deny_status 400", " { path -m reg -i "+haproxyQuote(malformed)+" }")
+	f.do("deny deny_status 400", " { req.fhdr(host) -m reg "+haproxyQuote("^(?!"+validHost+")")+" }")
 	f.comment("The request's bucket: the last line that matches decides.")
 	anyTenant := false
 	for _, r := range slices.Backward(f.routes) {

@@ -105,7 +105,7 @@ func (f *frontend) nameTenant(source, condition string) {
 	case byClient:
 		sample = "src,ipmask(32,64)"
 	case "host":
-		sample = "req.fhdr(host),field(1,:),rtrim(.),lower"
+		sample = `req.fhdr(host),regsub(:\d*$,),rtrim(.),lower`
 	}
 	f.do("set-var-fmt(txn.subak_tenant) "+haproxyQuote("=%["+sample+"]"), condition)
 	if source == byClient { // extract embedded IPv4 addresses as clientaddr.Unwrap does

@@ -73,6 +73,9 @@ func beforeQuery(pattern string) string { return `[[(?i)^[^?]*?(?:` + pattern + 
 // NginxMalformed returns the pattern of the request targets that nginx rejects with 400.
 func (*plan) NginxMalformed() string { return beforeQuery(malformedPath) }
 
+// NginxValidHost returns the pattern of the hosts that nginx does not reject with 400.
+func (*plan) NginxValidHost() string { return "[=[" + validHost + "]=]" }
+
 func luaAny[T any](list []T, condition func(T) string) string {
 	if len(list) == 1 {
 		return condition(list[0])

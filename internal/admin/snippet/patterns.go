@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/subak-io/subak/internal/base/hostname"
 	"github.com/subak-io/subak/internal/config"
 )
 
@@ -73,7 +74,12 @@ func (r route) pathPattern() string {
 	return pcre("is", r.match.Path, "/++", "/*+")
 }
 
-func hostPattern(pattern string) string { return pcre("i", pattern, "/", `\.?(:\d*)?`) }
+// validHost matches the Host headers that a node accepts.
+const validHost = `^` + hostname.Regexp + `\z`
+
+func hostPattern(pattern string) string {
+	return pcre("i", hostname.Pattern(pattern), "/", `\.?(:\d*)?`)
+}
 
 // headerPatterns lists the names and patterns of the headers that a rule matches, Host included.
 func headerPatterns(m config.Match) (list [][2]string) {

@@ -15,6 +15,7 @@ local silent_till, ask_problem = 0, nil
 local function identity(keys, request)
 	local path, query = request.target:match "^([^?]*)(.*)"
 	local parts = { request.method, request.host, keys.path and path or "", keys.query and query or "", keys.client and request.client or "" }
+	parts[#parts + 1] = table.concat(request.headers.host or {}, "\r") -- in nginx, it can differ from request.host
 	for _, name in ipairs(keys.headers) do
 		parts[#parts + 1] = table.concat(request.headers[name] or {}, "\r")
 	end

@@ -237,7 +237,7 @@ local function decided()
 	return asked
 end
 
--- check is decide without the 400 for malformed paths. Server blocks from earlier releases call it directly.
+-- check is decide without the 400 for malformed paths and hosts. Server blocks from earlier releases call it directly.
 function M.check()
 	if is_internal() then return end -- a redirect or subrequest of a request that was decided
 	if decided() then return end
@@ -265,10 +265,20 @@ local function malformed(target)
 	return odd and settings.malformed and find(target, settings.malformed, "jo")
 end
 
+-- malformed_host also refuses a Host header that differs from the host of an absolute target. The
+-- rules match the target's host, but the origin may get the header.
+local function malformed_host()
+	local sent = settings.valid_host and var.http_host
+	if not sent then return false end
+	if not find(sent, settings.valid_host, "jo") then return true end
+	local host = var.host
+	return sent ~= host and sent:lower():gsub(":%d*$", ""):gsub("%.$", "") ~= host
+end
+
 -- decide returns the status of a refusal, or nothing. content_type is the media type of the
 -- refusal's body. Without it, nginx would choose a type by the extension of the request's path.
 function M.decide(content_type)
-	local status = malformed(var.request_uri or "") and not is_internal() and "400" or M.check()
+	local status = (malformed(var.request_uri or "") or malformed_host()) and not is_internal() and "400" or M.check()
 	if status and content_type then ngx.header.content_type = content_type end
 	return status
 end
