@@ -148,7 +148,7 @@ func (b Backend) Address() string { return proxy.Backend{URL: b.URL}.Address() }
 // X-Forwarded-Method, -Uri and -Host (Traefik, Caddy). These headers are accepted only from a
 // trusted hop: with TrustedHops 0, the check request itself is classified. A request that carries
 // both kinds of header is forged and is refused. With the first kind, an X-Subak-Host header must
-// name the same host as Host.
+// name the same host as the request.
 type Check struct {
 	Enabled bool
 	Path    string // "" means /v1/check

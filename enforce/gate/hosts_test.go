@@ -82,8 +82,9 @@ func TestNoSpellingOfAHostEscapesItsBlock(t *testing.T) {
 		"nginx's check": func(host string) int {
 			return statusOfHead(t, u, "GET /v1/check HTTP/1.1\nX-Original-URI: /\nHost: "+host)
 		},
-		"Caddy's check": func(host string) int { return statusOfHead(t, u, check+"X-Forwarded-Uri: /\nX-Forwarded-Host: "+host) },
-		"ask":           func(host string) int { return k.statusOfAsk("192.0.2.1\nGET\n/\n" + host) },
+		"absolute form in a check": func(host string) int { return statusOfHead(t, u, check+"X-Original-URI: http://"+host+"/") },
+		"Caddy's check":            func(host string) int { return statusOfHead(t, u, check+"X-Forwarded-Uri: /\nX-Forwarded-Host: "+host) },
+		"ask":                      func(host string) int { return k.statusOfAsk("192.0.2.1\nGET\n/\n" + host) },
 	} {
 		for want, hosts := range map[int][]string{
 			http.StatusOK:              {"open.example", "Open.example.:80", "[2001:db8::2]"},

@@ -65,6 +65,19 @@ func (a *Address) set(target, host string) (problem string) {
 	return a.setPath(path)
 }
 
+// hostOfTarget returns the host of a target in absolute form, and "" for any other target.
+func hostOfTarget(target string) string {
+	if strings.HasPrefix(target, "/") {
+		return ""
+	}
+	beforeQuery, _, _ := strings.Cut(target, "?")
+	u, err := url.Parse(beforeQuery)
+	if err != nil {
+		return ""
+	}
+	return u.Host
+}
+
 // ConfirmHost makes the request malformed unless each of the other hosts that it has is the same
 // name. An origin may choose its site by any of them.
 func (f *Request) ConfirmHost(others []string) {

@@ -10,6 +10,7 @@
 package match
 
 import (
+	"cmp"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -104,6 +105,8 @@ func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
 	case len(uri) == 0:
 		f.locate(r)
 		return true
+	default: // the check's own Host may be the node's address
+		host = cmp.Or(hostOfTarget(uri[0]), host)
 	}
 	if len(method) > 1 {
 		return false
