@@ -8,11 +8,13 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/keyed"
 )
 
 // Class is the handle of one class of one budget.
 type Class struct {
+	front
 	target  atomic.Pointer[target]
 	now     func() int64
 	waited  atomic.Bool // some caller has waited on a Tenant handle of this class
@@ -21,6 +23,8 @@ type Class struct {
 	budget  string
 	name    string
 }
+
+type front = tokenwait.Front[Call, Decision]
 
 // Budget returns the name of the budget.
 func (c *Class) Budget() string { return c.budget }

@@ -21,6 +21,11 @@
 // not guaranteed. A waiter holds only a position in the queue, and a reservation takes only
 // existing tokens. So callers cannot exceed the limiter's bound.
 //
+// # Tokens from peers
+//
+// [Class.Wait], [Await] and the middleware also get the tokens that the node's peers have stored, which
+// takes a round trip. The other calls use only this node's tokens.
+//
 // # Units
 //
 // n is a cost in the budget's units: requests, bytes. A cost below 1 is refused.

@@ -9,6 +9,8 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Errors of a handle that refuses everything.
@@ -39,7 +41,9 @@ const DefaultWaiters = 10_000
 
 // Set hands out the handles of one node.
 type Set struct {
-	cfg Config
+	cfg   Config
+	queue queue.Queue // of the calls in decideOrWait
+	seed  maphash.Seed
 
 	mu      sync.Mutex
 	limits  enforce.Limits       // guarded by mu; nil when closed
@@ -48,12 +52,12 @@ type Set struct {
 
 // NewSet returns a set of handles for the limiters in cfg.Limits.
 func NewSet(cfg Config) *Set {
+	seed := maphash.MakeSeed()
 	if cfg.Tenant == nil {
-		seed := maphash.MakeSeed()
 		cfg.Tenant = func(name string) uint64 { return max(maphash.String(seed, name), 2) }
 	}
 	cfg.Waiters = cmp.Or(cfg.Waiters, DefaultWaiters)
-	return &Set{cfg: cfg, limits: cfg.Limits, classes: map[[2]string]*Class{}}
+	return &Set{cfg: cfg, seed: seed, limits: cfg.Limits, classes: map[[2]string]*Class{}}
 }
 
 // Class returns a class's handle, always the same one. It returns [ErrUnknown] if there is
@@ -69,6 +73,7 @@ func (s *Set) Class(budget, class string) (*Class, error) {
 	c := s.classes[key]
 	if c == nil {
 		c = &Class{now: s.cfg.Now, set: s, budget: budget, name: class, waiters: waitQueue{limit: s.cfg.Waiters}}
+		c.front = tokenwait.NewFront(c.decideRequest)
 		c.target.Store(b)
 		s.classes[key] = c
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
 	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 )
 
 // Errors that Wait can return, in addition to the context's error.
@@ -37,8 +38,6 @@ const (
 	// pollMax is the first waiter's maximum sleep, because the node's share can rise without
 	// notice.
 	pollMax = 100 * time.Millisecond
-	// pollFetch replaces pollMax while the node fetches tokens from peers.
-	pollFetch = 5 * time.Millisecond
 )
 
 // handle is implemented by Class and Tenant.
@@ -130,9 +129,8 @@ type waiter struct {
 	turn    chan struct{} // closed when the waiter reaches the head of the queue
 	place   *list.Element // guarded by the queue's mu
 
-	fetch      admit.Fetch
-	fetchUntil time.Time // when fetch must end; zero if there is none
-	offeredAt  time.Time // of the last attempt to count the work
+	fetch     admit.Wait
+	offeredAt time.Time // of the last attempt to count the work
 }
 
 // busy reports whether any caller is waiting. l may be nil.
@@ -152,21 +150,21 @@ func wait(ctx context.Context, t handle, n int64) error {
 	} else {
 		var ticket admit.Ticket
 		b, _ := decide(&ticket, t, n)
-		if err := b.permanentError(&ticket); ticket.OK() || err != nil && (b.err != nil || !ticket.CanFetch(admit.FetchWaitMax)) {
+		if err := b.permanentError(&ticket); ticket.OK() || err != nil && (b.err != nil || !ticket.CanFetch(fetchTime(ctx))) {
 			return err
 		}
 		counted = !ticket.Cause().OfTenant()
 	}
-	w := &waiter{cost: n, counted: counted, turn: make(chan struct{}), fetch: admit.Fetch{Offered: true}}
+	w := &waiter{cost: n, counted: counted, turn: make(chan struct{}), fetch: admit.Wait{Offered: true}}
 	l := t.queue()
 	ahead, err := l.join(w)
 	if err != nil {
 		return err
 	}
 	defer l.leave(w)
-	defer w.endFetch()
+	defer w.fetch.End()
 	// This node's rate says nothing about how soon the peers' tokens will arrive.
-	if !w.fetchOnArrival(t, ahead) && missesDeadline(ctx, t, n, ahead) {
+	if !w.fetchOnArrival(ctx, t, ahead) && missesDeadline(ctx, t, n, ahead) {
 		return ErrDeadline
 	}
 	if err := w.awaitTurn(ctx); err != nil {
@@ -182,43 +180,41 @@ func missesDeadline(ctx context.Context, t handle, n, ahead int64) bool {
 
 // fetchOnArrival begins a fetch if the node lacks the tokens for this caller and those ahead of it,
 // and reports whether it did.
-func (w *waiter) fetchOnArrival(t handle, ahead int64) bool {
+func (w *waiter) fetchOnArrival(ctx context.Context, t handle, ahead int64) bool {
 	var ticket admit.Ticket
 	ticketOf(&ticket, t, min(ahead+w.cost, enforce.MaxCost))
-	ticket.Check(t.readClock(), nil)
+	now := t.readClock()
+	ticket.Check(now, nil)
 	ticket.Request.Cost = w.cost // the callers ahead have registered their own costs
-	return w.beginFetch(&ticket)
+	return w.renewFetch(ctx, now, &ticket)
 }
 
-// beginFetch makes the node fetch the tokens that a ticket lacks, if it may.
-func (w *waiter) beginFetch(ticket *admit.Ticket) bool {
-	if !ticket.CanFetch(admit.FetchWaitMax) {
-		return false
-	}
-	ticket.BeginFetch(&w.fetch)
-	w.fetchUntil = time.Now().Add(admit.FetchWaitMax)
-	return true
+// renewFetch reports whether the node fetches the tokens that a ticket lacks.
+func (w *waiter) renewFetch(ctx context.Context, now int64, ticket *admit.Ticket) bool {
+	return w.fetch.Renew(now, []admit.Ticket{*ticket}, func() time.Duration { return fetchTime(ctx) })
 }
 
-func (w *waiter) fetching() bool { return !w.fetchUntil.IsZero() }
-
-func (w *waiter) endFetch() {
-	w.fetch.End()
-	w.fetchUntil = time.Time{}
+// fetchTime returns how long a caller can wait for one fetch.
+func fetchTime(ctx context.Context) time.Duration {
+	return min(tokenwait.Left(ctx), admit.FetchWaitMax)
 }
+
+// expiring reports whether ctx is about to end. A fetch that ends then was cut short by the deadline, so
+// it does not show that waiting cannot help.
+func expiring(ctx context.Context) bool { return tokenwait.Left(ctx) < admit.FetchPoll }
 
 // awaitTurn blocks until the caller is the first in the queue.
 func (w *waiter) awaitTurn(ctx context.Context) error {
 	var fetchOver <-chan time.Time
-	if w.fetching() {
-		fetchOver = time.After(time.Until(w.fetchUntil))
+	if w.fetch.Waiting() {
+		fetchOver = time.After(w.fetch.Most())
 	}
 	for {
 		select {
 		case <-w.turn:
 			return nil
 		case <-fetchOver:
-			w.endFetch()
+			w.fetch.End()
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -227,28 +223,23 @@ func (w *waiter) awaitTurn(ctx context.Context) error {
 
 // take polls for tokens. Only the first waiter calls it.
 func (w *waiter) take(ctx context.Context, t handle) error {
-	fetched := false // a fetch has lasted for FetchWaitMax, and did not bring enough tokens
 	for {
 		var ticket admit.Ticket
 		ok, err := w.try(&ticket, t)
 		if ok || err != nil && !errors.Is(err, ErrCost) {
 			return err
 		}
-		if w.fetching() && !time.Now().Before(w.fetchUntil) {
-			if w.endFetch(); err == nil && missesDeadline(ctx, t, w.cost, 0) {
-				return ErrDeadline
-			}
-			fetched = true
-		}
 		poll := pollMax
-		switch {
-		case err != nil && fetched:
-			return err
-		case w.fetching() || w.beginFetch(&ticket):
-			ticket.BeginFetch(&w.fetch) // another bucket may be the one that lacks tokens now
-			poll = pollFetch
+		switch fetched := ticket.Queued; {
+		case w.renewFetch(ctx, t.readClock(), &ticket):
+			poll = admit.FetchPoll
+		case fetched && expiring(ctx):
 		case err != nil:
 			return err
+		case fetched && missesDeadline(ctx, t, w.cost, 0):
+			return ErrDeadline
+		case fetched:
+			continue // with another fetch, if the class still may
 		}
 		select {
 		case <-time.After(min(max(estimateWait(t, w.cost, 0), pollMin), poll)):
@@ -262,11 +253,12 @@ func (w *waiter) take(ctx context.Context, t handle) error {
 // only after it has been counted as demand.
 func (w *waiter) try(ticket *admit.Ticket, t handle) (ok bool, err error) {
 	b := ticketOf(ticket, t, w.cost)
+	ticket.Queued = w.fetch.Waiting()
 	if !w.counted {
 		// Each Offer that a tenant's limit refuses is demand on that limit, so make no more of them
 		// while polling for a fetch than otherwise.
 		ticket.Check(t.readClock(), nil)
-		if !ticket.Cause().OfTenant() || !w.fetching() || time.Since(w.offeredAt) >= pollMax {
+		if !ticket.Cause().OfTenant() || !ticket.Queued || time.Since(w.offeredAt) >= pollMax {
 			offered := admit.Ticket{Limiter: ticket.Limiter, Request: ticket.Request}
 			w.counted, w.offeredAt = offered.Offer(t.readClock()), time.Now()
 		}

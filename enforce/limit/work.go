@@ -7,7 +7,7 @@ import (
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/internal/admit"
-	"github.com/subak-io/subak/enforce/internal/cause"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 )
 
 // Use is the expected cost of a piece of work in one class.
@@ -34,6 +34,15 @@ type Work struct {
 // Try charges all uses or none. The classes must be distinct and belong to one node. call.Cost is
 // ignored. Like [Class.Decide], Try does not queue behind callers of [Class.Wait].
 func Try(call Call, uses ...Use) *Work {
+	return try(call, uses, decideNow)
+}
+
+func decideNow(now int64, tickets []admit.Ticket) (bool, int64) {
+	return admit.DecideAll(now, tickets), now
+}
+
+// try is Try with another way to decide on the tickets, which returns the time of its decision.
+func try(call Call, uses []Use, decide func(now int64, tickets []admit.Ticket) (bool, int64)) *Work {
 	n := len(uses)
 	w := &Work{uses: append([]Use(nil), uses...), tickets: make([]admit.Ticket, n), costs: make([]int64, n)}
 	bounds, now := make([]*target, n), int64(0)
@@ -47,7 +56,7 @@ func Try(call Call, uses ...Use) *Work {
 			r.Cost = min(r.Cost, typical)
 		}
 	}
-	if w.ok = admit.DecideAll(now, w.tickets); w.ok {
+	if w.ok, now = decide(now, w.tickets); w.ok {
 		admit.AdjustAll(now, w.tickets, w.costs)
 		return w
 	}
@@ -65,18 +74,18 @@ func Try(call Call, uses ...Use) *Work {
 
 // Await calls [Try] until it succeeds, and sleeps for the suggested delay between attempts. Callers
 // are not served in order. Await fails with the context's error, or with [ErrCost], [ErrBlocked],
-// [ErrUnknown] or [ErrClosed] if waiting cannot help. After the first refusal, the node fetches
-// tokens from its peers as for [Class.WaitN].
+// [ErrUnknown] or [ErrClosed] if waiting cannot help. In the first attempt, the node fetches
+// the missing tokens from its peers as for [Class.WaitN].
 func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
-	for first := true; ctx.Err() == nil; first = false {
-		w := Try(call, uses...)
+	decide := func(now int64, tickets []admit.Ticket) (bool, int64) {
+		return decideOrWait(ctx, now, uses, tickets, tokenwait.Left)
+	}
+	for ; ctx.Err() == nil; decide = decideNow {
+		w := try(call, uses, decide)
 		if w.ok {
 			return w, nil
 		}
-		if first && w.awaitFetch(ctx) {
-			continue
-		}
-		if w.err != nil {
+		if w.err != nil && ctx.Err() == nil && !expiring(ctx) {
 			return nil, w.err
 		}
 		select {
@@ -85,38 +94,6 @@ func Await(ctx context.Context, call Call, uses ...Use) (*Work, error) {
 		}
 	}
 	return nil, ctx.Err()
-}
-
-// awaitFetch makes the node fetch the tokens that refused work lacks, and waits until they have
-// arrived, for at most admit.FetchWaitMax. It takes no tokens. It returns false at once if a fetch
-// is not allowed or cannot help.
-func (w *Work) awaitFetch(ctx context.Context) bool {
-	fetches := make([]admit.Fetch, len(w.tickets))
-	for i := range w.tickets {
-		if t := &w.tickets[i]; !t.OK() && t.Cause() != cause.Sibling && !t.CanFetch(admit.FetchWaitMax) {
-			return false
-		}
-		fetches[i].Offered = true
-		defer fetches[i].End()
-	}
-	for end, lacks := time.Now().Add(admit.FetchWaitMax), true; lacks && time.Now().Before(end); {
-		for i := range w.tickets {
-			w.tickets[i].BeginFetch(&fetches[i])
-		}
-		select {
-		case <-time.After(pollFetch):
-		case <-ctx.Done():
-			return true
-		}
-		lacks = false
-		for i, u := range w.uses {
-			t, b := &w.tickets[i], u.Class.target.Load()
-			t.Limiter, t.Request.Class = b.admitter, b.class
-			t.Check(u.Class.now(), w.tickets[:i])
-			lacks = lacks || b.err == nil && t.LacksTokens()
-		}
-	}
-	return true
 }
 
 // OK reports whether the work may be done.

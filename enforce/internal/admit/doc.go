@@ -24,8 +24,8 @@
 //   - after.go: Retry-After, quotas, refunds and corrections.
 //   - binding.go: the choice of the limit that is reported to the client.
 //
-// all.go runs the same steps for several tickets. fetch.go lets a request wait for tokens from
-// peers, and shared.go connects the limiter to that exchange. period.go replaces check and take for a
+// all.go runs the same steps for several tickets. fetch.go and fetchwait.go let a request wait for
+// tokens from peers, and shared.go connects the limiter to that exchange. period.go replaces check and take for a
 // bucket that holds a period. completed.go charges costs that are reported without a prior admission. fastpath.go is
 // for speed only: it decides the common cases without a ticket, with the same results.
 //
@@ -45,8 +45,11 @@
 // queue without an attempt. enforce/limit waits in this way. A reverse proxy sets [Ticket.Waits]
 // instead, and reports its queue as demand with [Ticket.ReportWaiting].
 //
+// The wait for tokens from peers is a [Wait], at every frontend and in the simulator. Package tokenwait
+// blocks a goroutine for it.
+//
 // # Concurrency
 //
-// A Limiter is safe for concurrent use. A Ticket has one owner. No decision blocks or allocates,
-// and the package reads no clock.
+// A Limiter is safe for concurrent use. A Ticket has one owner. No decision blocks, only a request
+// that begins to wait allocates, and the package reads no clock.
 package admit

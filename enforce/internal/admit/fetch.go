@@ -7,13 +7,8 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 )
 
-// A request that finds no token may wait while its node fetches stored tokens from peers. A
-// frontend that can wait does this if [Limiter.MayFetch] is true:
-//
-//  1. It decides the request with [Ticket.Waits] set, so that a refusal is not counted yet.
-//  2. If the request is refused and [Ticket.CanFetch] is true, it calls [Ticket.BeginFetch], and
-//     decides again every few milliseconds, for at most FetchWaitMax.
-//  3. It calls [Fetch.End]. If the request is still refused, it decides once more without Waits.
+// A request that finds no token may wait while its node fetches stored tokens from peers. This file has
+// the conditions and the registration, and fetchwait.go the course of the wait.
 //
 // The node's control loop decides which classes may wait, from their demand; see package
 // internal/core/demand. A flood may not, so refusing it parks no goroutine and sends no message. A

@@ -77,32 +77,22 @@ func (s *SharedBuckets) Watch(signal *sharedbucket.Signal) bool { return s.bucke
 // Arrive implements sharedbucket.Buckets.
 func (s *SharedBuckets) Arrive(now int64, a sharedbucket.Arrival) sharedbucket.Attempt {
 	r := Request{Class: a.Class, Cost: a.Cost, Tenant: a.Tenant, Name: a.Name}
-	return &attempt{ticket: Ticket{Limiter: (*Limiter)(s), Request: r}, arrived: now, most: min(a.Wait, FetchWaitMax)}
+	at := &attempt{tickets: [1]Ticket{{Limiter: (*Limiter)(s), Request: r}}, most: a.Wait}
+	at.tickets[0].UseLatest()
+	if a.Wait <= 0 {
+		at.wait.GiveUp()
+	}
+	return at
 }
 
-// attempt is a request that waits for fetched tokens as it would at a frontend.
+// attempt is a simulated request.
 type attempt struct {
-	ticket  Ticket
-	arrived int64
-	fetch   Fetch
+	tickets [1]Ticket
+	wait    Wait
 	most    time.Duration
-	waits   bool
 }
 
 // Try implements sharedbucket.Attempt.
 func (a *attempt) Try(now int64) (admitted, done bool) {
-	t := &a.ticket
-	if t.Limiter, t.Request.Class = t.Limiter.Latest(t.Request.Class); now-a.arrived < int64(a.most) && (a.waits || t.Limiter.MayFetch(t.Request.Class)) {
-		if t.Waits, t.Queued = true, a.waits; t.Decide(now) {
-			a.fetch.End()
-			return true, true
-		}
-		if a.waits = t.CanFetch(a.most) || a.waits && t.LacksTokens(); a.waits {
-			t.BeginFetch(&a.fetch)
-			return false, false
-		}
-	}
-	a.fetch.End()
-	t.Waits, t.Queued = false, a.waits
-	return t.Decide(now), true
+	return a.wait.Decide(now, a.tickets[:], func() time.Duration { return a.most })
 }

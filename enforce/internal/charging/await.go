@@ -13,10 +13,12 @@ import (
 // SetWaits sets whether the request will wait and retry after a refusal. If so, the refusal is not
 // counted.
 func (bill *Bill) SetWaits(waits bool) {
-	bill.waits = waits
-	for i := range bill.tickets() {
-		bill.tickets()[i].Waits = waits
-	}
+	bill.setMode(admit.Mode{Waits: waits, Queued: bill.mode.Queued})
+}
+
+func (bill *Bill) setMode(m admit.Mode) {
+	bill.mode = m
+	m.Apply(bill.tickets())
 }
 
 // NoRepeat disables the detection of early client retries (repeats) for this bill, so that the
@@ -76,7 +78,7 @@ func (b *Biller) Check(bill *Bill) {
 	tickets := bill.tickets()
 	bill.Decided = b.now()
 	for i := range tickets {
-		useLatestLimiter(&tickets[i])
+		tickets[i].UseLatest()
 		tickets[i].Check(bill.Decided, tickets[:i])
 	}
 }
@@ -96,15 +98,13 @@ type Forecast struct {
 	FetchWait time.Duration
 }
 
-func refuses(t *admit.Ticket) bool { return !t.OK() && t.Cause() != cause.Sibling }
-
 // Forecast returns the prospects of a refused bill. Call it after Pay or Check.
 func (bill *Bill) Forecast() (o Forecast) {
 	now, tickets, fetched := bill.Decided, bill.tickets(), true
 	o.Fair = true
 	for i := range tickets {
 		t := &tickets[i]
-		if !refuses(t) {
+		if !t.Refuses() {
 			continue
 		}
 		latest, class := t.Limiter.Latest(t.Request.Class)
@@ -129,7 +129,7 @@ func (bill *Bill) Forecast() (o Forecast) {
 func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, depth queue.Depth, cold bool) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		if t := &tickets[i]; refuses(t) && t.Cause().OfTenant() == o.OwnLimit {
+		if t := &tickets[i]; t.Refuses() && t.Cause().OfTenant() == o.OwnLimit {
 			if t.ReportWaiting(bill.Decided, rest, depth.InLane, depth.InPool); cold {
 				t.ReportWaitingCold(bill.Decided)
 			}
@@ -164,7 +164,7 @@ func (bill *Bill) AppendNeeds(to []queue.Need) []queue.Need {
 func (b *Biller) AppendSupplies(to []queue.Supply, bill *Bill) []queue.Supply {
 	for i := range bill.charges {
 		if id, from, t := bill.limitID(i), len(to), &bill.tickets()[i]; id != 0 {
-			useLatestLimiter(t)
+			t.UseLatest()
 			to = t.AppendSupplies(to, b.now())
 			for k := from; k < len(to); k++ {
 				to[k].Limit = id
@@ -183,7 +183,7 @@ func (b *Biller) RefuseFor(bill *Bill, short queue.Shortfall) bool {
 			continue
 		}
 		for i := range tickets {
-			useLatestLimiter(&tickets[i])
+			tickets[i].UseLatest()
 		}
 		bill.Decided, bill.queueDelay = b.now(), short.Wait
 		admit.RefuseAll(bill.Decided, tickets, by, cause.Cause(short.Cause))

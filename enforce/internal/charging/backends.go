@@ -45,7 +45,8 @@ func (b *Biller) SetBackend(bill *Bill, f *match.Request, own []Charge) {
 	charges := slices.Concat(bill.charges[:len(bill.charges)-bill.backendCharges], own)
 	bill.one, bill.several, bill.primary, bill.backendCharges = [1]admit.Ticket{}, nil, 0, len(own)
 	b.Prepare(bill, f, charges)
-	if bill.SetWaits(bill.waits); bill.noRepeat {
+	bill.setMode(bill.mode)
+	if bill.noRepeat {
 		bill.NoRepeat()
 	}
 }
@@ -63,7 +64,7 @@ type Choice struct {
 // and returns that backend. If all backends refuse, the bill is set to the backend that will have
 // capacity soonest, and only that refusal is counted.
 func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.Request, among Choice) (m *Measurement, backend int, admitted bool) {
-	waits := bill.waits
+	waits := bill.mode.Waits
 	var refused []Bill
 	for _, backend = range among.Order {
 		b.SetBackend(bill, f, among.Charges[backend])
@@ -89,7 +90,7 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 
 func (bill *Bill) backendRefuses() bool {
 	tickets := bill.tickets()
-	return slices.ContainsFunc(tickets[len(tickets)-bill.backendCharges:], func(t admit.Ticket) bool { return refuses(&t) })
+	return slices.ContainsFunc(tickets[len(tickets)-bill.backendCharges:], func(t admit.Ticket) bool { return t.Refuses() })
 }
 
 // soonest returns the index of the refused bill with the shortest wait. It compares whole seconds,

@@ -69,7 +69,7 @@ type Bill struct {
 	several        []admit.Ticket // replaces the field one if there are several charges
 	backendCharges int            // how many of the trailing charges belong to the backend
 	primary        int            // index of the first charge, or of the charge that was refused
-	waits          bool           // see SetWaits
+	mode           admit.Mode     // of all tickets, also of those that SetBackend adds
 	noRepeat       bool           // see NoRepeat
 	queueDelay     time.Duration  // set by RefuseFor: the time until the queued requests ahead of this one are served
 }
@@ -187,7 +187,7 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 	}
 	tickets := bill.tickets()
 	for i := range tickets {
-		useLatestLimiter(&tickets[i])
+		tickets[i].UseLatest()
 	}
 	bill.Decided = b.now()
 	if proxied != nil && slices.ContainsFunc(bill.charges, func(c Charge) bool { return c.Variable != nil }) {
@@ -196,20 +196,10 @@ func (b *Biller) Pay(bill *Bill, proxied *http.Request) (m *Measurement, admitte
 	} else {
 		admitted = admit.DecideAll(bill.Decided, tickets) // has a fast path for a single ticket
 	}
-	if admitted || !bill.waits {
+	if admitted || !bill.mode.Waits {
 		bill.count()
 	}
 	return m, admitted
-}
-
-// useLatestLimiter points a ticket at the current limiter. A new config epoch may have retired the
-// ticket's limiter while the request was waiting for a concurrency slot or a response. If the class
-// no longer exists, the retired limiter refuses, and the client's next request is matched against
-// the new rules.
-func useLatestLimiter(t *admit.Ticket) {
-	if limiter, class := t.Limiter.Latest(t.Request.Class); class >= 0 {
-		t.Limiter, t.Request.Class = limiter, class
-	}
 }
 
 // count updates the decision counters. If several charges were refused, it selects the one with the
@@ -243,9 +233,9 @@ func (bill *Bill) binding(now int64) (at int, limit binding.Limit) {
 }
 
 func (bill *Bill) bindingOf(t *admit.Ticket, now int64) binding.Limit {
-	useLatestLimiter(t)
+	t.UseLatest()
 	l := t.Binding(now)
-	if bill.queueDelay > 0 && refuses(t) {
+	if bill.queueDelay > 0 && t.Refuses() {
 		l.Reset = max(l.Reset, bill.queueDelay)
 	}
 	return l
@@ -258,7 +248,7 @@ func (bill *Bill) Free() bool { return len(bill.charges) == 0 }
 // must have a charge.
 func (bill *Bill) Primary() (*Charge, *admit.Ticket) {
 	t := &bill.tickets()[bill.primary]
-	useLatestLimiter(t)
+	t.UseLatest()
 	return &bill.charges[bill.primary], t
 }
 
@@ -276,7 +266,7 @@ func (bill *Bill) EachLimit(now int64, visit func(keyapi.Result)) {
 func (bill *Bill) EachRemaining(now int64, visit func(keyapi.Result)) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		useLatestLimiter(&tickets[i])
+		tickets[i].UseLatest()
 		visit(keyapi.Result{Answers: bill.charges[i].To.Responses, Limit: tickets[i].Left(now)})
 	}
 }

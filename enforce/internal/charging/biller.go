@@ -3,6 +3,7 @@
 //   - bill.go charges a request at admission; backends.go adds the charges of a backend, and
 //     handles failover.
 //   - await.go and retry.go describe a refused request to the wait queue.
+//   - fetch.go lets it wait for tokens from peers.
 //   - measure.go corrects the charges from the response. Package cost has the arithmetic.
 //   - keys.go applies the same costs to key limits.
 //   - clearance.go finds out whether a clearance would help a request.

@@ -40,7 +40,7 @@ func chargeTo(charges []Charge, to *Class) *Charge {
 func (b *Biller) RefuseOverloaded(bill *Bill, by int) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		useLatestLimiter(&tickets[i])
+		tickets[i].UseLatest()
 	}
 	bill.Decided = b.now()
 	admit.RefuseAll(bill.Decided, tickets, by, cause.Class)
@@ -51,7 +51,7 @@ func (b *Biller) RefuseOverloaded(bill *Bill, by int) {
 func (bill *Bill) RefusalAvoidable(cleared []Charge) (avoidable bool) {
 	tickets := bill.tickets()
 	for i := range tickets {
-		if !refuses(&tickets[i]) {
+		if !tickets[i].Refuses() {
 			continue
 		}
 		if avoidable = i < len(tickets)-bill.backendCharges && avoids(cleared, bill.charges[i].To, tickets[i].Cause()); !avoidable {

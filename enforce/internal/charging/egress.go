@@ -85,7 +85,7 @@ type pacer struct {
 	shared *sharedState
 	lane   queue.LaneKey
 	ticket admit.Ticket // of the current piece
-	fetch  admit.Fetch
+	fetch  admit.Wait
 
 	// recent is the bytes sent, decayed with the time constant recentSpan, as of sentAt.
 	recent, sentAt int64
@@ -117,6 +117,7 @@ func (p *pacer) Take(ctx context.Context, n int, stall time.Duration) (int, erro
 func (p *pacer) pay(n int) bool {
 	now := p.shared.now()
 	p.cut(now, n)
+	p.ticket.Queued = p.fetch.Waiting()
 	return p.ticket.Decide(now)
 }
 
@@ -145,9 +146,11 @@ func (p *pacer) await(ctx context.Context, n int, stall time.Duration) error {
 	p.cut(p.shared.now(), n)
 	call := queue.Call{LaneKey: p.lane, Class: max(p.ticket.Request.Class, 0), Cost: p.ticket.Request.Cost}
 	began, ending := time.Now(), queue.Full
+	stall = cmp.Or(stall, math.MaxInt64/2)
+	fetchLeft := func() time.Duration { return min(stall, admit.FetchWaitMax) - time.Since(began) }
 	for ending == queue.Full {
-		call.Most = cmp.Or(stall, math.MaxInt64/2) - time.Since(began)
-		ending, _ = p.shared.egress.Wait(ctx, call, func(depth queue.Depth) queue.AttemptResult { return p.attempt(n, depth, time.Since(began)) })
+		call.Most = stall - time.Since(began)
+		ending, _ = p.shared.egress.Wait(ctx, call, func(depth queue.Depth) queue.AttemptResult { return p.attempt(n, depth, fetchLeft) })
 		if ending == queue.Full { // a response that has begun cannot be refused, so it waits outside the queue
 			ending = awaitSpace(ctx, call.Most)
 		}
@@ -184,19 +187,16 @@ func awaitSpace(ctx context.Context, left time.Duration) queue.EndReason {
 }
 
 // attempt tries to pay for a queued piece whose turn has come, and otherwise reports the queued
-// responses as demand.
-func (p *pacer) attempt(n int, depth queue.Depth, waited time.Duration) queue.AttemptResult {
+// responses as demand. fetchLeft returns how much longer the node may fetch tokens for the piece.
+func (p *pacer) attempt(n int, depth queue.Depth, fetchLeft func() time.Duration) queue.AttemptResult {
 	t := &p.ticket
 	if p.pay(n) || t.Cause() == cause.Blocked || t.Cause() == cause.UnknownClass {
 		return queue.AttemptResult{Done: true}
 	}
 	now := p.shared.now()
 	rest := min(max(t.RetryAfter(now), time.Millisecond), recheckEvery)
-	if waited >= admit.FetchWaitMax {
-		p.fetch.End()
-	} else if t.CanFetch(admit.FetchWaitMax) {
-		t.BeginFetch(&p.fetch)
-		rest = min(rest, MinPollInterval)
+	if p.fetch.Renew(now, []admit.Ticket{*t}, fetchLeft) {
+		rest = min(rest, admit.FetchPoll)
 	}
 	// The proxy holds only n bytes of the body. The response is expected to go on for as many bytes
 	// as it has sent recently, and so is each of the other queued responses.

@@ -46,7 +46,7 @@ func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Result) (longer bool) {
 	tickets := bill.tickets()
 	for i := range tickets {
 		t := &tickets[i]
-		if useLatestLimiter(t); i == 0 {
+		if t.UseLatest(); i == 0 {
 			bill.Decided = b.now()
 		}
 		if t.Probe(bill.Decided, tickets[:i]); !t.OK() {

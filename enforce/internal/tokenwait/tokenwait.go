@@ -1,0 +1,64 @@
+// Package tokenwait blocks a goroutine while its request waits for tokens from peers. [admit.Wait]
+// makes every decision of that wait. This package adds the timers, the order of the requests, and the
+// caller's context.
+package tokenwait
+
+import (
+	"context"
+	"time"
+
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/internal/queue"
+)
+
+// Block queues a request whose first attempt has begun the wait w, and calls try whenever it is the
+// request's turn. When Block returns, the request has been counted and is no longer registered. If ctx
+// has ended, the outcome of the latest attempt stands.
+func Block(ctx context.Context, q *queue.Queue, call queue.Call, w *admit.Wait, try func() (done bool)) queue.EndReason {
+	defer w.End() // in case try panics
+	call.Most = w.Most()
+	ending, _ := q.Wait(ctx, call, func(queue.Depth) queue.AttemptResult {
+		done := try()
+		return queue.AttemptResult{Done: done, Shared: true, Fair: w.Fair(), RetryAfter: admit.FetchPoll}
+	})
+	switch {
+	case ending == queue.Canceled:
+		w.Abandon()
+	case ending != queue.Done:
+		w.GiveUp()
+		try()
+	case w.Late():
+		return queue.TimedOut
+	}
+	return ending
+}
+
+// Call describes a request with at least one ticket to the queue. pool must identify the tickets'
+// classes by name, so that the request keeps its position when the limiters are replaced.
+func Call(pool uint64, ts []admit.Ticket) queue.Call {
+	first := &ts[0].Request
+	call := queue.Call{LaneKey: queue.LaneKey{Pool: pool, Tenant: first.Tenant, PoolIsFair: true}, Class: first.Class}
+	for i := range ts {
+		call.Cost += ts[i].Request.Cost
+		call.PoolIsFair = call.PoolIsFair && ts[i].Limiter.Fair(ts[i].Request.Class)
+	}
+	return call
+}
+
+// Left returns the time until ctx's deadline, or admit.FetchWaitMax if it has none.
+func Left(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return time.Until(deadline)
+	}
+	return admit.FetchWaitMax
+}
+
+// BeforeResponse is Left for a server. Like a key limit, it leaves a third of the time until the
+// deadline for the response.
+func BeforeResponse(ctx context.Context) time.Duration {
+	left := Left(ctx)
+	if _, ok := ctx.Deadline(); ok {
+		return left - left/3
+	}
+	return left
+}

@@ -1,0 +1,57 @@
+package limit
+
+import (
+	"context"
+	"hash/maphash"
+	"time"
+
+	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
+)
+
+// decideRequest is [Class.Decide] for the middleware, whose requests may wait for tokens from peers.
+func (c *Class) decideRequest(ctx context.Context, call Call) Decision {
+	b := c.target.Load()
+	if !b.admitter.MayFetch(b.class) {
+		return c.Decide(call)
+	}
+	var tickets [1]admit.Ticket
+	t := &tickets[0]
+	c.fill(&t.Request, &call)
+	t.Limiter, t.Request.Class = b.admitter, b.class
+	ok, now := decideOrWait(ctx, c.now(), []Use{{Class: c}}, tickets[:], tokenwait.BeforeResponse)
+	if !ok && c.target.Load().admitter != t.Limiter && ctx.Err() == nil {
+		return c.Decide(call) // a retired limiter has refused
+	}
+	verdict := enforce.Verdict{OK: ok, Reason: enforce.Reason(t.Cause().Reason()), From: t.Verdict().From}
+	return Decision{Verdict: verdict, admitter: t.Limiter, request: t.Request, now: now, why: t.Cause()}
+}
+
+// decideOrWait decides on a ticket for each use, and returns the time of the decision. If the node lacks
+// tokens that peers may have, it waits for them for at most left(ctx).
+func decideOrWait(ctx context.Context, now int64, uses []Use, tickets []admit.Ticket, left func(context.Context) time.Duration) (admitted bool, at int64) {
+	var wait admit.Wait
+	most := func() time.Duration { return left(ctx) }
+	admitted, done := wait.Decide(now, tickets, most)
+	if done {
+		return admitted, now
+	}
+	set, pool := uses[0].Class.set, uint64(0)
+	for _, u := range uses {
+		pool += maphash.Comparable(set.seed, [2]string{u.Class.budget, u.Class.name})
+	}
+	tokenwait.Block(ctx, &set.queue, tokenwait.Call(pool, tickets), &wait, func() bool {
+		for i, u := range uses {
+			b := u.Class.target.Load()
+			tickets[i].Limiter, tickets[i].Request.Class = b.admitter, b.class
+			if b.err != nil {
+				wait.GiveUp()
+			}
+		}
+		now = set.cfg.Now()
+		admitted, done = wait.Decide(now, tickets, most)
+		return done
+	})
+	return admitted, now
+}
