@@ -12,6 +12,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/limit"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -72,4 +73,83 @@ func TestWaitGivesUpOnItsDeadlineAfterAFetchThatFails(t *testing.T) {
 			t.Errorf("%v after %v, want ErrDeadline after a second", err, time.Duration(now()))
 		}
 	})
+}
+
+func TestAServersRequestWaitsForTokensWithinItsContext(t *testing.T) {
+	const ms = time.Millisecond
+	for name, tc := range map[string]struct {
+		timeout, canceledAt time.Duration
+		flooded             bool
+		want                time.Duration
+	}{
+		"a third is left for the response": {300 * ms, time.Hour, false, 200 * ms},
+		"at most a second":                 {time.Minute, time.Hour, false, time.Second},
+		"the client leaves":                {time.Minute, 42 * ms, false, 42 * ms},
+		"a flood":                          {time.Minute, time.Hour, true, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				class, l, now := fetching(t)
+				if tc.flooded {
+					l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{})
+				}
+				before, after := make([]enforce.Counts, 1), make([]enforce.Counts, 1)
+				l.Counts(before)
+				ctx, cancel := context.WithTimeout(t.Context(), tc.timeout)
+				defer cancel()
+				defer time.AfterFunc(tc.canceledAt, cancel).Stop()
+				d := tokenwait.Decide(ctx, class, limit.Call{})
+				if took := time.Duration(now()); d.OK || took != tc.want || d.RetryAfter() <= 0 {
+					t.Errorf("%+v after %v, want a refusal after %v", d.Verdict, took, tc.want)
+				}
+				l.Counts(after)
+				waiting, _ := l.Savings().Waiting(0)
+				if demand := after[0].Offered - before[0].Offered; waiting != 0 || demand != 1 {
+					t.Errorf("%d units wait and %d are demand, want 0 and 1", waiting, demand)
+				}
+			})
+		})
+	}
+}
+
+// newOpenClass returns a class that earns 10/s and may fetch, and its set.
+func newOpenClass(t *testing.T, now func() int64) (*limit.Class, *limit.Set) {
+	l := enforce.NewLimiter(enforce.LimiterConfig{Classes: 1}, 0)
+	rate := 10 * allocator.Unit
+	l.SetSchedule(0, []enforce.Step{{Until: math.MaxInt64, Total: rate, Classes: []allocator.Rate{rate}}})
+	l.Savings().AllowWaiting(0, sharedbucket.WaitLimit{All: 100})
+	set := limit.NewSet(limit.Config{Limits: gate.Budgets{{Name: "b", Classes: []string{"c"}, Limiter: l}}, Now: now})
+	class, err := set.Class("b", "c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return class, set
+}
+
+func TestCloseRefusesAWaitingRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		class, set := newOpenClass(t, func() int64 { return int64(time.Since(began)) })
+		time.AfterFunc(12*time.Millisecond, set.Close)
+		d := tokenwait.Decide(t.Context(), class, limit.Call{Cost: 5})
+		if took := time.Since(began); d.OK || took != 15*time.Millisecond {
+			t.Errorf("%+v after %v, want a refusal in the next attempt", d.Verdict, took)
+		}
+	})
+}
+
+func TestARequestThatFindsATokenAllocatesNothingAndReadsTheClockOnce(t *testing.T) {
+	var readings int64
+	class, _ := newOpenClass(t, func() int64 {
+		readings++
+		return readings * int64(time.Second)
+	})
+	allocs := testing.AllocsPerRun(99, func() {
+		if !tokenwait.Decide(t.Context(), class, limit.Call{}).OK {
+			t.Fatal("refused")
+		}
+	})
+	if allocs != 0 || readings != 100 {
+		t.Errorf("%v allocations a request, and %d readings for 100 requests", allocs, readings)
+	}
 }
