@@ -3,11 +3,17 @@ package nodes
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"sync"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/subak-io/subak/enforce/limit"
+	"github.com/subak-io/subak/enforce/limit/grpclimit"
+	"github.com/subak-io/subak/enforce/limit/httplimit"
 )
 
 // withLibrary runs three idle nodes with full buckets, and returns the handle of the first node.
@@ -64,4 +70,31 @@ func TestWaitFailsIfPeersLackTheTokensToo(t *testing.T) {
 			}
 		}
 	})
+}
+
+// middleware has a function for each kind of server, which reports whether one request is served.
+var middleware = map[string]func(context.Context, *limit.Class) bool{
+	"httplimit": func(ctx context.Context, class *limit.Class) (served bool) {
+		wrap, _ := httplimit.New(httplimit.Config{Class: class})
+		handler := wrap(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served = true }))
+		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil))
+		return served
+	},
+	"grpclimit": func(ctx context.Context, class *limit.Class) bool {
+		handler := func(_ context.Context, request any) (any, error) { return request, nil }
+		_, err := grpclimit.Config{Class: class}.UnaryServer()(ctx, nil, &grpc.UnaryServerInfo{}, handler)
+		return err == nil
+	},
+}
+
+func TestMiddlewareGetsTheTokensThatPeersHaveStored(t *testing.T) {
+	for name, serves := range middleware {
+		t.Run(name, func(t *testing.T) {
+			withLibrary(t, func(t *testing.T, class *limit.Class) {
+				if served, took := burst(60, func() bool { return serves(t.Context(), class) }); served != 60 || took > 100*time.Millisecond {
+					t.Errorf("%d of 60 were served in %s", served, took)
+				}
+			})
+		})
+	}
 }

@@ -11,6 +11,10 @@
 // [Config.UnaryClient], [Config.StreamClient]. Use these to limit calls to a service that has no
 // limiter.
 //
+// If a server's node lacks tokens that its peers have stored, a call or message waits for them: for up
+// to a second, and for at most two thirds of the time until its deadline. A call of a flooded class is
+// refused at once.
+//
 // The outcome of each unary call is reported to budgets that have the adapt setting. For key
 // limits, a server's call keeps its slot (concurrent) until its handler returns, and count_status
 // reads the HTTP equivalent of its code, such as 401 for UNAUTHENTICATED.
@@ -35,6 +39,7 @@ import (
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
@@ -58,7 +63,7 @@ type Config struct {
 	// Messages makes a server charge a stream's cost again for each message that it receives after
 	// the first. If such a charge is refused, the stream ends.
 	Messages bool
-	// Refuse makes client calls fail at once instead of waiting.
+	// Refuse makes client calls fail at once instead of waiting. It has no effect on servers.
 	Refuse bool
 }
 
@@ -199,7 +204,7 @@ func (c *Config) admit(ctx context.Context, method string, to *charged) (err err
 	if to.class == nil {
 		return nil
 	}
-	if d := to.class.Decide(to.call); !d.OK {
+	if d := tokenwait.Decide(ctx, to.class, to.call); !d.OK {
 		return refuse(ctx, to.class, d)
 	}
 	return nil

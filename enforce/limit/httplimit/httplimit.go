@@ -11,6 +11,10 @@
 // limits, a request keeps its slot (concurrent) until the handler returns, and count_status reads
 // the handler's status. A request waits up to 5 s if only earlier requests without a status refuse it.
 //
+// If this node lacks tokens that its peers have stored, a request waits for them as at the reverse
+// proxy: for up to a second, and for at most two thirds of the time until its context's deadline. A
+// request of a flooded class is refused at once.
+//
 // Everything is safe for concurrent use.
 package httplimit
 
@@ -26,6 +30,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/internal/keyapi"
+	"github.com/subak-io/subak/enforce/internal/tokenwait"
 	"github.com/subak-io/subak/enforce/limit"
 )
 
@@ -208,7 +213,7 @@ func decide(r *http.Request, class *limit.Class, call *limit.Call) limit.Decisio
 		from, _ := netip.ParseAddrPort(r.RemoteAddr) // a Unix socket has no address
 		call.Address = class.Address(from.Addr())
 	}
-	return class.Decide(*call)
+	return tokenwait.Decide(r.Context(), class, *call)
 }
 
 func (m *middleware) refuse(w http.ResponseWriter, r *http.Request, result *keyapi.Result, never bool) {
