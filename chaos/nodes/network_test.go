@@ -28,6 +28,7 @@ type network struct {
 	hosts  [8]*endpoint // by machine; nil if no process runs there
 	cut    [8][8]bool
 	loss   int           // percent of the datagrams
+	delay  time.Duration // added to each datagram's time in transit
 	change chan struct{} // closed and replaced when a link or a process changes
 }
 
@@ -153,7 +154,7 @@ func (e *endpoint) WriteTo(b []byte, address string) (time.Time, error) {
 		p := &memberlist.Packet{Buf: slices.Clone(b), From: e.addr}
 		// Each packet gets one of only two delays, so that packets are reordered, but many still
 		// arrive at the same time.
-		time.AfterFunc(time.Duration(1+n.rand.IntN(2))*300*time.Microsecond, func() {
+		time.AfterFunc(n.delay+time.Duration(1+n.rand.IntN(2))*300*time.Microsecond, func() {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			target.deliverLocked(p)

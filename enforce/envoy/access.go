@@ -18,7 +18,7 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 	if !s.deps.Access.On() {
 		return
 	}
-	e := accesslog.Entry{Listener: s.cfg.Name, Frontend: "rls", Domain: c.domain, Decision: accesslog.Admitted}
+	e := accesslog.Entry{Listener: s.cfg.Name, Frontend: "rls", Domain: c.domain, Decision: accesslog.Admitted, Waited: c.waited}
 	if c.explain(&e); e.Decision == accesslog.Refused && s.cfg.Shadow {
 		e.Decision = accesslog.Shadowed
 	}

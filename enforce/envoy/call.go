@@ -3,6 +3,7 @@ package envoy
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/answer"
@@ -24,6 +25,7 @@ type call struct {
 	// tickets' outcomes are left over from the pooled object's previous use.
 	decided bool
 	now     int64
+	waited  time.Duration // for tokens from peers
 	out     out
 
 	keyCheck *keycheck.Check // nil without key limits
@@ -91,7 +93,7 @@ func (s *Service) evaluate(ctx context.Context, c *call) bool {
 	// demand, because giving this node a larger share of the budget would not admit it.
 	c.decided = (allowed || s.cfg.Shadow) && s.payKeys(ctx, c)
 	c.now = s.deps.Now()
-	ok := c.decided && s.decide(c) && allowed
+	ok := c.decided && s.decide(ctx, c) && allowed
 	if c.decided {
 		c.keyCheck.Finish(ok)
 	} else if allowed && !s.cfg.Shadow {
@@ -188,8 +190,8 @@ func (s *Service) fill(t *admit.Ticket, c *call, d *descriptor, p boundTarget, a
 
 // decide makes either all of the call's budget charges (tickets) or none, and reports whether it
 // made them.
-func (s *Service) decide(c *call) bool {
-	ok := admit.DecideAll(c.now, c.tickets)
+func (s *Service) decide(ctx context.Context, c *call) bool {
+	ok := s.payOrFetch(ctx, c)
 	for i := range c.results {
 		j := &c.results[i]
 		if j.ticket < 0 {

@@ -11,9 +11,9 @@
 // descriptor's limit, remaining tokens and reset time, and the same headers that package gate
 // sends.
 //
-// A call passes through frontend.go, wire.go (decode), call.go (decide; keys.go for key limits) and
-// respond.go (encode). ratelimit.go adds the descriptor tree of an envoyproxy/ratelimit
-// configuration.
+// A call passes through frontend.go, wire.go (decode), call.go (decide; keys.go for key limits,
+// wait.go for tokens from peers) and respond.go (encode). ratelimit.go adds the descriptor tree of an
+// envoyproxy/ratelimit configuration.
 //
 // # Decisions on the protocol
 //
@@ -52,9 +52,9 @@
 // # Concurrency
 //
 // A Service is immutable except for its counters, and is replaced entirely (Renew, Door.Swap). A
-// call allocates only the bytes of its response. Without key limits it takes none of Subak's locks;
-// with them it may wait for another node, within its deadline. Server starts only the goroutines of
-// grpc-go, and none before Serve.
+// call that does not wait allocates only the bytes of its response, and without key limits it takes
+// none of Subak's locks. A call may wait for a key's owner or for tokens from peers, within its
+// deadline. Server starts only the goroutines of grpc-go, and none before Serve.
 //
 // docs/guides/envoy.md has the configuration for Envoy.
 package envoy

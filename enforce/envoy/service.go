@@ -17,6 +17,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/keyed"
+	"github.com/subak-io/subak/internal/queue"
 )
 
 // Service decides rate limit calls by the rules of one configuration.
@@ -29,6 +30,7 @@ type Service struct {
 	classes  []*class
 	counters *counters
 	keys     *keycheck.Checker
+	queue    *queue.Queue // of the calls that wait for tokens from peers; survives Renew
 
 	suspect  atomic.Uint64 // hash of the descriptor whose cost was last refused; see detectLateCosts
 	unbooked atomic.Pointer[string]
@@ -70,7 +72,7 @@ func New(cfg Config, deps Deps) (*Service, error) {
 		seed := maphash.MakeSeed()
 		deps.Hash = func(name string) uint64 { return keyed.Hash(seed, name) }
 	}
-	return compile(cfg, deps, maphash.MakeSeed(), &counters{decisions: map[[2]string]*cause.Counts{}})
+	return compile(cfg, deps, &Service{seed: maphash.MakeSeed(), counters: &counters{decisions: map[[2]string]*cause.Counts{}}, queue: new(queue.Queue)})
 }
 
 // Renew returns a service for another configuration or other limiters, with the same
@@ -78,15 +80,16 @@ func New(cfg Config, deps Deps) (*Service, error) {
 func (s *Service) Renew(cfg Config, limits enforce.Limits) (*Service, error) {
 	deps := s.deps
 	deps.Limits = limits
-	return compile(cfg, deps, s.seed, s.counters)
+	return compile(cfg, deps, s)
 }
 
-func compile(cfg Config, deps Deps, seed maphash.Seed, t *counters) (*Service, error) {
+// compile returns a service that takes over the seed, the counters and the queue of before.
+func compile(cfg Config, deps Deps, before *Service) (*Service, error) {
 	m, err := NewMatcher(cfg)
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{cfg: cfg, deps: deps, seed: seed, matcher: m, counters: t, keys: keycheck.New(deps.Keys, answer.Plain)}
+	s := &Service{cfg: cfg, deps: deps, seed: before.seed, matcher: m, counters: before.counters, queue: before.queue, keys: keycheck.New(deps.Keys, answer.Plain)}
 	var errs []error
 	for _, to := range m.Targets() {
 		c, err := s.class(to)

@@ -33,8 +33,16 @@ func (m *Manager) newEnvoyFrontend() *envoyFrontend {
 	return &envoyFrontend{deps: m.deps, planners: m.planners, nodeServes: func() bool { return m.start != nil }}
 }
 
-func (*envoyFrontend) listen(address string, at int, name string) (net.Listener, error) {
-	l, err := envoy.Listen(context.Background(), address)
+// listen opens "IP:PORT" or "unix:PATH".
+func (d *Deps) listen(address string) (net.Listener, error) {
+	if d.Listen != nil {
+		return d.Listen(address)
+	}
+	return envoy.Listen(context.Background(), address)
+}
+
+func (d *envoyFrontend) listen(address string, at int, name string) (net.Listener, error) {
+	l, err := d.deps.listen(address)
 	if err != nil {
 		return nil, config.ListenError(fmt.Sprintf("envoy[%d].listen", at), fmt.Errorf("envoy frontend %q: %w", name, err))
 	}

@@ -94,7 +94,7 @@ type Deps struct {
 	OnQuotasFull func(problem string)
 	// DrainMax overrides node.drain unless it is 0.
 	DrainMax time.Duration
-	// Listen and Backends, if set, replace the system's network for the HTTP listeners.
+	// Listen and Backends, if set, replace the system's network for the frontends.
 	Listen   func(address string) (net.Listener, error)
 	Backends http.RoundTripper
 

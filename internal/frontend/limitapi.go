@@ -1,7 +1,6 @@
 package frontend
 
 import (
-	"context"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -9,7 +8,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/enforce/envoy"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/bearer"
 	"github.com/subak-io/subak/internal/config"
@@ -62,12 +60,8 @@ func (m *Manager) HasLimitAPI() bool {
 	return len(m.apis) > 0
 }
 
-func (d *limitAPI) listen(address string, _ int, _ string) (l net.Listener, err error) {
-	if d.deps.Listen != nil {
-		l, err = d.deps.Listen(address)
-	} else {
-		l, err = envoy.Listen(context.Background(), address)
-	}
+func (d *limitAPI) listen(address string, _ int, _ string) (net.Listener, error) {
+	l, err := d.deps.listen(address)
 	if err != nil {
 		return nil, config.ListenError("limit_api.listen", err)
 	}

@@ -25,7 +25,7 @@ type Host struct {
 	// Gossip carries all traffic between nodes, and Lookup resolves the names of the seeds.
 	Gossip memberlist.Transport
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Listen opens the addresses of the HTTP listeners and of the admin interface.
+	// Listen opens the addresses of the frontends and of the admin interface.
 	Listen func(address string) (net.Listener, error)
 	// Backends carries the requests that the listeners forward.
 	Backends http.RoundTripper

@@ -17,7 +17,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
                       domain: edge
-                      timeout: 0.1s
+                      timeout: 0.6s
                       failure_mode_deny: false # true fails closed, with status_on_error or 500
                       rate_limit_service:
                         transport_api_version: V3
@@ -45,6 +45,7 @@ static_resources:
               - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 9000}}}
     - name: subak
       connect_timeout: 0.1s
+      circuit_breakers: {thresholds: [{max_requests: 16384}]} # calls that wait for tokens count too
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions

@@ -18,6 +18,10 @@ import (
 // clientKey is the descriptor key under which Envoy sends a client's address.
 const clientKey = "remote_address"
 
+// envoyTimeout lets a call wait for tokens from the most distant peer, which is about 300 ms away. The
+// node waits for two thirds of the timeout.
+const envoyTimeout = "0.6s"
+
 // envoyPlan is the data of Envoy's template. Values in JSON are valid YAML.
 type envoyPlan struct {
 	Name, Domain, Address string
@@ -57,7 +61,7 @@ func (w *writer) envoy() (*envoyPlan, error) {
 			return nil, err
 		}
 	}
-	p := &envoyPlan{Name: e.Name, Domain: inline(d.Name), Quotas: e.Quota.Enabled, Timeout: "0.1s"}
+	p := &envoyPlan{Name: e.Name, Domain: inline(d.Name), Quotas: e.Quota.Enabled, Timeout: envoyTimeout}
 	if w.waitsForOwners() {
 		p.Timeout = "1.5s"
 	}
