@@ -2,9 +2,11 @@ package config
 
 import (
 	"cmp"
+	"math"
 	"strings"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 )
 
@@ -46,6 +48,21 @@ func (l Limit) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 // BurstInForce returns the configured burst, or the default for the limit's period.
 func (b *Budget) BurstInForce() time.Duration {
 	return cmp.Or(b.Burst, enforce.DefaultBurstFor(b.Limit.Period))
+}
+
+// PageRequests is the size of the page that [Budget.BurstForPage] covers.
+const PageRequests = 50
+
+// BurstForPage returns the burst, in whole seconds, with which a node stores the tokens for a page, so
+// that a frontend that cannot wait serves it. part is the node's part of all weights. It returns 0 if the
+// burst in force is enough, if no valid burst is, or if the budget does not count requests.
+func (b *Budget) BurstForPage(part float64) time.Duration {
+	const kept = 0.75 // of its bucket, by a node that has lent all of its rate
+	seconds := PageRequests / (kept * part * float64(b.Limit.Rate) / float64(allocator.Unit))
+	if b.Limit.Unit != Requests || seconds <= b.BurstInForce().Seconds() || seconds > time.Hour.Seconds() {
+		return 0
+	}
+	return time.Duration(math.Ceil(seconds)) * time.Second
 }
 
 // BurstInEpoch returns the burst that is stored in the cluster-wide configuration (the epoch). The

@@ -89,6 +89,7 @@ func Examine(ctx context.Context, cfg *config.Config, opts Options) []Check {
 		x.warn("config", "", "%s", w)
 	}
 	x.checkRoster()
+	x.adviseBursts()
 	usable := x.checkSecrets()
 	x.checkDataDir()
 	x.checkFiles()

@@ -56,6 +56,38 @@ func (x *examination) checkTLS() {
 	}
 }
 
+// adviseBursts names a burst that covers a page, if the node has callers that cannot wait for tokens from
+// peers. That is no warning, because only the operator knows whether the traffic has pages.
+func (x *examination) adviseBursts() {
+	callers := "proxies with quotas"
+	if len(frontends(x.cfg)) == 0 { // only a Go program can use such a node
+		callers = "calls of Allow"
+	} else if !hasQuotas(x.cfg) {
+		return
+	}
+	var own, all int64
+	for _, n := range x.cfg.Nodes {
+		all += n.Weight
+		if n.Name == x.cfg.Node.Name {
+			own = n.Weight
+		}
+	}
+	if own == 0 || own == all { // the roster is automatic, or there are no peers
+		return
+	}
+	for i := range x.cfg.Budgets {
+		b := &x.cfg.Budgets[i]
+		if burst := b.BurstForPage(float64(own) / float64(all)); burst > 0 {
+			x.ok("burst", "budget %s: %s cannot wait for tokens from peers; if pages of %d requests must arrive whole, set burst: %v", b.Name, callers, config.PageRequests, burst)
+		}
+	}
+}
+
+func hasQuotas(cfg *config.Config) bool {
+	return slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool { return l.Quota.Enabled }) ||
+		slices.ContainsFunc(cfg.Envoy, func(e config.Envoy) bool { return e.Quota.Enabled })
+}
+
 // checkTraffic warns if the node has received no requests, because a proxy that bypasses the node
 // causes no visible error.
 func (x *examination) checkTraffic(s *api.Status) {

@@ -43,3 +43,38 @@ func TestFrontendsThatCannotStartAreReported(t *testing.T) {
 		t.Error("the socket that was tried was left behind")
 	}
 }
+
+func TestABurstIsAdvisedForCallersThatCannotWait(t *testing.T) {
+	const listener = `listeners: [{name: web, listen: "127.0.0.1:0", budget: api, %s: {enabled: true}}]`
+	for name, tc := range map[string]struct {
+		budget, frontend string
+		want             []string
+	}{
+		"quotas":       {"limit: 100/s", fmt.Sprintf(listener, "quota"), []string{"proxies with quotas", "burst: 3s"}},
+		"a Go program": {"limit: 100/s", "", []string{"Allow", "burst: 3s"}},
+		"checks":       {"limit: 100/s", fmt.Sprintf(listener, "check"), nil},
+		"enough":       {"limit: 100/s, burst: 3s", "", nil},
+		"bytes":        {"limit: 100B/s", "", nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg, err := config.Parse("test.yaml", fmt.Appendf(nil, `
+cluster: {name: test}
+node: {name: a}
+gossip: {seeds: ["127.0.0.1:1"], keys: [%q]}
+nodes: [{name: a}, {name: b, weight: 3}]
+budgets: [{name: api, %s}]
+%s`, testKey, tc.budget, tc.frontend))
+			if err != nil {
+				t.Fatal(err)
+			}
+			x := &examination{cfg: cfg}
+			x.adviseBursts()
+			says(t, x.checks, "burst", tc.want...)
+			for _, c := range x.checks {
+				if c.Verdict != OK || tc.want == nil {
+					t.Errorf("unexpected finding %+v", c)
+				}
+			}
+		})
+	}
+}

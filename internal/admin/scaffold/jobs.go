@@ -27,6 +27,8 @@ type Job struct {
 	gateway bool
 	// limitAPI is set if the frontend is the limit API, which needs a token unless it is on loopback.
 	limitAPI bool
+	// quotas is set if the proxy decides from quotas, and so cannot wait for tokens from peers.
+	quotas bool
 	// list is a sample of a file that the user fills in, or zero.
 	list File
 }
@@ -105,6 +107,7 @@ func externalProxy(name, about, frontend, output string) Job {
 // the deb and rpm packages.
 func withQuotas(name, about, output string) Job {
 	job, module := externalProxy(name, about, quotaListener, output), "subak-"+name+".lua"
+	job.quotas = true
 	job.purpose = "Write the Lua module, which the proxy's user must be able to read, and the proxy's side.\n" +
 		"The first lines of " + output + " say how to include it"
 	job.command = "subak snippet " + name + " --lua > " + module + "\n" +

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"text/template"
+	"time"
 
 	"github.com/subak-io/subak/internal/config"
 )
@@ -71,11 +72,12 @@ type Step struct {
 
 // plan holds the parsed and validated answers.
 type plan struct {
-	answers Answers
-	job     Job
-	auto    bool
-	nodes   []node
-	teams   []string // only for the gateway job
+	answers   Answers
+	job       Job
+	auto      bool
+	nodes     []node
+	teams     []string      // only for the gateway job
+	pageBurst time.Duration // to advise; 0 for none
 }
 
 // New generates the setup of a cluster. If an answer is invalid, the error is an [*AnswerError].
@@ -110,8 +112,12 @@ func New(o Options) (*Setup, error) {
 	}
 	// Validate the file with the first node's address filled in, because Parse does not read
 	// environment variables.
-	if _, err := config.Parse(SharedFile, []byte(p.withAnyKey(p.sharedFile(quote(p.nodes[0].frontend.String()))))); err != nil {
+	cfg, err := config.Parse(SharedFile, []byte(p.withAnyKey(p.sharedFile(quote(p.nodes[0].frontend.String())))))
+	if err != nil {
 		return nil, toAnswerError(err)
+	}
+	if p.job.quotas && len(p.nodes) > 1 {
+		p.pageBurst = cfg.Budgets[0].BurstForPage(1 / float64(len(p.nodes)))
 	}
 	for _, n := range p.nodes { // with nodes: auto the names are not in the file, so check them separately
 		if err := config.CheckNodeName(n.name); err != nil {
@@ -216,6 +222,9 @@ func (p *plan) sharedFile(frontend string) string {
 		fmt.Fprintf(&b, "nodes: [%s]\n", strings.Join(roster, ", "))
 	}
 	b.WriteString("access_log: {requests: refused}\n")
+	if p.pageBurst > 0 {
+		fmt.Fprintf(&b, "# A proxy with quotas cannot wait for tokens from other nodes. If pages of %d requests\n# must arrive whole, add to the budget: burst: %v\n", config.PageRequests, p.pageBurst)
+	}
 	return b.String() + p.fill(p.job.file, frontend) + "\n"
 }
 

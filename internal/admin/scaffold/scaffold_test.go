@@ -205,3 +205,23 @@ func TestTheUsualFileOfEveryJobNamesItsSchema(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsWithQuotasAdviseABurstThatCoversAPage(t *testing.T) {
+	for _, tc := range []struct{ job, nodes, limit, want string }{
+		{"nginx", "7", "200/s", "3s"},
+		{"haproxy", "3", "60/min", "3m20s"},
+		{"nginx", "3", "1000/s", ""},
+		{"nginx", "3", "1/hour", ""},
+		{"nginx", "1", "10/s", ""},
+		{"envoy", "7", "200/s", ""},
+	} {
+		setup, err := New(Options{Answers: Answers{JobName: tc.job, Nodes: tc.nodes, Limit: tc.limit}, Free: allFree})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, rest, _ := strings.Cut(setup.Files[0].Text, "burst: ")
+		if got, _, _ := strings.Cut(rest, "\n"); got != tc.want {
+			t.Errorf("%+v: the advice is %q", tc, got)
+		}
+	}
+}
