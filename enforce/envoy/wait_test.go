@@ -69,6 +69,7 @@ func TestWaitingCallsAreAdmittedInTheOrderOfArrivalAcrossAReload(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		time.Sleep(2500 * time.Microsecond) // so that a later call would be the next to try, if each had a timer
 		for want := range cap(admitted) {
 			w.now.Add(int64(101 * time.Millisecond)) // one token
 			if got := <-admitted; got != want {
