@@ -25,6 +25,13 @@ func TestASmallClusterStaysWithinItsBandwidth(t *testing.T) {
 	}
 }
 
+func TestARequestInTheLabCostsOneUnit(t *testing.T) {
+	l := newLab(1, 0, 0.8)
+	if got := l.Hosts[0].Budget(l.Budgets[0].Name).LargestCost(); got != 1 {
+		t.Errorf("the buckets are sized for requests of %d units, want 1", got)
+	}
+}
+
 func TestADemandStepOverCitiesIsServedWithinTwoRoundTrips(t *testing.T) {
 	l := newLab(1, 0, 0.8)
 	l.Run(2 * time.Second)

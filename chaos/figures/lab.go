@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sim"
 	"github.com/subak-io/subak/internal/sim/engine"
 )
@@ -28,10 +30,20 @@ func newLab(seed uint64, lossPPM int64, total float64) *lab {
 	s := engine.DefaultSetup(seed, labNodes*labBase, engine.CityDelays(labNodes))
 	s.LossPPM, s.SingleRequest = lossPPM, true
 	l := &lab{World: engine.New(s), r: sim.NewRand(seed), load: make([]float64, labNodes)}
+	for _, h := range l.Hosts {
+		h.Configure = l.configureUnitCosts
+	}
 	l.Start()
 	l.Run(4 * time.Second)
 	l.spread(total)
 	return l
+}
+
+// configureUnitCosts tells a node that each request costs one unit. With SingleRequest, the engine
+// would declare a cost of the entire limit, which scales every threshold that counts requests. The lab
+// only decides the requests of 10 ms together, and those are a small part of a bucket.
+func (l *lab) configureUnitCosts(c *core.Config) {
+	c.File.Sizes = epoch.Sizes{l.Budgets[0].Name: {Largest: 1}}
 }
 
 // spread gives the nodes random loads that differ by up to a factor of 7. total is the sum of the
