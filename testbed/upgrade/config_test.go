@@ -146,6 +146,9 @@ func filesOfInit(t *testing.T, old release) (dirs []string) {
 	if old.version >= v040 {
 		jobs = append(jobs, "api")
 	}
+	if old.version >= v050 {
+		jobs = append(jobs, "edge")
+	}
 	for _, job := range jobs {
 		dir := filepath.Join(t.TempDir(), job)
 		must(t, os.Mkdir(dir, 0o700))

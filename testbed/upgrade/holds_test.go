@@ -119,7 +119,7 @@ func TestUpgradeKeepsVersion2OfTheEpochAndBans(t *testing.T) {
 				g := newLimitAPI(t, old.binary)
 				for round, binary := range []string{present, old.binary} {
 					slots, key := round+2, fmt.Sprint("k", round)
-					want := g.changeSlots(slots)
+					want := g.changeKeyLimits(fmt.Sprintf(holdLimits, slots))
 					g.ban(key)
 					by(g, binary)
 					for _, n := range g.Running() {
@@ -161,11 +161,11 @@ func TestUpgradeRestoresBansAndBucketsIntoAClusterThatHasServed(t *testing.T) {
 	})
 }
 
-// changeSlots changes the limit export, and returns the new epoch once it is in force at all nodes.
-func (g *gateway) changeSlots(slots int) (epoch api.Epoch) {
+// changeKeyLimits applies a file with key limits, and returns the new epoch once it is in force at all nodes.
+func (g *gateway) changeKeyLimits(file string) (epoch api.Epoch) {
 	ams := g.Node("ams")
 	before := ams.Status().Epoch.Version
-	_, err := ams.Admin.Change(g.t.Context(), api.ChangeRequest{File: fmt.Sprintf(holdLimits, slots), Revert: true})
+	_, err := ams.Admin.Change(g.t.Context(), api.ChangeRequest{File: file, Revert: true})
 	must(g.t, err)
 	for _, n := range g.Running() {
 		g.Await(n.Name+" has the change", func() bool { epoch = n.Status().Epoch; return epoch.Version > before && epoch.Active })

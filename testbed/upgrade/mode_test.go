@@ -96,7 +96,9 @@ func (f *modeFleet) offer(n *fleet.Node, class string, rate float64) *atomic.Int
 	return admitted
 }
 
-func TestUpgradeGivesAFileWithoutAModeItsReserves(t *testing.T) { since(t, v020, gainsReserves) }
+func TestUpgradeGivesAFileWithoutAModeItsReserves(t *testing.T) {
+	between(t, v020, v040, gainsReserves)
+}
 
 // The first class floods ams. The second sends 35/s to fra, whose own part of its reserve is 13/s.
 func gainsReserves(t *testing.T, old release) {
@@ -135,7 +137,7 @@ func gainsReserves(t *testing.T, old release) {
 	f.seen.CheckBound(t, 100, 3*100+3*8) // the default burst of a per-minute limit, and eight requests for each node
 }
 
-func TestUpgradeKeepsAnExplicitPoolFirst(t *testing.T) { since(t, v020, keepsPoolFirst) }
+func TestUpgradeKeepsAnExplicitPoolFirst(t *testing.T) { between(t, v020, v040, keepsPoolFirst) }
 
 func keepsPoolFirst(t *testing.T, old release) {
 	f := newModeFleet(t, old, "mode: pool-first")
@@ -157,4 +159,18 @@ func keepsPoolFirst(t *testing.T, old release) {
 
 	f.replace(old.binary, f.nodes...)
 	f.awaitModes("pool-first", "pool-first", "pool-first")
+}
+
+// The nodes' files have no mode, so the nodes know of pool-first only from the epoch.
+func TestUpgradeKeepsTheModeOfAnEpoch(t *testing.T) {
+	since(t, v050, func(t *testing.T, old release) {
+		f := newModeFleet(t, old, "")
+		ams := f.nodes[0]
+		f.awaitModes("class-first", "class-first", "class-first")
+		ams.MustRun("apply", "--wait", "-f", f.File(strings.ReplaceAll(fmt.Sprintf(twoReserves, "mode: pool-first"), "$LISTENER", ams.Listener)))
+		for _, binary := range []string{present, old.binary} {
+			f.replace(binary, f.nodes...)
+			f.awaitModes("pool-first", "pool-first", "pool-first")
+		}
+	})
 }

@@ -27,6 +27,7 @@ const (
 	v020
 	v030
 	v040
+	v050
 )
 
 // release is a released commit, unpacked and built.

@@ -83,6 +83,15 @@ func TestAFileReadsTheSameHoweverItIsSaved(t *testing.T) {
 	}
 }
 
+// Nodes compare their digests, so another value would raise the alarm files-differ during an upgrade.
+func TestTheDigestOfAFileIsStable(t *testing.T) {
+	const released = 0xe2cdcd82fa037219 // as v0.5.0 computes it
+	list := mustRead(t, perHost(), "Example.com.,100/s\n*.shop.example,20/s\nbücher.example,10/s,1M/month\nretired.example,blocked\n")
+	if list.Digest != released {
+		t.Errorf("got the digest %#x, want %#x", list.Digest, uint64(released))
+	}
+}
+
 func TestAmountsAreWrittenAsInTheConfiguration(t *testing.T) {
 	const both = "10/s and 1000/hour"
 	for text, want := range map[string]string{
