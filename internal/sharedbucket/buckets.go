@@ -37,7 +37,9 @@ type Buckets interface {
 	// amount removed.
 	Withdraw(now int64, class int, maximum, floor int64) int64
 	// Deposit adds as many of the tokens as fit into a class's bucket. The tokens must have been
-	// withdrawn at another node; otherwise they let the cluster exceed its limit.
+	// withdrawn at another node; otherwise they let the cluster exceed its limit. It adds
+	// nothing if now is stale, so that a decision has already been made after one of the capacity's
+	// Deadlines that now has not reached.
 	Deposit(now int64, class int, tokens int64)
 	// Spilled returns the refunded tokens that did not fit into a class's bucket since the last
 	// call.
@@ -115,7 +117,9 @@ type Capacity struct {
 	Own      int64              // the node's own capacity, minus the capacity that it has lent; may be negative
 	Parts    []int64            // by class: the class's part of the node's own capacity, regardless of its current rate
 	Borrowed []BorrowedCapacity // capacity borrowed from peers
-	MinSize  int64              // the minimum size of a bucket with a positive rate, if it holds a period
+	// Deadlines has the time at which each pending request for tokens expires; see Buckets.Deposit.
+	Deadlines []int64
+	MinSize   int64 // the minimum size of a bucket with a positive rate, if it holds a period
 	// Burst is 0 for a bucket that holds a period. Otherwise the bucket's size also includes
 	// the tokens that the node's current rate earns in the [RateDepth] of this time.
 	Burst time.Duration
@@ -130,7 +134,8 @@ func (r *Capacity) Equal(o *Capacity) bool {
 	if r == nil || o == nil {
 		return r == o
 	}
-	return r.Own == o.Own && r.Burst == o.Burst && r.MinSize == o.MinSize && slices.Equal(r.Parts, o.Parts) && slices.Equal(r.Borrowed, o.Borrowed)
+	return r.Own == o.Own && r.Burst == o.Burst && r.MinSize == o.MinSize && slices.Equal(r.Parts, o.Parts) &&
+		slices.Equal(r.Borrowed, o.Borrowed) && slices.Equal(r.Deadlines, o.Deadlines)
 }
 
 // TokenDemand is the tokens that the refused requests of a class need in the bucket. The zero value means

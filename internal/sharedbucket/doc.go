@@ -21,11 +21,12 @@
 // # Invariants
 //
 //   - A token is in at most one place. It leaves the donor's bucket before the grant is sent, a
-//     duplicate request gets the same grant, and the requester accepts one grant per request (rule
-//     "grant-once").
+//     duplicate request gets the same grant, and the requester accepts one grant per request (rules
+//     "grant-once" and "grant-exact").
 //   - The donor withholds the capacity that it lent, and the capacity of the tokens in transit, for
-//     longer than the requester may use either (rules "shrink-first" and "capacity-expires"). So the
-//     tokens stored at all nodes and in transit never exceed the sum of the nodes' own capacities.
+//     longer than the requester may use either (rules "shrink-first", "capacity-expires" and
+//     "grant-expires"). So the tokens stored at all nodes and in transit never exceed the sum of the
+//     nodes' own capacities.
 //   - Messages may be lost, delayed, duplicated or reordered. That can lose tokens, but never
 //     creates any.
 //

@@ -65,12 +65,14 @@ func (a *Account) handleRequest(now int64, d *peerState, class int, request *Mes
 	a.resize(now)
 
 	grant := Message{Kind: Grant, Budget: a.Budget, Class: request.Class, ID: request.ID}
-	var withhold int64
+	var withdrawn, withhold int64
 	if a.Burst == 0 {
-		grant.Tokens, grant.Capacity, withhold = a.grantForCall(now, d.name, class, request)
+		withdrawn, grant.Capacity, withhold = a.grantForCall(now, d.name, class, request)
 	} else {
-		grant.Tokens, grant.Capacity, withhold = a.grantForBurst(now, class, request)
+		withdrawn, grant.Capacity, withhold = a.grantForBurst(now, class, request)
 	}
+	//mutant:grant-exact add #/100
+	grant.Tokens = withdrawn
 	d.lent.capacity, d.lent.grant = d.lent.capacity+withhold, grant
 	a.resize(now)
 	send(d.name, grant)

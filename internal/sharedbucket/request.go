@@ -64,10 +64,13 @@ func (d *peerState) inUse(now int64) int64 {
 	return d.borrowed.Amount
 }
 
+// deadline returns the time from which the node accepts no grant for its pending request.
+func (d *peerState) deadline() int64 { return d.requestedAt + Term }
+
 // expire abandons this node's request to the peer if it has been pending for a Term. It reports
 // whether the exchange with the peer is idle: nothing is pending, borrowed or lent.
 func (d *peerState) expire(now int64) (closed bool) {
-	if d.pending && now >= d.request.ID.At+Term {
+	if d.pending && now >= d.deadline() {
 		d.pending, d.needsAck, d.unresponsive, d.due = false, false, true, now+unresponsiveFor
 	}
 	return !d.pending && d.inUse(now) == 0 && now >= d.lent.until
@@ -206,17 +209,21 @@ func (a *Account) newRequest(class int) Message {
 func (a *Account) handleGrant(now int64, from string, class int, grant *Message) {
 	d := a.find(from)
 	//mutant:grant-once set false at 2
-	if d == nil || !d.pending || grant.ID != d.request.ID || now >= d.request.ID.At+Term {
+	if d == nil || !d.pending || grant.ID != d.request.ID || now >= d.deadline() {
 		return
 	}
 	request := &d.request
-	d.pending, d.unresponsive, d.needsAck = false, false, grant.Tokens > 0 || grant.Capacity != request.InUse
 	if p := a.peer(from); p != nil && p.RoundTrip != nil {
 		p.observe(time.Duration(now - request.ID.At))
 	}
 	d.borrowed = BorrowedCapacity{Amount: min(grant.Capacity, request.InUse+request.Capacity), Until: request.ID.At + Term}
+	// The process may have been paused since it read now. The request stays pending until after the
+	// deposit, so that the buckets enforce its deadline (rule "grant-expires").
 	a.resize(now)
+	//mutant:grant-exact/deposit add #/100 at 3
 	a.Buckets.Deposit(now, class, min(grant.Tokens, request.Tokens+request.Capacity))
+	d.pending, d.unresponsive = false, false
+	d.needsAck = grant.Tokens > 0 || grant.Capacity != request.InUse
 	if request.Urgency != NoShortage && grant.Tokens < request.Tokens+request.Capacity {
 		d.due, d.emptyUntil = now+pollAfter, now+emptyFor
 	}

@@ -119,7 +119,7 @@ func slope(r allocator.Rate) uint64 {
 // remaining steps in the last segment's rest field.
 func (g *Group) chain(from []point, t0 int64, steps []Step) *segment {
 	sh, deep, capacity := g.shape, g.deep.Load(), g.capacity.Load()
-	steps = splitAtBorrowedExpiry(steps, capacity, t0)
+	steps = splitAtExpiries(steps, capacity, t0)
 	limit := t0 + span(steps)
 	if limit < t0 {
 		limit = math.MaxInt64

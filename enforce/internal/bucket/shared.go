@@ -48,21 +48,30 @@ func renumberedCapacity(r *sharedbucket.Capacity, from []int) *sharedbucket.Capa
 	return &next
 }
 
-// splitAtBorrowedExpiry splits the steps at each time when bucket capacity borrowed from a peer
-// expires.
-func splitAtBorrowedExpiry(steps []Step, r *sharedbucket.Capacity, t0 int64) []Step {
+// splitAtExpiries splits the steps at each time when bucket capacity borrowed from a peer expires, and
+// at each deadline of a request for tokens.
+func splitAtExpiries(steps []Step, r *sharedbucket.Capacity, t0 int64) []Step {
 	if r == nil {
 		return steps
 	}
 	for _, h := range r.Borrowed {
-		i := slices.IndexFunc(steps, func(st Step) bool { return st.Until >= h.Until })
-		if h.Until > t0 && i >= 0 && steps[i].Until > h.Until {
-			first := steps[i]
-			first.Until = h.Until
-			steps = slices.Insert(slices.Clone(steps), i, first)
-		}
+		steps = splitAt(steps, t0, h.Until)
+	}
+	for _, deadline := range r.Deadlines {
+		steps = splitAt(steps, t0, deadline)
 	}
 	return steps
+}
+
+// splitAt returns steps of which one ends at t, unless t is not after their start t0.
+func splitAt(steps []Step, t0, t int64) []Step {
+	i := slices.IndexFunc(steps, func(st Step) bool { return st.Until >= t })
+	if t <= t0 || i < 0 || steps[i].Until == t {
+		return steps
+	}
+	first := steps[i]
+	first.Until = t
+	return slices.Insert(slices.Clone(steps), i, first)
 }
 
 // borrowed returns the capacity of peers that is usable during the segment.
@@ -172,14 +181,44 @@ func (v View) draw(k int, micro, kept, budgetKept int64) bool {
 func (v View) Deposit(class int, micro int64) {
 	g := v.g
 	fits := min(micro, max(v.Cap(Budget)-v.Tokens(Budget), 0))
+	if !v.addToBudget(fits) {
+		return
+	}
 	if g.HoldsPeriod() {
 		micro = fits
 	}
 	// The budget's bucket may be full of tokens that overflowed the classes' buckets. The class
 	// gets the deposit even so, because it could not spend any of those.
 	v.s.lines[1+class].force(&g.spent[1+class], v.dt(), -micro)
-	v.s.lines[0].force(&g.spent[0], v.dt(), -fits)
 	g.changes.Add(1)
+}
+
+// addToBudget adds tokens to the budget's bucket, unless a deadline has passed since the view's time.
+//
+// The process may be paused at any point. A decision after a deadline first advances the segment, and
+// then changes the counter. So either the test sees the new segment, or the swap fails, or the tokens
+// are added before that decision takes any, and the bucket's size still limits the sum.
+func (v View) addToBudget(micro int64) bool {
+	ln, used := &v.s.lines[0], &v.g.spent[0].used
+	credit := ln.at(v.dt())
+	for {
+		u := used.Load()
+		//mutant:grant-expires set false
+		if v.missedDeadline() {
+			return false
+		}
+		tokens := min(int64(credit-u), int64(ln.cap)) + micro
+		if used.CompareAndSwap(u, credit-uint64(tokens)) {
+			return true
+		}
+	}
+}
+
+// missedDeadline reports whether the buckets have advanced past a deadline that the view's time has
+// not reached.
+func (v View) missedDeadline() bool {
+	r, reached := v.g.capacity.Load(), v.g.seg.Load().t0
+	return r != nil && slices.ContainsFunc(r.Deadlines, func(t int64) bool { return v.now < t && t <= reached })
 }
 
 // PayAhead charges cost as Take does, and also takes a further amount, ahead units, from the
