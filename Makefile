@@ -148,9 +148,10 @@ bin/sim: $(shell git ls-files '*.go' go.mod go.sum)
 
 # Each campaign has a command, which takes the first seed and the number of seeds. It also has three
 # numbers of seeds: the default, that of SIZE=ci-full and that of SIZE=ci.
-CAMPAIGNS = ledger timed takeover takeover-timed mixed keys nodes
+CAMPAIGNS = ledger timed fetching takeover takeover-timed mixed keys nodes
 SIM_RUN.ledger         = bin/sim --first $1 --seeds $2
 SIM_RUN.timed          = $(SIM_RUN.ledger) --adversary timed
+SIM_RUN.fetching       = $(SIM_RUN.ledger) --adversary fetching
 SIM_RUN.takeover       = $(SIM_RUN.ledger) --takeover
 SIM_RUN.takeover-timed = $(SIM_RUN.timed) --takeover --faults 12
 SIM_RUN.mixed          = $(SIM_RUN.ledger) --adversary mixed
@@ -158,6 +159,7 @@ SIM_RUN.keys           = scripts/check.sh sim-keys $(GO) test -count 1 -timeout 
 SIM_RUN.nodes          = $(GO) test -c -o bin/nodes.test ./chaos/nodes; scripts/sim-nodes.sh bin/nodes.test $1 $2 $(or $(JOBS),$$(nproc))
 SIM_SEEDS.ledger         = 20000 36000 8000
 SIM_SEEDS.timed          = 200 140 30
+SIM_SEEDS.fetching       = 1000 120 20
 SIM_SEEDS.takeover       = 20000 10000 2500
 SIM_SEEDS.takeover-timed = 200 40 10
 SIM_SEEDS.mixed          = 20000 3000 750
@@ -184,7 +186,7 @@ sim-takeover:
 sim-mixed-smoke sim-keys-smoke sim-nodes-smoke:
 	@+$(SIM) SIZE=ci-full CAMPAIGN=$(@:sim-%-smoke=%)
 sim-smoke:
-	@+$(SIM) SIZE=ci-full CAMPAIGN='ledger timed'
+	@+$(SIM) SIZE=ci-full CAMPAIGN='ledger timed fetching'
 sim-takeover-smoke:
 	@+$(SIM) SIZE=ci-full CAMPAIGN='takeover takeover-timed'
 sim-slices:

@@ -48,6 +48,7 @@ func Mutants() []Mutant {
 	outage := func(seeds int) Adversary { return search("plain", "outage", seeds) }
 	outageWithVotes := Adversary{Args: "--takeover --mode=plain --profile=outage", Seeds: 2000}
 	timed := Adversary{Args: "--adversary=timed --mode=plain", Seeds: 40}
+	fetching := Adversary{Args: "--adversary=fetching --mode=plain", Seeds: 40}
 	churn, lineages := Adversary{Tests: "chaos/churn"}, Adversary{Tests: "chaos/mixed"}
 	amounts := Adversary{Tests: "internal/core/allowance"}
 	sharedBucket := Adversary{Tests: "internal/sharedbucket"}
@@ -76,8 +77,11 @@ func Mutants() []Mutant {
 		{"no-fresh-burst", "a change of share fills the buckets", timed},
 		{"one-first-request", "a restart admits another initial request", Adversary{Tests: "chaos/scenarios"}},
 		{"grant-once", "a requester credits every duplicate of a token transfer", sharedBucket},
+		{"grant-exact", "a donor grants 1 % more than it has withdrawn", fetching},
+		{"grant-exact/deposit", "a requester deposits 1 % more than it was granted", fetching},
 		{"shrink-first", "a lender keeps using the bucket capacity that it has lent", sharedBucket},
 		{"capacity-expires", "only the control loop expires borrowed bucket capacity", sharedBucket},
+		{"grant-expires", "only the control loop checks whether a grant has expired", sharedBucket},
 		{"own-capacity-only", "a donor grants more tokens than it has capacity to withhold", sharedBucket},
 		{"capacity-settles", "a restarted node uses its capacity at once", sharedBucket},
 		{"capacity-with-rate", "a lender keeps the bucket of a loan to an older node", Adversary{Tests: "chaos/serving"}},

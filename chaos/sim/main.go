@@ -65,11 +65,11 @@ func parse(args []string, errs io.Writer) (c *campaign, err error) {
 	f.Uint64Var(&c.first, "first", 1, "the first seed")
 	one := f.Uint64("seed", 0, "run this seed alone")
 	mode := f.String("mode", "all", "all, or one of "+chaos.ModeNames)
-	f.StringVar(&c.adversary, "adversary", "schedule", "schedule, timed or mixed")
+	f.StringVar(&c.adversary, "adversary", "schedule", "schedule, timed, fetching or mixed")
 	f.StringVar(&o.Profile, "profile", "", "the schedule adversary's only profile: "+strings.Join(profiles, ", "))
 	file := f.String("schedule", "", "replay the schedule in this file on --seed and one --mode")
 	f.IntVar(&c.steps, "steps", 1000, "steps of a seed of the schedule adversary")
-	faults := f.Int("faults", 0, fmt.Sprintf("faults of a seed; by default %d for the timed adversary and %d for the mixed one", timed.Faults, mixed.Faults))
+	faults := f.Int("faults", 0, fmt.Sprintf("faults of a seed; by default %d for the adversaries timed and fetching, and %d for mixed", timed.Faults, mixed.Faults))
 	f.BoolVar(&c.keepGoing, "keep-going", false, "list the seeds that fail, and do not stop at the first")
 	f.IntVar(&c.jobs, "jobs", runtime.GOMAXPROCS(0), "how many seeds at once")
 	f.DurationVar(&c.limit, "time", 0, "stop after this long; 0 is no limit")
@@ -100,6 +100,8 @@ func parse(args []string, errs io.Writer) (c *campaign, err error) {
 		c.runner = schedule.New(o)
 	case c.adversary == "timed":
 		c.runner, c.steps = timed.Runner{Takeover: o.Takeover}, cmp.Or(*faults, timed.Faults)
+	case c.adversary == "fetching":
+		c.runner, c.steps = timed.Runner{Fetching: true}, cmp.Or(*faults, timed.Faults)
 	case c.adversary == "mixed":
 		c.runner, c.steps = mixed.Runner{}, cmp.Or(*faults, mixed.Faults)
 	default:

@@ -29,7 +29,11 @@ type seen struct {
 	Edited               int64 `may:"edits"`
 	EditRefused          int64 `may:"edits refused"`
 	Forced               int64 `may:"nodes forced out"`
-	Healed               int64 `must:"heals judged"`
+}
+
+// seenRecovery holds the additional counter of a run with recovery periods.
+type seenRecovery struct {
+	Healed int64 `must:"heals judged"`
 }
 
 // seenTakeover holds the additional counters of a run with takeover. Each is 0 or 1.
@@ -38,4 +42,12 @@ type seenTakeover struct {
 	PortionLent   int64 `must:"runs: a portion lent on"`
 	SoftGivenUp   int64 `must:"runs: soft part given up"`
 	WholeBaseUsed int64 `must:"runs: a whole base divided"`
+}
+
+// seenFetching holds the additional counters of a run with fetching.
+type seenFetching struct {
+	PausedAtGrant   int64 `must:"pauses between a reading of the clock and a deposit"`
+	StartedOlder    int64 `must:"starts as an older release"`
+	BeganDelegating int64 `must:"nodes that began to delegate"`
+	BurstChanged    int64 `must:"epochs with another burst"`
 }

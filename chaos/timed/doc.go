@@ -20,6 +20,9 @@
 //     ms. Otherwise it may take a quarantine plus 2.5 s.
 //   - reservation: in the last two seconds each class was admitted its reservation.
 //
+// With [Runner.Fetching], batches of requests make the nodes fetch stored tokens during the faults
+// (fetching.go). Those runs have no recovery periods.
+//
 // # Modes
 //
 // The product has no switches for the modes. No-release removes loan releases from gossip rows on

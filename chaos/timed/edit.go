@@ -65,6 +65,7 @@ func (w *world) change(h *host, r *sim.Rand) core.Change {
 	if w.hasTakeover() && r.Chance(50) {
 		d.Budgets[r.IntN(len(d.Budgets))].TakeoverPPM = drawTakeover(r)
 	}
+	w.redrawBurst(d, r)
 	ch.Document = d
 	if r.Chance(15) {
 		ch.Canary = d.Nodes[r.IntN(len(d.Nodes))].Name

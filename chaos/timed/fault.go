@@ -61,6 +61,11 @@ const (
 	Poison
 	// Edit has an operator change the config at Who. Arg is the seed of the change.
 	Edit
+	// Batch sends Who simultaneous requests for Arg units, which may wait for tokens. Fault.With is
+	// as for Demand.
+	Batch
+	// Delegate has a proxy ask Who for quotas.
+	Delegate
 	// Heal ends all faults and starts a recovery period of length For, at whose end recovery is
 	// checked.
 	Heal
@@ -70,7 +75,8 @@ const (
 
 var faultNames = [faultKinds]string{
 	"loss", "duplicates", "late", "jitter", "split", "one-way", "link", "flap", "deaf", "mute", "slow",
-	"crash", "die-in-publish", "pause", "stall", "drift", "wall", "disk-full", "demand", "burst", "freeze", "leave", "poison", "edit", "heal",
+	"crash", "die-in-publish", "pause", "stall", "drift", "wall", "disk-full", "demand", "burst", "freeze", "leave", "poison", "edit",
+	"batch", "delegate", "heal",
 }
 
 // String returns the kind's name in a schedule.
@@ -100,6 +106,9 @@ const (
 	CutTurn
 	// InboxLost drops the packets that arrive during the pause instead of queuing them.
 	InboxLost
+	// CutGrant is CutDelivery for the next grant of tokens. After the pause, requests empty the node's
+	// buckets before the control loop continues.
+	CutGrant
 )
 
 // Fault is one element of a schedule.

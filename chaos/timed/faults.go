@@ -36,7 +36,7 @@ func (w *world) begin(i int) {
 	case Pause:
 		if !h.Up {
 			lasts = false
-		} else if f.Arg&(CutDelivery|CutTurn) != 0 && h.Paused == 0 && h.Stalled == 0 {
+		} else if f.Arg&(CutDelivery|CutTurn|CutGrant) != 0 && h.Paused == 0 && h.Stalled == 0 {
 			h.armed = i
 			w.state[i] = armed
 		} else {
@@ -92,6 +92,10 @@ func (w *world) applyInstantFault(h *host, f Fault) {
 			}
 			w.visit(h, f.Arg)
 		}
+	case Batch:
+		w.batch(h, f)
+	case Delegate:
+		w.delegate(h)
 	case Edit:
 		w.edit(h, f.Arg)
 	case Heal:
@@ -109,11 +113,7 @@ func (w *world) visit(h *host, arg int64) {
 			if w.Now < w.recoveryEnd { // a recovery period gets no extra requests
 				return
 			}
-			h.Serve(r, func(served bool, wait time.Duration) {
-				if served && wait > 0 {
-					w.seen.ServedAfterWait++
-				}
-			})
+			h.Serve(r, w.countWait)
 		})
 	}
 }

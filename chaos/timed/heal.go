@@ -96,7 +96,7 @@ func (w *world) checkRecovery() {
 	if w.hasTakeover() && w.trialStuck() {
 		return
 	}
-	w.seen.Healed++
+	w.seenRecovery.Healed++
 	took := w.unhealed - w.healedAt
 	if took > w.healLimit {
 		for i := range w.Budgets {

@@ -27,12 +27,17 @@ type host struct {
 	dying   bool
 	leaving bool
 	targets []recentRates // recent target shares, by budget
+
+	older  bool  // the latest process runs as an older release
+	diedAt int64 // when the previous process ended
 }
 
 // interrupted is a packet, or a timer, for which the clock was read just before a pause.
 type interrupted struct {
 	engine.Packet
 	reading int64
+	// requestsFirst makes requests run after the pause before the control loop does.
+	requestsFirst bool
 }
 
 // oldRequest is a request that read the clock just before a pause.
@@ -45,9 +50,14 @@ func newHost(w *world, e *engine.Host) *host {
 	h := &host{Host: e, w: w, armed: -1, stage: -1, targets: make([]recentRates, w.Setup.Budgets)}
 	h.Hooks = engine.Hooks{
 		Outbox: h, Intercept: h.intercept, Receiving: h.noteRow, Died: h.died, Turned: h.turned, Expired: h.countExpiry,
-		Configure: func(c *core.Config) { c.CountDrop = h.countDrop },
+		Configure: h.configure,
 	}
 	return h
+}
+
+func (h *host) configure(c *core.Config) {
+	c.CountDrop = h.countDrop
+	h.chooseRelease(c)
 }
 
 // kill ends the process at once. Packets and requests that wait for it are lost.
@@ -58,6 +68,7 @@ func (h *host) kill() {
 	}
 	h.dying, h.leaving, h.stage, h.armed = false, false, -1, -1
 	h.inbox, h.pending, h.old = h.inbox[:0], nil, h.old[:0]
+	h.diedAt = h.w.Now
 	h.Kill()
 }
 
@@ -71,7 +82,10 @@ func (h *host) intercept(p engine.Packet) bool {
 			h.inbox = append(h.inbox, p)
 		}
 	case timer && h.cuts(CutTurn), !timer && h.cuts(CutDelivery):
-		h.interrupt(interrupted{p, h.Reading()})
+		h.interrupt(interrupted{Packet: p, reading: h.Reading()})
+	case h.cuts(CutGrant) && p.GrantsTokens():
+		h.w.seenFetching.PausedAtGrant++
+		h.interrupt(interrupted{Packet: p, reading: h.Reading(), requestsFirst: true})
 	}
 	return !h.Runs()
 }
@@ -192,10 +206,7 @@ func (h *host) resume(f *Fault) {
 	h.Logf("goes on")
 	if p := h.pending; p != nil {
 		h.pending = nil
-		if p.Data != nil {
-			h.Receive(p.Packet, p.reading)
-		}
-		h.Turn(p.reading, true)
+		h.handleInterrupted(p)
 	}
 	for i := 0; i < len(h.inbox) && h.Up; i++ {
 		h.Receive(h.inbox[i], h.Reading())
@@ -204,6 +215,19 @@ func (h *host) resume(f *Fault) {
 	if h.Up {
 		h.Turn(h.Reading(), true)
 	}
+}
+
+// handleInterrupted handles the packet or timer at which the process was paused.
+func (h *host) handleInterrupted(p *interrupted) {
+	if p.requestsFirst {
+		h.drain()
+		h.Receive(p.Packet, p.reading)
+		return
+	}
+	if p.Data != nil {
+		h.Receive(p.Packet, p.reading)
+	}
+	h.Turn(p.reading, true)
 }
 
 // died kills the process if a DieInPublish fault was triggered during the last call to its core,

@@ -17,6 +17,9 @@ const Faults = 40
 type Runner struct {
 	// Takeover gives the budgets random takeover settings, which edits also change.
 	Takeover bool
+	// Fetching makes the nodes fetch stored tokens during the faults, and checks only safety. It
+	// overrides Takeover.
+	Fetching bool
 }
 
 // Counters lists the counters of a run.
@@ -25,10 +28,13 @@ func (r Runner) Counters() []chaos.Counter {
 }
 
 func (r Runner) counted(w *world) []any {
-	if r.Takeover {
-		return []any{w.Seen, w.seen, w.seenTakeover}
+	switch {
+	case r.Fetching:
+		return []any{w.Seen, w.seen, w.seenFetching}
+	case r.Takeover:
+		return []any{w.Seen, w.seen, w.seenRecovery, w.seenTakeover}
 	}
-	return []any{w.Seen, w.seen}
+	return []any{w.Seen, w.seen, w.seenRecovery}
 }
 
 // Run simulates a seed with the given number of faults.
@@ -46,11 +52,17 @@ func (r Runner) Run(seed uint64, mode chaos.Mode, steps int) chaos.Result {
 
 func (r Runner) schedule(seed uint64, mode chaos.Mode, steps int) (Setup, []Fault) {
 	from := draw
-	if r.Takeover {
+	switch {
+	case r.Fetching:
+		from = drawForFetching
+	case r.Takeover:
 		from = drawForTakeover
 	}
 	s, p, rng := from(seed, mode)
 	schedule := generate(&s, p, &rng, steps)
+	if r.Fetching {
+		schedule = withBatches(&s, &rng, schedule)
+	}
 	for _, f := range schedule {
 		if f.Kind == Pause {
 			s.MaxStaleDecisions += oldMax

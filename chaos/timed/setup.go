@@ -14,6 +14,8 @@ type Setup struct {
 	Profile string
 	Mode    chaos.Mode
 	EdgePPM int64 // how often extra events are scheduled exactly at a loan's expiry
+	// OlderPercent is the chance that a process starts as an older release; see host.chooseRelease.
+	OlderPercent int
 }
 
 // draw derives a profile and a matching setup from a seed.
@@ -34,7 +36,7 @@ func drawSetup(seed uint64, mode chaos.Mode, p *profile, r *sim.Rand) Setup {
 		EpsPPM: sim.Pick[int64](r, 10_000, 10_000, 1001, 50_000), Guard: sim.Pick(r, 10*time.Millisecond, 25*time.Millisecond),
 		ExtremeDrift: r.Chance(p.extremePercent), RequestInterval: 25 * time.Millisecond,
 		Pull: sim.Pick(r, 0, 0, 3*time.Second, 10*time.Second), RelayPPM: sim.Pick[int64](r, 0, 20_000, 100_000),
-		TurnLag: sim.Pick[int64](r, 0, 0, 20_000, 1_000_000),
+		TurnLag: sim.Pick[int64](r, 0, 0, 20_000, 1_000_000), CountTokens: true,
 	}}
 	s.RhoPPM = sim.Rho(s.EpsPPM)
 	if s.ExtremeDrift {

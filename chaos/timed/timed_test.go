@@ -40,6 +40,25 @@ func TestNoCheckFailsInAnyMode(t *testing.T) {
 	}
 }
 
+func TestFetchingKeepsTheBoundInEveryCaseThatItCovers(t *testing.T) {
+	r := Runner{Fetching: true}
+	seen := map[string]int64{}
+	for seed := uint64(1); seed <= 6; seed++ {
+		x := r.Run(seed, chaos.ModeOf(seed), Faults)
+		if x.Violation != nil {
+			t.Errorf("%s, seed %d: %+v", x.Mode, seed, *x.Violation)
+		}
+		for i, c := range r.Counters() {
+			seen[c.Name] += x.Seen[i]
+		}
+	}
+	for _, c := range append(chaos.Counters(seenFetching{}), chaos.Counter{Name: "grants of stored tokens deposited"}) {
+		if seen[c.Name] == 0 {
+			t.Errorf("no run had %s", c.Name)
+		}
+	}
+}
+
 func TestSeedsThatOnceFailedPass(t *testing.T) {
 	const faults = 40 // the number of faults per seed with which the campaign found these seeds
 	r := Runner{}

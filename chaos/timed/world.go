@@ -53,7 +53,9 @@ type world struct {
 	samples      [][]byte // sent rows, as input for corrupted packets
 	guard        *guard
 	seen         seen
+	seenRecovery seenRecovery
 	seenTakeover seenTakeover
+	seenFetching seenFetching
 	reader       *guard        // decodes rows for the log, so that logging does not change the run; nil without a log
 	steps        []ledger.Step // reusable buffer
 }
@@ -68,6 +70,7 @@ func newWorld(s Setup, schedule []Fault) *world {
 	}
 	w.guard = newGuard(w)
 	w.OnEpoch = func(e *ledger.Epoch) {
+		w.countBurstChange(w.Epochs[e.ID])
 		w.guard.know(e)
 		if w.reader != nil {
 			w.reader.know(e)

@@ -22,11 +22,12 @@ type Budget struct {
 	added allocator.Rate
 	// shares has each node's share as of its last event. No share rises between events, so sum
 	// is an upper bound on the rate enforced now.
-	shares []allocator.Rate
-	sum    allocator.Rate
-	Peak   int64 // highest sum of shares, in ppm of Limit
-	bound  *bound.Checker
-	stores storeCheck
+	shares  []allocator.Rate
+	sum     allocator.Rate
+	Peak    int64 // highest sum of shares, in ppm of Limit
+	bound   *bound.Checker
+	stores  storeCheck
+	central centralBucket
 
 	Admitted []int64 // by class, units
 	Offered  []int64
@@ -107,6 +108,9 @@ func (h *Host) Check() {
 		}
 		w.checkBudget(s)
 		w.checkStores(h, s)
+		if w.Setup.CountTokens {
+			w.resizeCentral(s)
+		}
 		if h.Up {
 			w.checkAgreement(h, i)
 			w.checkTargetSum(h, i)

@@ -190,6 +190,10 @@ func (h *Host) Receive(p Packet, reading int64) {
 	if h.Receiving != nil {
 		h.Receiving(p)
 	}
+	if h.w.Setup.CountTokens {
+		h.receiveCounted(p, reading)
+		return
+	}
 	h.Core.Receive(reading, p.From.Name, p.Data)
 }
 

@@ -51,6 +51,9 @@ func (h *Host) Decide(reading int64, b, class int, cost int64) bool {
 func (w *World) admitted(b, class int, cost int64) {
 	s := w.Budgets[b]
 	s.Admitted[class] += cost
+	if w.Setup.CountTokens {
+		w.chargeCentral(s, cost)
+	}
 	if s.bound != nil {
 		if err := s.bound.Add(bound.Admission{At: w.Now, Cost: cost}); err != nil {
 			panic(err)

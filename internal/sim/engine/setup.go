@@ -44,6 +44,10 @@ type Setup struct {
 	SingleRequest     bool          // offer each group as one large request; faster, but the window bound is not checked
 	MaxCost           int64         // largest cost of a request
 	MaxStaleDecisions int           // maximum number of requests per run that may be decided with a stale clock reading
+
+	// CountTokens checks every transfer of stored tokens, and compares the nodes' buckets with one
+	// central bucket (tokens.go). It needs budgets whose buckets hold one burst, without refunds.
+	CountTokens bool
 }
 
 // DefaultSetup returns a setup in which equally weighted nodes share one budget of two classes. The

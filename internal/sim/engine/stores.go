@@ -26,6 +26,9 @@ func (w *World) checkStores(h *Host, s *Budget) {
 		c.sizes = append(c.sizes, 0)
 	}
 	if allowed := sharedbucket.Amount(int64(s.allowed()), own.burst); allowed >= c.allowed || w.Now > c.allowedUntil && own.burst > 0 {
+		if allowed < c.allowed { // a node that has not adopted a shorter burst still uses its former one
+			allowed = sharedbucket.Amount(int64(s.allowed()), w.longestBurst(s.Name))
+		}
 		c.allowed, c.allowedUntil = allowed, w.Now+w.Setup.LeaseWait()+2*sharedbucket.Term
 	}
 	c.sum, c.sizes[h.ID] = c.sum+own.size-c.sizes[h.ID], own.size
@@ -40,6 +43,13 @@ func (w *World) checkStores(h *Host, s *Budget) {
 	if c.sum > c.allowed+int64(len(w.Hosts)) { // each size is rounded
 		w.Fail("buckets", "%s: the buckets hold %d, over the limit's %d: %v", s.Name, c.sum, c.allowed, c.sizes)
 	}
+}
+
+func (w *World) longestBurst(budget string) (longest time.Duration) {
+	for _, h := range w.Hosts {
+		longest = max(longest, h.bucketOf(budget).burst)
+	}
+	return longest
 }
 
 type hostBucket struct {

@@ -62,6 +62,7 @@ type World struct {
 	adoptions    Adoptions
 	views        map[uint64]uint64 // hash of the targets, by hash of the view
 	sizes        epoch.Sizes       // request sizes, the same in every node's configuration file
+	transfers    map[transfer]moved
 }
 
 // Counts records how often notable events occurred in a run. The struct tags define the coverage
@@ -77,6 +78,7 @@ type Counts struct {
 	Resent      int64 `must:"changed rows sent twice"`
 	Shortened   int64 `must:"quarantines ended early" not:"no-durable"`
 	Unproved    int64 `must:"quarantines over before the proof" not:"fast-quarantine"`
+	Deposited   int64 `must:"grants of stored tokens deposited"`
 	AdoptedLent int64 `may:"epochs adopted with loans out"`
 	Activated   int64 `may:"epochs activated"`
 }
@@ -86,6 +88,7 @@ func New(s Setup) *World {
 	w := &World{
 		Setup: s, Net: Network{Loss: s.LossPPM, Duplicates: s.DuplicatePPM, Jitter: s.Jitter},
 		Epochs: map[ledger.EpochID]*epoch.Document{}, views: map[uint64]uint64{}, sizes: epoch.Sizes{},
+		transfers: map[transfer]moved{},
 	}
 	d := s.Document()
 	for i := range d.Budgets {
