@@ -21,7 +21,7 @@ export GOFLAGS     += -trimpath
 .PHONY: help setup build demo demo-short changes test test-long race baseline fuzz-smoke bench golden lint fmt sim demo-changes demo-tokens sim-timed \
     sim-smoke mutants explore figures scale evaluation evaluation-check bench-peers bench-peers-smoke bench-gateway recorded recorded-prices quota-floods testbed testbed-ci testbed-check contention docker ci clean
 
-EVERYDAY = build demo test lint fmt reference ci ci-full sim mutants bench-peers install clean
+EVERYDAY = build demo test lint fmt reference ci ci-full sim scorecard mutants bench-peers install clean
 
 help: ## list the everyday targets
 	@for target in $(EVERYDAY); do sed -n "s/^$$target:.*## /$$target\t/p" $(MAKEFILE_LIST); done | $(COLUMNS_OF_HELP)
@@ -100,7 +100,7 @@ PURE += chaos chaos/(adapt|churn|figures|keylimits|mixed|nodes/history|scenarios
 PURE += internal/sim/(bound|contention|engine|service|topology|visitors) internal/admin/(scaffold|snippet) internal/cluster/lineage
 PURE += internal/base/(calendar|csvfile|glob|promseries|textfile|wide|yamlfile) internal/model/epoch
 PURE += internal/keylimit/(count|replication|table|wire) internal/ratelimit/tree
-PURE += internal/core internal/core/(allowance|change|chunked|drift|local|membership|rows|share|steering|tenants)
+PURE += internal/core internal/core/(allowance|change|chunked|drift|local|membership|pace|rows|share|steering|tenants)
 IS_PURE = '^(github.com/subak-io/subak|\.)/($(subst $() ,|,$(PURE)))$$'
 
 # By default the detector makes each package wait a second before it exits. It slows chaos/nodes to
@@ -216,6 +216,10 @@ adapt-claims: ## check all expectations of adapt at 1, 5 and 50 simulated nodes;
 
 figures: ## measure reaction time, utilization and recovery of simulated nodes in 22 cities
 	@$(GO) run ./chaos/figures
+
+.PHONY: scorecard
+scorecard: ## compare simulated clusters with one central limiter on 500 generated cases; about six minutes; ARGS='-named -v' for others
+	@GOGC=400 $(GO) run ./chaos/scorecard $(ARGS)
 
 scale: ## measure traffic and reaction time of 22, 100 and 330 simulated nodes; some minutes
 	@$(GO) run ./chaos/figures scale

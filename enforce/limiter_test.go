@@ -290,7 +290,7 @@ func TestLendingFollowsTheClassesLimits(t *testing.T) {
 		want           int64
 	}{
 		{"off", nil, nil, false, 10},
-		{"all take part", nil, nil, true, 10 + 5 + 5},
+		{"all take part", nil, nil, true, 10 + 2 + 5}, // the lowest class keeps a quarter for the highest
 		{"lowest class lends nothing", []bool{true, true, false}, nil, true, 10 + 5},
 		{"class borrows nothing", nil, []bool{true, false, true}, true, 10},
 	} {
@@ -306,14 +306,29 @@ func TestLendingFollowsTheClassesLimits(t *testing.T) {
 func TestLowestPriorityClassLendsFirst(t *testing.T) {
 	l := limiter(enforce.LimiterConfig{Classes: 3, Revocable: true}, perSecond(10, 10, 10))
 	for range 10 {
-		l.Decide(sec+1000, 1, 1)
+		l.Decide(sec+1000, 0, 1)
 	}
 	var from []int8
 	for range 6 {
-		from = append(from, l.Decide(sec+1000, 1, 1).From)
+		from = append(from, l.Decide(sec+1000, 0, 1).From)
 	}
-	if want := []int8{2, 2, 2, 2, 2, 0}; !equal(from, want) {
+	if want := []int8{2, 2, 2, 2, 2, 1}; !equal(from, want) {
 		t.Fatalf("lenders %v, want %v", from, want)
+	}
+}
+
+func TestTheHighestClassBorrowsFirst(t *testing.T) {
+	l := limiter(enforce.LimiterConfig{Classes: 3, Revocable: true}, perSecond(200, 600, 200))
+	refused := 0
+	for step := range int64(12_000) { // the lowest class asks for 2,000/s, and the highest for 500/s
+		now := sec + step*sec/2000
+		l.Decide(now, 2, 1)
+		if step%4 == 0 && !l.Decide(now, 0, 1).OK {
+			refused++
+		}
+	}
+	if refused > 0 {
+		t.Errorf("%d requests of the highest class were refused, although the middle class is idle", refused)
 	}
 }
 

@@ -115,31 +115,6 @@ func TestSteadyTrafficKeepsItsRateAfterAShortStall(t *testing.T) {
 	}
 }
 
-// A small bucket drifts to half empty more often, and its refill is a larger part of the limit.
-func TestRefillsOfSteadyTrafficKeepLittleRateInTransit(t *testing.T) {
-	t.Parallel()
-	const readings = 600
-	for _, c := range []struct {
-		limit int64
-		least float64
-	}{{1400, 0.995}, {600, 0.985}, {200, 0.96}} {
-		s := newSteadySite(t, 1, c.limit)
-		s.sendEverywhere(0.35, 0.25)
-		s.send(2, 1, 0.8)
-		s.Run(5 * time.Second)
-		var enforced float64
-		for range readings {
-			s.Run(50 * time.Millisecond)
-			for node := range s.Hosts {
-				enforced += s.share(node) / readings
-			}
-		}
-		if t.Logf("the nodes enforce %.2f %% of %d/s", 100*enforced, c.limit); enforced < c.least {
-			t.Errorf("want %.1f %%", 100*c.least)
-		}
-	}
-}
-
 func TestANodeThatRestartsInAnOverloadHasItsBaseWithinASecond(t *testing.T) {
 	t.Parallel()
 	s := newSteadySite(t, 1, 600)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/core/pace"
 )
 
 // class estimates the rates of one class.
@@ -34,7 +35,7 @@ type class struct {
 }
 
 // repeatsWindow is how long repeats (early retries) still count as demand after the last repeat.
-// The unit is ticks, or Pace.interval for a low-rate budget if that is longer.
+// The unit is ticks, or Pace.Interval for a low-rate budget if that is longer.
 const repeatsWindow = 10
 
 // readClass updates the estimates of class k from the difference between the last two readings.
@@ -75,7 +76,7 @@ func (m *Meter) readClass(now int64, l *enforce.Limiter, k int) (jumped bool) {
 		}
 	}
 	c.readAt = now
-	if c.repeat == nil || !within(now, c.repeatedAt, repeatsWindow*max(m.cfg.Tick, m.cfg.Pace.interval)) {
+	if c.repeat == nil || !within(now, c.repeatedAt, repeatsWindow*max(m.cfg.Tick, m.cfg.Pace.Interval)) {
 		c.repeat, c.repeatRate = nil, 0
 		return jumped
 	}
@@ -132,23 +133,23 @@ func within(now, at int64, d time.Duration) bool { return at != 0 && now-at <= i
 // averages over a longer time.
 type gauge struct {
 	fast, slow *enforce.Estimator // slow is nil unless the budget is slow
-	pace       Pace
+	pace       pace.Pace
 	units      int64 // units not yet passed to the slow estimator
 	due        int64 // when slow is updated next, lease clock
 	slowRate   allocator.Rate
 }
 
-func newGauge(tick time.Duration, p Pace) *gauge {
+func newGauge(tick time.Duration, p pace.Pace) *gauge {
 	g := &gauge{fast: enforce.NewEstimator(enforce.EstimatorConfig{Tick: tick})}
 	g.setPace(p)
 	return g
 }
 
-func (g *gauge) setPace(p Pace) {
+func (g *gauge) setPace(p pace.Pace) {
 	g.pace = p
 	g.slow, g.units, g.due = nil, 0, 0
-	if p.slow() {
-		g.slow = enforce.NewEstimator(enforce.EstimatorConfig{Tick: p.interval, SmoothTicks: slowWindow})
+	if p.Slow() {
+		g.slow = enforce.NewEstimator(enforce.EstimatorConfig{Tick: p.Interval, SmoothTicks: pace.SlowWindow})
 	}
 }
 
@@ -160,9 +161,9 @@ func (g *gauge) update(now, units int64) (rate allocator.Rate, jumped bool) {
 	}
 	if g.units += units; now >= g.due {
 		g.slowRate, _ = g.slow.Update(now, g.units)
-		g.units, g.due = 0, now+int64(g.pace.interval)
+		g.units, g.due = 0, now+int64(g.pace.Interval)
 	}
-	if rate >= g.pace.busy {
+	if rate >= g.pace.Busy {
 		return rate, jumped
 	}
 	return g.slowRate, false

@@ -5,11 +5,12 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/core/pace"
 )
 
 // recent measures the growth rate of counters, for display only. It keeps two readings, and
 // measures from the older one. The newer reading becomes the older one after one second, or after
-// Pace.recent if that is longer.
+// Pace.Recent if that is longer.
 type recent struct{ older, newer reading }
 
 const recentMin = time.Second
@@ -25,8 +26,8 @@ func newRecent(classes int, now int64) recent {
 }
 
 // note takes a reading if the last one is old enough.
-func (r *recent) note(now int64, counts []enforce.Counts, p Pace) {
-	if now-r.newer.at < int64(max(p.recent, recentMin)) {
+func (r *recent) note(now int64, counts []enforce.Counts, p pace.Pace) {
+	if now-r.newer.at < int64(max(p.Recent, recentMin)) {
 		return
 	}
 	r.older, r.newer = r.newer, r.older

@@ -6,12 +6,13 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/internal/core/pace"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
 func TestTheTrafficOfASlowBudgetIsAveragedOverSeveralRequests(t *testing.T) {
 	doc := &epoch.Budget{Burst: enforce.DefaultBurst, Spec: allocator.Spec{Budget: allocator.Unit, Weights: []int64{1, 1, 1}}}
-	r, counts, pace := newRecent(1, 0), make([]enforce.Counts, 1), PaceOf(doc, time.Minute, 1)
+	r, counts, pace := newRecent(1, 0), make([]enforce.Counts, 1), pace.Of(doc, time.Minute, 1)
 	for second := int64(1); second <= 120; second++ {
 		now := second * int64(time.Second)
 		counts[0].Refused = second / 4
@@ -43,12 +44,12 @@ func TestRefusalsPerSecondAreThoseOfTheLastOneOrTwoSeconds(t *testing.T) {
 	for range 40 { // 4 s of 50 refusals per second
 		now += second / 10
 		counts[1].Refused += 5
-		r.note(now, counts, Pace{})
+		r.note(now, counts, pace.Pace{})
 	}
 	want(now, 50)
 	for range 20 { // no traffic
 		now += second / 10
-		r.note(now, counts, Pace{})
+		r.note(now, counts, pace.Pace{})
 	}
 	want(now, 0)
 	counts[1].Refused += 30

@@ -2,12 +2,11 @@ package demand
 
 import (
 	"slices"
-	"time"
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/enforce"
-	"github.com/subak-io/subak/internal/sharedbucket"
+	"github.com/subak-io/subak/internal/core/pace"
 )
 
 // If requests are rare and large, their mean rate is a poor measure of demand. A node that gets
@@ -18,30 +17,6 @@ import (
 // A slow budget with a fair class does the same while some node refuses requests. Otherwise the
 // node of a small tenant would lend everything above its mean to the node of a heavy tenant, and
 // refuse a third of its requests.
-
-// WithRefill returns the pace for a budget whose requests have variable costs: its demand depends
-// on the bucket level. Only a low-rate budget with the default burst is affected, because only its
-// documented bound on admissions allows the larger buckets that this needs.
-func (p Pace) WithRefill() Pace {
-	p.refills = p.refusing > 0
-	p.Pooled = p.Pooled && !p.refills
-	return p
-}
-
-// WithPeriodBucket returns the pace for a budget with a shared bucket. Even with a very low limit,
-// its nodes need not take turns to get the rate, because they can transfer tokens to each other.
-func (p Pace) WithPeriodBucket() Pace {
-	p.HoldsPeriod, p.refills, p.Turn, p.Pooled = true, true, 0, false
-	return p
-}
-
-// Saved returns the capacity of all nodes' buckets together, as a duration of the limit's rate.
-func (p Pace) Saved() time.Duration {
-	if p.HoldsPeriod {
-		return sharedbucket.Depth(p.Period)
-	}
-	return p.Burst
-}
 
 // Refills reports whether the demand of some class depends on its bucket level.
 func (m *Meter) Refills() bool {
@@ -57,9 +32,9 @@ const trickle = 256
 const easedMargin = 8
 
 // refillWindow applies to low-rate budgets with fair sharing. It is how long after its last request
-// a class still demands enough to refill its bucket, in multiples of Pace.interval. Beyond that
+// a class still demands enough to refill its bucket, in multiples of Pace.Interval. Beyond that
 // time, the idle node would only withhold its base share from busy nodes.
-const refillWindow = 4 * slowWindow
+const refillWindow = 4 * pace.SlowWindow
 
 // While only other nodes refuse requests, a class with variable costs does not hurry to fill its
 // bucket of enforce.DeepRequests requests. From stockedRequests on it demands only its mean rate, and
@@ -77,11 +52,11 @@ func (m *Meter) readBucket(now int64, l *enforce.Limiter, k int, shortage bool) 
 	// Count the bucket as full a little early, because lending the rate to a peer takes a moment.
 	c, q := m.classes[k], l.Quota(now, k)
 	full := q.Cap > 0 && q.Tokens >= q.Cap-q.Cap/32
-	if !m.cfg.Pace.refills && !c.claiming {
-		full = full || q.Tokens >= m.cfg.Pace.enough
+	if !m.cfg.Pace.Refills && !c.claiming {
+		full = full || q.Tokens >= m.cfg.Pace.Enough
 	}
 	c.stocked = false
-	if m.cfg.Pace.refills && !m.cfg.Pace.HoldsPeriod && shortage && !c.claiming {
+	if m.cfg.Pace.Refills && !m.cfg.Pace.HoldsPeriod && shortage && !c.claiming {
 		full = full || q.Tokens >= enoughRequests*l.LargestCost()
 		c.stocked = q.Tokens >= stockedRequests*l.LargestCost()
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/core/demand"
+	"github.com/subak-io/subak/internal/core/pace"
 	"github.com/subak-io/subak/internal/model/epoch"
 	"github.com/subak-io/subak/internal/sharedbucket"
 )
@@ -102,18 +103,18 @@ func (s *Set) Resized(present *epoch.Document) bool {
 	})
 }
 
-func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, pace demand.Pace) {
+func (s *Set) sized(doc *epoch.Budget, size epoch.Size) (largestCost int64, p pace.Pace) {
 	largestCost = max(size.Largest, size.Typical, 1)
-	pace = demand.PaceOf(doc, size.Period, largestCost).WithTick(s.node.Tick)
+	p = pace.Of(doc, size.Period, largestCost).WithTick(s.node.Tick)
 	if size.Typical > 0 {
-		pace = pace.WithRefill()
+		p = p.WithRefill()
 	}
 	// A budget with per-node caps gets no shared bucket, because transferred tokens could exceed a
 	// class's cap at one node.
 	if size.SharedBucket && size.Period > time.Second && doc.Burst == enforce.DefaultBurst && doc.Spec.Caps == nil {
-		pace = pace.WithPeriodBucket()
+		p = p.WithPeriodBucket()
 	}
-	return largestCost, pace
+	return largestCost, p
 }
 
 func (s *Set) draftBudget(now int64, all *epoch.Document, index, pos int) (*Budget, error) {

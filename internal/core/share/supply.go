@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/demand"
 )
 
@@ -27,13 +28,12 @@ func (s *Set) supply(b *Budget) {
 		obtainable += max(used-reserve, 0)
 		b.Supplies[k] = demand.Supply{
 			Base:      b.shedAlloc().BaseInForce(k, pos),
-			Reserve:   b.scaledDown(b.Doc.Spec.Classes[k].Reservation),
 			Most:      b.most(k, pos, ofClass),
-			Leftover:  b.leftover(k, pos, ofClass),
 			Stocked:   b.stocked(k, pos),
 			Satisfied: b.covers(k*n + pos),
 			Fetches:   s.exchanges(b) && !b.cappedAt(pos),
-			Collected: s.sizing.allCollect && b.Doc.Spec.Caps == nil,
+			// A node that keeps granting cannot lend that rate to a peer whose bucket follows its rate.
+			Collects: len(s.sizing.peersByRate) == 0,
 		}
 		// The rate of an overloaded fair class follows its tenants, and not a node's demand.
 		if len(b.Divisions) > 0 && b.Divisions[k] != nil && b.Divisions[k].Level > 0 {
@@ -73,21 +73,6 @@ func (b *Budget) most(k, pos int, ofClass allocator.Rate) allocator.Rate {
 	return max(b.ShedTargets()[k*n+pos], scale(max(left, 0), own, max(short, 1)), scale(ofClass, own, max(all, 1)))
 }
 
-// leftover returns how much of its base class k could demand at one node, if all quiet nodes did so,
-// without taking any of ofClass from the nodes where it demands more than its base.
-func (b *Budget) leftover(k, pos int, ofClass allocator.Rate) allocator.Rate {
-	alloc, n, left := b.shedAlloc(), len(b.Total), ofClass
-	var quiet allocator.Rate
-	for i, demand := range b.View.Demand[k*n : k*n+n] {
-		if base := alloc.BaseInForce(k, i); i == pos || demand <= base {
-			quiet += base
-		} else {
-			left = max(left-demand, 0)
-		}
-	}
-	return scale(alloc.BaseInForce(k, pos), min(left, quiet), max(quiet, 1))
-}
-
 // stocked returns the sum of the bases of class k at the other nodes whose demand is covered.
 func (b *Budget) stocked(k, pos int) (sum allocator.Rate) {
 	n := len(b.Total)
@@ -99,7 +84,8 @@ func (b *Budget) stocked(k, pos int) (sum allocator.Rate) {
 	return sum
 }
 
-// overflows reports whether a node has a rate, and gets all that it demands in every class.
+// overflows reports whether a node has a rate, and gets all that it demands in every class, also for
+// early retries.
 func (b *Budget) overflows(pos int) bool {
 	if len(b.View.Demand) != len(b.Target) {
 		return false
@@ -109,5 +95,6 @@ func (b *Budget) overflows(pos int) bool {
 			return false
 		}
 	}
-	return b.Total[pos] > 0
+	retried := slices.ContainsFunc(b.View.Pressures, func(p ledger.PressureAt) bool { return p.Position == pos && p.Repeats != nil })
+	return b.Total[pos] > 0 && !retried
 }

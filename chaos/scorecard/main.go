@@ -1,0 +1,106 @@
+// Command scorecard sends generated traffic to simulated clusters and to an independent central
+// limiter, and prints by how much the clusters fall short. docs/internals/scorecard.md explains the
+// figures.
+//
+//	go run ./chaos/scorecard                      the published cases
+//	go run ./chaos/scorecard -first 1 -cases 200  the cases on which to develop
+//	go run ./chaos/scorecard -first 42 -cases 1 -v
+//	go run ./chaos/scorecard -named -v
+//
+// cases.go generates clusters and flows, and traffic.go turns flows into requests. run.go sends
+// those to the nodes and to reference.go, and score.go compares the results.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/report"
+)
+
+// publishedFrom is the first seed of the published cases. Develop on lower seeds, so that no rule is
+// fitted to these.
+const publishedFrom = 100_001
+
+func main() {
+	first := flag.Uint64("first", publishedFrom, "the seed of the first case")
+	count := flag.Uint64("cases", 500, "the number of cases")
+	useNamed := flag.Bool("named", false, "run the named cases instead of generated ones")
+	wait := flag.Duration("wait", -1, "how long callers wait, up to 1s; by default, each case runs with 1s and with 0s")
+	verbose := flag.Bool("v", false, "print the result of each case")
+	flag.Parse()
+	cases, waits := generated(*first, *count), []time.Duration{time.Second, 0}
+	if *useNamed {
+		cases = named()
+	}
+	if *wait >= 0 {
+		waits = []time.Duration{*wait}
+	}
+	for _, wait := range waits {
+		scores, err := scoreAll(cases, wait, func(done int) {
+			if done%50 == 0 {
+				fmt.Fprintf(os.Stderr, "scorecard: %d of %d cases\n", done, len(cases))
+			}
+		})
+		if err != nil {
+			log.Fatal("scorecard: ", err)
+		}
+		for i := 0; *verbose && i < len(scores); i++ {
+			fmt.Print(scores[i].details)
+		}
+		fmt.Printf("\n%d cases, callers that wait for up to %s\n%s", len(cases), wait, total(scores).table())
+	}
+}
+
+func generated(first, count uint64) (cases []testCase) {
+	for i := range count {
+		cases = append(cases, generate(first+i))
+	}
+	return cases
+}
+
+// scoreAll scores the cases on all cores. progress receives the number of finished cases.
+func scoreAll(cases []testCase, wait time.Duration, progress func(done int)) ([]score, error) {
+	scores, errs := make([]score, len(cases)), make([]error, len(cases))
+	var begun, done atomic.Int64
+	var wg sync.WaitGroup
+	for range runtime.GOMAXPROCS(0) {
+		wg.Go(func() {
+			for i := int(begun.Add(1)) - 1; i < len(cases); i = int(begun.Add(1)) - 1 {
+				scores[i], errs[i] = scoreOf(&cases[i], cases[i].runCentral(), wait)
+				progress(int(done.Add(1)))
+			}
+		})
+	}
+	wg.Wait()
+	return scores, errors.Join(errs...)
+}
+
+func total(scores []score) *score {
+	var sum score
+	for i := range scores {
+		sum.add(&scores[i])
+	}
+	return &sum
+}
+
+func (s *score) table() string {
+	var t report.Table
+	for m := range measures {
+		worst := s.percentile(m, 100)
+		row := []string{m.String(), fmt.Sprint(len(s.samples[m]))}
+		for _, x := range []float64{s.mean(m), s.percentile(m, 50).value, s.percentile(m, 95).value, worst.value} {
+			row = append(row, fmt.Sprintf("%.2f", x))
+		}
+		t.Add(append(row, worst.from)...)
+	}
+	return t.Headed("  ", "", ">samples", ">mean", ">median", ">p95", ">worst", "in case") +
+		fmt.Sprintf("  %.2f %% of the %d requests that waited were then refused\n", s.failedPercent(), s.waited)
+}
