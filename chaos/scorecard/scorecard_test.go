@@ -66,10 +66,11 @@ func TestNamedCasesMeetTheTargets(t *testing.T) {
 	}
 }
 
-// The slice leaves out the largest clusters and limits, which take most of the time.
+// The slice leaves out the largest clusters and limits, which take most of the time. It also leaves out
+// the smallest limits, where a few requests decide a case; see docs/internals/scorecard.md.
 func TestASliceOfGeneratedCasesMeetsTheTargets(t *testing.T) {
 	t.Parallel()
-	cases := slices.DeleteFunc(generated(1, 150), func(c testCase) bool { return len(c.weights) > 7 || c.limit > 1000 })
+	cases := slices.DeleteFunc(generated(1, 200), func(c testCase) bool { return len(c.weights) > 7 || c.limit > 1000 || c.limit < 100 })
 	s := mustScore(t, time.Second, cases...)
 	atMost(t, "points of service lost, p95", s.percentile(lostWithin, 95).value, 1)
 	atMost(t, "points of the limit idle, median", s.percentile(idle, 50).value, 3)

@@ -67,11 +67,11 @@ type Buckets interface {
 type WaitLimit struct {
 	All    int64
 	Behind int64 // applies to the tenants of a fair class that have received far less than their share
-	// EarnedPercent is the part of both limits whose tokens take a second to earn. A request that
+	// Earned is the part of both limits whose tokens take a second to earn. A request that
 	// cannot wait that long finds the limits lower.
-	EarnedPercent int64
-	Batch         int64   // how many units such a tenant may receive at once and still count as behind
-	Wakeup        *Wakeup // is triggered when a request begins to wait; may be nil
+	Earned int64
+	Batch  int64   // how many units such a tenant may receive at once and still count as behind
+	Wakeup *Wakeup // is triggered when a request begins to wait; may be nil
 }
 
 // Wakeup lets a waiting request wake the control loop of an idle node, which otherwise reads its

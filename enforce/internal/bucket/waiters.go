@@ -24,8 +24,8 @@ func (g *Group) Waiters(class int) *Waiters { return g.waiters[class] }
 // Allow sets how many units may wait at once.
 func (w *Waiters) Allow(limit sharedbucket.WaitLimit) {
 	// Every request reads these fields, so write them only if they change.
-	if w.all.Load() != limit.All || w.behind.Load() != limit.Behind || w.earned.Load() != limit.EarnedPercent || w.wakeup.Load() != limit.Wakeup {
-		w.earned.Store(limit.EarnedPercent)
+	if w.all.Load() != limit.All || w.behind.Load() != limit.Behind || w.earned.Load() != limit.Earned || w.wakeup.Load() != limit.Wakeup {
+		w.earned.Store(limit.Earned)
 		w.wakeup.Store(limit.Wakeup)
 		w.all.Store(limit.All)
 		w.behind.Store(limit.Behind)
@@ -47,7 +47,7 @@ func (w *Waiters) Admits(cost int64, behind bool, most time.Duration) bool {
 	if behind {
 		limit = max(limit, w.behind.Load())
 	}
-	tooLate := wide.MulDiv(limit, w.earned.Load()*int64(max(time.Second-most, 0)), 100*int64(time.Second), limit)
+	tooLate := wide.MulDiv(w.earned.Load(), int64(max(time.Second-most, 0)), int64(time.Second), limit)
 	return w.waiting.Load()+cost <= limit-tooLate
 }
 

@@ -35,10 +35,11 @@ func (s *Set) supply(b *Budget) {
 			// A node that keeps granting cannot lend that rate to a peer whose bucket follows its rate.
 			Collects: len(s.sizing.peersByRate) == 0,
 		}
-		// The rate of an overloaded fair class follows its tenants, and not a node's demand.
+		// The rate of an overloaded fair class follows its tenants, and not a node's demand. A tenant that
+		// waits is served at its share, and a tenant that arrives meanwhile may halve that.
 		if len(b.Divisions) > 0 && b.Divisions[k] != nil && b.Divisions[k].Level > 0 {
 			b.Supplies[k].Level = b.Divisions[k].Level
-			b.Supplies[k].Most = b.ShedTargets()[k*n+pos]
+			b.Supplies[k].Most = min(b.ShedTargets()[k*n+pos], b.Divisions[k].Level) / 2
 		}
 	}
 }
