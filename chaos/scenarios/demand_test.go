@@ -265,10 +265,18 @@ func TestABurstTakesOnlyItsTokensFromNewRequestsElsewhere(t *testing.T) {
 		w.run(8 * time.Second)
 		return fresh.served
 	}
-	before, burst := served(), 0
-	for l := quiet.Core.Budgets()[0].Limiter; l.Decide(quiet.Reading(), 0, 1).OK; {
-		burst++
+	drain := func() (burst int) {
+		for l := quiet.Core.Budgets()[0].Limiter; l.Decide(quiet.Reading(), 0, 1).OK; {
+			burst++
+		}
+		return burst
 	}
+	// The busy node has fetched from the quiet one. After a first burst, the quiet node's bucket is at the
+	// level to which it returns, so that a fuller bucket does not count as a loss.
+	drain()
+	w.run(8 * time.Second)
+	before := served()
+	burst := drain()
 	if lost := before - served(); burst < 100 || lost > burst*3/2 {
 		t.Errorf("a burst of %d requests cost the busy node %d", burst, lost)
 	}
