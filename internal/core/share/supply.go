@@ -26,10 +26,12 @@ func (s *Set) supply(b *Budget) {
 		used, reserve := b.usedBy(k)
 		ofClass := min(obtainable+used, b.written.Most[k])
 		obtainable += max(used-reserve, 0)
+		stocked, contested := b.stocked(k, pos)
 		b.Supplies[k] = demand.Supply{
 			Base:      b.shedAlloc().BaseInForce(k, pos),
 			Most:      b.most(k, pos, ofClass),
-			Stocked:   b.stocked(k, pos),
+			Stocked:   stocked,
+			Contested: contested,
 			Satisfied: b.covers(k*n + pos),
 			Fetches:   s.exchanges(b) && !b.cappedAt(pos),
 			// A node that keeps granting cannot lend that rate to a peer whose bucket follows its rate.
@@ -74,15 +76,20 @@ func (b *Budget) most(k, pos int, ofClass allocator.Rate) allocator.Rate {
 	return max(b.ShedTargets()[k*n+pos], scale(max(left, 0), own, max(short, 1)), scale(ofClass, own, max(all, 1)))
 }
 
-// stocked returns the sum of the bases of class k at the other nodes whose demand is covered.
-func (b *Budget) stocked(k, pos int) (sum allocator.Rate) {
+// stocked returns the sum of the bases of class k at the other nodes whose demand is covered, and
+// whether the demand of some other node is not.
+func (b *Budget) stocked(k, pos int) (sum allocator.Rate, contested bool) {
 	n := len(b.Total)
 	for i := range n {
-		if i != pos && b.View.Live[i] && b.covers(k*n+i) {
+		switch {
+		case i == pos || !b.View.Live[i]:
+		case b.covers(k*n + i):
 			sum += b.shedAlloc().BaseInForce(k, i)
+		default:
+			contested = true
 		}
 	}
-	return sum
+	return sum, contested
 }
 
 // overflows reports whether a node has a rate, and gets all that it demands in every class, also for
