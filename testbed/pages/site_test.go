@@ -44,6 +44,8 @@ type setup struct {
 	budget, listener, bytes string
 	// nginx puts nginx in front of each node, which then only decides.
 	nginx bool
+	// envoy replaces the listener by Envoy's rate limit service, which takes the class from the path.
+	envoy bool
 	// content, if set, responds at the origin, after the arrival is recorded.
 	content http.Handler
 }
@@ -78,6 +80,18 @@ func (s setup) start(t *testing.T) (cluster, one *site) {
 	return cluster, one
 }
 
+// launchReady starts only the cluster, and returns when its buckets are full.
+func (s setup) launchReady(t *testing.T) *site {
+	t.Helper()
+	cluster := s.launch(t, fmt.Sprintf("%d nodes", s.nodes))
+	ctx, cancel := context.WithTimeout(t.Context(), readyWait)
+	defer cancel()
+	must(t, cluster.cluster.AwaitReady(ctx, nil, nil))
+	<-time.After(warmUp) // buckets start empty, and fill with time alone
+	must(t, cluster.origin.Reset(origin.Config{}))
+	return cluster
+}
+
 func (s setup) launch(t *testing.T, name string) *site {
 	t.Helper()
 	out := &site{setup: s, name: name}
@@ -109,6 +123,11 @@ func (s setup) launch(t *testing.T, name string) *site {
 // policy returns a node's budgets and listener. The listener trusts X-Forwarded-For, in which the load
 // generator names its clients.
 func (s setup) policy(listen, originURL string) string {
+	if s.envoy {
+		domain := `{name: edge, budget: origin, class: second, rules: [{match: {path: "/first/*"}, class: first}]}`
+		return fmt.Sprintf("budgets: [{name: origin, limit: %d/s, %s}]\nenvoy: [{name: edge, listen: %q, default: {budget: origin, class: second}, domains: [%s]}]\n",
+			s.limit, s.budget, listen, domain)
+	}
 	role := fmt.Sprintf("backends: [{url: %q}]", originURL)
 	if s.nginx {
 		role = "check: {enabled: true, path: /v1/check, refusal_status: 403}, trusted_peers: [127.0.0.1/32]"
