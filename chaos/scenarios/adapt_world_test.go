@@ -87,6 +87,7 @@ func (w *adaptWorld) request(h *host, class int) {
 	}
 	w.seen.admitted[class]++
 	if out := w.answer(); w.unseen == nil || !w.unseen(h) {
+		out.Class = class
 		l.Origin().Follow(1)
 		l.Origin().Begin().End(out)
 	}

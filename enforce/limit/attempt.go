@@ -16,6 +16,7 @@ type Attempt struct {
 	class  *Class // nil unless the budget has the adapt setting
 	began  int64
 	cost   int64
+	index  int // of the class in its budget
 	caller uint64
 	scope  adapt.Scope
 }
@@ -62,8 +63,9 @@ func (c *Class) Begin(call Call) Attempt { return c.BeginRequest(call, Request{}
 // similar. The limit is not lowered while the origin responds with 429 to only some of those
 // credentials or routes.
 func (c *Class) BeginRequest(call Call, r Request) Attempt {
-	origin := c.target.Load().admitter.Origin()
-	a := Attempt{call: origin.Begin(), cost: max(call.Cost, 1)}
+	target := c.target.Load()
+	origin := target.admitter.Origin()
+	a := Attempt{call: origin.Begin(), index: target.class, cost: max(call.Cost, 1)}
 	if origin.Adapts() {
 		origin.Follow(a.cost)
 		a.class, a.began, a.caller = c, c.now(), adapt.HashCaller(call.Tenant, call.Key)
@@ -77,7 +79,7 @@ func (c *Class) BeginRequest(call Call, r Request) Attempt {
 // End reports the origin's response. If the budget lacks the adapt setting, End only counts
 // throttled calls, so that the node can recommend enabling adapt.
 func (a Attempt) End(answer Answer) {
-	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), CallerHash: a.caller, Latency: answer.Latency}
+	out := adapt.Outcome{Cost: cmp.Or(answer.Cost, a.cost), Class: a.index, CallerHash: a.caller, Latency: answer.Latency}
 	if timedOut(answer.Err) {
 		out.Verdict = adapt.Throttled
 	} else if answer.Status > 0 {

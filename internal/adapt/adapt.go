@@ -13,6 +13,7 @@
 // lowest proposal wins. Without a proposal the rate grows, slowly at first and then faster.
 //
 //	throttle.go  the origin rejects requests (429, 503), or asks for a pause with Retry-After
+//	headroom.go  the origin rejects the bursts of a class that has priority over the busiest one
 //	queue.go     latency rises because requests queue at the origin
 //	stated.go    rate limit headers (headers.go) or load reports show little capacity left
 //

@@ -36,6 +36,7 @@ type Estimator struct {
 	throttleState
 	queueState
 	headerState
+	headroomState
 }
 
 // fields appends pointers to the estimator's fields, in wire order. The list cannot be extended,

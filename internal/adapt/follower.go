@@ -165,9 +165,9 @@ func (f *Follower) sums(now int64) Sums {
 		if s.to.clock > s.from.clock {
 			sums.add(&s.from, &s.to)
 		} else if time.Duration(now-s.receivedAt) < lateAfter {
-			counts := sums.counts // extrapolate the peer's rates, but do not count its responses a second time
+			counted := sums // extrapolate the peer's rates, but do not count its responses a second time
 			sums.add(&s.before, &s.to)
-			sums.counts = counts
+			sums.counts, sums.preferred = counted.counts, counted.preferred
 		}
 	}
 	return sums

@@ -44,6 +44,9 @@ type Observer struct {
 	inFlight   int64
 	minLatency time.Duration // lowest latency since the last read; 0 if there was no response
 	callers    callers
+	// preferred counts the responses to the classes above busiestClass.
+	preferred    preferredCounts
+	busiestClass int
 	// refusedCost is the usual cost of a throttled request.
 	refusedCost int64
 	// fullest and longest are estimates of the quota's limit and window, for origins that do not
@@ -137,6 +140,24 @@ func (o *Observer) setOverdue(d time.Duration) {
 	o.overdue = d
 }
 
+// SetBusiestClass sets the index of the class that has the most demand in the cluster. The classes
+// above it are preferred: the rate leaves headroom for their bursts.
+func (o *Observer) SetBusiestClass(class int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.busiestClass = class
+}
+
+func (o *Observer) countPreferred(out *Outcome) {
+	if out.Class >= o.busiestClass {
+		return
+	}
+	o.preferred.responses++
+	if out.Verdict != Served {
+		o.preferred.throttled++
+	}
+}
+
 func (q Quota) ample() bool { return q.Known && q.Limit > 0 && q.Remaining > q.Limit/4 }
 func (q Quota) spent() bool { return q.Known && q.Remaining <= q.Limit/10 }
 
@@ -155,6 +176,7 @@ func (o *Observer) serve(out *Outcome, cost int64) {
 	o.newestServed = max(o.newestServed, out.Began.request)
 	l := uint64(level(out.Latency))
 	o.counts[served]++
+	o.countPreferred(out)
 	o.counts[servedCost] += uint64(cost)
 	o.counts[levels] += l
 	o.counts[levelSquares] += l * l
@@ -180,6 +202,7 @@ func (o *Observer) throttle(out *Outcome, cost int64) {
 		return
 	}
 	o.counts[throttled]++
+	o.countPreferred(out)
 	if d := out.Signals.RetryAfter; d > 0 {
 		o.counts[pauses]++
 		o.counts[pauseMillis] += uint64(min(d, MaxPause).Milliseconds())
@@ -232,6 +255,7 @@ func (o *Observer) read(now int64, r *Report) (minLatency time.Duration) {
 		r.counts[i] = n & countMask
 	}
 	r.inFlight, r.callers = o.inFlight, o.callers
+	r.preferred = o.preferred
 	if r.partial = 0; o.coverage.contradicted(now) {
 		r.partial = 1
 	}

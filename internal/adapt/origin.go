@@ -1,6 +1,7 @@
 package adapt
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 )
@@ -109,6 +110,7 @@ func (o *Origin) UsualCost() int64 { return (o.usualCost.Load() + costScale/2) /
 func (o *Origin) Probed(out Outcome) {
 	if o.unobserved.Load() {
 		out.Cost = o.UsualCost()
+		out.Class = math.MaxInt // a probe belongs to no class, so it is never preferred
 		o.Begin().End(out)
 	}
 }

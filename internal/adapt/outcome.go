@@ -51,6 +51,8 @@ type Outcome struct {
 	// Cost is the final charge to the budget, in whole units. For a throttled request it is the
 	// initial charge. 0 counts as 1.
 	Cost int64
+	// Class is the index of the request's class in the budget. Class 0 has the highest priority.
+	Class int
 	// CallerHash is the result of [HashCaller], or 0 if the caller is unknown.
 	CallerHash uint64
 	Scope      Scope

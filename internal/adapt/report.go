@@ -20,6 +20,8 @@ type Report struct {
 	// partial is 1 while the node has evidence that the quotas in the origin's headers do not apply
 	// to all traffic. It is shared because a node with few requests would take long to detect that.
 	partial int64
+	// preferred is 0 in the reports of releases that leave no headroom.
+	preferred preferredCounts
 
 	decision decision
 	age      int64 // age of the decision, in milliseconds
@@ -48,7 +50,8 @@ func (r *Report) fields(counts *[counters]int64, dst []*int64) []*int64 {
 	for i := range r.callers {
 		dst = append(dst, &r.callers[i].served, &r.callers[i].throttled)
 	}
-	return append(d.estimator.fields(dst), &r.partial)
+	dst = append(d.estimator.fields(dst), &r.partial)
+	return append(dst, &r.preferred.responses, &r.preferred.throttled, &d.estimator.headroomFor, &d.estimator.burstsFor)
 }
 
 // Append encodes the report. The first byte is the number of fields. Each group of seven fields

@@ -13,6 +13,7 @@ type Sums struct {
 	minLatency                        int64 // level (logarithm) of the lowest latency, or 0
 	callers                           callers
 	partial                           bool // set if any node's report has it set
+	preferred                         preferredCounts
 }
 
 // add adds the difference between two reports of one node.
@@ -33,6 +34,8 @@ func (s *Sums) add(from, to *Report) {
 	grow(&s.throttled, perSecond(d[throttled], length))
 	grow(&s.admitted, perSecond(d[admitted], length))
 	grow(&s.inFlight, to.inFlight)
+	grow(&s.preferred.responses, max(to.preferred.responses-from.preferred.responses, 0))
+	grow(&s.preferred.throttled, max(to.preferred.throttled-from.preferred.throttled, 0))
 	if to.minLatency > 0 && (s.minLatency == 0 || to.minLatency < s.minLatency) {
 		s.minLatency = to.minLatency
 	}

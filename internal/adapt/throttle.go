@@ -8,7 +8,8 @@ const (
 	minThrottles, throttleAbove = 3, percent
 	// The rate stays above the origin's accepted rate by the fraction overshoot. The few resulting
 	// rejections show that the origin's limit still exists. Below that limit the origin's bucket
-	// would fill, and the next probe would overshoot badly before it was rejected.
+	// would fill, and the next probe would overshoot badly before it was rejected. The
+	// exception is in headroom.go.
 	overshoot = percent / 2
 	// If the origin throttles while traffic uses less than half of the allowed rate, the allowed
 	// rate is reduced by the throttled fraction, and then multiplied by unusedCut.
@@ -39,11 +40,20 @@ func (e *Estimator) throttlingRule(s *step) proposal {
 	all := max(s.responses(), s.counts[begun])
 	before := e.acceptedBefore(all)
 	e.throttled = ratio(s.counts[throttled], all)
+	e.noteBursts(s)
 	if p, ok := e.pauseRule(s); ok {
 		return p
 	}
 	n := e.beyondBackground(s.counts[throttled], all)
-	if n <= 0 || s.callers.someSpared(e.cut == 0) {
+	if s.callers.someSpared(e.cut == 0) {
+		n = 0
+	}
+	if e.keepHeadroom(s, n) {
+		e.pendingThrottles = 0
+		return e.belowAccepted()
+	}
+	e.headroomFor = 0
+	if n <= 0 {
 		if e.pendingThrottles = 0; e.growth >= 4*percent || e.cut == 0 {
 			e.runAccepted = 0
 		}
@@ -73,6 +83,10 @@ func (e *Estimator) throttlingRule(s *step) proposal {
 		return proposal{}
 	}
 	e.average(min(mulDiv(s.accepted, One, One-min(e.background, maxBackground)), maxField), all, before)
+	if e.burstsFor > 0 && e.throttled > throttleAbove {
+		e.headroomFor = headroomLasts.Microseconds()
+		return e.belowAccepted()
+	}
 	return proposal{Scale(min(e.accepted, s.rate), One+overshoot), Throttling}
 }
 

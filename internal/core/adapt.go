@@ -2,6 +2,7 @@ package core
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -120,6 +121,7 @@ func (s *AdaptiveBudgets) newBudget(now int64, b *share.Budget) *adaptiveBudget 
 func (s *AdaptiveBudgets) tick(now int64) {
 	for _, o := range s.budgets {
 		o.budget.Limiter.Origin().Tally(now)
+		o.observer.SetBusiestClass(o.busiestClass())
 		s.enforce(o, o.follower.Tick(now, o.settings()))
 	}
 	if now >= s.nextThrottleCheck {
@@ -141,6 +143,22 @@ func (o *adaptiveBudget) settings() adapt.Settings {
 		live = b.Doc.Spec.Budget
 	}
 	return adapt.Settings{Limit: int64(live), Written: int64(b.Doc.Spec.Budget), Min: b.Adapt.MinPPM, Latency: b.Adapt.Latency}
+}
+
+// busiestClass returns the class with the most demand in the cluster. On a tie, the higher class wins.
+func (o *adaptiveBudget) busiestClass() (busiest int) {
+	demands, nodes := o.budget.View.Demand, len(o.budget.Total)
+	var most allocator.Rate
+	for k := 0; nodes > 0 && (k+1)*nodes <= len(demands); k++ {
+		var sum allocator.Rate
+		for _, demand := range demands[k*nodes : (k+1)*nodes] {
+			sum += min(demand, math.MaxInt64-sum)
+		}
+		if sum > most {
+			busiest, most = k, sum
+		}
+	}
+	return busiest
 }
 
 func (s *AdaptiveBudgets) enforce(o *adaptiveBudget, state adapt.State) {

@@ -32,6 +32,7 @@ type watched struct {
 	origin    *adapt.Origin
 	variable  *VariableCost
 	paid      int64
+	class     int
 	ofBackend bool       // the charge belongs to a backend
 	call      adapt.Call // zero once the outcome has been reported
 }
@@ -55,7 +56,7 @@ func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved boo
 			x.Watch()
 		}
 		origin.Follow(t.Admitted())
-		w.charges = append(w.charges, watched{origin, bill.charges[i].Variable, t.Request.Cost, own, origin.Begin()})
+		w.charges = append(w.charges, watched{origin, bill.charges[i].Variable, t.Request.Cost, t.Request.Class, own, origin.Begin()})
 	}
 	return w
 }
@@ -128,6 +129,7 @@ func (w *Watch) onResponse(res *http.Response, own bool) {
 				continue
 			}
 		}
+		out.Class = c.class
 		c.call.End(out)
 		c.call = adapt.Call{}
 	}
@@ -152,6 +154,7 @@ func (w *Watch) End(m *Measurement) {
 				c.origin.NoteCost(out.Cost)
 			}
 		}
+		out.Class = c.class
 		c.call.End(out)
 	}
 }
