@@ -15,15 +15,19 @@ import (
 // origin's load.
 const adaptSetting = "{latency: 30s}"
 
+// findingTakes is the time that the nodes get to find the rate of a throttling origin. It does not
+// scale with the phase.
+const findingTakes = 6 * time.Second
+
 // fullScript returns [script] plus a final phase in which the origin throttles above half of the
-// limit. How well the nodes adapt is reported but does not affect the verdict, because adapting
-// takes several seconds and the phase may be shorter.
+// limit. The verdict counts that phase's pages from findingTakes on. How much of the origin's rate
+// the nodes use is only reported.
 func fullScript(limit int64, scale float64) plan {
 	p := script(limit, scale)
 	flood := p.phases[slices.IndexFunc(p.phases, func(ph phasePlan) bool { return ph.flood })]
 	p.phases = append(p.phases, phasePlan{
 		name: "origin", title: "the origin throttles above half of the limit, and the nodes adapt",
-		length: time.Duration(10 * scale * float64(time.Second)).Round(seriesBin),
+		length: time.Duration(16 * scale * float64(time.Second)).Round(seriesBin),
 		rates:  flood.rates, kill: -1, start: -1, throttleAbove: limit / 2,
 	})
 	return p

@@ -38,7 +38,7 @@ type Options struct {
 	// (inconclusive) if the machine cannot keep up. By default the limit is scaled to the machine,
 	// and a void run is repeated.
 	Limit int64
-	// Scale multiplies the script's length of 70 s (0.25 to 60, default 1). Below 0.25, the killed
+	// Scale multiplies the script's length of 76 s (0.25 to 60, default 1). Below 0.25, the killed
 	// node's loans (capacity leases) would not expire within the kill phase.
 	Scale float64
 	// Seed determines all arrivals (default: the current time). The demo reports it.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/sim/load"
+	"github.com/subak-io/subak/internal/sim/origin"
 )
 
 // The demo fails if the central limiter served more pages whole than the nodes did, by more than both
@@ -49,19 +50,35 @@ func replay(p *plan, l *load.Report) references {
 		}
 	}
 	return references{
-		static:  l.Replay(p.loadPhases(), load.StaticSplit(bases, p.burst)),
-		central: l.Replay(p.loadPhases(), load.Central(reserves, p.burst, len(p.nodes))),
+		static:  l.Replay(p.loadPhases(), p.beforeOrigin(load.StaticSplit(bases, p.burst))),
+		central: l.Replay(p.loadPhases(), p.beforeOrigin(load.Central(reserves, p.burst, len(p.nodes)))),
+	}
+}
+
+// beforeOrigin returns a reference limiter whose visitors must also pass the bucket of an origin that
+// throttles. They have that bucket to themselves, as if the flood gave way to them at once.
+func (p *plan) beforeOrigin(admit load.Limiter) load.Limiter {
+	last := p.phases[len(p.phases)-1]
+	if last.throttleAbove == 0 {
+		return admit
+	}
+	begin := p.length() - last.length
+	accepts := load.StaticSplit([]float64{float64(last.throttleAbove)}, origin.ThrottleBurst)
+	return func(stream int, at time.Duration) bool {
+		return admit(stream, at) && (at < begin || stream/len(p.nodes) != confirmed || accepts(0, at))
 	}
 }
 
 // countPages counts the page loads that began in [from, to). It leaves out those that no limiter could
-// have served: pages at the killed node until it was ready again, and pages that the origin throttled.
+// have served: pages at the killed node until it was ready again, and pages at a throttling origin
+// until its rate could be known.
 func countPages(p *plan, e *evidence, refs *references, from, to time.Duration) PageCounts {
 	keep := func(stream int, page load.PageLoad) bool {
 		var begin time.Duration
 		for _, ph := range p.phases {
 			killed := ph.kill == stream%len(p.nodes) && (page.Start() < e.backAt || e.backAt == 0)
-			if page.End() >= begin && (killed || ph.throttleAbove > 0) {
+			finding := ph.throttleAbove > 0 && page.Start() < begin+findingTakes
+			if page.End() >= begin && (killed || finding) {
 				return false
 			}
 			begin += ph.length

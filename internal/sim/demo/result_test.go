@@ -242,7 +242,8 @@ func TestTheDemoFailsIfClearlyFewerPagesArriveWholeThanAtTheCentralLimiter(t *te
 		{"failures at a running node", crowdAt, killed, ready, load.Failed, false, false},
 		{"failures at the killed node", deadAt, killed, ready, load.Failed, true, true},
 		{"refusals at the killed node once it is ready", deadAt, ready, 52 * time.Second, load.Refused, true, false},
-		{"refusals by the origin", crowdAt, throttled, 2 * throttled, load.Refused, true, true},
+		{"refusals while the origin's rate is unknown", floodAt, throttled, throttled + findingTakes, load.Refused, true, true},
+		{"refusals once the origin's rate is known", floodAt, throttled + findingTakes, 2 * throttled, load.Refused, true, false},
 	} {
 		p := fullScript(1000, 1)
 		e := goodEvidence(&p)

@@ -44,7 +44,7 @@ central   what one limiter with the whole budget would have served, without maki
 
 Pages of the visitors, each a burst of 8 to 80 requests of the class confirmed at one node:
 %s
-pages     without those at the killed node until it was ready, or while the origin throttled
+pages     without those at the killed node until it was ready, or in the first %s of throttling
 whole     the pages of which every request was served; static and central count the same
 p95       the response time of the served requests, including any wait for tokens
 
@@ -56,7 +56,7 @@ shares    the highest sum of the nodes' shares that lasted three polls (--json h
 counters  how close the nodes' own counts of admissions came to the bound
 
 No window of any length had more than %s requests above limit * window; %s are allowed.
-`, served.Text("", 1), lostKinds(all), pages.Text(""), peaks.Text(""),
+`, served.Text("", 1), lostKinds(all), pages.Text(""), short(findingTakes), peaks.Text(""),
 		comma(int(r.Limit)), time.Duration(r.BurstSeconds*float64(time.Second)), short(r.Spread), r.Extra,
 		count(slower), comma(int(r.Level)), comma(int(r.LevelMax)))
 	if r.BackAfter > 0 {

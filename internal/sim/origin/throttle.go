@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// throttleBurst is the burst that a throttling origin accepts: the requests that its rate allows in
+// ThrottleBurst is the burst that a throttling origin accepts: the requests that its rate allows in
 // this time.
-const throttleBurst = 250 * time.Millisecond
+const ThrottleBurst = 250 * time.Millisecond
 
 // throttle is the origin's optional rate limiter. The zero value admits everything.
 type throttle struct {
@@ -16,7 +16,7 @@ type throttle struct {
 }
 
 func (t *throttle) admits(at int64) bool {
-	if t.due-at > int64(throttleBurst) {
+	if t.due-at > int64(ThrottleBurst) {
 		return false
 	}
 	t.due = max(t.due, at) + t.every
