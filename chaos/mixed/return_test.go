@@ -61,6 +61,8 @@ func TestACrashEndsATrial(t *testing.T) {
 	s := startScenario(t, 4, refuse, nil)
 	edit := s.file
 	edit.limit /= 2
+	first := s.running[0].Core
+	s.expect("the end of the last join", func() bool { return first.Active() == first.Epoch().ID })
 	if !s.running[0].apply(edit, s.running[1].Name) {
 		t.Fatal("the trial was refused")
 	}

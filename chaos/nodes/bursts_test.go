@@ -97,13 +97,22 @@ func TestARequestWaitsNoLongerThanItsFrontendAllows(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFullBuckets(t, tc.fields, func(c apiCluster) {
+				// A node lets only those requests wait that it expects to serve, so its peers must need their tokens.
+				var peers sync.WaitGroup
+				var atPeers [2]int
+				for i := range atPeers {
+					peers.Go(func() {
+						atPeers[i], _ = burst(100, func() bool { return c.post("http://"+c.Listener(1+i), "").status == http.StatusOK })
+					})
+				}
 				served, took := burst(250, func() bool { return tc.send(c) })
+				peers.Wait()
 				if took < tc.want || took > tc.want+50*time.Millisecond || served > 90+int(90*took.Seconds()) {
 					t.Errorf("%d of 250 were served in %s, want a wait of %s", served, took, tc.want)
 				}
 				// The requests that waited in vain have been refunded to their key.
 				time.Sleep(time.Second)
-				c.expect("the key's count", c.call(0, "limit", `{"name":"user","key":"alice","cost":0}`).Used, served)
+				c.expect("the key's count", c.call(0, "limit", `{"name":"user","key":"alice","cost":0}`).Used, served+atPeers[0]+atPeers[1])
 			})
 		})
 	}
@@ -128,7 +137,7 @@ func TestAFloodIsRefusedWithoutWaiting(t *testing.T) {
 
 // Waiting would only slow such clients down to the limit. One node would refuse them.
 func TestClientsThatSendOneRequestAtATimeAreRefusedAboveTheLimit(t *testing.T) {
-	for clients, within := range map[int]time.Duration{1: time.Second, 4: time.Second, 40: 4 * time.Second} {
+	for clients, within := range map[int]time.Duration{1: 3 * time.Second, 4: 3 * time.Second, 40: 3 * time.Second} {
 		t.Run(fmt.Sprint(clients), func(t *testing.T) {
 			withFullBuckets(t, "", func(c apiCluster) {
 				end := time.Now().Add(within)

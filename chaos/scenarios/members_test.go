@@ -50,7 +50,7 @@ func (w *world) randomMembershipChange() string {
 func TestChangesOfMembersUnderFaultsNeverBreakTheBudget(t *testing.T) {
 	t.Parallel()
 	seen := map[string]int{}
-	for seed := range seeds(6) {
+	for seed := range seeds(12) {
 		w := newWorld(t, 2000+seed, func() *epoch.Document { return testDocument(10_000, 50, 40, 30, 20) })
 		w.delay, w.jitter = 5*time.Millisecond, 200*time.Millisecond
 		w.start()

@@ -48,7 +48,9 @@ func (w *Waiters) Admits(cost int64, behind bool, most time.Duration) bool {
 		limit = max(limit, w.behind.Load())
 	}
 	tooLate := wide.MulDiv(w.earned.Load(), int64(max(time.Second-most, 0)), int64(time.Second), limit)
-	return w.waiting.Load()+cost <= limit-tooLate
+	waiting := w.waiting.Load()
+	// The limits are estimates. A large request with nobody ahead of it delays no one, so it may try.
+	return waiting+cost <= limit-tooLate || waiting == 0 && cost <= limit
 }
 
 // Owed reports whether waiting requests need the tokens that a new request of that cost would take.

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/subak-io/subak/allocator"
-	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core/demand"
 )
 
@@ -17,6 +16,7 @@ func (s *Set) supply(b *Budget) {
 		clear(b.Supplies)
 		return
 	}
+	b.findRetried()
 	// What a class could get is what all classes do not use, and what lower classes have borrowed.
 	var obtainable allocator.Rate
 	for cell, target := range b.ShedTargets() {
@@ -28,12 +28,13 @@ func (s *Set) supply(b *Budget) {
 		obtainable += max(used-reserve, 0)
 		stocked, contested := b.stocked(k, pos)
 		b.Supplies[k] = demand.Supply{
-			Base:      b.shedAlloc().BaseInForce(k, pos),
-			Most:      b.most(k, pos, ofClass),
-			Stocked:   stocked,
-			Contested: contested,
-			Satisfied: b.covers(k*n + pos),
-			Fetches:   s.exchanges(b) && !b.cappedAt(pos),
+			Base:       b.shedAlloc().BaseInForce(k, pos),
+			Most:       b.most(k, pos, ofClass),
+			Stocked:    stocked,
+			Contested:  contested,
+			AskerShort: b.shared.askers[k] >= 0 && !b.covers(k*n+b.shared.askers[k]),
+			Satisfied:  b.covers(k*n + pos),
+			Fetches:    s.exchanges(b) && !b.cappedAt(pos),
 			// A node that keeps granting cannot lend that rate to a peer whose bucket follows its rate.
 			Collects: len(s.sizing.peersByRate) == 0,
 		}
@@ -46,8 +47,22 @@ func (s *Set) supply(b *Budget) {
 	}
 }
 
-// covers reports whether a cell's target covers its demand.
-func (b *Budget) covers(cell int) bool { return b.ShedTargets()[cell] >= b.View.Demand[cell] }
+// covers reports whether a cell's target covers its demand, and nothing suggests that it needs more:
+// neither early retries, nor a demand that may have been capped at the limit.
+func (b *Budget) covers(cell int) bool {
+	demand := b.View.Demand[cell]
+	return b.ShedTargets()[cell] >= demand && demand < b.Doc.Spec.Budget && !b.shared.retried[cell]
+}
+
+// findRetried records the cells whose early retries exceed their base.
+func (b *Budget) findRetried() {
+	clear(b.shared.retried)
+	for _, p := range b.View.Pressures {
+		for k, rate := range p.Repeats {
+			b.shared.retried[k*len(b.Total)+p.Position] = rate > 0
+		}
+	}
+}
 
 // usedBy returns the part of a class's targets that it demands, and the sum of its bases.
 func (b *Budget) usedBy(k int) (used, reserve allocator.Rate) {
@@ -92,8 +107,7 @@ func (b *Budget) stocked(k, pos int) (sum allocator.Rate, contested bool) {
 	return sum, contested
 }
 
-// overflows reports whether a node has a rate, and gets all that it demands in every class, also for
-// early retries.
+// overflows reports whether a node has a rate, and gets all that it demands in every class.
 func (b *Budget) overflows(pos int) bool {
 	if len(b.View.Demand) != len(b.Target) {
 		return false
@@ -103,6 +117,5 @@ func (b *Budget) overflows(pos int) bool {
 			return false
 		}
 	}
-	retried := slices.ContainsFunc(b.View.Pressures, func(p ledger.PressureAt) bool { return p.Position == pos && p.Repeats != nil })
-	return b.Total[pos] > 0 && !retried
+	return b.Total[pos] > 0
 }
