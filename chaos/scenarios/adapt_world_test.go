@@ -49,6 +49,10 @@ func newAdaptWorld(t *testing.T, amend func(*epoch.Document)) *adaptWorld {
 }
 
 func idleAdaptWorld(t *testing.T, amend func(*epoch.Document), size epoch.Size) *adaptWorld {
+	return seededAdaptWorld(t, 28, amend, size)
+}
+
+func seededAdaptWorld(t *testing.T, seed uint64, amend func(*epoch.Document), size epoch.Size) *adaptWorld {
 	doc := func() *epoch.Document {
 		d := testDocument(adaptLimit, 1, 1, 1)
 		if amend != nil {
@@ -56,7 +60,7 @@ func idleAdaptWorld(t *testing.T, amend func(*epoch.Document), size epoch.Size) 
 		}
 		return d
 	}
-	w := &adaptWorld{world: newWorld(t, 28, doc), capacity: 400, offered: [2]float64{300, 1000}}
+	w := &adaptWorld{world: newWorld(t, seed, doc), capacity: 400, offered: [2]float64{300, 1000}}
 	w.delay = 10 * time.Millisecond
 	w.alter = func(c *core.Config) {
 		d := doc()

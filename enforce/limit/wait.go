@@ -230,7 +230,7 @@ func (w *waiter) take(ctx context.Context, t handle) error {
 			return err
 		}
 		poll := pollMax
-		switch fetched := ticket.Queued; {
+		switch fetched := w.fetch.Waiting(); {
 		case w.renewFetch(ctx, t.readClock(), &ticket):
 			poll = admit.FetchPoll
 		case fetched && expiring(ctx):
@@ -253,12 +253,12 @@ func (w *waiter) take(ctx context.Context, t handle) error {
 // only after it has been counted as demand.
 func (w *waiter) try(ticket *admit.Ticket, t handle) (ok bool, err error) {
 	b := ticketOf(ticket, t, w.cost)
-	ticket.Queued = w.fetch.Waiting()
+	ticket.Queued = true // even without a registration, or the callers behind it would block it
 	if !w.counted {
 		// Each Offer that a tenant's limit refuses is demand on that limit, so make no more of them
 		// while polling for a fetch than otherwise.
 		ticket.Check(t.readClock(), nil)
-		if !ticket.Cause().OfTenant() || !ticket.Queued || time.Since(w.offeredAt) >= pollMax {
+		if !ticket.Cause().OfTenant() || !w.fetch.Waiting() || time.Since(w.offeredAt) >= pollMax {
 			offered := admit.Ticket{Limiter: ticket.Limiter, Request: ticket.Request}
 			w.counted, w.offeredAt = offered.Offer(t.readClock()), time.Now()
 		}

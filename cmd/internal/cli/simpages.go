@@ -83,7 +83,7 @@ A file is one of these:
 	f.StringVar(&s.topology, "topology", "cities22", "node locations, matched by name: cities22 or a .csv of round-trip times")
 	f.StringVar(&s.rate, "rate", "", "the visitors' mean `RATE` of requests, such as 50/s, or a part of the limit (default 30%)")
 	f.StringVar(&s.flood, "flood", "", "the `NODES` at which the last class asks for twice the limit: none, one or all (default one; none with a log or one class)")
-	f.BoolVar(&s.noWait, "no-wait", false, "never wait for tokens from peers, as with wait: 0s, Envoy and Allow")
+	f.BoolVar(&s.noWait, "no-wait", false, "never wait for tokens from peers, as with wait: 0s, quotas and Allow")
 	f.DurationVar(&s.duration, "duration", time.Minute, "simulated time, 1s to 1h")
 	f.Uint64Var(&s.seed, "seed", 1, "seed of the random arrivals and delays")
 	return p.withJSON(cmd)

@@ -11,7 +11,7 @@ import (
 // the conditions and the registration, and fetchwait.go the course of the wait.
 //
 // The node's control loop decides which classes may wait, from their demand; see package
-// internal/core/demand. A flood may not, so refusing it parks no goroutine and sends no message. A
+// internal/core/demand. A flooded class may not, so refusing it parks no goroutine and sends no message. A
 // bucket that holds a period has its own rules (period.go).
 
 // FetchWaitMax is how long a request may wait for fetched tokens.

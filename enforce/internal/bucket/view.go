@@ -121,7 +121,7 @@ func (g *Group) tokens(s *segment, b int, dt int64) int64 {
 // RetryAfter returns the time until Take could succeed for a valid cost if no other request took
 // the tokens.
 func (v View) RetryAfter(class int, cost int64) time.Duration {
-	return max(v.TimeUntil(class, cost*Unit), v.AllowanceWait(cost))
+	return max(v.TimeUntil(class, max(cost*Unit, v.owed(class, cost))), v.AllowanceWait(cost))
 }
 
 // AllowanceWait returns the time until the allowance could cover cost.

@@ -57,12 +57,21 @@ func (w *Waiters) Admits(cost int64, behind bool, most time.Duration) bool {
 // Without this check, new requests would take each token as it is earned, and the waiting ones would
 // time out: 6.1 % of the scorecard's waits instead of 1.6 %. A full bucket is never withheld, because it would overflow.
 func (g *Group) Owed(now int64, class int, cost int64) bool {
-	waiting := g.waiters[class].waiting.Load()
-	if waiting <= 0 {
+	if g.waiters[class].waiting.Load() <= 0 {
 		return false
 	}
 	v := g.At(now)
-	return v.Spendable(class) < min(BoundCost(waiting+cost)*Unit, v.Size(class))
+	return v.Spendable(class) < v.owed(class, cost)
+}
+
+// owed returns the micro-units that a class must have for its waiting requests and for a new one, or 0
+// if none waits.
+func (v View) owed(class int, cost int64) int64 {
+	waiting := v.g.waiters[class].waiting.Load()
+	if waiting <= 0 {
+		return 0
+	}
+	return min(BoundCost(waiting+cost)*Unit, v.Size(class))
 }
 
 // Fetchable returns an upper bound on the micro-units that waiting requests can get from peers.

@@ -28,13 +28,13 @@ func (s *Set) supply(b *Budget) {
 		obtainable += max(used-reserve, 0)
 		stocked, contested := b.stocked(k, pos)
 		b.Supplies[k] = demand.Supply{
-			Base:       b.shedAlloc().BaseInForce(k, pos),
-			Most:       b.most(k, pos, ofClass),
-			Stocked:    stocked,
-			Contested:  contested,
-			AskerShort: b.shared.askers[k] >= 0 && !b.covers(k*n+b.shared.askers[k]),
-			Satisfied:  b.covers(k*n + pos),
-			Fetches:    s.exchanges(b) && !b.cappedAt(pos),
+			Base:        b.shedAlloc().BaseInForce(k, pos),
+			Most:        b.most(k, pos, ofClass),
+			Stocked:     stocked,
+			Contested:   contested,
+			AskerFloods: b.shared.askers[k] >= 0 && b.floods(k*n+b.shared.askers[k]),
+			Satisfied:   b.covers(k*n + pos),
+			Fetches:     s.exchanges(b) && !b.cappedAt(pos),
 			// A node that keeps granting cannot lend that rate to a peer whose bucket follows its rate.
 			Collects: len(s.sizing.peersByRate) == 0,
 		}
@@ -47,11 +47,15 @@ func (s *Set) supply(b *Budget) {
 	}
 }
 
-// covers reports whether a cell's target covers its demand, and nothing suggests that it needs more:
-// neither early retries, nor a demand that may have been capped at the limit.
+// covers reports whether a cell gets all that it needs.
 func (b *Budget) covers(cell int) bool {
-	demand := b.View.Demand[cell]
-	return b.ShedTargets()[cell] >= demand && demand < b.Doc.Spec.Budget && !b.shared.retried[cell]
+	return b.ShedTargets()[cell] >= b.View.Demand[cell] && !b.floods(cell)
+}
+
+// floods reports whether a cell would use any rate: it demands the whole limit, at which some demands
+// are capped, or it has early retries beyond its base.
+func (b *Budget) floods(cell int) bool {
+	return b.View.Demand[cell] >= b.Doc.Spec.Budget || b.shared.retried[cell]
 }
 
 // findRetried records the cells whose early retries exceed their base.
