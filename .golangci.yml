@@ -63,7 +63,7 @@ linters:
           list-mode: strict
         limit:
           files: ["**/enforce/limit/*.go", "!$test"]
-          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce, github.com/subak-io/subak/internal/adapt]
+          allow: [$gostd, github.com/subak-io/subak/allocator, github.com/subak-io/subak/enforce, github.com/subak-io/subak/internal/adapt, github.com/subak-io/subak/internal/queue]
           list-mode: strict
         frontends:
           files: ["**/enforce/*/*.go", "**/enforce/*/*/*.go", "!**/enforce/tlsfiles/*.go", "!$test"]
@@ -96,7 +96,7 @@ linters:
       - path-except: '(^|/)(allocator|enforce|chaos/(nodes/history|schedule|timed)|internal/sim/(bound|engine)|gossip/wire|internal/(base/(glob|jsonscan|paged|wide)|cluster/lineage|core|gateway/(llm|objects|sharedbucket)|model/epoch|keylimit/(count|overrides|replication|table|wire)))/'
         linters: [forbidigo]
       # The frontends read clocks and wait.
-      - path: 'enforce/(answer|envoy|gate|internal/(charging|httpclient|httpserver|limitapi|modelcall|proxy)|limit|seats|tlsfiles)/'
+      - path: 'enforce/(answer|envoy|gate|internal/(charging|httpclient|httpserver|limitapi|modelcall|proxy|tokenwait)|limit|seats|tlsfiles)/'
         linters: [forbidigo]
       # The goroutine that runs the pure core supplies it with the time.
       - path: 'internal/core/loop/'
