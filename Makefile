@@ -218,7 +218,7 @@ figures: ## measure reaction time, utilization and recovery of simulated nodes i
 	@$(GO) run ./chaos/figures
 
 .PHONY: scorecard
-scorecard: ## compare simulated clusters with one central limiter on 500 generated cases; about six minutes; ARGS='-named -v' for others
+scorecard: ## compare simulated clusters with one central limiter on 500 generated cases; about ten minutes; ARGS='-named -v' for others
 	@GOGC=400 $(GO) run ./chaos/scorecard $(ARGS)
 
 scale: ## measure traffic and reaction time of 22, 100 and 330 simulated nodes; some minutes

@@ -188,11 +188,13 @@ func (g *gateway) logIn() string {
 // is spelled out, because browsers keep the one that the release's script has set.
 func (g *gateway) solveChallenge() string {
 	g.t.Helper()
-	r := pageRequest{path: "/members"}.send(g.t, g.Node("ams"))
-	token := regexp.MustCompile(`data-token="challenge\.([0-9a-f]+)\.`).FindStringSubmatch(r.body)
-	if token == nil {
-		g.t.Fatalf("an uncleared visitor gets %+v, want a challenge", r)
-	}
+	var token []string
+	// A node challenges nobody for a moment after its start.
+	g.Await("a challenge for an uncleared visitor", func() bool {
+		r := pageRequest{path: "/members"}.send(g.t, g.Node("ams"))
+		token = regexp.MustCompile(`data-token="challenge\.([0-9a-f]+)\.`).FindStringSubmatch(r.body)
+		return token != nil
+	})
 	return "subak_proof=" + clearance.Solve(token[1])
 }
 
