@@ -99,7 +99,7 @@ func followInit(t terminal, flag string) {
 			t.Fatalf("%d requests arrived, and the answers were %v", arrived.Load(), seen)
 		}
 		for _, listener := range listeners {
-			for code := range strings.FieldsSeq(t.enter(`curl -s -o /dev/null -w '%{http_code} ' '` + listener[1] + `/?n=[1-100]'`)) {
+			for code := range strings.FieldsSeq(t.enter(`curl -sZ --parallel-immediate -o /dev/null -w '%{http_code} ' '` + listener[1] + `/?n=[1-100]'`)) {
 				if code == "200" || code == "429" {
 					seen[listener[1]+" "+code] = true
 				}

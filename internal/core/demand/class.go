@@ -10,22 +10,23 @@ import (
 
 // class estimates the rates of one class.
 type class struct {
-	fresh      *gauge
-	repeat     *gauge // measures repeats (early retries); nil while there are none
-	freshRate  allocator.Rate
-	repeatRate allocator.Rate
-	debtRate   allocator.Rate // the rate that would repay the class's token debt in one second
-	queueRate  allocator.Rate // the rate that would serve the class's queued requests soon
-	repeats    int64          // the limiter's count of repeats at the last reading
-	readAt     int64
-	arrived    int64 // the units that arrived between the last two readings
-	uncounted  int64 // the units that have arrived, but that the limiter has not counted yet
-	claiming   bool  // the class demands its entire base because it refused a request
-	cold       bool  // requests are queued until the class first gets a share, so its real demand is not visible yet
-	refills    bool  // the class's demand depends on its bucket level; see refill.go
-	full       bool  // the class's bucket is full
-	bursts     bursts
-	stocked    bool // the bucket needs only the mean request rate; see stockedRequests
+	fresh          *gauge
+	repeat         *gauge // measures repeats (early retries); nil while there are none
+	freshRate      allocator.Rate
+	repeatRate     allocator.Rate
+	debtRate       allocator.Rate // the rate that would repay the class's token debt in one second
+	queueRate      allocator.Rate // the rate that would serve the class's queued requests soon
+	repeats        int64          // the limiter's count of repeats at the last reading
+	readAt         int64
+	arrived        int64 // the units that arrived between the last two readings
+	uncounted      int64 // the units that have arrived, but that the limiter has not counted yet
+	claiming       bool  // the class demands its entire base because it refused a request
+	cold           bool  // requests are queued until the class first gets a share, so its real demand is not visible yet
+	queuedByTenant bool  // some queued requests wait for their tenant's own limit
+	refills        bool  // the class's demand depends on its bucket level; see refill.go
+	full           bool  // the class's bucket is full
+	bursts         bursts
+	stocked        bool // the bucket needs only the mean request rate; see stockedRequests
 
 	withheldFresh, withheldRepeats withheld
 
@@ -105,6 +106,7 @@ func (m *Meter) readQueue(now int64, l *enforce.Limiter, k int) (jumped bool) {
 	was := c.queueRate
 	c.queueRate = m.queueRate(q.Units)
 	c.cold = q.Cold
+	c.queuedByTenant = q.ByTenant
 	if q.Units > 0 {
 		c.offeredAt, c.refusedAt = now, now
 	}
