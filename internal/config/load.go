@@ -60,6 +60,7 @@ func read(files, env []string, flags *pflag.FlagSet) (*yamlfile.Report, *Config)
 	}
 	applyEnv(r, c, env)
 	applyFlags(r, c, flags)
+	anchorPaths(r, c)
 	c.references, c.standalone = r.References(), flags != nil
 	return r, c
 }
