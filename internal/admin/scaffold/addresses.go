@@ -22,7 +22,8 @@ const maxLocalNodes = 9
 
 // node holds the name and the addresses of one node.
 type node struct {
-	name string
+	name   string
+	weight int // 0 for the default
 	// host is the host name or IP address of the node's machine, or "" for the local machine.
 	host                    string
 	frontend, gossip, admin netip.AddrPort
@@ -34,6 +35,14 @@ func (n node) seed() string {
 		return dial(n.gossip)
 	}
 	return net.JoinHostPort(n.host, strconv.Itoa(int(n.gossip.Port())))
+}
+
+// entry is the node's entry in the list of nodes.
+func (n node) entry() string {
+	if n.weight == 0 {
+		return "{name: " + scalar(n.name) + "}"
+	}
+	return fmt.Sprintf("{name: %s, weight: %d}", scalar(n.name), n.weight)
 }
 
 // dial returns the address at which a local client reaches the listen address a.
@@ -58,7 +67,7 @@ func readNodes(text string) (nodes []node, err error) {
 	if strings.EqualFold(text, "auto") {
 		return nil, &AnswerError{Nodes, "auto says nothing about the first nodes", "give their number or their machines, and add --auto"}
 	}
-	for i, entry := range strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(text)) {
+	for i, entry := range splitList(text) {
 		name, host, named := strings.Cut(entry, "=")
 		if !named {
 			host = entry
@@ -83,6 +92,35 @@ func readNodes(text string) (nodes []node, err error) {
 		return nil, &AnswerError{Nodes, quote(text) + " names no machine", fix}
 	}
 	return nodes, nil
+}
+
+func splitList(text string) []string {
+	return strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(text))
+}
+
+// readWeights parses --weights into nodes: a weight for each node in order, or NAME=WEIGHT for some.
+func readWeights(text string, nodes []node) error {
+	fix := fmt.Sprintf("write a whole number from 1 for each of the %d nodes, in their order, or name some, as in %s=3", len(nodes), nodes[0].name)
+	entries, named := splitList(text), strings.Contains(text, "=")
+	if !named && len(entries) > 0 && len(entries) != len(nodes) {
+		return &AnswerError{Weights, quote(text) + " does not have one weight for each node", fix}
+	}
+	for i, entry := range entries {
+		number := entry
+		if named {
+			var name string
+			name, number, _ = strings.Cut(entry, "=")
+			if i = slices.IndexFunc(nodes, func(n node) bool { return n.name == name }); i < 0 {
+				return &AnswerError{Weights, "there is no node " + quote(name), fix}
+			}
+		}
+		weight, err := strconv.Atoi(strings.TrimSuffix(number, "%"))
+		if err != nil || weight < 1 {
+			return &AnswerError{Weights, quote(entry) + " is not a weight", fix}
+		}
+		nodes[i].weight = weight
+	}
+	return nil
 }
 
 // ports allocates free ports on the local machine, each at most once.

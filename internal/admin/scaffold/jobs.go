@@ -36,7 +36,7 @@ type Job struct {
 // Jobs returns all jobs. The first is the default.
 func Jobs() []Job {
 	return []Job{
-		proxy("limit", "one limit in front of a service", budget("")+listener, Limit),
+		limit(),
 		proxy("per-client", "the same, and a limit for each client address", budget("")+keyLimit("per-client", "client: true")+listener, Limit, Each),
 		perKey(),
 		proxy("fair", "one limit, shared fairly among tenants that a header names",
@@ -60,15 +60,23 @@ const (
 	envoyFrontend = "envoy:\n  - name: envoys\n    listen: {{.listen}}\n    rls: true\n    default: {budget: api, class: default}\n    domains: [{name: edge, budget: api, class: default}]"
 )
 
-func budget(more string) string { return "budgets:\n  - {name: api, limit: {{.limit}}" + more + "}\n" }
+// budgetsHead begins the list of budgets, and explains the takeover that they have in a cluster.
+const budgetsHead = `{{if .takeover}}# With takeover: 0%, the peers use a stopped node's part of a limit, and a node that is cut off keeps its own.
+{{end}}budgets:
+`
+
+func budget(more string) string {
+	return budgetsHead + "  - {name: api, limit: {{.limit}}" + more + "{{with .takeover}}, takeover: {{.}}{{end}}}\n"
+}
 
 func keyLimit(name, per string) string {
 	return "key_limits:\n  - {name: " + name + ", per: {" + per + "}, limit: {{.each}}}\n"
 }
 
+func limitPerKey() string { return keyLimit("per-key", `header: {{index . "`+KeyHeader+`"}}`) }
+
 func perKey() Job {
-	const header = `{{index . "` + KeyHeader + `"}}`
-	job := proxy("per-key", "a limit for each API key, over all nodes", keyLimit("per-key", "header: "+header)+bareListener, Each, KeyHeader)
+	job := proxy("per-key", "a limit for each API key, over all nodes", limitPerKey()+bareListener, Each, KeyHeader)
 	job.command = "curl -i -H {{.sample}} {{.url}}"
 	return job
 }

@@ -10,21 +10,27 @@ import (
 
 // The names of the questions, which are also their flags.
 const (
-	JobName   = "job"
-	Nodes     = "nodes"
-	Limit     = "limit"
-	Each      = "each"
-	Header    = "header"
-	KeyHeader = "key-header"
-	Backend   = "backend"
-	Provider  = "provider"
-	Tokens    = "tokens"
-	Teams     = "teams"
-	Listen    = "listen"
-	Cluster   = "cluster-name"
-	Admin     = "admin-listen"
-	Gossip    = "gossip-listen"
+	JobName     = "job"
+	Nodes       = "nodes"
+	Weights     = "weights"
+	Limit       = "limit"
+	Classes     = "classes"
+	ClassHeader = "class-header"
+	Each        = "each"
+	Header      = "header"
+	KeyHeader   = "key-header"
+	Backend     = "backend"
+	Provider    = "provider"
+	Tokens      = "tokens"
+	Teams       = "teams"
+	Listen      = "listen"
+	Cluster     = "cluster-name"
+	Admin       = "admin-listen"
+	Gossip      = "gossip-listen"
 )
+
+// none is the answer that leaves out an optional part of a job.
+const none = "none"
 
 // Question is one setting of subak init, given as a flag or at an interactive prompt.
 type Question struct {
@@ -44,13 +50,17 @@ func Questions() []Question {
 	return []Question{
 		{JobName, Jobs()[0].Name, "Which job?", "the use case: the `NAME` of a job listed above", ""},
 		{Nodes, "1", "How many nodes on this machine? Or list machines, such as 10.0.0.1,10.0.0.2,10.0.0.3",
-			"a number of `NODES` on this machine, or a list of machines, each as HOST or NAME=HOST", `^(nodes|node\.|gossip\.)`},
+			"a number of `NODES` on this machine, or a list of machines, each as HOST or NAME=HOST", `^(nodes(\[\d+\](\.name)?)?$|node\.|gossip\.)`},
+		{Weights, "", "", "the nodes' `WEIGHTS`, such as 60,10,30 or ams=6; a node that is cut off serves this part of a limit (default: 1 each)", `\.weight$`},
 		{Provider, providers()[0].name, "Which provider: openai, anthropic, gemini or azure?", "for gateway, the `NAME` of the provider: openai (also for servers with a compatible API), anthropic, gemini or azure", ""},
 		{Limit, "100/s", "The limit of all nodes together, such as 100/s or 600/min", "the `RATE` that all nodes together admit", `^budgets\[0\](\.limit|$)`},
+		{Classes, none, "Classes that divide the limit, highest priority first, such as paid=70%,free=30%",
+			"for limit, the `CLASSES` that divide it, highest priority first, each as NAME or NAME=PERCENT", `^budgets\[0\]\.classes|\.class$`},
+		{ClassHeader, "X-Class", "The header that names a request's class", "with --classes, the `HEADER` that names a request's class; without it, a request is in the last class", `\.rules\[\d+\]\.match`},
 		{Tokens, "200k/min", "The provider's limit in tokens", "for gateway, the provider's `RATE` limit in tokens; --limit is its limit in calls, by default 500/min", `^budgets\[1\]`},
 		{Teams, "search,support", "The teams, each of which gets a key", "for gateway, the `NAMES` of the teams, each of which gets a key", ""},
-		{Each, "10/s", "The limit for each client or key, over all nodes, such as 10/s or 100/min", "for per-client, per-key and api, the `AMOUNT` that each address or key may use, across all nodes", `^key_limits\[0\]\.limit`},
-		{KeyHeader, "X-Api-Key", "The header that has the key", "for per-key, the `HEADER` that has the key", `^key_limits\[0\]\.per`},
+		{Each, "10/s", "The limit for each client or key, over all nodes, such as 10/s or 100k/month", "for per-client, per-key and api, the `AMOUNT` that each address or key may use, across all nodes; for limit, that of each key, by default none", `^key_limits\[0\]\.limit`},
+		{KeyHeader, "X-Api-Key", "The header that has the key", "for per-key, and for limit with --each, the `HEADER` that has the key", `^key_limits\[0\]\.per`},
 		{Header, "X-Tenant", "The header that names the tenant", "for fair, the `HEADER` that names the tenant", `\.tenant\b`},
 		{Backend, "http://127.0.0.1:9000", "The address of your service", "the `URL` of your service; for gateway, by default the provider's", `\.backends\b`},
 		{Listen, "", "", "`IP:PORT` at which the first node takes requests (default: port 8080, or 8081 beside a proxy, or the next free one)", `^(listeners|envoy)\[0\]`},
@@ -81,12 +91,31 @@ func (a Answers) Default(name string) string {
 			return a.provider().url
 		}
 	}
+	if name == Each && a.get(JobName) == limitJob {
+		return none
+	}
 	all := Questions()
 	return all[slices.IndexFunc(all, func(q Question) bool { return q.Name == name })].Default
 }
 
-// Applies reports whether a question applies to the chosen job.
+// wants reports whether the answer to a question about an optional part asks for that part.
+func (a Answers) wants(question string) bool {
+	return a.Applies(question) && !strings.EqualFold(a.get(question), none)
+}
+
+// needs returns the question whose optional part another question refines, or "".
+func (a Answers) needs(question string) string {
+	if a.get(JobName) != limitJob {
+		return ""
+	}
+	return map[string]string{ClassHeader: Classes, KeyHeader: Each}[question]
+}
+
+// Applies reports whether a question applies to the chosen job, given the earlier answers.
 func (a Answers) Applies(question string) bool {
+	if other := a.needs(question); other != "" {
+		return a.wants(other)
+	}
 	asks := func(job Job) bool { return slices.Contains(job.Asks, question) }
 	job, _ := findJob(a.get(JobName))
 	return asks(job) || !slices.ContainsFunc(Jobs(), asks)
@@ -110,7 +139,7 @@ func questionOf(path string) string {
 }
 
 var (
-	plainScalar = regexp.MustCompile(`^[A-Za-z][\w.-]*$|^\d[\w.]*/\w+$`)
+	plainScalar = regexp.MustCompile(`^[A-Za-z][\w.-]*$|^\d[\w.]*/\w+$|^\d[\d.]*%$`)
 	yamlWord    = regexp.MustCompile(`(?i)^(y|n|yes|no|on|off|true|false|null)$`)
 	onlyPort    = regexp.MustCompile(`^:?\d+$`)
 )

@@ -10,6 +10,7 @@ package scaffold
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -17,18 +18,24 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // The names of the files. They are relative, so that a directory can be copied to a machine.
 const (
-	SharedFile   = "subak.yaml"
-	SchemaFile   = "subak.schema.json"
-	KeyFile      = "gossip.keys"
-	TokenFile    = "admin.token"
-	APITokenFile = "limit-api.token"
-	TeamFile     = "teams.txt"
-	DataDir      = "data"
+	SharedFile    = "subak.yaml"
+	SchemaFile    = "subak.schema.json"
+	KeyFile       = "gossip.keys"
+	TokenFile     = "admin.token"
+	ReadTokenFile = "read.token"
+	APITokenFile  = "limit-api.token"
+	TeamFile      = "teams.txt"
+	DataDir       = "data"
 )
+
+// machineDataDir is the data directory on a node's own machine. The systemd unit sets the variable, and
+// does not let the node write beside its configuration.
+const machineDataDir = `"${env:STATE_DIRECTORY:-` + DataDir + `}"`
 
 // listenVariable is the environment variable that gives each local node its own frontend address. A
 // flag cannot do that, because there are no flags for configuration fields inside lists.
@@ -76,7 +83,9 @@ type plan struct {
 	job       Job
 	auto      bool
 	nodes     []node
+	classes   []class
 	teams     []string      // only for the gateway job
+	hasQuota  bool          // a key has a daily or monthly amount
 	pageBurst time.Duration // to advise; 0 for none
 }
 
@@ -89,17 +98,19 @@ func New(o Options) (*Setup, error) {
 	}
 	for _, q := range Questions() {
 		if _, given := o.Answers[q.Name]; given && !o.Answers.Applies(q.Name) {
-			job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, q.Name) })]
-			if list := p.job.list.Name; list != "" && (q.Name == Limit || q.Name == Each) {
-				return nil, &AnswerError{q.Name, "has no effect in the job " + p.job.Name, "leave it out, and write the limits into " + list}
-			} else if q.Name == Limit { // only per-key and api lack --limit, so the user probably meant --each
-				return nil, &AnswerError{q.Name, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key"}
-			}
-			return nil, &AnswerError{q.Name, "has no effect in the job " + p.job.Name, "leave it out, or choose --job " + job.Name}
+			return nil, p.withoutEffect(q.Name)
 		}
 	}
 	if p.nodes, err = readNodes(o.Answers.get(Nodes)); err != nil {
 		return nil, err
+	}
+	if err := readWeights(o.Answers.get(Weights), p.nodes); err != nil {
+		return nil, err
+	}
+	if o.Answers.wants(Classes) {
+		if p.classes, err = readClasses(o.Answers.get(Classes)); err != nil {
+			return nil, err
+		}
 	}
 	if p.auto && len(p.nodes) == 1 {
 		return nil, &AnswerError{Nodes, "one node is too few for --auto, which needs a majority", "start with three, or leave out --auto"}
@@ -117,14 +128,42 @@ func New(o Options) (*Setup, error) {
 		return nil, toAnswerError(err)
 	}
 	if p.job.quotas && len(p.nodes) > 1 {
-		p.pageBurst = cfg.Budgets[0].BurstForPage(1 / float64(len(p.nodes)))
+		p.pageBurst = cfg.Budgets[0].BurstForPage(p.smallestPart())
 	}
+	p.hasQuota = slices.ContainsFunc(cfg.KeyPolicy(), func(l policy.Limit) bool {
+		return slices.ContainsFunc(l.Default.Amounts, func(a policy.Amount) bool { return a.Calendar != "" })
+	})
 	for _, n := range p.nodes { // with nodes: auto the names are not in the file, so check them separately
 		if err := config.CheckNodeName(n.name); err != nil {
 			return nil, &AnswerError{Nodes, quote(n.name) + " cannot be a node's name", "write NAME=HOST, with a name of letters, digits, dots and dashes"}
 		}
 	}
 	return &Setup{p.files(), p.secrets(), p.steps(), p.nodes[0].name, p.teams, p.variables(), p.samples()}, nil
+}
+
+// withoutEffect returns the error for an answer to a question that does not apply.
+func (p *plan) withoutEffect(question string) error {
+	what := "has no effect in the job " + p.job.Name
+	switch other, list := p.answers.needs(question), p.job.list.Name; {
+	case other != "":
+		return &AnswerError{question, "has no effect without --" + other, "leave it out, or add --" + other}
+	case list != "" && (question == Limit || question == Each):
+		return &AnswerError{question, what, "leave it out, and write the limits into " + list}
+	case question == Limit: // only per-key and api lack --limit, so the user probably meant --each
+		return &AnswerError{question, "is for all keys together, and the job " + p.job.Name + " has no such limit", "write --" + Each + " for the limit of each key; for both limits, leave out --job"}
+	}
+	job := Jobs()[slices.IndexFunc(Jobs(), func(job Job) bool { return slices.Contains(job.Asks, question) })]
+	return &AnswerError{question, what, "leave it out, or choose --job " + job.Name}
+}
+
+// smallestPart returns the smallest part of all weights that a node has.
+func (p *plan) smallestPart() float64 {
+	least, sum := math.MaxInt, 0
+	for _, n := range p.nodes {
+		least = min(least, max(n.weight, 1))
+		sum += max(n.weight, 1)
+	}
+	return float64(least) / float64(sum)
 }
 
 // toAnswerError attributes the first error in a generated file to the answer that caused it.
@@ -156,8 +195,8 @@ func (p *plan) usualAdmin() bool {
 }
 
 func (p *plan) secrets() []string {
-	return slices.DeleteFunc([]string{KeyFile, TokenFile, APITokenFile}, func(file string) bool {
-		return file == TokenFile && !p.needsToken() || file == APITokenFile && !p.needsAPIToken()
+	return slices.DeleteFunc([]string{KeyFile, TokenFile, ReadTokenFile, APITokenFile}, func(file string) bool {
+		return (file == TokenFile || file == ReadTokenFile) && !p.needsToken() || file == APITokenFile && !p.needsAPIToken()
 	})
 }
 
@@ -183,7 +222,7 @@ func (p *plan) files() []File {
 
 func (p *plan) adminSection(n node) string {
 	if p.needsToken() {
-		return fmt.Sprintf("admin: {listen: %q, token_file: %s}\n", n.admin, TokenFile)
+		return fmt.Sprintf("admin: {listen: %q, token_file: %s, read_token_file: %s}\n", n.admin, TokenFile, ReadTokenFile)
 	}
 	return fmt.Sprintf("admin: {listen: %q}\n", n.admin)
 }
@@ -194,24 +233,31 @@ func (p *plan) sharedFile(frontend string) string {
 	first, name := p.nodes[0], scalar(p.answers.get(Cluster))
 	var roster, seeds []string
 	for _, n := range p.nodes {
-		roster, seeds = append(roster, "{name: "+scalar(n.name)+"}"), append(seeds, quote(n.seed()))
+		roster, seeds = append(roster, n.entry()), append(seeds, quote(n.seed()))
 	}
 	gossip := []string{"seeds: [" + strings.Join(seeds, ", ") + "]", "key_file: " + KeyFile}
 	if !p.local() && first.gossip != config.Default().Gossip.Listen {
 		gossip = slices.Insert(gossip, 0, fmt.Sprintf("listen: %q", first.gossip))
 	}
+	dataDir := machineDataDir
+	if p.severalLocalNodes() {
+		dataDir = DataDir
+	}
 	switch {
 	case len(p.nodes) == 1:
 		disk, drain := "", ""
-		if p.job.gateway { // the month's bill must outlast a restart
-			disk, drain = ", data_dir: "+DataDir, ", "+gatewayDrain
+		if p.job.gateway || p.hasQuota { // the month's bill and counts must outlast a restart
+			disk = ", data_dir: " + dataDir
+		}
+		if p.job.gateway {
+			drain = ", " + gatewayDrain
 		}
 		fmt.Fprintf(&b, "cluster: {name: %s, single: true%s}\nnode: {name: %s%s}\n", name, disk, scalar(first.name), drain)
 		fmt.Fprintf(&b, "gossip: {listen: %q, key_file: %s}\n", first.gossip, KeyFile)
 	case p.job.gateway:
-		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\nnode: {%s}\ngossip: {%s}\n", name, DataDir, gatewayDrain, strings.Join(gossip, ", "))
+		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\nnode: {%s}\ngossip: {%s}\n", name, dataDir, gatewayDrain, strings.Join(gossip, ", "))
 	default:
-		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\ngossip:\n  %s\n", name, DataDir, strings.Join(gossip, "\n  "))
+		fmt.Fprintf(&b, "cluster: {name: %s, data_dir: %s}\ngossip:\n  %s\n", name, dataDir, strings.Join(gossip, "\n  "))
 	}
 	if !p.severalLocalNodes() && !p.usualAdmin() {
 		b.WriteString(p.adminSection(first))
@@ -239,11 +285,16 @@ func (p *plan) fill(text, frontend string) string {
 	}
 	v[Backend], v[Listen] = scalar(backendURL(p.answers.get(Backend))), frontend
 	v["url"] = shellQuote("http://" + dial(p.nodes[0].frontend) + "/")
-	v["sample"] = "'" + strings.ReplaceAll(p.answers.get(KeyHeader), "'", `'\''`) + ": test'"
+	v["sample"] = singleQuote(p.answers.get(KeyHeader) + ": test")
 	v["apiURL"], v["apiToken"] = shellQuote("http://"+dial(p.nodes[0].frontend)+"/v1/limit"), ""
 	if p.needsAPIToken() {
 		v["apiToken"] = APITokenFile
 	}
+	v["takeover"] = ""
+	if len(p.nodes) > 1 && !p.auto { // with nodes: auto, a node that stops leaves the cluster
+		v["takeover"] = "0%"
+	}
+	p.addClasses(v)
 	p.addGateway(v)
 	var b strings.Builder
 	if err := template.Must(template.New("").Option("missingkey=error").Parse(text)).Execute(&b, v); err != nil {
@@ -278,7 +329,7 @@ func (p *plan) startSteps() []Step {
 	for _, f := range p.samples() {
 		secrets = append(secrets, f.Name)
 	}
-	copyFiles := "Copy " + SharedFile + " and " + strings.Join(secrets, " and ") + " into a directory on"
+	copyFiles := "Copy " + SharedFile + " and " + strings.Join(secrets, " and ") + " into one directory (for systemd, /etc/subak) on"
 	if first := p.nodes[0]; len(p.nodes) == 1 {
 		start := Step{"Start the node", []string{run + " >refused.log 2>subak.log &"}}
 		if !p.local() {
@@ -293,17 +344,27 @@ func (p *plan) startSteps() []Step {
 	if p.local() {
 		start := Step{Purpose: "Start the nodes. " + once}
 		for _, n := range p.nodes {
-			start.Commands = append(start.Commands, fmt.Sprintf("%s=%s %s -c %s.yaml%s 2>%[4]s.log &", listenVariable, shellQuote(n.frontend.String()), run, n.name, firstStart))
+			start.Commands = append(start.Commands, fmt.Sprintf("%s=%s %s -c %s.yaml%s 2>%[4]s.log &", listenVariable, shellQuote(n.frontend.String()), run, n.name, p.weightFlag(n)+firstStart))
 		}
 		return []Step{start}
 	}
 	start := Step{Purpose: fmt.Sprintf("%s each machine, and open port %d (UDP and TCP) between them.\nStart each node there. %s", copyFiles, p.nodes[0].gossip.Port(), once)}
 	for _, n := range p.nodes {
 		// Without --gossip-advertise, a machine with several addresses may advertise the wrong one.
-		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s >refused.log 2>subak.log &", run, n.name, shellQuote(n.seed()), firstStart))
+		start.Commands = append(start.Commands, fmt.Sprintf("%s --node %s --gossip-advertise %s%s >refused.log 2>subak.log &", run, n.name, shellQuote(n.seed()), p.weightFlag(n)+firstStart))
 	}
 	return []Step{start}
 }
+
+// weightFlag returns the flag that gives a node its weight if the file has no list of nodes.
+func (p *plan) weightFlag(n node) string {
+	if !p.auto || n.weight == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" --node-weight %d", n.weight)
+}
+
+func singleQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // shellQuote quotes text that contains an IPv6 address, whose brackets a shell would treat as a
 // glob.

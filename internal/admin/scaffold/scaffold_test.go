@@ -4,7 +4,9 @@ import (
 	"errors"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,8 +28,8 @@ func loadAll(t *testing.T, o Options) (nodes []*config.Config) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range start.Secrets {
-		start.Files = append(start.Files, File{name, strings.Repeat("A", 43) + "=\n"})
+	for i, name := range start.Secrets {
+		start.Files = append(start.Files, File{name, strconv.Itoa(i) + strings.Repeat("A", 42) + "=\n"})
 	}
 	start.Files = append(start.Files, File{TeamFile, "search a-key-that-is-long-enough\n"})
 	for _, f := range slices.Concat(start.Files, start.Samples) {
@@ -100,7 +102,7 @@ func TestNodesOfOneMachineAvoidEachOtherTheServiceAndPortsInUse(t *testing.T) {
 func TestAnAdminAddressThatOthersReachGetsAToken(t *testing.T) {
 	for _, nodes := range []string{"1", "2", "a.example,b.example"} {
 		for _, cfg := range loadAll(t, Options{Answers{Nodes: nodes, Admin: "0.0.0.0:7000"}, false, allFree}) {
-			if cfg.Admin.TokenFile != TokenFile {
+			if cfg.Admin.TokenFile != TokenFile || cfg.Admin.ReadTokenFile != ReadTokenFile {
 				t.Errorf("%s: %+v", nodes, cfg.Admin)
 			}
 		}
@@ -130,17 +132,20 @@ func TestAWrongAnswerIsNamedByItsQuestion(t *testing.T) {
 			{Nodes: "0"}, {Nodes: "10"}, {Nodes: ""}, {Nodes: ","}, {Nodes: "auto"}, {Nodes: "a,a"}, {Nodes: "x=a,x=b"}, {Nodes: "10.0.0.1:7946"},
 			{Nodes: "10.0.0.300,b"}, {Nodes: "localhost,b"}, {Nodes: "a b=c$(d)"}, {Nodes: "$x=a,b"},
 		},
-		Limit:     {{Limit: "100"}, {Limit: ""}, {Limit: "1,000/s"}, {Limit: "1/s}\nx: {"}, {JobName: "per-key", Limit: "5/s"}},
-		KeyHeader: {{JobName: "per-key", KeyHeader: "API key"}, {JobName: "per-key", KeyHeader: ""}, {KeyHeader: "X-Key"}},
-		Each:      {{JobName: "per-client", Each: "many"}, {Each: "5/s"}, {JobName: "per-key", Each: "5 tokens/s"}},
-		Header:    {{JobName: "fair", Header: "X Tenant"}},
-		Backend:   {{Backend: "ftp://x"}, {JobName: gatewayJob, Provider: "azure"}, {Backend: ""}, {JobName: "nginx", Backend: "x:1"}},
-		Listen:    {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}},
-		Provider:  {{JobName: gatewayJob, Provider: "opneai"}, {Provider: "openai"}},
-		Tokens:    {{JobName: gatewayJob, Tokens: "many"}, {JobName: gatewayJob, Tokens: "200k"}},
-		Teams:     {{JobName: gatewayJob, Teams: ""}, {JobName: gatewayJob, Teams: "a:b"}, {JobName: gatewayJob, Teams: "#a"}},
-		Cluster:   {{Cluster: "my shop"}},
-		Admin:     {{Listen: "8000", Admin: "8000"}},
+		Limit:       {{Limit: "100"}, {Limit: ""}, {Limit: "1,000/s"}, {Limit: "1/s}\nx: {"}, {JobName: "per-key", Limit: "5/s"}},
+		KeyHeader:   {{JobName: "per-key", KeyHeader: "API key"}, {JobName: "per-key", KeyHeader: ""}, {KeyHeader: "X-Key"}},
+		Each:        {{JobName: "per-client", Each: "many"}, {JobName: "fair", Each: "5/s"}, {Each: "many"}, {JobName: "per-key", Each: "5 tokens/s"}},
+		Header:      {{JobName: "fair", Header: "X Tenant"}},
+		Backend:     {{Backend: "ftp://x"}, {JobName: gatewayJob, Provider: "azure"}, {Backend: ""}, {JobName: "nginx", Backend: "x:1"}},
+		Listen:      {{Listen: "here"}, {Listen: "0"}, {Listen: "9000"}},
+		Provider:    {{JobName: gatewayJob, Provider: "opneai"}, {Provider: "openai"}},
+		Tokens:      {{JobName: gatewayJob, Tokens: "many"}, {JobName: gatewayJob, Tokens: "200k"}},
+		Teams:       {{JobName: gatewayJob, Teams: ""}, {JobName: gatewayJob, Teams: "a:b"}, {JobName: gatewayJob, Teams: "#a"}},
+		Weights:     {{Nodes: "3", Weights: "1,2"}, {Nodes: "2", Weights: "1,0"}, {Nodes: "2", Weights: "n3=2"}, {Nodes: "2", Weights: "n1=2,1"}, {Nodes: "2", Weights: "1,99999999999"}},
+		Classes:     {{Classes: "paid"}, {Classes: ""}, {Classes: "a,a"}, {Classes: "a=60,b"}, {Classes: "a=60,b=60"}, {Classes: "a=x,b=y"}, {Classes: "a},b"}, {JobName: "api", Classes: "a,b"}},
+		ClassHeader: {{ClassHeader: "X-Plan"}, {Classes: "a,b", ClassHeader: "X Plan"}},
+		Cluster:     {{Cluster: "my shop"}},
+		Admin:       {{Listen: "8000", Admin: "8000"}},
 	} {
 		for _, a := range answers {
 			_, err := New(Options{a, false, allFree})
@@ -223,5 +228,43 @@ func TestJobsWithQuotasAdviseABurstThatCoversAPage(t *testing.T) {
 		if got, _, _ := strings.Cut(rest, "\n"); got != tc.want {
 			t.Errorf("%+v: the advice is %q", tc, got)
 		}
+	}
+}
+
+func TestFivePoPsWithTwoClassesAndAMonthlyQuota(t *testing.T) {
+	answers := Answers{
+		Nodes: "ams=10.0.0.1,fra=10.0.0.2,iad=10.0.0.3,gru=10.0.0.4,sin=10.0.0.5", Weights: "ams=6",
+		Limit: "50/s", Classes: "paid=70%,free=30%", Each: "100k/month",
+	}
+	cfg := loadAll(t, Options{answers, false, allFree})[0]
+	spec, l := cfg.Specs()[0], cfg.Listeners[0]
+	if !slices.Equal(spec.Weights, []int64{6, 1, 1, 1, 1}) || spec.Classes[0].Reservation != 35e6 || *cfg.Budgets[0].Takeover != 0 {
+		t.Errorf("the budget: %+v", spec)
+	}
+	if l.Rules[0].Class != "paid" || l.Default.Class != "free" || cfg.KeyPolicy()[0].Default.String() != "100000/month" {
+		t.Errorf("rules %+v, default %v, key limit %v", l.Rules, l.Default, cfg.KeyPolicy()[0].Default)
+	}
+	// Only the user can decide whose headers to trust.
+	if w := cfg.Warnings(); len(w) != 1 || !strings.Contains(w[0], "add trusted_peers") {
+		t.Errorf("warnings: %q", w)
+	}
+
+	file, _ := filepath.Abs(SharedFile)
+	t.Chdir("/")
+	for variable, want := range map[string]string{"HOME=/": filepath.Join(filepath.Dir(file), DataDir), "STATE_DIRECTORY=/var/lib/subak": "/var/lib/subak"} {
+		cfg, err := config.Load([]string{file}, []string{"SUBAK_NODE=ams", variable}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := cfg.Secrets(); err != nil || cfg.Cluster.DataDir != want {
+			t.Errorf("from another directory, with %s: data in %s, %v", variable, cfg.Cluster.DataDir, err)
+		}
+	}
+
+	if got := loadAll(t, Options{answers, true, allFree})[0].Node.Weight; got != 6 {
+		t.Errorf("with --auto, the weight is %d", got)
+	}
+	if one := loadAll(t, Options{Answers{Classes: "a,b,c", Each: "5/month"}, false, allFree})[0]; one.Cluster.DataDir == "" {
+		t.Error("a single node keeps a monthly quota without a disk")
 	}
 }
