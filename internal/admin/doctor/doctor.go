@@ -89,6 +89,7 @@ func Examine(ctx context.Context, cfg *config.Config, opts Options) []Check {
 		x.warn("config", "", "%s", w)
 	}
 	x.checkRoster()
+	x.adviseWeights()
 	x.adviseBursts()
 	usable := x.checkSecrets()
 	x.checkDataDir()
@@ -184,6 +185,7 @@ func (x *examination) checkNode(s *api.Status) {
 		x.warn("node", "", "is running but not ready: %s", s.Reason)
 	}
 	x.checkTraffic(s)
+	x.checkWeights(s)
 	x.checkMembership(s)
 	for _, a := range s.Alarms {
 		x.fail("alarm", "", "%s", a.Words)

@@ -38,7 +38,7 @@ func (x *examination) checkRoster() {
 		x.warn("takeover", "use an odd number of nodes, or keep fewer than half of them in any one place",
 			"%d nodes can split evenly: if the half with %s fails, the other half takes nothing over and gives up %v of its bases", len(nodes), largest.Name, maxTakeover)
 	}
-	if part := 100 * float64(largest.Weight) / float64(weights); part > 50 {
+	if part := 100 * float64(largest.Weight) / float64(weights); part > 50 && maxTakeover > 0 {
 		x.warn("takeover", "run several nodes in its place, or give it less weight and let it borrow",
 			"%s has %.0f%% of the weight, but votes go by node: if it fails, %.0f%% of the limit stays idle; if it is cut off, it gives up %v of its base",
 			largest.Name, part, part*float64(config.Whole-minTakeover)/float64(config.Whole), maxTakeover)
