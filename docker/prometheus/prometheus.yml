@@ -1,5 +1,5 @@
-# Prometheus of docker/compose.yaml (--profile observe). For your own cluster change
-# the targets; the dashboard and the alerts identify a node by the label pop.
+# Prometheus of docker/compose.yaml (--profile observe). Its nodes need no token.
+# For your own cluster, start from scripts/packaging/prometheus.yml, which sends one.
 global:
   # Shares move within a second, so a sum over nodes needs frequent scrapes.
   scrape_interval: 2s

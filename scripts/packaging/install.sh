@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # install.sh BINARY: installs the binary, its manual pages and completions, the systemd
-# unit, the proxies' Lua modules and the example files under $DESTDIR$PREFIX.
+# unit, the proxies' Lua modules, the files for Prometheus and Grafana, and the example files
+# under $DESTDIR$PREFIX.
 # The packages contain the same tree.
 set -euo pipefail
 umask 022
@@ -26,6 +27,7 @@ for proxy in nginx haproxy; do
         "$binary" snippet $proxy --lua
     fi >"$to/share/subak/$proxy.lua"
 done
+install -m 644 "$here"/prometheus.yml "$here"/../../docker/chart/subak/files/{alerts.yml,dashboard.json} "$to/share/subak"
 sed "s|=/usr/bin/subak|=\"$prefix/bin/subak\"|" "$here/subak.service" >"$to/lib/systemd/system/subak.service"
 install -m 644 "$here"/subak.{yaml,env} "$here"/../../docs/operate/*.md "$to/share/doc/subak"
 echo "install: ok, $to/bin/subak"

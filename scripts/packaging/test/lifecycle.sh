@@ -48,7 +48,7 @@ step "install"
 quietly dpkg -i new/*.deb
 [[ $(property ActiveState) == inactive && $(property UnitFileState) == disabled ]]
 [[ $(stat -c '%U:%G %a' /etc/subak) == "root:subak 750" ]]
-quietly ls /usr/share/{subak/{nginx,haproxy}.lua,man/man1/subak-run.1.gz,bash-completion/completions/subak,zsh/vendor-completions/_subak}
+quietly ls /usr/share/{subak/{nginx.lua,haproxy.lua,alerts.yml,dashboard.json,prometheus.yml},man/man1/subak-run.1.gz,bash-completion/completions/subak,zsh/vendor-completions/_subak}
 [[ -s /usr/share/subak/nginx.lua && -s /usr/share/subak/haproxy.lua ]]
 quietly systemd-analyze verify --man=no subak.service
 [[ ! -s out ]]
