@@ -103,9 +103,9 @@ type Target struct {
 type Deps struct {
 	Limits enforce.Limits
 	// Missing is called by New and Renew for each configured budget class that is not in Limits.
-	// OnUnknown then applies to the descriptors that would be charged to that class. If the
-	// default's class is missing too, they are refused. If Missing is nil, a missing class is an
-	// error.
+	// If [gate.Unknown.ClassFor] finds no other class, OnUnknown applies to the descriptors that
+	// would be charged to it. If the default's budget is missing too, they are refused. If Missing is
+	// nil, a missing class is an error.
 	Missing func(Target)
 	// Now returns the time in nanoseconds on the lease clock, the clock that the limiters' rate
 	// schedules use.

@@ -103,7 +103,7 @@ func compile(cfg Config, deps Deps, before *Service) (*Service, error) {
 }
 
 // class returns the service's state for a target's budget class, creating it on first use. If no
-// limiter has the class, it calls Deps.Missing and returns nil.
+// limiter has the class, it calls Deps.Missing, and returns the class that stands in for it, or nil.
 func (s *Service) class(to *Target) (*class, error) {
 	for _, have := range s.classes {
 		if have.budget == to.Budget && have.name == to.Class {
@@ -116,6 +116,9 @@ func (s *Service) class(to *Target) (*class, error) {
 			return nil, fmt.Errorf("no class %q in budget %q", to.Class, to.Budget)
 		}
 		s.deps.Missing(*to)
+		if other := s.cfg.OnUnknown.ClassFor(s.deps.Limits, to.Budget, to.Class); other != to.Class {
+			return s.class(&Target{Budget: to.Budget, Class: other})
+		}
 		return nil, nil
 	}
 	key := [2]string{to.Budget, to.Class}

@@ -247,6 +247,22 @@ const (
 	UnknownAllow                  // let it through uncharged
 )
 
+// ClassFor returns the class that a rule for the given class charges. Under UnknownDefault, the
+// budget's lowest class stands in for a class that is not in limits, so that removing a class neither
+// stops its traffic nor lifts its limit. That needs the names of the classes, which only [Budgets] has.
+func (u Unknown) ClassFor(limits enforce.Limits, budget, class string) string {
+	budgets, _ := limits.(Budgets)
+	if _, _, ok := limits.Limiter(budget, class); ok || u != UnknownDefault {
+		return class
+	}
+	for _, b := range budgets {
+		if b.Name == budget && len(b.Classes) > 0 {
+			return b.Classes[len(b.Classes)-1]
+		}
+	}
+	return class
+}
+
 // RetryBy selects how the gate recognises a repeat: a refused request that is retried before its
 // Retry-After.
 type RetryBy uint8
@@ -288,9 +304,9 @@ func (bs Budgets) Limiter(budget, class string) (*enforce.Limiter, int, bool) {
 type Deps struct {
 	Limits enforce.Limits
 	// Missing is called by New and Renew for each configured budget class that is not in Limits.
-	// Requests whose rule names such a class are treated as matching no rule, so OnUnknown applies.
-	// If the default's class is missing too, they are refused. If Missing is nil, a missing class
-	// is an error.
+	// If [Unknown.ClassFor] finds no other class, requests whose rule names such a class are treated
+	// as matching no rule, so OnUnknown applies. If the default's budget is missing too, they are
+	// refused. If Missing is nil, a missing class is an error.
 	Missing func(Target)
 	// Now returns the time in nanoseconds on the lease clock, the clock that the limiters' rate
 	// schedules use.

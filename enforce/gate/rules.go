@@ -190,12 +190,15 @@ func (s *ruleSet) compileCharges(target Target, others []Charge, tenant TenantSo
 	return charging.Merge([]charging.Charge{first}, more), nil
 }
 
-// class returns the class of a target, or nil if it is missing.
+// class returns the class that a target charges, or nil if there is none.
 func (s *ruleSet) class(t Target) (*charging.Class, error) {
 	limiter, index, ok := s.deps.Limits.Limiter(t.Budget, t.Class)
 	if !ok && s.deps.Missing != nil {
 		s.deps.Missing(t)
-		return nil, nil
+		t.Class = s.cfg.OnUnknown.ClassFor(s.deps.Limits, t.Budget, t.Class)
+		if limiter, index, ok = s.deps.Limits.Limiter(t.Budget, t.Class); !ok {
+			return nil, nil
+		}
 	}
 	if !ok || limiter == nil {
 		return nil, fmt.Errorf("no class %q in budget %q", t.Class, t.Budget)

@@ -9,7 +9,7 @@ import (
 // same matching rules.
 func (e *Envoy) Service() envoy.Config {
 	c := envoy.Config{
-		Name: e.Name, Shadow: e.Shadow, OnUnknown: enumValue[gate.Unknown](e.OnUnknown), Client: e.ClientKey,
+		Name: e.Name, Shadow: e.Shadow, OnUnknown: e.OnUnknown.Gate(), Client: e.ClientKey,
 		Headers: enumValue[gate.HeaderMode](e.Headers), RetryJitter: e.RetryJitter, Metadata: e.Metadata,
 		Default: envoy.Target{Budget: e.Default.Budget, Class: e.Default.Class},
 	}

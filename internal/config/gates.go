@@ -14,7 +14,7 @@ import (
 // Gate returns the listener's configuration for package gate, which handles its requests.
 func (l *Listener) Gate() (gate.Config, error) {
 	g := gate.Config{
-		Name: l.Name, TrustedHops: int(l.TrustedHops), Headers: enumValue[gate.HeaderMode](l.Headers), OnUnknown: enumValue[gate.Unknown](l.OnUnknown),
+		Name: l.Name, TrustedHops: int(l.TrustedHops), Headers: enumValue[gate.HeaderMode](l.Headers), OnUnknown: l.OnUnknown.Gate(),
 		TrustedPeers: l.TrustedPeers, RetryBy: enumValue[gate.RetryBy](l.RetryBy), RetryJitter: l.RetryJitter,
 		ResponseTimeout: l.ResponseTimeout, Debug: l.Debug, AddHeaders: l.AddHeaders, FreePreflights: l.FreePreflights,
 		Default: l.Default.target(), TLS: l.TLS.Files(), Limits: l.Limits.bounds(), Retry: l.Retry.choice(),
@@ -45,6 +45,9 @@ func (l *Listener) Gate() (gate.Config, error) {
 	}
 	return g, nil
 }
+
+// Gate returns the setting as package gate names it.
+func (u OnUnknown) Gate() gate.Unknown { return enumValue[gate.Unknown](u) }
 
 // Files returns the TLS file settings for a frontend's server, or nil if TLS is off.
 func (t TLS) Files() *tlsfiles.Config {

@@ -119,7 +119,7 @@ func (d *envoyFrontend) nextService(name string, ec envoy.Config, limits *rateLi
 		Limits: d.deps.Budgets(), Now: d.deps.Relaxed, Rand: rand.Uint64, Hash: d.deps.Tenant, Log: d.deps.Log, Access: d.deps.access,
 		Keys: d.deps.Keys, RateLimit: tree,
 		Missing: func(t envoy.Target) {
-			d.deps.Log.Warn("a rule's budget or class is not in force: its descriptors are handled by on_unknown", "listener", name, "budget", t.Budget, "class", t.Class)
+			d.deps.Log.Warn("a rule's budget or class is not in force; see the alarm in subak status", "listener", name, "budget", t.Budget, "class", t.Class)
 		},
 	})
 }

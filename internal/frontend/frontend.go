@@ -25,6 +25,7 @@
 //	proxy_checks.go      key limit checks from nginx and HAProxy
 //	steering.go          backend probes and routing tables
 //	weights.go           exporting backend weights to Envoy, nginx and HAProxy
+//	missing_targets.go   rules whose budget or class has gone
 //	warm.go              delaying requests just after a start
 //
 // # Concurrency
@@ -113,14 +114,15 @@ type Manager struct {
 	steering  steeringWorkers
 	apiTokens atomic.Pointer[bearer.Tokens]
 
-	mu        sync.Mutex
-	cfg       *config.Config // the configuration that was last applied
-	listeners []*frontend[*listener]
-	envoys    []*frontend[*envoyFrontend]
-	jsons     []*frontend[*jsonFrontend]
-	apis      []*frontend[*limitAPI] // at most one
-	start     starter                // nil until Serve
-	closed    bool                   // the node is stopping
+	mu           sync.Mutex
+	cfg          *config.Config // the configuration that was last applied
+	listeners    []*frontend[*listener]
+	envoys       []*frontend[*envoyFrontend]
+	jsons        []*frontend[*jsonFrontend]
+	apis         []*frontend[*limitAPI] // at most one
+	start        starter                // nil until Serve
+	ruleProblems []string               // about rules whose budget or class is not in force
+	closed       bool                   // the node is stopping
 
 	retiring sync.WaitGroup // counts the removed frontends and replaced servers that are still draining
 }
@@ -197,6 +199,7 @@ func (m *Manager) apply(cfg *config.Config) error {
 		m.retire(gone)
 	}
 	m.renewQuotaHandlers()
+	m.ruleProblems = lostTargets(cfg, classesInForce(m.deps.Budgets()))
 	if m.start != nil {
 		startPlanners(m.start, m.allPlanners())
 	}

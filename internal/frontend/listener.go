@@ -111,7 +111,7 @@ func (d *listener) nextGate(l *config.Listener, gc gate.Config) (*gate.Gate, err
 		Keys: d.deps.Keys, Room: d.deps.waitQueue, Slots: d.deps.slots, Prices: &d.deps.prices.Prices, Spending: d.deps.Spending,
 		TagKeys: d.deps.TagKeys, ClearanceKeys: d.deps.ClearanceKeys, Transport: d.deps.Backends,
 		Missing: func(t gate.Target) {
-			d.deps.Log.Warn("a rule's budget or class is not in force: its requests are handled by on_unknown", "listener", l.Name, "budget", t.Budget, "class", t.Class)
+			d.deps.Log.Warn("a rule's budget or class is not in force; see the alarm in subak status", "listener", l.Name, "budget", t.Budget, "class", t.Class)
 		},
 	})
 }

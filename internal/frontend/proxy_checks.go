@@ -67,6 +67,6 @@ func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quota
 	if current := d.snippets.isCurrent(r, &d.deps); r.URL.Path == checkPath {
 		d.gate.Load().ServeAsk(w, r, current)
 	} else {
-		q.service.ServeHTTP(w, r)
+		q.service.ServePoll(w, r, q.onUnknown)
 	}
 }

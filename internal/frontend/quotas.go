@@ -134,9 +134,10 @@ func (ps *planners) proxiesConfig() (quota.Config, error) {
 
 // quotaHandler serves quota.Path at one HTTP listener.
 type quotaHandler struct {
-	service *quota.Service
-	peers   []netip.Prefix // trusted networks; empty only if the listener is on a loopback address
-	site    *samesite.Guard
+	service   *quota.Service
+	peers     []netip.Prefix // trusted networks; empty only if the listener is on a loopback address
+	site      *samesite.Guard
+	onUnknown gate.Unknown
 }
 
 // authorize reports whether r comes from a trusted proxy. If not, it writes an error response.
@@ -176,7 +177,7 @@ func (m *Manager) renewQuotaHandlers() {
 			m.deps.Log.Error("listener assigns no quotas", "listener", d.kind.cfg.Name, "err", err)
 			continue
 		}
-		d.kind.quota.Store(&quotaHandler{p.Service, d.kind.cfg.TrustedPeers, samesite.New(m.planners.startConfig.Admin.Hosts, true)})
+		d.kind.quota.Store(&quotaHandler{p.Service, d.kind.cfg.TrustedPeers, samesite.New(m.planners.startConfig.Admin.Hosts, true), d.kind.cfg.OnUnknown.Gate()})
 		m.planners.listenerService.Store(p.Service)
 	}
 }

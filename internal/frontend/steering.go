@@ -167,7 +167,8 @@ func (m *Manager) Steered() []steering.Listener {
 	return m.steering.listeners
 }
 
-// Alarms reports unusable key files, failing backends, failed weight exports, untrusted proxies,
+// Alarms reports unusable key files, rules without their class,
+// failing backends, failed weight exports, untrusted proxies,
 // and Envoy domains whose reported costs are not charged.
 func (m *Manager) Alarms() []api.Alarm {
 	m.mu.Lock()
@@ -193,6 +194,6 @@ func (m *Manager) Alarms() []api.Alarm {
 				"fix: set costs_afterwards: true for that domain or rule", d.kind.cfg.Name, s.Unbooked()))
 		}
 	}
-	return slices.Concat(m.keyAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked),
+	return slices.Concat(m.keyAlarms(), m.ruleAlarms(), api.AlarmOf(api.AlarmBackend, backends), api.AlarmOf(api.AlarmWeights, problems), api.AlarmOf(api.AlarmUnbooked, unbooked),
 		api.AlarmOf(api.AlarmUntrustedProxy, proxies))
 }

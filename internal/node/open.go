@@ -74,7 +74,7 @@ func (n *Node) wire(secrets config.Secrets, tenant func(string) uint64) {
 		Limit:   func(budget string) allocator.Rate { return n.inForce.Load().limits[budget] },
 	})
 	n.changes = changes.New(changes.Deps{
-		Config: cfg, Log: n.log, Calls: n.calls, MissingTargets: n.frontends.MissingTargets, Peers: func() []gossip.Member { return n.gossip.Members() },
+		Config: cfg, Log: n.log, Calls: n.calls, CheckFrontends: n.frontends.CheckChange, Peers: func() []gossip.Member { return n.gossip.Members() },
 		CheckKeysFiles:    n.keyFiles.CheckChange,
 		HasFrontendLimits: func() bool { return len(n.RateLimits()) > 0 || n.frontends.HasLimitAPI() },
 	})

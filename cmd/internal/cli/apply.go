@@ -32,6 +32,9 @@ type changeRunner struct {
 	wait    bool
 	waitMax time.Duration
 	trial   time.Duration // length of the canary's trial; 0 without a canary
+	yes     bool
+	// reachableSuffice ends the command, unless it has --wait, once only unreachable nodes lack the change.
+	reachableSuffice bool
 }
 
 func (p *program) newChangeRunner() *changeRunner {
@@ -67,12 +70,15 @@ If one of those nodes is unreachable, the other nodes still apply lower limits, 
 serve their parts of new budgets. The plan then warns of what must wait or will
 stop, so read it first with --dry-run.
 
+At a terminal, the command asks before a change that it knows will stop traffic or
+take a rule's class away. In a script, or with --json or --yes, it only warns.
+
 With --canary, one node tries the change first. If that node stays healthy for
 --trial, the change goes to all nodes; otherwise it is rolled back. To end the trial
 early, run "subak change promote" or "subak change abandon".
 
 Returning to an earlier configuration requires --revert, so that an outdated file
-cannot be applied by accident.`,
+cannot be applied by accident. To change only a limit, use "subak limit".`,
 		Example: `  subak apply -f budgets.yaml --dry-run
   subak apply -f budgets.yaml --wait
   subak apply -f budgets.yaml --canary fra --trial 1m --wait`,
@@ -102,7 +108,7 @@ cannot be applied by accident.`,
 	flags.BoolVar(&r.Revert, "revert", false, "allow going back to an earlier configuration")
 	flags.BoolVar(&r.Replace, "replace", false, "replace a change that is still in progress, also with a canary or a change that only raises limits")
 	flags.StringVar(&r.Expect, "expect", "", "apply only if this configuration version is in force (VERSION-HASH, see subak change)")
-	return c.withFlags(cmd)
+	return c.withFlags(c.withYes(cmd))
 }
 
 func (p *program) forgetCommand() *cobra.Command {
@@ -129,7 +135,7 @@ add it back with "subak apply".`,
 		},
 	}
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "print the plan and change nothing")
-	return c.withFlags(cmd)
+	return c.withFlags(c.withYes(cmd))
 }
 
 func (p *program) changeCommand() *cobra.Command {
@@ -203,9 +209,9 @@ func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err err
 		return &failure{exitBroken, err, "references are read where this command runs, not at the nodes"}
 	}
 	return c.withClient(ctx, func(ctx context.Context, client *api.Client) error {
-		made, err := client.Change(ctx, r)
+		made, err := c.submit(ctx, client, r)
 		if err != nil {
-			return refusedChange(err)
+			return err
 		}
 		plan := planPage(&made)
 		if r.File != "" && config.HasFrontends([]byte(r.File)) {
@@ -270,7 +276,7 @@ func (c *changeRunner) follow(ctx context.Context, client *api.Client, now *api.
 		if !c.wait {
 			limit = followWithoutWait
 		}
-		if time.Since(began) > limit {
+		if time.Since(began) > limit || c.reachableSuffice && !c.wait && inForceWhereReached(now) {
 			return c.unfinished(now)
 		}
 		if !clock.Sleep(ctx, followEvery) {

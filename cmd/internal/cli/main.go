@@ -186,6 +186,7 @@ Subak can also
   subak demo                       watch five nodes share a budget
   subak run --config subak.yaml    run a node
   subak status                     show the node's state
+  subak limit api 60/s             change one limit at run time
   subak apply -f subak.yaml        change nodes and budgets at run time`,
 		SilenceErrors:    true,
 		SilenceUsage:     true,
@@ -195,7 +196,7 @@ Subak can also
 	root.SetErr(p.err)
 	addGroup(root, "Start", p.initCommand(), p.runCommand(), rateLimitCommand(p), p.configCommand(), p.snippetCommand(), p.keygenCommand(), p.demoCommand())
 	addGroup(root, "Inspect", p.statusCommand(), p.healthCommand(), p.doctorCommand(), p.membersCommand(), p.topCommand(), usageCommand(p), p.explainCommand())
-	addGroup(root, "Change", p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), snapshotCommand(p), p.lossCommand(), p.freezeCommand(), p.unfreezeCommand())
+	addGroup(root, "Change", p.limitCommand(), p.applyCommand(), p.changeCommand(), p.forgetCommand(), p.keyCommand(), p.correctCommand(), snapshotCommand(p), p.lossCommand(), p.freezeCommand(), p.unfreezeCommand())
 	addGroup(root, "Simulate", p.simCommand(), p.auditCommand(), p.traceCommand())
 	root.AddCommand(p.openAPICommand(), p.versionCommand(), p.manCommand(), p.chartHookCommand(), p.originCommand())
 	shortenHelp(root)

@@ -36,6 +36,7 @@ type planner struct {
 	unpooled     []*sub  // subscriptions that belong to no pool
 	buckets      int     // total over all streams
 	orphans      orphans
+	goneClasses  goneClasses
 	stopped      bool
 	counters     counters
 	limit        func(budget string) allocator.Rate // as in Deps
@@ -136,6 +137,7 @@ func (p *planner) drop(now int64, s *sub) {
 	} else {
 		p.unpooled = slices.DeleteFunc(p.unpooled, func(x *sub) bool { return x == s })
 	}
+	p.goneClasses.count(s, -1)
 	delete(s.stream.subs, s.key)
 	p.buckets--
 }
@@ -212,7 +214,7 @@ func (p *planner) join(now int64, s *sub) {
 	}
 	s.target, s.cost = t, 1
 	if t != nil && !t.Allow {
-		s.cost, s.pool = t.Cost, p.poolOf(now, t)
+		s.cost, s.pool = t.Cost, p.poolOf(now, t, p.cfg.OnUnknown)
 	}
 	if s.pool == nil {
 		p.unpooled = append(p.unpooled, s)
@@ -224,14 +226,16 @@ func (p *planner) join(now int64, s *sub) {
 
 // poolOf finds or creates a target's pool, and activates it for a new subscription. It returns nil
 // if the target has no limiter.
-func (p *planner) poolOf(now int64, t *envoy.Target) *pool {
+func (p *planner) poolOf(now int64, t *envoy.Target, onUnknown gate.Unknown) *pool {
+	// A class must have a single pool, because each pool reserves the class's rate as a whole.
+	class := onUnknown.ClassFor(p.limits, t.Budget, t.Class)
 	for _, x := range p.pools {
-		if x.budget == t.Budget && x.name == t.Class {
+		if x.budget == t.Budget && x.name == class {
 			p.activate(now, x)
 			return x
 		}
 	}
-	x := &pool{budget: t.Budget, name: t.Class, delegator: p.cfg.Name}
+	x := &pool{budget: t.Budget, name: class, delegator: p.cfg.Name}
 	if !x.find(p.limits) {
 		return nil
 	}
@@ -254,9 +258,20 @@ func (p *planner) renew(now int64, cfg Config, limits enforce.Limits) {
 		return true
 	})
 	p.active = slices.Clone(p.pools)
+	for _, holder := range slices.Sorted(maps.Keys(p.proxies)) {
+		for _, s := range sortedSubs(p.proxies[holder]) {
+			if p.inWrongPool(s) {
+				p.abandon(now, s)
+			}
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(p.streams)) {
 		st := p.streams[id]
 		for _, s := range sortedSubs(st) {
+			if p.inWrongPool(s) {
+				p.abandon(now, s)
+				continue
+			}
 			t, _ := cfg.Matcher.Find(st.domain, s.pairs)
 			if s.target == nil && t == nil {
 				continue

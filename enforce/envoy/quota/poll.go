@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/subak-io/subak/enforce"
+	"github.com/subak-io/subak/enforce/gate"
 )
 
 // Path is the endpoint at which proxies poll for their quotas. docs/reference/quotas.md has the
@@ -35,6 +36,15 @@ type pollRequest struct {
 	// Session is that of the latest response, or 0 to begin one. It is nil if the proxy always polls
 	// for all buckets.
 	Session *int64 `json:"session"`
+
+	substitute bool // a budget's lowest class stands in for a class that has gone
+}
+
+func (q *pollRequest) onUnknown() gate.Unknown {
+	if q.substitute {
+		return gate.UnknownDefault
+	}
+	return gate.UnknownDeny
 }
 
 // use holds a proxy's counts since its previous poll, in budget units.
@@ -111,6 +121,13 @@ func parsePoll(body []byte) (*pollRequest, error) {
 // ServeHTTP serves one quota poll from nginx or HAProxy. The caller must have checked that the peer
 // is trusted, since a poll can obtain part of the rate of any class.
 func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.ServePoll(w, r, gate.UnknownDeny)
+}
+
+// ServePoll is ServeHTTP for a listener with the given setting. Under UnknownDefault, a proxy gets
+// quotas of a budget's lowest class for a class that the budget lacks. Otherwise it gets none, and
+// follows its fallback.
+func (s *Service) ServePoll(w http.ResponseWriter, r *http.Request, onUnknown gate.Unknown) {
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
 		http.Error(w, "send a question by POST", http.StatusMethodNotAllowed)
@@ -128,6 +145,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	err := s.intake.take(http.MaxBytesReader(w, r.Body, pollBytesMax), func(text []byte) {
 		var q *pollRequest
 		if q, invalid = parsePoll(text); invalid == nil {
+			q.substitute = onUnknown == gate.UnknownDefault
 			body, unable = s.encodePollResponse(q)
 		}
 	})

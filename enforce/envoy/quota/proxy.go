@@ -10,6 +10,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/enforce/envoy"
+	"github.com/subak-io/subak/enforce/gate"
 )
 
 // nginx and HAProxy poll for their assignments over HTTP (poll.go). Their buckets share the pools
@@ -43,6 +44,7 @@ const (
 // pollState is the extra state of a subscription that belongs to a polling proxy (nginx or
 // HAProxy).
 type pollState struct {
+	class           string // as the proxy names it; the pool's class stands in if that has gone
 	since, polledAt int64
 	offer           enforce.Hold   // the rate reserved for the next response
 	target          allocator.Rate // the rate that this proxy will get once other subscriptions have released theirs
@@ -70,11 +72,12 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 	st.polledAt, st.full = now, ""
 	for i := range q.Buckets {
 		b := &q.Buckets[i]
-		s := p.subscribe(now, st, b)
+		s := p.subscribe(now, st, b, q.onUnknown())
 		if s == nil {
 			b.Tenants = nil
 			continue
 		}
+		b.Class = s.pool.name
 		p.counters.reports++
 		if b.used() {
 			p.activate(now, s.pool)
@@ -98,7 +101,7 @@ func (p *planner) receivePoll(now int64, q *pollRequest) (subs []*sub, ok bool) 
 
 // subscribe finds or creates a proxy's subscription. It returns nil if the class does not exist or
 // there are too many buckets.
-func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
+func (p *planner) subscribe(now int64, st *stream, b *bucketUse, onUnknown gate.Unknown) *sub {
 	key := fmt.Sprintf("%s/%s/%d", b.Budget, b.Class, b.Cost)
 	if s := st.subs[key]; s != nil {
 		return s
@@ -106,12 +109,13 @@ func (p *planner) subscribe(now int64, st *stream, b *bucketUse) *sub {
 	if !p.hasSpaceForBucket(st) {
 		return nil
 	}
-	x := p.poolOf(now, &envoy.Target{Budget: b.Budget, Class: b.Class})
+	x := p.poolOf(now, &envoy.Target{Budget: b.Budget, Class: b.Class}, onUnknown)
 	if x == nil {
 		p.counters.unknown++
 		return nil
 	}
-	s := &sub{stream: st, key: key, pool: x, cost: b.Cost, at: now, poll: &pollState{since: now}}
+	s := &sub{stream: st, key: key, pool: x, cost: b.Cost, at: now, poll: &pollState{class: b.Class, since: now}}
+	p.goneClasses.count(s, 1)
 	st.subs[key], x.subs = s, append(x.subs, s)
 	p.buckets++
 	return s
@@ -162,7 +166,7 @@ func (p *planner) respondToPoll(now int64, subs []*sub) pollResponse {
 
 func (s *sub) quota(rate allocator.Rate, ttl int64) bucketQuota {
 	b := bucketQuota{
-		Budget: s.pool.budget, Class: s.pool.name, Cost: s.cost, Shadow: s.pool.limiter.Shadow(),
+		Budget: s.pool.budget, Class: s.poll.class, Cost: s.cost, Shadow: s.pool.limiter.Shadow(),
 		Rate: float64(rate) / float64(unit), TTL: time.Duration(ttl).Seconds(),
 	}
 	if rate > 0 {

@@ -22,6 +22,7 @@ const (
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
 	AlarmBound       AlarmKind = "bound"       // a fixed bound of the node leaves requests within their limit unserved
 
+	AlarmRule     AlarmKind = "rule"     // a rule charges a budget or class that is not in force
 	AlarmUnbooked AlarmKind = "unbooked" // a gateway reports costs after the response, but costs_afterwards is not set
 	AlarmApart    AlarmKind = "apart"    // replicas of subak ratelimit are not connected, so each may allow the entire limit
 

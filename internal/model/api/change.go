@@ -5,8 +5,8 @@ import (
 	"net/url"
 )
 
-// ChangeRequest asks a node to apply the nodes and budgets of a file to the cluster, or
-// to remove dead nodes.
+// ChangeRequest asks a node to apply the nodes and budgets of a file to the cluster, to
+// change one limit, or to remove dead nodes.
 type ChangeRequest struct {
 	// Name is the file's name for messages, and File is its YAML text. An empty File leaves nodes
 	// and budgets unchanged.
@@ -15,6 +15,9 @@ type ChangeRequest struct {
 	// Values holds the resolved references of the file, keyed by env:NAME or file:PATH. The node
 	// never reads its own environment or files for a change.
 	Values map[string]string `json:"values,omitempty"`
+	// Limit changes one limit in the newest configuration, and nothing else. It excludes File,
+	// Forget and Canary, and needs neither Revert nor Replace.
+	Limit *LimitChange `json:"limit,omitempty"`
 	// Forget lists nodes that the operator declares dead: their current process has stopped and
 	// will never resume.
 	Forget []string `json:"forget,omitempty"`
@@ -31,6 +34,15 @@ type ChangeRequest struct {
 	Expect string `json:"expect,omitempty"`
 	// DryRun returns the plan without applying the change.
 	DryRun bool `json:"dry_run,omitempty"`
+}
+
+// LimitChange sets the limit of a budget, or the default amounts of a key limit.
+type LimitChange struct {
+	// Name is that of a budget or, if no budget has it, of a key limit.
+	Name string `json:"name"`
+	// Amounts has one rate for a budget, such as 60/s. For a key limit, each amount replaces the one
+	// with the same period.
+	Amounts []string `json:"amounts"`
 }
 
 // ChangeState is the stage that a configuration change has reached.
@@ -65,6 +77,9 @@ type Change struct {
 	Plan     []string     `json:"plan"`
 	Warnings []string     `json:"warnings,omitempty"`
 	Nodes    []ChangeNode `json:"nodes"`
+	// Disrupts is set if the change is known to stop some traffic, or to take a rule's class away.
+	// The warnings say how.
+	Disrupts bool `json:"disrupts,omitempty"`
 	// Canary is the node that is trying the change, if any.
 	Canary  string  `json:"canary,omitempty"`
 	Seconds float64 `json:"seconds"` // time since this node received the change
@@ -78,6 +93,7 @@ type ChangeNode struct {
 	InForce   bool    `json:"in_force"`
 	AgeMillis float64 `json:"age_ms"` // age of the node's newest gossip message; -1 if none
 	Waits     string  `json:"waits,omitempty"`
+	Silent    bool    `json:"silent,omitempty"` // the responding node has no recent gossip from this node
 }
 
 // Change submits a configuration change or a dry run.

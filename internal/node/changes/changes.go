@@ -5,6 +5,8 @@
 // submits it to the core, and reports the result:
 //
 //	changes.go   Manager, which serves `subak apply`
+//	limit.go     changing one limit, for `subak limit`
+//	disrupt.go   warning of traffic that a change stops
 //	progress.go  how far a change has spread
 //	outlook.go   warning of what an unreachable node delays
 //	trial.go     trying a change at one canary node first
@@ -41,9 +43,9 @@ type Deps struct {
 	Config *config.Config // the configuration at startup
 	Log    *slog.Logger
 	Calls  loop.Calls
-	// MissingTargets returns warnings for this node's rules whose budget or class is missing from a
-	// document.
-	MissingTargets func(*epoch.Document) []string
+	// CheckFrontends returns warnings about what this node's frontends would lack after a change, and
+	// whether the change would newly disrupt their requests.
+	CheckFrontends func(present, next *epoch.Document) (warnings []string, disrupts bool)
 	// HasFrontendLimits reports whether any of this node's frontends has its own limits: those
 	// of envoyproxy/ratelimit, or those that callers of the limit API state.
 	HasFrontendLimits func() bool
@@ -89,6 +91,9 @@ func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
 			return api.Change{}, err
 		}
 		ch.Expect = &id
+	}
+	if r.Limit != nil {
+		return d.changeLimit(&r, ch)
 	}
 	start := time.Now()
 	for range changeTries {
@@ -155,7 +160,8 @@ func (d *Manager) change(r *api.ChangeRequest, ch core.Change, span time.Duratio
 	case err != nil:
 		return api.Change{}, changeError(err)
 	}
-	out.Warnings = slices.Concat(out.Warnings, d.deps.MissingTargets(ch.Document), warnings)
+	d.warnOfDisruption(&out, present, ch.Document)
+	out.Warnings = append(out.Warnings, warnings...)
 	return out, nil
 }
 
@@ -178,6 +184,9 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	if errors.Is(err, change.ErrNotReady) && t.Fenced() {
 		err = errFenced
 	}
+	if errors.Is(err, change.ErrOlder) {
+		err = fmt.Errorf("%w, and would undo later changes (%s)", err, strings.Join(api.Abbreviate(describePlan(&plan), 5), ", "))
+	}
 	if err != nil {
 		return api.Change{}, err
 	}
@@ -189,6 +198,7 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 		out = d.describe(t, plan.Epoch)
 	}
 	out.Parent, out.Plan, out.Warnings = plan.Parent.String(), describePlan(&plan), describeOutlook(&plan.Outlook)
+	out.Disrupts = len(plan.Outlook.Stopped) > 0
 	return out, nil
 }
 
@@ -226,7 +236,7 @@ func changeError(err error) error {
 	case errors.Is(err, loop.ErrBusy):
 		return err
 	case errors.Is(err, change.ErrOlder):
-		fix = "use the newest file; to go back on purpose: subak apply -f FILE --revert"
+		fix = "if you want that, repeat the command with --revert; otherwise use the newest file"
 	case errors.Is(err, change.ErrForeign):
 		fix = "use this cluster's file"
 	case errors.Is(err, change.ErrConflict):

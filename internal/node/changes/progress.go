@@ -97,6 +97,7 @@ func (d *Manager) nodesOf(p *change.Progress) (nodes []api.ChangeNode, waits []s
 		}
 		nodes = append(nodes, api.ChangeNode{Name: x.Node, Adopted: x.Adopted, Acked: x.Acked, InForce: x.InForce, AgeMillis: age, Waits: x.Why})
 		silent := !x.Self && (x.Heard < 0 || x.Heard > 2*d.deps.Config.Gossip.Term)
+		nodes[len(nodes)-1].Silent = silent
 		switch {
 		case x.InForce, p.InForce && (silent || x.Forced):
 		case x.Forced:

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+func TestLimitSaysWhereItIsInForceWithoutWaitingForUnreachableNodes(t *testing.T) {
+	cut := spreading(3)
+	cut.State = api.ChangeSpreading
+	cut.Nodes[2] = api.ChangeNode{Name: "sin", Silent: true}
+	lost := api.Change{Epoch: cut.Epoch, State: api.ChangeSuperseded}
+	address, asked := serveChange(t, 200, spreading(1), cut, lost)
+	got := subak(t, nil, "limit", "api", "60/s", "--admin", address)
+	if got.code != exitOK || !strings.Contains(got.out, "api 60/s is in force at ams, fra\napi 60/s is not confirmed by sin") {
+		t.Errorf("got %+v", got)
+	}
+	if fmt.Sprint(asked.Limit) != "&{api [60/s]}" || asked.File != "" {
+		t.Errorf("the node was asked for %+v", asked)
+	}
+	address, _ = serveChange(t, 200, spreading(1), cut, lost)
+	if got := subak(t, nil, "limit", "api", "60/s", "--wait", "--admin", address); got.code != exitRefused {
+		t.Errorf("--wait for a change that another supersedes: %+v", got)
+	}
+}
+
+func TestADisruptiveChangeAsksFirstOnlyAtATerminal(t *testing.T) {
+	const parent = "3-0000000000000099"
+	for name, tc := range map[string]struct {
+		disrupts, script bool
+		typed, flag      string
+		asks, applies    bool
+	}{
+		"harmless":    {applies: true},
+		"yes":         {disrupts: true, typed: "Y\n", asks: true, applies: true},
+		"only return": {disrupts: true, typed: "\n", asks: true},
+		"end of file": {disrupts: true, asks: true},
+		"--yes":       {disrupts: true, flag: "--yes", applies: true},
+		"--json":      {disrupts: true, flag: "--json", applies: true},
+		"a script":    {disrupts: true, script: true, applies: true},
+	} {
+		applied := make(chan api.ChangeRequest, 2)
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			var asked api.ChangeRequest
+			_ = json.NewDecoder(r.Body).Decode(&asked)
+			if !asked.DryRun {
+				applied <- asked
+			}
+			_ = json.NewEncoder(w).Encode(api.Change{Parent: parent, State: api.ChangeInForce, Disrupts: tc.disrupts, Warnings: []string{"api admits nothing"}})
+		}))
+		t.Cleanup(node.Close)
+		args := append([]string{"apply", "-f", file(t, "budgets: []\n"), "--admin", node.Listener.Addr().String()}, strings.Fields(tc.flag)...)
+		var got result
+		if tc.script {
+			got = subak(t, nil, args...)
+		} else {
+			got = runInteractive(t, tc.typed, args...)
+		}
+		asks := strings.Contains(got.err, "api admits nothing") && strings.Contains(got.err, "[y/N]")
+		if asks != tc.asks || len(applied) != boolToInt(tc.applies) || (got.code == exitOK) != tc.applies {
+			t.Fatalf("%s: applied %d times: %+v", name, len(applied), got)
+		}
+		if tc.asks && tc.applies && (<-applied).Expect != parent {
+			t.Errorf("%s: the answer is not tied to the plan that was shown", name)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package changes
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/subak-io/subak/internal/admin/web"
+	"github.com/subak-io/subak/internal/config"
+	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// changeLimit changes one limit in the configuration that this node has adopted, which includes a
+// pending change. It reads and replaces that configuration in one turn of the main loop, so it can undo
+// no change that this node knows, and needs none of the guards against an outdated file.
+func (d *Manager) changeLimit(r *api.ChangeRequest, ch core.Change) (api.Change, error) {
+	if r.File != "" || len(r.Forget) > 0 || r.Canary != "" {
+		return api.Change{}, fmt.Errorf("%w: limit cannot be combined with file, forget or canary; fix: send it alone", web.ErrInvalid)
+	}
+	ch.Revert, ch.Replace = true, true
+	out, err := loop.Query(d.deps.Calls, func(t loop.Turn) (api.Change, error) { return d.applyLimit(t, r.Limit, ch) })
+	switch {
+	case errors.Is(err, errOnTrial):
+		return out, fmt.Errorf("%w: %w; fix: end the trial with subak change abandon or subak change promote, and repeat the command", web.ErrConflict, err)
+	case errors.Is(err, config.ErrNoSuchLimit):
+		return out, fmt.Errorf("%w: %w", web.ErrConflict, err)
+	case err != nil:
+		return out, changeError(err)
+	}
+	return out, nil
+}
+
+// errOnTrial rejects a new limit during a trial. Building on the tried change would apply it everywhere,
+// and building on its parent would discard it.
+var errOnTrial = errors.New("a canary is trying another change")
+
+func (d *Manager) applyLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (api.Change, error) {
+	if t.Provisional {
+		return api.Change{}, change.ErrNotReady
+	}
+	if t.Core.Progress(t.Now).Canary != "" {
+		return api.Change{}, errOnTrial
+	}
+	if ch.Expect == nil { // this node may know a newer epoch that it could not save, and so has not adopted
+		ch.Expect = new(t.Core.Epoch().ID)
+	}
+	present := t.Core.Document()
+	if present.Sizes == nil { // each node still uses those of its own file
+		present = present.WithSizes(d.deps.Config.Sizes())
+	}
+	next, warnings, err := config.WithLimit(present, l.Name, l.Amounts)
+	if err != nil {
+		return api.Change{}, err
+	}
+	ch.Document = next
+	out, err := d.Apply(t, ch, 0)
+	if out.State == api.ChangeNone {
+		out.Reason = "the newest configuration has this limit"
+	}
+	out.Warnings = append(out.Warnings, warnings...)
+	return out, err
+}
