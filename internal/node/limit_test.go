@@ -50,6 +50,18 @@ func TestALimitBuildsOnAPendingChangeAndNeedsNoFlags(t *testing.T) {
 	}
 }
 
+func TestALimitKeepsAnExplicitBurst(t *testing.T) {
+	t.Parallel()
+	s := setup{name: "a", dir: t.TempDir(), roster: []string{"a"}}
+	a := beginText(t, s, strings.NewReplacer("cluster: {", "cluster: {single: true, ", "limit: 3000/s", "limit: 600/min\n    burst: 1s").Replace(s.yaml()))
+	eventually(t, "a is ready", func() bool { return a.status().Ready })
+	a.change(limitOf("origin", "1200/min"))
+	awaitLimitEverywhere(t, []*testNode{a}, 20)
+	if got := a.status().Budgets[0].BurstSeconds; got != 1 {
+		t.Errorf("the burst is %v s", got)
+	}
+}
+
 const withoutClasses = "budgets: [{name: origin, limit: 6000/s}]\n"
 
 func (l *testNode) ruleAlarm() string {

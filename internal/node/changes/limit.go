@@ -3,7 +3,9 @@ package changes
 import (
 	"errors"
 	"fmt"
+	"slices"
 
+	"github.com/subak-io/subak/enforce"
 	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/core"
@@ -54,6 +56,10 @@ func (d *Manager) applyLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (a
 	if err != nil {
 		return api.Change{}, err
 	}
+	if size, ok := next.Sizes[l.Name]; ok && present.Sizes[l.Name].Period == 0 && d.fileSetsShortBurst(l.Name) {
+		size.Period = 0
+		next.Sizes[l.Name] = size
+	}
 	ch.Document = next
 	out, err := d.Apply(t, ch, 0)
 	if out.State == api.ChangeNone {
@@ -61,4 +67,13 @@ func (d *Manager) applyLimit(t loop.Turn, l *api.LimitChange, ch core.Change) (a
 	}
 	out.Warnings = append(out.Warnings, warnings...)
 	return out, err
+}
+
+// fileSetsShortBurst reports whether this node's file gives a budget a burst of one second, although its
+// limit has a longer period. An epoch stores that as a limit per second, whose burst would grow with a new
+// period.
+func (d *Manager) fileSetsShortBurst(name string) bool {
+	return slices.ContainsFunc(d.deps.Config.Budgets, func(b config.Budget) bool {
+		return b.Name == name && b.Limit.Period > 0 && b.Burst == enforce.DefaultBurst
+	})
 }
