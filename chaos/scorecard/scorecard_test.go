@@ -61,7 +61,7 @@ func TestNamedCasesMeetTheTargets(t *testing.T) {
 			s := mustScore(t, time.Second, c)
 			atMost(t, "points of service lost", s.percentile(lostWithin, 100).value, 1)
 			atMost(t, "points of the limit idle", s.percentile(idle, 100).value, 10)
-			atMost(t, "percent of waits in vain", s.failedPercent(), 10) // the target of 2 is for all cases together
+			atMost(t, "percent of waits in vain", s.failedPercent(), 2)
 		})
 	}
 }

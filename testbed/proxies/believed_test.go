@@ -25,7 +25,7 @@ const (
 )
 
 const believingNode = `
-cluster: {name: doors, single: true, data_dir: %q}
+cluster: {name: hosts, single: true, data_dir: %q}
 node: {name: here}
 gossip: {listen: %q, term: 3s, profile: local}
 admin: {listen: "unix:%s"}
