@@ -61,6 +61,10 @@ type Config struct {
 	Durable bool
 	// Stored is the state that the previous incarnation persisted, or nil.
 	Stored *Stored
+	// QuickRestart is set if the incarnation that saved Stored was [Ledger.Continuable] so recently
+	// that no operator can have declared it dead. The node then needs no peer to confirm the restart
+	// (rule "quick-restart").
+	QuickRestart bool
 	// Directory maps node names to IDs. It is shared with the wire codec.
 	Directory *Directory
 }

@@ -32,14 +32,16 @@
 //   - Loans. A borrower never uses more than its lender counts as lent. The borrower counts the
 //     term from before it sent a row, and the lender from after it received that row, so the
 //     borrower always stops first.
-//   - Epochs. No node raises its ceiling before all others have lowered theirs. A node adopts an
+//   - Epochs. No node raises its fraction before all others have lowered theirs. A node adopts an
 //     epoch (its ceiling falls to the new base), acknowledges it (its loans fit the lower ceiling),
 //     and activates it once all affected nodes have acknowledged (its ceiling rises to the new
 //     base). While the members stay the same, a budget that an epoch adds needs only a majority
-//     ([Pending]).
+//     ([Pending]). A higher limit needs no wait if the epoch [Epoch.Scales], since each node then
+//     keeps its fraction.
 //   - Restarts. A restarted node uses no base until its quarantine is over (the loans of its
 //     previous incarnation have expired) and it is proved (enough peers, its witnesses, have
-//     confirmed its epoch and recorded its new incarnation). It may borrow meanwhile.
+//     confirmed its epoch and recorded its new incarnation). It may borrow meanwhile. A quick
+//     restart needs no witnesses ([Config.QuickRestart]).
 //   - Takeover (optional). A node uses the soft part of its base only while it has tenure: a
 //     majority votes it alive. The others use that part only while a majority votes it gone. Votes
 //     expire like loans and a voter waits between opposite votes, so the two majorities never

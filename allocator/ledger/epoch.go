@@ -48,6 +48,10 @@ type Epoch struct {
 	Budgets []BudgetBase
 	// Auto is set if membership is automatic: the members add and remove nodes themselves.
 	Auto bool
+	// Scales lets each node use its fraction of a higher limit as soon as it has adopted the epoch
+	// (rule "own-fraction"). The sum of the rates may then reach that limit before the epoch is
+	// activated, and even if it never is.
+	Scales bool
 	// Body is the canonical encoding of the configuration, from which the other fields were
 	// derived.
 	Body []byte
@@ -171,7 +175,7 @@ func (e *Epoch) validateBudget(i int) error {
 // model converts a valid epoch to the form that the internal components read.
 func (e *Epoch) model() *model.Epoch {
 	m := &model.Epoch{
-		ID: model.EpochID(e.ID), Parent: model.EpochID(e.Parent), Auto: e.Auto, Takeover: e.HasTakeover(), Tie: e.TieBreaker(),
+		ID: model.EpochID(e.ID), Parent: model.EpochID(e.Parent), Auto: e.Auto, Scales: e.Scales, Takeover: e.HasTakeover(), Tie: e.TieBreaker(),
 		Roster: make([]int, len(e.Roster)), Weights: make([]int64, len(e.Roster)),
 		ParentRoster: appendInts(nil, e.ParentRoster), Forced: map[int]uint64{},
 	}

@@ -20,7 +20,7 @@ var (
 
 // Adopt switches to config epoch e at lease-clock time now, if e is newer than the adopted epoch.
 // If e lowers this node's base, the ceiling falls immediately; a higher base takes effect only when
-// e is activated (rule "raise-last"). Adopting the same epoch again does nothing. Even if Adopt
+// e is activated (rule "raise-last"), or as far as [Epoch].Scales allows. Adopting the same epoch again does nothing. Even if Adopt
 // rejects e, it may register e, so that rows published under e can be read. Save Stored before the
 // next row is sent.
 func (l *Ledger) Adopt(now int64, e *Epoch) error {
@@ -45,6 +45,9 @@ func (l *Ledger) Adopt(now int64, e *Epoch) error {
 	before, next := l.chain.Epoch(), e.model()
 	if l.chain.CatchUp(next, l.incarnation.Proved()) {
 		l.tenure.Activate()
+	}
+	if l.chain.IsActive() {
+		l.activeBody = l.epoch.Body
 	}
 	l.enter(now, e, next)
 	l.incarnation.Unconfirm()

@@ -32,15 +32,16 @@ func fieldTreatment() map[string]map[string]string {
 	)
 	return map[string]map[string]string{
 		"ledger.Ledger": {
-			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch,
+			"cfg": constant, "epoch": derived, "last": "", "digest": shown, "steps": scratch, "activeBody": shown,
 			"books": "", "peers": "", "chain": "", "incarnation": "", "disk": "", "tenure": "", "voter": "", "lending": "it has only scratch",
 		},
 		"loanbook.Books": {"books": "", "tracked": skipsOnly, "listed": "", "nodes": derived, "layouts": "a row comes with its epoch, so it can always be read", "frozen": "", "withheld": ""},
 		"loanbook.Book": {
-			"name": "a world has one budget", "granularity": derived, "index": "", "base": derived, "ceiling": "", "withheld": "", "Demand": recomputed, "Pressure": shown,
+			"name": "a world has one budget", "granularity": derived, "index": "", "base": derived, "ceiling": "", "withheld": "", "limit": derived, "fraction": "", "Demand": recomputed, "Pressure": shown,
 			"in": "", "caps": "", "out": "", "outTotal": derived, "outUntil": derived, "outKnown": derived, "own": recomputed, "ownReported": shown,
 			"loans": "", "pubCeiling": shown, "changed": shown, "want": recomputed, "keep": recomputed, "releasedNow": shown, "tracked": skipsOnly,
 		},
+		"loanbook.Fraction": {"Base": "", "Limit": ""},
 		"loanbook.borrowed": {"amount": "", "end": ""},
 		"loanbook.lentRow":  {"seq": "", "borrowerInc": "", "borrowerSeq": "", "amount": "", "end": ""},
 		"model.Release":     {"Seq": "", "Amount": ""},
@@ -61,10 +62,10 @@ func fieldTreatment() map[string]map[string]string {
 		},
 		"restart.Incarnation": {
 			"cfg": constant, "durable": constant, "peers": lower, "chain": lower, "highest": "", "superseded": "", "proved": "", "recovering": "",
-			"former": "", "stateOutdated": shown, "quarantine": "", "startedAt": "", "quarantineTerm": "", "shortQuarantine": "",
+			"former": "", "stateOutdated": shown, "quarantine": "", "startedAt": "", "quarantineTerm": "", "shortQuarantine": "", "quick": "",
 		},
 		"restart.Persisted": {
-			"Incarnation": "", "LentTo": "", "Term": "read only at the start", "Recovering": "read only at the start",
+			"Incarnation": "", "LentTo": "", "Term": "read only at the start", "Recovering": "read only at the start", "Quick": "read only at the start",
 			"Epoch": "written as whether the incarnation is unconfirmed", "LentUnknown": "written as whether the incarnation is unconfirmed",
 		},
 		"persist.State": {
@@ -86,8 +87,8 @@ func fieldTreatment() map[string]map[string]string {
 			"unsaved": shown, "flags": shown, "busyUntil": shown, "rowDue": shown, "renewOftenUntil": shown,
 		},
 		"takeover.candidate": {"cast": shown, "echo": "", "goneFrom": "", "aliveFrom": "", "gone": "", "unsaved": "no disk is full here", "left": ""},
-		"ledger.Pending":     {"Added": oneBudget, "Dropped": oneBudget, "Retuned": ""},
-		"epochchain.Steady":  {"Added": oneBudget, "Dropped": oneBudget, "Retuned": ""},
+		"ledger.Pending":     {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": ""},
+		"epochchain.Steady":  {"Added": oneBudget, "Dropped": oneBudget, "Retuned": "", "Resized": ""},
 		"ledger.StoredVotes": {"Term": constant, "Gone": "", "Left": "", "Forgotten": "", "InForce": "", "Returning": ""},
 		"ledger.Row": {
 			"Node": "", "Inc": "", "Seq": "", "Term": "", "Epoch": "", "Acked": "", "Recovering": "", "Digest": shown, "Tagged": "",
@@ -101,12 +102,14 @@ func fieldTreatment() map[string]map[string]string {
 		"ledger.Stored": {
 			"Incarnation": "", "Term": "", "Epoch": "", "Body": derived, "Active": "", "Strayed": "", "Replaceable": "", "Recovering": "",
 			"Ceilings": "", "Wait": "", "Floors": "", "LentTo": "", "LentUnknown": "", "Votes": "", "Pending": "", "OtherRoster": "",
+			"ActiveBody": shown, "Fractions": "",
 		},
-		"ledger.StoredCeiling": {"Budget": "a world has one budget", "Ceiling": ""},
-		"ledger.StoredFloor":   {"Node": "", "Incarnation": ""},
-		"ledger.Step":          {"Until": "", "Rate": ""},
-		"ledger.EpochID":       {"Version": "", "Hash": ""},
-		"ledger.actor":         {"l": "", "plane": "", "written": "written as whether the disk is up to date"},
+		"ledger.StoredCeiling":  {"Budget": "a world has one budget", "Ceiling": ""},
+		"ledger.StoredFraction": {"Budget": "a world has one budget", "Base": "", "Limit": ""},
+		"ledger.StoredFloor":    {"Node": "", "Incarnation": ""},
+		"ledger.Step":           {"Until": "", "Rate": ""},
+		"ledger.EpochID":        {"Version": "", "Hash": ""},
+		"ledger.actor":          {"l": "", "plane": "", "written": "written as whether the disk is up to date"},
 	}
 }
 

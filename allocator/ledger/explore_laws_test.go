@@ -29,9 +29,18 @@ func (w *smallWorld) sum(s *worldState) (total allocator.Rate) {
 	return total
 }
 
-// limit returns the budget in force, which is the budget of the newest config epoch that any node
-// has activated.
-func (w *smallWorld) limit(s *worldState) allocator.Rate { return limitOf(w.epochs[s.greatest], 0) }
+// limit returns the budget in force: that of the newest config epoch that any node has activated, or
+// that of a later one whose limit the nodes may use at once.
+func (w *smallWorld) limit(s *worldState) allocator.Rate {
+	greatest := w.epochs[s.greatest]
+	limit := limitOf(greatest, 0)
+	for i, e := range w.epochs {
+		if e.Scales && greatest.ID.Less(e.ID) && w.epochExists(s, i) {
+			limit = max(limit, limitOf(e, 0))
+		}
+	}
+	return limit
+}
 
 // laws returns the invariant that s violates, or "" if all hold.
 func (w *smallWorld) laws(s *worldState) string {
@@ -133,7 +142,7 @@ func (w *smallWorld) activated(s *worldState, p *actor) string {
 		}
 		var base allocator.Rate
 		if k := e.Position(NodeID(i)); k >= 0 {
-			base = e.Budgets[0].Base[k]
+			base = e.Budgets[0].Base[k] * w.limit(s) / limitOf(e, 0) // the node may have a later, higher limit
 		}
 		if kept := w.kept(s, i); kept > base && !e.HasTakeover() { // with takeover, a node may also use parts of absent nodes' bases
 			return fmt.Sprintf("%s activates epoch %s while %s keeps %s, its new base is %s",
@@ -177,7 +186,7 @@ func (w *smallWorld) heals(s worldState) string {
 			do(move{hear, i, j, newestMail})
 		}
 	}
-	if sum, limit := w.sum(&s), w.limit(&s); sum != limit {
+	if sum, limit := w.sum(&s), limitOf(w.epochs[s.greatest], 0); sum != limit {
 		return fmt.Sprintf("after %d rounds without faults the sum enforced is %s of %s", rounds, amount(sum), amount(limit))
 	}
 	return ""

@@ -45,6 +45,8 @@ type bookMirror struct {
 	index         int
 	base, ceiling allocator.Rate
 	withheld      allocator.Rate
+	limit         allocator.Rate
+	fraction      loanbook.Fraction
 	own           []loanbook.Step
 	ownReported   loanbook.Step
 	in            []struct {
@@ -113,7 +115,7 @@ type incarnationMirror struct {
 	stateOutdated, quarantine      bool
 	startedAt                      int64
 	quarantineTerm                 time.Duration
-	shortQuarantine                bool
+	shortQuarantine, quick         bool
 }
 
 type diskMirror struct {

@@ -143,6 +143,7 @@ func (w *smallWorld) applyMove(s *worldState, m move, known *moveCache) (n world
 		n.t++
 		return n, true, ""
 	case crash:
+		n.continuable[m.node] = w.quickRestarts && s.actors[m.node].l.Continuable()
 		n.actors[m.node] = nil
 		n.crashes--
 		return n, true, ""
@@ -299,12 +300,20 @@ func (w *smallWorld) receive(n *worldState, p *actor, now int64, r *Row, as kind
 // incarnations dead is applied only if those incarnations have really ended.
 func (w *smallWorld) operate(n *worldState, p *actor, now int64, k int) bool {
 	e := w.epochs[w.edits[k].epoch]
-	if !p.l.MayEdit() || p.l.Epoch().ID != e.Parent || len(e.Forced) > 0 && !p.l.MayForce() {
+	onParent := p.l.MayEdit() && p.l.Epoch().ID == e.Parent
+	amends := w.amends && p.l.Usable() && p.l.Active() == e.Parent
+	if !onParent && !amends || len(e.Forced) > 0 && !p.l.MayForce() {
 		return false
 	}
 	for id, inc := range e.Forced {
 		if q := n.actors[id]; q != nil && q.l.Incarnation() <= inc || uint64(n.incarnations[id]) < inc {
 			return false
+		}
+		if uint64(n.continued[id]) <= inc {
+			if n.actors[id] != nil {
+				return false // the node has not stayed stopped
+			}
+			n.continuable[id] = false
 		}
 	}
 	n.edited |= 1 << k
@@ -350,6 +359,11 @@ func (w *smallWorld) begin(n *worldState, i NodeID, e *Epoch, first bool) {
 	}
 	n.incarnations[i]++
 	cfg.Inc = uint64(n.incarnations[i])
+	cfg.QuickRestart = n.continuable[i]
+	n.continuable[i] = false
+	if !cfg.QuickRestart {
+		n.continued[i] = n.incarnations[i]
+	}
 	if cfg.Inc >= maxIncarnations {
 		panic("more incarnations than the explorer's masks hold")
 	}

@@ -74,6 +74,11 @@ func (x *encoder) stored(s *Stored) {
 		x.buf = append(x.buf, c.Budget...)
 		x.rate(c.Ceiling)
 	}
+	x.byte(byte(len(s.Fractions)))
+	for _, f := range s.Fractions {
+		x.rate(f.Base)
+		x.rate(f.Limit)
+	}
 	for _, list := range [][]string{s.Wait, s.LentTo} {
 		x.byte(byte(len(list)))
 		for _, name := range list {

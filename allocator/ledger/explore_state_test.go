@@ -40,9 +40,13 @@ type worldState struct {
 	disk [maxNodes]*Stored
 	// incarnations is how many incarnations each node has used.
 	incarnations [maxNodes]uint8
-	crashes      int8  // number of crashes still allowed
-	edited       uint8 // bit set of the configuration edits made
-	greatest     uint8 // index of the greatest epoch activated so far
+	// continuable has, for a stopped node, whether its restart may still be a quick one.
+	continuable [maxNodes]bool
+	// continued is the first incarnation in the node's latest series of quick restarts.
+	continued [maxNodes]uint8
+	crashes   int8  // number of crashes still allowed
+	edited    uint8 // bit set of the configuration edits made
+	greatest  uint8 // index of the greatest epoch activated so far
 }
 
 func (p *actor) clone() *actor {
@@ -83,7 +87,8 @@ func (x *encoder) encode(w *smallWorld, s *worldState) {
 	x.markAll()
 	x.byte(uint8(s.crashes), s.edited, s.greatest)
 	for i := range w.nodes {
-		x.byte(s.incarnations[i])
+		x.byte(s.incarnations[i], s.continued[i])
+		x.flag(s.continuable[i])
 		p := s.actors[i]
 		x.flag(p != nil)
 		if p != nil {
@@ -284,6 +289,10 @@ func (x *encoder) standing(now int64, l *Ledger) {
 	x.flag(in.incarnation.recovering)
 	x.flag(in.incarnation.quarantine)
 	x.num(uint64(in.incarnation.quarantineTerm))
+	x.flag(in.incarnation.quick)
+	if in.incarnation.quick {
+		x.age(now, in.incarnation.startedAt, x.w.longest)
+	}
 	if in.incarnation.quarantine {
 		x.age(now, in.incarnation.startedAt, x.w.longest)
 		if m := in.incarnation.former; m != nil {
@@ -301,7 +310,7 @@ func (x *encoder) standing(now int64, l *Ledger) {
 
 func (x *encoder) pending(p *Pending) {
 	if x.flag(p != nil); p != nil {
-		x.byte(byte(len(p.Retuned))) // a world has one budget
+		x.byte(byte(len(p.Retuned)), byte(len(p.Resized))) // a world has one budget
 	}
 }
 
@@ -310,6 +319,8 @@ func (x *encoder) book(now int64, l *Ledger, b *bookMirror) {
 	x.byte(byte(b.index + 1))
 	x.rate(b.ceiling)
 	x.rate(b.withheld)
+	x.rate(b.fraction.Base)
+	x.rate(b.fraction.Limit)
 	for k := range b.in {
 		if in := &b.in[k]; in.amount > 0 && now < in.end {
 			x.rate(in.amount)

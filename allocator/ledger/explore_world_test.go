@@ -34,6 +34,10 @@ type smallWorld struct {
 	copies bool
 	// trials lets a node register an epoch, to read its rows, before adopting it.
 	trials bool
+	// amends lets an operator edit at a node whose change is pending.
+	amends bool
+	// quickRestarts makes every restart a quick one, unless an operator has declared the node dead.
+	quickRestarts bool
 	// replays keeps outdated rows in flight even if no receiver can crash any more. Otherwise they
 	// are removed, since rule "newest-row" rejects them.
 	replays bool
@@ -167,6 +171,7 @@ func smallWorlds() []*smallWorld {
 		worldOfLoans(), worldOfReplays(), worldOfPauses(), worldOfDrift(), worldOfTerms(), worldOfThree(),
 		worldOfCrashes(), worldOfTrio(), worldOfForgetting(), worldOfAnEdit(), worldOfRivals(), worldOfJoining(), worldOfForce(),
 		worldOfResuming(), worldOfATie(), worldOfVotes(), worldOfAHandover(), worldOfNewVoters(), worldOfALoweredLimit(),
+		worldOfScaling(), worldOfScaledVotes(), worldOfQuickRestarts(),
 	}
 }
 
@@ -321,5 +326,51 @@ func worldOfResuming() *smallWorld {
 	w.meet(2, b)
 	w.start = append(w.start, move{kind: operate, node: c, arg: 1}, move{kind: crash, node: c}, move{kind: operate, node: a})
 	w.crashes = 1
+	return w.depths(5, 14)
+}
+
+func worldOfScaling() *smallWorld {
+	w := newSmallWorld("scaling", 3, "a gives c's base to b, and then doubles the old bases; c halves them; one quick restart")
+	w.epoch(1, 1, -1, 2, 2, 2)
+	w.epoch(2, 3, 0, 2, 4, 0).Scales = true
+	w.edit(a)
+	w.epoch(2, 7, 0, 1, 1, 1).Scales = true
+	w.edit(c)
+	w.epoch(3, 7, 0, 4, 4, 4).Scales = true
+	w.edit(a)
+	w.disks = [maxNodes]bool{true, true, true}
+	w.amends, w.quickRestarts = true, true
+	w.crashes = 1
+	w.steady(b)
+	w.wants[b] = []allocator.Rate{12 * share}
+	w.meet(2, b)
+	return w.depths(4, 11)
+}
+
+func worldOfScaledVotes() *smallWorld {
+	w := votingTrio("scaled", "a and b use c's soft part, and both sides double the limit; one quick restart", 500_000)
+	w.epoch(2, 3, 0, 2, 2, 2).Scales = true
+	w.edit(a)
+	w.epoch(2, 7, 0, 2, 2, 2).Scales = true
+	w.edit(c)
+	w.withTakeover(500_000)
+	w.wants[a] = []allocator.Rate{6 * share}
+	w.quickRestarts = true
+	w.crashes = 1
+	w.withoutC(3)
+	return w.depths(4, 12)
+}
+
+func worldOfQuickRestarts() *smallWorld {
+	w := newSmallWorld("quick", 3, "c has died with loans out; it restarts quickly, or the operator gives its base to a first; one more crash")
+	w.epoch(1, 1, -1, 1, 1, 1)
+	w.epoch(2, 7, 0, 2, 1, 0).Forced = map[NodeID]uint64{c: 1}
+	w.edit(a)
+	w.disks = [maxNodes]bool{true, true, true}
+	w.quickRestarts = true
+	w.steady(b)
+	w.crashes = 2
+	w.meet(2, b)
+	w.start = append(w.start, move{kind: crash, node: c})
 	return w.depths(5, 14)
 }

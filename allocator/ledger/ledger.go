@@ -24,6 +24,8 @@ type Ledger struct {
 	last   *Row   // the newest row that this node published
 	digest uint32
 	steps  []loanbook.Step // scratch
+	// activeBody is the Body of the active epoch during a change, if it is known.
+	activeBody []byte
 
 	// The components. Each depends only on those listed before it.
 	books       *loanbook.Books
@@ -57,7 +59,7 @@ func New(cfg Config, e *Epoch, now int64) (*Ledger, error) {
 	l.enter(now, e, e.model())
 	switch {
 	case cfg.Stored != nil:
-		l.resume(now, cfg.Stored)
+		l.resume(now, cfg.Stored, cfg.QuickRestart)
 		return l, nil
 	//mutant:proof/no-state set true
 	case cfg.Bootstrap:
@@ -127,7 +129,7 @@ func (l *Ledger) Control(now int64) {
 		l.activate()
 	}
 	if canSave && l.incarnation.Proved() {
-		l.servePending()
+		l.servePending(now)
 	}
 	if canSave && l.chain.TryDropFormerRoster() {
 		l.disk.Changed()
@@ -201,7 +203,7 @@ func (l *Ledger) Renew(now int64, inc uint64) error {
 	if err := l.Restart(now, inc); err != nil {
 		return err
 	}
-	l.resume(now, &s)
+	l.resume(now, &s, false)
 	return nil
 }
 
@@ -215,6 +217,11 @@ func (l *Ledger) HighestOwn() uint64 { return l.incarnation.Highest() }
 // Usable reports whether this node may use its base: peers have confirmed its config epoch (it is
 // proved), and its restart quarantine is over.
 func (l *Ledger) Usable() bool { return l.incarnation.Usable() }
+
+// Continuable reports whether a process that replaced this one at once could set
+// [Config].QuickRestart: this incarnation uses its ceilings, or is itself about to resume them after
+// a quick restart.
+func (l *Ledger) Continuable() bool { return l.incarnation.Continuable(l.books.Withheld()) }
 
 // Unconfirmed reports whether this restarted node still waits for a peer's row that names its
 // previous incarnation. Such a row shows that the state file is up to date, which can shorten the

@@ -20,6 +20,8 @@ type Pending struct {
 	// Retuned lists the budgets whose takeover may differ between those epochs, in its setting or in
 	// the bases to which it applies (rule "resume-with-votes").
 	Retuned []string `json:"retuned,omitempty"`
+	// Resized lists those of the retuned budgets that differ only in their bases.
+	Resized []string `json:"resized,omitempty"`
 }
 
 // PendingAfter returns the value that Stored.Pending would have if the valid epoch e were adopted
@@ -32,21 +34,38 @@ func (l *Ledger) PendingAfter(e *Epoch) *Pending {
 }
 
 // servePending raises the ceilings that need no activation. This incarnation must be proved.
-func (l *Ledger) servePending() {
+func (l *Ledger) servePending(now int64) {
+	if l.chain.IsActive() {
+		return
+	}
+	raised := l.serveSteady(now)
+	//mutant:own-fraction/withheld set true at 2
+	if l.epoch.Scales && !l.books.Withheld() && l.books.Scale() {
+		raised = true
+	}
+	if raised {
+		l.tenure.Refresh()
+	}
+}
+
+// serveSteady resumes the ceilings after a restart and opens added budgets, as far as the steady
+// witnesses allow. It reports whether a ceiling has risen.
+func (l *Ledger) serveSteady(now int64) (raised bool) {
 	steady := l.chain.Steady()
 	if steady == nil {
-		return
+		return false
 	}
 	unopened := l.unopened(steady)
 	if len(unopened) == 0 && !l.books.Withheld() {
-		return
+		return false
 	}
-	witnesses, raised := l.incarnation.SteadyWitnesses(), false
+	witnesses := l.incarnation.SteadyWitnesses()
 	if l.books.Withheld() {
-		if raised = l.incarnation.MayResume(witnesses); !raised {
-			return
+		if !l.incarnation.MayResume(now, witnesses) {
+			return false
 		}
 		l.books.Resume()
+		raised = true
 	}
 	for _, i := range unopened {
 		if l.majoritySupports(witnesses, i) {
@@ -55,9 +74,7 @@ func (l *Ledger) servePending() {
 			raised = true
 		}
 	}
-	if raised {
-		l.tenure.Refresh()
-	}
+	return raised
 }
 
 // unopened returns the positions of the added budgets in which this node lacks its base.

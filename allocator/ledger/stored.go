@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger/internal/epochchain"
+	"github.com/subak-io/subak/allocator/ledger/internal/loanbook"
 	"github.com/subak-io/subak/allocator/ledger/internal/model"
 	"github.com/subak-io/subak/allocator/ledger/internal/restart"
 	"github.com/subak-io/subak/allocator/ledger/internal/takeover"
@@ -25,6 +26,8 @@ type Stored struct {
 	Body  []byte  `json:"body"`
 	// Active is the last activated epoch, zero if none.
 	Active EpochID `json:"active"`
+	// ActiveBody is the canonical encoding of Active, if that differs from Epoch. It may be missing.
+	ActiveBody []byte `json:"active_body,omitempty"`
 	// Strayed is set if, since activating Active, the node has adopted a config epoch that is not a
 	// child of Active or does not list this node. The node may then have missed an epoch, so it may
 	// not declare other nodes dead.
@@ -45,6 +48,9 @@ type Stored struct {
 	Recovering bool `json:"recovering"`
 	// Ceilings by budget.
 	Ceilings []StoredCeiling `json:"ceilings"`
+	// Fractions has, while Epoch is not active, the node's fraction of each budget's limit (rule
+	// "own-fraction"). If a budget has no entry, its ceiling rises only with an activation.
+	Fractions []StoredFraction `json:"fractions,omitempty"`
 	// Wait is the wait set: the nodes that must acknowledge Epoch before it is activated.
 	Wait []string `json:"wait"`
 	// Floors are the highest incarnations known of other nodes.
@@ -62,6 +68,13 @@ type Stored struct {
 type StoredCeiling struct {
 	Budget  string         `json:"budget"`
 	Ceiling allocator.Rate `json:"ceiling"`
+}
+
+// StoredFraction is a node's fraction of one budget: Base divided by Limit.
+type StoredFraction struct {
+	Budget string         `json:"budget"`
+	Base   allocator.Rate `json:"base"`
+	Limit  allocator.Rate `json:"limit"`
 }
 
 // StoredFloor is the highest known incarnation of a node.
@@ -105,6 +118,11 @@ func (s *Stored) validate() error {
 			errs = append(errs, fmt.Errorf("stored ceiling %d of budget %s is negative or too large", c.Ceiling, c.Budget))
 		}
 	}
+	for _, f := range s.Fractions {
+		if f.Base < 0 || f.Base > f.Limit {
+			errs = append(errs, fmt.Errorf("stored fraction %d/%d of budget %s is outside 0 to 1", f.Base, f.Limit, f.Budget))
+		}
+	}
 	for _, f := range s.Floors {
 		if f.Incarnation > MaxIncarnation {
 			errs = append(errs, fmt.Errorf("stored incarnation %d of node %s is too large", f.Incarnation, f.Node))
@@ -136,6 +154,10 @@ func (l *Ledger) Stored() Stored {
 		s.Ceilings = append(s.Ceilings, StoredCeiling{b.Name(), b.Kept()})
 	}
 	sort.Slice(s.Ceilings, func(i, j int) bool { return s.Ceilings[i].Budget < s.Ceilings[j].Budget })
+	if !l.chain.IsActive() && s.Active != (EpochID{}) {
+		s.ActiveBody = l.activeBody
+		s.Fractions = l.storedFractions()
+	}
 	for k := range l.peers.Len() {
 		if f := l.peers.Floor(k); f > 0 && !l.chain.LongGone(k) {
 			s.Floors = append(s.Floors, StoredFloor{d.Name(NodeID(k)), f})
@@ -145,8 +167,35 @@ func (l *Ledger) Stored() Stored {
 	return s
 }
 
-// resume restores each component from the state that the previous incarnation persisted.
-func (l *Ledger) resume(now int64, s *Stored) {
+func (l *Ledger) storedFractions() (list []StoredFraction) {
+	for _, b := range l.books.Listed() {
+		if f := b.Fraction(); f.Base > 0 {
+			list = append(list, StoredFraction{b.Name(), f.Base, f.Limit})
+		}
+	}
+	return list
+}
+
+// restoreCeilings sets the ceilings and fractions to those that the previous incarnation persisted.
+func (l *Ledger) restoreCeilings(s *Stored) {
+	fractions := map[string]loanbook.Fraction{}
+	for _, f := range s.Fractions {
+		fractions[f.Budget] = loanbook.Fraction{Base: f.Base, Limit: f.Limit}
+	}
+	if l.chain.IsActive() {
+		for _, b := range l.books.Listed() {
+			fractions[b.Name()] = b.CurrentFraction()
+		}
+	}
+	for _, c := range s.Ceilings {
+		l.books.Restore(c.Budget, c.Ceiling, fractions[c.Budget])
+	}
+}
+
+// resume restores each component from the state that the previous incarnation persisted. quick is
+// [Config].QuickRestart.
+func (l *Ledger) resume(now int64, s *Stored, quick bool) {
+	l.activeBody = s.ActiveBody
 	d := l.cfg.Directory
 	wait, lent := d.internAll(s.Wait), d.internAll(s.LentTo)
 	for _, f := range s.Floors {
@@ -169,12 +218,10 @@ func (l *Ledger) resume(now int64, s *Stored) {
 	l.disk.Resume(lent)
 	carried := l.incarnation.Resume(now, &restart.Persisted{
 		Incarnation: s.Incarnation, Term: s.Term, Epoch: model.EpochID(s.Epoch),
-		Recovering: s.Recovering, LentUnknown: s.LentUnknown, LentTo: lent,
+		Recovering: s.Recovering, LentUnknown: s.LentUnknown, LentTo: lent, Quick: quick,
 	})
 	if carried || s.Pending != nil {
-		for _, c := range s.Ceilings {
-			l.books.Restore(c.Budget, c.Ceiling)
-		}
+		l.restoreCeilings(s)
 	}
 	if !carried {
 		l.books.Withhold()

@@ -47,7 +47,8 @@ const (
 	// Fill makes the node's disk reject all writes, until Empty.
 	Fill
 	Empty
-	// Start starts the node with the configuration of the epoch that action Ref created. Arg seeds
+	// Start, if Then is 1, follows the stop so closely that it may be a quick restart.
+	// It starts the node with the configuration of the epoch that action Ref created. Arg seeds
 	// the random details; an odd Arg sets the wall clock back.
 	Start
 	// Amnesia restarts the node as if for the first time, as when the operator has left the

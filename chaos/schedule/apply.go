@@ -35,7 +35,7 @@ func (w *world) apply(a Action) {
 		w.pass(max(0, a.Arg))
 	case Start:
 		if p == nil {
-			w.start(ledger.NodeID(a.Node), w.list.epochBy(a.Ref), uint64(a.Arg), false, false)
+			w.start(ledger.NodeID(a.Node), w.list.epochBy(a.Ref), uint64(a.Arg), min(startKind(a.Then), soon), false)
 		}
 	case Amnesia:
 		w.amnesia(ledger.NodeID(a.Node), uint64(a.Arg))

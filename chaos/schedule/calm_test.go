@@ -35,7 +35,7 @@ func TestAMassRestartWithPersistedStateRecoversByItself(t *testing.T) {
 			for i := range w.nodes {
 				p := w.procs[i]
 				w.kill(p)
-				w.start(p.name, w.greatest, rng.Uint64()&^1, false, false)
+				w.start(p.name, w.greatest, rng.Uint64()&^1, late, false)
 			}
 		}
 		w.talk(50) // longer than any quarantine

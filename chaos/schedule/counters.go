@@ -37,6 +37,8 @@ type seen struct {
 	BudgetAdded        int64 `must:"budget added"`
 	BudgetDropped      int64 `must:"budget dropped with loans out"`
 	ServedAdded        int64 `must:"added budget served before its activation"`
+	ServedScaled       int64 `must:"higher limit served before its activation"`
+	QuickRestart       int64 `must:"quick restart" not:"no-durable"`
 	ResumedPending     int64 `must:"ceiling resumed under a pending epoch" not:"no-durable"`
 	Joined             int64 `must:"base received by activation"`
 	Amnesia            int64 `must:"first start claimed wrongly" not:"fast-quarantine"`

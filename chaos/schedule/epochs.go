@@ -31,6 +31,7 @@ func (w *world) makeEpoch(rng *sim.Rand, id int32, parent *ledger.Epoch, r epoch
 	if parent != nil {
 		e.ID = ledger.EpochID{Version: r.version, Hash: rng.Uint64()}
 		e.Parent = parent.ID
+		e.Scales = e.ID.Hash%4 == 0 // the others stand for trials and older releases, and have the tighter bound
 		for _, m := range parent.Roster {
 			e.ParentRoster = append(e.ParentRoster, m.ID)
 		}
@@ -155,6 +156,7 @@ func (w *world) edit(a Action, p *process) {
 	}
 	for k, inc := range r.forced {
 		w.gone[k] = max(w.gone[k], inc)
+		w.series[k].declareDead(inc)
 	}
 	if w.log != nil {
 		w.logf("n%d edits %v from %v: roster %v, forced %v, budgets %v", p.name, e.ID, parent.ID, e.Roster, e.Forced, e.Budgets)
@@ -221,7 +223,7 @@ func (w *world) force(p *process, parent *ledger.Epoch) map[ledger.NodeID]uint64
 		if m.ID == p.name || known == nil || 2*(len(forced)+1) >= len(parent.Roster) {
 			continue
 		}
-		if q := w.procs[m.ID]; q != nil && q.l.Incarnation() <= known.Inc {
+		if q := w.procs[m.ID]; q != nil && (q.l.Incarnation() <= known.Inc || w.series[m.ID].covers(known.Inc)) {
 			continue
 		}
 		if forced == nil {

@@ -35,7 +35,11 @@ func (ad *adversary) begin() {
 	ad.w.greatest = g
 	ad.w.limit()
 	for i := range ad.w.nodes {
-		ad.w.start(ledger.NodeID(i), g, ad.rng.Uint64()&^1, ad.w.members>>i&1 == 1, ad.w.doubt)
+		how := late
+		if ad.w.members>>i&1 == 1 {
+			how = firstTime
+		}
+		ad.w.start(ledger.NodeID(i), g, ad.rng.Uint64()&^1, how, ad.w.doubt)
 	}
 	ad.rewire(100)
 }

@@ -29,7 +29,7 @@ func (w *world) heal() {
 	w.calm = true
 	for i := range w.nodes {
 		if w.procs[i] == nil {
-			w.start(ledger.NodeID(i), w.greatest, w.seed&^1, false, false)
+			w.start(ledger.NodeID(i), w.greatest, w.seed&^1, late, false)
 		}
 	}
 	for i := range w.nodes {

@@ -31,12 +31,26 @@ func (w *world) incarnation(name ledger.NodeID, above uint64, back bool) uint64 
 	return w.incs * stride
 }
 
+// startKind says how a node starts.
+type startKind uint8
+
+const (
+	late      startKind = iota // long after its stop
+	soon                       // so soon after its stop that the restart may be a quick one
+	firstTime                  // with Config.Bootstrap
+)
+
 // start starts a new incarnation of a stopped node, under its stored epoch or else under e. detail
 // seeds the random choices; an odd value sets the wall clock back.
-func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, bootstrap, doubt bool) {
+func (w *world) start(name ledger.NodeID, e *ledger.Epoch, detail uint64, how startKind, doubt bool) {
+	bootstrap := how == firstTime
 	rng := sim.NewRand(detail)
 	cfg := w.config(name, &rng, detail&1 == 1)
 	cfg.Bootstrap, cfg.Doubt = bootstrap, doubt
+	cfg.QuickRestart = w.series[name].start(cfg.Inc, cfg.Stored != nil && how == soon)
+	if cfg.QuickRestart {
+		w.seen.QuickRestart++
+	}
 	if cfg.Stored != nil {
 		e = w.list.epochOf(cfg.Stored.Epoch)
 	} else {
@@ -108,6 +122,8 @@ func (w *world) kill(p *process) {
 	}
 	w.stop(p)
 	w.procs[p.name] = nil
+	saved := w.disks[p.name]
+	w.series[p.name].open = p.l.Continuable() && saved != nil && saved.Incarnation == p.l.Incarnation()
 }
 
 // amnesia restarts a node that has lost its state with the bootstrap flag, although it has run
@@ -118,7 +134,7 @@ func (w *world) amnesia(name ledger.NodeID, detail uint64) {
 		return
 	}
 	w.seen.Amnesia++
-	w.start(name, w.list[0].epoch, detail, true, true)
+	w.start(name, w.list[0].epoch, detail, firstTime, true)
 }
 
 // lose deletes the disk of a stopped node, if the protocol's assumptions allow that.

@@ -29,6 +29,10 @@ func (ad *adversary) startWith(n uint8, file int32, regress int) {
 	if ad.rng.Chance(regress) {
 		a.Arg |= 1
 	}
+	// One start in four follows its stop closely, and most do in the profile about unreachable nodes.
+	if (a.Arg>>1&3 == 1) != (ad.w.profile == "outage") {
+		a.Then = uint8(soon)
+	}
 	ad.do(a)
 }
 

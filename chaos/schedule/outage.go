@@ -1,8 +1,10 @@
 package schedule
 
 import (
+	"math"
 	"slices"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/sim"
 )
@@ -98,6 +100,7 @@ func amend(rng *sim.Rand, e, from *ledger.Epoch) {
 		return
 	}
 	e.Roster = from.Roster
+	e.Scales = e.ID.Hash%4 < 3
 	for i := range e.Budgets {
 		b, at := &e.Budgets[i], placeOf(from, e.Budgets[i].Name)
 		if at < 0 || rng.Chance(30) {
@@ -107,9 +110,13 @@ func amend(rng *sim.Rand, e, from *ledger.Epoch) {
 		if b.Base = slices.Clone(old.Base); rng.Chance(80) {
 			b.Takeover, b.SoftPPM = old.Takeover, old.SoftPPM
 		}
-		if sumOf(b.Base) > 2400 && rng.Chance(30) {
-			for k := range b.Base {
+		halve := sumOf(b.Base) > 2400 && rng.Chance(30)
+		double := e.ID.Hash>>2%3 == 0
+		for k := range b.Base {
+			if halve {
 				b.Base[k] /= 2
+			} else if double {
+				b.Base[k] *= 2
 			}
 		}
 	}
@@ -136,8 +143,19 @@ func (w *world) countPending(p *process) {
 		case p.l.Ceiling(p.clock.At(w.t), b) == 0:
 		case placeOf(active, e.Budgets[b].Name) < 0:
 			w.seen.ServedAdded++
+		case p.l.Ceiling(math.MaxInt64, b) > baseOf(active, e.Budgets[b].Name, p.name):
+			w.seen.ServedScaled++
 		case p.startedUnder == e && len(e.Roster) > 2:
 			w.seen.ResumedPending++
 		}
 	}
+}
+
+// baseOf returns a node's base in a budget that e has.
+func baseOf(e *ledger.Epoch, budget string, node ledger.NodeID) allocator.Rate {
+	at := e.Position(node)
+	if at < 0 {
+		return 0
+	}
+	return e.Budgets[placeOf(e, budget)].Base[at]
 }

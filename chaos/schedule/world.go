@@ -44,6 +44,7 @@ type world struct {
 	lastIn [maxNodes]uint64
 	gone   [maxNodes]uint64 // highest incarnation that an operator declared dead
 	incs   uint64
+	series [maxNodes]series
 
 	list     madeEpochs
 	longest  [maxNodes]time.Duration    // the longest loan term that each node ever had
@@ -150,8 +151,9 @@ func chooseSetup(rng *sim.Rand, p *Profile, mode chaos.Mode) setup {
 	return s
 }
 
-// limit sets the world's limits to the budgets of the greatest activated epoch. A budget that
-// this epoch lacks is bounded by the later epochs that a majority of their members has adopted.
+// limit sets the world's limits to the budgets of the greatest activated epoch. A later epoch that
+// scales raises the bound of those budgets once a member has adopted it. Any other budget is bounded
+// by the later epochs that a majority of their members has adopted.
 func (w *world) limit() {
 	w.limits = [maxBudgets]allocator.Rate{}
 	for b := range w.greatest.Budgets {
@@ -159,11 +161,13 @@ func (w *world) limit() {
 	}
 	w.bounds = w.limits
 	for _, x := range w.list {
-		if !w.greatest.ID.Less(x.epoch.ID) || 2*bits.OnesCount64(x.adopters) <= len(x.epoch.Roster) {
+		if !w.greatest.ID.Less(x.epoch.ID) {
 			continue
 		}
+		byMajority := 2*bits.OnesCount64(x.adopters) > len(x.epoch.Roster)
+		scaled := x.epoch.Scales && x.adopters != 0
 		for b := range x.epoch.Budgets {
-			if u := budgetOf(x.epoch, b); w.limits[u] == 0 {
+			if u := budgetOf(x.epoch, b); w.limits[u] == 0 && byMajority || w.limits[u] > 0 && scaled {
 				w.bounds[u] = max(w.bounds[u], sumOf(x.epoch.Budgets[b].Base))
 			}
 		}

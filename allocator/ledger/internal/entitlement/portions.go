@@ -36,11 +36,19 @@ func (t *Tenure) updateSteps(now int64, b *loanbook.Book) {
 // hasTakeover is set if the budget has takeover in any of the config epochs in t.rosters.
 func (t *Tenure) HardPart(b *loanbook.Book) (hard allocator.Rate, hasTakeover bool) {
 	hard = b.Ceiling()
+	var softPPM int64
 	for _, r := range t.rosters {
 		if spec := r.takeoverOf(b); spec != nil {
-			hard, hasTakeover = min(hard, spec.Base[r.self]-spec.Soft(r.self)), true
+			hasTakeover = true
+			hard = min(hard, spec.Base[r.self]-spec.Soft(r.self))
+			softPPM = max(softPPM, spec.SoftPPM)
 		}
 	}
+	// A ceiling that has followed a higher limit keeps its proportions (rule "own-fraction").
+	//mutant:own-fraction/soft set 0
+	softest := allocator.Rate(softPPM)
+	const whole = allocator.Rate(allocator.Whole)
+	hard = max(hard, model.Fraction(b.Ceiling(), whole-softest, whole))
 	if hasTakeover && t.returning {
 		hard = 0
 	}
@@ -64,7 +72,12 @@ func (t *Tenure) portion(at int64, b *loanbook.Book) allocator.Rate {
 			return 0
 		}
 		free, others := t.divide(at, r.epoch, spec)
-		minimum = min(minimum, model.Fraction(free, spec.Base[r.self], others))
+		amount := model.Fraction(free, spec.Base[r.self], others)
+		// Like a base, a portion is a fraction of the limit, and follows a higher one (rule "own-fraction").
+		if t.chain.Epoch().Scales && !t.chain.IsActive() && t.chain.Position() >= 0 {
+			amount = max(amount, model.Fraction(b.Limit(), amount, spec.Limit()))
+		}
+		minimum = min(minimum, amount)
 	}
 	return minimum
 }

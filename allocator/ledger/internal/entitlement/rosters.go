@@ -169,15 +169,21 @@ func (t *Tenure) Adopt(now int64) {
 // ResumeRosters replaces the epochs whose votes the previous incarnation needed, which the state file
 // does not contain (rule "resume-with-votes"). The node must be steady, so all of them had the adopted
 // epoch's members and weights, and thus the same majorities. They also had its takeover settings, except
-// in the retuned budgets. There the entire ceiling needs a majority and the node takes over nothing,
-// which is safe under any setting.
+// in the retuned budgets. There the node takes over nothing, and the entire ceiling needs a majority,
+// which is safe under any setting. If only the bases have changed, the setting is known, and is kept.
 func (t *Tenure) ResumeRosters() {
 	e := *t.chain.Epoch()
 	e.ID, e.Takeover, e.Budgets = t.chain.Active(), true, slices.Clone(e.Budgets)
 	for i, b := range e.Budgets {
-		if slices.Contains(t.chain.Steady().Retuned, b.Name) {
-			e.Budgets[i] = model.Budget{Name: b.Name, Takeover: true, Base: make([]allocator.Rate, len(b.Base))}
+		if !slices.Contains(t.chain.Steady().Retuned, b.Name) {
+			continue
 		}
+		softPPM := int64(allocator.Whole)
+		//mutant:resume-with-votes/resized set true
+		if slices.Contains(t.chain.Steady().Resized, b.Name) {
+			softPPM = b.SoftPPM
+		}
+		e.Budgets[i] = model.Budget{Name: b.Name, Takeover: true, SoftPPM: softPPM, Base: make([]allocator.Rate, len(b.Base))}
 	}
 	//mutant:resume-with-votes drop
 	t.rosters = []electorate{{&e, t.chain.Position(), true}}

@@ -17,7 +17,7 @@ import (
 // Steady summarizes the epochs that a steady node has adopted since its last activation. It is
 // immutable. ledger.Pending explains the fields.
 type Steady struct {
-	Added, Dropped, Retuned []string
+	Added, Dropped, Retuned, Resized []string
 }
 
 // Steady returns the summary of the pending epochs, or nil if the adopted epoch is active or this
@@ -61,6 +61,9 @@ func (s *Steady) next(from, to *model.Epoch) *Steady {
 		//mutant:resume-with-votes/retuned set false
 		if retuned[b.Name] || !b.SameTakeover(old) {
 			next.Retuned = append(next.Retuned, b.Name)
+			if b.SameTakeoverSetting(old) && (!retuned[b.Name] || slices.Contains(s.Resized, b.Name)) {
+				next.Resized = append(next.Resized, b.Name)
+			}
 		}
 		delete(dropped, b.Name)
 	}

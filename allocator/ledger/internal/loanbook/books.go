@@ -61,7 +61,11 @@ func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 		if len(b.Demand) != spec.Classes {
 			b.Demand = make([]allocator.Rate, spec.Classes)
 		}
-		if b.index, b.granularity, b.base = i, granularityOf(spec.Base), 0; self >= 0 {
+		b.index = i
+		b.limit = spec.Limit()
+		b.granularity = granularityOf(b.limit)
+		b.base = 0
+		if self >= 0 {
 			b.base = spec.Base[self]
 		}
 		books = append(books, b)
@@ -78,6 +82,8 @@ func (s *Books) Adopt(e *model.Epoch, self int, proved bool) {
 		//mutant:raise-last set #2
 		b.ceiling = min(b.ceiling, b.base)
 		b.withheld = min(b.withheld, b.base)
+		//mutant:own-fraction set #2
+		b.fraction = smaller(b.fraction, b.CurrentFraction())
 	}
 	//mutant:no-carry-over set false
 	if !proved {
@@ -101,6 +107,9 @@ func (s *Books) Withheld() bool { return s.withheld }
 func (s *Books) DropWithheld() {
 	for _, b := range s.books {
 		b.withheld = 0
+		if s.withheld {
+			b.fraction = Fraction{}
+		}
 	}
 }
 
@@ -137,14 +146,16 @@ func (s *Books) Activate() {
 	s.withheld = false
 	for _, b := range s.books {
 		b.ceiling, b.withheld = b.base, 0
+		b.fraction = b.CurrentFraction()
 	}
 }
 
-// Restore sets a budget's ceiling to the value that the previous incarnation persisted, limited to
-// the base.
-func (s *Books) Restore(name string, ceiling allocator.Rate) {
+// Restore sets a budget's ceiling and fraction to the values that the previous incarnation persisted,
+// limited to those of the current epoch.
+func (s *Books) Restore(name string, ceiling allocator.Rate, f Fraction) {
 	if b := s.Named(name); b != nil {
 		b.ceiling, b.withheld = min(ceiling, b.base), 0
+		b.fraction = smaller(f, b.CurrentFraction())
 	}
 }
 
@@ -153,7 +164,7 @@ func (s *Books) Restart() {
 	s.books, s.tracked, s.withheld = s.Listed(), nil, false
 	s.bind(s.layouts...)
 	for _, b := range s.books {
-		*b = Book{Demand: b.Demand, name: b.name, granularity: b.granularity, index: b.index, base: b.base}
+		*b = Book{Demand: b.Demand, name: b.name, granularity: b.granularity, index: b.index, base: b.base, limit: b.limit}
 		b.grow(s.nodes)
 	}
 }

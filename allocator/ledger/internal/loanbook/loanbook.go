@@ -7,7 +7,8 @@
 //
 // lent.go is the lender's side and borrowed.go the borrower's. plan.go limits the loans of the next
 // row, books.go holds the books of all budgets, and layout.go maps a row's sections to them.
-// tracked.go lists the books that have loans. The types are not safe for concurrent use.
+// tracked.go lists the books that have loans, and fraction.go lets a ceiling follow a new limit. The
+// types are not safe for concurrent use.
 package loanbook
 
 import (
@@ -29,6 +30,8 @@ type Book struct {
 	base        allocator.Rate // this node's base in the current epoch
 	ceiling     allocator.Rate // the part of base that may be used or lent, once the node has recovered from any restart
 	withheld    allocator.Rate // the ceiling before Books.Withhold, limited to base
+	limit       allocator.Rate // the sum of all bases in the current epoch
+	fraction    Fraction       // see fraction.go; never above base/limit
 
 	// own is this node's usable capacity over time while takeover is in force, and then replaces
 	// ceiling. It consists of the part of the base that needs no votes, plus the capacity that
@@ -69,16 +72,12 @@ type Step struct {
 	Rate  allocator.Rate
 }
 
-// granularityOf returns the unit to which loans of a budget with these bases are rounded: the
-// greatest power of two within a millionth of the budget, at least 1. Rounded amounts take fewer
+// granularityOf returns the unit to which loans of a budget with this limit are rounded: the
+// greatest power of two within a millionth of the limit, at least 1. Rounded amounts take fewer
 // bytes on the wire.
-func granularityOf(bases []allocator.Rate) allocator.Rate {
-	var total allocator.Rate
-	for _, r := range bases {
-		total += r // within MaxRate, see Epoch.Validate
-	}
+func granularityOf(limit allocator.Rate) allocator.Rate {
 	grain := allocator.Rate(1)
-	for grain <= total>>21 {
+	for grain <= limit>>21 {
 		grain <<= 1
 	}
 	return grain

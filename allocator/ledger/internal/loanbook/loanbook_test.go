@@ -8,7 +8,7 @@ import (
 
 func TestASmallBudgetIsLentToTheLastUnit(t *testing.T) {
 	for _, total := range []allocator.Rate{0, 1, 1 << 20, 1<<21 - 1} {
-		if got := granularityOf([]allocator.Rate{total / 2, total - total/2}); got != 1 {
+		if got := granularityOf(total); got != 1 {
 			t.Errorf("budget %d: grain %d", total, got)
 		}
 	}

@@ -23,6 +23,7 @@ type Epoch struct {
 	Forced               map[int]uint64
 	Budgets              []Budget
 	Auto, Takeover       bool
+	Scales               bool
 	Tie                  int // the roster position that has two votes, or -1
 
 	// The following fields are derived from the rosters by [Epoch.Index].
@@ -75,6 +76,14 @@ func (e *Epoch) SameMembers(o *Epoch) bool {
 	return e.Auto == o.Auto && slices.Equal(e.Roster, o.Roster) && slices.Equal(e.Weights, o.Weights)
 }
 
+// Limit returns the sum of the bases.
+func (b *Budget) Limit() (sum allocator.Rate) {
+	for _, base := range b.Base {
+		sum += base // within MaxRate, see ledger.Epoch.Validate
+	}
+	return sum
+}
+
 // Within reports whether no base of b exceeds the base at the same roster position in o.
 func (b *Budget) Within(o *Budget) bool {
 	return slices.EqualFunc(b.Base, o.Base, func(x, y allocator.Rate) bool { return x <= y })
@@ -87,6 +96,11 @@ func (b *Budget) SameTakeover(o *Budget) bool {
 		return !b.Takeover
 	}
 	return b.Takeover && b.SoftPPM == o.SoftPPM && slices.Equal(b.Base, o.Base)
+}
+
+// SameTakeoverSetting is like SameTakeover, but ignores the bases.
+func (b *Budget) SameTakeoverSetting(o *Budget) bool {
+	return o != nil && b.Takeover == o.Takeover && b.SoftPPM == o.SoftPPM
 }
 
 // Soft returns the soft part of the base at a roster position: the part that other nodes may take

@@ -2,7 +2,7 @@
 //
 // Two conditions must hold. The new incarnation must be proved: enough peers (its witnesses) have
 // recorded it under the same config epoch, so that no later epoch can miss the restart (proof.go,
-// pair.go). And its quarantine must be over: the loans of the previous incarnation have ended
+// pair.go, quick.go). And its quarantine must be over: the loans of the previous incarnation have ended
 // (quarantine.go). The package also detects that another incarnation has replaced this one
 // (incarnation.go), and decides which ceilings survive a restart during a change (steady.go).
 //
@@ -42,6 +42,7 @@ type Incarnation struct {
 	// shortQuarantine is set once a peer has confirmed that the state file is current. The file
 	// then lists all borrowers of the previous incarnation, so the quarantine may end early.
 	shortQuarantine bool
+	quick           bool // see quick.go
 }
 
 // Persisted is the previous incarnation's state that this package reads. ledger.Stored explains the
@@ -52,6 +53,7 @@ type Persisted struct {
 	Epoch                   model.EpochID
 	Recovering, LentUnknown bool
 	LentTo                  model.Set
+	Quick                   bool // ledger.Config.QuickRestart
 }
 
 // New returns an Incarnation. Call Bootstrap, Resume or StartWithoutState next.
@@ -76,6 +78,7 @@ func (l *Incarnation) Bootstrap(now int64) { l.proved, l.startedAt = true, now }
 // instead. In all other cases MayResume decides.
 func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 	l.former, l.recovering = m, m.Recovering
+	l.quick = m.Quick
 	//mutant:quarantine/own-term drop
 	l.quarantineTerm = m.Term
 	l.BeginQuarantine(now)
@@ -94,6 +97,7 @@ func (l *Incarnation) Resume(now int64, m *Persisted) (carried bool) {
 func (l *Incarnation) StartWithoutState(now int64) {
 	l.highest, l.former, l.shortQuarantine = l.peers.Own().Inc, nil, false
 	l.superseded, l.proved, l.recovering = false, false, true
+	l.quick = false
 	l.BeginQuarantine(now)
 }
 
@@ -142,7 +146,7 @@ func (l *Incarnation) Supersede(h peers.Heard) bool {
 // stops waiting for its peer to confirm the restart, whichever is earlier.
 func (l *Incarnation) NextEvent(now int64) int64 {
 	next := int64(model.Forever)
-	if l.quarantine {
+	if l.quarantine || l.quick {
 		next = model.Ahead(now, l.QuarantineEnd())
 	}
 	if !l.proved && l.aloneInPair(l.pairWaitEnd()) {

@@ -16,7 +16,8 @@ import (
 // witnesses' rows report.
 func (l *Incarnation) TryProve(now int64) (witnesses model.Set, proved bool) {
 	witnesses = l.withoutReplaced(l.currentWitnesses())
-	if alone := l.aloneInPair(now) && l.chain.FormerRosterKnows(witnesses, l.recovering); !alone && !l.enoughWitnesses(witnesses) {
+	alone := l.aloneInPair(now) && l.chain.FormerRosterKnows(witnesses, l.recovering)
+	if !alone && !l.needsNoWitness(now) && !l.enoughWitnesses(witnesses) {
 		return nil, false
 	}
 	l.proved, l.recovering, l.stateOutdated = true, false, false

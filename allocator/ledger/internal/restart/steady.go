@@ -27,7 +27,7 @@ func (l *Incarnation) SteadyWitnesses() model.Set {
 // roster, and so needs the acknowledgement of one of these witnesses. That witness had not adopted
 // the removal when it recorded this incarnation, or it would not have been steady. Its acknowledgement
 // therefore reveals the restart, and the removal then waits for this node (rule "force-one-incarnation").
-func (l *Incarnation) MayResume(steady model.Set) bool {
+func (l *Incarnation) MayResume(now int64, steady model.Set) bool {
 	//mutant:steady-witnesses set true
-	return l.quorumOf(l.chain.Epoch().Members, steady)
+	return l.needsNoWitness(now) || l.quorumOf(l.chain.Epoch().Members, steady)
 }

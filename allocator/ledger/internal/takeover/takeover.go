@@ -136,7 +136,7 @@ func (v *Voter) resume(now int64, m *Persisted) {
 		v.tenure.ResumeRosters()
 	default:
 		for _, b := range v.books.All() {
-			v.books.Restore(b.Name(), 0) // drop the ceiling: it needs votes from the last active epoch's members, who are not in the state file
+			v.books.Restore(b.Name(), 0, loanbook.Fraction{}) // drop the ceiling: it needs votes from the last active epoch's members, who are not in the state file
 		}
 	}
 }
