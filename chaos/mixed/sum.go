@@ -23,6 +23,7 @@ type lineageState struct {
 
 	epochs   map[ledger.EpochID]*epoch.Document // every epoch that some process has adopted
 	greatest ledger.EpochID                     // the greatest epoch that was ever activated
+	scaling  []ledger.EpochID                   // the epochs whose higher limits apply before an activation
 	count
 }
 
@@ -43,18 +44,40 @@ func (w *world) lineageOf(r *epoch.Record) *lineageState {
 }
 
 func (t *lineageState) know(e *ledger.Epoch, doc *epoch.Document) {
-	if _, ok := t.epochs[e.ID]; !ok {
-		t.epochs[e.ID] = doc
+	if _, ok := t.epochs[e.ID]; ok {
+		return
+	}
+	t.epochs[e.ID] = doc
+	if e.Scales {
+		t.scaling = append(t.scaling, e.ID)
+		t.allow(doc)
 	}
 }
 
 func (t *lineageState) activate(id ledger.EpochID) {
 	t.greatest = id
-	for b, budget := range t.inForce().Budgets {
+	t.allow(t.inForce())
+}
+
+// allow raises the bounds on spending to the allowances of doc.
+func (t *lineageState) allow(doc *epoch.Document) {
+	for b, budget := range doc.Budgets {
 		if len(budget.Allowances) > 0 {
 			t.amount[b] = max(t.amount[b], budget.Allowances[0].Amount)
 		}
 	}
+}
+
+// limit returns the bound on the shares of budget b: its limit in force, or a higher one that some node has
+// adopted since (rule "own-fraction").
+func (t *lineageState) limit(b int) allocator.Rate {
+	limit := t.inForce().Budgets[b].Spec.Budget
+	for _, id := range t.scaling {
+		if budgets := t.epochs[id].Budgets; t.greatest.Less(id) && b < len(budgets) {
+			limit = max(limit, budgets[b].Spec.Budget)
+		}
+	}
+	return limit
 }
 
 func (t *lineageState) inForce() *epoch.Document { return t.epochs[t.greatest] }
@@ -117,7 +140,7 @@ func (w *world) checkSum() {
 			if b >= len(inForce) {
 				continue
 			}
-			sum, most := w.enforced(t, b), inForce[b].Spec.Budget
+			sum, most := w.enforced(t, b), t.limit(b)
 			if sum == 0 {
 				continue
 			}

@@ -90,11 +90,9 @@ func (c outage) ready(machine int) error {
 	return err
 }
 
-// expectRate offers each of the nodes 40 requests/s, and checks the rate that they admit together. It
-// measures for 5 s, after their buckets have emptied.
-func (c outage) expectRate(budget string, nodes history.Set, want int) {
-	c.t.Helper()
-	admitted := 0
+// admittedIn5s offers each of the nodes 40 requests/s, and counts what they admit together. It counts
+// for 5 s, after their buckets have emptied.
+func (c outage) admittedIn5s(budget string, nodes history.Set) (admitted int) {
 	for step := range 8 * 40 {
 		time.Sleep(time.Second / 40)
 		for machine := range nodes.Each {
@@ -103,8 +101,20 @@ func (c outage) expectRate(budget string, nodes history.Set, want int) {
 			}
 		}
 	}
-	if admitted < 5*want*9/10 || admitted > 5*want+5 {
+	return admitted
+}
+
+func (c outage) expectRate(budget string, nodes history.Set, want int) {
+	c.t.Helper()
+	if admitted := c.admittedIn5s(budget, nodes); admitted < 5*want*9/10 || admitted > 5*want+5 {
 		c.t.Errorf("budget %s admits %.1f/s, want %d/s", budget, float64(admitted)/5, want)
+	}
+}
+
+func (c outage) expectAtMost(budget string, nodes history.Set, most int) {
+	c.t.Helper()
+	if admitted := c.admittedIn5s(budget, nodes); admitted > 5*most+5 {
+		c.t.Errorf("budget %s admits %.1f/s, want at most %d/s", budget, float64(admitted)/5, most)
 	}
 }
 
@@ -204,16 +214,16 @@ func TestThePlanSaysWhatAnUnreachableNodeDelays(t *testing.T) {
 		}
 		const export = ", {name: export, limit: 5/s}"
 		warns("", origin+search+export, "their own parts of these new budgets: export")
-		warns("", lowerOrigin+", {name: search, limit: 60/s}", "keep their lower limits: search", "cannot rise again until then: origin")
-		warns("", origin+", {name: search, limit: 50/s, allowances: [1000/day]}", "admit nothing: search")
-		warns(strings.Replace(fiveListed, "name: a", "name: a, weight: 2", 1), origin+search+export, "admit nothing: export", "stays not ready")
+		warns("", lowerOrigin+", {name: search, limit: 60/s}", "its part of the old limit of these budgets: origin")
+		warns("", origin+", {name: search, limit: 50/s, allowances: [1000/day]}")
+		warns(strings.Replace(fiveListed, "name: a", "name: a, weight: 2", 1), origin+search+export, "admit nothing: export", "cannot rise to its new size: origin, search", "stays not ready")
 
 		c.apply(lowerOrigin)
 		time.Sleep(time.Second)
-		warns("", origin+search, "admit nothing: search", "keep their lower limits: origin")
+		warns("", origin+search, "admit nothing: search")
 		_, err := c.submit(api.ChangeRequest{Revert: true}, origin+search)
 		c.check(err)
-		c.expectRate("origin", reachable, 40)
+		c.expectRate("origin", reachable, 80)
 		c.expectRate("search", reachable, 0)
 	})
 }

@@ -140,7 +140,7 @@ func (v *virtual) Start(machine int, text string) {
 			return p.file, nil
 		},
 		Host: node.Host{
-			Clock: clock.NewVirtual(time.Duration(1+machine)*time.Hour + time.Since(v.began)), Gossip: p.endpoint, Lookup: v.lookup,
+			Clock: clock.NewVirtual(time.Duration(1+machine)*time.Hour + time.Since(v.began)), BootID: history.Name(machine), Gossip: p.endpoint, Lookup: v.lookup,
 			Wall: v.wallClock(machine), Awake: func() { p.awaitAwake(context.Background()) },
 			Listen:   func(address string) (net.Listener, error) { return v.listen(p, address), nil },
 			Backends: direct{p.endpoint, v.backend}, Witness: witness.OpenVia(direct{p.endpoint, v.kube}, cfg.Cluster.Name, p.pod, v.root),

@@ -216,7 +216,7 @@ func (w *world) follow() {
 		}
 		if id := h.Core.Epoch().ID; w.inForce.Less(id) {
 			w.docs[id] = h.Core.Document()
-			w.adoptions.Note(h.Name, id)
+			w.adoptions.Note(h.Name, h.Core.Epoch())
 		}
 		if id := h.Core.Active(); w.inForce.Less(id) {
 			w.inForce, w.limit, w.limits = id, w.docs[id].Budgets[0].Spec.Budget, map[string]allocator.Rate{}
@@ -230,7 +230,7 @@ func (w *world) follow() {
 // boundOf returns the bound on the sum of a budget's shares.
 func (w *world) boundOf(budget string) allocator.Rate {
 	if limit, active := w.limits[budget]; active {
-		return limit
+		return max(limit, w.adoptions.RaisedLimit(budget, w.inForce, w.docs))
 	}
 	return w.adoptions.AddedLimit(budget, w.inForce, w.docs)
 }

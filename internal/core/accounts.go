@@ -95,6 +95,7 @@ func (a *Accounts) replaceBudgets(now int64, doc *epoch.Document, budgets []*Bud
 			maxRate := float64(b.Doc.Spec.Budget) / float64(allocator.Unit) * (allowance.Lookahead + b.Pace().Saved()).Seconds()
 			limited = append(limited, allowance.Budget{
 				Name: b.Name, Allowances: b.Doc.Allowances, Enforced: b.Allowance(), Cost: b.LargestCost(), MaxUnits: int64(min(maxRate, epoch.MaxAllowance)),
+				RisesAtOnce: a.node.Epoch.Scales,
 			})
 		}
 	}

@@ -57,6 +57,8 @@ type Config struct {
 	Bootstrap  bool
 	Durable    bool
 	Stored     *ledger.Stored
+	// QuickRestart is passed to [ledger.Config] too.
+	QuickRestart bool
 	// Stowed holds the bucket tokens that the previous process saved with [Core.Stow]. The same
 	// value must not be given to a second core. It is ignored unless it comes from the incarnation
 	// that saved Stored.
@@ -132,6 +134,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	node.Ledger, err = ledger.New(ledger.Config{
 		Self: self, Inc: cfg.Inc, Term: cfg.Term, Live: cfg.Live, EpsPPM: cfg.EpsPPM, Guard: cfg.Guard,
 		Bootstrap: cfg.Bootstrap && node.Pos >= 0, Doubt: len(e.Roster) > 1, Durable: cfg.Durable, Stored: cfg.Stored, Directory: dir,
+		QuickRestart: cfg.QuickRestart,
 	}, e, now)
 	if err != nil {
 		return nil, fmt.Errorf("core: ledger: %w", err)
@@ -142,6 +145,7 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	}
 
 	c := &Core{cfg: cfg, node: node, lineage: change.NewLineage(rec), clocks: clockMonitor{node, drift.New(cfg.EpsPPM)}}
+	c.rememberActive(dir)
 	c.quotas = newQuotaGuard(node, source, now+cfg.DelegatedBefore.Nanoseconds())
 	c.shares = share.New(node, cfg.CoarseClock, source, c.quotas)
 	c.shares.Wakeup.Wake = cfg.Wake
@@ -179,6 +183,18 @@ func New(cfg Config, out Outbox, dir *ledger.Directory, e *ledger.Epoch, doc *ep
 	c.replaceBudgets(now, rec, budgets)
 	c.timing.stage = c.timing.currentStage()
 	return c, nil
+}
+
+// rememberActive caches the active epoch of a node that restarts during a change. Without it, the node could
+// not tell what the pending change has changed, should that lose against a rival.
+func (c *Core) rememberActive(dir *ledger.Directory) {
+	s := c.cfg.Stored
+	if s == nil || s.ActiveBody == nil {
+		return
+	}
+	if active, err := epoch.Decode(s.Active, s.ActiveBody, dir); err == nil {
+		c.lineage.Remember(active)
+	}
 }
 
 func (c *Core) replaceBudgets(now int64, rec *epoch.Record, budgets []*Budget) {

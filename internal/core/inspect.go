@@ -81,6 +81,9 @@ func (c *Core) Agrees(now int64, id ledger.NodeID) bool { return c.agreement.agr
 // Progress calls [change.Tracker.Progress].
 func (c *Core) Progress(now int64) change.Progress { return c.changes.Progress(now) }
 
+// Dropped calls [change.Tracker.Dropped].
+func (c *Core) Dropped() []string { return c.changes.Dropped() }
+
 // SupersededBy calls [change.Tracker.SupersededBy].
 func (c *Core) SupersededBy(id ledger.EpochID) (change.Superseded, bool) {
 	return c.changes.SupersededBy(id)

@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -18,6 +20,8 @@ import (
 type Host struct {
 	// Clock is the lease clock.
 	Clock *clock.Boot
+	// BootID identifies the boot from which Clock counts. It is used only with Clock.
+	BootID string
 	// Wall is the wall clock by which key limits tell days and months, and which peers compare.
 	Wall func() time.Time
 	// Awake blocks while the process is meant to be paused. The key counter calls it before it sends.
@@ -38,6 +42,14 @@ func (h *Host) wall() time.Time {
 		return h.Wall()
 	}
 	return time.Now()
+}
+
+func (h *Host) bootID() string {
+	if h.Clock != nil {
+		return h.BootID
+	}
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id") // other systems have none
+	return strings.TrimSpace(string(id))
 }
 
 func (h *Host) leaseClock() *clock.Boot {

@@ -29,6 +29,7 @@ type keysSource struct {
 	unconfirmed     bool
 	tags, clearance bool
 	starting        bool // no epoch has been in force at this node since it started, or joined this lineage
+	trial           bool // this node is the canary of the adopted epoch
 }
 
 // limits returns a Setting with the key limits and the calendar that currently apply.
@@ -39,10 +40,16 @@ func (s *keysSource) limits(inForce *keylimits.InForce) keylimits.Setting {
 		return keylimits.Setting{Limits: adopted.Limits, Calendar: adopted.Calendar}
 	case s.active == s.adopted:
 		return inForce.Active(adopted)
-	case s.parent == nil:
-		return inForce.Pending(adopted, nil)
 	}
-	return inForce.Pending(adopted, &keylimits.Policy{Limits: s.parent.Doc.KeyLimits, Calendar: s.parent.Doc.Calendar})
+	var parent *keylimits.Policy
+	if s.parent != nil {
+		parent = &keylimits.Policy{Limits: s.parent.Doc.KeyLimits, Calendar: s.parent.Doc.Calendar}
+	}
+	setting := inForce.Pending(adopted, parent)
+	if !s.trial { // only a trial is meant to be rolled back, so only the calendar waits
+		return keylimits.Setting{Limits: adopted.Limits, Calendar: setting.Calendar}
+	}
+	return setting
 }
 
 func (n *Node) newKeys(secrets config.Secrets) *keylimits.Keys {
@@ -68,15 +75,14 @@ func (n *Node) CountsKeys() bool { return n.keys.InUse() }
 func (n *Node) RateLimits() []*ratelimit.Service { return n.frontends.RateLimits() }
 
 // followKeys updates the key limits after the config epoch or the tuning settings have changed.
-// Lower limits apply as soon as this node adopts (receives and accepts) the epoch. Higher limits
-// and a new roster apply only once the epoch is in force in the cluster, because until then the
-// change may be abandoned, as after a canary trial. Call followKeys only on the main loop, or
-// before the loop starts.
+// Limits apply as soon as this node adopts (receives and accepts) the epoch, except that a canary
+// keeps the lower ones. A new roster or calendar applies only once the epoch is in force in the
+// cluster. Call followKeys only on the main loop, or before the loop starts.
 func (n *Node) followKeys(t loop.Turn) {
 	from := keysSource{t.Core.Document(), nil, t.Core.Epoch().ID, t.Core.Active(), t.Provisional, n.loadedConfig.HasRateLimit(), n.loadedConfig.LimitAPI != nil,
 		replication.Tuning{MaxShards: n.loadedConfig.Node.KeyTable, Wait: n.loadedConfig.Node.KeyWait},
 		t.Core.Epoch().Root, n.joining.Regroups(), n.joining.Merges(), n.bootstrapped, !n.resumed && !t.Core.Ledger().Standing().Proved,
-		n.tagsObjects, n.hasClearance, false}
+		n.tagsObjects, n.hasClearance, false, !t.Core.Epoch().Scales}
 	if from.active != from.adopted {
 		from.parent = t.Core.Record(t.Core.Epoch().Parent)
 	}

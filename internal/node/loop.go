@@ -83,6 +83,7 @@ func (n *Node) runDueWork(at *schedule, hasInput bool) time.Duration {
 	if now >= at.state {
 		at.state = now + stateEvery.Nanoseconds()
 		n.joining.BootstrapIfRequested()
+		n.markAlive(n.turn())
 		if n.opts.Replica == nil {
 			n.gossip.SetState(n.core.State())
 		}

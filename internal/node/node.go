@@ -136,6 +136,7 @@ type Node struct {
 	wake    chan struct{} // see wakeLoop
 
 	state        *state.Dir // nil without a data directory
+	bootID       string     // identifies the machine's boot; empty if the system does not tell
 	gossip       *gossip.Gossip
 	rpc          peer.RPC // register all handlers before openParts connects it
 	outbox       *outbox

@@ -70,7 +70,7 @@ func nodeFamilies() []Family[Scrape] {
 func readAlarms(s *Scrape, add Add) {
 	kinds := []api.AlarmKind{
 		api.AlarmSplit, api.AlarmRegrouped, api.AlarmWitness,
-		api.AlarmDuplicateNode, api.AlarmClock, api.AlarmDisk, api.AlarmStaleState, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport, api.AlarmBackend,
+		api.AlarmDuplicateNode, api.AlarmClock, api.AlarmDisk, api.AlarmStaleState, api.AlarmDropped, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport, api.AlarmBackend,
 		api.AlarmThrottled, api.AlarmUntrustedProxy, api.AlarmUnbooked, api.AlarmTeamKeys, api.AlarmFilesDiffer, api.AlarmBound, api.AlarmRule,
 	}
 	if len(s.Steering) > 0 {

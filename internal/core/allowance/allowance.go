@@ -22,8 +22,8 @@
 //     only after it has merged the table of every member.
 //   - While a change of the roster is pending, the members that stay confirm claims by a majority
 //     of the old roster.
-//   - A lower amount applies as soon as its config epoch is adopted, and a higher one only when the
-//     epoch is in force.
+//   - An amount applies as soon as its config epoch is adopted, except that a canary keeps the lower
+//     amount during its trial.
 //
 // # Example
 //
@@ -110,6 +110,8 @@ type Budget struct {
 	Enforced   *enforce.Allowance
 	Cost       int64 // cost of a large request, in units
 	MaxUnits   int64 // units that the budget's rate limit admits within Lookahead
+	// RisesAtOnce lets a higher allowance apply before its epoch is in force. It is not set in a trial.
+	RisesAtOnce bool
 }
 
 // Tracker maintains the allowances at one node.
@@ -287,16 +289,15 @@ func (b *Tracker) openTable(budget *Budget, a epoch.Allowance, at time.Time) *ta
 	return t
 }
 
-// followAmount applies a changed allowance. It keeps the smaller amount until the new epoch is in
-// force, because the change may be abandoned and spent units cannot be taken back (rule
-// "amount-rises-last").
+// followAmount applies a changed allowance. During a trial it keeps the smaller amount, because the
+// change may be abandoned and spent units cannot be taken back (rule "amount-rises-last").
 func (b *Tracker) followAmount(t *table, active bool) {
 	if t.adoptedAmount < t.Amount {
 		t.lower(0) // give back unspent units: they were granted under the higher allowance
 		t.Amount, t.withdraw, b.unsaved = t.adoptedAmount, true, true
 	}
 	//mutant:amount-rises-last set true at 2
-	if t.adoptedAmount > t.Amount && active {
+	if t.adoptedAmount > t.Amount && (active || t.budget.RisesAtOnce) {
 		t.Amount, b.unsaved = t.adoptedAmount, true
 	}
 }

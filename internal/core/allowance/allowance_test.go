@@ -66,7 +66,7 @@ func (l *testCluster) start(m *member) {
 
 func (l *testCluster) configure(m *member) {
 	m.SetCalendar(m.calendar)
-	m.Configure([]Budget{{"b", []epoch.Allowance{{Amount: l.amount, Per: calendar.Month}}, &enforce.Allowance{}, 1, 1e6}}, Roster{Names: l.roster})
+	m.Configure([]Budget{{"b", []epoch.Allowance{{Amount: l.amount, Per: calendar.Month}}, &enforce.Allowance{}, 1, 1e6, false}}, Roster{Names: l.roster})
 	l.step(m)
 }
 

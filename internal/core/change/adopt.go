@@ -18,6 +18,7 @@ type Tracker struct {
 	prepare Prepare
 	lag     map[ledger.NodeID]backoff // for neighbours that are still on an older epoch
 	edited  ledger.EpochID            // the newest epoch that this node created
+	lost    []lostChange
 	watch   trialWatch
 	stalled stalled
 	offered bool // this node's file has no periods or costs left to add to the config; see offerSizes
@@ -99,6 +100,7 @@ func (c *Tracker) Receive(now int64, b *wire.EpochBody) {
 	if err != nil {
 		c.refuse(now, b.ID, err)
 	}
+	c.reconcile(now)
 }
 
 var (
@@ -155,6 +157,7 @@ func (c *Tracker) adopt(now int64, r *epoch.Record, install func()) {
 		return
 	}
 	c.disk.Save() // save before acknowledging the epoch (rule "save-first")
+	c.noteRival(r)
 	c.lineage.cur = r
 	c.node.Epoch, c.node.Pos = r.Epoch, r.Epoch.Position(c.node.ID)
 	install()
@@ -167,6 +170,7 @@ func (c *Tracker) adopt(now int64, r *epoch.Record, install func()) {
 // Tick does the periodic work:
 //
 //   - It retries an adoption that was postponed.
+//   - It accounts for a change that has lost against another (rivals.go).
 //   - It ends a canary trial whose initiator is gone.
 //   - It unblocks a restarted member that its peers cannot confirm (repeat.go).
 //   - It adds this node's periods and costs to a configuration that has none (sizes.go).
@@ -177,6 +181,7 @@ func (c *Tracker) Tick(now int64) {
 			c.adopt(now, top, install)
 		}
 	}
+	c.reconcile(now)
 	c.endOrphanedTrial(now)
 	c.repeatIfStalled(now)
 	c.offerSizes(now)

@@ -13,7 +13,7 @@ import (
 // an error it also returns the part of the plan that it could compute.
 //
 // Concurrent changes at two nodes create two epochs. The greater one wins at all nodes, and
-// [Tracker.SupersededBy] reports which one lost. The same change applied at several nodes results
+// [Tracker.SupersededBy] reports which one lost (but see rivals.go). The same change applied at several nodes results
 // in one epoch.
 func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	top := c.lineage.top
@@ -32,7 +32,13 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		}
 		doc = doc.WithoutDefaultModes(c.sized(c.Document()).Sizes)
 	}
-	doc = doc.Without(func(name string) bool { return dead[name] != 0 })
+	p.StayOut = c.stayOut(now, doc)
+	p.MayResumeFor = c.mayResumeFor(now, dead)
+	doc = doc.Without(func(name string) bool { return dead[name] != 0 || slices.Contains(p.StayOut, name) })
+	doc.Notes.Forgotten = c.forgottenAfter(doc, dead)
+	if ch.Document != nil {
+		doc.Notes.Dropped = nil
+	}
 	if doc.Cluster != c.Document().Cluster {
 		return p, fmt.Errorf("%w: %q, not %q", ErrForeign, doc.Cluster, c.Document().Cluster)
 	}
@@ -51,6 +57,10 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if (sizes == nil && len(doc.Sizes) > 0 || same && doc.Sizes.AddsModeTo(sizes)) && c.maySize(now) {
 		p.Differences, same = append(p.Differences, firstSizes), false
 	}
+	if same && ch.AcceptDropped && ch.Document != nil && len(c.Dropped()) > 0 {
+		p.Differences = append(p.Differences, droppedAccepted)
+		same = false
+	}
 	if same && len(dead) == 0 && (c.onTrial() == nil || !ch.Replace) {
 		if !c.hasContent(top, doc, content) { // the newest epoch is on trial at another node
 			p.Parent = c.node.Epoch.ID
@@ -62,11 +72,16 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if ch.Document != nil && !ch.Revert && !present && (top.HadContent(content) || c.lineage.cur.HadContent(content)) {
 		return p, ErrOlder
 	}
-	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary}
+	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary, Replaces: c.pending()}
+	if ch.Document != nil {
+		for _, l := range c.lost { // the alarm has named them
+			edit.Replaces = append(edit.Replaces, l.record)
+		}
+	}
 	if ch.Document != nil && c.node.Epoch.Auto {
 		edit.Above = top.Epoch.ID.Version + 1 // skip a version, so that this change wins against a concurrent change of the roster
 	}
-	if c.amends(now, &ch, doc) {
+	if c.amends(now, &ch) {
 		edit.Amends = c.lineage.cur
 	}
 	r, err := c.derive(now, edit, ch.Replace || len(dead) > 0 || edit.Amends != nil)
@@ -81,22 +96,22 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	return p, c.commit(now, r)
 }
 
-// amends reports whether a change to the configuration doc takes the place of the pending change
-// without being told to. An unreachable node can keep a change pending for days, and must not block
-// the changes that take effect without it. The exceptions wait for the pending change:
+// droppedAccepted is the difference that operators are shown if a change only ends the alarm for
+// dropped changes.
+var droppedAccepted = epoch.Difference{Subject: "dropped changes", What: "accepted"}
+
+// amends reports whether a change takes the place of the pending change without being told to. An
+// unreachable node can keep a change pending for days, and must not block the changes that take effect
+// without it. The exceptions wait for the pending change:
 //
 //   - A trial, or a change during one, because ending the trial restores the active epoch.
-//   - A change that only raises limits, because it could not take effect any sooner.
 //   - A change during an automatic roster change that waits for no unreachable node, and so ends soon.
-func (c *Tracker) amends(now int64, ch *Change, doc *epoch.Document) bool {
+func (c *Tracker) amends(now int64, ch *Change) bool {
 	cur, led := c.lineage.cur, c.node.Ledger
 	if ch.Document == nil || ch.Canary != "" || c.lineage.top != cur || cur.Canary != "" || cur.IsRoot() || led.Active() == cur.Epoch.ID {
 		return false
 	}
-	if cur.Epoch.Auto && !slices.ContainsFunc(cur.Epoch.Roster, func(m ledger.Member) bool { return !led.Live(now, m.ID) }) {
-		return false
-	}
-	return !doc.OnlyRaises(cur.Doc)
+	return !cur.Epoch.Auto || slices.ContainsFunc(cur.Epoch.Roster, func(m ledger.Member) bool { return !led.Live(now, m.ID) })
 }
 
 // SetNodes is like Apply, for a roster change made by automatic membership.
@@ -167,7 +182,7 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	switch {
 	case parent != nil:
 		r, err = parent.Child(e, c.node.Dir)
-	case cur.Epoch.Parent == active && !cur.IsRoot(): // after a restart, the active epoch's record is not cached
+	case cur.Epoch.Parent == active && !cur.IsRoot(): // an older release did not save the active epoch
 		r, err = cur.Sibling(e, c.node.Dir)
 	default:
 		return nil, fmt.Errorf("%w: the change to epoch %v does not follow the epoch in force at this node", ErrNotReady, top.Epoch.ID)
@@ -279,10 +294,13 @@ func (c *Tracker) endTrial(now int64, doc *epoch.Document) (Plan, error) {
 	if name := c.remoteEvaluator(now); name != "" && c.node.Ledger.Active().Less(c.lineage.top.Epoch.Parent) {
 		return p, fmt.Errorf("%w: it is behind %s, which can end the trial", ErrNotReady, name)
 	}
-	r, err := c.derive(now, epoch.Edit{Document: doc.Clone()}, true)
+	// Only the trial is replaced on purpose. This node may have adopted a change that the trial's author never saw.
+	r, err := c.derive(now, epoch.Edit{Document: doc.Clone(), Replaces: []*epoch.Record{c.lineage.top}}, true)
 	if err != nil {
 		return p, err
 	}
 	c.complete(&p, r)
-	return p, c.commit(now, r)
+	err = c.commit(now, r)
+	c.reconcile(now)
+	return p, err
 }

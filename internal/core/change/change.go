@@ -3,9 +3,10 @@
 // active.
 //
 // [Tracker.Apply] turns an operator's change into an epoch (apply.go). Every node that receives it
-// (spread.go) adopts it, and the greatest epoch wins (adopt.go). Adoption lowers a node's base
-// shares immediately; they rise only when the ledger activates the epoch (rule "raise-last"). A
-// node outside the membership roster follows the epochs and admits nothing. progress.go reports how
+// (spread.go) adopts it, and the greatest epoch wins (adopt.go). A node follows a new limit
+// immediately, but its fraction of a limit rises only when the ledger activates the epoch (rules
+// "own-fraction" and "raise-last"). rivals.go accounts for changes that lose. A node outside the
+// membership roster follows the epochs and admits nothing (see also forgotten.go). progress.go reports how
 // far a change has come, and outlook.go predicts which parts of it an unreachable node delays.
 //
 // An epoch on trial (trial.go) is sent to all nodes but adopted only by its canary. Any member can
@@ -18,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -43,6 +45,9 @@ type Change struct {
 	Replace bool
 	// Expect, if set, must be the id of the newest epoch at this node, or the change is rejected.
 	Expect *ledger.EpochID
+	// AcceptDropped makes a Document that equals the current one a change, if that ends the alarm for
+	// dropped changes. Any other Document ends the alarm too.
+	AcceptDropped bool
 	// DryRun computes the plan without applying it.
 	DryRun bool
 }
@@ -64,6 +69,12 @@ type Plan struct {
 	// Forgotten lists the nodes that are declared dead. A node can reuse their capacity one loan
 	// term after it has adopted the change.
 	Forgotten []string
+	// MayResumeFor is for how long one of those nodes would still resume its base if it started again
+	// while it cannot reach its peers.
+	MayResumeFor time.Duration
+	// StayOut lists the nodes of the Document that are left out, because they were declared dead earlier
+	// and are not running.
+	StayOut []string
 	// Outlook says what the change does until the unreachable nodes in MustAck return.
 	Outlook Outlook
 }

@@ -32,6 +32,9 @@ func NewLineage(r *epoch.Record) *Lineage {
 	}
 }
 
+// Remember caches an epoch that is older than the adopted one.
+func (l *Lineage) Remember(r *epoch.Record) { l.add(r, r.Epoch.ID) }
+
 // Epoch returns the epoch of an id, nil if it is not known.
 func (l *Lineage) Epoch(id ledger.EpochID) *ledger.Epoch {
 	if r := l.known[id]; r != nil {

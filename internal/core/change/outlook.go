@@ -1,11 +1,10 @@
 package change
 
 import (
-	"reflect"
+	"math"
 	"slices"
 
-	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/internal/model/epoch"
 )
 
@@ -19,10 +18,10 @@ type Outlook struct {
 	Stopped []string
 	// Added lists the new budgets of which the reachable nodes serve their bases.
 	Added []string
-	// Raised lists the budgets whose higher limit or allowance waits, and Lowered those whose limit falls.
-	Raised, Lowered []string
-	// KeyLimits is set if a key limit changes, so that requests must pass both versions meanwhile.
-	KeyLimits bool
+	// Held lists the budgets in which this node's base rises only when the change finishes.
+	Held []string
+	// Lowered lists the budgets whose limit falls.
+	Lowered []string
 	// RestartsWait is set if a member that restarts meanwhile gets no base of any budget.
 	RestartsWait bool
 }
@@ -42,49 +41,76 @@ func (c *Tracker) outlook(now int64, r *epoch.Record, mustAck []string) (o Outlo
 	majority := 2*len(o.Absent) < len(mustAck)
 	o.Removes = majority && r.Doc.Auto != nil && r.Doc.Auto.RemoveAfter > 0
 	o.RestartsWait = pending == nil && len(r.Epoch.ParentRoster) > 2
-	o.KeyLimits = slices.ContainsFunc(c.Document().KeyLimits, func(old policy.Limit) bool {
-		return !slices.ContainsFunc(r.Doc.KeyLimits, func(l policy.Limit) bool { return reflect.DeepEqual(l, old) })
-	})
-	ceilings := led.Stored().Ceilings
+	holdings := c.holdings()
 	for i := range r.Doc.Budgets {
 		b := &r.Doc.Budgets[i]
 		added := pending != nil && slices.Contains(pending.Added, b.Name)
-		if list := c.classify(&o, b, added, majority, ceilings); list != nil {
+		if list := c.classify(&o, r, i, added, majority, holdings[b.Name]); list != nil {
 			*list = append(*list, b.Name)
 		}
 	}
 	return o
 }
 
-// classify returns the list of o to which budget b belongs, or nil. added says whether the ledger
-// counts b as added, and ceilings are this node's.
-func (c *Tracker) classify(o *Outlook, b *epoch.Budget, added, majority bool, ceilings []ledger.StoredCeiling) *[]string {
-	at := slices.IndexFunc(c.Document().Budgets, func(x epoch.Budget) bool { return x.Name == b.Name })
-	switch {
-	case added && len(b.Allowances) > 0, at < 0 && !(added && majority):
-		return &o.Stopped
-	case at < 0:
-		return &o.Added
+// holding is what this node has of one budget before the change, whatever the takeover votes.
+type holding struct {
+	ceiling  allocator.Rate
+	fraction float64 // of the limit; the node keeps it under a new limit (rule "own-fraction")
+}
+
+func (c *Tracker) holdings() map[string]holding {
+	stored := c.node.Ledger.Stored()
+	fractions := map[string]float64{}
+	for _, f := range stored.Fractions {
+		fractions[f.Budget] = float64(f.Base) / float64(f.Limit)
 	}
-	old, base := &c.Document().Budgets[at], c.node.Base(at)
-	ceiling := ceilings[slices.IndexFunc(ceilings, func(x ledger.StoredCeiling) bool { return x.Budget == b.Name })].Ceiling
-	switch addsAllowance, raisesAllowance := compareAllowances(old, b); {
-	case addsAllowance, ceiling == 0 && base > 0 && !(added && majority):
+	if stored.Active == stored.Epoch {
+		for i, b := range c.Document().Budgets {
+			fractions[b.Name] = float64(c.node.Base(i)) / float64(b.Spec.Budget)
+		}
+	}
+	holdings := map[string]holding{}
+	for _, x := range stored.Ceilings {
+		holdings[x.Budget] = holding{x.Ceiling, fractions[x.Budget]}
+	}
+	return holdings
+}
+
+// classify returns the list of o to which the budget at position i of r belongs, or nil. added says whether
+// the ledger counts the budget as added.
+func (c *Tracker) classify(o *Outlook, r *epoch.Record, i int, added, majority bool, has holding) *[]string {
+	b := &r.Doc.Budgets[i]
+	at := slices.IndexFunc(c.Document().Budgets, func(x epoch.Budget) bool { return x.Name == b.Name })
+	opens := added && majority
+	switch {
+	case at < 0 && opens:
+		return &o.Added
+	case at < 0:
 		return &o.Stopped
-	case raisesAllowance, b.Spec.Budget > old.Spec.Budget, b.Spec.Budget == old.Spec.Budget && ceiling < base && !added:
-		return &o.Raised
+	}
+	old := &c.Document().Budgets[at]
+	reach := has.ceiling
+	if r.Epoch.Scales {
+		reach = max(reach, allocator.Rate(math.Round(has.fraction*float64(b.Spec.Budget))))
+	}
+	var base allocator.Rate
+	if self := r.Epoch.Position(c.node.ID); self >= 0 {
+		base = r.Epoch.Budgets[i].Base[self]
+	}
+	switch {
+	case addsAllowance(old, b) && !(majority && r.Epoch.Scales), reach == 0 && base > 0 && !opens:
+		return &o.Stopped
+	case !reaches(reach, base) && !opens:
+		return &o.Held
 	case b.Spec.Budget < old.Spec.Budget:
 		return &o.Lowered
 	}
 	return nil
 }
 
-// compareAllowances reports whether b has an allowance that old lacks, or a higher one. Both take
-// effect only on activation (rule "amount-rises-last").
-func compareAllowances(old, b *epoch.Budget) (adds, raises bool) {
-	for _, a := range b.Allowances {
-		i := slices.IndexFunc(old.Allowances, func(x epoch.Allowance) bool { return x.Per == a.Per })
-		adds, raises = adds || i < 0, raises || i >= 0 && a.Amount > old.Allowances[i].Amount
-	}
-	return adds, raises
+// addsAllowance reports whether b has an allowance that old lacks. Only a majority can reserve its units.
+func addsAllowance(old, b *epoch.Budget) bool {
+	return slices.ContainsFunc(b.Allowances, func(a epoch.Allowance) bool {
+		return !slices.ContainsFunc(old.Allowances, func(x epoch.Allowance) bool { return x.Per == a.Per })
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/keylimit/policy"
 	"github.com/subak-io/subak/internal/model/epoch"
@@ -70,7 +71,7 @@ func (c *Tracker) noteOwnBases(now int64, p *Progress) {
 		return
 	}
 	for b := range c.node.Epoch.Budgets {
-		if c.node.Ledger.Ceiling(now, b) < c.node.Base(b) {
+		if !reaches(c.node.Ledger.Ceiling(now, b), c.node.Base(b)) {
 			return
 		}
 	}
@@ -123,12 +124,16 @@ func hasBases(e *ledger.Epoch, row *ledger.Row) bool {
 		return true
 	}
 	for b := range e.Budgets {
-		if row.Sections[b].Ceiling != e.Budgets[b].Base[at] {
+		if !reaches(row.Sections[b].Ceiling, e.Budgets[b].Base[at]) {
 			return false
 		}
 	}
 	return true
 }
+
+// reaches reports whether a ceiling is the entire base. A ceiling that has followed a higher limit may
+// lack the rounding error of the former base, multiplied by the raise.
+func reaches(ceiling, base allocator.Rate) bool { return ceiling >= base-base/1000 }
 
 // pendingReason explains why epoch r is not yet in force at a node.
 func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n *NodeProgress) string {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// WhilePending returns the limits to enforce while a configuration change from inForce to adopted
-// may still be rolled back. A rollback cannot undo a key's usage, so a request must pass both
+// WhilePending returns the limits to enforce while a canary tries a change from inForce to adopted,
+// which may still be rolled back. A rollback cannot undo a key's usage, so a request must pass both
 // versions (rule "limit-rises-last").
 //
 // The two versions are not merged here, because which of them is stricter can depend on the
@@ -39,6 +39,37 @@ func uniteStatuses(a, b *Limit) {
 		a.CountStatus = slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.CountStatus, b.CountStatus))))
 		b.CountStatus = a.CountStatus
 	}
+}
+
+// AllowsMoreThan reports whether l is more permissive than o for some key or plan. It compares only the
+// amounts, and not the requests to which the limits apply.
+func (l *Limit) AllowsMoreThan(o *Limit) bool {
+	if l.Shadow || o.Shadow {
+		return !o.Shadow
+	}
+	concurrent := o.Concurrent > 0 && (l.Concurrent == 0 || l.Concurrent > o.Concurrent)
+	return concurrent || l.Default.Raises(o.Default) ||
+		raisesAny(l.Plans, o.Plans, l.Default, o.Default) || raisesAny(l.Keys, o.Keys, l.Default, o.Default)
+}
+
+// raisesAny reports whether some name is allowed more in now than in before. A name that one of them lacks
+// has the corresponding default.
+func raisesAny(now, before map[string]Allowed, nowDefault, beforeDefault Allowed) bool {
+	for name, old := range before {
+		a, listed := now[name]
+		if !listed {
+			a = nowDefault
+		}
+		if a.Raises(old) {
+			return true
+		}
+	}
+	for name, a := range now {
+		if _, listed := before[name]; !listed && a.Raises(beforeDefault) {
+			return true
+		}
+	}
+	return false
 }
 
 // Raises reports whether a is more permissive than before: it unblocks the key, or raises or drops

@@ -29,6 +29,8 @@ const (
 	AlarmTeamKeys    AlarmKind = "team-keys"    // a listener's key file cannot be read, or has ignored lines or weak keys
 	AlarmFilesDiffer AlarmKind = "files-differ" // the team files, prices or files of keys persistently differ between nodes
 
+	AlarmDropped AlarmKind = "dropped" // an accepted change lost against a concurrent one
+
 	AlarmSplit     AlarmKind = "split"     // a second cluster uses the same name and gossip key
 	AlarmRegrouped AlarmKind = "regrouped" // nodes continued without a majority, and another group may have done so too
 	AlarmWitness   AlarmKind = "witness"   // requests to the Kubernetes API (the witness) fail

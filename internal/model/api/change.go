@@ -80,6 +80,8 @@ type Change struct {
 	// Disrupts is set if the change is known to stop some traffic, or to take a rule's class away.
 	// The warnings say how.
 	Disrupts bool `json:"disrupts,omitempty"`
+	// StaysStoppedSeconds is for how long the nodes that the change forgets must yet stay stopped.
+	StaysStoppedSeconds float64 `json:"stays_stopped_seconds,omitempty"`
 	// Canary is the node that is trying the change, if any.
 	Canary  string  `json:"canary,omitempty"`
 	Seconds float64 `json:"seconds"` // time since this node received the change

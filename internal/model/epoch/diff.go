@@ -98,18 +98,6 @@ func Diff(old, fresh *Document) []Difference {
 	return append(out, diffKeyLimits(old.KeyLimits, fresh.KeyLimits)...)
 }
 
-// OnlyRaises reports whether d differs from old only in budgets whose limit is higher in d. Both must
-// be in canonical order.
-func (d *Document) OnlyRaises(old *Document) bool {
-	raised := map[string]bool{}
-	union(old.Budgets, d.Budgets, func(b Budget) string { return b.Name }, func(a, b *Budget) {
-		if a != nil && b != nil && b.Spec.Budget > a.Spec.Budget {
-			raised["budget "+b.Name] = true
-		}
-	})
-	return len(raised) > 0 && !slices.ContainsFunc(Diff(old, d), func(x Difference) bool { return !raised[x.Subject] })
-}
-
 // union merges two lists sorted by key. It calls visit with both elements if their keys match, and
 // otherwise with one element and nil.
 func union[T any](a, b []T, key func(T) string, visit func(x, y *T)) {

@@ -3,8 +3,8 @@
 //
 // Package config produces a [Document] from a file. This package turns it into the ledger's Epoch,
 // and decodes epochs received from peers or loaded from disk. See epoch.go for documents, record.go
-// for epochs and their ancestry, body.go and extension.go for the encoding, and diff.go for change
-// plans.
+// for epochs and their ancestry, body.go and extension.go for the encoding, diff.go for change
+// plans, and reconcile.go for changes that competed.
 //
 // # Model
 //
@@ -57,6 +57,8 @@ type Document struct {
 	// its own file. It is encoded in the extension that older releases ignore, and excluded from
 	// the content hash.
 	Sizes Sizes `json:"-"`
+	// Notes are encoded like Sizes.
+	Notes Notes `json:"-"`
 }
 
 // Node is one member of the roster.

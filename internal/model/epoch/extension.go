@@ -18,15 +18,27 @@ import (
 // version.
 type extension struct {
 	Sizes Sizes `json:"sizes"`
+	Notes Notes `json:"notes,omitzero"`
+}
+
+// Notes are what the cluster records about earlier changes. They pass from epoch to epoch, unless an
+// older release creates one. The lists are never modified in place, and are nil if they are empty.
+type Notes struct {
+	// Dropped describes, in sorted order, the parts of accepted changes that lost against a concurrent
+	// change. The next change by an operator clears it.
+	Dropped []string `json:"dropped,omitempty"`
+	// Forgotten lists the nodes that an operator has declared dead and has not added again, oldest first.
+	Forgotten []string `json:"forgotten,omitempty"`
 }
 
 // seal encodes the record's extension and appends its hash to the history. It returns nil if no
 // extension is needed.
 func (c *content) seal() (plain []byte, err error) {
-	if c.Document.Sizes == nil {
+	notes := c.Document.Notes
+	if c.Document.Sizes == nil && notes.Dropped == nil && notes.Forgotten == nil {
 		return nil, nil
 	}
-	if plain, err = json.Marshal(extension{c.Document.Sizes}); err != nil {
+	if plain, err = json.Marshal(extension{c.Document.Sizes, notes}); err != nil {
 		return nil, fmt.Errorf("epoch: encode: %w", err)
 	}
 	c.History, c.sealed = append(slices.Clip(c.History[:min(len(c.History), HistoryMax-1)]), hashOf(plain)), true
@@ -51,6 +63,7 @@ func (c *content) readExtension(rest *bytes.Reader) error {
 		return fmt.Errorf("epoch: decode the extension: %w", err)
 	}
 	c.Document, c.sealed = *c.Document.WithSizes(a.Sizes), true
+	c.Document.Notes = a.Notes
 	return nil
 }
 

@@ -27,6 +27,7 @@ type Record struct {
 	// Content is the hash of the document alone, so epochs with equal documents have equal Content.
 	Content uint64
 	// History holds the content hashes of up to HistoryMax ancestors and amended changes, newest first.
+	// It also holds the hashes in the IDs of replaced epochs (see [Edit].Replaces).
 	History []uint64
 	// Canary is the node that tries the epoch first; empty if all nodes apply it at once.
 	Canary string
@@ -49,10 +50,11 @@ func ContentOf(d *Document) (uint64, error) {
 }
 
 // Root creates a cluster's first epoch from a document. The epoch has version 1 and no parent, and
-// its hash identifies the lineage. Root sorts d canonically and clears its Sizes, which a first
-// epoch cannot carry.
+// its hash identifies the lineage. Root sorts d canonically and clears its Sizes and Notes, which
+// a first epoch cannot carry.
 func Root(d *Document, dir *ledger.Directory) (*ledger.Epoch, error) {
 	d.Sizes = nil
+	d.Notes = Notes{}
 	r, err := assemble(&content{Version: 1}, d, dir)
 	if err != nil {
 		return nil, err
@@ -75,6 +77,9 @@ type Edit struct {
 	// Amends is the pending epoch on which the edit builds, or nil. Its document then counts as an
 	// ancestor's, so that an outdated file cannot restore it.
 	Amends *Record
+	// Replaces lists the epochs, other than its parent, that the edit knowingly takes the place of. The
+	// nodes that have adopted one of them then know that it was not lost (see [Record.Considers]).
+	Replaces []*Record
 }
 
 // Child creates the epoch that follows r. The same edit of the same record gives the same epoch on
@@ -110,8 +115,39 @@ func (c *content) edited(e *Edit, dir *ledger.Directory) (*Record, error) {
 	if r := e.Amends; r != nil {
 		c.History = slices.Compact(append([]uint64{r.Content}, r.History[:min(len(r.History), HistoryMax-1)]...))
 	}
+	for _, r := range e.Replaces {
+		c.markReplaced(r)
+	}
 	c.force(e.Forced)
 	return assemble(c, e.Document, dir)
+}
+
+// markReplaced adds r, and the epochs that r builds on or has replaced, to the history. It records the
+// hash of r's ID and not of its content, which an earlier or later change may have too. Older releases
+// take such entries for contents that no file has, and pass them on.
+func (c *content) markReplaced(r *Record) {
+	var marks []uint64
+	for _, hash := range slices.Concat([]uint64{r.Epoch.ID.Hash, r.Epoch.Parent.Hash}, r.History) {
+		if hash != 0 && hash != c.Parent.Hash && !slices.Contains(c.History, hash) && !slices.Contains(marks, hash) {
+			marks = append(marks, hash)
+		}
+	}
+	c.History = append(marks, c.History...)
+	c.History = c.History[:min(len(c.History), HistoryMax)]
+}
+
+// Considers reports whether the higher epoch r was made with knowledge of the epoch o: r descends from
+// o, or has replaced it on purpose.
+func (r *Record) Considers(o *Record) bool {
+	switch {
+	case r.Epoch.Parent == o.Epoch.ID || slices.Contains(r.History, o.Epoch.ID.Hash):
+		return true
+	case o.Epoch.ID.Less(r.Epoch.Parent): // o may be a more distant ancestor
+		return r.HadContent(o.Content)
+	}
+	// An older release records only the content that it amends. The rest of the history proves
+	// nothing, because an operator may have made the same change in an earlier incident.
+	return len(r.History) > 0 && r.History[0] == o.Content
 }
 
 // IsRoot reports whether the record is the first of its lineage.
@@ -255,6 +291,7 @@ func build(c *content, id ledger.EpochID, body []byte, dir *ledger.Directory) (*
 		return nil, err
 	}
 	e := &ledger.Epoch{ID: id, Parent: ledger.EpochID(c.Parent), Root: c.Root, Auto: d.Auto != nil, Body: body}
+	e.Scales = c.Canary == "" // a trial may be abandoned, so its higher limits wait
 	if e.Root == 0 {
 		e.Root = id.Hash
 	}

@@ -81,7 +81,7 @@ func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
 	if err != nil {
 		return api.Change{}, err
 	}
-	ch := core.Change{Canary: r.Canary, Revert: r.Revert, DryRun: r.DryRun, Replace: r.Replace, Forget: map[string]uint64{}}
+	ch := core.Change{Canary: r.Canary, Revert: r.Revert, DryRun: r.DryRun, Replace: r.Replace, AcceptDropped: true, Forget: map[string]uint64{}}
 	for _, name := range r.Forget {
 		ch.Forget[name] = 0
 	}
@@ -178,7 +178,7 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	if errors.Is(err, change.ErrNothingToChange) {
 		return api.Change{
 			Epoch: plan.Parent.String(), State: api.ChangeNone, Reason: "the file matches the configuration in force",
-			Plan: []string{}, Nodes: []api.ChangeNode{},
+			Plan: []string{}, Nodes: []api.ChangeNode{}, Warnings: describeNodes(&plan),
 		}, nil
 	}
 	if errors.Is(err, change.ErrNotReady) && t.Fenced() {
@@ -199,6 +199,8 @@ func (d *Manager) Apply(t loop.Turn, ch core.Change, span time.Duration) (api.Ch
 	}
 	out.Parent, out.Plan, out.Warnings = plan.Parent.String(), describePlan(&plan), describeOutlook(&plan.Outlook)
 	out.Disrupts = len(plan.Outlook.Stopped) > 0
+	out.Warnings = append(out.Warnings, describeNodes(&plan)...)
+	out.StaysStoppedSeconds = plan.MayResumeFor.Seconds()
 	return out, nil
 }
 

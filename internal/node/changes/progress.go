@@ -172,7 +172,7 @@ func (d *Manager) LogEpoch(t loop.Turn) {
 		d.logged = loggedEpoch{id, active}
 	}
 	if id != d.logged.id {
-		d.deps.Log.Info("epoch adopted: lower bases apply now, higher ones when all nodes have acknowledged it", "epoch", id.String(), "before", d.logged.id.String())
+		d.deps.Log.Info("epoch adopted: its limits apply now, and a larger fraction of them when all nodes have acknowledged it", "epoch", id.String(), "before", d.logged.id.String())
 		d.logRoster(t)
 		d.logged = loggedEpoch{id: id}
 		d.knownFor(t, id)

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -20,6 +19,8 @@ type Budget struct {
 	Limit allocator.Rate // the limit in the newest config epoch that any node has activated
 	// added is the bound while that epoch lacks the budget; see World.boundAdded.
 	added allocator.Rate
+	// raised is the highest limit in the later epochs that nodes may follow before an activation.
+	raised allocator.Rate
 	// shares has each node's share as of its last event. No share rises between events, so sum
 	// is an upper bound on the rate enforced now.
 	shares  []allocator.Rate
@@ -34,7 +35,12 @@ type Budget struct {
 }
 
 // allowed returns the bound on the sum of the shares.
-func (s *Budget) allowed() allocator.Rate { return cmp.Or(s.Limit, s.added) }
+func (s *Budget) allowed() allocator.Rate {
+	if s.Limit == 0 {
+		return s.added
+	}
+	return max(s.Limit, s.raised)
+}
 
 func newBudget(s *Setup, b *epoch.Budget) *Budget {
 	spec := &b.Spec

@@ -39,7 +39,7 @@ func (w *World) trackEpoch(h *Host) {
 			}
 		}
 		h.epoch = e.ID
-		w.adoptions.Note(h.Name, e.ID)
+		w.adoptions.Note(h.Name, e)
 		w.boundAdded()
 	}
 	active := h.Ledger.Active()
@@ -75,23 +75,45 @@ func (w *World) trackEpoch(h *Host) {
 func (w *World) boundAdded() {
 	for _, s := range w.Budgets {
 		s.added = w.adoptions.AddedLimit(s.Name, w.latestActive, w.Epochs)
+		s.raised = w.adoptions.RaisedLimit(s.Name, w.latestActive, w.Epochs)
 	}
 }
 
 // Adoptions records which nodes have ever adopted each epoch. The zero value is empty.
 type Adoptions struct {
-	nodes map[ledger.EpochID]map[string]bool
+	nodes   map[ledger.EpochID]map[string]bool
+	scaling []ledger.EpochID // the adopted epochs whose higher limits need no activation
 }
 
 // Note records that a node has adopted an epoch.
-func (a *Adoptions) Note(node string, id ledger.EpochID) {
+func (a *Adoptions) Note(node string, e *ledger.Epoch) {
+	id := e.ID
 	if a.nodes == nil {
 		a.nodes = map[ledger.EpochID]map[string]bool{}
 	}
 	if a.nodes[id] == nil {
 		a.nodes[id] = map[string]bool{}
+		if e.Scales {
+			a.scaling = append(a.scaling, id)
+		}
 	}
 	a.nodes[id][node] = true
+}
+
+// RaisedLimit returns the highest limit of a budget in the epochs after active that some node has adopted,
+// apart from trials (rule "own-fraction").
+func (a *Adoptions) RaisedLimit(budget string, active ledger.EpochID, docs map[ledger.EpochID]*epoch.Document) (limit allocator.Rate) {
+	for _, id := range a.scaling {
+		if !active.Less(id) {
+			continue
+		}
+		for _, b := range docs[id].Budgets {
+			if b.Name == budget {
+				limit = max(limit, b.Spec.Budget)
+			}
+		}
+	}
+	return limit
 }
 
 // AddedLimit returns the bound of a budget that the epoch active lacks: its highest limit in the later

@@ -1,0 +1,18 @@
+package status
+
+import (
+	"strings"
+
+	"github.com/subak-io/subak/internal/model/api"
+)
+
+// droppedAlarms returns an alarm if parts of an accepted change have lost against a concurrent change.
+func (v *view) droppedAlarms() []api.Alarm {
+	dropped := v.Core.Dropped()
+	if len(dropped) == 0 {
+		return nil
+	}
+	return []api.Alarm{{Kind: api.AlarmDropped, Words: "two changes were made without knowledge of each other, as on both sides of a partition. " +
+		"These parts are not in force: " + strings.Join(dropped, "; ") +
+		"; fix: apply the configuration that you want. Any subak apply ends this alarm, also with the file in force"}}
+}

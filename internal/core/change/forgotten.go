@@ -1,0 +1,73 @@
+package change
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// QuickRestartMax is the longest stop after which a node resumes its base without its peers' confirmation
+// (rule "quick-restart"). A node that an operator declares dead must stay stopped for that long.
+const QuickRestartMax = time.Minute
+
+// forgottenMax bounds Notes.Forgotten. The oldest names are dropped first.
+const forgottenMax = 256
+
+// forgotten returns the nodes that an operator has declared dead and has not added again.
+func (c *Tracker) forgotten() []string {
+	cur := c.lineage.cur
+	if cur.Epoch.Auto {
+		return nil
+	}
+	names := slices.Clone(cur.Doc.Notes.Forgotten)
+	for _, name := range slices.Sorted(maps.Keys(cur.Forced())) { // an older release writes no notes
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// stayOut returns the forgotten nodes that doc lists, and that are not running. Files often still list such
+// a node. Adding it again would give it a base that nobody can use, and would keep the change pending.
+func (c *Tracker) stayOut(now int64, doc *epoch.Document) []string {
+	listed := doc.NodeNames()
+	return slices.DeleteFunc(c.forgotten(), func(name string) bool {
+		if !slices.Contains(listed, name) {
+			return true
+		}
+		id, known := c.node.Dir.Lookup(name)
+		if !known {
+			return false
+		}
+		age := c.node.Ledger.Age(now, id)
+		return age >= 0 && age <= c.node.Live.Nanoseconds()
+	})
+}
+
+// forgottenAfter returns Notes.Forgotten for a change to doc that declares the given nodes dead.
+func (c *Tracker) forgottenAfter(doc *epoch.Document, dead map[string]uint64) []string {
+	listed := doc.NodeNames()
+	names := slices.DeleteFunc(c.forgotten(), func(name string) bool { return slices.Contains(listed, name) || dead[name] != 0 })
+	names = append(names, slices.Sorted(maps.Keys(dead))...)
+	if len(names) == 0 || doc.Auto != nil {
+		return nil
+	}
+	return names[max(len(names)-forgottenMax, 0):]
+}
+
+// mayResumeFor returns for how long one of the nodes could still make a quick restart, if it stopped when
+// its last row arrived.
+func (c *Tracker) mayResumeFor(now int64, dead map[string]uint64) (longest time.Duration) {
+	if c.node.Epoch.Auto {
+		return 0
+	}
+	for name := range dead {
+		if age := c.node.Ledger.Age(now, c.node.Dir.Intern(name)); age >= 0 {
+			longest = max(longest, QuickRestartMax-time.Duration(age))
+		}
+	}
+	return longest
+}

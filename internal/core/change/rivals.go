@@ -1,0 +1,95 @@
+package change
+
+import (
+	"slices"
+
+	"github.com/subak-io/subak/internal/model/epoch"
+)
+
+// The greatest epoch wins, also against a change that its author never saw, such as one from the other
+// side of a partition. A node that has adopted the losing change notices this, and at once replaces the
+// winner with an epoch that reconciles the two (rule "lower-stays"). It does so before its ledger next
+// raises a ceiling, so a lowered limit does not rise in between.
+
+// lostChange is an adopted epoch that was replaced by a rival.
+type lostChange struct {
+	record *epoch.Record
+	base   *epoch.Document // its parent's; nil if that is unknown
+	// stale means that the rival's history is too short to show whether its author had seen the change.
+	stale bool
+}
+
+// noteRival must be called when the epoch next is about to replace the adopted one.
+func (c *Tracker) noteRival(next *epoch.Record) {
+	c.lost = slices.DeleteFunc(c.lost, func(l lostChange) bool { return next.Considers(l.record) })
+	cur := c.lineage.cur
+	if cur.Canary != "" || cur.IsRoot() || next.Considers(cur) {
+		return
+	}
+	lost := lostChange{record: cur}
+	if cur.Epoch.ID.Less(next.Epoch.Parent) {
+		if c.node.Ledger.Active() == cur.Epoch.ID || c.node.Ledger.Standing().Recovering {
+			return // every later epoch descends from an active one, and a node without state has made no change
+		}
+		lost.stale = len(next.History) >= epoch.HistoryMax-1
+	}
+	if parent := c.lineage.known[cur.Epoch.Parent]; parent != nil {
+		lost.base = parent.Doc
+	}
+	c.lost = append(c.lost, lost)
+}
+
+// reconciled returns the adopted configuration, amended for the lost changes. It returns nil if they
+// leave nothing to keep or to report.
+func (c *Tracker) reconciled() *epoch.Document {
+	present := c.Document()
+	doc := present
+	for _, l := range c.lost {
+		if l.stale {
+			doc = epoch.Abandoned(l.base, l.record.Doc, doc)
+		} else {
+			doc = epoch.Reconcile(l.base, l.record.Doc, doc)
+		}
+	}
+	if len(epoch.Diff(present, doc)) == 0 && slices.Equal(present.Notes.Dropped, doc.Notes.Dropped) {
+		return nil
+	}
+	return doc
+}
+
+// reconcile creates the epoch that accounts for the lost changes. It waits for the end of a trial. After an
+// error, as at a node that is not a member, it tries again at the next tick.
+func (c *Tracker) reconcile(now int64) {
+	if len(c.lost) == 0 || c.lineage.top != c.lineage.cur || c.OnTrial() {
+		return
+	}
+	edit := epoch.Edit{Document: c.reconciled(), Replaces: c.pending()}
+	if edit.Document == nil {
+		c.lost = nil
+		return
+	}
+	for _, l := range c.lost {
+		edit.Replaces = append(edit.Replaces, l.record)
+	}
+	if r, err := c.derive(now, edit, true); err == nil {
+		_ = c.commit(now, r)
+	}
+}
+
+// pending returns the adopted epoch in a list, unless it is active.
+func (c *Tracker) pending() []*epoch.Record {
+	if cur := c.lineage.cur; cur.Epoch.ID != c.node.Ledger.Active() {
+		return []*epoch.Record{cur}
+	}
+	return nil
+}
+
+// Dropped describes the parts of accepted changes that are not in force because a concurrent change won.
+// It includes those that this node has not yet been able to tell the cluster about.
+func (c *Tracker) Dropped() []string {
+	doc := c.Document()
+	for _, l := range c.lost {
+		doc = epoch.Abandoned(l.base, l.record.Doc, doc)
+	}
+	return doc.Notes.Dropped
+}

@@ -1,0 +1,106 @@
+package epoch
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/allocator"
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/base/calendar"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+func TestRuleLowerStays_WhicheverChangeWins(t *testing.T) {
+	type edit func(*Document)
+	limit := func(units int64) edit {
+		return func(d *Document) { d.budget("origin").Spec = scaled(units).Budgets[0].Spec }
+	}
+	allowance := func(amount int64) edit {
+		return func(d *Document) { d.budget("origin").Allowances = []Allowance{{amount, calendar.Month}} }
+	}
+	keyLimit := func(units int64) edit {
+		return func(d *Document) {
+			d.KeyLimits = []policy.Limit{{Name: "user", Default: policy.Allowed{Amounts: []policy.Amount{{Units: units, Period: time.Minute}}}}}
+		}
+	}
+	burst := func(d *Document) { d.budget("origin").Burst = 2 * time.Second }
+	block := func(d *Document) {
+		d.Budgets = append(d.Budgets, d.budget("origin").ForTenant(TenantOf{Name: "acme"}, allocator.Unit))
+	}
+	remove := func(d *Document) { d.Budgets = d.Budgets[:1] }
+	forget := func(d *Document) { *d = *d.Without(func(name string) bool { return name == "sin" }) }
+	made := func(edits ...edit) *Document {
+		d := scaled(50)
+		for _, e := range slices.Concat([]edit{keyLimit(60)}, edits) {
+			e(d)
+			d.Canonical()
+		}
+		return d
+	}
+	for name, tc := range map[string]struct {
+		lost, winner edit
+		want         []edit
+		dropped      string
+	}{
+		"a lowered limit against another setting": {limit(10), burst, []edit{limit(10)}, "burst 1s -> 2s"},
+		"another setting against a lowered limit": {burst, limit(10), []edit{limit(10)}, "burst 1s -> 2s"},
+		"another setting against a raised limit":  {burst, limit(80), []edit{limit(80)}, "burst 1s -> 2s"},
+		"a lowered limit against a raised one":    {limit(10), limit(80), []edit{limit(10)}, "limit 50/s -> 80/s"},
+		"a raised limit against another setting":  {limit(80), burst, []edit{burst}, "limit 50/s -> 80/s"},
+		"a lowered limit against its removal":     {limit(10), remove, []edit{limit(10)}, "origin: removed"},
+		"a lowered limit against forget":          {limit(10), forget, []edit{limit(10), forget}, ""},
+		"forget against a lowered limit":          {forget, limit(10), []edit{limit(10)}, "node sin: removed"},
+		"a lowered limit against an allowance":    {limit(10), allowance(5), []edit{limit(10), allowance(5)}, ""},
+		"an allowance against a lowered limit":    {allowance(5), limit(10), []edit{limit(10), allowance(5)}, ""},
+		"a tenant's limit against a setting":      {block, burst, []edit{block, burst}, ""},
+		"a lowered key limit against a setting":   {keyLimit(6), burst, []edit{keyLimit(6), burst}, ""},
+		"a raised key limit against a setting":    {keyLimit(600), burst, []edit{burst}, "user"},
+		"the same change twice":                   {limit(10), limit(10), []edit{limit(10)}, ""},
+	} {
+		got := Reconcile(made(), made(tc.lost), made(tc.winner))
+		if differs := Diff(made(tc.want...), got); len(differs) > 0 {
+			t.Errorf("%s: the result differs in %v", name, differs)
+		}
+		if dropped := strings.Join(got.Notes.Dropped, "; "); !strings.Contains(dropped, tc.dropped) || tc.dropped == "" && dropped != "" {
+			t.Errorf("%s: dropped %q, want %q", name, dropped, tc.dropped)
+		}
+		if again := Reconcile(made(), made(tc.lost), got); len(Diff(got, again)) > 0 || !slices.Equal(again.Notes.Dropped, got.Notes.Dropped) {
+			t.Errorf("%s: reconciling again changes %v, %q", name, Diff(got, again), again.Notes.Dropped)
+		}
+	}
+}
+
+func TestAnEpochConsidersOnlyWhatItsAuthorHadSeen(t *testing.T) {
+	dir := ledger.NewDirectory()
+	active := rootRecord(t, scaled(50), dir)
+	for _, earlier := range []int64{10, 50} {
+		active = child(t, active, Edit{Document: scaled(earlier)}, dir)
+	}
+	lowered := child(t, active, Edit{Document: scaled(10)}, dir)
+	after := func(r *Record, units int64, replaces ...*Record) *Record {
+		return child(t, active, Edit{Document: scaled(units), Above: r.Epoch.ID.Version, Replaces: replaces}, dir)
+	}
+	if after(lowered, 60).Considers(lowered) {
+		t.Error("a rival considers a change, because an earlier one had the same content")
+	}
+	replacement := after(lowered, 60, lowered)
+	if !replacement.Considers(lowered) || !after(replacement, 70, replacement).Considers(lowered) {
+		t.Error("a change does not consider one that it has replaced")
+	}
+}
+
+func TestNotesComeBackFromTheBodyAndAreNoContent(t *testing.T) {
+	dir := ledger.NewDirectory()
+	first, d := rootRecord(t, three(), dir), three()
+	d.Notes = Notes{Dropped: []string{"a change"}, Forgotten: []string{"gru"}}
+	e := child(t, first, Edit{Document: d}, dir).Epoch
+	got, err := Decode(e.ID, e.Body, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Equal(got.Doc.Notes.Dropped, d.Notes.Dropped) || !slices.Equal(got.Doc.Notes.Forgotten, d.Notes.Forgotten) || !got.Same(first) {
+		t.Errorf("notes %+v, the same content: %v", got.Doc.Notes, got.Same(first))
+	}
+}

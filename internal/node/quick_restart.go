@@ -1,0 +1,32 @@
+package node
+
+import (
+	"time"
+
+	"github.com/subak-io/subak/allocator/ledger"
+	"github.com/subak-io/subak/internal/core/change"
+	"github.com/subak-io/subak/internal/core/loop"
+	"github.com/subak-io/subak/internal/model/state"
+)
+
+// A node that was stopped only briefly resumes its base without its peers (rule "quick-restart"). Only the
+// lease clock can tell how long a stop was, since the wall clock may be set. So the running node records that
+// clock's reading every second, and a restart is quick only within the same boot.
+
+// markAlive records that a restart would now be a quick one. A failure only makes the restart wait for peers.
+func (n *Node) markAlive(t loop.Turn) {
+	if n.state == nil || n.bootID == "" || t.Provisional || t.Automatic() || !t.Core.Ledger().Continuable() {
+		return
+	}
+	_ = n.state.MarkAlive(state.Alive{Boot: n.bootID, Incarnation: t.Core.Ledger().Incarnation(), At: t.Now})
+}
+
+// restartsQuickly reports whether the incarnation that saved stored was alive a moment ago.
+func (n *Node) restartsQuickly(stored *ledger.Stored) bool {
+	if n.state == nil || n.bootID == "" || stored == nil {
+		return false
+	}
+	last := n.state.LastAlive()
+	stopped := time.Duration(n.clock.Now() - last.At)
+	return last.Boot == n.bootID && last.Incarnation == stored.Incarnation && stopped >= 0 && stopped < change.QuickRestartMax
+}
