@@ -62,13 +62,12 @@ that has "cluster", "nodes" and either "budgets" or "key_limits" counts as compl
 and the budgets or key limits that it omits are removed.
 
 The command first prints the plan: the changes, and the nodes that must
-acknowledge them. Decreases take effect immediately; increases wait until all those
-nodes have acknowledged. The cluster keeps serving, and never exceeds the larger
-of the old and the new limit.
+acknowledge them. Each node serves its fraction of a new limit as soon as it has the
+change. Capacity moves between nodes only when all of them have acknowledged. The
+cluster keeps serving, and never exceeds the larger of the old and the new limit.
 
-If one of those nodes is unreachable, the other nodes still apply lower limits, and
-serve their parts of new budgets. The plan then warns of what must wait or will
-stop, so read it first with --dry-run.
+If one of those nodes is unreachable, the plan warns of what must wait or will stop,
+so read it first with --dry-run.
 
 At a terminal, the command asks before a change that it knows will stop traffic or
 take a rule's class away. In a script, or with --json or --yes, it only warns.
@@ -106,7 +105,7 @@ cannot be applied by accident. To change only a limit, use "subak limit".`,
 	flags.DurationVar(&trial, "trial", 10*time.Second, "how long the canary must stay healthy")
 	flags.BoolVar(&r.DryRun, "dry-run", false, "print the plan and change nothing")
 	flags.BoolVar(&r.Revert, "revert", false, "allow going back to an earlier configuration")
-	flags.BoolVar(&r.Replace, "replace", false, "replace a change that is still in progress, also with a canary or a change that only raises limits")
+	flags.BoolVar(&r.Replace, "replace", false, "replace a change that is still in progress, also with a canary or during its trial")
 	flags.StringVar(&r.Expect, "expect", "", "apply only if this configuration version is in force (VERSION-HASH, see subak change)")
 	return c.withFlags(c.withYes(cmd))
 }
@@ -121,12 +120,14 @@ func (p *program) forgetCommand() *cobra.Command {
 part of every budget after gossip.term, when all capacity that the dead nodes
 lent or borrowed has expired.
 
-Make sure that the nodes' processes have ended. A node that is only partitioned,
-paused or suspended can still use its part, and the cluster could exceed the budget.
+Make sure that the nodes' processes have ended, and stay stopped for a minute. A node
+that is only partitioned, paused or restarting can still use its part, and the cluster
+could exceed the budget. If a node sent data in the last minute, the command first
+waits for the rest of that minute.
 
 The command refuses to forget a node that is still sending data, or half or more
-of the nodes at once. A forgotten node that starts again gets no share until you
-add it back with "subak apply".`,
+of the nodes at once. A forgotten node stays out, even if your file lists it, until it
+runs again and you add it back with "subak apply".`,
 		Example: "  subak forget sin --wait",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
@@ -136,6 +137,25 @@ add it back with "subak apply".`,
 	}
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "print the plan and change nothing")
 	return c.withFlags(c.withYes(cmd))
+}
+
+// awaitStopped waits until the nodes that r forgets have been silent for so long that a restart could no
+// longer resume their bases. Refusing instead would break the scripts that stop a node and forget it at once.
+func (c *changeRunner) awaitStopped(ctx context.Context, client *api.Client, r api.ChangeRequest) error {
+	if len(r.Forget) == 0 || r.DryRun {
+		return nil
+	}
+	r.DryRun = true
+	plan, err := client.Change(ctx, r)
+	if err != nil || plan.StaysStoppedSeconds <= 0 {
+		return refusedChange(err)
+	}
+	left := time.Duration(plan.StaysStoppedSeconds * float64(time.Second))
+	fmt.Fprintf(c.err, "waiting %v, until %s has been stopped for a minute\n", left.Round(time.Second), strings.Join(r.Forget, ", "))
+	if !clock.Sleep(ctx, left) {
+		return ctx.Err()
+	}
+	return nil
 }
 
 func (p *program) changeCommand() *cobra.Command {
@@ -209,6 +229,9 @@ func (c *changeRunner) change(ctx context.Context, r api.ChangeRequest) (err err
 		return &failure{exitBroken, err, "references are read where this command runs, not at the nodes"}
 	}
 	return c.withClient(ctx, func(ctx context.Context, client *api.Client) error {
+		if err := c.awaitStopped(ctx, client, r); err != nil {
+			return err
+		}
 		made, err := c.submit(ctx, client, r)
 		if err != nil {
 			return err

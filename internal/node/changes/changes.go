@@ -250,7 +250,7 @@ func changeError(err error) error {
 	case errors.Is(err, change.ErrNotReady):
 		fix = "see subak health for what this node waits for, or ask another one with --admin"
 	case errors.Is(err, change.ErrAlive):
-		fix = "stop that node permanently, wait for gossip.term, and try again; to remove a running node, delete it from nodes in the file and run subak apply"
+		fix = "stop that node permanently, wait for a minute, and try again; to remove a running node, delete it from nodes in the file and run subak apply"
 	case errors.Is(err, ledger.ErrTooManyForced):
 		fix = "start them again; subak status says what to do if they are gone"
 	case errors.Is(err, change.ErrUnknownNode):
