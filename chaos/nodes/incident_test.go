@@ -187,7 +187,7 @@ func TestAForgottenNodeStaysOutUntilItRunsAgain(t *testing.T) {
 	withOutage(t, fiveListed, origin, outage.crash, func(c outage) {
 		_, err := c.operator.call(0, "/v1/apply", api.ChangeRequest{Forget: []string{"e"}}, nil)
 		c.check(err)
-		time.Sleep(time.Minute)
+		time.Sleep(70 * time.Second)
 		for _, limit := range []string{"110", "120"} {
 			made := c.applyAt(0, api.ChangeRequest{File: fiveListed}, "{name: origin, limit: "+limit+"/s}")
 			if !strings.Contains(strings.Join(made.Warnings, ""), "lists e, which subak forget has removed") {

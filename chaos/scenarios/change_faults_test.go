@@ -32,7 +32,7 @@ func TestANodeThatIsNotSureOfWhatIsInForceMakesNoChange(t *testing.T) {
 	}
 }
 
-func TestConcurrentEditsEndInOneWinnerAndTheLoserIsTold(t *testing.T) {
+func TestConcurrentEditsEndWithTheLowerLimitAndTheLoserIsTold(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds(6) {
 		w := newWorld(t, 48+seed, fiveNodes)
@@ -50,17 +50,18 @@ func TestConcurrentEditsEndInOneWinnerAndTheLoserIsTold(t *testing.T) {
 		b := w.hosts[4].apply(core.Change{Document: w.hosts[4].edit(limited(7000, 30, 70))})
 		w.run(time.Second)
 		w.hosts[4].cut = false
-		winner, loser, losingNode := a.Epoch, b.Epoch, w.hosts[4]
-		if winner.Less(loser) {
-			winner, loser, losingNode = loser, winner, w.hosts[0]
-		}
-		w.until(5*time.Second, "the losing node reports that its edit was superseded", func() bool {
-			lost, ok := losingNode.Core.SupersededBy(loser)
-			return ok && lost.Winner == winner && len(lost.Differs) > 0
+		w.until(10*time.Second, "all nodes name the dropped limit", func() bool {
+			newest := w.hosts[0].Core.Epoch().ID
+			return len(w.hosts[0].Core.Document().Notes.Dropped) > 0 && w.everywhere(newest)()
 		})
-		w.until(10*time.Second, "one epoch everywhere", w.everywhere(winner))
-		if _, ok := losingNode.Core.SupersededBy(winner); ok {
-			t.Error("the winner counts as superseded")
+		if w.limit != 6000*allocator.Unit {
+			t.Errorf("the limit is %d", w.limit)
+		}
+		if lost, ok := w.hosts[4].Core.SupersededBy(b.Epoch); !ok || len(lost.Differs) == 0 {
+			t.Errorf("the higher limit is reported as %+v, %v", lost, ok)
+		}
+		if lost, _ := w.hosts[0].Core.SupersededBy(a.Epoch); len(lost.Differs) > 0 {
+			t.Errorf("the lower limit counts as superseded: %+v", lost)
 		}
 	}
 }

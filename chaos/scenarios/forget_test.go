@@ -68,8 +68,8 @@ func TestAChangeThatWaitsForADeadNodeGoesOnWhenItIsForgotten(t *testing.T) {
 	p := w.hosts[0].apply(core.Change{Document: w.hosts[0].edit(limited(6000, 60, 40))})
 	w.run(5 * time.Second)
 	var busy *change.UnderWayError
-	if _, err := w.hosts[1].Core.Apply(w.Now, 1, core.Change{Document: w.hosts[1].edit(limited(7000, 60, 40))}); !errors.As(err, &busy) || len(busy.Waiting) != 1 || busy.Epoch != p.Epoch {
-		t.Fatalf("an edit while another is under way: %v", err)
+	if _, err := w.hosts[1].Core.Apply(w.Now, 1, core.Change{Document: w.hosts[1].edit(limited(7000, 60, 40)), Canary: "n1"}); !errors.As(err, &busy) || len(busy.Waiting) != 1 || busy.Epoch != p.Epoch {
+		t.Fatalf("a trial while a change is under way: %v", err)
 	}
 	if pr := w.hosts[1].Core.Progress(w.Now); pr.InForce || pr.Everywhere {
 		t.Errorf("progress: %+v", pr)

@@ -51,8 +51,8 @@ func TestLostWitnessIsNamedAndTheForgottenNodesReturnEndsTheWait(t *testing.T) {
 		t.Fatal("the change is in force although only one node of three remembers")
 	}
 	var underWay *change.UnderWayError
-	if _, err := editor.Apply(w.Now, 1, core.Change{Document: w.hosts[0].edit(limited(7777, 60, 40)), DryRun: true}); !errors.As(err, &underWay) {
-		t.Fatalf("another change: %v, want it refused", err)
+	if _, err := editor.Apply(w.Now, 1, core.Change{Document: w.hosts[0].edit(limited(7777, 60, 40)), Canary: "n0", DryRun: true}); !errors.As(err, &underWay) {
+		t.Fatalf("a trial: %v, want it refused", err)
 	}
 	if got := strings.Join(underWay.Waiting, ", "); !strings.HasPrefix(got, "n2 (has lost its saved state") {
 		t.Errorf("the change waits for %q", got)

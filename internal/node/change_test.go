@@ -167,7 +167,7 @@ func TestEditsGoThroughOrAreRefusedWithTheFix(t *testing.T) {
 	}
 }
 
-func TestOneOfTwoConcurrentEditsWinsAndTheOtherIsReportedSuperseded(t *testing.T) {
+func TestTheLowerOfTwoConcurrentLimitsWinsAndTheOtherIsReportedSuperseded(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
 	awaitLimitEverywhere(t, nodes, 3000)
@@ -198,21 +198,20 @@ func TestOneOfTwoConcurrentEditsWinsAndTheOtherIsReportedSuperseded(t *testing.T
 		})
 	}
 	done.Wait()
-	limits := []float64{2000, 1500}
-	winner := 0
-	eventually(t, "the two agree", func() bool {
-		a, c := nodes[0].status(), nodes[2].status()
-		if a.Budgets[0].Limit == limits[1] {
-			winner = 1
-		}
-		return a.Epoch == c.Epoch && a.Epoch.Version == 2 && a.Epoch.Active
-	})
-	awaitLimitEverywhere(t, nodes, limits[winner])
-	editors := []*testNode{nodes[0], nodes[2]}
-	editors[winner].awaitChange(made[winner].Epoch, api.ChangeInForce)
-	lost := editors[1-winner].awaitChange(made[1-winner].Epoch, api.ChangeSuperseded)
-	if !strings.Contains(lost.Reason, made[winner].Epoch) || !strings.Contains(strings.Join(lost.Plan, "|"), fmt.Sprintf("limit %v/s -> %v/s", limits[1-winner], limits[winner])) {
+	for _, n := range nodes {
+		eventually(t, "the alarm names the higher limit", func() bool { return strings.Contains(n.alarmText(api.AlarmDropped), "limit 3000/s -> 2000/s") })
+	}
+	awaitLimitEverywhere(t, nodes, 1500)
+	nodes[2].awaitChange(made[1].Epoch, api.ChangeInForce)
+	lost := nodes[0].awaitChange(made[0].Epoch, api.ChangeSuperseded)
+	if !strings.Contains(strings.Join(lost.Plan, "|"), "limit 2000/s -> 1500/s") {
 		t.Errorf("the loser is told %q, %q", lost.Reason, lost.Plan)
+	}
+
+	nodes[1].change(api.ChangeRequest{Limit: &api.LimitChange{Name: "origin", Amounts: []string{"1000/s"}}})
+	awaitLimitEverywhere(t, nodes, 1000)
+	if nodes[1].alarmText(api.AlarmDropped) == "" {
+		t.Error("a new limit has ended the alarm, which may name other settings too")
 	}
 }
 
@@ -288,7 +287,7 @@ func TestATrialEndsAutomaticallyOrManuallyAndReportsItsResult(t *testing.T) {
 		return p.Epoch == cut.Epoch && p.State == api.ChangeSpreading && p.Reason == "waits for b" && strings.Contains(p.Nodes[1].Waits, "silent for") &&
 			strings.Contains(c.status().Change, "waits for b")
 	})
-	c.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(700, 60)}, 409, "under way", "waits for b", "subak forget")
+	c.expectRefused(t, api.ChangeRequest{Name: "f.yaml", File: budgetFile(700, 60), Canary: "c"}, 409, "under way", "waits for b", "subak forget")
 	dead := c.change(api.ChangeRequest{Forget: []string{"b"}})
 	c.awaitChange(dead.Epoch, api.ChangeInForce)
 	awaitLimitEverywhere(t, []*testNode{a, c}, 600)

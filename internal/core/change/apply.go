@@ -36,7 +36,8 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	p.MayResumeFor = c.mayResumeFor(now, dead)
 	doc = doc.Without(func(name string) bool { return dead[name] != 0 || slices.Contains(p.StayOut, name) })
 	doc.Notes.Forgotten = c.forgottenAfter(doc, dead)
-	if ch.Document != nil {
+	doc.Notes.Dropped = c.Document().Notes.Dropped
+	if ch.AcceptDropped {
 		doc.Notes.Dropped = nil
 	}
 	if doc.Cluster != c.Document().Cluster {
@@ -57,7 +58,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if (sizes == nil && len(doc.Sizes) > 0 || same && doc.Sizes.AddsModeTo(sizes)) && c.maySize(now) {
 		p.Differences, same = append(p.Differences, firstSizes), false
 	}
-	if same && ch.AcceptDropped && ch.Document != nil && len(c.Dropped()) > 0 {
+	if same && ch.AcceptDropped && len(c.Dropped()) > 0 {
 		p.Differences = append(p.Differences, droppedAccepted)
 		same = false
 	}
@@ -73,7 +74,7 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 		return p, ErrOlder
 	}
 	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary, Replaces: c.pending()}
-	if ch.Document != nil {
+	if ch.AcceptDropped {
 		for _, l := range c.lost { // the alarm has named them
 			edit.Replaces = append(edit.Replaces, l.record)
 		}

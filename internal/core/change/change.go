@@ -45,8 +45,7 @@ type Change struct {
 	Replace bool
 	// Expect, if set, must be the id of the newest epoch at this node, or the change is rejected.
 	Expect *ledger.EpochID
-	// AcceptDropped makes a Document that equals the current one a change, if that ends the alarm for
-	// dropped changes. Any other Document ends the alarm too.
+	// AcceptDropped ends the alarm for dropped changes. That alone counts as a change.
 	AcceptDropped bool
 	// DryRun computes the plan without applying it.
 	DryRun bool

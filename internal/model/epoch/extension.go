@@ -25,7 +25,7 @@ type extension struct {
 // older release creates one. The lists are never modified in place, and are nil if they are empty.
 type Notes struct {
 	// Dropped describes, in sorted order, the parts of accepted changes that lost against a concurrent
-	// change. The next change by an operator clears it.
+	// change. An operator clears it by applying a file.
 	Dropped []string `json:"dropped,omitempty"`
 	// Forgotten lists the nodes that an operator has declared dead and has not added again, oldest first.
 	Forgotten []string `json:"forgotten,omitempty"`

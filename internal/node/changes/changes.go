@@ -81,7 +81,7 @@ func (d *Manager) Change(r api.ChangeRequest) (api.Change, error) {
 	if err != nil {
 		return api.Change{}, err
 	}
-	ch := core.Change{Canary: r.Canary, Revert: r.Revert, DryRun: r.DryRun, Replace: r.Replace, AcceptDropped: true, Forget: map[string]uint64{}}
+	ch := core.Change{Canary: r.Canary, Revert: r.Revert, DryRun: r.DryRun, Replace: r.Replace, AcceptDropped: r.File != "", Forget: map[string]uint64{}}
 	for _, name := range r.Forget {
 		ch.Forget[name] = 0
 	}
