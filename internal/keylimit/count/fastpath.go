@@ -23,7 +23,7 @@ func (c *Counts) TakeFast(now int64, id uint64, r *Rule, n int64) *table.Shard {
 	if parts := used * (table.MaxLevel + 1); parts >= r.Limit { // avoids the division for most keys
 		level = parts / r.Limit
 	}
-	l.SetLevel(level)
+	setLevel(now, l, level)
 	c.touch(l)
 	return l
 }

@@ -210,6 +210,9 @@ func (c *Counts) mergeRecord(now int64, from Copy) *table.Shard {
 	case from.Used == l.Used(): // the hold may have been renewed
 		l.SetEnd(max(l.End(), end))
 	}
+	if from.Used == tombstone {
+		l.SetLevel(max(l.Level(), from.Level))
+	}
 	if from.Persistent {
 		l.Set(table.Persistent)
 		c.horizon = max(c.horizon, l.End())

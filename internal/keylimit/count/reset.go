@@ -9,7 +9,8 @@ import (
 // A reset deletes a count's shards. A copy from a peer or an old disk would bring them back, so each
 // leaves a tombstone: a record (see holds.go) that lasts as long as the shard would have, and deletes
 // the shard wherever the two meet (rule "reset-stays"). Each tombstone has an ID of its own, so a key
-// that is reset at every login does not become slower to count. A full table evicts tombstones first.
+// that is reset at every login does not become slower to count. A full table evicts tombstones first,
+// except those of spent quotas.
 const tombstone = 0
 
 // flipTombstoneID converts between the ID of a count and the ID of the tombstone for its shard with
@@ -20,6 +21,11 @@ func flipTombstoneID(id uint64, tag uint32) uint64 {
 
 // Reset deletes a count, so that the key's next request opens a new window.
 func (c *Counts) Reset(now int64, id uint64) {
+	var level int64
+	if IsSpent(now, c.Find(id)) { // every node has a copy, and must get the tombstones too
+		//mutant:spread-spent/reset drop
+		level = table.MaxLevel
+	}
 	for _, l := range slices.Clone(c.Find(id)) {
 		c.Remove(id, l.Tag)
 		switch shard, at := CopyOf(now, &l), flipTombstoneID(id, l.Tag); {
@@ -30,7 +36,7 @@ func (c *Counts) Reset(now int64, id uint64) {
 			c.Replicate(Copy{ID: id, Tag: l.Tag})
 			c.recordLowering(now, l)
 		case !IsRefund(&l) && at != 0:
-			c.writeRecord(now, Copy{ID: at, Tag: l.Tag, Used: tombstone, TTL: shard.TTL, Persistent: shard.Persistent})
+			c.writeRecord(now, Copy{ID: at, Tag: l.Tag, Used: tombstone, TTL: shard.TTL, Level: level, Persistent: shard.Persistent})
 		}
 	}
 }

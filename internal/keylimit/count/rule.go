@@ -9,7 +9,7 @@
 //
 // rule.go defines limits, key.go reads a key's state, take.go charges it, refund.go refunds it, and counts.go
 // merges copies. rights.go decides which node may increment a shard, and minority.go restricts a
-// minority partition to its share. class.go divides a bucket among classes. holds.go stores holds and bans, reset.go deletes counts,
+// minority partition to its share. spent.go marks spent quotas. class.go divides a bucket among classes. holds.go stores holds and bans, reset.go deletes counts,
 // lowering.go keeps snapshots from undoing that for token buckets, and receipts.go makes a correction
 // count once. Package replication decides what is sent where.
 //

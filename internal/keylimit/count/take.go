@@ -59,7 +59,7 @@ func (k *Key) Take(n int64, t TakeOptions) (got Taken, ok bool) {
 		level = (capacity - rest) * (table.MaxLevel + 1) / capacity
 	}
 	for i := range k.shards {
-		k.shards[i].SetLevel(level)
+		setLevel(k.now, &k.shards[i], level)
 	}
 	return got, ok
 }

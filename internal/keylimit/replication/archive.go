@@ -273,7 +273,7 @@ func (a *archive) storeFlags(m *archiveMonth) {
 	for flag := MonthArchived; flag <= m.flags && a.now < m.keptUntil(); flag <<= 1 {
 		if _, found := a.find(flagsID(m.Number), uint32(flag)); m.flags&flag != 0 && !found {
 			a.counts.SetCapacity(a.counts.Len() + 1) // the flag that says that the table is full must fit too
-			a.store(a.shardOf(m, flagsID(m.Number), uint32(flag), 1, table.MaxLevel))
+			a.store(a.shardOf(m, flagsID(m.Number), uint32(flag), 1, count.KeptLevel))
 			a.counts.SetCapacity(a.MaxShards)
 		}
 	}

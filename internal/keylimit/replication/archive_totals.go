@@ -82,7 +82,7 @@ func (a *archive) storeTotal(m *archiveMonth, p pendingTotal) {
 	}
 	name := totalName{id, m.Number}
 	t.sums[name] = min(t.sums[name]+p.units, table.MaxUsed)
-	a.store(a.shardOf(m, archiveID(id, m.Number), t.tag, t.sums[name], table.MaxLevel))
+	a.store(a.shardOf(m, archiveID(id, m.Number), t.tag, t.sums[name], count.KeptLevel))
 }
 
 // noteNodesWithoutTotals flags the months in which a live peer may have counted without adding to the

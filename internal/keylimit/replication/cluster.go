@@ -55,6 +55,8 @@ type peer struct {
 
 	handover handover // the progress of sending this peer the counts of its slots
 	transfer transfer // the progress of sending this peer the counts of strict limits
+	// spreadUntil is the value of cluster.swept up to which sweeps send this peer the spent quotas.
+	spreadUntil int
 
 	rosterAt          int64  // when the peer's current incarnation first announced its current roster
 	markerIncarnation uint64 // the peer's last incarnation, as this node saved it at its last clean shutdown (see marker.go)

@@ -99,7 +99,7 @@ func New(cfg Config, now int64, members []string) *Core {
 	c.commander = &commander{cluster: c.cluster, requester: c.requester, owner: c.owner, attempts: map[uint64]*attempt{}, tickedAt: now, stalledAt: now - maxWait}
 	c.proposer.resumedWithin = c.commander.resumedWithin
 	//mutant:copy-holds drop
-	c.counts.Replicate = c.replicator.copy
+	c.counts.Replicate = c.replicator.copyChange
 	c.SetMembers(now, members)
 	return c
 }

@@ -98,6 +98,7 @@
 //   - forward.go: token requests that reach a node other than the owner
 //   - fastpath.go, probe.go: the common request, and checks that take no tokens
 //   - flood.go, deferred.go: floods of new keys, and requests from peers that are not live yet
+//   - spread.go: copying spent quotas to every node
 //   - adjustments.go, strict_bill.go: keeping monthly counts exact, for invoices
 //   - strict_refresh.go: reading a strict count from the voters after a pause
 //   - archive.go, archive_read.go: keeping and reading last month's counts

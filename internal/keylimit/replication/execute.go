@@ -228,7 +228,7 @@ func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
 			state.Remaining -= min(p.Cost, 1)
 		case counted(p) && m.Receipt != 0:
 			state.Tag = noteTag
-			o.counts.Put(o.now, count.Copy{ID: p.ID, Tag: noteTag, Used: p.Cost, TTL: p.Rule.Period, Level: table.MaxLevel, Persistent: true})
+			o.counts.Put(o.now, count.Copy{ID: p.ID, Tag: noteTag, Used: p.Cost, TTL: p.Rule.Period, Level: count.KeptLevel, Persistent: true})
 		case counted(p) && p.Cost > 0:
 			var k count.Key
 			o.open(&k, p.ID, &p.Rule)

@@ -83,6 +83,8 @@ func (c *Core) readCopy(now int64, kind wire.Kind) {
 		c.counts.Merge(now, shard, false)
 	case kind == wire.KindRight:
 		c.replicator.rights.take(shard)
+	case kind == wire.KindSpentCopy:
+		c.replicator.takeSpent(shard)
 	case shard.TTL > 0 && !c.proposer.counts.Merge(now, shard, false):
 		c.voter.recordDroppedCopy(shard.TTL)
 	}
@@ -104,13 +106,14 @@ func (r *replicator) newView() {
 			}
 		}
 		p.handover.cursor = cursor{}
+		r.spreadAgain(p)
 	}
 }
 
 // send queues changed shards, write rights and handovers. It reports whether more work is ready.
 func (r *replicator) send() (more bool) {
 	if r.now >= r.due && !r.shouldDelayCopies() {
-		if more = r.counts.Changes(r.now, copyKeys, r.copy); !more {
+		if more = r.counts.Changes(r.now, copyKeys, r.copyChange); !more {
 			r.due = r.now + copyEvery
 		}
 	}
@@ -195,11 +198,19 @@ func (r *replicator) sweep(slot int) {
 	if r.counts.LenOf(slot) == 0 {
 		return
 	}
+	o := &r.slots[slot]
+	if o[0] == r.self {
+		r.spreadSlot(slot)
+	}
 	// While the owner runs a release without commands, this node may be executing them in its place.
 	// A stopping node keeps its counts, so that its disk has them if its successors are lost.
-	if o := &r.slots[slot]; !r.leaving && o[0] != nil && r.takesCommands(o[0]) && !o.has(r.self) && r.now-r.changedAt > dropAfter && r.done() {
-		r.counts.Drop(slot)
-	} else {
+	lost := !r.leaving && o[0] != nil && r.takesCommands(o[0]) && !o.has(r.self) && r.now-r.changedAt > dropAfter && r.done()
+	switch {
+	case !lost:
 		r.counts.Sweep(r.now, slot)
+	case r.hasRoomForSpent() && r.self.member:
+		r.counts.KeepSpent(r.now, slot)
+	default:
+		r.counts.Drop(slot)
 	}
 }

@@ -38,5 +38,14 @@ func (c *Core) Stats() Stats {
 // CaughtUp is a cheaper equivalent of Stats().CaughtUp.
 func (c *Core) CaughtUp() bool { return c.voter.caughtUp }
 
-// HalfFull reports whether at least half of the node's table is in use.
-func (c *Core) HalfFull() bool { return c.counts.Len() >= c.cluster.MaxShards/2 }
+// HalfFull reports whether at least half of the node's table is in use. The slots of other nodes do
+// not count, because their shards are dropped when the table fills.
+func (c *Core) HalfFull() bool {
+	used := c.counts.Len()
+	for slot := range c.cluster.slots {
+		if o := &c.cluster.slots[slot]; o[0] != nil && !o.has(c.cluster.self) {
+			used -= c.counts.LenOf(slot)
+		}
+	}
+	return used >= c.cluster.MaxShards/2
+}

@@ -105,7 +105,7 @@ func (c *Core) read(from *peer, sentAt int64) {
 			if r.Code(in); in.OK() {
 				c.requester.handleRecall(from, r.ID)
 			}
-		case wire.KindCopy, wire.KindStrictCopy, wire.KindRight:
+		case wire.KindCopy, wire.KindStrictCopy, wire.KindRight, wire.KindSpentCopy:
 			c.readCopy(now, kind)
 		case wire.KindCommand:
 			c.readCommand(from)

@@ -70,6 +70,7 @@ const (
 	// The next two are only for a peer that has announced TakesClasses.
 	KindClassRequest       // a TokenRequest with a Class
 	KindOverloadedResponse // a TokenResponse with Overloaded set
+	KindSpentCopy          // a shard of a spent quota; only for a peer that has announced KeepsSpent
 	kinds
 )
 
@@ -323,8 +324,9 @@ const (
 	TakesAdjustments
 	KeepsTotals // adds no item, but announces that the node adds what it admits to the monthly totals
 	TakesClasses
+	KeepsSpent
 
-	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses
+	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.
