@@ -40,7 +40,7 @@ type Flow struct {
 // Always
 //
 //	Target = Kept + InClass + sum of Borrowed + sum of Seized + Insurance + Headroom + Credits
-//	Base   >= Kept + GivenInClass + sum of Lent + Idle
+//	Base   >= Kept + GivenInClass + sum of Lent + Yielded + Idle
 //
 // and the second is an equality unless preemption took base that the cell needs. All rates are in
 // micro-units per second.
@@ -62,6 +62,7 @@ type Explanation struct {
 
 	GivenInClass Rate   // unused base given to other cells in the class
 	Lent         []Flow // unused base lent to other classes
+	Yielded      Rate   // unused base that was lost to preemption
 	Idle         Rate   // unused base that was redistributed within the class as headroom
 	Taken        Rate   // needed base that was lost to preemption
 
@@ -129,24 +130,28 @@ func (a *Allocator) explainGains(e *Explanation, j int) {
 }
 
 // explainLoans records where the cell's unused base went: to other cells of its class, to other
-// classes, or to headroom.
+// classes, to preemption, or to headroom.
 func (a *Allocator) explainLoans(e *Explanation, j int) {
 	n := len(a.classes)
-	uses := make([]int64, 2+n)
-	uses[0] = int64(a.moves.own[j])
+	uses := make([]int64, 3+n)
 	spare := a.classes[j].reserve - a.classes[j].met - a.moves.own[j]
+	var seized Rate
 	for v := range n {
+		seized += a.moves.seized[j*n+v]
 		x := a.moves.lent[j*n+v]
 		if j == 0 && a.insured && v == 1 {
 			x += a.moves.own[1]
 		}
-		uses[2+v] = int64(x)
+		uses[3+v] = int64(x)
 		spare -= x
 	}
-	uses[1] = int64(spare)
+	// Preemption takes the class's headroom first, and then what its cells had given each other.
+	ofSpare := min(seized, spare)
+	ofGiven := min(seized-ofSpare, a.moves.own[j])
+	uses[0], uses[1], uses[2] = int64(a.moves.own[j]-ofGiven), int64(spare-ofSpare), int64(ofSpare+ofGiven)
 	parts := shares(e.Base-min(e.Asked, e.Base), uses)
-	e.GivenInClass, e.Idle = parts[0], parts[1]
-	e.Lent = a.flows(parts[2:])
+	e.GivenInClass, e.Idle, e.Yielded = parts[0], parts[1], parts[2]
+	e.Lent = a.flows(parts[3:])
 }
 
 // shares is LargestRemainder for amounts that are known to be valid. If all amounts are 0, the

@@ -31,7 +31,7 @@ func TestExplainAddsUpToTheTargetAndTheBase(t *testing.T) {
 			if got := e.Kept + e.InClass + sumFlows(e.Borrowed) + sumFlows(e.Seized) + e.Insurance + e.Headroom; got != e.Target {
 				t.Fatalf("cell %d: sources add up to %d, target %d: %+v", c, got, e.Target, e)
 			}
-			if got := e.Kept + e.Taken + e.GivenInClass + sumFlows(e.Lent) + e.Idle; got != e.Base {
+			if got := e.Kept + e.Taken + e.GivenInClass + sumFlows(e.Lent) + e.Yielded + e.Idle; got != e.Base {
 				t.Fatalf("cell %d: uses add up to %d, base %d: %+v", c, got, e.Base, e)
 			}
 			if (e.Reason == DemandMet) != (e.Target >= e.Demand) {
@@ -116,6 +116,23 @@ func TestExplainReportsPreemptedCapacity(t *testing.T) {
 	}
 	if e.Kept != 10 || e.Taken != 30 || e.Target != 10 || e.Reason != Preempted {
 		t.Fatalf("got %+v", e)
+	}
+}
+
+func TestExplainDoesNotCallPreemptedCapacityHeadroom(t *testing.T) {
+	a, err := New(Spec{Budget: 100 * Unit, Weights: []int64{1}, Classes: []ClassSpec{
+		{Reservation: 60 * Unit, Borrow: Unlimited, Preempts: true}, {Reservation: 40 * Unit},
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	e, err := a.Explain(1, 0, []Rate{85 * Unit, 10 * Unit})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "Of its unused base, 25/s went to a higher class by preemption. Of its unused base, 5/s went to the headroom of the class."
+	if got := strings.Join(e.Words(nil), " "); !strings.Contains(got, want) {
+		t.Errorf("got %s", got)
 	}
 }
 

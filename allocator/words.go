@@ -43,6 +43,7 @@ func (e Explanation) Words(perSecond func(Rate) string) []string {
 			lines = append(lines, flowSentences(perSecond, []Flow{f}, "Of its unused base, %s was lent to class %s.")...)
 		}
 	}
+	say(e.Yielded, "Of its unused base, %s went to a higher class by preemption.")
 	say(e.Idle, "Of its unused base, %s went to the headroom of the class.")
 	return append(lines, fmt.Sprintf("Its target is %s: %s", perSecond(e.Target), e.Reason.Words()))
 }

@@ -44,7 +44,7 @@ func (v *view) explain(budgetName, class, node string) (api.Explanation, error) 
 		Repeats: Units(x.ForRepeats), Tenants: Units(x.ForTenants), Credits: Units(x.Credits),
 		Budget: budgetName, Class: class, Node: c.NodeName(c.Epoch().Roster[i].ID),
 		Demand: Units(x.Demand), Base: Units(x.Base), Kept: Units(x.Kept), Level1: Units(x.InClass), Borrowed: sumOf(x.Borrowed) + sumOf(x.Seized),
-		Lent: Units(x.GivenInClass) + sumOf(x.Lent), Headroom: Units(x.Headroom + x.Insurance), Target: Units(x.Target), Share: -1, Words: x.Words(func(r allocator.Rate) string { return api.RateWords(Units(r), v.shownUnit(b)) }),
+		Lent: Units(x.GivenInClass+x.Yielded) + sumOf(x.Lent), Headroom: Units(x.Headroom + x.Insurance), Target: Units(x.Target), Share: -1, Words: x.Words(func(r allocator.Rate) string { return api.RateWords(Units(r), v.shownUnit(b)) }),
 	}
 	if i == c.Position() {
 		shares := make([]allocator.Rate, b.Classes())
