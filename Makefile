@@ -299,6 +299,10 @@ bench-snapshot: ## time and memory of a snapshot's restore and save at three nod
 recovery-test: released ## accidents on real processes: nothing is lost, and service returns; RUN=regexp for some
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
 
+.PHONY: incidents-test
+incidents-test: ## cut, kill, pause and fill the disks of five real nodes, and expect one page each; as root, with Prometheus; four minutes
+	@scripts/check.sh incidents-test $(GO) test -tags recovery -count=1 -parallel 4 -timeout 20m -v -run '$(RUN)' ./testbed/incidents
+
 .PHONY: pages-test
 pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: four minutes; RUN=regexp for some, PAGES=file for recorded pages
 	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))'

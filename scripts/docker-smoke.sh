@@ -159,7 +159,7 @@ take_verdict() {
 observed() {
     step "dashboard and alerts"
     "$dir/observe" --prometheus http://127.0.0.1:7963 --dashboard docker/grafana/dashboards/subak.json \
-        --rules docker/prometheus/alerts.yml --noticed SubakPeerSilent,SubakIsolated,SubakNodeDown --silent SubakOverBudget ||
+        --rules docker/prometheus/alerts.yml --noticed SubakUnreachable,SubakNodeDown --silent SubakOverBudget ||
         fail "the dashboard or the alerts are not as they should be"
 }
 

@@ -43,7 +43,7 @@ needs() {
 		engine|dockerd|Debian|docker.io|make docker-smoke|docker
 		compose|docker-compose|Debian|docker-compose|make docker-smoke|docker
 		nft|nft|Debian|nftables|make docker-smoke|docker
-		prometheus|promtool|Debian|prometheus|checking the alerts and the dashboard in make docker-smoke|docker
+		prometheus|promtool|Debian|prometheus|checking the alerts in make docker-smoke and make incidents-test|docker
 		mmdebstrap|mmdebstrap|Debian|mmdebstrap|make package-test|package
 		nspawn|systemd-nspawn|Debian|systemd-container|make package-test|package
 	LIST

@@ -63,6 +63,7 @@ tests:
     input_series:
       - {series: 'up{job="subak", pop="ams"}', values: "1x60"}
       - {series: 'up{job="subak", pop="fra"}', values: "0x60"}
+      - {series: 'up{job="subak", pop="iad"}', values: "1x60"}
       - {series: 'budget_node_live_members{pop="ams"}', values: "1x60"}
     alert_rule_test:
       - {eval_time: 50s, alertname: SubakFewerMembers, exp_alerts: []}
@@ -79,7 +80,7 @@ tests:
           - exp_labels: {severity: page, job: subak, pop: fra}
             exp_annotations:
               summary: "fra does not answer"
-              description: "Unless it is taken over, its base is idle until it is back. If it will not return: subak forget fra."
+              description: "Start it with its data directory, or check the path to its admin address. Only if it has stopped and will not return: subak forget fra."
   - name: a drifting clock and views that differ for long are told
     interval: 2s
     input_series:
@@ -90,10 +91,10 @@ tests:
       - eval_time: 30s
         alertname: SubakAlarm
         exp_alerts:
-          - exp_labels: {severity: page, kind: clock, pop: gru}
+          - exp_labels: {severity: page, kind: clock}
             exp_annotations:
-              summary: "gru: alarm clock needs an operator"
-              description: "subak status on it says what it is and what to do."
+              summary: "Alarm clock needs an operator at gru"
+              description: "subak status there says what it is and what to do."
       - {eval_time: 60s, alertname: SubakViewsDiffer, exp_alerts: []}
       - eval_time: 80s
         alertname: SubakViewsDiffer
@@ -195,7 +196,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, pop: ams}
             exp_annotations:
-              summary: "ams: the file's nodes and budgets are not those in force"
+              summary: "ams: the nodes and budgets that it last loaded from its file are not those in force"
               description: "The next edit of them would undo what was applied since. subak status on it shows the difference."
 
   - name: takeover and automatic membership
@@ -227,7 +228,7 @@ tests:
           - exp_labels: {severity: ticket, budget: origin}
             exp_annotations:
               summary: "Budget origin: 500 units/s of absent nodes are used by the others"
-              description: "sin is absent. Absent nodes cast no votes: start them, or subak forget them."
+              description: "sin is absent. Absent nodes cast no votes: start them. Only if they have stopped and will not return: subak forget."
       - eval_time: 11m
         alertname: SubakFenced
         exp_alerts:
@@ -250,7 +251,7 @@ tests:
           - exp_labels: {severity: page, job: subak, instance: "n1:7947"}
             exp_annotations:
               summary: "n1:7947 does not answer"
-              description: "Unless it is taken over, its base is idle until it is back. If it will not return: subak forget NAME."
+              description: "Start it with its data directory, or check the path to its admin address. Only if it has stopped and will not return: subak forget NAME."
       - eval_time: 60s
         alertname: SubakIsolated
         exp_alerts:
@@ -270,4 +271,25 @@ tests:
           - exp_labels: {severity: ticket, job: limiter}
             exp_annotations:
               summary: "Nodes are scraped under the job limiter, so no alert fires when one of them is down"
-              description: "Name the job subak, or change that name in the rules SubakNodeDown, SubakFewerMembers and SubakOtherJobName."
+              description: "Name the job subak, or change that name in all rules."
+  - name: a second failure pages again, even if it comes and goes
+    interval: 10s
+    input_series:
+      - {series: 'budget_node_peer_unreachable{pop="ams", side="ams, fra", peer="sin"}', values: "1x11 stale"}
+      - {series: 'budget_node_peer_unreachable{pop="ams", side="ams", peer="sin"}', values: "_x12 1x12"}
+      - {series: 'budget_node_peer_unreachable{pop="ams", side="ams", peer="fra"}', values: "_x12 1 stale 1 stale 1 stale 1"}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: SubakUnreachable
+        exp_alerts:
+          - exp_labels: {severity: page, nodes: 1}
+            exp_annotations:
+              summary: "ams, fra cannot reach sin. "
+              description: &repair "A node that is only cut off keeps serving. Repair the network (UDP and TCP on the gossip port), or start what is down, with its data directory."
+      - eval_time: 164s
+        alertname: SubakUnreachable
+        exp_alerts:
+          - exp_labels: {severity: page, nodes: 2}
+            exp_annotations:
+              summary: "ams cannot reach fra, sin. "
+              description: *repair

@@ -62,9 +62,9 @@ func DataDirError(err error) error {
 	case errors.Is(err, state.ErrLocked):
 		return FieldError(field, err, "stop the other process of this node; each node needs its own directory")
 	case errors.Is(err, state.ErrForeign):
-		return FieldError(field, err, "use this node's directory, or empty this one if its saved state is no longer needed")
+		return FieldError(field, err, "use this node's directory, or a new one; this one may hold another node's counts and bills")
 	case errors.Is(err, state.ErrFormat):
-		return FieldError(field, err, "start the version that wrote it, or a later one; empty the directory only if its saved state is no longer needed")
+		return FieldError(field, err, "start the version that wrote it, or a later one; or use a new directory, and keep this one")
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return FieldError(field, err, "free the disk of this directory")
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS), errors.Is(err, syscall.ENOTDIR), errors.Is(err, fs.ErrNotExist):

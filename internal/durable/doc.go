@@ -20,7 +20,8 @@
 //
 // A stage that times out produces a [Gap]: a record that some facts may be missing. Gaps are saved
 // and replicated. They raise the alarm "loss" and mark a bill as incomplete, until the facts
-// expire, the missing copy returns, or an operator accepts the loss. A process that ends without
+// expire, the missing copy returns, or an operator accepts the loss. A gap that only waits for
+// unreachable members raises the alarm "unreachable" instead. A process that ends without
 // the last two stages leaves a gap too, which raises the alarm only if all copies ended that way.
 //
 // # Adding a new kind of stored state
@@ -45,6 +46,7 @@
 //	driver.go    the stages and their deadlines
 //	tracker.go   the driver's decisions, without I/O
 //	holders.go   how lost copies are detected, with examples; verdict.go turns them into gaps
+//	awaited.go   gaps that are no loss yet
 //	vouch.go     how a node with outdated lists relies on its peers
 //	crashes.go   gaps for the last moments of a process
 //	manifest.go  the file that records which state should exist

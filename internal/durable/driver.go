@@ -46,6 +46,8 @@ var ErrNobodyStays = errors.New("no other node stays")
 type View struct {
 	// Live lists the other nodes of this cluster that gossip considers alive.
 	Live []string
+	// Members lists the nodes of the cluster, alive or not. It is nil while they are unknown.
+	Members []string
 	// Alone is true if the cluster has no other member, alive or not.
 	Alone bool
 }
@@ -276,7 +278,7 @@ func (d *Driver) progress() []Progress {
 	return all
 }
 
-// update calls f under the lock, and logs the gaps that f opened or closed.
+// update calls f under the lock, and logs the losses that f began or ended.
 func (d *Driver) update(f func(*tracker)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -284,7 +286,8 @@ func (d *Driver) update(f func(*tracker)) {
 	now, logged := time.Now(), d.logged
 	d.logged = make(map[string]bool, len(logged))
 	for _, g := range d.tracker.gaps {
-		open := g.Open(now)
+		_, awaited := d.tracker.awaited(now, g)
+		open := g.Open(now) && !awaited
 		switch d.logged[g.ID] = open; {
 		case open && !logged[g.ID]:
 			d.cfg.Log.Error("loss: "+g.Cause, "gap", g.ID)

@@ -101,10 +101,11 @@ type cluster struct {
 	size    int
 	packets atomic.Int64
 
-	mu    sync.Mutex
-	nodes map[string]*member // the running nodes
-	cut   []string           // one side of a partition
-	old   []string           // live nodes that run an older release without this package
+	mu      sync.Mutex
+	nodes   map[string]*member // the running nodes
+	members []string
+	cut     []string // one side of a partition
+	old     []string // live nodes that run an older release without this package
 }
 
 type member struct {
@@ -178,7 +179,7 @@ func (c *cluster) start(names string) {
 			Cluster: "test", Node: name, Dir: c.dir(name), Log: discard,
 			View: func() View {
 				live := slices.DeleteFunc(c.running(), func(peer string) bool { return !c.reaches(name, peer) })
-				return View{Live: append(live, c.old...), Alone: c.size == 1}
+				return View{Live: append(live, c.old...), Members: c.currentMembers(), Alone: c.size == 1}
 			},
 			Send: func(peer string, packet []byte) {
 				if c.packets.Add(1); len(packet) > 1100 {

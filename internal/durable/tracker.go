@@ -27,6 +27,7 @@ type tracker struct {
 	gaps                     gapLog
 	peers                    map[string]receivedReport
 	senders                  map[string]sender // outlasts the entries of peers
+	members                  []string          // see View.Members
 	stage                    stage
 	silence                  time.Duration // after which a peer counts as absent
 	steppedAt, stalledUntil  time.Time
@@ -204,6 +205,7 @@ func (t *tracker) step(now time.Time, view View, progress []Progress) (overdue [
 	if !t.steppedAt.IsZero() && now.Sub(t.steppedAt) > stallTime {
 		t.stalledUntil = now.Add(discoveryTime)
 	}
+	t.members = view.Members
 	t.steppedAt, t.silence = now, silentReports*reportEvery(len(view.Live))
 	maps.DeleteFunc(t.peers, func(_ string, p receivedReport) bool { return now.Sub(p.at) > t.silence })
 	maps.DeleteFunc(t.senders, func(_ string, s sender) bool { return now.Sub(s.at) > cutOffMax })

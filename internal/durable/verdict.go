@@ -67,10 +67,10 @@ func (t *tracker) gapOf(k *trackedKind, lost []holder, fatal int) Gap {
 	}
 	causes = causes[:min(len(causes), 3)]
 	if len(silent) > 0 {
-		causes = append(causes, "there is no answer from "+strings.Join(silent[:min(len(silent), 5)], ", "))
+		causes = append(causes, noAnswer+strings.Join(silent[:min(len(silent), maxSilentNames)], ", "))
 	}
 	g.ID = fmt.Sprintf("%s-%08x", k.Name, uint32(id.Sum64()))
-	g.Cause = fmt.Sprintf("%s may be incomplete, because no copy of some is left here: %s", k.Noun, strings.Join(causes, "; "))
+	g.Cause = k.Noun + allAbsent + strings.Join(causes, "; ")
 	return g
 }
 

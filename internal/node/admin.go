@@ -28,6 +28,7 @@ type admin struct {
 // facts collects the input for the status from all components.
 func (n *Node) facts(t loop.Turn) status.Facts {
 	keys, keyAlarms := n.keys.Status()
+	lossAlarms, awaited := n.lossAlarms()
 	reload := n.reloader.Status(t)
 	reload.Problems = append(reload.Problems, n.frontends.Problems()...)
 	var calls uint64
@@ -38,7 +39,8 @@ func (n *Node) facts(t loop.Turn) status.Facts {
 	}
 	return status.Facts{
 		Turn: t, Config: n.cfg, File: n.loadedConfig, Gossip: n.gossip, Replica: n.opts.Replica != nil, Leaving: n.leaving.Load(), Unready: cmp.Or(n.frontends.Unready(), n.durable.Unready(), n.checkpointer.Waiting(), n.opts.Replica.unready(n.keys)), Lineage: n.joining.Status(t.Now), Change: n.changes.Summary(t),
-		Alarms: slices.Concat(n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.checkpointAlarms(), n.lossAlarms(), n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
+		Alarms:  slices.Concat(n.accounts.Alarms(t), n.bills.Alarms(), n.joining.Alarms(t.Now), n.checkpointAlarms(), lossAlarms, n.incidents.Alarms(t.Now), t.Core.Steering().Alarms(t.Now), n.frontends.Alarms(), n.digests.alarms(), n.clocks.Alarms(), n.frontends.KeyEntryAlarms(), n.keyFiles.Alarms(), keyAlarms, n.opts.Replica.alarms()),
+		Awaited: awaited,
 		Prefilled: api.Status{
 			Version: n.opts.Version, Baseline: n.opts.Baseline, Uptime: time.Since(n.started).Seconds(), Dropped: n.drops.Counts(),
 			FileDiffers: n.reloader.Differs(t), Reload: reload, Tenants: n.accounts.HasTenantReport(), Keys: keys, RateLimitCalls: calls, RateLimitDomains: domains,

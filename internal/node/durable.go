@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/subak-io/subak/internal/admin/status"
 	"github.com/subak-io/subak/internal/admin/web"
 	"github.com/subak-io/subak/internal/cluster/peer"
 	"github.com/subak-io/subak/internal/cluster/snapshot"
@@ -34,7 +35,7 @@ func (n *Node) newDriver() *durable.Driver {
 		SaveOutside: func(handedOver bool) bool { return n.checkpointer != nil && n.checkpointer.SaveLast(handedOver) },
 		View: func() durable.View {
 			live := n.keyAdmin.peers()
-			return durable.View{Live: live, Alone: len(live) == 0 && len(n.keys.Members()) == 1 && len(n.cfg.Gossip.Seeds) == 0}
+			return durable.View{Live: live, Members: n.keys.Members(), Alone: len(live) == 0 && len(n.keys.Members()) == 1 && len(n.cfg.Gossip.Seeds) == 0}
 		},
 	})
 	n.mux.Handle(peer.Durable, d.Receive)
@@ -75,18 +76,23 @@ func (n *Node) checkpointAlarms() []api.Alarm {
 }
 
 // lossAlarms is the only source of the alarm "loss". It lists the open gaps (records of possible
-// data loss), newest first.
-func (n *Node) lossAlarms() []api.Alarm {
+// data loss), newest first. Those that only wait for unreachable members are returned separately.
+func (n *Node) lossAlarms() ([]api.Alarm, status.Awaited) {
 	var message []string
+	var awaited status.Awaited
 	now := time.Now()
 	for _, g := range slices.Backward(n.durable.List("")) {
 		if !g.Open(now) {
 			continue
 		}
+		if absent, ok := n.durable.Awaited(g); ok {
+			awaited.Nodes, awaited.Losses = append(awaited.Nodes, absent...), append(awaited.Losses, g.ID)
+			continue
+		}
 		fix := "if a snapshot has the missing data, restore it; then run subak loss accept " + g.ID
 		switch {
 		case g.Fatal > 0:
-			fix = "start the nodes with their data directories; if those are gone, " + fix
+			fix = "start the nodes with their data directories, or repair the network; only if their data is gone: " + fix
 		case g.Kind == durable.Configuration:
 			fix = "check subak status, apply the configuration again, and run subak loss accept " + g.ID
 		case keyadmin.IsVoidGap(g.ID):
@@ -94,7 +100,7 @@ func (n *Node) lossAlarms() []api.Alarm {
 		}
 		message = append(message, g.Cause+"; fix: "+fix)
 	}
-	return api.AlarmOf(api.AlarmLoss, message)
+	return api.AlarmOf(api.AlarmLoss, message), awaited
 }
 
 // losses implements web.Losses with the durable driver's log of gaps.
@@ -103,7 +109,14 @@ type losses struct{ node *Node }
 // List implements web.Losses. It leaves out the last moments of crashed processes, for which an
 // operator can do nothing. The export of usage states their times.
 func (l losses) List() api.Losses {
-	return lossesOf(slices.DeleteFunc(l.node.durable.List(""), func(g durable.Gap) bool { return g.Crash }))
+	gaps := slices.DeleteFunc(l.node.durable.List(""), func(g durable.Gap) bool { return g.Crash })
+	list := lossesOf(gaps)
+	for i, g := range gaps {
+		if absent, ok := l.node.durable.Awaited(g); ok {
+			list.Losses[i].Awaits = absent
+		}
+	}
+	return list
 }
 
 // Accept implements web.Losses.

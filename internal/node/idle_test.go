@@ -37,7 +37,7 @@ func TestEveryViewReportsADeadNodesIdleCapacityAlike(t *testing.T) {
 	var idle api.Idle
 	// The status suggests a different fix as long as b's gossip is delayed too.
 	eventually(t, "the fix is the command", func() bool {
-		idle = a.idleBy("1,000/s idle: c is down since ")
+		idle = a.idleBy("1,000/s out of reach: c is unreachable since ")
 		return strings.HasSuffix(idle.Fix, "subak forget c")
 	})
 	if idle.Since.Before(began) || time.Since(idle.Since) < 500*time.Millisecond {
@@ -53,7 +53,7 @@ func TestEveryViewReportsADeadNodesIdleCapacityAlike(t *testing.T) {
 	})
 
 	a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(6000, 60)})
-	a.idleBy("2,000/s idle: c is down")
+	a.idleBy("2,000/s out of reach: c is unreachable")
 	a.idleBy("2,000/s idle: c is delaying a change")
 	a.change(api.ChangeRequest{Forget: []string{"c"}})
 	eventually(t, "the command has helped", noneIdle)
@@ -62,7 +62,7 @@ func TestEveryViewReportsADeadNodesIdleCapacityAlike(t *testing.T) {
 func TestIdleCapacityIsAttributedToItsCause(t *testing.T) {
 	t.Parallel()
 	a := begin(t, setup{name: "a", dir: t.TempDir()})
-	if got := a.idleBy("2,000/s idle: b, c are missing").Fix; !strings.Contains(got, "Half of the nodes or more cannot be removed") {
+	if got := a.idleBy("2,000/s out of reach: b, c are missing").Fix; !strings.Contains(got, "Half of the nodes or more cannot be removed") {
 		t.Errorf("the advice is %q", got)
 	}
 	b := begin(t, setup{name: "b", dir: t.TempDir(), seed: a.node.gossip.Addr()})
@@ -70,7 +70,7 @@ func TestIdleCapacityIsAttributedToItsCause(t *testing.T) {
 	if err := b.node.Freeze(true); err != nil {
 		t.Fatal(err)
 	}
-	a.idleBy("1,000/s not shared: b is frozen or starting")
+	a.idleBy("1,000/s not shared: b is running, but sharing nothing")
 	b.end()
 	a.idleBy("1,000/s idle: b is stopped")
 }

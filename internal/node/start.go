@@ -88,7 +88,7 @@ func (n *Node) openState() (stored *ledger.Stored, torn bool, err error) {
 	switch {
 	case errors.Is(err, state.ErrTorn):
 		n.log.Error("cluster.data_dir: starting without persisted state; the base comes back once a majority of the other nodes has seen this restart; "+
-			"fix: check that peers are running; only if every node lost its persisted state, empty all data directories and start all with --bootstrap", "err", err)
+			"fix: check that peers are running; only if every node lost its persisted state, repeat the first start with new data directories, and keep the old ones for their counts and bills", "err", err)
 		return nil, true, nil
 	case err != nil:
 		return nil, false, config.DataDirError(err)

@@ -81,6 +81,9 @@ func lossPage(found api.Losses, none string) *page {
 			when += "; matters until " + l.Expires.Format(moment)
 		}
 		text.line("%s  %s  (%s)\n  %s", l.ID, l.State, when, l.Cause)
+		if len(l.Awaits) > 0 {
+			text.line("  nothing is lost yet: this ends by itself when the nodes reach %s again", list(l.Awaits))
+		}
 	}
 	return text
 }

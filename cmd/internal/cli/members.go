@@ -51,7 +51,7 @@ func membersPage(members []api.Member) *page {
 			view = "OTHER"
 		}
 		note := m.Note
-		if note == string(api.CauseDown) && m.Gossip == "alive" {
+		if note == api.DownWords && m.Gossip == "alive" {
 			note += ": it sends no data; gossip takes longer to notice"
 		}
 		age, rtt := millis(m.AgeMillis), millis(m.RTTMillis)

@@ -118,7 +118,7 @@ func statusExitError(s *api.Status) error {
 	case !s.Ready:
 		return &failure{code: exitNotReady}
 	}
-	lost := slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss })
+	lost := slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmLoss || len(a.Losses) > 0 })
 	return failUnless(nil, len(s.Reload.Problems) == 0 && !lost)
 }
 
@@ -136,7 +136,7 @@ func statusPage(s *api.Status) *page {
 	p.labelled("UNPRICED", s.Unpriced...)
 	p.labelled("PAUSED", pausedWords(s)...)
 	p.labelled("TAKEOVER", takeoverWords(s)...)
-	p.labelled("IDLE", once(idleWords(s))...)
+	p.labelled(idleLabel(s), once(idleWords(s))...)
 	p.labelled("LOWERED", loweredWords(s)...)
 	p.labelled("budget", budgetSummaryLines(s)...)
 	p.labelled("views", viewWords(s)...)
@@ -237,7 +237,18 @@ func viewWords(s *api.Status) []string {
 	return append([]string{head, labelledList("nodes with a different view", differ)}, api.Abbreviate(notes, 8)...)
 }
 
-// idleWords lists the capacity that no node can use. Each suggested fix is printed only once,
+// idleLabel calls missing capacity idle only if no node can be using it.
+func idleLabel(s *api.Status) string {
+	for i := range s.Budgets {
+		if slices.ContainsFunc(s.Budgets[i].Idle, func(x api.Idle) bool { return x.Cause.MayBeInUse() }) {
+			return "MISSING"
+		}
+	}
+	return "IDLE"
+}
+
+// idleWords lists the capacity that the live nodes cannot use.
+// Each suggested fix is printed only once,
 // because a single dead node would otherwise repeat the same fix for every budget.
 func idleWords(s *api.Status) []string {
 	var words, fixes []string
@@ -251,7 +262,7 @@ func idleWords(s *api.Status) []string {
 		}
 	}
 	if sum := summaryOf(s); sum.Listed < sum.Budgets && sum.Idle.Count > 1 {
-		words = append(words[:min(len(words), 1)], "part of the limit is idle in "+count(sum.Idle.Count, "budget", "budgets"))
+		words = append(words[:min(len(words), 1)], "part of the limit is missing in "+count(sum.Idle.Count, "budget", "budgets"))
 	}
 	return append(api.Abbreviate(words, 8), fixes...)
 }
@@ -270,9 +281,9 @@ func configWords(s *api.Status) []string {
 	if len(s.FileDiffers) == 0 {
 		return words
 	}
-	words = append(words, "this node's file differs from the cluster's configuration: "+strings.Join(api.Abbreviate(s.FileDiffers, 5), "; "))
+	words = append(words, "as it was last loaded, this node's file differs from the cluster's configuration: "+strings.Join(api.Abbreviate(s.FileDiffers, 5), "; "))
 	if len(s.Reload.Problems) == 0 { // reload errors come with their own suggested fix
-		words = append(words, "reload if the file has changed since; otherwise update it and reload, or apply it: subak apply -f FILE (an older one needs --revert)")
+		words = append(words, "reload if you have edited the file since; otherwise update it and reload, or apply it: subak apply -f FILE (an older one needs --revert)")
 	}
 	return words
 }

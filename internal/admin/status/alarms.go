@@ -34,7 +34,7 @@ func (v *view) alarms() (list []api.Alarm) {
 	for _, name := range v.Core.UnsavedPeers(v.Now) {
 		list = append(list, api.Alarm{Kind: api.AlarmDisk, Peer: name, Words: PeerDiskWords([]string{name})})
 	}
-	return slices.Concat(list, v.Alarms, v.clockAlarms(), v.throttledAlarms(), v.droppedAlarms())
+	return slices.Concat(list, v.unreachableAlarms(), v.Alarms, v.clockAlarms(), v.throttledAlarms(), v.droppedAlarms())
 }
 
 // duplicateWords returns the alarm text if another process uses this node's name, and "" otherwise.

@@ -75,7 +75,7 @@ func (v *view) missingBaseCause(i int) api.Cause {
 		return api.CauseNoMajority
 	case m.Self && v.ledger.Recovering && v.ledger.Quarantine == 0, row != nil && row.Recovering && row.Acked:
 		return api.CauseUnconfirmed
-	case m.Self && (v.ledger.Quarantine > 0 || !v.ledger.Proved || v.ledger.Superseded):
+	case m.Self && (v.ledger.Quarantine > 0 || !v.ledger.Proved || v.ledger.Superseded), row != nil && row.Recovering:
 		return api.CauseStarting
 	case !added && v.lacksVotes(m):
 		return api.CauseNoMajority
@@ -108,6 +108,9 @@ func (v *view) idle(b *core.Budget) (list []api.Idle) {
 			list[i].Nodes = v.Change.Awaited
 		}
 		list[i].Describe(v.shownUnit(b), time.Now())
+		if v.inMinority() && !list[i].Cause.MayBeInUse() && v.ledger.Quarantine == 0 {
+			list[i].DescribeWithoutMajority(v.shownUnit(b), time.Now())
+		}
 		v.adviseOnAbsence(b, &list[i])
 	}
 	slices.SortStableFunc(list, func(a, b api.Idle) int { return cmp.Compare(b.Rate, a.Rate) })

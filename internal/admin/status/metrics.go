@@ -57,19 +57,24 @@ func nodeFamilies() []Family[Scrape] {
 			}
 		}, "reason"),
 		NewFamily("node_alarm", "1 while an alarm of this kind is active. subak status shows the details.", readAlarms, "kind"),
+		NewFamily("node_peer_unreachable", "1 for each member that the alarm unreachable names; absent otherwise. The label side lists this node and the members that it reaches.", readUnreachable, "peer", "side"),
+		nodeMetric("node_cut_off", "1 while the alarm unreachable is active and this node reaches at most half of the members.", func(s *Scrape) float64 {
+			return bit(slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == api.AlarmUnreachable && len(a.Side) <= len(a.Unreachable) }))
+		}),
+		NewFamily("node_disk_failing", "1 for each node, including this one, that is known to be unable to write to its data directory; absent otherwise.", readFailingDisks, "peer"),
 		NewFamily("config_reloads_total", "Reloads of the node's configuration file, by result: success or failure. Reloads of the limits of an Envoy frontend with ratelimit are counted separately, in ratelimit_service_config_load_success and _error.", func(s *Scrape, add Add) {
 			add(float64(s.Reload.Succeeded), "success")
 			add(float64(s.Reload.Failed), "failure")
 		}, "result"),
 		nodeMetric("config_last_reload_successful", "0 if the last reload rejected the file, a part of it, or the limits of an Envoy frontend with ratelimit. The last valid configuration stays in force.", func(s *Scrape) float64 { return bit(len(s.Reload.Problems) == 0) }),
 		nodeMetric("config_restart_needed", "1 if a reload found changed settings that need a restart.", func(s *Scrape) float64 { return bit(len(s.Reload.NeedRestart) > 0) }),
-		nodeMetric("config_file_differs", "1 if the nodes or budgets in this node's file differ from the cluster's active configuration.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
+		nodeMetric("config_file_differs", "1 if the nodes or budgets in this node's file, as it was last loaded, differ from the cluster's active configuration.", func(s *Scrape) float64 { return bit(len(s.FileDiffers) > 0) }),
 	}
 }
 
 func readAlarms(s *Scrape, add Add) {
 	kinds := []api.AlarmKind{
-		api.AlarmSplit, api.AlarmRegrouped, api.AlarmWitness,
+		api.AlarmUnreachable, api.AlarmSplit, api.AlarmRegrouped, api.AlarmWitness,
 		api.AlarmDuplicateNode, api.AlarmClock, api.AlarmDisk, api.AlarmStaleState, api.AlarmDropped, api.AlarmDescriptors, api.AlarmAllowance, api.AlarmUsage, api.AlarmLoss, api.AlarmReport, api.AlarmBackend,
 		api.AlarmThrottled, api.AlarmUntrustedProxy, api.AlarmUnbooked, api.AlarmTeamKeys, api.AlarmFilesDiffer, api.AlarmBound, api.AlarmRule,
 	}
@@ -81,6 +86,27 @@ func readAlarms(s *Scrape, add Add) {
 	}
 	for _, k := range kinds {
 		add(bit(slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == k })), string(k))
+	}
+}
+
+func readUnreachable(s *Scrape, add Add) {
+	for _, a := range s.Alarms {
+		for _, peer := range a.Unreachable {
+			add(1, peer, Names(a.Side))
+		}
+	}
+}
+
+func readFailingDisks(s *Scrape, add Add) {
+	var nodes []string
+	for _, a := range s.Alarms {
+		if a.Kind == api.AlarmDisk || a.Kind == api.AlarmKeyDisk || a.Kind == api.AlarmUsage {
+			nodes = append(nodes, cmp.Or(a.Peer, s.Node))
+		}
+	}
+	slices.Sort(nodes)
+	for _, node := range slices.Compact(nodes) {
+		add(1, node)
 	}
 }
 
@@ -146,7 +172,7 @@ func budgetFamilies() []Family[Scrape] {
 		budget("target_rate", "Rate that the allocation assigns to this node, units per second.", func(b *api.Budget) float64 { return b.Target }),
 		budget("lent_rate", "Upper bound on the capacity that peers have borrowed from this node, units per second.", func(b *api.Budget) float64 { return b.Lent }),
 		budget("borrowed_rate", "Capacity that this node has borrowed from peers, units per second.", func(b *api.Budget) float64 { return b.Borrow }),
-		budget("idle_rate", "Part of the limit that this node and its live peers cannot use, units per second.", (*api.Budget).IdleRate),
+		budget("idle_rate", "Part of the limit that this node and its live peers cannot use, units per second. Nodes behind a partition may be using it.", (*api.Budget).IdleRate),
 		NewFamily("idle_since_timestamp_seconds", "Unix time since which part of the limit has been idle; absent if none is. The labels words and fix carry the text that subak status shows.", func(s *Scrape, add Add) {
 			for _, b := range s.Budgets {
 				for _, x := range b.Idle {

@@ -2,11 +2,9 @@ package status
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/subak-io/subak/allocator/ledger"
-	"github.com/subak-io/subak/gossip"
 	"github.com/subak-io/subak/internal/core"
 	"github.com/subak-io/subak/internal/model/api"
 )
@@ -154,24 +152,8 @@ func (v *view) remedyWords() string {
 	if len(names) == 1 && len(v.Core.Epoch().Roster) == 2 && v.Core.Position() >= 0 && !v.Core.Ledger().Standing().Recovering {
 		return fmt.Sprintf("One node of two cannot be removed. If %s is gone, start a node with that name, on any machine", names[0])
 	}
-	if running := v.stillRunning(names); running != nil {
-		// A node that has just crashed also counts as alive, until the probes have failed.
-		return "These nodes seem to run, but send no state, as when their disk is full: " + Names(running) + ". Run subak health on them. " +
-			"With membership.without_majority: regroup or witness, a cluster recovers by itself from the loss of half of its nodes"
-	}
-	return "Half of the nodes or more cannot be removed. If they are gone, start them again with their data directories; " +
-		"or stop all nodes, empty their data directories and repeat the first start. " +
-		"Restarting or adding other nodes does not help. With membership.without_majority: regroup or witness, a cluster recovers from this by itself"
-}
-
-// stillRunning returns those of the named nodes whose process responds to the probes of gossip.
-func (v *view) stillRunning(names []string) (running []string) {
-	for _, m := range v.Gossip.Members() {
-		if m.State == gossip.Alive && m.Refused == "" && !m.Provisional && slices.Contains(names, m.Name) {
-			running = append(running, m.Name)
-		}
-	}
-	return running
+	return "Half of the nodes or more cannot be removed. If they are down, start them again with their data directories; restarting or adding other nodes does not help. " +
+		"If their disks are lost, run subak snapshot save here, and see \"When the majority is lost\" in the manual"
 }
 
 // servingWords returns the readiness message of a ready node, which describes the capacity that it

@@ -44,7 +44,8 @@ type Facts struct {
 	Lineage Lineage
 	Change  Change
 	// Alarms are the alarms raised by the node's other components.
-	Alarms []api.Alarm
+	Alarms  []api.Alarm
+	Awaited Awaited
 	// Prefilled has the status fields that the caller fills in: Version, Baseline, Uptime, Dropped,
 	// FileDiffers, Reload, Tenants, Keys, RateLimitCalls and RateLimitDomains.
 	Prefilled api.Status
@@ -73,7 +74,9 @@ type Reporter struct {
 	absent  map[ledger.NodeID]absence
 	alarmed map[alarmKey]int64 // when each active alarm was last logged, on the lease clock
 	live    map[string]bool    // whether each peer is live, for the peers that have been live before
-	lowered []string           // the budgets that have been logged as lowered by adapt
+	// unreached has the time since which each member has been out of reach, on the lease clock.
+	unreached map[string]int64
+	lowered   []string // the budgets that have been logged as lowered by adapt
 	// The peers that are too old for adaptive limits; cached by Watch, because Sums has no access
 	// to gossip.
 	older       []string
@@ -88,9 +91,10 @@ func NewReporter(log *slog.Logger) *Reporter { return &Reporter{log: log} }
 // Its methods do not modify the node.
 type view struct {
 	Facts
-	ledger  *ledger.Status
-	absent  map[ledger.NodeID]absence
-	periods *Periods
+	ledger    *ledger.Status
+	absent    map[ledger.NodeID]absence
+	periods   *Periods
+	unreached map[string]int64 // see Reporter.unreached
 	// silent memoizes [core.Core.Silent], which is too expensive to call for each budget.
 	silent func() ([]string, core.Remedy)
 	older  []string              // see Reporter.older
@@ -103,6 +107,8 @@ func (b *Reporter) view(f Facts) *view {
 	v.silent = sync.OnceValues(func() ([]string, core.Remedy) { return f.Core.Silent(f.Now) })
 	b.absent = v.absences(b.absent)
 	v.absent = b.absent
+	b.unreached = v.outOfReach(b.unreached)
+	v.unreached = b.unreached
 	return v
 }
 

@@ -72,7 +72,7 @@ func (v *view) inMinority() bool {
 }
 
 // markUnreachable applies if this node reaches only a minority of the cluster. It then labels
-// unresponsive peers "unreachable from here" instead of "down", since this node may be the one that
+// unresponsive peers "unreachable from here" since this node may be the one that
 // is cut off.
 func (v *view) markUnreachable(s *api.Status) {
 	if !v.inMinority() {

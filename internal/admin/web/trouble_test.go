@@ -52,7 +52,7 @@ func testTroubleIsReported(t *testing.T, b *browser) {
 	for selector, want := range map[string]string{
 		"#say":                      "Budget kept, but 2 different views, 4 of 5 live, this node is not ready",
 		"#tiles [data-key=views]":   "differ from this node: fra",
-		"#tiles [data-key=members]": "lon is down",
+		"#tiles [data-key=members]": "lon is unreachable",
 		"#tiles [data-key=node]":    "base not proved",
 		"#members tbody tr":         "lon",
 	} {

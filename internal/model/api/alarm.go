@@ -7,6 +7,12 @@ type Alarm struct {
 	Peer string `json:"peer,omitempty"`
 	// Words describes the problem, the node's reaction and the fix.
 	Words string `json:"words"`
+	// The remaining fields are set for the alarm unreachable. Side lists this node and the members that it
+	// reaches, and Unreachable those that it does not reach.
+	Side        []string `json:"side,omitempty"`
+	Unreachable []string `json:"unreachable,omitempty"`
+	// Losses has the IDs of the open losses that end when the unreachable members return.
+	Losses []string `json:"losses,omitempty"`
 }
 
 // AlarmKind is a stable identifier that scripts and alerts may rely on.
@@ -18,6 +24,8 @@ const (
 	AlarmClock         AlarmKind = "clock"  // a peer's clock drifts by more than protocol.eps, or is over a minute off
 	AlarmDisk          AlarmKind = "disk"   // the durable state cannot be saved
 	AlarmStaleState    AlarmKind = "memory" // the persisted state was an outdated copy
+
+	AlarmUnreachable AlarmKind = "unreachable" // members are down or cut off
 
 	AlarmDescriptors AlarmKind = "descriptors" // the process cannot open more files or connections
 	AlarmBound       AlarmKind = "bound"       // a fixed bound of the node leaves requests within their limit unserved

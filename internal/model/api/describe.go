@@ -49,7 +49,7 @@ func (m *Member) note(live time.Duration) string {
 func refusedWords(reason string) string {
 	switch reason {
 	case "fingerprint":
-		return "it and this node had different first starts, so they were bootstrapped as two clusters; if they do not merge, restart the wrong one with an empty data directory and without --bootstrap"
+		return "it and this node had different first starts, so they were bootstrapped as two clusters; if they do not merge, save a snapshot of the wrong one, and restart it with a new data directory and without --bootstrap"
 	case "meta":
 		return "it is not a Subak node, or runs an incompatible version"
 	case "name":

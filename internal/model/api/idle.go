@@ -29,7 +29,7 @@ const (
 	CauseOneWay   Cause = "one_way"  // the peer's messages arrive, but it does not receive this node's
 	CauseRefused  Cause = "refused"  // this node rejects the peer
 	CauseStarting Cause = "starting" // the node has just started, and may not use its part of the budget yet
-	CauseWithheld Cause = "withheld" // an operator has frozen the node, or it has restarted; peers cannot tell which
+	CauseWithheld Cause = "withheld" // the node is frozen, or has no base after a restart; peers cannot tell which
 	// The nodes' parts of the budget cannot increase until the node confirms a configuration
 	// change.
 	CauseChange Cause = "change"
@@ -39,6 +39,9 @@ const (
 	// or admits nothing at all.
 	CauseNoMajority Cause = "no_majority"
 )
+
+// DownWords describes a node with [CauseDown], which may be running behind a partition.
+const DownWords = "unreachable"
 
 // forget is the last sentence of the advice on an absent node; see [Idle.Advise].
 const forget = "If permanently gone: subak forget NODE"
@@ -54,7 +57,7 @@ func (i *Idle) Advise(ifGone string) {
 func (c Cause) phrases() (state, fix string) {
 	switch c {
 	case CauseDown:
-		return "down", "Start NODE, or check the network: a node that is only cut off still serves its own part. " + forget
+		return DownWords, "Start NODE, or check the network: a node that is only cut off still serves its own part. " + forget
 	case CauseStopped:
 		return "stopped", "Start NODE again. " + forget
 	case CauseUnheard:
@@ -66,7 +69,7 @@ func (c Cause) phrases() (state, fix string) {
 	case CauseStarting:
 		return "starting", "This should take a few seconds. If it takes longer, run subak health on NODE"
 	case CauseWithheld:
-		return "frozen or starting", "A frozen node serves its own part but shares nothing. Run subak status on NODE and, if it is frozen, subak unfreeze"
+		return "running, but sharing nothing", "Run subak health on NODE to see why: it may be frozen, be starting, or have lost its saved state and wait for a change"
 	case CauseUnconfirmed:
 		return "not confirmed", "A node without saved state needs more than half of all nodes to confirm it, and other such nodes cannot. " +
 			"Start the missing nodes. If half or more are new, leave them running and apply the old file, then the new one, both with --revert"
@@ -81,16 +84,27 @@ func (c Cause) phrases() (state, fix string) {
 // Describe fills Words and Fix from the other fields.
 func (i *Idle) Describe(unit string, now time.Time) {
 	state, fix := i.Cause.phrases()
-	what := "idle"
-	switch i.Cause {
-	case CauseWithheld:
-		what = "not shared"
-	case CauseNoMajority:
-		what = "given up"
-	default:
-	}
-	i.describe(what, state, fix, unit, now)
+	i.describe(i.Cause.effect(), state, fix, unit, now)
 }
+
+const idle = "idle"
+
+// effect says what has become of the capacity. It is called idle only if no node can be using it.
+func (c Cause) effect() string {
+	switch c {
+	case CauseDown, CauseUnheard, CauseOneWay, CauseRefused:
+		return "out of reach"
+	case CauseWithheld:
+		return "not shared"
+	case CauseNoMajority:
+		return "given up"
+	default:
+		return idle
+	}
+}
+
+// MayBeInUse reports whether another node may be using the capacity.
+func (c Cause) MayBeInUse() bool { return c.effect() != idle }
 
 func (i *Idle) describe(what, state, fix, unit string, now time.Time) {
 	verb, who := "is", strings.Join(Abbreviate(i.Nodes, 8), ", ")

@@ -25,6 +25,9 @@ type Loss struct {
 	// State is open, accepted or expired. Only an open loss raises the alarm.
 	State string `json:"state"`
 	Cause string `json:"cause"`
+	// Awaits lists the unreachable members that may have the data. Nothing is lost if they return, so
+	// the alarm is unreachable rather than loss.
+	Awaits []string `json:"awaits,omitempty"`
 	// From and To bound the interval whose records may be missing. From is absent if it is unknown.
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to"`

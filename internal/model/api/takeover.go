@@ -62,7 +62,7 @@ func (t *Takeover) Describe(unit string) {
 	}
 }
 
-// UnheardHere replaces "down" for a silent peer when this node lacks a majority, and so may itself
+// UnheardHere describes a silent peer when this node lacks a majority, and so may itself
 // be the partitioned one.
 const UnheardHere = "unreachable from this node"
 
@@ -74,6 +74,13 @@ func (c Cause) Silent() bool { return c == CauseDown || c == CauseUnheard }
 func (i *Idle) DescribeFromMinority(unit string, now time.Time) {
 	i.describe("out of reach", UnheardHere,
 		"This node may be the one that is cut off, while the others serve. If they are running, repair the network; otherwise start NODE", unit, now)
+}
+
+// DescribeWithoutMajority replaces [Idle.Describe] for the other causes when this node lacks a majority.
+// The majority may have taken the capacity over, so it is not called idle.
+func (i *Idle) DescribeWithoutMajority(unit string, now time.Time) {
+	state, fix := i.Cause.phrases()
+	i.describe("not usable here", state, fix, unit, now)
 }
 
 // NoteTakeover records which nodes use the capacity of each absent member. Call it after

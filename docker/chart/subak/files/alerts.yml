@@ -1,6 +1,7 @@
 # Alerts that page, and alerts that can wait.
 # They name a node by its label pop, or else by the address at which it is scraped.
 # Times suit a gossip.term of 3 s.
+# An incident pages once: the rules for symptoms stay silent while the rule for their cause applies.
 groups:
   - name: subak-page
     rules:
@@ -14,50 +15,85 @@ groups:
         annotations:
           summary: "Budget {{ $labels.budget }}: the nodes enforce {{ $value | humanize }} units/s together, more than its limit"
           description: "This must not happen. Look for two processes of one name (budget_node_alarm), or two clusters that spend one budget; keep the logs and subak status --json of all nodes."
+      # One page for a partition, a crash or a pause. The label nodes counts the nodes that some peer
+      # cannot reach, so that a further failure pages again. It looks a minute back, so that a flapping
+      # link does not restart the wait. A node whose disk fails may fall silent, and has its own page.
+      - alert: SubakUnreachable
+        expr: >-
+          count_values by (subak_cluster) ("nodes", count by (subak_cluster) (count by (subak_cluster, peer) (max_over_time(budget_node_peer_unreachable[1m]))))
+          and on (subak_cluster) (budget_node_peer_unreachable unless on (peer) budget_node_disk_failing)
+        for: 20s
+        labels: {severity: page}
+        annotations:
+          summary: >-
+            {{ range printf "count by (side) (budget_node_peer_unreachable{subak_cluster=%q})" $labels.subak_cluster | query | sortByLabel "side" -}}
+            {{ .Labels.side }} cannot reach
+            {{- range $i, $p := printf "count by (peer) (budget_node_peer_unreachable{subak_cluster=%q,side=%q})" $labels.subak_cluster .Labels.side | query | sortByLabel "peer" -}}
+            {{ if $i }},{{ end }} {{ $p.Labels.peer }}{{ end }}. {{ end }}
+          description: >-
+            {{ range printf "up{job='subak',subak_cluster=%q} == 0" $labels.subak_cluster | query | sortByLabel "instance" -}}
+            Prometheus cannot reach {{ or .Labels.pop .Labels.instance }} either. {{ end -}}
+            A node that is only cut off keeps serving. Repair the network (UDP and TCP on the gossip port), or start what is down, with its data directory.
+      # The node has stopped gracefully, has no peers, or only its admin address is out of reach.
       - alert: SubakNodeDown
-        expr: up{job="subak"} == 0
+        expr: >-
+          up{job="subak"} == 0 unless on (pop, instance)
+          (last_over_time(budget_node_info[1d]) and on (node) label_replace(budget_node_peer_unreachable, "node", "$1", "peer", "(.*)"))
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} does not answer"
-          description: "Unless it is taken over, its base is idle until it is back. If it will not return: subak forget {{ or $labels.pop `NAME` }}."
+          description: "Start it with its data directory, or check the path to its admin address. Only if it has stopped and will not return: subak forget {{ or $labels.pop `NAME` }}."
+      - alert: SubakDiskFailing
+        expr: count by (subak_cluster, peer) (budget_node_disk_failing)
+        for: 10s
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.peer }} cannot write to its data directory"
+          description: "Free up space on that disk, or repair it, and keep the files in cluster.data_dir. Do not restart the node: it retries by itself."
       - alert: SubakNotReady
-        expr: budget_node_ready == 0
+        expr: budget_node_ready == 0 unless on (pop, instance) budget_node_cut_off == 1 unless on (pop, instance) budget_node_alarm{kind="disk"} == 1
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} is not ready"
           description: "A start normally takes a few seconds. Run subak status on it to see what it waits for."
-      # This uses received gossip rows, since the failure detector takes longer to declare a peer dead.
+      # This covers nodes without the alarm unreachable: older ones, and those whose peers have all stopped.
       - alert: SubakIsolated
-        expr: budget_node_live_members == 1 unless on (pop, instance) budget_node_join_state{state="alone"} == 1
+        expr: budget_node_live_members == 1 unless on (pop, instance) budget_node_join_state{state="alone"} == 1 unless on (pop, instance) budget_node_cut_off == 1 unless on (pop, instance) budget_node_alarm{kind="disk"} == 1
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} receives nothing from its peers"
           description: "It serves at most its own base, and cannot lend or borrow. Check the path to gossip port 7946, UDP and TCP."
       - alert: SubakNoMajority
-        expr: budget_given_up_rate > 0
+        expr: budget_given_up_rate > 0 unless on (pop, instance) budget_node_cut_off == 1 unless on (pop, instance) budget_node_alarm{kind="disk"} == 1
         for: 1m
         labels: {severity: page}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} has given up {{ $value | humanize }} units/s of budget {{ $labels.budget }}"
           description: "It does not reach a majority, so the others may be using that part. Check its network; subak members on it shows which peers it receives data from."
       - alert: SubakRosterStuck
-        expr: budget_node_roster_stuck == 1
+        expr: budget_node_roster_stuck == 1 unless on (pop, instance) budget_node_cut_off == 1
         for: 30s
         labels: {severity: page}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} reports that no node can join or leave"
           description: "If no other node reports this, it is cut off: check its network. Otherwise subak status says what to do."
-      # subak status on that node explains the alarm and its fix.
+      # One page for each kind of alarm, because many are raised at every node.
       - alert: SubakAlarm
-        expr: budget_node_alarm{kind!="throttled"} == 1
+        expr: >-
+          count by (subak_cluster, kind) (budget_node_alarm{kind!~"throttled|unreachable"} == 1
+          unless (budget_node_alarm{kind=~"key-minority|key-strict"} and on () budget_node_peer_unreachable)
+          unless (budget_node_alarm{kind=~"disk|key-disk|usage"} and on (pop, instance) budget_node_disk_failing))
         for: 10s
         labels: {severity: page}
         annotations:
-          summary: "{{ or $labels.pop $labels.instance }}: alarm {{ $labels.kind }} needs an operator"
-          description: "subak status on it says what it is and what to do."
+          summary: >-
+            Alarm {{ $labels.kind }} needs an operator at
+            {{- range $i, $n := printf "budget_node_alarm{subak_cluster=%q,kind=%q} == 1" $labels.subak_cluster $labels.kind | query | sortByLabel "instance" -}}
+            {{ if $i }},{{ end }} {{ or $n.Labels.pop $n.Labels.instance }}{{ end }}
+          description: "subak status there says what it is and what to do."
       - alert: SubakStandingStill
         expr: budget_node_loop_silent_seconds > 2
         for: 10s
@@ -71,7 +107,7 @@ groups:
       # One alert per budget, from the node that reports the least unusable capacity,
       # because an isolated node reports the capacity of all its peers.
       - alert: SubakCapacityIdle
-        expr: min by (budget) (budget_idle_rate) > 0
+        expr: min by (budget) (budget_idle_rate) > 0 unless on () budget_node_peer_unreachable unless on () budget_node_disk_failing unless on () up{job="subak"} == 0
         for: 2m
         labels: {severity: ticket}
         annotations:
@@ -80,16 +116,16 @@ groups:
             {{ range printf "budget_idle_since_timestamp_seconds and on (pop, instance, budget) bottomk(1, budget_idle_rate{budget=%q})" $labels.budget | query -}}
             {{ .Labels.words }}. {{ .Labels.fix }} {{ end }}
       - alert: SubakTakenOver
-        expr: sum by (budget) (budget_taken_over_rate) > 0
+        expr: sum by (budget) (budget_taken_over_rate) > 0 unless on () budget_node_peer_unreachable unless on () budget_node_disk_failing unless on () up{job="subak"} == 0
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "Budget {{ $labels.budget }}: {{ $value | humanize }} units/s of absent nodes are used by the others"
           description: >-
             {{ range printf "sum by (peer) (budget_portion_rate{budget=%q})" $labels.budget | query -}}
-            {{ .Labels.peer }} is absent. {{ end }}Absent nodes cast no votes: start them, or subak forget them.
+            {{ .Labels.peer }} is absent. {{ end }}Absent nodes cast no votes: start them. Only if they have stopped and will not return: subak forget.
       - alert: SubakFenced
-        expr: increase(budget_node_fenced_total[10m]) > 0
+        expr: increase(budget_node_fenced_total[10m]) > 0 unless on (pop, instance) budget_node_cut_off == 1
         labels: {severity: ticket}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} was cut off for longer than membership.remove_after"
@@ -113,10 +149,10 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ or $labels.pop $labels.instance }}: the file's nodes and budgets are not those in force"
+          summary: "{{ or $labels.pop $labels.instance }}: the nodes and budgets that it last loaded from its file are not those in force"
           description: "The next edit of them would undo what was applied since. subak status on it shows the difference."
       - alert: SubakPeerSilent
-        expr: budget_node_peer_age_seconds > 6
+        expr: budget_node_peer_age_seconds > 6 unless on () budget_node_peer_unreachable unless on () budget_node_disk_failing unless on () up{job="subak"} == 0
         for: 30s
         labels: {severity: ticket}
         annotations:
@@ -128,16 +164,16 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Nodes are scraped under the job {{ $labels.job }}, so no alert fires when one of them is down"
-          description: "Name the job subak, or change that name in the rules SubakNodeDown, SubakFewerMembers and SubakOtherJobName."
+          description: "Name the job subak, or change that name in all rules."
       - alert: SubakFewerMembers
-        expr: budget_node_live_members < on () group_left () count(up{job="subak"})
+        expr: budget_node_live_members < on () group_left () count(up{job="subak"} == 1) unless on () budget_node_peer_unreachable unless on () budget_node_disk_failing
         for: 1m
         labels: {severity: ticket}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }} sees only {{ $value }} live nodes"
           description: "It cannot borrow from the missing nodes. subak members lists them."
       - alert: SubakViewsDiffer
-        expr: budget_node_view_digests > 1
+        expr: budget_node_view_digests > 1 unless on () budget_node_peer_unreachable unless on () budget_node_disk_failing
         for: 1m
         labels: {severity: ticket}
         annotations:
@@ -157,12 +193,12 @@ groups:
           summary: "Another process uses the name {{ or $labels.pop $labels.instance }}"
           description: "One of the two stops admitting requests. Stop the one that should not run."
       - alert: SubakEpochPending
-        expr: budget_node_epoch_active == 0
+        expr: budget_node_epoch_active == 0 unless on () budget_node_peer_unreachable
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: "{{ or $labels.pop $labels.instance }}: a change of budgets or nodes is not in force after five minutes"
-          description: "subak change shows which node it waits for. If that node is dead: subak forget it."
+          description: "subak change shows which node it waits for. Only if that node has stopped and will not return: subak forget it."
       - alert: SubakOriginFails
         expr: rate(budget_gate_backend_failures_total[1m]) > 1
         for: 1m
@@ -194,7 +230,7 @@ groups:
           summary: "{{ or $labels.pop $labels.instance }}: the {{ $labels.table }} table of keys is over 80 % full"
           description: "When it is full, keys that have used little are forgotten, and a strict limit refuses new keys. Raise node.key_table and reload."
       - alert: SubakKeyHomesSilent
-        expr: rate(budget_key_unanswered_total[5m]) > 1
+        expr: rate(budget_key_unanswered_total[5m]) > 1 unless on () budget_node_peer_unreachable
         for: 5m
         labels: {severity: ticket}
         annotations:

@@ -1,0 +1,260 @@
+//go:build recovery && linux
+
+package incidents
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/wan"
+)
+
+func TestMain(m *testing.M) {
+	if err := wan.Isolate(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	fleet.Main(m)
+}
+
+// The hosts, by their index in the network. Prometheus and the clients run on the last.
+const (
+	ams = iota
+	fra
+	iad
+	gru
+	sin
+	monitor
+)
+
+const (
+	token    = "a-token-for-this-test-only"
+	patience = 2 * time.Minute
+)
+
+const config = `
+cluster: {name: incidents}
+gossip: {keys: [%q], seeds: [%s]}
+admin: {listen: "0.0.0.0:7947", token_file: %q}
+node: {key_wait: 1s}
+nodes: [{name: ams}, {name: fra}, {name: iad}, {name: gru}, {name: sin}]
+budgets: [{name: api, limit: 5000/s, takeover: 50%%}]
+key_limits: [{name: plan, per: {header: X-Key}, limit: 5/month}]
+listeners: [{name: door, listen: "0.0.0.0:8080", check: {enabled: true, path: /check}, default: {budget: api}}]
+`
+
+// cluster is five nodes that are 50 ms apart, and a Prometheus with the shipped alert rules.
+type cluster struct {
+	t         *testing.T
+	rig       *rig.Rig
+	net       *wan.Net
+	hosts     []*wan.Host
+	web       *http.Client
+	processes [monitor]*rig.Process
+}
+
+func newCluster(t *testing.T) *cluster {
+	t.Parallel()
+	c := &cluster{t: t}
+	var err error
+	c.net, err = wan.New(wan.Config{Hosts: []string{"ams", "fra", "iad", "gru", "sin", "monitor"}})
+	c.must(err)
+	t.Cleanup(func() { c.net.Close() })
+	c.rig, c.hosts = fleet.Rig(t), c.net.Hosts()
+	c.web = &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DialContext: c.hosts[monitor].DialContext}}
+	c.cut()
+	var seeds, targets []string
+	for _, h := range c.hosts[:monitor] {
+		seeds = append(seeds, fmt.Sprintf(`"%s:7946"`, h.V4))
+		targets = append(targets, fmt.Sprintf(`{targets: ["%s:7947"], labels: {pop: %s}}`, h.V4, h.Name))
+	}
+	c.write("subak.yaml", fmt.Sprintf(config, rig.NewKey(), strings.Join(seeds, ", "), c.write("token", token)))
+	for node := range monitor {
+		c.must(os.Mkdir(c.dataDir(node), 0o700))
+		c.must(syscall.Mount("tmpfs", c.dataDir(node), "tmpfs", 0, "size=2m,mode=700"))
+		t.Cleanup(func() { _ = syscall.Unmount(c.dataDir(node), syscall.MNT_DETACH) })
+		c.start(node, "--bootstrap")
+	}
+	for node := range monitor {
+		c.awaitStatus(node, "ready     yes", "5 of 5 nodes live", "serving, 5 of 5")
+	}
+	c.startPrometheus(targets)
+	return c
+}
+
+func (c *cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) write(name, text string) string {
+	path, err := c.rig.Write(name, text)
+	c.must(err)
+	return path
+}
+
+func (c *cluster) dataDir(node int) string { return filepath.Join(c.rig.Dir, c.hosts[node].Name) }
+
+func subak() string { return cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak()) }
+
+func (c *cluster) start(node int, flags ...string) {
+	h := c.hosts[node]
+	args := []string{
+		"run", "--config", filepath.Join(c.rig.Dir, "subak.yaml"), "--node", h.Name, "--cluster-data-dir", c.dataDir(node),
+		"--gossip-listen", h.V4.String() + ":7946",
+	}
+	p, err := c.rig.Start(rig.Launch{Name: h.Name, Path: subak(), Args: append(args, flags...), Env: rig.CleanEnv(), Start: h.Start})
+	c.must(err)
+	c.processes[node] = p
+}
+
+func (c *cluster) startPrometheus(targets []string) {
+	rules, err := filepath.Abs(cmp.Or(os.Getenv("SUBAK_ALERTS"), "../../docker/prometheus/alerts.yml"))
+	c.must(err)
+	file := c.write("prometheus.yml", fmt.Sprintf(`
+global: {scrape_interval: 3s, evaluation_interval: 3s}
+rule_files: [%q]
+scrape_configs: [{job_name: subak, authorization: {credentials: %s}, static_configs: [%s]}]
+`, rules, token, strings.Join(targets, ", ")))
+	path, err := exec.LookPath("prometheus")
+	c.must(err)
+	_, err = c.rig.Start(rig.Launch{Name: "prometheus", Path: path, Start: c.hosts[monitor].Start, Args: []string{
+		"--config.file", file, "--storage.tsdb.path", filepath.Join(c.rig.Dir, "tsdb"), "--web.listen-address", "127.0.0.1:9090",
+	}})
+	c.must(err)
+	c.await("Prometheus scrapes all nodes", func() bool { return len(c.get("query?query=budget_node_ready").Result) == monitor })
+}
+
+// cut separates the given hosts from the other nodes. Unless the monitor is among them, it still
+// reaches all nodes.
+func (c *cluster) cut(side ...int) {
+	c.net.Set(func(src, dst int, r *wan.Rule) {
+		watches := (src == monitor || dst == monitor) && !slices.Contains(side, monitor)
+		*r = wan.Rule{Block: !watches && slices.Contains(side, src) != slices.Contains(side, dst)}
+		if src != monitor && dst != monitor {
+			r.Delay = 25 * time.Millisecond
+		}
+	})
+}
+
+func (c *cluster) await(what string, ok func() bool) {
+	c.t.Helper()
+	for start := time.Now(); !ok(); time.Sleep(time.Second) {
+		if time.Since(start) > patience {
+			c.t.Fatalf("waited in vain until %s", what)
+		}
+	}
+}
+
+// run runs a command of subak on a node's host, and returns its output.
+func (c *cluster) run(node int, args ...string) string {
+	var out strings.Builder
+	cmd := exec.CommandContext(c.t.Context(), subak(), args...)
+	cmd.Env = append(rig.CleanEnv(), "SUBAK_ADMIN=127.0.0.1:7947", "SUBAK_TOKEN_FILE="+filepath.Join(c.rig.Dir, "token"))
+	cmd.Stdout, cmd.Stderr = &out, &out
+	c.must(c.hosts[node].Start(cmd))
+	_ = cmd.Wait() // the output says what is wrong
+	return out.String()
+}
+
+// awaitStatus waits until a node's status contains all the texts, and returns it.
+func (c *cluster) awaitStatus(node int, texts ...string) (status string) {
+	c.t.Helper()
+	found := false
+	defer func() {
+		if !found {
+			c.t.Logf("%s\n%s", status, c.processes[node].Last(10))
+		}
+	}()
+	c.await(fmt.Sprintf("the status of %s has %q", c.hosts[node].Name, texts), func() bool {
+		status = c.run(node, "status")
+		found = !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(status, text) })
+		return found
+	})
+	return status
+}
+
+// admitted sends one request of each of 60 keys to a node, and returns how many passed.
+func (c *cluster) admitted(node int) (n int) {
+	for key := range 60 {
+		code := fleet.Get(c.web, fmt.Sprintf("http://%s:8080/check", c.hosts[node].V4), http.Header{"X-Key": {fmt.Sprint("key", key)}})
+		if code == http.StatusOK {
+			n++
+		} else if code != http.StatusForbidden {
+			c.t.Fatalf("a request gets the status %d", code)
+		}
+	}
+	return n
+}
+
+// spendQuotas uses up the monthly quotas of 60 keys, and gives the nodes time to list each other as
+// holders of counts.
+func (c *cluster) spendQuotas() {
+	passed := 0
+	for node := range monitor {
+		passed += c.admitted(node)
+	}
+	time.Sleep(12 * time.Second)
+	// On a busy machine, a request can be counted twice for a moment, and the key's last one refused.
+	late := c.admitted(ams)
+	if c.t.Logf("%d requests passed, and %d more later", passed, late); c.admitted(ams) > 0 || passed < 240 {
+		c.t.Fatal("the quotas are not spent")
+	}
+	time.Sleep(time.Second)
+}
+
+type response struct {
+	Result []json.RawMessage
+	Alerts []struct {
+		State               string
+		Labels, Annotations map[string]string
+	}
+}
+
+// get calls the API of Prometheus. The response is empty after an error.
+func (c *cluster) get(path string) response {
+	var body struct{ Data response }
+	if r, err := c.web.Get("http://127.0.0.1:9090/api/v1/" + path); err == nil {
+		_ = json.NewDecoder(r.Body).Decode(&body)
+		r.Body.Close()
+	}
+	return body.Data
+}
+
+// expectOneAlert watches the alerts for longer than any page waits. Exactly one must fire, a page
+// whose text contains want, and no other may be about to.
+func (c *cluster) expectOneAlert(want string) {
+	c.t.Helper()
+	seen := map[string]string{}
+	for start := time.Now(); time.Since(start) < 90*time.Second; time.Sleep(time.Second) {
+		late := time.Since(start) > 80*time.Second
+		for _, a := range c.get("alerts").Alerts {
+			if a.State == "firing" || late {
+				seen[fmt.Sprint(a.Labels)] = fmt.Sprint(a.Labels["severity"], " ", a.State, ": ", a.Annotations["summary"], " ", a.Annotations["description"])
+			}
+		}
+	}
+	if len(seen) != 1 {
+		c.t.Errorf("%d alerts, want 1", len(seen))
+	}
+	for labels, text := range seen {
+		c.t.Log(labels, text)
+		if len(seen) == 1 && (!strings.HasPrefix(text, "page firing") || !strings.Contains(text, want)) {
+			c.t.Errorf("want a page with %q", want)
+		}
+	}
+}
