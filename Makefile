@@ -300,8 +300,8 @@ recovery-test: released ## accidents on real processes: nothing is lost, and ser
 	@scripts/check.sh recovery-test $(GO) test -tags recovery -count=1 -parallel 8 -timeout 30m -v -run '$(RUN)' ./testbed/recovery
 
 .PHONY: incidents-test
-incidents-test: ## cut, kill, pause and fill the disks of five real nodes, and expect one page each; as root, with Prometheus; four minutes
-	@scripts/check.sh incidents-test $(GO) test -tags recovery -count=1 -parallel 4 -timeout 20m -v -run '$(RUN)' ./testbed/incidents
+incidents-test: ## cut, kill, pause and fill the disks of five real nodes, and expect one page each; as root, with Prometheus; ten minutes
+	@scripts/check.sh incidents-test $(GO) test -tags recovery -count=1 -parallel 2 -timeout 20m -v -run '$(RUN)' ./testbed/incidents
 
 .PHONY: pages-test
 pages-test: ## visitors' pages and downloads at real nodes during a flood, beside one node: four minutes; RUN=regexp for some, PAGES=file for recorded pages
