@@ -82,7 +82,9 @@ func (o *operator) expectClockAlarm() {
 func (o *operator) raises(machine int, kind api.AlarmKind) bool {
 	var s status
 	_, _ = o.call(machine, "/v1/status", nil, &s) // a failed request counts as no alarm
-	return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool { return a.Kind == kind })
+	return slices.ContainsFunc(s.Alarms, func(a api.Alarm) bool {
+		return a.Kind == kind || kind == api.AlarmLoss && len(a.Losses) > 0 // the alarm unreachable reports data that is out of reach
+	})
 }
 
 func (o *operator) acceptLosses(at history.Set) {
