@@ -164,7 +164,7 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 	if c.seat, c.wait.took = next.seat, c.wait.took+next.wait.took; next.verdict != http.StatusOK {
 		return false
 	}
-	failure := charging.Failure{Status: x.Failure(), Sent: x.Sent()}
+	failure := charging.Failure{Status: x.Failure(), Sent: x.Sent(), Connected: x.Connected()}
 	if res != nil {
 		failure.Header = res.Header
 	}

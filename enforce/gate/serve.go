@@ -145,7 +145,7 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	x := c.Backends.Proxy.Prepare(w, r, &c.Parsed, options)
 	defer x.End()
-	defer c.settle(x)
+	defer g.settle(c, x)
 	res, problem := g.send(w, r, c, x) //nolint:bodyclose // x.End closes it
 	if to := x.Out().URL; to != r.URL {
 		c.backend = to.Host
@@ -182,11 +182,15 @@ func (c *call) onResponse(r *http.Request, x *proxy.Exchange, res *http.Response
 }
 
 // settle makes the final charges of a forwarded request.
-func (c *call) settle(x *proxy.Exchange) {
+func (g *Gate) settle(c *call, x *proxy.Exchange) {
 	c.measurement.End()
 	c.keyCheck.KeepEstimates() // an aborted response panics, and so never closes the check
 	if c.watch.End(c.measurement); c.model.On() {
 		c.model.End(x)
+	}
+	if !x.Connected() {
+		g.biller.Unbill(&c.bill, c.measurement)
+		c.keyCheck.Unbill()
 	}
 }
 

@@ -4,7 +4,9 @@ package recovery
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
@@ -80,5 +82,37 @@ func TestAnExportStatesTheUsageThatItsListMisses(t *testing.T) {
 		if code != want || !strings.Contains(out, "60 of the month's 120 requests belong to no listed key") {
 			t.Errorf("%q: exit code %d, want %d: %s", list, code, want, out)
 		}
+	}
+}
+
+func TestRequestsToADeadOriginAreNotInvoiced(t *testing.T) {
+	t.Parallel()
+	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }))
+	defer origin.Close()
+	f := fleet.New(t, fmt.Sprintf(`nodes: [{name: a}, {name: b}, {name: c}]
+listeners: [{name: web, listen: "$LISTENER", backends: [{url: %q}]}]
+key_limits:
+  - {name: plans, per: {header: X-Key}, limit: 1M/month}
+  - {name: small, per: {header: X-Key}, limit: 50/month}
+  - {name: strict, per: {header: X-Key}, limit: 1000/month, strict: true}
+`, origin.URL))
+	nodes := f.Start(fleet.Options{Flags: []string{"--bootstrap"}}, "a", "b", "c")
+	f.AwaitReady(nodes...)
+	// A strict limit refuses a request if the votes are late.
+	send := func(requests, want int) {
+		for i := range requests {
+			f.Await(fmt.Sprint("a response with ", want), func() bool {
+				return fleet.Get(http.DefaultClient, "http://"+nodes[i%3].Listener, http.Header{"X-Key": {"acme"}}) == want
+			})
+		}
+	}
+	send(12, http.StatusOK)
+	origin.Close()
+	send(199, http.StatusBadGateway)
+	for _, limit := range []string{"plans", "small", "strict"} {
+		f.Await("the export of "+limit+" has the 12 requests that were served", func() bool {
+			out, code := nodes[0].Run("key", "usage", limit, f.File("acme"))
+			return code == 0 && strings.Contains(out, ",12,requests,12,")
+		})
 	}
 }

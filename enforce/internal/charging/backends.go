@@ -114,6 +114,8 @@ type Failure struct {
 	Status int // 0 if there was no response
 	Header http.Header
 	Sent   bool
+	// Connected is set if any backend so far may have seen a part of the request.
+	Connected bool
 }
 
 // Move handles a failover. It settles the charges of the failed backend as if the request had ended
@@ -122,6 +124,9 @@ type Failure struct {
 // be nil.
 func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, nextMeasurement *Measurement) *Measurement {
 	common := len(bill.charges) - bill.backendCharges
+	if m == nil && !failure.Connected {
+		m.unbillFixed(max(bill.Decided, next.Decided), bill.tickets()[common:])
+	}
 	varying := 0
 	for _, c := range bill.charges[common:] {
 		if c.Variable != nil {
@@ -140,6 +145,8 @@ func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, nextMeasurem
 	}
 	if m.interrupted = m.client.Err() == nil; m.any(countsTokens) {
 		m.waiveFixed(m.now(), m.backendTickets)
+	} else if !failure.Connected {
+		m.unbillFixed(m.now(), m.backendTickets)
 	}
 	staying := len(m.meters) - varying
 	for _, one := range m.meters[staying:] {

@@ -313,6 +313,9 @@ func (m *Measurement) settleLocked(e cost.Ending) {
 		m.waiveFixed(now, m.tickets[:m.common])
 		m.waiveFixed(now, m.backendTickets)
 		m.keys.Waive()
+	} else if !m.x.Connected() {
+		m.unbillFixed(now, m.tickets[:m.common])
+		m.unbillFixed(now, m.backendTickets)
 	}
 	eachBudget(m.charges, func(i int) int64 { return spent[i] }, m.keys.Settle)
 	if m.pricer != nil {
@@ -324,6 +327,9 @@ func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.O
 	one.call.Interrupted = m.interrupted
 	paid, outcome := one.End(now, e)
 	one.ticket.Waive(now, paid-one.call.Spent)
+	if !m.x.Connected() {
+		one.ticket.Unbill(now, one.call.Spent)
+	}
 	counts := &one.variable.outcomes[outcome]
 	counts.Units.Add(one.call.Spent)
 	counts.Requests.Add(1)
@@ -340,8 +346,13 @@ func (m *Measurement) endMeter(now int64, one chargeMeter, e cost.Ending) cost.O
 // meter.
 func (m *Measurement) waiveFixed(now int64, tickets []admit.Ticket) {
 	for i := range tickets {
-		if t := &tickets[i]; !slices.ContainsFunc(m.meters, func(one chargeMeter) bool { return one.ticket == t }) {
+		if t := &tickets[i]; !m.measures(t) {
 			t.Waive(now, t.Request.Cost)
 		}
 	}
+}
+
+// measures reports whether a ticket has a meter. m may be nil.
+func (m *Measurement) measures(t *admit.Ticket) bool {
+	return m != nil && slices.ContainsFunc(m.meters, func(one chargeMeter) bool { return one.ticket == t })
 }

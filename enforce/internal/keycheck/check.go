@@ -8,6 +8,7 @@ import (
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/count"
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
@@ -297,6 +298,16 @@ func (h *Check) Exhausted() bool {
 func (h *Check) Waive() {
 	for i := 0; h != nil && i < len(h.charges); i++ {
 		if !lastsUntilSettled(&h.charges[i]) {
+			h.Refund(h.charges[i : i+1])
+		}
+	}
+}
+
+// Unbill is Waive for a request that no backend has received. It refunds only the amounts of an hour
+// or more. The shorter ones stay charged, so that they limit a flood at a dead backend.
+func (h *Check) Unbill() {
+	for i := 0; h != nil && i < len(h.charges); i++ {
+		if c := &h.charges[i]; c.Rule.Period >= count.PersistentPeriod && !lastsUntilSettled(c) {
 			h.Refund(h.charges[i : i+1])
 		}
 	}

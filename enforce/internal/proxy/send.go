@@ -129,10 +129,18 @@ func (x *Exchange) roundTrip() (res *http.Response, err error) {
 		res, err = wire.fresh.RoundTrip(x.out)
 	}
 	x.setFinal(true)
-	x.connected = x.connected || err == nil || !neverConnected(err)
-	x.last.sent = err == nil || !neverConnected(err) && unprocessed(err) == 0 && x.delivered()
+	connected := err == nil || x.mayHaveWritten(err)
+	x.connected = x.connected || connected
+	x.last.sent = err == nil || connected && unprocessed(err) == 0 && x.delivered()
 	x.watchResponse(res, err)
 	return res, err
+}
+
+// mayHaveWritten reports whether a failed round trip may have written a part of the request. The error
+// alone does not show that if a TLS handshake failed, or if the attempt was cancelled while it was
+// connecting. A custom transport need not report its connections.
+func (x *Exchange) mayHaveWritten(err error) bool {
+	return !neverConnected(err) && (x.hasConnection || x.proxy.pool.Transport != nil)
 }
 
 // repeatable reports whether a request may safely be sent again after its reused connection was

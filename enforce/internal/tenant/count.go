@@ -167,6 +167,11 @@ func (t *Tenant) Waive(now, units int64) {
 	if t.limit != nil {
 		t.limit.Adjust(now, 0, 0, -units)
 	}
+	t.Unbill(units)
+}
+
+// Unbill removes units from the tenant's usage only.
+func (t *Tenant) Unbill(units int64) {
 	if t.fair != nil {
 		u := t.fair.registry.usageOf(t.account, 0)
 		u.extra.Add(-units)
