@@ -162,6 +162,7 @@ func (n *Node) openGossip(keys [][]byte) error {
 		return config.ListenError("gossip.listen", err)
 	}
 	n.outbox.gossip = n.gossip
+	n.keys.FollowGossipKeys(n.gossip.Keys)
 	n.mux.Connect(n.gossip)
 	n.keyAdmin.gossip.Store(n.gossip)
 	n.joining.Connect(n.gossip)

@@ -201,13 +201,21 @@ func TestClearancesAndClassesOutlastARollingRestart(t *testing.T) {
 }
 
 // The nodes have no disks, so after the second round none of them can derive or read the secret that
-// signed the cookies. They must get it from their peers before they are ready.
+// signed the cookies. They must get it from their peers before they are ready. The cookies of the old
+// gossip key end with it, so the visitors are cleared again before the last round, as after a ttl.
 func TestClearancesAndClassesOutlastAKeyRotation(t *testing.T) {
 	r := newRollout(t)
 	file := rolloutListed + rolloutGossip + r.listener(rolloutClears) + rolloutClasses()
 	r.Config = file
 	nodes, fresh := r.startFlooded(fleet.Options{Flags: []string{"--bootstrap"}}), rig.NewKey()
 	for _, keys := range [][]string{{r.Key, fresh}, {fresh, r.Key}, {fresh}} {
+		if len(keys) == 1 {
+			r.end(rolloutBursts)
+			r.visitors = nil
+			r.logIn(nodes[0])
+			r.flood()
+			r.visit()
+		}
 		r.Config = strings.Replace(file, "gossip: {", fmt.Sprintf(`gossip: {keys: ["%s"], `, strings.Join(keys, `", "`)), 1)
 		for _, n := range nodes {
 			r.restart(n, fleet.Options{}, func() {})

@@ -19,15 +19,17 @@ func rolloutOldLimit() string {
 }
 
 // rolloutV040 returns the binary of the last release without classes.
-func rolloutV040(t *testing.T) string {
+func rolloutV040(t *testing.T) string { return releasedBinary(t, "2fa0ad53") }
+
+func releasedBinary(t *testing.T, commit string) string {
 	dirs, err := exec.Command("../../scripts/released.sh").Output()
 	must(t, err)
 	for dir := range strings.FieldsSeq(string(dirs)) {
-		if strings.HasPrefix(filepath.Base(dir), "2fa0ad53") {
+		if strings.HasPrefix(filepath.Base(dir), commit) {
 			return filepath.Join(dir, "subak")
 		}
 	}
-	t.Fatalf("v0.4.0 is not among %s", dirs)
+	t.Fatalf("%s is not among %s", commit, dirs)
 	return ""
 }
 

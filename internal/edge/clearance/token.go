@@ -67,9 +67,12 @@ type Key struct {
 	needed atomic.Int64           // see NeededUntil
 }
 
-// NewKey derives a key from one of the cluster's hash secrets.
-func NewKey(secret []byte) *Key {
-	b, _ := hkdf.Key(sha256.New, secret, nil, "subak clearance", 18) // fails only for a wrong length
+// NewKey derives a key from one of the cluster's hash secrets alone.
+func NewKey(secret []byte) *Key { return NewSaltedKey(secret, nil) }
+
+// NewSaltedKey derives a key that only those can compute who know both the hash secret and the salt.
+func NewSaltedKey(secret, salt []byte) *Key {
+	b, _ := hkdf.Key(sha256.New, secret, salt, "subak clearance", 18) // fails only for a wrong length
 	return &Key{k0: binary.LittleEndian.Uint64(b), k1: binary.LittleEndian.Uint64(b[8:]), id: [2]byte(b[16:])}
 }
 

@@ -135,9 +135,10 @@ type Keys struct {
 	secrets    secretSet
 	tags       tagState
 	clearance  clearanceState
-	published  []secretUse // the snapshot of secrets that requests use; copy-on-write
-	neededAt   int64       // when this node or another member was last known to have key limits
-	served     bool        // set once the node has been ready, and never cleared
+	gossipKeys func() [][]byte // nil until FollowGossipKeys
+	published  []secretUse     // the snapshot of secrets that requests use; copy-on-write
+	neededAt   int64           // when this node or another member was last known to have key limits
+	served     bool            // set once the node has been ready, and never cleared
 	leaving    bool
 	closed     bool
 	suspended  bool // see Suspend

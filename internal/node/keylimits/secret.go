@@ -34,14 +34,15 @@ const (
 	proposalTimeout = int64(2 * time.Second)
 )
 
-// propose generates a secret for a node that has none. Nodes with the same gossip key derive the
+// proposeLocked generates a secret for a node that has none. Nodes with the same gossip key derive the
 // same secret, so even their first requests are counted together.
-func (k *Keys) propose() (s secret) {
-	if k.deps.GossipKey == nil {
+func (k *Keys) proposeLocked() (s secret) {
+	gossipKeys := k.gossipKeysLocked()
+	if len(gossipKeys) == 0 {
 		_, _ = rand.Read(s.Value[:]) // it never fails
 		return s
 	}
-	derived, _ := hkdf.Key(sha256.New, k.deps.GossipKey, nil, "subak key limits "+k.deps.Cluster, len(s.Value)) // fails only for a wrong length
+	derived, _ := hkdf.Key(sha256.New, gossipKeys[0], nil, "subak key limits "+k.deps.Cluster, len(s.Value)) // fails only for a wrong length
 	return secret{Value: keylimit.Secret(derived)}
 }
 
@@ -49,7 +50,7 @@ func (k *Keys) propose() (s secret) {
 // loaded, since their expiry determines how long the saved secret must be kept.
 func (k *Keys) startSecretsLocked(r *run) {
 	if len(k.secrets.list) == 0 {
-		k.secrets.merge(secretEntry{secretUse: secretUse{secret: k.propose()}})
+		k.secrets.merge(secretEntry{secretUse: secretUse{secret: k.proposeLocked()}})
 	}
 	if until, current := tableUntil(r.counter), &k.secrets.list[0]; until != 0 && current.settled() {
 		current.extend(until + countsSlack)
@@ -96,6 +97,7 @@ func (k *Keys) updateSecretsLocked(r *run) {
 	for _, lost := range k.secrets.update(now, k.deps.Name, k.setting.Members) {
 		k.reportLost(lost)
 	}
+	k.bindSecretsLocked()
 	k.publishTagKeysLocked()
 	k.publishClearanceKeysLocked()
 	before := k.published
@@ -173,6 +175,8 @@ type wireSecret struct {
 	UsedAt     int64  `msgpack:"u,omitempty"`
 	Overrides  bool   `msgpack:"o,omitempty"` // the sender has overrides under this secret
 	HasTags    bool   `msgpack:"t,omitempty"`
+
+	UnsaltedFor gossipKeyIDs `msgpack:"g,omitempty"`
 }
 
 func (m *secretsMessage) secret() secret {
@@ -201,7 +205,7 @@ func (m *secretsMessage) secrets(now int64) (list []secretEntry) {
 		return []secretEntry{h}
 	}
 	for _, t := range m.Set {
-		h := secretEntry{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt, HasTags: t.HasTags}}
+		h := secretEntry{secretUse: secretUse{secret: secret{keylimit.Secret(t.Value), t.Born}, UsedAt: t.UsedAt, HasTags: t.HasTags, UnsaltedFor: t.UnsaltedFor}}
 		if t.CountsLeft > 0 {
 			h.CountsUntil = now + min(t.CountsLeft, int64(maxRemainingMillis))
 		}
@@ -225,7 +229,7 @@ func (k *Keys) secretsMessageLocked() *secretsMessage {
 	current, now := k.secrets.current(), time.Now().UnixMilli()
 	n := &secretsMessage{Low: binary.LittleEndian.Uint64(current.Value[:]), High: binary.LittleEndian.Uint64(current.Value[8:]), Born: current.Born, Limits: k.setting.needsCounter()}
 	for _, h := range k.secrets.list {
-		n.Set = append(n.Set, wireSecret{h.Value[:], h.Born, max(0, h.CountsUntil-now), h.UsedAt, h.hasOverrides, h.HasTags})
+		n.Set = append(n.Set, wireSecret{h.Value[:], h.Born, max(0, h.CountsUntil-now), h.UsedAt, h.hasOverrides, h.HasTags, h.UnsaltedFor})
 	}
 	n.StripsTags = true
 	return n
@@ -297,6 +301,7 @@ func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secre
 		before := k.secrets.current()
 		for _, h := range n.secrets(now) {
 			k.secrets.merge(h)
+			k.adoptRotationLocked(h)
 		}
 		k.secrets.recordMemberSecret(now, from, n.secret().Value)
 		k.recordReleaseLocked(from, n.StripsTags)

@@ -36,6 +36,8 @@ type currentSecretFile struct {
 	// ignores the field.
 	Others  bool `json:"others,omitempty"`
 	HasTags bool `json:"has_tags,omitempty"` // see secretUse
+
+	UnsaltedFor gossipKeyIDs `json:"unsalted_for,omitempty"` // see secretUse
 }
 
 type allSecretsFile struct {
@@ -81,7 +83,7 @@ func (f *secretFile) load() (list []secretUse, damage error) {
 	found, currentErr := f.read(&f.current, "", &current)
 	foundAll, allErr := f.read(&f.all, allSecretsDir, &all)
 	if found {
-		list = append(list, secretUse{secret: current.secret, HasTags: current.HasTags})
+		list = append(list, secretUse{secret: current.secret, HasTags: current.HasTags, UnsaltedFor: current.UnsaltedFor})
 	}
 	if current.Others && !foundAll && allErr == nil {
 		allErr = fmt.Errorf("%s was deleted", filepath.Join(f.deps.DataDir, "keys", allSecretsDir))
@@ -125,7 +127,7 @@ func (f *secretFile) write(list []secretUse) error {
 	if err := f.open(&f.current, ""); err != nil {
 		return err
 	}
-	return f.current.Save(currentSecretFile{list[0].secret, others, list[0].HasTags})
+	return f.current.Save(currentSecretFile{list[0].secret, others, list[0].HasTags, list[0].UnsaltedFor})
 }
 
 func (f *secretFile) failed() error {

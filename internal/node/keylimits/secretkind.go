@@ -40,6 +40,8 @@ type exportedSecret struct {
 	CountsUntil int64  `json:"counts_until,omitempty"`
 	UsedAt      int64  `json:"used_at,omitempty"`
 	HasTags     bool   `json:"has_tags,omitempty"`
+
+	UnsaltedFor gossipKeyIDs `json:"unsalted_for,omitempty"`
 }
 
 const secretsFormat = 1
@@ -115,7 +117,7 @@ func (s secretsKind) Export(context.Context, durable.Scope) iter.Seq2[[]byte, er
 		k.observeSecretsLocked(k.running.Load())
 		for _, h := range k.secrets.list {
 			if h.hasState(time.Now().UnixMilli()) {
-				chunk.Secrets = append(chunk.Secrets, exportedSecret{h.Value[:], h.CountsUntil, h.UsedAt, h.HasTags})
+				chunk.Secrets = append(chunk.Secrets, exportedSecret{h.Value[:], h.CountsUntil, h.UsedAt, h.HasTags, h.UnsaltedFor})
 			}
 		}
 		k.mu.Unlock()
@@ -140,7 +142,7 @@ func (s secretsKind) Merge(_ context.Context, chunk []byte) error {
 	k, now := s.keys, time.Now().UnixMilli()
 	k.mu.Lock()
 	for _, x := range c.Secrets {
-		use := secretUse{secret{keylimit.Secret(x.Value), uint64(restoredBorn - x.UsedAt)}, min(x.CountsUntil, now+int64(maxRemainingMillis)), x.UsedAt, x.HasTags}
+		use := secretUse{secret{keylimit.Secret(x.Value), uint64(restoredBorn - x.UsedAt)}, min(x.CountsUntil, now+int64(maxRemainingMillis)), x.UsedAt, x.HasTags, x.UnsaltedFor}
 		k.secrets.merge(secretEntry{secretUse: use, overridesUntil: now + restoreFor})
 	}
 	k.updateSecretsLocked(k.running.Load())

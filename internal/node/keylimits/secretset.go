@@ -75,6 +75,9 @@ type secretUse struct {
 	// HasTags is set once any node has signed the ID of an object with this secret. Clients may keep
 	// an ID for any time, so it is never cleared.
 	HasTags bool `json:"has_tags,omitempty"`
+	// UnsaltedFor names the gossip keys that the secret's unsalted key for clearances lasts as long as; see
+	// clearance.go. It is empty in what v0.5.0 sends and saves.
+	UnsaltedFor gossipKeyIDs `json:"unsalted_for,omitempty"`
 }
 
 // secretEntry is an element of a secretSet.
@@ -138,6 +141,7 @@ func (s *secretSet) merge(in secretEntry) {
 	}
 	h.extend(in.CountsUntil)
 	h.HasTags = h.HasTags || in.HasTags
+	h.UnsaltedFor = cmp.Or(h.UnsaltedFor, in.UnsaltedFor)
 	h.UsedAt, h.overridesUntil, h.opaqueUntil = max(h.UsedAt, in.UsedAt), max(h.overridesUntil, in.overridesUntil), max(h.opaqueUntil, in.opaqueUntil)
 }
 
