@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/subak-io/subak/internal/base/capacity"
 	"github.com/subak-io/subak/internal/config"
 	"github.com/subak-io/subak/internal/node"
 )
@@ -36,6 +37,7 @@ func startNode(ctx context.Context, p *program, cfg *config.Config, opts node.Op
 	for _, w := range cfg.Warnings() {
 		log.Warn(w)
 	}
+	capacity.LimitHeap(p.getenv("GOMEMLIMIT")) // before the node loads its counts
 	tuning, stop := context.WithCancel(ctx)
 	defer stop()
 	opts.Log, opts.Version, opts.Reload = log, readBuild().Version, hangup

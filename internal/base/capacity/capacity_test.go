@@ -4,6 +4,8 @@ import (
 	"math"
 	"runtime/debug"
 	"testing"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 func TestBoundsFollowMemoryAndDescriptors(t *testing.T) {
@@ -34,6 +36,33 @@ func TestMemoryIsTheMachinesUnlessGOMEMLIMITIsLower(t *testing.T) {
 	debug.SetMemoryLimit(int64(machine / 2))
 	if got := OfProcess().Memory; got != machine/2 {
 		t.Errorf("got %d, want %d", got, machine/2)
+	}
+}
+
+func TestTheHeapIsLimitedByTheCgroupUnlessGOMEMLIMITIsSet(t *testing.T) {
+	const pod, byUser = 100 << 20, 80 << 20
+	limited := func() (uint64, error) { return pod, nil }
+	unlimited := func() (uint64, error) { return 0, memlimit.ErrNoLimit }
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	for _, c := range []struct {
+		name, variable string
+		cgroup         memlimit.Provider
+		before, want   int64
+		memory         uint64 // from which the bounds follow
+	}{
+		{"a pod", "", limited, math.MaxInt64, 90 << 20, pod},
+		{"a pod with GOMEMLIMIT", "80MiB", limited, byUser, byUser, byUser},
+		{"a pod that turns it off", "off", limited, math.MaxInt64, math.MaxInt64, pod},
+		{"no cgroup", "", unlimited, byUser, byUser, byUser},
+	} {
+		debug.SetMemoryLimit(c.before)
+		limitHeap(c.variable, c.cgroup)
+		if got := debug.SetMemoryLimit(-1); got != c.want {
+			t.Errorf("%s: got the limit %d, want %d", c.name, got, c.want)
+		}
+		if got := within(c.cgroup).Memory; got != c.memory {
+			t.Errorf("%s: got bounds for %d bytes, want %d", c.name, got, c.memory)
+		}
 	}
 }
 
