@@ -1,6 +1,7 @@
 package keylimit_test
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/keylimittest"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
 )
 
 func perMonth(units int64) policy.Limit {
@@ -214,4 +216,97 @@ func TestASlotIsFreedAtOnceAfterAPause(t *testing.T) {
 			}
 		})
 	}
+}
+
+// withLateCopies pauses each node in turn. Its peers serve the key meanwhile, and their packets reach it only
+// some time after it has resumed. during returns what the node does as it resumes.
+func withLateCopies(t *testing.T, late time.Duration, during func(c threeNodes, other int) func(node int), check func(c threeNodes)) {
+	duringEachPause(t, func(c threeNodes, paused int, pause time.Duration) {
+		for _, m := range c.members {
+			m.Counter.ArchiveMonths([]policy.Limit{perMonth(1)}, calendar.Calendar{}, time.Now())
+		}
+		time.Sleep(2 * time.Minute)
+		c.members[paused].Pause(pause)
+		resumes := time.Now().Add(pause)
+		for _, m := range c.members {
+			m.LosePacketsTo(c.members[paused])
+			time.AfterFunc(pause+late, func() { m.LosePacketsTo(nil) })
+		}
+		correct := during(c, paused+1)
+		time.Sleep(time.Until(resumes))
+		correct(paused)
+		time.Sleep(late + 5*time.Second)
+		check(c)
+		time.Sleep(2 * time.Minute)
+		check(c)
+	})
+}
+
+// export returns the key's usage in this month, and whether that is exact.
+func (c threeNodes) export() (used int64, exact bool) {
+	var shards []replication.MonthShard
+	exact = true
+	id, month := c.charges(0, 1)[0].ID, c.at(0).MonthAt(time.Now()).Number()
+	for _, m := range c.members {
+		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
+		unreported := m.Counter.ReportUsage(ctx)
+		cancel()
+		own, flags, _ := m.Counter.ReadMonth(month, []uint64{id})
+		shards = append(shards, own...)
+		exact = exact && unreported == 0 && flags&replication.MonthLostCorrection == 0
+	}
+	return replication.SumMonth(shards)[id], exact
+}
+
+func (c threeNodes) wantExactly(want int64) {
+	c.Helper()
+	if used, exact := c.export(); used != want || !exact {
+		c.Errorf("the export has %d, exact: %v; want exactly %d", used, exact, want)
+	}
+}
+
+func (c threeNodes) wantTruthful(want int64) {
+	c.Helper()
+	if used, exact := c.export(); used != want && exact {
+		c.Errorf("the export has exactly %d, but the usage is %d", used, want)
+	}
+}
+
+func TestASettlementWaitsForLateCopiesOfItsHold(t *testing.T) {
+	for _, cost := range []int64{10, 1000} {
+		for _, late := range []time.Duration{900 * time.Millisecond, 10 * time.Second} {
+			withLateCopies(t, late, func(c threeNodes, other int) func(int) {
+				h := c.estimates(1, other, 100)[0]
+				return func(node int) {
+					c.at(node).Settle(c.Context(), h, cost)
+					c.at(node).Settle(c.Context(), h, cost)
+				}
+			}, func(c threeNodes) { c.wantExactly(cost) })
+		}
+	}
+}
+
+func TestAnExportIsNotExactIfLateCopiesHaveLostACorrection(t *testing.T) {
+	t.Run("a refund", func(t *testing.T) {
+		withLateCopies(t, 5*time.Second, func(c threeNodes, other int) func(int) {
+			c.estimates(1, other, 100)
+			return func(node int) { c.at(node).RefundOnce(c.Context(), c.charges(node, 30), "") }
+		}, func(c threeNodes) { c.wantTruthful(70) })
+	})
+	t.Run("a hold that expires", func(t *testing.T) {
+		withLateCopies(t, 90*time.Second, func(c threeNodes, other int) func(int) {
+			h := c.estimates(1, other, 100)[0]
+			return func(node int) { c.at(node).Settle(c.Context(), h, 10) }
+		}, func(c threeNodes) { c.wantTruthful(10) })
+	})
+}
+
+func TestARefundOfMoreThanAKeyHasUsedLeavesTheExportExact(t *testing.T) {
+	withLateCopies(t, 0, func(c threeNodes, _ int) func(int) {
+		return func(node int) {
+			c.at(node).RefundOnce(c.Context(), c.charges(node, 30), "")
+			time.Sleep(3 * time.Second)
+			c.estimates(1, node, 100)
+		}
+	}, func(c threeNodes) { c.wantExactly(100) })
 }

@@ -135,6 +135,16 @@ func (c *Counts) findOpen(now int64, id uint64, t Ticket) *table.Shard {
 // IsOpen reports whether a hold is open.
 func (c *Counts) IsOpen(now int64, id uint64, t Ticket) bool { return c.findOpen(now, id, t) != nil }
 
+// KnowsHold reports whether the table has the record of a hold, even an expired one, and whether the hold
+// was closed.
+func (c *Counts) KnowsHold(id uint64, t Ticket) (known, closed bool) {
+	l := withTag(c.records(id), t.Tag)
+	if l == nil || ticketOf(l).Generation < t.Generation {
+		return false, false
+	}
+	return true, ticketOf(l) != t || l.Used()&closedBit != 0
+}
+
 // CloseHold closes a hold, and reports whether it was open. own is set if this process opened it or
 // was handed its write right, which is true for at most one call in the whole cluster.
 func (c *Counts) CloseHold(now int64, id uint64, t Ticket) (wasOpen, own bool) {

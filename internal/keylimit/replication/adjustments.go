@@ -263,5 +263,7 @@ func (c *Core) ReportUsage(now int64) {
 }
 
 // UnreportedSince returns the time of the oldest report of monthly usage that no owner has
-// acknowledged. It is in the far future if there is none.
-func (c *Core) UnreportedSince() int64 { return c.cluster.oldestAdjustment() }
+// acknowledged or applied. It is in the far future if there is none.
+func (c *Core) UnreportedSince() int64 {
+	return min(c.cluster.oldestAdjustment(), c.owner.oldestEarly())
+}

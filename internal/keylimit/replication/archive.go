@@ -55,6 +55,8 @@ const (
 	MonthOlderNode                        // a node that does not archive was live when the month ended
 	MonthMoved                            // the calendar was changed, or a clock was wrong by over a week, so counts may be in another month
 	MonthNoTotals                         // a node that keeps no totals has counted in the month
+
+	MonthLostCorrection // a correction may have come before the copy of its charge; see early.go
 )
 
 // archive keeps the counts of the last month.

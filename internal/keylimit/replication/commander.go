@@ -327,6 +327,7 @@ func (cm *commander) tick() {
 	}
 	cm.tickedAt = cm.now
 	cm.owner.counts.UndoDuplicates(cm.now, cm.owns)
+	cm.resolveEarly()
 	cm.sendPostponed()
 	cm.calls = slices.DeleteFunc(cm.calls, func(call *Call) bool {
 		switch {

@@ -249,6 +249,9 @@ func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
 func (o *owner) settle(m *wire.Command, p *wire.Part) bool {
 	open, own := true, false
 	if p.Ticket != (count.Ticket{}) {
+		if o.keepSettlement(m, p) {
+			return false
+		}
 		if open, own = o.counts.CloseHold(o.now, p.ID, p.Ticket); !open && o.inherits(p.ID) {
 			o.counts.CloseAhead(o.now, p.ID, p.Ticket, time.Duration(maxOwnerPause))
 		}
@@ -291,6 +294,9 @@ func (o *owner) correctOnce(m *wire.Command, p *wire.Part, units int64) (first b
 		r.Tag, r.Units = got.Tag, got.Used-got.From
 	} else {
 		r.Tag, r.Units = k.RefundAndName(p.Tag, -units)
+		if r.Units < -units {
+			o.keepEarly(p, nil)
+		}
 		r.Units = -r.Units
 	}
 	if r.Name != 0 && (m.Span > 0 || o.receipts.take(o.now, o.MaxShards/receiptsDivisor)) {

@@ -27,6 +27,9 @@ type owner struct {
 	resumed    []pendingRequest // commands whose recall has completed
 	receipts   receiptQuota
 
+	early    []*earlyCorrection
+	raisedAt map[uint64]int64 // for the counts in early: when a copy last had units that this node lacked
+
 	relays map[uint64]relayed // the requests that this node forwarded, by the number that it gave them
 }
 

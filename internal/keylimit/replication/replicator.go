@@ -80,8 +80,10 @@ func (c *Core) readCopy(now int64, kind wire.Kind) {
 	switch c.reader.Copy(&shard); {
 	case !c.reader.OK():
 	case kind == wire.KindCopy:
+		c.owner.noteCopy(now, &shard)
 		c.counts.Merge(now, shard, false)
 	case kind == wire.KindRight:
+		c.owner.noteCopy(now, &shard)
 		c.replicator.rights.take(shard)
 	case kind == wire.KindSpentCopy:
 		c.replicator.takeSpent(shard)
