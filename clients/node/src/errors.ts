@@ -21,7 +21,7 @@ export class UnavailableError extends SubakError {
   readonly statusCode = 503;
 }
 
-/** This process lacks the resources to reach a node. That is no outage, so the client never fails open. */
+/** The client is overloaded, or cannot open a connection. That is no outage, so the client never fails open. */
 export class ExhaustedError extends UnavailableError {}
 
 /** The limit refused a hold. */

@@ -1,3 +1,3 @@
 export type * from "./calls.js";
 export { Subak, type SubakOptions } from "./client.js";
-export { CallError, RefusedError, SubakError, UnavailableError } from "./errors.js";
+export { CallError, ExhaustedError, RefusedError, SubakError, UnavailableError } from "./errors.js";

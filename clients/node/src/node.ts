@@ -3,7 +3,7 @@
 import dns from "node:dns";
 import http from "node:http";
 import https from "node:https";
-import type { LookupFunction } from "node:net";
+import { getDefaultAutoSelectFamilyAttemptTimeout, type LookupFunction } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ConnectionOptions } from "node:tls";
 import type { Pool } from "./pool.js";
@@ -51,7 +51,8 @@ export class Node {
 
   constructor(address: string, { headers, timeoutMs, tls }: Settings) {
     this.address = address;
-    this.#options = { ...target(address.trim(), tls), method: "POST", headers, lookup: this.#lookup };
+    const connecting = { lookup: this.#lookup, ...eachAddress(timeoutMs) };
+    this.#options = { ...target(address.trim(), tls), method: "POST", headers, ...connecting };
     this.#timeoutMs = timeoutMs;
     this.#tls = tls;
   }
@@ -147,6 +148,11 @@ export class Node {
       if (!pool) {
         request.on("socket", (socket) => socket.unref());
       }
+      request.on("socket", (socket) => {
+        if (socket.connecting) {
+          socket.on("connectionAttempt", () => timeout.reset());
+        }
+      });
       request.on("finish", () => timeout.sent(call.waitMs));
       request.on("close", () => timeout.stop());
       request.on("error", (error: ConnectError) => {
@@ -179,6 +185,12 @@ export class Node {
 }
 
 const isTimeout = (error: ConnectError) => error.code === "ETIMEDOUT";
+
+/** Makes Node.js go on to a name's next address before the timeout ends the call. */
+function eachAddress(timeoutMs: number) {
+  const attemptMs = Math.min(getDefaultAutoSelectFamilyAttemptTimeout(), Math.ceil(timeoutMs / 2));
+  return { autoSelectFamily: true, autoSelectFamilyAttemptTimeout: attemptMs };
+}
 
 function target(address: string, tls: Settings["tls"]) {
   if (address.startsWith("unix:")) {

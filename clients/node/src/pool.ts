@@ -1,6 +1,7 @@
 import http from "node:http";
 import https from "node:https";
 import { setTimeout as sleep } from "node:timers/promises";
+import { QueueClock } from "./queue-clock.js";
 import { releaseDescriptor } from "./resources.js";
 
 /** How long an unused connection stays open. Firewalls drop old ones without notice. */
@@ -10,6 +11,8 @@ const shortageRetryMs = 10;
 /** An entry of the queue. It has no `start` once its call has given up. */
 interface Waiter {
   start?: (started: boolean) => void;
+  /** By the pool's clock. */
+  deadline: number;
   next?: Waiter;
 }
 
@@ -21,6 +24,9 @@ interface Waiter {
  */
 export class Pool {
   readonly agents: Record<"http:" | "https:", http.Agent>;
+  /** Why the last call found no node. */
+  outage?: string;
+  readonly #clock: QueueClock;
   readonly #size: number;
   #active = 0;
   #first?: Waiter;
@@ -28,21 +34,25 @@ export class Pool {
   /** Since when the pool has been unable to open its only connection. */
   #starvedSince?: number;
 
-  constructor(size: number, tls?: https.AgentOptions) {
+  constructor(size: number, timeoutMs: number, tls?: https.AgentOptions) {
     const options = { keepAlive: true, timeout: idleMs };
     this.agents = { "http:": new http.Agent(options), "https:": new https.Agent({ ...options, ...tls }) };
+    this.#clock = new QueueClock(timeoutMs);
     this.#size = size;
   }
 
-  /** Waits for a turn, and returns false if none came within `withinMs`. Otherwise, call `leave` afterwards. */
-  async enter({ urgent = false, withinMs = 0 }): Promise<boolean> {
+  /**
+   * Waits for a turn, and returns false if none came within `withinMs`, or within that many `timeouts`
+   * by the pool's clock. Otherwise, call `leave` afterwards.
+   */
+  async enter({ urgent = false, withinMs = 0, timeouts = Infinity }): Promise<boolean> {
     if (!this.#first && this.#active < this.#size) {
       this.#active++;
       return true;
     }
     let timer: NodeJS.Timeout | undefined;
     const started = await new Promise<boolean>((start) => {
-      const waiter = this.#enqueue({ start }, urgent);
+      const waiter = this.#enqueue({ start, deadline: this.#clock.deadline(timeouts) }, urgent);
       const giveUp = () => {
         waiter.start = undefined;
         start(false);
@@ -57,7 +67,9 @@ export class Pool {
   leave(): void {
     const most = Math.min(this.#size, --this.#active + 2);
     for (; this.#first && this.#active < most; this.#first = this.#first.next) {
-      if (this.#first.start) {
+      if (this.#clock.passed(this.#first.deadline)) {
+        this.#first.start?.(false);
+      } else if (this.#first.start) {
         this.#active++;
         this.#first.start(true);
       }
@@ -71,7 +83,7 @@ export class Pool {
   async awaitResources(patienceMs: number): Promise<boolean> {
     if (this.#active > 1) {
       this.#active--;
-      return new Promise((start) => this.#enqueue({ start }, true));
+      return new Promise((start) => this.#enqueue({ start, deadline: Infinity }, true));
     }
     if (releaseDescriptor()) {
       return true;
@@ -83,6 +95,12 @@ export class Pool {
   /** Records that an attempt had the resources that it needed. */
   endShortage(): void {
     this.#starvedSince = undefined;
+  }
+
+  /** Records that a call has got a response, or why it has not. */
+  noteOutcome(outage?: string): void {
+    this.outage = outage;
+    this.#clock.advance();
   }
 
   closeIdle(): void {

@@ -51,6 +51,12 @@ export class Timeout {
     }
   }
 
+  /** Starts again for the next address of the node's name. */
+  reset(): void {
+    this.#silentSteps = 0;
+    this.#allSteps = 0;
+  }
+
   stop(): void {
     clearTimeout(this.#timer);
     clearTimeout(this.#pause);

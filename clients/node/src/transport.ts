@@ -10,6 +10,8 @@ import { encode } from "./wire.js";
 const maxCalls = 64;
 /** Calls with a wait have their own pool, or they would keep out the calls that free their slots. */
 const maxWaitingCalls = 256;
+/** A call may wait in the queue for as long as a busy node may take to respond. */
+const maxQueueTimeouts = 3;
 /** The time that a call has spent is deducted from its wait in these steps, so most calls are encoded once. */
 const waitStepMs = 100;
 
@@ -48,8 +50,8 @@ export class Transport {
     }
     this.#nodes = addresses.map((address) => new Node(address, { headers, timeoutMs, tls }));
     this.#timeoutMs = timeoutMs;
-    this.#pool = new Pool(maxCalls, tls);
-    this.#waitingPool = new Pool(maxWaitingCalls, tls);
+    this.#pool = new Pool(maxCalls, timeoutMs, tls);
+    this.#waitingPool = new Pool(maxWaitingCalls, timeoutMs, tls);
     reserveDescriptors();
   }
 
@@ -67,7 +69,7 @@ export class Transport {
     let pool = this.#waitingPool;
     if (waitMs === 0 || !(await pool.enter({ withinMs: waitMs }))) {
       pool = this.#pool;
-      await pool.enter({ urgent: route === "renew" || route === "settle" }); // a hold expires meanwhile
+      await this.#enter(route);
     }
     try {
       return await this.#tryNodes(pool, send);
@@ -84,6 +86,20 @@ export class Transport {
     }
   }
 
+  async #enter(route: string): Promise<void> {
+    const urgent = route === "renew" || route === "settle"; // a hold expires meanwhile
+    if (await this.#pool.enter(urgent ? { urgent } : { timeouts: maxQueueTimeouts })) {
+      return;
+    }
+    if (this.#pool.outage) {
+      throw new UnavailableError(this.#pool.outage);
+    }
+    throw new ExhaustedError(
+      `this client gets more calls than its ${maxCalls} connections complete, and the call has waited ` +
+        `for ${maxQueueTimeouts} times the timeout; create more clients, or raise timeoutMs`,
+    );
+  }
+
   async #tryNodes(pool: Pool, send: (node: Node, pool: Pool) => Promise<Response>): Promise<Response> {
     const failures = [];
     for (const node of this.#nodes.toSorted((a, b) => Number(a.avoided) - Number(b.avoided))) {
@@ -92,6 +108,7 @@ export class Transport {
         try {
           const response = await send(node, pool);
           pool.endShortage();
+          pool.noteOutcome();
           return response;
         } catch (thrown) {
           const error = thrown as ConnectError;
@@ -109,6 +126,8 @@ export class Transport {
     for (const node of this.#nodes) {
       void node.probeIfSilent();
     }
-    throw new UnavailableError(`no Subak node is available: ${failures.join("; ")}`);
+    const outage = `no Subak node is available: ${failures.join("; ")}`;
+    pool.noteOutcome(outage);
+    throw new UnavailableError(outage);
   }
 }

@@ -4,7 +4,7 @@ Importing subak.limits adds the storage URI subak:// to the limits library and F
 """
 
 from ._async import AsyncSubak
-from ._errors import CallError, RefusedError, SubakError, UnavailableError
+from ._errors import CallError, ExhaustedError, RefusedError, SubakError, UnavailableError
 from ._sync import Subak
 from ._types import Amount, BudgetCall, Decision, Decisions, Hold, KeyCall
 
@@ -15,6 +15,7 @@ __all__ = [
     "CallError",
     "Decision",
     "Decisions",
+    "ExhaustedError",
     "Hold",
     "KeyCall",
     "RefusedError",

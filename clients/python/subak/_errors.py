@@ -18,7 +18,7 @@ class UnavailableError(SubakError):
 
 
 class ExhaustedError(UnavailableError):
-    """This process lacks the resources to reach a node. That is no outage, so the client never fails open."""
+    """The client is overloaded, or cannot open a connection. That is no outage, so the client never fails open."""
 
 
 class RefusedError(SubakError):

@@ -141,6 +141,7 @@ class Endpoint:
     def connect(self, timeout: Timeout) -> SyncConnection:
         errors: list[tuple[socket.AddressFamily, OSError]] = []
         for family, address in self._fixed or self._resolve():
+            timeout.reset()  # each address gets its own time
             try:
                 with ExitStack() as on_error:
                     sock = on_error.enter_context(_nonblocking_socket(family))
@@ -152,34 +153,38 @@ class Endpoint:
                     return SyncConnection(self._headers, sock)
             except OSError as error:
                 errors.append((family, error))
-                timeout.restart(0)  # the next address gets its own time
         raise _decisive(errors)
 
-    async def aconnect(self) -> AsyncConnection:
-        loop = asyncio.get_running_loop()
+    async def aconnect(self, silence: Timeout) -> AsyncConnection:
         errors: list[tuple[socket.AddressFamily, OSError]] = []
-        for family, address in self._fixed or await self._aresolve():
+        for family, address in self._fixed or await self._aresolve(silence):
+            silence.reset()  # each address gets its own time
             try:
-                with ExitStack() as on_error:
-                    sock = on_error.enter_context(_nonblocking_socket(family))
-                    await loop.sock_connect(sock, address)
-                    on_error.pop_all()  # the stream owns the socket
-                open_streams = asyncio.open_connection if self._host else asyncio.open_unix_connection
-                streams = await open_streams(sock=sock, ssl=self._tls, server_hostname=self._tls and self._host)
-                return AsyncConnection(self._headers, *streams)
+                async with silence.enforced():
+                    return await self._aconnect_to(family, address)
             except OSError as error:
                 errors.append((family, error))
         raise _decisive(errors)
+
+    async def _aconnect_to(self, family: socket.AddressFamily, address: Any) -> AsyncConnection:
+        with ExitStack() as on_error:
+            sock = on_error.enter_context(_nonblocking_socket(family))
+            await asyncio.get_running_loop().sock_connect(sock, address)
+            on_error.pop_all()  # the stream owns the socket
+        open_streams = asyncio.open_connection if self._host else asyncio.open_unix_connection
+        streams = await open_streams(sock=sock, ssl=self._tls, server_hostname=self._tls and self._host)
+        return AsyncConnection(self._headers, *streams)
 
     def _resolve(self) -> list[_Target]:
         close_released()
         return [(found[0], found[4]) for found in socket.getaddrinfo(self._host, self._port, type=socket.SOCK_STREAM)]
 
-    async def _aresolve(self) -> list[_Target]:
+    async def _aresolve(self, silence: Timeout) -> list[_Target]:
         """Uses a thread of its own, because the application may have filled the loop's executor."""
         executor = ThreadPoolExecutor(1)
         try:
-            return await asyncio.get_running_loop().run_in_executor(executor, self._resolve)
+            async with silence.enforced():
+                return await asyncio.get_running_loop().run_in_executor(executor, self._resolve)
         finally:
             executor.shutdown(wait=False)
 

@@ -53,12 +53,12 @@ class Node:
             while True:
                 timeout, pooled = self._new_timeout(), pool.take(self.address)
                 with repeat.if_closed(idle=pooled is not None):
-                    async with timeout.enforced():
-                        connection = pooled or await self._endpoint.aconnect()
-                        try:
+                    connection = pooled or await self._endpoint.aconnect(timeout)
+                    try:
+                        async with timeout.enforced():
                             return self._accept(await connection.exchange(request, timeout.restart))
-                        finally:
-                            pool.release(self.address, connection)
+                    finally:
+                        pool.release(self.address, connection)
 
     def skip(self) -> bool:
         """Reports whether calls should skip the node, and if so keeps its probe running."""

@@ -26,6 +26,11 @@ class Timeout:
         self._silent_steps = 0
         self._step_end = time.monotonic() + wait + self._step
 
+    def reset(self) -> None:
+        """Starts again as a new timeout would."""
+        self._all_steps = 0
+        self.restart(0)
+
     def advance(self) -> float:
         """Returns how long to wait before the next call of advance, or raises TimeoutError."""
         now = time.monotonic()

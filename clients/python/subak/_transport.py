@@ -17,15 +17,16 @@ from ._resources import is_shortage, reserve_descriptors
 
 _MAX_CALLS = 64
 _MAX_WAITING_CALLS = 256
+_MAX_QUEUE_TIMEOUTS = 3  # as long as a busy node may take to respond
 _WAIT_STEP_SECONDS = 0.1  # a call's wait is shortened in these steps, so that most calls are encoded once
 
 
 class _Pools:
     """Calls with a wait have their own pool, or they would keep out the calls that free their slots."""
 
-    def __init__(self) -> None:
-        self.plain = Pool[Any](_MAX_CALLS)
-        self.waiting = Pool[Any](_MAX_WAITING_CALLS)
+    def __init__(self, timeout: float) -> None:
+        self.plain = Pool[Any](_MAX_CALLS, timeout)
+        self.waiting = Pool[Any](_MAX_WAITING_CALLS, timeout)
 
 
 class Transport:
@@ -97,7 +98,7 @@ class Transport:
         for other_pid, other_loop in self._pools.copy():
             if other_loop and other_loop.is_closed():
                 self._pools.pop((other_pid, other_loop), None)
-        return self._pools.setdefault((pid, loop), _Pools())
+        return self._pools.setdefault((pid, loop), _Pools(self.timeout))
 
 
 class _Call:
@@ -113,7 +114,11 @@ class _Call:
 
     def enter(self) -> None:
         reserve_descriptors()
-        self.pool.enter(self._turn, urgent=self._route in ("renew", "settle"))  # a hold expires meanwhile
+        urgent = self._route in ("renew", "settle")  # a hold expires meanwhile
+        if urgent or self.pool is self._pools.waiting:
+            self.pool.enter(self._turn, urgent=urgent)
+        else:
+            self.pool.enter(self._turn, timeouts=_MAX_QUEUE_TIMEOUTS)
 
     def enter_without_wait(self) -> None:
         """Moves a call whose wait has passed in the queue to the pool of the other calls."""
@@ -122,7 +127,14 @@ class _Call:
         self.enter()
 
     def nodes(self) -> Iterator[Node]:
-        """Yields the node of each attempt."""
+        """Yields the node of each attempt. The call must have waited for its turn."""
+        if not self.pool.started(self._turn):
+            if outage := self.pool.outage:
+                raise UnavailableError(outage)
+            raise ExhaustedError(
+                f"this client gets more calls than its {_MAX_CALLS} connections complete, and the call has waited "
+                f"for {_MAX_QUEUE_TIMEOUTS} times the timeout; create more clients, or raise the timeout"
+            )
         for node in sorted(self._transport.nodes, key=Node.avoided):
             while node not in self._failures and not node.skip():
                 yield node
@@ -135,6 +147,7 @@ class _Call:
 
     def succeed(self, response: Response) -> Response:
         self.pool.end_shortage()
+        self.pool.note_outcome(None)
         return response
 
     def fail(self, node: Node, error: Exception) -> float:
@@ -151,4 +164,6 @@ class _Call:
         for node in self._transport.nodes:
             node.probe_if_silent()
         failures = "; ".join(f"{node.address}: {cause}" for node, cause in self._failures.items())
-        return UnavailableError(f"no Subak node is available: {failures}")
+        outage = f"no Subak node is available: {failures}"
+        self.pool.note_outcome(outage)
+        return UnavailableError(outage)

@@ -13,7 +13,7 @@ import { setImmediate as nextIteration, setTimeout as sleep } from "node:timers/
 import { Redis } from "ioredis";
 import { RedisStore } from "rate-limit-redis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
-import { Subak, UnavailableError } from "subak-client";
+import { ExhaustedError, Subak, UnavailableError } from "subak-client";
 import { SubakStore } from "subak-client/express-rate-limit";
 import { RateLimiterSubak } from "subak-client/rate-limiter-flexible";
 
@@ -35,6 +35,11 @@ async function burst(size, allowed) {
 }
 
 const tenAnHour = (client) => async (key) => (await client.limit("burst", key, { limit: "10/1h" })).allowed;
+
+function unlessExhausted(error) {
+  assert(error instanceof ExhaustedError || error.actual instanceof ExhaustedError, error); // flexible wraps it
+  return false;
+}
 
 /** Opens files until no descriptor is left. */
 function exhaustDescriptors(t) {
@@ -65,7 +70,7 @@ for (const size of BURSTS.split(",").map(Number)) {
       "rate-limiter-flexible, Subak": flexible(RateLimiterSubak, client),
     })) {
       const start = performance.now();
-      assert.equal(await burst(size, allowed), 10, name);
+      assert.equal(await burst(size, (key) => allowed(key).catch(unlessExhausted)), 10, name);
       t.diagnostic(`${name}: ${Math.round(performance.now() - start)} ms`);
     }
   });

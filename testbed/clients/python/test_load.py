@@ -22,7 +22,7 @@ import redis
 from limits.storage import storage_from_string
 
 import subak.limits
-from subak import AsyncSubak, Subak, UnavailableError
+from subak import AsyncSubak, ExhaustedError, Subak, UnavailableError
 
 NODES, REDIS, TIMEOUT = os.environ["NODES"], os.environ["REDIS"], float(os.environ["TIMEOUT"])
 BURSTS = [int(size) for size in os.environ["BURSTS"].split(",")]
@@ -89,7 +89,8 @@ class BothClients:
                 for name, storage in storages.items():
                     hit = partial(self.strategies[strategy](storage).hit, limits.parse("10/hour"), str(uuid.uuid4()))
                     start = time.monotonic()
-                    self.assertEqual(sum(await self.burst(size, hit)), 10, f"{size} calls, {strategy}, {name}")
+                    allowed = sum(await self.burst(size, partial(self.unless_exhausted, hit)))
+                    self.assertEqual(allowed, 10, f"{size} calls, {strategy}, {name}")
                     print(f"{type(self).__name__}, {size} calls, {strategy}, {name}: {time.monotonic() - start:.2f} s")
 
     async def test_a_process_that_has_no_descriptor_left_still_asks_the_node(self) -> None:
@@ -127,6 +128,11 @@ class Blocking(BothClients, unittest.IsolatedAsyncioTestCase):
     async def burst(self, size: int, call: Callable[[], object]) -> list[object]:
         return in_threads(size, call)
 
+    def unless_exhausted(self, hit: Callable[[], bool]) -> bool:
+        with suppress(ExhaustedError):
+            return hit()
+        return False
+
     def close_afterwards(self, client: Subak) -> None:
         self.addCleanup(client.close)
 
@@ -139,6 +145,11 @@ class Blocking(BothClients, unittest.IsolatedAsyncioTestCase):
 class Asyncio(BothClients, unittest.IsolatedAsyncioTestCase):
     client_class, strategies = AsyncSubak, limits.aio.strategies.STRATEGIES
     burst = staticmethod(in_tasks)
+
+    async def unless_exhausted(self, hit: Callable[[], Awaitable[bool]]) -> bool:
+        with suppress(ExhaustedError):
+            return await hit()
+        return False
 
     def close_afterwards(self, client: AsyncSubak) -> None:
         self.addAsyncCleanup(client.aclose)
