@@ -77,10 +77,11 @@ func (k *Keys) gossipKeysLocked() [][]byte {
 }
 
 // bindSecretsLocked records the gossip keys for each secret that has none. It does so even without
-// clearances, which may be turned on after a rotation.
+// clearances, which may be turned on after a rotation. It skips a proposal, which may turn out to be the
+// cluster's secret, and must then get the cluster's keys.
 func (k *Keys) bindSecretsLocked() {
 	for i := range k.secrets.list {
-		if h := &k.secrets.list[i]; h.UnsaltedFor == "" {
+		if h := &k.secrets.list[i]; h.UnsaltedFor == "" && h.settled() {
 			h.UnsaltedFor = idsOf(k.gossipKeysLocked()...)
 		}
 	}
@@ -109,7 +110,7 @@ func saltsOf(h *secretEntry, gossipKeys [][]byte) (salts []string) {
 	switch {
 	case !idsOf(gossipKeys...).containsAll(h.UnsaltedFor):
 		return salts
-	case h.UnsaltedFor.containsAll(idsOf(gossipKeys[0])):
+	case h.UnsaltedFor == "" || h.UnsaltedFor.containsAll(idsOf(gossipKeys[0])):
 		return slices.Insert(salts, 0, "")
 	}
 	return append(salts, "")

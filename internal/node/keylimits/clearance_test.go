@@ -178,3 +178,14 @@ func TestTheCookiesOfV050LastUntilTheNextRotation(t *testing.T) {
 		}
 	})
 }
+
+func TestANodeThatRestartsWithAFurtherGossipKeyEndsNoClearance(t *testing.T) {
+	inWorld(t, func(w *world) {
+		a, b := w.startEdge(Deps{Name: "a"}, "a b", "k1"), w.startEdge(Deps{Name: "b"}, "a b", "k1")
+		cookie := a.grant()
+		a.Close()
+		if a = w.startEdge(Deps{Name: "a"}, "a b", "k1 k2"); !a.clears(cookie) || !b.clears(cookie) {
+			t.Errorf("a accepts the cookie: %v, and b: %v", a.clears(cookie), b.clears(cookie))
+		}
+	})
+}
