@@ -29,14 +29,16 @@ func (e *Entry) useFiles(files []*keyfile.List) {
 //
 // The key differs from Hash(text) only for a limit per host. That counts a host under the most
 // specific name that has amounts of its own, from an override, the keys setting or the file: the
-// host itself, or a wildcard above it. If there is none, and the limit has a file, the host is
-// counted under [policy.Unlisted].
+// host itself, or a wildcard above it. A name that the file makes an alias stands for its target.
+// If there is none, and the limit has a file, www.NAME is counted like NAME, and any other host
+// under [policy.Unlisted].
 func (e *Entry) Resolve(text []byte) (key Key, name []byte, public bool) {
-	if key = e.Hash(text); !e.PerHost() {
+	if !e.PerHost() {
+		key = e.Hash(text)
 		return key, text, e.public && key.listed != nil
 	}
-	if e.hasOwnAmounts(key) {
-		return key, text, true
+	if key, name = e.lineOf(text); name != nil {
+		return key, name, true
 	}
 	for dot := firstWildcardDot(text); dot < len(text); dot++ {
 		if text[dot] != '.' {
@@ -45,15 +47,32 @@ func (e *Entry) Resolve(text []byte) (key Key, name []byte, public bool) {
 		// Form the wildcard in place, over the last byte of the label before it.
 		wildcard, saved := text[dot-1:], text[dot-1]
 		wildcard[0] = '*'
-		if shared := e.Hash(wildcard); e.hasOwnAmounts(shared) {
-			return shared, wildcard, true
+		if shared, name := e.lineOf(wildcard); name != nil {
+			return shared, name, true
 		}
 		wildcard[0] = saved
 	}
 	if e.File == nil {
 		return key, text, false
 	}
+	if registered, ok := bytes.CutPrefix(text, []byte("www.")); ok {
+		if key, name = e.lineOf(registered); name != nil {
+			return key, name, true
+		}
+	}
 	return e.Hash(e.unlisted), e.unlisted, true
+}
+
+// lineOf returns the key and the name whose amounts apply to a host or a wildcard: its own, or those of
+// its target. If there are none, it returns the key of text, and nil.
+func (e *Entry) lineOf(text []byte) (key Key, name []byte) {
+	if key = e.Hash(text); e.hasOwnAmounts(key) {
+		return key, text
+	}
+	if target := e.File.TargetOf(text); target != nil {
+		return e.Hash(target), target
+	}
+	return key, nil
 }
 
 // firstWildcardDot returns the index, at least 1, from which the rest of a host is short enough for a

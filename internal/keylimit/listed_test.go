@@ -73,6 +73,41 @@ func TestAHostIsCountedUnderItsMostSpecificEntry(t *testing.T) {
 	}
 }
 
+func TestWWWAndAliasesShareTheirDomainsLine(t *testing.T) {
+	const file = "*.shop.example,same as shop.example\nshop.example,10/min\nshop.test,Same as SHOP.example\nvip.shop.example,11/min\n" +
+		"blog.example,12/min\nwww.blog.example,13/min\nwild.example,14/min\n*.wild.example,15/min\nplain.example,16/min\n" +
+		"set.test,same as shop.example\nlost.wild.example,same as nowhere.example\n"
+	overrides := overrideMap{}
+	e := listedEntry(t, policy.Source{From: policy.Host}, file, keylimit.Environment{Overrides: overrides})
+	overrides[e.Hash([]byte("set.test")).ID] = keylimit.Override{Allowed: new(keylimittest.PerMinute(99))}
+	for host, want := range map[string]string{
+		"www.plain.example":     "plain.example 16/min",
+		"www.both.example":      "both.example 3/min",
+		"www.blog.example":      "www.blog.example 13/min",
+		"www.wild.example":      "*.wild.example 15/min",
+		"shop.test":             "shop.example 10/min",
+		"www.shop.test":         "shop.example 10/min",
+		"static.shop.example":   "shop.example 10/min",
+		"vip.shop.example":      "vip.shop.example 11/min",
+		"set.test":              "set.test 99/min",
+		"lost.wild.example":     "*.wild.example 15/min",
+		"www.www.plain.example": "(unlisted) 1/min",
+		"wwwplain.example":      "(unlisted) 1/min",
+		"static.plain.example":  "(unlisted) 1/min",
+		"www.":                  "(unlisted) 1/min",
+	} {
+		key, name, _ := e.Resolve([]byte(host))
+		allowed, _ := e.AllowedFor(key, "")
+		if got := string(name) + " " + allowed.String(); got != want || key != e.Hash(name) {
+			t.Errorf("%s: %s, want %s", host, got, want)
+		}
+		text := make([]byte, len(host))
+		if n := testing.AllocsPerRun(10, func() { copy(text, host); e.Resolve(text) }); n != 0 {
+			t.Errorf("%s: %v allocations", host, n)
+		}
+	}
+}
+
 func TestOtherUnlistedKeysKeepTheirCountsAndStayHidden(t *testing.T) {
 	hosts := listedEntry(t, policy.Source{From: policy.Host}, "", keylimit.Environment{})
 	secrets := listedEntry(t, policy.Source{From: policy.Header, Name: "K"}, "listed.example,10/min\n", keylimit.Environment{})

@@ -3,7 +3,7 @@
 //
 // A [List] holds the keys' text rather than their hashes, so it does not depend on the cluster's
 // secret. It is immutable, and safe for concurrent use. list.go stores the entries, read.go checks
-// the lines, and layout.go finds the columns.
+// the lines, layout.go finds the columns, and alias.go handles hosts that share another host's line.
 package keyfile
 
 import (
@@ -25,12 +25,15 @@ type List struct {
 
 	limit    policy.Limit // the version of the limit for which the keys and amounts were parsed
 	problems []string     // explain the first few bad lines
-	count    int
-	unended  bool // the last line has no line end
+	count    int          // of the entries
+	aliases  int          // the entries that are aliases
+	dangling int          // the aliases that have no effect, because their target has no amounts
+	unended  bool         // the last line has no line end
 
 	// A map of a million keys would take about 100 MB, and the garbage collector would have to follow
-	// its pointers. So the entries are packed into chunks, each as its key's length, its key, the index
-	// of its amounts and its line. The numbers are varints.
+	// its pointers. So the entries are packed into chunks, each as its key's length, its key, 1 + the
+	// index of its amounts, and its line. An alias has 0 for its amounts, and ends with its target's length
+	// and its target. The numbers are varints.
 	chunks  [][]byte
 	byText  table
 	seed    maphash.Seed
@@ -60,18 +63,35 @@ func (t table) slot(hash uint64, is func(place) bool) *place {
 }
 
 type entry struct {
-	key           []byte
-	amounts, line int
-	size          int // in bytes
+	key     []byte
+	target  []byte // nil unless the entry is an alias
+	amounts int    // -1 for an alias
+	line    int
+	size    int // in bytes
 }
 
 func (l *List) at(p place) entry {
 	b := l.chunks[p>>chunkBits-1][p%(1<<chunkBits):]
-	length, start := binary.Uvarint(b)
-	end := start + int(length)
+	key, end := textAt(b)
 	amounts, n := binary.Uvarint(b[end:])
 	line, m := binary.Uvarint(b[end+n:])
-	return entry{b[start:end:end], int(amounts), int(line), end + n + m}
+	e := entry{key: key, amounts: int(amounts) - 1, line: int(line), size: end + n + m}
+	if amounts == 0 {
+		e.target, n = textAt(b[e.size:])
+		e.size += n
+	}
+	return e
+}
+
+// textAt returns the text that follows its length at the start of b, and the size of both.
+func textAt(b []byte) (text []byte, size int) {
+	length, start := binary.Uvarint(b)
+	size = start + int(length)
+	return b[start:size:size], size
+}
+
+func appendText(to, text []byte) []byte {
+	return append(binary.AppendUvarint(to, uint64(len(text))), text...)
 }
 
 func (l *List) slotOf(key []byte) *place {
@@ -79,17 +99,21 @@ func (l *List) slotOf(key []byte) *place {
 }
 
 // store appends an entry, and returns its place.
-func (l *List) store(key []byte, amounts, line int) place {
+func (l *List) store(e entry) place {
 	switch n := len(l.chunks); {
 	case n == 0:
 		l.chunks = append(l.chunks, nil) // grows as needed, since most files are short
-	case len(l.chunks[n-1])+len(key)+3*binary.MaxVarintLen32 > 1<<chunkBits:
+	case len(l.chunks[n-1])+len(e.key)+len(e.target)+4*binary.MaxVarintLen32 > 1<<chunkBits:
 		l.chunks = append(l.chunks, make([]byte, 0, 1<<chunkBits))
 	}
 	chunk := &l.chunks[len(l.chunks)-1]
 	p := place(len(l.chunks)<<chunkBits | len(*chunk))
-	*chunk = append(binary.AppendUvarint(*chunk, uint64(len(key))), key...)
-	*chunk = binary.AppendUvarint(binary.AppendUvarint(*chunk, uint64(amounts)), uint64(line))
+	*chunk = appendText(*chunk, e.key)
+	*chunk = binary.AppendUvarint(binary.AppendUvarint(*chunk, uint64(e.amounts+1)), uint64(e.line))
+	if e.target != nil {
+		*chunk = appendText(*chunk, e.target)
+		l.aliases++
+	}
 	l.count++
 	return p
 }
@@ -109,8 +133,8 @@ func (l *List) entries() iter.Seq2[place, entry] {
 	}
 }
 
-// Len returns the number of keys.
-func (l *List) Len() int { return l.count }
+// Len returns the number of keys, including aliases.
+func (l *List) Len() int { return l.count - l.dangling }
 
 // Report explains the first few bad lines, and counts the others.
 func (l *List) Report() (lines []string) {
@@ -123,10 +147,12 @@ func (l *List) Report() (lines []string) {
 	return lines
 }
 
-// Find returns the amounts of a key in canonical form, or nil. It does not allocate.
+// Find returns the amounts of a key in canonical form, or nil. An alias has none. It does not allocate.
 func (l *List) Find(key []byte) *policy.Allowed {
 	if p := *l.slotOf(key); p != 0 {
-		return &l.amounts[l.at(p).amounts]
+		if e := l.at(p); e.target == nil {
+			return &l.amounts[e.amounts]
+		}
 	}
 	return nil
 }
@@ -178,7 +204,7 @@ func (l *List) LooksCutOff(before *List) bool {
 	}
 	left := before.count
 	for _, e := range before.entries() {
-		if left--; left < last && l.Find(e.key) != nil {
+		if left--; left < last && *l.slotOf(e.key) != 0 {
 			return false
 		}
 	}

@@ -46,8 +46,11 @@ func Read(file io.ReadSeeker, limit *policy.Limit, parse ParseAmounts) (*List, e
 	if err := r.readAll(); err != nil {
 		return nil, err
 	}
-	switch r.unended, r.Digest = r.rows.Unended != 0, r.Digest|1; {
-	case r.count == 0 && r.Skipped > 0:
+	r.checkAliases()
+	r.unended = r.rows.Unended != 0
+	r.Digest |= 1
+	switch {
+	case r.Len() == 0 && r.Skipped > 0:
 		return nil, fmt.Errorf("no line is valid; %s", r.problems[0])
 	case r.count == 0:
 		return nil, errors.New("the file has no keys; fix: " + lineFix)
@@ -87,7 +90,7 @@ type reader struct {
 	parse    ParseAmounts
 	layout   layout
 	capacity int
-	lastBad  int // the line that was skipped last
+	lastBad  int // the last line that was skipped
 
 	bySpelling map[string]int  // the index in amounts, by the cells' text
 	digests    []uint64        // of each of the amounts
@@ -165,7 +168,9 @@ func (r *reader) isDecoration(cells []string) bool {
 }
 
 func (r *reader) skip(line int, why error) {
-	if r.Skipped, r.lastBad = r.Skipped+1, line; len(r.problems) < maxProblems {
+	r.Skipped++
+	r.lastBad = max(r.lastBad, line)
+	if len(r.problems) < maxProblems {
 		r.problems = append(r.problems, fmt.Sprintf("line %d: %v", line, why))
 	}
 }
@@ -181,21 +186,47 @@ func (r *reader) add(row csvfile.Row) error {
 	if err != nil {
 		return r.about(written, err)
 	}
-	amounts, err := r.amountsOf(row.Cells)
+	e, err := r.entryOf(row)
 	if err != nil {
 		return r.about(written, err)
 	}
 	r.buf = append(r.buf[:0], key...)
-	slot := r.slotOf(r.buf)
+	e.key = r.buf
+	slot := r.slotOf(e.key)
 	if *slot == 0 {
-		*slot = r.store(r.buf, amounts, row.Line)
-		// A sum does not depend on the order. Nodes compare it, so it must not change between releases.
-		r.Digest += xxhash.Sum64(r.buf) * (r.digests[amounts] | 1) << 1
-	} else if first := r.at(*slot); r.digests[first.amounts] != r.digests[amounts] {
+		*slot = r.store(e)
+		if e.target == nil {
+			r.addToDigest(e)
+		}
+	} else if first := r.at(*slot); r.meaningOf(first) != r.meaningOf(e) {
 		return r.about(written, fmt.Errorf("line %d gives the same key another amount, which applies; fix: keep one of the two", first.line))
 	}
 	return nil
 }
+
+// entryOf returns a row's entry, without its key.
+func (r *reader) entryOf(row csvfile.Row) (e entry, err error) {
+	e = entry{amounts: -1, line: row.Line}
+	r.buf = r.layout.appendAmounts(r.buf[:0], row.Cells)
+	if r.limit.PerHost() && isAlias(r.buf) {
+		e.target, err = r.targetOf(r.buf)
+	} else {
+		e.amounts, err = r.amountsOf(r.buf)
+	}
+	return e, err
+}
+
+// meaningOf returns a hash of an entry's amounts, or of its target.
+func (r *reader) meaningOf(e entry) uint64 {
+	if e.target != nil {
+		return xxhash.Sum64(e.target)
+	}
+	return r.digests[e.amounts]
+}
+
+// addToDigest forms a sum, which does not depend on the order. Nodes compare it, so it must not change
+// between releases.
+func (r *reader) addToDigest(e entry) { r.Digest += xxhash.Sum64(e.key) * (r.meaningOf(e) | 1) << 1 }
 
 // about adds the key to an error, unless it may be a secret.
 func (r *reader) about(key string, err error) error {
@@ -230,26 +261,25 @@ func (r *reader) canonical(key string) (string, error) {
 	return canonical, nil
 }
 
-// amountsOf returns the index of a row's amounts. It parses each spelling only once.
-func (r *reader) amountsOf(cells []string) (int, error) {
-	r.buf = r.layout.appendAmounts(r.buf[:0], cells)
-	if index, known := r.bySpelling[string(r.buf)]; known {
+// amountsOf returns the index of the amounts in the result of appendAmounts. It parses each spelling only once.
+func (r *reader) amountsOf(cells []byte) (int, error) {
+	if index, known := r.bySpelling[string(cells)]; known {
 		return index, nil
 	}
 	const fix = "; fix: write an amount with a period, such as 100/s, or unlimited, or blocked"
 	switch {
-	case len(r.buf) == 0:
+	case len(cells) == 0:
 		return 0, errors.New("the amount is missing" + fix)
-	case len(r.buf) > MaxKeyBytes:
+	case len(cells) > MaxKeyBytes:
 		return 0, errors.New("the amount is too long" + fix)
 	}
-	allowed, err := r.parse(splitAmounts(string(r.buf)))
+	allowed, err := r.parse(splitAmounts(string(cells)))
 	if err != nil && r.limit.KeyIsSecret() { // the error quotes the cell, which is a key if columns are swapped
 		return 0, errors.New("the amount is not valid, or not in the limit's unit" + fix)
 	} else if err != nil {
 		return 0, err
 	}
-	r.bySpelling[string(r.buf)] = len(r.amounts)
+	r.bySpelling[string(cells)] = len(r.amounts)
 	r.amounts, r.digests = append(r.amounts, allowed), append(r.digests, xxhash.Sum64String(allowed.String()))
 	r.sample(allowed)
 	return len(r.amounts) - 1, nil
