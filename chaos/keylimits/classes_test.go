@@ -23,9 +23,9 @@ type domain struct {
 	w           *World
 	req         replication.Request
 	classes     []count.Class
-	times       []time.Duration // of the admitted requests
-	passed      []int           // by class
-	overloaded  int             // admitted requests whose class was overloaded
+	times       []time.Duration   // of the admitted requests
+	passed      []int             // by class
+	claim       replication.Claim // of the requests that are sent from now on
 	waiting     map[*Node]int
 	mostWaiting int
 }
@@ -44,25 +44,29 @@ func (w *World) domain(percents ...int64) *domain {
 // call sends one request. done may be nil.
 func (d *domain) call(n *Node, class int, done func(served bool, wait time.Duration)) {
 	began := d.w.Now
-	decided := func(v replication.Verdict) {
-		if v.OK {
-			d.times = append(d.times, d.w.Now)
-			if d.passed[class]++; v.Overloaded {
-				d.overloaded++
-			}
-		}
+	d.send(n, class, d.claim, func(v replication.Verdict) {
 		if done != nil {
 			done(v.OK, d.w.Now-began)
 		}
+	})
+}
+
+func (d *domain) send(n *Node, class int, claim replication.Claim, done func(replication.Verdict)) {
+	decided := func(v replication.Verdict) {
+		if v.OK {
+			d.times = append(d.times, d.w.Now)
+			d.passed[class]++
+		}
+		done(v)
 	}
 	n.With(func(core *replication.Core, now int64) {
-		if v, ok := core.TakeClass(now, &d.req, &d.classes[class]); ok {
+		if v, ok := core.TakeClass(now, &d.req, &d.classes[class], claim); ok {
 			decided(v)
 			return
 		}
 		d.waiting[n]++
 		d.mostWaiting = max(d.mostWaiting, d.waiting[n])
-		core.WaitClass(now, &d.req, &d.classes[class], &replication.Waiter{Done: func(v replication.Verdict) { d.waiting[n]--; decided(v) }})
+		core.WaitClass(now, &d.req, &d.classes[class], claim, &replication.Waiter{Done: func(v replication.Verdict) { d.waiting[n]--; decided(v) }})
 	})
 }
 
@@ -233,27 +237,23 @@ func TestClassesGetTheirReservesAndBorrowByPriority(t *testing.T) {
 	}
 }
 
-func TestAClassIsOverloadedAtEveryNodeOnlyWhileItIsRefused(t *testing.T) {
+func TestNavigationsAreChallengedAtEveryNodeOnlyWhileTheClassIsFlooded(t *testing.T) {
 	t.Parallel()
 	w := lan(4)
 	for flooded := range w.Nodes {
 		d := w.domain(60, 40)
-		d.flood(w.Nodes, uncleared, 20, 5*second)
-		if w.Run(6 * second); d.overloaded > 0 {
-			t.Fatalf("%d requests were reported as overloaded at 80 %% of the cap", d.overloaded)
+		d.flood(w.Nodes, uncleared, 19, 5*second)
+		if passed := d.navigate(w.Nodes, 4, 5*second); passed != 20 {
+			t.Fatalf("%d of 20 navigations passed at 80 %% of the cap", passed)
 		}
-		d.flood(w.Nodes[flooded:flooded+1], uncleared, 110, 20*second)
+		d.flood(w.Nodes[flooded:flooded+1], uncleared, 130, 20*second)
 		w.Run(12 * second)
-		d.passed[uncleared], d.overloaded = 0, 0
-		d.flood(w.Nodes, uncleared, 5, 7*second)
-		if w.Run(7 * second); d.overloaded != d.passed[uncleared] {
-			t.Fatalf("%d of %d admitted requests were reported as overloaded", d.overloaded, d.passed[uncleared])
+		if passed := d.navigate(w.Nodes, 20, 7*second); passed > 0 {
+			t.Fatalf("%d navigations passed in a flood", passed)
 		}
-		w.Run(5 * second)
-		d.overloaded = 0
-		d.flood(w.Nodes, uncleared, 20, second)
-		if w.Run(2 * second); d.overloaded > 0 {
-			t.Fatalf("%d requests were reported as overloaded four seconds after the flood", d.overloaded)
+		w.Run(4 * second)
+		if passed := d.navigate(w.Nodes, 20, second); passed != 20 {
+			t.Fatalf("%d of 20 navigations passed four seconds after the flood", passed)
 		}
 	}
 }

@@ -33,7 +33,7 @@ type admitter struct {
 func (a *admitter) admit(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.mayWait(a.queue) {
 		a.admitOrWait(w, r, c)
-	} else if a.admitOnce(r, c); c.verdict == http.StatusTooManyRequests && c.waitsForStatus() {
+	} else if a.admitOnce(r, c); c.verdict == http.StatusTooManyRequests && (c.waitsForStatus() || c.keyCheck.ClassWait() > 0) {
 		a.waitAfterRefusal(w, r, c)
 	}
 }
@@ -136,8 +136,9 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	}
 	if proxied != nil {
 		a.prepareStatusWait(c)
+		a.prepareClassWait(c)
 	}
-	// A probe does not show whether a class is overloaded, and a navigation must not queue for its challenge.
+	// A probe does not show whether a class is flooded, and a navigation must not queue for its challenge.
 	c.keyCheck.ProbeOnly = a.yields(c) && !c.keyCheck.Clearable()
 	if c.keyCheck.Pay(ctx) {
 		// A check is refunded after its response. A proxied request must not be, because a client

@@ -115,8 +115,15 @@ func TestClientsThatLeaveTakeNoTokensOfAnotherClass(t *testing.T) {
 			charges, _ := site.AppendCharges(nil, site.Hash([]byte("a.example")), "", 1)
 			var owner bool
 			m.Counter.With(func(core *replication.Core, now int64) { _, owner = core.Inspect(now, &charges[0].Request) })
-			if site.SetClass(charges, 1, false); !owner && limits.DecideClasses(gone, charges) {
-				t.Error("a request was admitted without the owner's response")
+			site.SetClass(charges, 1, replication.Claim{})
+			passed := 0
+			for range 100 {
+				if !owner && limits.DecideClasses(gone, charges) {
+					passed++
+				}
+			}
+			if part := 70 / len(members); passed > part {
+				t.Errorf("%d requests were admitted without the owner's response, and the node's part is %d", passed, part)
 			}
 		}
 	})
@@ -127,7 +134,7 @@ func TestACostThatAClassCanNeverPayIsTooLarge(t *testing.T) {
 	site := limits.Entries[0]
 	for cost, want := range map[int64]bool{70: true, 71: false} {
 		charges, _ := site.AppendCharges(nil, site.Hash([]byte{byte(cost)}), "", cost)
-		site.SetClass(charges, 1, false)
+		site.SetClass(charges, 1, replication.Claim{})
 		if ok := limits.DecideClasses(t.Context(), charges); ok != want || !ok && charges[0].Cause != wire.TooLarge {
 			t.Errorf("a cost of %d: %+v", cost, charges[0].Verdict)
 		}

@@ -17,10 +17,11 @@ import (
 
 // By default, a request waits only while its node fetches tokens from peers (payOrFetch).
 //
-// A proxied request may wait longer for four reasons: its listener or rule sets Wait, the node has
-// just started and has no share of the budget yet, it calls a language model, or only earlier requests
-// without a status refuse it (count_status). In each case the request calls admitOnce again
-// whenever the wait queue wakes it. The refusals of these retries are not counted in the statistics.
+// A proxied request may wait longer for five reasons: its listener or rule sets Wait, the node has
+// just started and has no share of the budget yet, it calls a language model, only earlier requests
+// without a status refuse it (count_status), or a page has emptied its class of a key limit. In each case
+// the request calls admitOnce again whenever the wait queue wakes it.
+// The refusals of these retries are not counted in the statistics.
 //
 // If the wait is unsuccessful, the request makes one final attempt, whose refusal is counted. That
 // attempt is skipped if the queue has predicted that the request cannot be admitted in time
@@ -38,6 +39,8 @@ type waitState struct {
 	mayWait  bool          // a refusal is provisional, because the request may still wait
 	retrying bool          // an earlier attempt was refused
 	inFlight bool          // the request, which does not count as in flight while it is queued, counts as in flight again
+	forClass bool          // it waits for its class of a key limit, without a Wait setting
+	behind   int32         // the requests behind it in its lane of the queue
 	took     time.Duration
 }
 
@@ -119,12 +122,24 @@ func (a *admitter) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) 
 func (a *admitter) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.wait.retrying = true; c.wait.limit == 0 && c.waitsForStatus() {
 		c.allowStatusWait()
+	} else if limit := c.keyCheck.ClassWait(); limit > 0 {
+		c.wait.limit, c.wait.forClass = limit, true
+		c.setMayWait(true)
 	}
 	if limit := a.lastRefusal(c, 0).RemainingWait(&c.bill, c.keyCheck); limit > 0 && !c.keysChallenge() && !a.waitInQueue(w, r, c, limit) {
 		return
 	}
 	c.setMayWait(false)
 	a.admitOnce(r, c)
+}
+
+// prepareClassWait lets a request without a Wait setting wait for its class of a key limit, so that a
+// page which is larger than the class's burst is slower instead of broken. Only a listener with
+// clearances is known to serve pages.
+func (a *admitter) prepareClassWait(c *call) {
+	first := a.rules.cfg.Clearance != nil && !c.wait.never && !c.wait.mayWait && !c.wait.retrying
+	queued := c.wait.forClass && c.wait.mayWait
+	c.keyCheck.MayQueue, c.keyCheck.Queued, c.keyCheck.Behind = first || queued, queued, int(c.wait.behind)
 }
 
 // prepareStatusWait lets a request without a Wait setting wait for the statuses of its key's earlier
@@ -210,11 +225,17 @@ func (a *admitter) retryInQueue(r *http.Request, c *call, depth queue.Depth, beg
 	if !a.proxy.TryReturn() {
 		return queue.AttemptResult{Shared: true, RetryAfter: charging.MinPollInterval}
 	}
-	if a.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
+	c.wait.behind = int32(depth.InLane - 1)
+	a.admitOnce(r, c)
+	c.wait.behind = 0
+	if c.verdict != http.StatusTooManyRequests {
 		c.wait.inFlight = true
 		return queue.AttemptResult{Done: true}
 	}
 	a.proxy.Depart()
+	if c.wait.forClass && c.keyCheck.ClassWait() <= time.Since(began) { // a flood has begun, or another limit refuses
+		return queue.AttemptResult{Done: true}
+	}
 	return a.biller.NextAttempt(r.Context(), &c.bill, c.keyCheck, a.lastRefusal(c, time.Since(began)), depth)
 }
 

@@ -30,12 +30,11 @@ func (e *Entry) classBurst(a policy.Amount) int64 {
 }
 
 // SetClass puts a request into the class with the given index. charges are the request's charges for
-// this limit, of which only the token bucket is divided among classes. If yields is set, the request
-// is refused while its class is overloaded, even if a token is free.
-func (e *Entry) SetClass(charges []Charge, index int, yields bool) {
+// this limit, of which only the token bucket is divided among classes.
+func (e *Entry) SetClass(charges []Charge, index int, claim replication.Claim) {
 	for i := range charges {
 		if ch := &charges[i]; ch.Rule.Kind == count.Bucket {
-			ch.class, ch.yields = uint8(1+index), yields
+			ch.class, ch.claim = uint8(1+index), claim
 		}
 	}
 }
@@ -86,7 +85,7 @@ func (c *Counter) classRefuses(charges []Charge) (refused bool) {
 		ch := &charges[i]
 		ch.Verdict = replication.Unknown()
 		if ch.InClass() && !ch.Entry.Shadow {
-			if v, no := c.core.RefuseClass(now, &ch.Request, ch.classRule()); no {
+			if v, no := c.core.RefuseClass(now, &ch.Request, ch.classRule(), ch.claim); no {
 				ch.Verdict, refused = v, true
 			}
 		}
@@ -122,14 +121,9 @@ func (c *Counter) payClass(ctx context.Context, one []Charge) bool {
 	ch, now := &one[0], c.nowLocked()
 	c.longestLifetime = max(c.longestLifetime, ch.Rule.Lifetime())
 	var decided bool
-	ch.Verdict, decided = c.core.TakeClass(now, &ch.Request, ch.classRule())
+	ch.Verdict, decided = c.core.TakeClass(now, &ch.Request, ch.classRule(), ch.claim)
 	if ch.paid, ch.pending = ch.OK, !decided; !decided {
 		c.awaitLocked(ctx, now, one, false)
-	}
-	if ch.OK && ch.Overloaded && ch.yields {
-		// The token is not refunded. A flood of such requests would otherwise cause no refusals at the
-		// owner, the overload would end, and the flood would pass in bursts.
-		ch.Verdict, ch.paid = replication.Verdict{Reset: ch.Reset, Retry: time.Second}, false
 	}
 	return !ch.Refuses()
 }

@@ -18,10 +18,10 @@ type Charge struct {
 	Amount policy.Amount // as configured
 	Key    uint64        // the key's hash, which is the same for all amounts of the limit
 
-	former  *formerCounts // nil unless the key may have counts from before the secret of the key hash changed
-	direct  *directState  // nil unless the key's owner must decide the charge
-	class   uint8         // 1 + the index in the limit's classes, or 0
-	yields  bool          // see [Entry.SetClass]
+	former  *formerCounts     // nil unless the key may have counts from before the secret of the key hash changed
+	direct  *directState      // nil unless the key's owner must decide the charge
+	class   uint8             // 1 + the index in the limit's classes, or 0
+	claim   replication.Claim // of a charge in a class
 	paid    bool
 	pending bool
 	renewed bool // the charge may be in an earlier calendar window than the one that Rule describes
@@ -191,7 +191,7 @@ func (c *Counter) awaitLocked(ctx context.Context, now int64, charges []Charge, 
 			case probe:
 				c.core.WaitProbe(now, &ch.Request, waiter)
 			case ch.InClass():
-				c.core.WaitClass(now, &ch.Request, ch.classRule(), waiter)
+				c.core.WaitClass(now, &ch.Request, ch.classRule(), ch.claim, waiter)
 			default:
 				c.core.Wait(now, &ch.Request, waiter)
 			}

@@ -41,9 +41,14 @@ type Check struct {
 	// Remote is set if the caller is another process, which may give up and retry; see [Check.Late].
 	Remote bool
 	// MayChallenge is set if the frontend can respond to a refusal with a challenge that clears the
-	// client; see [Check.ClearanceHelps]. The request is then also refused while its class is overloaded,
+	// client; see [Check.ClearanceHelps]. The request is then also refused while its class is flooded,
 	// if a clearance would give it a higher class. Set it before adding keys.
 	MayChallenge bool
+	// MayQueue is WillRetry only for a refusal for which [Check.ClassWait] is positive. Queued is also set
+	// if the request has been waiting already.
+	MayQueue, Queued bool
+	// Behind is the number of requests with the same keys that are queued behind this one.
+	Behind int
 
 	costs    []Cost
 	items    []item
@@ -53,6 +58,7 @@ type Check struct {
 	ok       bool
 	calls    int  // the number of calls that AddCall has added
 	inClass  bool // some limit has classes
+	cleared  bool // the request is in a class, and has a clearance
 	mayHold  bool // some limit has concurrent or count_status
 	reserves bool // some estimate of a model call is a hold
 }
@@ -208,7 +214,7 @@ func (h *Check) Pay(ctx context.Context) bool {
 	} else if len(h.charges) > 0 {
 		h.ok = h.Decide(ctx, h.charges)
 	}
-	if !h.ok && !h.WillRetry && !(h.WaitsForStatus && h.AwaitsStatus()) {
+	if !h.ok && !h.WillRetry && !(h.WaitsForStatus && h.AwaitsStatus()) && h.ClassWait() == 0 {
 		h.report(false)
 	}
 	return h.ok
@@ -224,7 +230,7 @@ func (h *Check) addCharges(it *item) {
 	}
 	if it.classes != nil {
 		h.inClass = true
-		it.SetClass(h.charges[from:], it.class, it.clearable)
+		it.SetClass(h.charges[from:], it.class, h.claimOf(it))
 	}
 	if it.free {
 		h.dropCharges(from, func(c keylimit.Charge) bool { return !c.IsSlot() })

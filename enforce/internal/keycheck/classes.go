@@ -1,13 +1,25 @@
 package keycheck
 
 import (
+	"cmp"
+	"math"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/subak-io/subak/enforce/internal/cause"
 	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/internal/keylimit"
 	"github.com/subak-io/subak/internal/keylimit/policy"
+	"github.com/subak-io/subak/internal/keylimit/replication"
+)
+
+const (
+	// pageWait is how long a request may wait for a token while its class is not flooded. A page of
+	// 128 requests needs 26 s at 5/s.
+	pageWait = 30 * time.Second
+	// clearedWait is how long a cleared request may wait in a flooded class.
+	clearedWait = 2 * time.Second
 )
 
 // classifier finds the class of a request in a limit with classes. A class can be more generous than
@@ -65,6 +77,7 @@ func (c *classifier) ofDescriptor(d *Descriptor, all []Descriptor) int {
 func (h *Check) classify(it *item, f *match.Request) {
 	if it.classes != nil {
 		it.class = it.classes.ofRequest(f)
+		h.cleared = f.Clearance != 0
 	}
 	if h.MayChallenge && f.Clearance == 0 {
 		f.Clearance = 1
@@ -72,6 +85,32 @@ func (h *Check) classify(it *item, f *match.Request) {
 		it.clearable = it.avoidable || it.classes != nil && it.classes.ofRequest(f) < it.class
 		f.Clearance = 0
 	}
+}
+
+func (h *Check) claimOf(it *item) replication.Claim {
+	return replication.Claim{Yields: it.clearable, MayQueue: h.MayQueue, Queued: h.Queued, Behind: uint16(min(h.Behind, math.MaxUint16))}
+}
+
+// ClassWait returns how long a request may wait in all, if Pay has refused it only because its class
+// has no token. Otherwise it returns 0. It requires MayQueue.
+func (h *Check) ClassWait() (wait time.Duration) {
+	if h == nil || !h.MayQueue || !h.inClass {
+		return 0
+	}
+	for i := range h.charges {
+		switch c := &h.charges[i]; {
+		case !c.Refuses():
+		case !c.InClass() || causeOf(c) != cause.KeyLimit:
+			return 0
+		case c.Queues:
+			wait = cmp.Or(wait, pageWait)
+		case h.cleared:
+			wait = clearedWait
+		default:
+			return 0
+		}
+	}
+	return wait
 }
 
 // Clearable reports whether some limit treats a cleared request better. It requires MayChallenge.

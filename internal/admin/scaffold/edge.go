@@ -17,14 +17,14 @@ const edgeFile = `key_limits:
     per: {clearance: true}
     limit: 10/s               # keep it well below the smallest reserve of a domain
     burst: 100                # the largest page, and little more
+    classes: [{name: all, reserve: 100%}]   # with a class, a page is decided locally, and may queue
 ` + bareListener + `
     clearance: {ttl: 1h, challenge: true}
     refusal_page: true
     headers: "off"            # do not show the caps to clients
     limits:                   # behind a load balancer, list it in trusted_peers, or these limit all visitors together
       refusals: 1/s           # for each connection, after a burst; beyond it the node pauses reading
-      connections_per_client: 2000   # 300 browsers behind one address open up to 1,800
-    rules: [{match: {cleared: true}, wait: 2s}]`
+      connections_per_client: 2000   # 300 browsers behind one address open up to 1,800`
 
 func edge() Job {
 	job := proxy("edge", "a cap for each of many domains, with a reserve for cleared visitors", edgeFile)

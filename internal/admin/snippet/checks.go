@@ -69,7 +69,7 @@ func (w *writer) checks(l *config.Listener, at netip.AddrPort) (p *checkPlan, er
 	if hasPages(l) {
 		p.BodyBytesMax = 2 * page.FileBytesMax // the node appends a script to the file
 	}
-	// A limit with classes waits for the key's owner, however far away that is. A proxy that gave up
+	// An overloaded class waits for the key's owner, however far away that is. A proxy that gave up
 	// sooner would let the waiting requests pass uncounted.
 	if hasPages(l) || w.waitsForOwners() {
 		p.Timeout = "1500ms"

@@ -67,9 +67,6 @@ func (c *Class) Valid(r *Rule) bool {
 // have the same owner. The zero Class returns id.
 func (c *Class) Toggle(id uint64) uint64 { return id ^ uint64(c.Number)<<1 }
 
-// OverloadID returns the ID of the count that records the class's overload, for a key's bucket.
-func (c *Class) OverloadID(id uint64) uint64 { return id ^ uint64(MaxClasses+c.Number)<<1 }
-
 // ReserveRule returns the rule of the class's reserve bucket, for the rule of the key's bucket. To
 // represent fractions of a token, it counts perToken units for each token.
 func (c *Class) ReserveRule(r Rule) (_ Rule, perToken int64) {

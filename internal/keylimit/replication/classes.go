@@ -8,38 +8,60 @@ import (
 	"github.com/subak-io/subak/internal/keylimit/wire"
 )
 
-// This file decides requests for a token bucket that classes share. count/class.go has the rule for
-// lending.
+// This file decides a node's requests for a token bucket that classes share. count/class.go has the
+// rule for lending, class_owner.go the owner's part, and class_states.go the states of a class.
 //
-// Only the key's owner admits such a request: nothing is leased, and nothing is admitted
-// optimistically, because hundreds of nodes that each admit one request would exceed a small limit
-// several times. A requester keeps one remoteKey for each class, under the ID of the class's reserve
-// bucket, so that a flooded class does not delay the others. Refunds and checks use the ID of the
-// key's bucket, and know no classes.
+// While a class is calm, a node that is far from the owner admits its requests optimistically, as for
+// any other key. Once the class is overloaded, only the owner admits them, because hundreds of nodes
+// that each admit one request would exceed a small limit several times.
+//
+// A requester keeps one remoteKey for each class, under the ID of the class's reserve bucket, so that a
+// flooded class does not delay the others. Refunds and checks use the ID of the key's bucket, and know
+// no classes.
 
-// A class is overloaded for two to three seconds after it was refused. That outlasts recheckAfter,
-// within which a flooded node reports its next refusal. The state is a small token bucket that each
-// refusal empties, so it is replicated and expires like any other count.
-func overloadRule() *count.Rule {
-	return &count.Rule{Kind: count.Bucket, Limit: 1, Burst: 3, Period: time.Second}
+const (
+	// A response is late once it has taken lateSlack more than the shortest round trip to the owner. A
+	// queue that stays full raises that round trip, so none counts for more than slowestRoundTrip.
+	lateSlack        = int64(50 * time.Millisecond)
+	slowestRoundTrip = int64(300 * time.Millisecond)
+)
+
+// Claim says what the frontend will do with a request of a class if it is refused.
+type Claim struct {
+	// Yields is set if the client would be challenged. The request is then refused while its class is
+	// flooded, even if a token is free.
+	Yields bool
+	// MayQueue is set if the request will wait for a token, should the verdict have Queues set. Queued
+	// is also set if it has been waiting already.
+	MayQueue, Queued bool
+	// Behind is the number of requests that are queued behind this one. The node fetches their tokens
+	// too, or a queue would advance by only one request in each round trip.
+	Behind uint16
+}
+
+// needs returns the tokens to fetch for a waiting request, and for those that are queued behind it.
+func (w *Waiter) needs() int64 {
+	if w.claim.Behind == 0 {
+		return w.cost
+	}
+	return wide.MulDiv(w.cost, 1+int64(w.claim.Behind), 1, count.MaxLimit)
 }
 
 // TakeClass is Take for a request in a class. If it is undecided, the caller must call WaitClass.
-func (c *Core) TakeClass(now int64, r *Request, class *count.Class) (v Verdict, decided bool) {
-	if v, refused := c.RefuseClass(now, r, class); refused {
+func (c *Core) TakeClass(now int64, r *Request, class *count.Class, claim Claim) (v Verdict, decided bool) {
+	if v, refused := c.RefuseClass(now, r, class, claim); refused {
 		return v, true
 	}
-	if to, substitute := c.cluster.route(r.ID); to == c.cluster.self {
+	to, substitute := c.cluster.route(r.ID)
+	if to == c.cluster.self {
 		return c.owner.takeClass(r, class, r.Cost, substitute), true
 	}
-	// Ask the owner even during a flood of new keys: an entry without space in the cache lasts only
-	// while requests wait for it.
-	return v, false
+	return c.requester.takeClass(&Request{class.Toggle(r.ID), r.Rule, r.Cost}, class, to)
 }
 
 // RefuseClass returns the verdict of TakeClass if that is a refusal which needs no other node. It
 // takes no tokens.
-func (c *Core) RefuseClass(now int64, r *Request, class *count.Class) (v Verdict, refused bool) {
+func (c *Core) RefuseClass(now int64, r *Request, class *count.Class, claim Claim) (v Verdict, refused bool) {
 	c.cluster.now = now
 	if r.Cost > class.Capacity(&r.Rule) {
 		return Verdict{Cause: wire.TooLarge}, true
@@ -47,20 +69,28 @@ func (c *Core) RefuseClass(now int64, r *Request, class *count.Class) (v Verdict
 	if len(c.cluster.members) == 0 {
 		return Verdict{Cause: wire.Unreachable, Retry: time.Second}, true
 	}
+	id := class.Toggle(r.ID)
+	if c.cluster.challenges(id, claim) {
+		return Verdict{Retry: time.Second}, true
+	}
 	if to, substitute := c.cluster.route(r.ID); to == c.cluster.self {
 		v = c.owner.takeClass(r, class, 0, substitute)
-		return v, !v.OK
+		refused = !v.OK
+	} else {
+		v, refused = c.requester.refuseClass(r, class, to)
 	}
-	return c.requester.refuseClass(r, class)
+	if refused {
+		v.Queues = c.requester.recordRefusal(id, claim)
+	}
+	return v, refused
 }
 
 // WaitClass is Wait for a request in a class. To time it out, pass class.Toggle(r.ID) to Timeout.
-func (c *Core) WaitClass(now int64, r *Request, class *count.Class, w *Waiter) {
+func (c *Core) WaitClass(now int64, r *Request, class *count.Class, claim Claim, w *Waiter) {
 	c.cluster.now = now
-	w.cost, w.since, w.probe = r.Cost, now, false
+	w.cost, w.since, w.probe, w.claim = r.Cost, now, false, claim
 	own := Request{class.Toggle(r.ID), r.Rule, r.Cost}
-	rk := c.requester.remoteKeyFor(c.requester.keys[own.ID], &own)
-	rk.class, rk.usedAt = class, now
+	c.requester.classKey(&own, class)
 	c.requester.wait(&own, w)
 }
 
@@ -70,6 +100,112 @@ func (c *Core) AbandonClass(now int64, id uint64, w *Waiter) {
 	c.cluster.now = now
 	if c.requester.removeWaiter(id, w) != nil {
 		w.Done(Verdict{Retry: time.Millisecond})
+	}
+}
+
+// classKey returns the entry for a request whose ID is that of its class's reserve bucket.
+func (rq *requester) classKey(own *Request, class *count.Class) *remoteKey {
+	rk := rq.remoteKeyFor(rq.keys[own.ID], own)
+	rk.class, rk.usedAt = class, rq.now
+	return rk
+}
+
+// takeClass admits a request without waiting for the owner, if it can.
+func (rq *requester) takeClass(own *Request, class *count.Class, owner *peer) (v Verdict, decided bool) {
+	// During a flood of new keys, an entry without space in the cache lasts only while requests wait for it.
+	if rq.flooded(own.ID, nil) {
+		return v, false
+	}
+	rk := rq.classKey(own, class)
+	if rq.now < rk.until && rk.spend(own.Cost) {
+		rq.stats.FromTokens++
+		return rk.admit(rq.now), true
+	}
+	if len(rk.waiters) == 0 && rq.calm(rk, owner) && rq.spendInCalm(rq.refreshEstimate(rk), own.Cost) {
+		rq.sendRequest(rk)
+		return rk.admitOnDebt(rq.now), true
+	}
+	return v, false
+}
+
+// calm reports whether this node may admit requests of a class optimistically. That needs an owner
+// that announces overloads.
+func (rq *requester) calm(rk *remoteKey, owner *peer) bool {
+	//mutant:class-calm-is-local set false at 1
+	return rq.far(owner) && rq.announces(owner) && rq.now >= rk.refusedUntil && !rq.overloaded(rk.id)
+}
+
+// spendInCalm pays for a request from this node's part of the class's tokens, or from its credit.
+func (rq *requester) spendInCalm(rk *remoteKey, cost int64) bool {
+	onCredit := rq.now < rk.creditUntil && rk.optimistic+cost <= rk.credit
+	parts := max(1, rq.serving)
+	if onCredit {
+		parts = 1
+	}
+	if !rk.spendOptimistically(cost, parts) {
+		return false
+	}
+	rq.stats.Optimistic++
+	return true
+}
+
+// serveClass is serve for one waiting request of a class. It reports whether it has decided the request.
+func (rq *requester) serveClass(rk *remoteKey, w *Waiter) bool {
+	owner, _ := rq.route(rk.id)
+	switch {
+	case rq.challenges(rk.id, w.claim):
+		w.Done(Verdict{Retry: time.Second})
+	case rk.spend(w.cost) || w.cost == 0 && rk.remaining > 0:
+		w.Done(rk.admit(rq.now))
+	case rq.calm(rk, owner) && rq.spendInCalm(rk, w.cost):
+		w.Done(rk.admitOnDebt(rq.now))
+	case rk.final && max(w.cost, 1) > rk.tokens+rk.remaining:
+		v := rk.refuse(rq.now, wire.Spent)
+		v.Queues = rq.recordRefusal(rk.id, w.claim)
+		w.Done(v)
+	default:
+		return false
+	}
+	return true
+}
+
+// describeClass completes the token request of a class.
+func (rq *requester) describeClass(rk *remoteKey, request *wire.TokenRequest, to *peer) {
+	request.Class, request.Refused = *rk.class, rq.now < rk.refusedUntil
+	if rq.calm(rk, to) {
+		request.Spare = rk.rule.Burst
+	}
+	rq.reportRefusals(rk.id, to)
+}
+
+// askReplica asks the replica for credit while the owner's response is late, as it is behind a full
+// link. The debt still goes to the owner, so only one node counts the key.
+func (rq *requester) askReplica(rk *remoteKey) {
+	owner, replica := rk.request.to, rq.placementOf(rk.id)[1]
+	if owner == nil || replica == nil || replica == owner || !rq.announces(replica) || rq.now < rk.askReplicaAt {
+		return
+	}
+	late := rq.now-rk.request.sent > min(owner.link.Distance()+lateSlack, slowestRoundTrip)
+	//mutant:class-credit/replica set false
+	if late && rq.calm(rk, owner) {
+		rk.askReplicaAt = rq.now + creditFor/2
+		rq.sendTokenRequest(replica, wire.TokenRequest{Number: rq.number(), ID: rk.id, Rule: rk.rule, Class: *rk.class, Spare: rk.rule.Burst, Forwarded: true})
+	}
+}
+
+// handleClassState applies an announcement, or the state that precedes a response.
+func (rq *requester) handleClassState(from *peer, in *wire.ClassState) {
+	rq.mergeClassState(in)
+	rk := rq.keys[in.ID]
+	if rk == nil || rk.class == nil || !in.HasCredit {
+		return
+	}
+	if from == rk.request.to { // the response follows, and serves the waiting requests
+		rk.credit, rk.creditUntil = in.Credit, rq.now+creditFor
+	} else if rq.now >= rk.creditUntil || in.Credit > rk.credit {
+		rk.credit, rk.creditUntil = in.Credit, rq.now+creditFor
+		rk.final = false // the owner's last response does not refuse requests that await its next one
+		rq.serve(rk, wire.Spent)
 	}
 }
 
@@ -85,13 +221,19 @@ func (rq *requester) decideClassLocally(rk *remoteKey, cost int64) Verdict {
 // refuseClass refuses a request from the owner's last response, or because the requests that are
 // already waiting will take every token that the key can have. Without the second rule, most of a
 // flood would wait for a distant owner, and use up the node's requests in flight.
-func (rq *requester) refuseClass(r *Request, class *count.Class) (v Verdict, refused bool) {
+func (rq *requester) refuseClass(r *Request, class *count.Class, owner *peer) (v Verdict, refused bool) {
 	rk := rq.keys[class.Toggle(r.ID)]
 	if rk == nil || rk.rule.Limit != r.Rule.Limit || rk.rule.Burst != r.Rule.Burst {
 		return v, false
 	}
+	// The last response has travelled, and so will the next request. A small bucket would overflow
+	// meanwhile, if this node asked only once the token is due.
+	arrival := rq.now
+	if owner != nil {
+		arrival += owner.link.Distance()
+	}
 	//mutant:class-waits-bounded set false at 2
-	if rk.refuses(rq.now, r.Cost) && rq.now-rk.respondedAt <= recheckAfter || int64(len(rk.waiters)) > rq.mostTokens(rk) {
+	if rk.refuses(arrival, r.Cost) && rq.now-rk.respondedAt <= recheckAfter || int64(len(rk.waiters)) > rq.mostTokens(rk) {
 		rq.stats.FromRefusal++
 		rk.usedAt = rq.now
 		return rk.refuse(rq.now, wire.Spent), true
@@ -120,100 +262,4 @@ func (c *cluster) sendTokenRequest(to *peer, a wire.TokenRequest) {
 	}
 	a.Code(c.begin(a.Kind()))
 	c.enqueue(to)
-}
-
-// classView is what one class of a key may take.
-type classView struct {
-	id    uint64 // of the key's bucket
-	rule  *count.Rule
-	class *count.Class
-
-	available  int64
-	reserved   int64         // the whole tokens in the class's reserve bucket
-	retry      time.Duration // the time until a request of the given cost may pass
-	reset      time.Duration
-	overloaded bool
-}
-
-func (o *owner) viewClass(id uint64, r *count.Rule, class *count.Class, cost int64) classView {
-	v := classView{id: id, rule: r, class: class}
-	var k, reserve count.Key
-	k.Open(o.counts, o.now, class.OverloadID(id), overloadRule())
-	v.overloaded = k.Started()
-	o.open(&k, id, r)
-	//mutant:class-leaves-reserve set 0*#
-	floor := class.Floor(&k, v.overloaded)
-	v.available, v.retry, v.reset = max(0, k.Remaining-floor), k.WaitFor(floor+cost), k.Reset()
-	if class.Reserve > 0 {
-		rule, perToken := class.ReserveRule(*r)
-		o.open(&reserve, class.Toggle(id), &rule)
-		v.reserved = max(0, reserve.Remaining/perToken)
-		v.available = max(v.available, min(v.reserved, k.Remaining))
-		v.retry = min(v.retry, max(k.WaitFor(cost), reserve.WaitFor(min(cost, r.Burst)*perToken)))
-	}
-	return v
-}
-
-// chargeClass counts n tokens in the key's bucket, and as many of them as it holds in the class's
-// reserve bucket.
-func (o *owner) chargeClass(v *classView, n int64, substitute bool) {
-	if n == 0 {
-		return
-	}
-	var k count.Key
-	o.open(&k, v.id, v.rule)
-	o.charge(&k, n, substitute, 0)
-	if reserved := min(n, v.reserved); reserved > 0 {
-		rule, perToken := v.class.ReserveRule(*v.rule)
-		o.open(&k, v.class.Toggle(v.id), &rule)
-		o.charge(&k, reserved*perToken, substitute, 0)
-	}
-}
-
-func (o *owner) markOverloaded(id uint64, class *count.Class) {
-	var k count.Key
-	if k.Open(o.counts, o.now, class.OverloadID(id), overloadRule()); k.Remaining > 0 {
-		k.Take(k.Remaining, count.TakeOptions{})
-	}
-}
-
-// takeClass decides a local request for a key that this node owns, and charges n tokens if it passes.
-func (o *owner) takeClass(r *Request, class *count.Class, n int64, substitute bool) Verdict {
-	need := max(r.Cost, 1)
-	v := o.viewClass(r.ID, &r.Rule, class, need)
-	if need > v.available {
-		o.markOverloaded(r.ID, class)
-		o.stats.AtOwner++
-		return Verdict{Remaining: v.available, Reset: v.reset, Retry: max(v.retry, time.Millisecond)}
-	}
-	if n > 0 {
-		o.chargeClass(&v, n, substitute)
-		o.stats.AtOwner++
-	}
-	return Verdict{OK: true, Overloaded: v.overloaded, Remaining: v.available - n, Reset: v.reset + r.Rule.RefillTime(n)}
-}
-
-// grantClass responds to a token request for a class.
-func (o *owner) grantClass(a *pendingRequest) {
-	id, minimum := a.Class.Toggle(a.ID), max(a.Minimum, 1)
-	if a.Refused {
-		o.markOverloaded(id, &a.Class)
-	}
-	if a.Debt > 0 {
-		o.chargeClass(new(o.viewClass(id, &a.Rule, &a.Class, 1)), a.Debt, a.Forwarded)
-	}
-	before := o.viewClass(id, &a.Rule, &a.Class, minimum)
-	var n int64
-	if before.available >= minimum {
-		n = min(a.Need, before.available)
-	}
-	o.chargeClass(&before, n, a.Forwarded)
-	if n < a.Need {
-		o.markOverloaded(id, &a.Class)
-	}
-	after := o.viewClass(id, &a.Rule, &a.Class, max(before.available-n+1, minimum))
-	o.respond(a, &wire.TokenResponse{
-		Tokens: n, Remaining: after.available, ValidFor: time.Duration(requestTimeout),
-		Reset: after.reset, Retry: after.retry, Overloaded: after.overloaded,
-	})
 }

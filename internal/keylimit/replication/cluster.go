@@ -82,6 +82,7 @@ type cluster struct {
 	swept      int
 
 	unconfirmed []sentAdjustment
+	classStates classStates
 
 	items, head *wire.Coder
 	fallbacks   *wire.Coder
@@ -94,6 +95,7 @@ func newCluster(cfg Config, now int64) *cluster {
 	c := &cluster{Config: cfg, now: now, began: now, byName: map[string]*peer{}, items: wire.NewWriter(), head: wire.NewWriter(), fallbacks: wire.NewWriter()}
 	c.slots = make([]placement, cmp.Or(cfg.Slots, table.Slots))
 	c.successors = make([]*peer, len(c.slots))
+	c.classStates.byID = map[uint64]*classState{}
 	c.self = c.peerNamed(cfg.Name)
 	c.self.live, c.self.hasHello = true, true
 	return c

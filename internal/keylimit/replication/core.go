@@ -40,13 +40,13 @@ type Request struct {
 
 // Verdict is the decision on a Request.
 type Verdict struct {
-	OK         bool
-	Overloaded bool          // the request's class has recently been refused at some node
-	Cause      wire.Cause    // the reason for a refusal
-	Tag        uint32        // the shard that was charged; pass it to Correct
-	Remaining  int64         // excludes tokens that are leased to other nodes
-	Reset      time.Duration // see count.Key.Reset
-	Retry      time.Duration // the time until a refused request may succeed
+	OK        bool
+	Queues    bool          // the refused request of a class may wait for a token; see Claim
+	Cause     wire.Cause    // the reason for a refusal
+	Tag       uint32        // the shard that was charged; pass it to Correct
+	Remaining int64         // excludes tokens that are leased to other nodes
+	Reset     time.Duration // see count.Key.Reset
+	Retry     time.Duration // the time until a refused request may succeed
 }
 
 // Waiter is a client request that is waiting for a response from the key's owner.
@@ -55,7 +55,8 @@ type Waiter struct {
 	Done  func(Verdict)
 	cost  int64
 	since int64
-	probe bool // the request takes no tokens; see probe.go
+	probe bool  // the request takes no tokens; see probe.go
+	claim Claim // of a request in a class
 }
 
 // Core is the protocol state machine of one node. It combines the node's roles: owner, requester,
@@ -152,7 +153,7 @@ func (c *Core) Take(now int64, r *Request) (v Verdict, decided bool) {
 // Core invokes w.Done.
 func (c *Core) Wait(now int64, r *Request, w *Waiter) {
 	c.cluster.now = now
-	w.cost, w.since, w.probe = r.Cost, now, false
+	w.cost, w.since, w.probe, w.claim = r.Cost, now, false, Claim{}
 	c.requester.wait(r, w)
 }
 

@@ -86,10 +86,11 @@ type remoteKey struct {
 	reporting   bool   // the key is in requester.leasing
 	uncounted   bool   // the reported tokens are not in the count; see adjustments.go
 
-	// The next three are for a class of a key; see classes.go.
-	overloaded   bool
-	class        *count.Class
-	refusedUntil int64 // until this time, token requests report that this node has refused requests
+	// The next fields are for a class of a key; see classes.go.
+	class               *count.Class
+	refusedUntil        int64 // until this time, token requests report that this node has refused requests
+	credit, creditUntil int64 // the units that may be admitted optimistically between two responses
+	askReplicaAt        int64 // the earliest time for asking the replica for credit again
 
 	admittedOptimistically bool // a client request was admitted without tokens since the last token request
 	awaitsRefund           bool // see requester.awaitRefund
@@ -156,7 +157,7 @@ func (b *balance) left(now int64) int64 {
 }
 
 func (rk *remoteKey) admit(now int64) Verdict {
-	return Verdict{OK: true, Overloaded: rk.overloaded, Tag: rk.tag, Remaining: rk.left(now), Reset: time.Duration(max(0, rk.resetAt-now))}
+	return Verdict{OK: true, Tag: rk.tag, Remaining: rk.left(now), Reset: time.Duration(max(0, rk.resetAt-now))}
 }
 
 // admitOnDebt returns the verdict for a request that spendOptimistically has paid for.

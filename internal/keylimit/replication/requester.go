@@ -136,7 +136,7 @@ func (rq *requester) refreshEstimate(rk *remoteKey) *remoteKey {
 		var k count.Key
 		rq.openKey(&k, rq.counts, rk.countID(), &rk.rule)
 		if rk.class != nil {
-			k.Withhold(rk.class.Floor(&k, rk.overloaded))
+			k.Withhold(rk.class.Floor(&k, rq.overloaded(rk.id)))
 		}
 		rk.remaining, rk.optimistic, rk.final = max(0, k.Remaining), rk.debt+rk.request.debt, false
 		rk.resetAt = rq.now + max(int64(k.Reset()), recheckAfter)
@@ -190,7 +190,7 @@ func (rq *requester) sendRequest(rk *remoteKey) {
 	}
 	rk.request, rk.debt = inflightRequest{to, to.session, request.Number, rq.now, request.Need, request.Debt, rk.request.validFor}, 0
 	if rk.class != nil {
-		request.Class, request.Refused = *rk.class, rq.now < rk.refusedUntil
+		rq.describeClass(rk, &request, to)
 	}
 	rq.sendTokenRequest(to, request)
 }
@@ -226,7 +226,7 @@ func (rk *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 	for _, w := range rk.waiters {
 		if w.probe {
 			probed = w.cost
-		} else if request.Need, highest = min(request.Need+w.cost, count.MaxLimit), max(highest, w.cost); w.cost > 0 && (request.Minimum == 0 || w.cost < request.Minimum) {
+		} else if request.Need, highest = min(request.Need+w.needs(), count.MaxLimit), max(highest, w.cost); w.cost > 0 && (request.Minimum == 0 || w.cost < request.Minimum) {
 			request.Minimum = w.cost
 		}
 	}
@@ -250,7 +250,11 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	if rk.soleUntil = 0; !in.Leased && in.Tokens-rk.request.need > in.Remaining/int64(max(1, rq.serving)) {
 		rk.soleUntil = min(usable, now+leaseDuration(&rk.rule, true))
 	}
-	rk.request.to, rk.request.debt, rk.overloaded = nil, 0, in.Overloaded
+	if in.Overloaded && !rq.announces(from) { // an earlier release has only this one state
+		rq.mergeClassState(&wire.ClassState{ID: rk.id, Flooded: time.Duration(stateStep)})
+	}
+	keeps := rk.class != nil && slices.ContainsFunc(rk.waiters, func(w *Waiter) bool { return w.claim.Behind > 0 })
+	rk.request.to, rk.request.debt = nil, 0
 	rk.remaining, rk.optimistic, rk.final = in.Remaining, rk.debt, in.Cause == wire.Spent && (short || !in.Leased)
 	rk.respondedAt, rk.resetAt, rk.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
 	if rk.tokens, rk.used = in.Tokens, in.Used; in.Tokens > 0 {
@@ -271,7 +275,7 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		rq.serve(rk, in.Cause)
 	}
 	rk.final, rk.refunded = rk.final && !rk.refunded, false // do not cache a refusal if a refund was sent after the token request
-	if short || now >= rk.until || rk.class != nil || rk.uncounted && rk.reported == 0 {
+	if now >= rk.until || !keeps && (short || rk.class != nil || rk.uncounted && rk.reported == 0) {
 		rq.returnTokens(rk)
 	}
 	if len(rk.waiters) > 0 || rk.debt > 0 && !rk.floods(now) {
@@ -305,6 +309,8 @@ func (rq *requester) serve(rk *remoteKey, cause wire.Cause) {
 			w.Done(rk.probeVerdict(rq.now, w.cost))
 		case cause != wire.Spent:
 			w.Done(rk.refuse(rq.now, cause))
+		case rk.class != nil:
+			return rq.serveClass(rk, w)
 		case rk.spend(w.cost) || w.cost == 0 && rk.remaining > 0:
 			rq.billStrict(rk.id, &rk.rule, w.cost)
 			w.Done(rk.admit(rq.now))
@@ -437,7 +443,8 @@ func (rq *requester) worthKeeping(rk *remoteKey) bool {
 	far := rq.far(owner)
 	//mutant:optimistic-fraction/cache set false at 3
 	return rq.now-rk.usedAt < leaseDuration(&rk.rule, far) || rq.expectsLate(rk) ||
-		far && rq.now < max(rk.resetAt, rk.retryAt) && rk.rule.HalfSpent(rk.remaining) && rq.cached.len() < maxRemoteKeys/2
+		far && rq.now < max(rk.resetAt, rk.retryAt) && rk.rule.HalfSpent(rk.remaining) && rq.cached.len() < maxRemoteKeys/2 ||
+		rq.now < rk.creditUntil && rq.cached.len() < maxRemoteKeys/2
 }
 
 // expectsLate reports whether a paused owner may still respond to an abandoned token request.
@@ -460,6 +467,9 @@ func (rq *requester) watch(rk *remoteKey) {
 	}
 	if rk.busy() {
 		rq.sendRequest(rk)
+	}
+	if rk.class != nil {
+		rq.askReplica(rk)
 	}
 }
 

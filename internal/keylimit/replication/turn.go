@@ -90,6 +90,16 @@ func (c *Core) read(from *peer, sentAt int64) {
 				c.requester.handleResponse(from, &a)
 				c.commander.sendPostponed()
 			}
+		case wire.KindClassState:
+			var s wire.ClassState
+			if s.Code(in); in.OK() {
+				c.requester.handleClassState(from, &s)
+			}
+		case wire.KindRefusals:
+			var r wire.Refusals
+			if r.Code(in); in.OK() {
+				c.owner.handleRefusals(&r)
+			}
 		case wire.KindTokenReturn:
 			c.tokenReturn = wire.TokenReturn{}
 			if c.tokenReturn.Code(in); in.OK() {
@@ -201,6 +211,7 @@ func (c *Core) tick(gap int64) {
 	c.requester.tick(gap)
 	c.commander.tick()
 	c.owner.tick()
+	c.cluster.classStates.sweep(c.cluster.now)
 	c.proposer.tick()
 	c.storeTotalsIfDue()
 	for range c.cluster.sweepsDue() {

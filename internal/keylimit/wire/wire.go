@@ -71,6 +71,9 @@ const (
 	KindClassRequest       // a TokenRequest with a Class
 	KindOverloadedResponse // a TokenResponse with Overloaded set
 	KindSpentCopy          // a shard of a spent quota; only for a peer that has announced KeepsSpent
+	// The next two are only for a peer that has announced AnnouncesClasses.
+	KindClassState
+	KindRefusals
 	kinds
 )
 
@@ -133,7 +136,7 @@ type TokenRequest struct {
 	Rule      count.Rule
 	Need      int64         // the total cost of the waiting client requests
 	Minimum   int64         // the smallest useful grant
-	Spare     int64         // tokens to lease on top of Need, for future requests
+	Spare     int64         // tokens to lease on top of Need, for future requests; for a class, asks for credit
 	Debt      int64         // units that were already spent without tokens
 	ValidFor  time.Duration // how long the tokens must stay usable
 	Forwarded bool          // the receiver must serve the request, even if it is not the owner
@@ -325,8 +328,9 @@ const (
 	KeepsTotals // adds no item, but announces that the node adds what it admits to the monthly totals
 	TakesClasses
 	KeepsSpent
+	AnnouncesClasses
 
-	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent
+	AllFeatures = TakesRights | TakesCommands | ArchivesMonths | TakesAdjustments | KeepsTotals | TakesClasses | KeepsSpent | AnnouncesClasses
 )
 
 // featuresID cannot collide with the ID of a count, since those are odd.

@@ -1,0 +1,112 @@
+package gate_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/subak-io/subak/enforce/gate"
+	"github.com/subak-io/subak/internal/edge/clearance"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
+)
+
+// distantEdge is three gates with clearances, 200 ms apart in virtual time, and one cap for each host.
+type distantEdge struct {
+	gates []*gate.Gate
+	keys  clearance.Keys
+}
+
+func withDistantEdge(t *testing.T, rate int64, cfg gate.Config, test func(*testing.T, *distantEdge)) {
+	cfg.Backends = to(serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") })))
+	cfg.Name, cfg.OnUnknown, cfg.Clearance = "edge", gate.UnknownAllow, &clearance.Config{TTL: time.Hour, Challenge: true}
+	site := siteLimit(policy.Match{Cleared: new(true)})
+	site.Default.Amounts[0].Units = rate
+	synctest.Test(t, func(t *testing.T) {
+		e := &distantEdge{keys: clearance.Keys{clearance.NewKey([]byte("secret"))}}
+		for _, m := range keylimittest.Three(t, 100*time.Millisecond) {
+			m.Set(keylimit.NewLimits([]policy.Limit{site}, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
+			deps := newFixture(t, 2, 100).deps()
+			deps.Keys, deps.ClearanceKeys = &m.Service, new(clearance.CurrentKeys)
+			deps.ClearanceKeys.Store(&e.keys)
+			g, err := gate.New(cfg, deps)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(g.Close)
+			e.gates = append(e.gates, g)
+		}
+		test(t, e)
+	})
+}
+
+// load sends requests to one gate over a number of connections, and returns how many were served.
+func (e *distantEdge) load(g *gate.Gate, requests, connections int, cleared bool) int {
+	var sent, served atomic.Int64
+	var running sync.WaitGroup
+	for range connections {
+		running.Go(func() {
+			for sent.Add(1) <= int64(requests) {
+				r, w := httptest.NewRequest(http.MethodGet, "http://a.example/", nil), httptest.NewRecorder()
+				if cleared {
+					v := clearance.Visitor{Host: r.Host, Client: netip.MustParseAddrPort(r.RemoteAddr).Addr()}
+					r.AddCookie(e.keys.Grant(v, clearance.Clearance{ID: 1, Issued: time.Now().Unix()}, time.Hour, false))
+				}
+				if g.ServeHTTP(w, r); w.Code == http.StatusOK {
+					served.Add(1)
+				}
+			}
+		})
+	}
+	running.Wait()
+	return int(served.Load())
+}
+
+func TestALoneVisitorGetsWholePagesAtTheRateOfTheCap(t *testing.T) {
+	for _, c := range []struct {
+		rate                  int64
+		requests, connections int
+		cleared               bool
+	}{
+		{5, 20, 6, false}, {5, 90, 90, false}, {5, 40, 40, true}, {10, 20, 20, false}, {100, 120, 120, false},
+	} {
+		withDistantEdge(t, c.rate, gate.Config{}, func(t *testing.T, e *distantEdge) {
+			for i, g := range e.gates {
+				began := time.Now()
+				wantServed(t, fmt.Sprintf("%+v at node %d", c, i), e.load(g, c.requests, c.connections, c.cleared), c.requests)
+				atCap := time.Duration(c.requests) * time.Second / time.Duration(c.rate)
+				if took := time.Since(began); took < atCap-time.Second || took > atCap*5/4+time.Second/2 {
+					t.Errorf("%+v at node %d: the page took %v, and the cap allows it in %v", c, i, took, atCap)
+				}
+				time.Sleep(2 * time.Second)
+			}
+		})
+	}
+}
+
+func TestAFloodDoesNotQueueForItsClass(t *testing.T) {
+	withDistantEdge(t, 5, gate.Config{}, func(t *testing.T, e *distantEdge) {
+		for i, g := range e.gates {
+			began := time.Now()
+			if served := e.load(g, 1000, 200, false); served > 15 || time.Since(began) > 2*time.Second {
+				t.Errorf("node %d served %d requests, and refused the last after %v", i, served, time.Since(began))
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
+func TestAListenerThatNeverWaitsDoesNotQueueAPage(t *testing.T) {
+	withDistantEdge(t, 5, gate.Config{Wait: -1}, func(t *testing.T, e *distantEdge) {
+		if served := e.load(e.gates[0], 20, 20, false); served > 6 {
+			t.Errorf("%d of 20 requests passed", served)
+		}
+	})
+}

@@ -1,0 +1,230 @@
+package replication
+
+import (
+	"slices"
+	"time"
+
+	"github.com/subak-io/subak/internal/keylimit/wire"
+)
+
+// A class of a key is in one of three states:
+//
+//   - Calm: it has had a token for every request. This needs no entry here.
+//   - Overloaded: it has lacked a token. Only the owner admits its requests, and it borrows less.
+//     Refused requests may queue, because one page is enough to overload a small limit.
+//   - Flooded: it is overloaded, and a request could not queue, or more than a page has queued.
+//     Nothing queues, and requests that can be challenged leave the tokens to those that cannot.
+//
+// The refusal of a request that can be challenged never floods a class. Otherwise a crawler slightly
+// above the limit would keep itself locked out.
+//
+// The owner announces the last two states to every node. Few keys are in them at any time. The states
+// are not stored: a new owner has the announcements, or finds the same shortage.
+
+const (
+	// A state lasts at least stateFor after its cause, and is extended in steps of stateStep, each of
+	// which is announced. stateFor outlasts stateStep and a round trip, within which a flooded node
+	// reports again.
+	stateFor, stateStep = int64(2 * time.Second), int64(time.Second)
+	// pageRequests is how many requests of a class may queue at all nodes together. The count begins
+	// again once none has queued for pagePause.
+	pageRequests, pagePause = 128, int64(time.Second)
+	// finalRefusal is the weight of a refused request that does not queue.
+	finalRefusal = pageRequests + 1
+	// maxClassStates bounds the entries of a node. A class without one seems calm, and gets no credit.
+	maxClassStates = 1 << 17
+	// maxAnnouncements bounds the announcements of a node in one second. Without an announcement, each
+	// node learns the state with its next response.
+	maxAnnouncements = 512
+)
+
+// classState is what a node knows of one class of a key. Its ID is that of the class's reserve bucket.
+type classState struct {
+	id                            uint64
+	overloadedUntil, floodedUntil int64
+	// overdrawnUntil is set under the ID of the key's bucket, while that includes a debt which a class
+	// did not have the tokens for.
+	overdrawnUntil int64
+
+	queued, queuedUntil int64 // the requests that count towards pageRequests
+	unreported          int64 // those that the owner does not know of
+	credits             []credit
+}
+
+func (s *classState) expired(now int64) bool {
+	return now >= max(s.overloadedUntil, s.floodedUntil, s.overdrawnUntil, s.queuedUntil) &&
+		!slices.ContainsFunc(s.credits, func(c credit) bool { return now < c.until })
+}
+
+// classStates holds the classes that are not calm, or have credit.
+type classStates struct {
+	byID  map[uint64]*classState
+	order ring[*classState]
+
+	announced, announcedSince int64
+}
+
+// open returns the entry with an ID. It returns nil if there is none, and the table has limit entries.
+func (t *classStates) open(id uint64, limit int) *classState {
+	s := t.byID[id]
+	if s == nil && len(t.byID) < limit {
+		s = &classState{id: id}
+		t.byID[id] = s
+		t.order.push(s)
+	}
+	return s
+}
+
+// sweep deletes some of the expired entries. It is called at every tick.
+func (t *classStates) sweep(now int64) {
+	for range (t.order.len() + 31) / 32 {
+		if s := t.order.pop(); s.expired(now) {
+			delete(t.byID, s.id)
+		} else {
+			t.order.push(s)
+		}
+	}
+}
+
+func (c *cluster) overloaded(id uint64) bool {
+	s := c.classStates.byID[id]
+	return s != nil && c.now < max(s.overloadedUntil, s.floodedUntil)
+}
+
+func (c *cluster) overdrawn(id uint64) bool {
+	s := c.classStates.byID[id]
+	return s != nil && c.now < s.overdrawnUntil
+}
+
+// challenges reports whether a request must be refused whatever the class's tokens.
+func (c *cluster) challenges(id uint64, claim Claim) bool {
+	if !claim.Yields {
+		return false
+	}
+	s := c.classStates.byID[id]
+	return s != nil && c.now < s.floodedUntil
+}
+
+// announces reports whether a node announces the states of classes, and understands them.
+func (c *cluster) announces(p *peer) bool {
+	return p == c.self || p != nil && p.features&wire.AnnouncesClasses != 0
+}
+
+// extend makes a state last for stateFor and a further time, and reports whether that took a step.
+func (c *cluster) extend(until *int64, further time.Duration) bool {
+	needed := c.now + stateFor + int64(further)
+	if *until >= needed {
+		return false
+	}
+	*until = needed + stateStep
+	return true
+}
+
+// markOverloaded is called by the owner. further is the time in which the class repays its debt.
+func (c *cluster) markOverloaded(id uint64, further time.Duration) {
+	if s := c.classStates.open(id, maxClassStates); s != nil && c.extend(&s.overloadedUntil, further) {
+		c.announce(id)
+	}
+}
+
+func (c *cluster) markOverdrawn(id uint64, untilFull time.Duration) {
+	if s := c.classStates.open(id, maxClassStates); s != nil {
+		s.overdrawnUntil = c.now + int64(untilFull)
+	}
+}
+
+// recordRefusal counts a request for which its class had no token, and reports whether it may queue.
+func (c *cluster) recordRefusal(id uint64, claim Claim) (queues bool) {
+	//mutant:class-challenge-is-free set false
+	if claim.Yields {
+		return false
+	}
+	s := c.classStates.open(id, maxClassStates)
+	switch {
+	case s == nil:
+		return false
+	case !claim.MayQueue || c.now < s.floodedUntil:
+		c.addRefusals(s, finalRefusal)
+	case !claim.Queued:
+		c.addRefusals(s, 1)
+	}
+	return c.now >= s.floodedUntil
+}
+
+// countRefusals adds the refusals that another node has reported.
+func (c *cluster) countRefusals(id uint64, n int64) {
+	if s := c.classStates.open(id, maxClassStates); s != nil {
+		c.addRefusals(s, n)
+	}
+}
+
+// addRefusals floods a class if its refusals exceed a page. A requester tells the owner at once, and
+// the owner tells every node.
+func (c *cluster) addRefusals(s *classState, n int64) {
+	if c.now >= s.queuedUntil {
+		s.queued, s.unreported = 0, 0
+	}
+	s.queued = min(s.queued+n, finalRefusal)
+	s.unreported = min(s.unreported+n, finalRefusal)
+	s.queuedUntil = c.now + pagePause
+	//mutant:class-queues-a-page set false at 1
+	floods := s.queued > pageRequests && c.extend(&s.floodedUntil, 0)
+	if !floods {
+		return
+	}
+	if owner, _ := c.route(s.id); owner == c.self {
+		c.announce(s.id)
+	} else {
+		s.unreported = finalRefusal
+		c.reportRefusals(s.id, owner)
+	}
+}
+
+func (c *cluster) reportRefusals(id uint64, owner *peer) {
+	s := c.classStates.byID[id]
+	if s == nil || s.unreported == 0 || c.now >= s.queuedUntil || owner == c.self || !c.announces(owner) {
+		return
+	}
+	(&wire.Refusals{ID: id, Weight: s.unreported}).Code(c.begin(wire.KindRefusals))
+	c.enqueue(owner)
+	s.unreported = 0
+}
+
+func (c *cluster) describeState(id uint64) wire.ClassState {
+	state := wire.ClassState{ID: id}
+	if s := c.classStates.byID[id]; s != nil {
+		state.Overloaded = time.Duration(max(0, s.overloadedUntil-c.now))
+		state.Flooded = time.Duration(max(0, s.floodedUntil-c.now))
+	}
+	return state
+}
+
+// announce sends the state of a class to every node whose link has capacity to spare.
+func (c *cluster) announce(id uint64) {
+	t := &c.classStates
+	if c.now-t.announcedSince >= int64(time.Second) {
+		t.announced, t.announcedSince = 0, c.now
+	}
+	t.announced++
+	//mutant:class-announced set true
+	if t.announced > maxAnnouncements {
+		return
+	}
+	state := c.describeState(id)
+	for _, p := range c.peers {
+		if p != c.self && c.announces(p) && p.link.Backlog() < backlogBusy {
+			state.Code(c.begin(wire.KindClassState))
+			c.enqueue(p)
+		}
+	}
+}
+
+func (c *cluster) mergeClassState(in *wire.ClassState) {
+	if in.Overloaded == 0 && in.Flooded == 0 {
+		return
+	}
+	if s := c.classStates.open(in.ID, maxClassStates); s != nil {
+		s.overloadedUntil = max(s.overloadedUntil, c.now+int64(in.Overloaded))
+		s.floodedUntil = max(s.floodedUntil, c.now+int64(in.Flooded))
+	}
+}

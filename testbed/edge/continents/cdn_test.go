@@ -1,0 +1,210 @@
+//go:build linux && edge
+
+package continents
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/subak-io/subak/internal/admin/scaffold"
+	"github.com/subak-io/subak/internal/sim/rig"
+	"github.com/subak-io/subak/testbed/fleet"
+	"github.com/subak-io/subak/testbed/wan"
+)
+
+const (
+	nodes = 5
+	// Each host has its own loopback, with an origin and a listener.
+	originAddress, listenerAddress = "127.0.0.1:9000", "127.0.0.1:8080"
+	// unlimited is a domain without a cap, which shows the time that a request takes anyway.
+	unlimited = "unlimited.example"
+	// originTime is how long the origin takes for a request of a page.
+	originTime = 30 * time.Millisecond
+)
+
+func TestMain(m *testing.M) {
+	if err := wan.Isolate(); err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
+	fleet.Main(m)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func roundTrip(a, b int) time.Duration {
+	millis := [nodes][nodes]time.Duration{{0, 80, 145, 190, 160}, {80, 0, 65, 120, 220}, {145, 65, 0, 180, 170}, {190, 120, 180, 0, 270}, {160, 220, 170, 270, 0}}
+	return millis[a][b] * time.Millisecond
+}
+
+// cdn is the five nodes. Its clients and origins are local to each node.
+type cdn struct {
+	net     *wan.Net
+	clients []*http.Client
+	used    atomic.Int64 // the number of domains that idle has returned
+}
+
+// startCDN starts a node for each binary. "" is the binary under test.
+func startCDN(t *testing.T, binaries [nodes]string) *cdn {
+	binary := cmp.Or(os.Getenv("SUBAK_BINARY"), rig.Subak())
+	network, err := wan.New(wan.Config{Hosts: []string{"n1", "n2", "n3", "n4", "n5"}, Seed: 1})
+	must(t, err)
+	t.Cleanup(func() { network.Close() })
+	c, r := &cdn{net: network}, fleet.Rig(t)
+	c.heal()
+	files, commands := initialize(t, binary, network.Hosts())
+	var processes []*rig.Process
+	for i, host := range network.Hosts() {
+		dir := filepath.Join(r.Dir, host.Name)
+		must(t, os.CopyFS(dir, os.DirFS(files)))
+		must(t, os.Chmod(filepath.Join(dir, "gossip.keys"), 0o600))
+		c.serveOrigin(t, host)
+		command := "exec " + cmp.Or(binaries[i], binary) + strings.TrimSuffix(strings.TrimPrefix(commands[i], "subak"), "&")
+		p, err := r.Start(rig.Launch{Name: host.Name, Path: "/bin/sh", Args: []string{"-c", command}, Dir: dir, Env: rig.CleanEnv(), Start: host.Start})
+		must(t, err)
+		processes = append(processes, p)
+		transport := &http.Transport{MaxIdleConnsPerHost: 128, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return host.DialContext(ctx, "tcp", listenerAddress)
+		}}
+		t.Cleanup(transport.CloseIdleConnections)
+		jar, err := cookiejar.New(nil)
+		must(t, err)
+		c.clients = append(c.clients, &http.Client{Transport: transport, Jar: jar, Timeout: time.Minute})
+	}
+	for i, p := range processes {
+		must(t, p.Await(t.Context(), "a served request", func() bool { return c.get(i, c.idle(100), "/", false).status == http.StatusOK }))
+	}
+	time.Sleep(8 * time.Second) // the nodes must have met, and measured their round trips for 3 s
+	return c
+}
+
+// initialize runs subak init. It returns its directory, and the command that starts each node.
+func initialize(t *testing.T, binary string, hosts []*wan.Host) (dir string, commands []string) {
+	dir = t.TempDir()
+	list := []string{unlimited + ",unlimited"}
+	for _, rate := range []int{5, 10, 100} {
+		for i := range 2000 {
+			list = append(list, fmt.Sprintf("%s,%d/s", domain(rate, i), rate))
+		}
+	}
+	must(t, os.WriteFile(filepath.Join(dir, scaffold.DomainFile), []byte(strings.Join(list, "\n")+"\n"), 0o600))
+	var addresses []string
+	for _, host := range hosts {
+		addresses = append(addresses, host.V4.String())
+	}
+	cmd := exec.Command(binary, "init", "--json", "--yes", "--job", "edge", "--nodes", strings.Join(addresses, ","), "--backend", originAddress)
+	cmd.Dir = dir
+	out, err := cmd.Output()
+	must(t, err)
+	var done struct{ Steps []scaffold.Step }
+	must(t, json.Unmarshal(out, &done))
+	return dir, done.Steps[0].Commands
+}
+
+func domain(rate, number int) string { return fmt.Sprintf("site%d-%d.example", rate, number) }
+
+// idle returns a domain with the given cap that has had no request yet.
+func (c *cdn) idle(rate int) string { return domain(rate, int(c.used.Add(1))) }
+
+func (c *cdn) serveOrigin(t *testing.T, host *wan.Host) {
+	l, err := host.Listen("tcp", originAddress)
+	must(t, err)
+	origin := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/page":
+			time.Sleep(originTime)
+		case "/login":
+			w.Header().Set("Subak-Clear", "true")
+		}
+	})}
+	go origin.Serve(l)
+	t.Cleanup(func() { origin.Close() })
+}
+
+func (c *cdn) heal() {
+	c.net.Set(func(from, to int, rule *wan.Rule) { *rule = wan.Rule{Delay: roundTrip(from, to) / 2} })
+}
+
+// fill gives a node's link 300 ms of queue and 30 % loss, in both directions.
+func (c *cdn) fill(node int) {
+	c.net.Set(func(from, to int, rule *wan.Rule) {
+		if from != to && (from == node || to == node) {
+			*rule = wan.Rule{Delay: roundTrip(from, to)/2 + 300*time.Millisecond, Loss: 300_000}
+		}
+	})
+}
+
+type response struct {
+	status     int // 0 after an error
+	challenged bool
+	took       time.Duration
+}
+
+func (c *cdn) get(node int, host, path string, navigation bool) response {
+	r, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+host+path, nil)
+	if navigation {
+		r.Header.Set("Accept", "text/html")
+	}
+	began := time.Now()
+	res, err := c.clients[node].Do(r)
+	if err != nil {
+		return response{}
+	}
+	defer res.Body.Close()
+	body, _ := io.ReadAll(res.Body)
+	return response{res.StatusCode, strings.Contains(string(body), `data-token="challenge`), time.Since(began)}
+}
+
+// load loads a document, and then waves of resources. Each wave begins when the one before has arrived.
+func (c *cdn) load(node int, host string, waves ...int) (refused int, took time.Duration) {
+	began := time.Now()
+	var failures atomic.Int64
+	for i, requests := range append([]int{1}, waves...) {
+		var wave sync.WaitGroup
+		for range requests {
+			wave.Go(func() {
+				if c.get(node, host, "/page", i == 0).status != http.StatusOK {
+					failures.Add(1)
+				}
+			})
+		}
+		wave.Wait()
+	}
+	return int(failures.Load()), time.Since(began)
+}
+
+// offer sends requests at a fixed rate to the given nodes in turn, and returns how many passed.
+func (c *cdn) offer(host string, at []int, rate int, length time.Duration, navigation bool) int {
+	var passed atomic.Int64
+	var sending sync.WaitGroup
+	began := time.Now()
+	for i := range rate * int(length/time.Second) {
+		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(rate))))
+		sending.Go(func() {
+			if c.get(at[i%len(at)], host, "/", navigation).status == http.StatusOK {
+				passed.Add(1)
+			}
+		})
+	}
+	sending.Wait()
+	return int(passed.Load())
+}
