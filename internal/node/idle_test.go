@@ -54,7 +54,9 @@ func TestEveryViewReportsADeadNodesIdleCapacityAlike(t *testing.T) {
 
 	a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(6000, 60)})
 	a.idleBy("2,000/s out of reach: c is unreachable")
-	a.idleBy("2,000/s idle: c is delaying a change")
+	eventually(t, "a and b have their parts of the new limit", func() bool { return a.status().Budgets[0].IdleRate() == 2000 })
+	a.change(api.ChangeRequest{Name: "f.yaml", File: "nodes: [{name: a, weight: 2}, {name: b, weight: 1}, {name: c, weight: 1}]\n"})
+	a.idleBy("1,000/s idle: c is delaying a change")
 	a.change(api.ChangeRequest{Forget: []string{"c"}})
 	eventually(t, "the command has helped", noneIdle)
 }

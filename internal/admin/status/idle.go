@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/allocator"
 	"github.com/subak-io/subak/allocator/ledger"
 	"github.com/subak-io/subak/internal/core"
+	"github.com/subak-io/subak/internal/core/change"
 	"github.com/subak-io/subak/internal/model/api"
 )
 
@@ -23,13 +24,20 @@ func (v *view) missingBase(b *core.Budget, i int) allocator.Rate {
 	base := v.Core.Epoch().Budgets[b.Index].Base[i]
 	switch m := &v.ledger.Members[i]; {
 	case m.Self: // read this node's capacity from the ledger, because b.View omits a frozen node
-		return max(0, base-v.ledger.Budgets[b.Index].Ceiling)
+		return shortfall(v.ledger.Budgets[b.Index].Ceiling, base)
 	case !m.Live:
 		return base
 	case !b.View.Live[i]: // the node has just returned, and the next allocation will include it
 		return 0
 	}
-	return max(0, base-b.View.Ceilings[i])
+	return shortfall(b.View.Ceilings[i], base)
+}
+
+func shortfall(ceiling, base allocator.Rate) allocator.Rate {
+	if change.Reaches(ceiling, base) {
+		return 0
+	}
+	return base - ceiling
 }
 
 // absences returns the nodes whose base share is partly or entirely unavailable. before is the

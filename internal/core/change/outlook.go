@@ -100,7 +100,7 @@ func (c *Tracker) classify(o *Outlook, r *epoch.Record, i int, added, majority b
 	switch {
 	case addsAllowance(old, b) && !(majority && r.Epoch.Scales), reach == 0 && base > 0 && !opens:
 		return &o.Stopped
-	case !reaches(reach, base) && !opens:
+	case !Reaches(reach, base) && !opens:
 		return &o.Held
 	case b.Spec.Budget < old.Spec.Budget:
 		return &o.Lowered

@@ -71,7 +71,7 @@ func (c *Tracker) noteOwnBases(now int64, p *Progress) {
 		return
 	}
 	for b := range c.node.Epoch.Budgets {
-		if !reaches(c.node.Ledger.Ceiling(now, b), c.node.Base(b)) {
+		if !Reaches(c.node.Ledger.Ceiling(now, b), c.node.Base(b)) {
 			return
 		}
 	}
@@ -124,16 +124,16 @@ func hasBases(e *ledger.Epoch, row *ledger.Row) bool {
 		return true
 	}
 	for b := range e.Budgets {
-		if !reaches(row.Sections[b].Ceiling, e.Budgets[b].Base[at]) {
+		if !Reaches(row.Sections[b].Ceiling, e.Budgets[b].Base[at]) {
 			return false
 		}
 	}
 	return true
 }
 
-// reaches reports whether a ceiling is the entire base. A ceiling that has followed a higher limit may
+// Reaches reports whether a ceiling is the entire base. A ceiling that has followed a higher limit may
 // lack the rounding error of the former base, multiplied by the raise.
-func reaches(ceiling, base allocator.Rate) bool { return ceiling >= base-base/1000 }
+func Reaches(ceiling, base allocator.Rate) bool { return ceiling >= base-base/1000 }
 
 // pendingReason explains why epoch r is not yet in force at a node.
 func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n *NodeProgress) string {
@@ -168,7 +168,7 @@ func (c *Tracker) pendingReason(now int64, r *epoch.Record, id ledger.NodeID, n 
 	case n.Self && c.node.Ledger.Active() == r.Epoch.ID:
 		return "is starting"
 	}
-	return "waits for the others, or is frozen or starting" + silent
+	return "has acknowledged it, but does not offer its entire base yet" + silent
 }
 
 // awaitsAdoption reports whether acknowledgements of the epoch r are being withheld. If r turns on
