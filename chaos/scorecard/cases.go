@@ -104,7 +104,7 @@ func named() []testCase {
 		seven("pulsing-flood", 5000, flow{shape: steady, size: 0.3, nodes: all}, flow{shape: pulses, class: 1, size: 2, nodes: one, period: time.Second}),
 		small,
 		seven("pausing-beside-flood", 200, flow{shape: pausing, size: 0.5, nodes: all[:1], workers: 4}, flood),
-		seven("moving-flood", 200, flow{shape: moving, class: 1, size: 2, nodes: all, period: 2 * time.Second}),
+		seven("moving-flood", 200, flow{shape: moving, class: 0, size: 2, nodes: all, period: 2 * time.Second}),
 	}
 }
 

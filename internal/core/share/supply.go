@@ -39,10 +39,10 @@ func (s *Set) supply(b *Budget) {
 			Collects: len(s.sizing.peersByRate) == 0,
 		}
 		// The rate of an overloaded fair class follows its tenants, and not a node's demand. A tenant that
-		// waits is served at its share, and a tenant that arrives meanwhile may halve that.
+		// waits is served at its share, and a tenant that arrives meanwhile may lower that.
 		if len(b.Divisions) > 0 && b.Divisions[k] != nil && b.Divisions[k].Level > 0 {
 			b.Supplies[k].Level = b.Divisions[k].Level
-			b.Supplies[k].Most = min(b.ShedTargets()[k*n+pos], b.Divisions[k].Level) / 2
+			b.Supplies[k].Most = min(b.ShedTargets()[k*n+pos], b.Divisions[k].Level) * 7 / 10
 		}
 	}
 }
