@@ -134,6 +134,9 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	if c.model.On() && !c.model.HasPrices(&c.Request, c.keyCheck) {
 		return http.StatusForbidden
 	}
+	if proxied != nil && !c.failingOver && !a.domainHasRoom(c) {
+		return http.StatusServiceUnavailable
+	}
 	if proxied != nil {
 		a.prepareStatusWait(c)
 		a.prepareClassWait(c)
@@ -159,6 +162,20 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	}
 	c.budgetWaitsLonger = a.biller.RefusesLonger(&c.bill, &c.Parsed, charging.Choice{Charges: c.choice.Charges, Order: c.Backends.Eligible}, &binding)
 	return http.StatusTooManyRequests
+}
+
+// domainHasRoom sets c.Problem if the request's domain has its share of the slots. Call it when the
+// keys are known, and before they are charged.
+func (a *admitter) domainHasRoom(c *call) bool {
+	domain, name := c.keyCheck.Domain()
+	if domain == 0 {
+		return true
+	}
+	if _, class, _ := c.bill.Rank(); c.Backends.Proxy.DomainHasRoom(class, domain) {
+		return true
+	}
+	c.Problem = c.Backends.Proxy.RefuseDomain(name, c.Parsed.Trusted && len(a.rules.cfg.proxies()) > 0)
+	return false
 }
 
 // refundUndelivered refunds the keys of an admitted check whose proxy has given up, and may have sent

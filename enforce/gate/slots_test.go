@@ -11,6 +11,9 @@ import (
 
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/internal/base/capacity"
+	"github.com/subak-io/subak/internal/keylimit"
+	"github.com/subak-io/subak/internal/keylimit/keylimittest"
+	"github.com/subak-io/subak/internal/keylimit/policy"
 )
 
 // stalledNode is a node with 90 slots, whose origin never responds.
@@ -22,6 +25,8 @@ type stalledNode struct {
 	clients  sync.WaitGroup
 	waiting  context.Context
 	leave    context.CancelFunc
+	keys     *keylimit.Service          // nil without key limits
+	refusal  *httptest.ResponseRecorder // the 503 that ended the last fill
 }
 
 func newStalledNode(t *testing.T) *stalledNode {
@@ -38,6 +43,7 @@ func newStalledNode(t *testing.T) *stalledNode {
 func (n *stalledNode) listener(limits gate.Limits) *gate.Gate {
 	deps := n.deps()
 	deps.Slots = n.slots
+	deps.Keys = n.keys
 	g, err := gate.New(gate.Config{
 		Name: "edge", Backends: n.backends, Limits: limits, Default: gate.Target{Budget: "origin", Class: "low"}, ResponseTimeout: -1,
 		Rules: []gate.Rule{{Match: gate.Match{Path: "/high"}, Target: gate.Target{Budget: "origin", Class: "high"}}},
@@ -64,6 +70,7 @@ func (n *stalledNode) fill(g *gate.Gate, target string) (forwarded int) {
 			if w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") == "" {
 				n.t.Fatalf("after %d requests: status %d, %v", forwarded, w.Code, w.Header())
 			}
+			n.refusal = w
 			return forwarded
 		}
 	}
@@ -100,5 +107,31 @@ func TestRequestsWithLargeHeadsTakeMoreSlots(t *testing.T) {
 	n := newStalledNode(t)
 	if got := n.fill(n.listener(gate.Limits{}), "/low?"+strings.Repeat("a", 60_000)); got != 14 {
 		t.Errorf("%d requests are in flight, want 3 with one slot and 11 with four", got)
+	}
+}
+
+func TestAStalledDomainLeavesRoomForOtherDomains(t *testing.T) {
+	site := keylimittest.Limit(1000, policy.Source{From: policy.Host})
+	site.Keys = map[string]policy.Allowed{"*.a.example": keylimittest.PerMinute(1000)}
+	for _, limits := range []gate.Limits{{}, {InFlight: 80}} {
+		n := newStalledNode(t)
+		n.keys = &keylimittest.New(t, true, site).Service
+		g := n.listener(limits)
+		for round := range 2 { // the second shows that the slots were released
+			first := n.fill(g, "http://www.a.example/high")
+			if faults := g.BackendFaults(); round == 0 && (len(faults) != 1 || !strings.Contains(faults[0], "*.a.example")) {
+				t.Errorf("%+v: faults: %q", limits, faults)
+			}
+			if n.refusal.Header().Get("Connection") != "close" {
+				t.Errorf("%+v: the refused visitor keeps its connection", limits)
+			}
+			got := [...]int{first, n.fill(g, "http://static.a.example/high"), n.fill(g, "http://b.example/high"), n.fill(g, "http://c.example/high")}
+			if want := [...]int{40, 0, 20, 10}; got != want {
+				t.Errorf("%+v: a host, another of its line, and two more domains got %v slots, want %v", limits, got, want)
+			}
+			n.leave()
+			n.clients.Wait()
+			n.waiting, n.leave = context.WithCancel(t.Context())
+		}
 	}
 }

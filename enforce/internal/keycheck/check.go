@@ -129,6 +129,20 @@ func (h *Check) Identity() (sum uint64) {
 	return sum
 }
 
+// Domain returns the request's key in the first limit per host that is enforced, or 0. name is nil unless
+// an operator has listed it, and is valid until Close.
+func (h *Check) Domain() (id uint64, name []byte) {
+	for i := 0; h != nil && i < len(h.items); i++ {
+		if it := &h.items[i]; it.PerHost() && !it.Shadow {
+			if it.listed {
+				name = h.text[it.text.from:it.text.to]
+			}
+			return it.key.ID, name
+		}
+	}
+	return 0, nil
+}
+
 // Enforces reports whether the check has a limit that takes its costs from the named budget and is
 // not in shadow mode.
 func (h *Check) Enforces(budget string) bool {

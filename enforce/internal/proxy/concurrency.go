@@ -133,6 +133,7 @@ func (p *Proxy) HasSeats() bool { return p.applyLimits != nil }
 // client is over its own limit.
 var (
 	errInFlight     = busy(http.StatusServiceUnavailable, "the proxy has too many requests in flight")
+	errDomainFull   = busy(http.StatusServiceUnavailable, "this site has too many requests in flight")
 	errOverloaded   = busy(http.StatusServiceUnavailable, "the proxy is overloaded")
 	errNoBackend    = busy(http.StatusServiceUnavailable, "all backends are down or at their capacity")
 	errBackendsFull = busy(http.StatusServiceUnavailable, seats.ErrFull.Error())

@@ -54,6 +54,7 @@ type Call struct {
 	Repeatable bool  // with Failover: it does no harm if two backends process the request
 	Cuttable   bool  // Exchange.Cut may be called
 
+	Domain    uint64 // as for DomainHasRoom; 0 if the request has none
 	Placement Placement
 	// Context, if set, cancels the backend request in place of the client's context.
 	Context context.Context
@@ -63,7 +64,7 @@ type Call struct {
 // call End.
 func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request, c Call) *Exchange {
 	x := exchanges.Get().(*Exchange)
-	x.proxy, x.request, x.slots = p, requestOf(r, f, c.Placement), p.pool.takeSlots(r, c.Class)
+	x.proxy, x.request, x.slots = p, requestOf(r, f, c.Placement), p.pool.takeSlots(r, c.Class, c.Domain)
 	x.picker, x.last, x.Response = picker{outbound: &x.outbound, seat: c.Seat}, attempt{outbound: &x.outbound}, Response{attempt: &x.last, w: w}
 	x.trace.Got1xxResponse = x.informational
 	// The GotConn hook treats a second connection as a resend by the transport. A custom transport

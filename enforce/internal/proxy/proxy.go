@@ -113,6 +113,7 @@ type sharedState struct {
 	concurrency *concurrency
 	counts      [events]atomic.Int64
 	fullUntil   atomic.Int64 // until when Faults reports a lack of slots; 0 before the first
+	fullDomain  atomic.Pointer[fullDomain]
 	bodies      bodyPool
 	buffers     sync.Pool // of *[bufferBytes]byte
 }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/http"
@@ -12,6 +13,9 @@ import (
 // Every forwarded request holds slots of Deps.Slots, which all listeners of a node share. Unless
 // Config.InFlight is set, those slots bound the memory and descriptors that a stalled backend can
 // tie up. The requests of one class to one set of backends form a group of that pool.
+//
+// The domains of a CDN share their backends, and so their group. The same rule therefore applies again
+// within it: a domain gets another slot only while it holds fewer than its group can still take.
 
 const (
 	// rankedGroups is the number of classes that have a group of their own. Lower classes share the
@@ -27,22 +31,59 @@ const (
 	fullFaultFor = 30 * time.Second
 )
 
-// slotGroups has the groups of one set of backends, by the rank of their class.
-type slotGroups [rankedGroups]capacity.Group
+// slotGroups counts the slots of one set of backends.
+type slotGroups struct {
+	byRank  [rankedGroups]capacity.Group
+	domains capacity.Holders
+}
 
-func (g *slotGroups) of(class int) *capacity.Group { return &g[min(class, rankedGroups-1)] }
+func (g *slotGroups) of(class int) *capacity.Group { return &g.byRank[min(class, rankedGroups-1)] }
+
+func shareOf(class int) capacity.Share {
+	if class == 0 {
+		return capacity.Most
+	}
+	return capacity.Half
+}
 
 // CheckSlots returns a Problem if the node has no room for another request to p's backends. class is
 // the rank of the request's class, with 0 the highest priority.
 func (p *Proxy) CheckSlots(class int) *Problem {
-	share := capacity.Half
-	if class == 0 {
-		share = capacity.Most
-	}
-	if p.cfg.InFlight > 0 || p.pool.Slots.HasRoom(p.pool.groups.of(class), share) {
+	if p.cfg.InFlight > 0 || p.pool.Slots.HasRoom(p.pool.groups.of(class), shareOf(class)) {
 		return nil
 	}
 	return p.overInFlight()
+}
+
+// DomainHasRoom reports whether a domain may start another request to p's backends. The request must
+// have arrived, and have passed CheckSlots.
+func (p *Proxy) DomainHasRoom(class int, domain uint64) bool {
+	room := p.pool.Slots.Room(p.pool.groups.of(class), shareOf(class))
+	if p.cfg.InFlight > 0 {
+		room = int64(p.cfg.InFlight) - p.InFlight() + 1 // the request itself has been counted
+	}
+	// The first test spares a flood the lock of its domain.
+	return int64(p.pool.Slots.Taken()) < room || p.pool.groups.domains.Held(domain) < max(room, 1)
+}
+
+// fullDomain is a domain that has recently found no slot.
+type fullDomain struct {
+	name  string
+	until int64 // when Faults stops reporting it
+}
+
+// RefuseDomain counts a request for which DomainHasRoom was false. name is empty if the client has chosen
+// it. The Problem closes the connection, because the domain's visitors would otherwise accumulate until
+// they have all of the listener's connections. That does not apply to one that a proxy shares among domains.
+func (p *Proxy) RefuseDomain(name []byte, viaProxy bool) *Problem {
+	p.counts[OverInFlight].Add(1)
+	until := p.pool.Now() + int64(fullFaultFor)
+	if last := p.fullDomain.Load(); last == nil || until-last.until > int64(time.Second) {
+		p.fullDomain.Store(&fullDomain{cmp.Or(string(name), "an unlisted host"), until})
+	}
+	problem := *errDomainFull
+	problem.Last = !viaProxy
+	return &problem
 }
 
 // inFlightMax bounds all requests between Arrive and Depart, also those that hold no slot yet
@@ -62,30 +103,43 @@ func (p *Proxy) overInFlight() *Problem {
 	return errInFlight
 }
 
-// slotFaults reports that the default bound has refused requests, because the operator has not
-// chosen that bound and may not know it.
-func (p *Proxy) slotFaults() []string {
-	if until := p.fullUntil.Load(); until == 0 || p.pool.Now() >= until {
-		return nil
+// slotFaults reports that a bound has refused requests which the operator has not chosen, and may
+// not know.
+func (p *Proxy) slotFaults() (faults []string) {
+	if until := p.fullUntil.Load(); until != 0 && p.pool.Now() < until {
+		faults = append(faults, fmt.Sprintf("requests get 503 because too many are in flight: this node's memory and file descriptors allow about %d; "+
+			"fix: check whether a backend has stalled; otherwise give the node more of both, or set limits.in_flight", p.pool.Slots.Size()))
 	}
-	return []string{fmt.Sprintf("requests get 503 because too many are in flight: this node's memory and file descriptors allow about %d; "+
-		"fix: check whether a backend has stalled; otherwise give the node more of both, or set limits.in_flight", p.pool.Slots.Size())}
+	if d := p.fullDomain.Load(); d != nil && p.pool.Now() < d.until {
+		faults = append(faults, fmt.Sprintf("requests for %s get 503 because it has its full share of the requests in flight; "+
+			"fix: check whether its origin has stalled; otherwise raise limits.in_flight", d.name))
+	}
+	return faults
 }
 
 // heldSlots are the slots of one exchange.
-type heldSlots struct{ class, n uint16 }
+type heldSlots struct {
+	domain   uint64
+	class, n uint16
+}
 
-func (p *pool) takeSlots(r *http.Request, class int) heldSlots {
+func (p *pool) takeSlots(r *http.Request, class int, domain uint64) heldSlots {
 	n := 1
 	if p.Slots.Taken() > p.Slots.Size()/weighAbove {
 		n = min(n+HeadBytes(r)/headBytesPerSlot, math.MaxUint16)
 	}
 	p.Slots.Take(p.groups.of(class), n)
-	return heldSlots{uint16(min(class, rankedGroups-1)), uint16(n)}
+	if domain != 0 {
+		p.groups.domains.Add(domain, int64(n))
+	}
+	return heldSlots{domain, uint16(min(class, rankedGroups-1)), uint16(n)}
 }
 
 func (p *pool) releaseSlots(held heldSlots) {
 	p.Slots.Release(p.groups.of(int(held.class)), int(held.n))
+	if held.domain != 0 {
+		p.groups.domains.Add(held.domain, -int64(held.n))
+	}
 }
 
 // HeadBytes returns the size of a request's head, with the overhead for each field that HTTP/2

@@ -42,6 +42,11 @@ func (p *Pool) HasRoom(g *Group, s Share) bool {
 	return g.held.Load() < int64(s)*(p.size-p.taken.Load())
 }
 
+// Room returns about how many more slots g can take, if no other group takes or releases any.
+func (p *Pool) Room(g *Group, s Share) int64 {
+	return (int64(s)*(p.size-p.taken.Load()) - g.held.Load() + int64(s)) / (int64(s) + 1)
+}
+
 // Take assigns n slots to g.
 func (p *Pool) Take(g *Group, n int) {
 	g.held.Add(int64(n))
