@@ -79,13 +79,15 @@ const maxComparedRules = 200
 
 func (d *linter) rules(path string, l *Listener) {
 	for i, r := range l.Rules {
-		at := fmt.Sprintf("%s.rules[%d]", path, i)
+		at := rulePath(path, i)
 		d.charges(at, r.Charges)
 		if len(l.Backends) == 0 {
 			d.unused(at, r, "on a listener without backends, which only answers checks", "egress")
 		}
 		if j := slices.IndexFunc(l.Rules[:min(i, maxComparedRules)], func(o ClassRule) bool { return o.Match.covers(&r.Match) }); j >= 0 {
 			d.warnf(at, "never decides: rules[%d] comes first and matches all its requests; put the narrower rule first", j)
+		} else {
+			d.partlyHidden(path, l, i)
 		}
 		d.patterns(at+".match", &r.Match)
 		if m := &r.Match; r.Allow && len(m.Cookie)+len(m.Query) > 0 && len(m.Network)+len(m.Header) == 0 {
