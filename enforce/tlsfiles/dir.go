@@ -66,5 +66,6 @@ func (f *Files) logDir(log *slog.Logger, before map[string]bool) map[string]bool
 	}
 	each("a file in the TLS directory is not usable; its previous certificate, if any, stays in use", f.dir.Problems())
 	each("a certificate in the TLS directory was not renewed", f.dir.Expiring(time.Now()))
+	each("a certificate in the TLS directory does not verify with this machine's authorities", f.dir.Untrusted())
 	return logged
 }

@@ -53,16 +53,13 @@ func (t tlsSection) certFileWarnings() []string {
 // CertificateWarnings names the unusable and the expiring files in each tls.dir. They are not among
 // Warnings, because thousands of certificates would slow down every command that reads the configuration.
 func (c *Config) CertificateWarnings(now time.Time) (warnings []string) {
-	const maxNamed = 20
 	for _, t := range c.tlsSections() {
 		if t.Dir == "" {
 			continue
 		}
 		var lines []string
 		if dir, err := certdir.Open(t.Dir, now); err == nil {
-			if lines = append(dir.Problems(), dir.Expiring(now)...); len(lines) > maxNamed {
-				lines = append(lines[:maxNamed], fmt.Sprintf("%d more files need attention", len(lines)-maxNamed))
-			}
+			lines = firstFiles(append(dir.Problems(), dir.Expiring(now)...))
 			if dir.Len() == 0 {
 				lines = append(lines, t.Dir+" has no usable certificate; without cert_file, a node needs one to start")
 			}
@@ -74,4 +71,31 @@ func (c *Config) CertificateWarnings(now time.Time) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// TrustWarnings names the certificates of listeners that do not verify with this machine's authorities.
+// The other frontends serve no browsers, and usually have a private authority.
+func (c *Config) TrustWarnings(now time.Time) (warnings []string) {
+	for i := range c.Listeners {
+		t := &c.Listeners[i].TLS
+		if pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile); err == nil && pair.Leaf != nil {
+			if err := certdir.Verify(&pair, now); err != nil {
+				warnings = append(warnings, fmt.Sprintf("listeners[%d].tls.cert_file: %s: browsers will reject the certificate: %v", i, t.CertFile, err))
+			}
+		}
+		if dir, err := certdir.Open(t.Dir, now); err == nil {
+			for _, line := range firstFiles(dir.Untrusted()) {
+				warnings = append(warnings, fmt.Sprintf("listeners[%d].tls.dir: %s", i, line))
+			}
+		}
+	}
+	return warnings
+}
+
+func firstFiles(lines []string) []string {
+	const maxNamed = 20
+	if len(lines) > maxNamed {
+		return append(lines[:maxNamed], fmt.Sprintf("%d more files need attention", len(lines)-maxNamed))
+	}
+	return lines
 }

@@ -54,6 +54,9 @@ func (x *examination) checkTLS() {
 	for _, warning := range x.cfg.CertificateWarnings(time.Now()) {
 		x.warn("tls", "replace or remove the file; a running node notices that by itself", "%s", warning)
 	}
+	for _, warning := range x.cfg.TrustWarnings(time.Now()) {
+		x.warn("tls", "append the issuer's chain to the file, or replace it; for a private authority, name its certificate in SSL_CERT_FILE", "%s", warning)
+	}
 }
 
 // adviseBursts names a burst that covers a page, if the node has callers that cannot wait for tokens from

@@ -1,11 +1,17 @@
 package doctor
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/subak-io/subak/internal/config"
 )
@@ -77,4 +83,25 @@ budgets: [{name: api, %s}]
 			}
 		})
 	}
+}
+
+func TestACertificateThatBrowsersRejectIsAWarning(t *testing.T) {
+	public, key, _ := ed25519.GenerateKey(nil)
+	leaf := &x509.Certificate{DNSNames: []string{"a.test"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0)}
+	der, err := x509.CreateCertificate(rand.Reader, leaf, &x509.Certificate{Subject: pkix.Name{CommonName: "Absent"}}, public, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyDER, _ := x509.MarshalPKCS8PrivateKey(key)
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})...)
+	file := filepath.Join(t.TempDir(), "a.pem")
+	if err := os.WriteFile(file, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cfg := parsed(t, fmt.Sprintf("listen: 127.0.0.63:0, seeds: %q, keys: [%q], profile: local", peers(t)[:1], testKey), nobody, t.TempDir())
+	files := &cfg.Listeners[0].TLS
+	files.CertFile, files.KeyFile, files.Dir = file, file, filepath.Dir(file)
+	checks := Examine(t.Context(), cfg, Options{})
+	says(t, checks, "tls", "tls.cert_file", "browsers will reject", "no chain", "CN=Absent")
+	says(t, checks, "tls", "tls.dir", "a.test", "no chain", "append the issuer's chain")
 }

@@ -1,10 +1,10 @@
 // Package certdir loads the server certificates in a directory, and chooses one by the name that a
 // client asks for (SNI).
 //
-// layout.go finds the files, pair.go reads a certificate with its key, and index.go chooses. A file
-// that cannot be used keeps its former certificate, and does not affect the others. Handshakes read
-// one pointer and never wait for a scan. Everything is safe for concurrent use; nothing starts a
-// goroutine or reads a clock.
+// layout.go finds the files, pair.go reads a certificate with its key, trust.go completes and verifies
+// its chain, and index.go chooses. A file that cannot be used keeps its former certificate, and does
+// not affect the others. Handshakes read one pointer and never wait for a scan. Everything is safe for
+// concurrent use; nothing starts a goroutine or reads a clock.
 package certdir
 
 import (
@@ -29,7 +29,7 @@ type Dir struct {
 // Open loads a directory. Files that cannot be used are no error; see [Dir.Problems].
 func Open(path string, now time.Time) (*Dir, error) {
 	d := &Dir{path: path, pairs: map[string]*pair{}}
-	d.current.Store(newIndex(nil))
+	d.current.Store(newIndex(nil, now))
 	if _, err := d.Scan(now); err != nil {
 		return nil, err
 	}
@@ -56,15 +56,16 @@ func (d *Dir) Scan(now time.Time) (changed bool, err error) {
 			p = &pair{}
 			d.pairs[certFile] = p
 		}
-		before := p.loaded
+		before := *p
 		if err := p.refresh(certFile, keyFile, now); err != nil {
 			d.problems = append(d.problems, fmt.Sprintf("%s: %v", certFile, err))
 		}
-		changed, p.missing = changed || p.loaded != before, false
+		changed = changed || p.loaded != before.loaded || !slices.Equal(p.authorities, before.authorities)
+		p.missing = false
 	}
 	slices.Sort(d.problems)
 	if changed = d.dropMissing(&found) || changed; changed {
-		d.current.Store(newIndex(d.pairs))
+		d.current.Store(newIndex(d.pairs, now))
 	}
 	return changed, nil
 }
@@ -78,7 +79,7 @@ func (d *Dir) dropMissing(found *listing) (dropped bool) {
 		}
 		if p.missing {
 			delete(d.pairs, certFile)
-			dropped = dropped || p.loaded != nil
+			dropped = dropped || p.loaded != nil || p.authorities != nil
 		}
 		p.missing = true
 	}
@@ -108,6 +109,9 @@ func (d *Dir) Problems() []string {
 	defer d.mu.Unlock()
 	return slices.Clone(d.problems)
 }
+
+// Untrusted names each certificate that does not pass [Verify], with the reason.
+func (d *Dir) Untrusted() []string { return slices.Clone(d.current.Load().untrusted) }
 
 // Expiring names the certificates that no other replaces and that are in the last sixth of their
 // lifetime, or past it. ACME clients renew when a third is left, so their renewal has failed by then.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -16,14 +17,17 @@ type index struct {
 	byName map[string][]*certificate // in order of preference
 	count  int
 	// needed lists the certificates that are the last to expire for one of their names, earliest first.
-	needed []*certificate
+	// One that does not verify is no successor of one that does.
+	needed    []*certificate
+	untrusted []string // sorted
 }
 
-func newIndex(pairs map[string]*pair) *index {
+func newIndex(pairs map[string]*pair, now time.Time) *index {
 	var all []*certificate
+	v := newVerifier(pairs, now)
 	for _, p := range pairs {
 		if p.loaded != nil {
-			all = append(all, p.loaded)
+			all = append(all, v.prepare(*p.loaded))
 		}
 	}
 	// RSA comes last, because its signatures take many times as long.
@@ -35,9 +39,13 @@ func newIndex(pairs map[string]*pair) *index {
 		for _, name := range c.names {
 			x.byName[name] = append(x.byName[name], c)
 		}
+		if c.untrusted != nil {
+			x.untrusted = append(x.untrusted, fmt.Sprintf("%s: browsers will reject the certificate for %s: %v", c.file, c.names[0], c.untrusted))
+		}
 	}
+	slices.Sort(x.untrusted)
 	for name, exact := range x.byName {
-		x.needed = append(x.needed, slices.MaxFunc(slices.Concat(exact, x.byWildcard(name)), compareExpiry))
+		x.needed = append(x.needed, slices.MaxFunc(slices.Concat(exact, x.byWildcard(name)), compareSuccessors))
 	}
 	slices.SortFunc(x.needed, compareExpiry)
 	x.needed = slices.Compact(x.needed)
@@ -55,6 +63,16 @@ func compareExpiry(a, b *certificate) int {
 	return cmp.Or(a.Leaf.NotAfter.Compare(b.Leaf.NotAfter), strings.Compare(a.file, b.file))
 }
 
+func compareSuccessors(a, b *certificate) int {
+	switch {
+	case a.untrusted == nil && b.untrusted != nil:
+		return 1
+	case a.untrusted != nil && b.untrusted == nil:
+		return -1
+	}
+	return compareExpiry(a, b)
+}
+
 // byWildcard returns the certificates whose wildcard covers a name. A wildcard stands for one label.
 func (x *index) byWildcard(name string) []*certificate {
 	if dot := strings.IndexByte(name, '.'); dot > 0 {
@@ -63,9 +81,10 @@ func (x *index) byWildcard(name string) []*certificate {
 	return nil
 }
 
-// choose returns the first valid certificate that the client supports, trying exact names before
-// wildcards. If none is valid, it returns an invalid one, so that the client can show the reason.
-func (x *index) choose(hello *tls.ClientHelloInfo, now time.Time) (invalid *tls.Certificate) {
+// choose returns the first valid and trusted certificate that the client supports, trying exact names before
+// wildcards. Failing that, it returns a valid one, or else an invalid one, so that the client can show the reason.
+func (x *index) choose(hello *tls.ClientHelloInfo, now time.Time) *tls.Certificate {
+	var untrusted, invalid *tls.Certificate
 	_, name, _ := hostname.Parse(hello.ServerName) // empty if it is malformed
 	algorithms := *hello
 	algorithms.ServerName = "" // SupportsCertificate would compare it too, but not with a common name
@@ -74,11 +93,15 @@ func (x *index) choose(hello *tls.ClientHelloInfo, now time.Time) (invalid *tls.
 			if algorithms.SupportsCertificate(&c.Certificate) != nil {
 				continue
 			}
-			if !now.Before(c.Leaf.NotBefore) && !now.After(c.Leaf.NotAfter) {
+			switch {
+			case now.Before(c.Leaf.NotBefore) || now.After(c.Leaf.NotAfter):
+				invalid = cmp.Or(invalid, &c.Certificate)
+			case c.untrusted != nil:
+				untrusted = cmp.Or(untrusted, &c.Certificate)
+			default:
 				return &c.Certificate
 			}
-			invalid = cmp.Or(invalid, &c.Certificate)
 		}
 	}
-	return invalid
+	return cmp.Or(untrusted, invalid)
 }

@@ -79,7 +79,7 @@ func isDir(parent string, e fs.DirEntry) bool {
 }
 
 func isCertificate(name string) bool {
-	return slices.Contains([]string{".pem", ".crt", ".cer", ".rsa", ".ecdsa"}, strings.ToLower(filepath.Ext(name)))
+	return slices.Contains([]string{".pem", ".crt", ".cer", ".rsa", ".ecdsa", ".ca-bundle", ".issuer"}, strings.ToLower(filepath.Ext(name)))
 }
 
 func isKey(name string) bool {

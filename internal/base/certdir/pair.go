@@ -33,6 +33,8 @@ type certificate struct {
 	tls.Certificate
 	file  string
 	names []string // in normal form; at least one
+	// untrusted is the result of Verify. It is set only in an index.
+	untrusted error
 }
 
 // pair is the state of a certificate's file and its key's.
@@ -42,6 +44,8 @@ type pair struct {
 	sum     [sha256.Size]byte // of the content last read
 	infos   []fs.FileInfo     // of the files when they were last read; nil if they must be read again
 	missing bool              // the last scan did not find the certificate's file
+
+	authorities []authority // of a file without a server certificate
 }
 
 // refresh reads the files if their metadata has changed, and parses them if their content has.
@@ -91,11 +95,12 @@ func unchanged(a, b fs.FileInfo) bool {
 func (p *pair) load(file string, certText, keyText []byte) error {
 	c, err := parse(certText, keyText)
 	if errors.Is(err, errOther) && p.loaded == nil {
+		p.authorities = authoritiesIn(certText)
 		return nil
 	} else if err != nil {
 		return err
 	}
-	p.loaded = &certificate{c, file, namesOf(c.Leaf)}
+	p.loaded = &certificate{Certificate: c, file: file, names: namesOf(c.Leaf)}
 	return CheckChain(&c)
 }
 
