@@ -134,7 +134,7 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	if c.model.On() && !c.model.HasPrices(&c.Request, c.keyCheck) {
 		return http.StatusForbidden
 	}
-	if proxied != nil && !c.failingOver && !a.domainHasRoom(c) {
+	if proxied != nil && !a.domainHasRoom(c) {
 		return http.StatusServiceUnavailable
 	}
 	if proxied != nil {
@@ -151,6 +151,10 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 			c.Parsed.Problem = "the client closed the connection before the request was decided"
 			return http.StatusBadRequest
 		}
+		if proxied != nil && !a.domainHasRoom(c) { // others may have taken it while Pay waited for the owner
+			c.keyCheck.Finish(false)
+			return http.StatusServiceUnavailable
+		}
 		return http.StatusOK
 	}
 	c.keyRefused = true
@@ -164,11 +168,11 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	return http.StatusTooManyRequests
 }
 
-// domainHasRoom sets c.Problem if the request's domain has its share of the slots. Call it when the
-// keys are known, and before they are charged.
+// domainHasRoom sets c.Problem if the request's domain has its share of the slots. The keys must have
+// been added.
 func (a *admitter) domainHasRoom(c *call) bool {
 	domain, name := c.keyCheck.Domain()
-	if domain == 0 {
+	if domain == 0 || c.failingOver {
 		return true
 	}
 	if _, class, _ := c.bill.Rank(); c.Backends.Proxy.DomainHasRoom(class, domain) {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/subak-io/subak/enforce/gate"
@@ -134,4 +136,41 @@ func TestAStalledDomainLeavesRoomForOtherDomains(t *testing.T) {
 			n.waiting, n.leave = context.WithCancel(t.Context())
 		}
 	}
+}
+
+// stalledTransport never responds.
+type stalledTransport struct{}
+
+func (stalledTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+func TestABurstThatWaitsForItsOwnerKeepsToItsDomainsSlots(t *testing.T) {
+	site := keylimittest.Limit(1000, policy.Source{From: policy.Host})
+	site.Strict = true // so that every request waits for another node
+	synctest.Test(t, func(t *testing.T) {
+		deps := newFixture(t, 2, 100).deps()
+		for _, m := range keylimittest.Three(t, 100*time.Millisecond) {
+			m.Set(keylimit.NewLimits([]policy.Limit{site}, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
+			deps.Keys = &m.Service
+		}
+		deps.Slots, deps.Transport = capacity.NewPool(900), stalledTransport{}
+		g, err := gate.New(gate.Config{Name: "edge", Backends: to(&url.URL{Scheme: "http", Host: "origin.invalid"}), OnUnknown: gate.UnknownAllow}, deps)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(g.Close)
+		var clients sync.WaitGroup
+		t.Cleanup(clients.Wait)
+		for range 800 {
+			clients.Go(func() {
+				g.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://a.example/", nil))
+			})
+		}
+		time.Sleep(5 * time.Second)
+		if taken := deps.Slots.Taken(); taken < 400 || taken > 450 { // those that run at the same instant can exceed the bound
+			t.Errorf("the domain holds %d slots, want about 400", taken)
+		}
+	})
 }
