@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -127,8 +128,20 @@ func (g guest) loggedIn(f *fleet.Fleet, site string) guest {
 // solved returns the visitor with the solution of the challenge that a flooded site sends.
 func (g guest) solved(f *fleet.Fleet, site string) guest {
 	g.t.Helper()
-	r := g.awaitPage(f, "a navigation is challenged", site+"/", guestResponse.challenged)
+	return g.withSolutionOf(g.awaitPage(f, "a navigation is challenged", site+"/", guestResponse.challenged))
+}
+
+func (g guest) withSolutionOf(r guestResponse) guest {
 	g.cookie = clearance.ProofCookie + "=" + clearance.Solve(guestPuzzle.FindStringSubmatch(r.body)[1])
+	return g
+}
+
+// from returns the visitor at another loopback address.
+func (g guest) from(address string) guest {
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
+	transport := g.client.Transport.(guestTransport)
+	transport.RoundTripper = &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}
+	g.client = &http.Client{Timeout: g.client.Timeout, Transport: transport}
 	return g
 }
 

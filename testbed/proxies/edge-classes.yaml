@@ -1,0 +1,10 @@
+    classes:
+      - {name: cleared, reserve: 60%, match: {cleared: true}}
+      - name: programs
+        reserve: 10%
+        match:
+          - {path: /.well-known/acme-challenge/*}
+          - {path: "*/info/refs"}
+          - {path: "*/git-*-pack"}
+          - {path: /feed*}
+      - {name: uncleared, reserve: 30%}
