@@ -19,7 +19,9 @@ import (
 const (
 	rolloutCap = 10 // requests/s for each host
 	// With this many hosts, a given node owns none of them in one run of 26.
-	rolloutHosts    = 8
+	rolloutHosts = 8
+	// A flood with fewer requests in flight than may queue for a class would only be slowed down.
+	rolloutSenders  = 150
 	rolloutListed   = "nodes: [{name: ams}, {name: fra}, {name: sin}]\n"
 	rolloutGossip   = "gossip: {tick: 100ms, term: 1s}\n"
 	rolloutListener = `listeners: [{name: web, listen: "$LISTENER", backends: [{url: "http://%s"}]%s}]` + "\n"
@@ -78,7 +80,7 @@ func (r *rollout) flood() {
 	for i := range rolloutHosts {
 		admitted, client := &fleet.Admissions{}, newGuest(r.t, rolloutHost(i)).client
 		r.admitted = append(r.admitted, admitted)
-		r.stop = append(r.stop, fleet.Pace(r.t, 3*rolloutCap, 4, func(turn int) {
+		r.stop = append(r.stop, fleet.Pace(r.t, 3*rolloutCap, rolloutSenders, func(turn int) {
 			r.at(turn, func(url string) { admitted.Get(client, url, nil) })
 		}))
 	}
