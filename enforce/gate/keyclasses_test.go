@@ -129,6 +129,34 @@ func TestClientsThatLeaveTakeNoTokensOfAnotherClass(t *testing.T) {
 	})
 }
 
+func TestRequestsThatADistantNodeRefundsCostTheirClassNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := siteLimit(goldPlan())
+		slow.Burst, slow.Default.Amounts[0].Period = 100, time.Hour
+		for i, m := range keylimittest.Three(t, 40*time.Millisecond) {
+			limits := keylimit.NewLimits([]policy.Limit{slow}, keylimit.Environment{Counter: m.Counter, Wall: time.Now})
+			site := limits.Entries[0]
+			take := func() (charges []keylimit.Charge, ok bool) {
+				charges, _ = site.AppendCharges(nil, site.Hash([]byte{byte(i)}), "", 1)
+				site.SetClass(charges, 1, replication.Claim{})
+				return charges, limits.DecideClasses(t.Context(), charges)
+			}
+			for range 20 {
+				charges, _ := take()
+				limits.Refund(charges)
+			}
+			time.Sleep(time.Second)
+			passed := 0
+			for range 70 {
+				if _, ok := take(); ok {
+					passed++
+				}
+			}
+			wantServed(t, "after 20 refunds", passed, 70)
+		}
+	})
+}
+
 func TestACostThatAClassCanNeverPayIsTooLarge(t *testing.T) {
 	limits := keylimittest.New(t, true, siteLimit(goldPlan())).Limits()
 	site := limits.Entries[0]

@@ -314,6 +314,9 @@ func (c *Counter) correctLocked(ch *Charge, cost int64) {
 
 // addLocked adds units, which may be negative, to a paid charge's count.
 func (c *Counter) addLocked(ch *Charge, units int64) {
+	if units < 0 && ch.InClass() {
+		units += c.core.CancelDebt(ch.ClassID(), -units)
+	}
 	if units == 0 {
 		return
 	}

@@ -103,6 +103,16 @@ func (c *Core) AbandonClass(now int64, id uint64, w *Waiter) {
 	}
 }
 
+// CancelDebt refunds up to n units of a class that this node has admitted and not yet reported, and
+// returns how many. id is that of Timeout. Correct would send the refund ahead of the debt, and a full
+// bucket would drop it.
+func (c *Core) CancelDebt(id uint64, n int64) (cancelled int64) {
+	if rk := c.requester.keys[id]; rk != nil {
+		cancelled = rk.cancelDebt(n)
+	}
+	return cancelled
+}
+
 // classKey returns the entry for a request whose ID is that of its class's reserve bucket.
 func (rq *requester) classKey(own *Request, class *count.Class) *remoteKey {
 	rk := rq.remoteKeyFor(rq.keys[own.ID], own)

@@ -214,3 +214,10 @@ func (rk *remoteKey) spendOptimistically(cost int64, parts int) bool {
 	rk.debt += cost
 	return true
 }
+
+// cancelDebt takes up to n units off the debt that is not reported yet, and returns how many.
+func (rk *remoteKey) cancelDebt(n int64) (cancelled int64) {
+	cancelled = min(n, rk.debt)
+	rk.debt, rk.optimistic = rk.debt-cancelled, max(0, rk.optimistic-cancelled)
+	return cancelled
+}

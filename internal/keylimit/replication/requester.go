@@ -384,8 +384,7 @@ func (rq *requester) correct(r *Request, tag uint32, current bool) {
 		}
 		return
 	}
-	cancelled := min(-r.Cost, rk.debt)
-	rk.debt, rk.optimistic = rk.debt-cancelled, max(0, rk.optimistic-cancelled)
+	cancelled := rk.cancelDebt(-r.Cost)
 	switch n := -r.Cost - cancelled; {
 	case n == 0:
 	case rk.tokens > 0 && tag == rk.tag && rq.now < rk.until: // the tokens go back into the lease that the owner still tracks

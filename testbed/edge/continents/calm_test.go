@@ -122,10 +122,17 @@ func (c *cdn) fullLinkStaysLocal(t *testing.T) {
 
 func (c *cdn) loneVisitorGetsWholePages(t *testing.T) {
 	var visitors sync.WaitGroup
-	for _, page := range []struct{ rate, resources int }{{5, 20}, {5, 90}, {10, 20}, {10, 90}, {100, 90}} {
+	for _, page := range []struct {
+		rate, resources int
+		cleared         bool
+	}{{5, 20, false}, {5, 90, false}, {5, 90, true}, {10, 20, false}, {10, 90, false}, {100, 90, false}, {100, 90, true}} {
 		for node := range nodes {
 			visitors.Go(func() {
-				refused, took := c.load(node, c.idle(page.rate), page.resources)
+				host := c.idle(page.rate)
+				if page.cleared && c.get(node, host, "/login", true).status != http.StatusOK {
+					t.Errorf("the login at %s failed", host)
+				}
+				refused, took := c.load(node, host, page.resources)
 				if t.Logf("%+v at node %d: %d refused, %v", page, node, refused, took); refused > 0 {
 					t.Errorf("%+v at node %d lost %d requests", page, node, refused)
 				}
