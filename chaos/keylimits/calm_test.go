@@ -188,20 +188,28 @@ func TestRuleClassAnnounced_AnIdleNodeChallengesItsFirstNavigation(t *testing.T)
 	}
 }
 
-// Each pulse would get one request at every node, if the nodes forgot the overload between pulses.
-func TestRuleClassRepays_PulsesAtAllNodesGetOnlyTheCap(t *testing.T) {
+// Each pulse reaches nodes that have not seen the domain yet, and so know of its debt only from the owner.
+func TestRuleClassRepays_NoNodeAdmitsOnDebtUntilTheDebtIsRepaid(t *testing.T) {
 	t.Parallel()
-	const rate, pulses, gap = 2, 10, 4 * second
-	w := apart(20)
-	d := w.capped(rate)
-	for range pulses {
-		for _, n := range w.Nodes {
+	w := apart(24)
+	d := w.capped(2)
+	d.req.Rule.Limit = 1
+	pulse := func(nodes []*Node, pause time.Duration) int {
+		d.times = nil
+		for _, n := range nodes {
 			d.call(n, uncleared, nil)
 		}
-		w.Run(gap)
+		w.Run(pause)
+		return len(d.times)
 	}
-	if most := rate*pulses*int(gap/second) + rate + len(w.Nodes); len(d.times) > most {
-		failChecker(t, len(d.times), most, "%d requests passed", len(d.times))
+	if passed := pulse(w.Nodes[:12], 5*second); passed < 11 {
+		t.Fatalf("only %d requests passed, so there is no debt", passed)
+	}
+	if passed := pulse(w.Nodes[12:], 12*second); passed > 0 {
+		failChecker(t, passed, 1, "%d requests passed before the debt was repaid", passed)
+	}
+	if passed := pulse(w.Nodes[:1], second); passed != 1 {
+		t.Error("the class is still refused after it has repaid its debt")
 	}
 }
 
