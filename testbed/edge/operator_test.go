@@ -129,7 +129,7 @@ func TestProgramsWithAClassOfTheirOwnAreServedInAFlood(t *testing.T) {
 	})
 	s.floodWithMisses()
 	program := newGuest(t, "www.shop.example")
-	for _, request := range []string{"GET /.well-known/acme-challenge/x", "GET /a.git/info/refs?service=git-upload-pack", "POST /a.git/git-upload-pack", "GET /feed.xml"} {
+	for _, request := range []string{"GET /.well-known/acme-challenge/x", "GET /a.git/info/refs?service=git-upload-pack", "POST /a.git/git-upload-pack", "GET /feed.xml", "OPTIONS /api"} {
 		method, path, _ := strings.Cut(request, " ")
 		if r := program.send(method, s.url(path)); !r.served() {
 			t.Errorf("%s: %v", request, r)

@@ -7,4 +7,5 @@
           - {path: "*/info/refs"}
           - {path: "*/git-*-pack"}
           - {path: /feed*}
+          - {method: [OPTIONS]}
       - {name: uncleared, reserve: 30%}
