@@ -134,12 +134,12 @@ func bill(t *testing.T, nodes []*fleet.Node) tally {
 }
 
 // readsItsFiles fails if a node logged an error or a damaged file in its data directory. It ignores
-// reports of a stall, which a busy machine causes.
+// reports of a stall, which a busy machine causes, and of the peers that a test has stopped.
 func readsItsFiles(t *testing.T, nodes []*fleet.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		for line := range strings.Lines(n.Log()) {
-			isError := strings.Contains(line, "level=ERROR") && !strings.Contains(line, `msg="the decision loop`)
+			isError := strings.Contains(line, "level=ERROR") && !strings.Contains(line, `msg="the decision loop`) && !strings.Contains(line, "kind=unreachable")
 			if isError || strings.Contains(line, "torn") || strings.Contains(line, "damaged") {
 				t.Errorf("%s logged: %s", n.Name, line)
 			}
