@@ -253,7 +253,7 @@ func (c threeNodes) export() (used int64, exact bool) {
 		cancel()
 		own, flags, _ := m.Counter.ReadMonth(month, []uint64{id})
 		shards = append(shards, own...)
-		exact = exact && unreported == 0 && flags&replication.MonthLostCorrection == 0
+		exact = exact && unreported == 0 && flags&(replication.MonthLostCorrection|replication.MonthLostRefund) == 0
 	}
 	return replication.SumMonth(shards)[id], exact
 }

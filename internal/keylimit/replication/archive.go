@@ -56,7 +56,8 @@ const (
 	MonthMoved                            // the calendar was changed, or a clock was wrong by over a week, so counts may be in another month
 	MonthNoTotals                         // a node that keeps no totals has counted in the month
 
-	MonthLostCorrection // a correction may have come before the copy of its charge; see early.go
+	MonthLostCorrection // a higher cost may have come before the copy of its charge; see early.go
+	MonthLostRefund     // the same for a lower cost or a refund, so no usage is missing
 )
 
 // archive keeps the counts of the last month.

@@ -142,7 +142,11 @@ func (o *owner) mayBeLost(e *earlyCorrection) bool {
 
 // markMonth takes the time at which the part's rule was valid.
 func (o *owner) markMonth(at int64, p *wire.Part) {
-	if m := o.archive.monthOf(at + int64(p.Rule.WindowLeft)); m != nil {
+	switch m := o.archive.monthOf(at + int64(p.Rule.WindowLeft)); {
+	case m == nil:
+	case p.Actual < p.Cost:
+		m.flags |= MonthLostRefund
+	default:
 		m.flags |= MonthLostCorrection
 	}
 }

@@ -49,7 +49,10 @@ func shortfallOf(v *monthEvidence, now time.Time) (s shortfall) {
 	add(v.flags&replication.MonthOlderNode != 0, soFar, "a node of an older release discarded its counts when the month ended")
 	add(v.flags&replication.MonthTableFull != 0, soFar, "counts were dropped because node.key_table was full")
 	add(v.flags&replication.MonthMoved != 0, soFar, "the calendar was changed during the month, or a node's clock was wrong by over a week")
-	add(v.flags&replication.MonthLostCorrection != 0, soFar, "a refund or a corrected cost may have been lost after a pause or a partition, so a key's at_least can also be too high")
+	add(v.flags&replication.MonthLostCorrection != 0, soFar, "a cost above its estimate may have been lost after a pause or a partition")
+	if v.flags&replication.MonthLostRefund != 0 { // no time lacks usage
+		s.reasons = append(s.reasons, "a refund or a cost below its estimate may have been lost after a pause or a partition, so a key's at_least can be too high")
+	}
 	gaps := slices.DeleteFunc(slices.Clone(v.gaps), func(g durable.Gap) bool { return !v.isAffectedBy(&g) })
 	for _, g := range gaps {
 		s.times = append(s.times, v.within(g.From, g.To))
