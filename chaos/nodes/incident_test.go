@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -29,6 +30,8 @@ func (s settings) String() string {
 type side struct {
 	nodes history.Set
 	settings
+	setLimit bool     // it has changed the limit, even if back to the first
+	epochs   []string // of its changes
 }
 
 func (c outage) partition(nodes history.Set, cut bool) {
@@ -70,7 +73,7 @@ func duringIncidents(t *testing.T, afterStep func(outage, *side), healed func(c 
 			rng := rand.New(rand.NewPCG(seed, 69))
 			first := settings{limit: 100, burst: 1, takeover: []string{"", ", takeover: 0%"}[seed%2]}
 			small := history.Set(1 + rng.IntN(30))
-			sides := []side{{small, first}, {(reachable | nodeE) &^ small, first}}
+			sides := []side{{nodes: small, settings: first}, {nodes: (reachable | nodeE) &^ small, settings: first}}
 			withOutage(t, fiveListed, first.String(), func(c outage) { c.partition(small, true) }, func(c outage) {
 				for range 5 {
 					s := &sides[rng.IntN(2)]
@@ -100,9 +103,11 @@ func (c outage) actIn(s *side, rng *rand.Rand) {
 	case 2:
 		s.burst++
 	default:
-		s.limit = []int{25, 50, 100, 150}[rng.IntN(4)]
+		limit := []int{25, 50, 100, 150}[rng.IntN(4)]
+		s.setLimit = s.setLimit || limit != s.limit
+		s.limit = limit
 	}
-	c.applyAt(machine, api.ChangeRequest{}, s.settings.String())
+	s.epochs = append(s.epochs, c.applyAt(machine, api.ChangeRequest{}, s.settings.String()).Epoch)
 	c.t.Logf("%s of %v has accepted %v", history.Name(machine), s.nodes, s.settings)
 	time.Sleep(time.Second)
 }
@@ -116,20 +121,27 @@ func TestEachSideOfAPartitionServesItsFractionOfTheLatestLimitThatItWasGiven(t *
 func TestAnAcceptedChangeIsInForceOrNamedInAnAlarm(t *testing.T) {
 	duringIncidents(t, func(outage, *side) {}, func(c outage, first settings, sides []side) {
 		time.Sleep(45 * time.Second)
+		// The same changes give the same epochs. The side that has then gone on has seen the other's.
+		for i, s := range sides {
+			if n := len(s.epochs); n > 0 && slices.Contains(sides[1-i].epochs, s.epochs[n-1]) {
+				sides[i] = sides[1-i]
+				break
+			}
+		}
 		for machine := range 5 {
 			alarm := c.alarm(machine, "dropped")
 			missing := false
 			for _, s := range sides {
 				plan := strings.Join(c.applyAt(machine, api.ChangeRequest{DryRun: true}, s.settings.String()).Plan, "\n")
-				require := func(changed bool, setting, named string) {
+				require := func(changed bool, setting, value string) {
 					lost := changed && strings.Contains(plan, setting)
 					missing = missing || lost
-					if lost && !strings.Contains(alarm, setting+named) {
-						c.t.Errorf("%s lacks %s%s, and its alarm is %q", history.Name(machine), setting, named, alarm)
+					if lost && !regexp.MustCompile(setting+` \S+ -> `+value).MatchString(alarm) {
+						c.t.Errorf("%s lacks %s %s, and its alarm is %q", history.Name(machine), setting, value, alarm)
 					}
 				}
-				require(s.limit != first.limit, "budget origin: limit", fmt.Sprintf(" 100/s -> %d/s", s.limit))
-				require(s.burst != first.burst, "budget search: burst", fmt.Sprintf(" 1s -> %ds", s.burst))
+				require(s.setLimit, "budget origin: limit", fmt.Sprintf("%d/s", s.limit))
+				require(s.burst != first.burst, "budget search: burst", fmt.Sprintf("%ds", s.burst))
 			}
 			if !missing && alarm != "" {
 				c.t.Errorf("nothing is lost, but %s says %q", history.Name(machine), alarm)
@@ -169,6 +181,19 @@ func TestAnEmergencyLimitNeverRisesWhenAPartitionHeals(t *testing.T) {
 		c.apply(lowerOrigin)
 		time.Sleep(time.Second)
 		c.expect("the alarm after the next apply", c.alarm(4, "dropped"), "")
+	})
+}
+
+func TestAbandoningATrialKeepsAnEmergencyLimitThatWasPending(t *testing.T) {
+	withOutage(t, fiveListed, origin, outage.crash, func(c outage) {
+		c.applyAt(0, api.ChangeRequest{}, lowerOrigin)
+		time.Sleep(time.Second)
+		c.applyAt(0, api.ChangeRequest{Canary: "b", CanarySeconds: 60, Replace: true}, "{name: origin, limit: 50/s, burst: 2s}")
+		time.Sleep(time.Second)
+		_, err := c.operator.call(0, "/v1/abandon", struct{}{}, nil)
+		c.check(err)
+		time.Sleep(time.Second)
+		c.expectRate("origin", reachable, 40)
 	})
 }
 

@@ -73,6 +73,8 @@ func (c *Tracker) Apply(now int64, ch Change) (Plan, error) {
 	if ch.Document != nil && !ch.Revert && !present && (top.HadContent(content) || c.lineage.cur.HadContent(content)) {
 		return p, ErrOlder
 	}
+	doc.Notes.Amended = c.Document().Notes.Amended
+	doc.Notes.Amend(p.Differences)
 	edit := epoch.Edit{Document: doc, Forced: dead, Canary: ch.Canary, Replaces: c.pending()}
 	if ch.AcceptDropped {
 		for _, l := range c.lost { // the alarm has named them
@@ -173,6 +175,9 @@ func (c *Tracker) derive(now int64, e epoch.Edit, mayReplace bool) (*epoch.Recor
 	case top.Epoch.ID != active && !mayReplace:
 		return nil, &UnderWayError{top.Epoch.ID, c.waiting(now)}
 	}
+	if cur.Epoch.ID == active {
+		e.Document.Notes.Amended = nil
+	}
 	e.Above, e.Forced = max(e.Above, top.Epoch.ID.Version), c.stillDead(&e)
 	if len(e.Forced) > 0 && !c.node.Ledger.MayForce() {
 		return nil, fmt.Errorf("%w, so it cannot declare nodes dead; another node may be able to", ErrNotReady)
@@ -267,7 +272,7 @@ func (c *Tracker) Promote(now int64) (ledger.EpochID, error) {
 	if r == nil {
 		return ledger.EpochID{}, ErrNoCanary
 	}
-	p, err := c.endTrial(now, r.Doc)
+	p, err := c.endTrial(now, r.Doc, r)
 	return p.Epoch, err
 }
 
@@ -288,15 +293,17 @@ func (c *Tracker) Abandon(now int64) (Plan, error) {
 	return c.endTrial(now, parent.Doc)
 }
 
-func (c *Tracker) endTrial(now int64, doc *epoch.Document) (Plan, error) {
+// endTrial creates the epoch with the configuration doc that follows a trial. Only a promotion replaces
+// the trial, and with it what the trial had replaced. Any other pending change then counts as lost, so
+// that its lowered limits stay.
+func (c *Tracker) endTrial(now int64, doc *epoch.Document, replaces ...*epoch.Record) (Plan, error) {
 	p := Plan{Parent: c.lineage.top.Epoch.ID, Differences: epoch.Diff(c.sized(c.Document()), c.sized(doc))}
 	// Do not end the trial on a node that has not activated the trial's parent epoch. The new epoch
 	// would descend from an older epoch, whose roster may no longer have a running majority.
 	if name := c.remoteEvaluator(now); name != "" && c.node.Ledger.Active().Less(c.lineage.top.Epoch.Parent) {
 		return p, fmt.Errorf("%w: it is behind %s, which can end the trial", ErrNotReady, name)
 	}
-	// Only the trial is replaced on purpose. This node may have adopted a change that the trial's author never saw.
-	r, err := c.derive(now, epoch.Edit{Document: doc.Clone(), Replaces: []*epoch.Record{c.lineage.top}}, true)
+	r, err := c.derive(now, epoch.Edit{Document: doc.Clone(), Replaces: replaces}, true)
 	if err != nil {
 		return p, err
 	}

@@ -27,14 +27,15 @@ func (c *Tracker) noteRival(next *epoch.Record) {
 		return
 	}
 	lost := lostChange{record: cur}
+	parent := c.lineage.known[cur.Epoch.Parent]
+	if parent != nil {
+		lost.base = parent.Doc
+	}
 	if cur.Epoch.ID.Less(next.Epoch.Parent) {
 		if c.node.Ledger.Active() == cur.Epoch.ID || c.node.Ledger.Standing().Recovering {
 			return // every later epoch descends from an active one, and a node without state has made no change
 		}
-		lost.stale = len(next.History) >= epoch.HistoryMax-1
-	}
-	if parent := c.lineage.known[cur.Epoch.Parent]; parent != nil {
-		lost.base = parent.Doc
+		lost.stale = next.HistoryIsFull() && (parent == nil || !next.ReachesBackTo(parent))
 	}
 	c.lost = append(c.lost, lost)
 }

@@ -27,6 +27,9 @@ type Notes struct {
 	// Dropped describes, in sorted order, the parts of accepted changes that lost against a concurrent
 	// change. An operator clears it by applying a file.
 	Dropped []string `json:"dropped,omitempty"`
+	// Amended names, in sorted order, the settings that have been changed again while a change was pending.
+	// A setting that has returned to its value in the active epoch is visible nowhere else.
+	Amended []string `json:"amended,omitempty"`
 	// Forgotten lists the nodes that an operator has declared dead and has not added again, oldest first.
 	Forgotten []string `json:"forgotten,omitempty"`
 }
@@ -35,7 +38,7 @@ type Notes struct {
 // extension is needed.
 func (c *content) seal() (plain []byte, err error) {
 	notes := c.Document.Notes
-	if c.Document.Sizes == nil && notes.Dropped == nil && notes.Forgotten == nil {
+	if c.Document.Sizes == nil && notes.Dropped == nil && notes.Amended == nil && notes.Forgotten == nil {
 		return nil, nil
 	}
 	if plain, err = json.Marshal(extension{c.Document.Sizes, notes}); err != nil {

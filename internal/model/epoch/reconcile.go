@@ -13,8 +13,37 @@ import (
 // about which change matters more. But a limit is usually lowered because something is failing, so
 // raising it again unasked does harm, whereas any other change can be repeated (rule "lower-stays").
 
-// droppedMax bounds Notes.Dropped, which every later epoch carries until an operator acts.
-const droppedMax = 32
+// notesMax bounds Notes.Dropped and Notes.Amended, which later epochs carry.
+const notesMax = 32
+
+// setting names what a difference is about, without its values.
+func (d Difference) setting() string { return d.Subject + ": " + d.What }
+
+// Amend records that a pending change is amended by these differences.
+func (n *Notes) Amend(differences []Difference) {
+	settings := slices.Clone(n.Amended)
+	for _, d := range differences {
+		settings = append(settings, d.setting())
+	}
+	n.Amended = bounded(settings)
+}
+
+// bounded sorts a list for Notes, and removes its repetitions and its excess.
+func bounded(list []string) []string {
+	slices.Sort(list)
+	list = slices.Compact(list)
+	return list[:min(len(list), notesMax)]
+}
+
+// restored returns the differences from out to side in the settings that side has changed and then set back
+// to their values in base.
+func restored(base, side, out *Document) []Difference {
+	changed := Diff(base, side)
+	return slices.DeleteFunc(Diff(out, side), func(d Difference) bool {
+		return !slices.Contains(side.Notes.Amended, d.setting()) ||
+			slices.ContainsFunc(changed, func(x Difference) bool { return x.setting() == d.setting() })
+	})
+}
 
 // Reconcile returns the document that follows winner, given that the concurrent change from base to
 // lost has been discarded. The result is winner's, except that it keeps each limit that the lost change
@@ -40,6 +69,7 @@ func Reconcile(base, lost, winner *Document) *Document {
 	if known {
 		kept := Diff(base, out)
 		missing = slices.DeleteFunc(slices.Concat(Diff(base, lost), Diff(base, winner)), func(d Difference) bool { return slices.Contains(kept, d) })
+		missing = slices.Concat(missing, restored(base, lost, out), restored(base, winner, out))
 	} else {
 		missing = slices.Concat(Diff(out, lost), Diff(out, winner))
 	}
@@ -69,9 +99,7 @@ func (d *Document) noteDropped(missing []Difference, base, lost *Document) {
 	for _, x := range missing {
 		dropped = append(dropped, x.String())
 	}
-	slices.Sort(dropped)
-	dropped = slices.Compact(dropped)
-	d.Notes.Dropped = dropped[:min(len(dropped), droppedMax)]
+	d.Notes.Dropped = bounded(dropped)
 }
 
 func (d *Document) budget(name string) *Budget {
@@ -97,10 +125,10 @@ func (d *Document) keepLowerBudgets(base, lost *Document) {
 			}
 		default:
 			var former []Allowance
-			changed := before == nil
+			changed := before == nil || slices.Contains(lost.Notes.Amended, Difference{Subject: "budget " + b.Name, What: "limit"}.setting())
 			if before != nil {
 				former = before.Allowances
-				changed = b.enforcesLess(before) || before.enforcesLess(b)
+				changed = changed || b.enforcesLess(before) || before.enforcesLess(b)
 			}
 			allowances := lowerAllowances(ours.Allowances, former, b.Allowances)
 			//mutant:lower-stays set false
@@ -165,7 +193,7 @@ func (d *Document) keepLowerKeyLimits(base, lost *Document) {
 		before, ours := base.keyLimit(l.Name), d.keyLimit(l.Name)
 		switch {
 		case before != nil && !before.AllowsMoreThan(&l):
-		case l.CostOf != "" && d.budget(l.CostOf) == nil:
+		case l.CostOf != "" && l.CostOf != policy.Priced && d.budget(l.CostOf) == nil:
 		case ours == nil:
 			d.KeyLimits = append(d.KeyLimits, l)
 		case ours.AllowsMoreThan(&l) && (!l.AllowsMoreThan(ours) || reflect.DeepEqual(ours, before)):

@@ -31,6 +31,7 @@ func TestRuleLowerStays_WhicheverChangeWins(t *testing.T) {
 	}
 	remove := func(d *Document) { d.Budgets = d.Budgets[:1] }
 	forget := func(d *Document) { *d = *d.Without(func(name string) bool { return name == "sin" }) }
+	restore := func(d *Document) { d.Notes.Amend(Diff(scaled(10), scaled(50))) }
 	made := func(edits ...edit) *Document {
 		d := scaled(50)
 		for _, e := range slices.Concat([]edit{keyLimit(60)}, edits) {
@@ -57,6 +58,9 @@ func TestRuleLowerStays_WhicheverChangeWins(t *testing.T) {
 		"a tenant's limit against a setting":      {block, burst, []edit{block, burst}, ""},
 		"a lowered key limit against a setting":   {keyLimit(6), burst, []edit{keyLimit(6), burst}, ""},
 		"a raised key limit against a setting":    {keyLimit(600), burst, []edit{burst}, "user"},
+		"a lowered limit against its restoration": {limit(10), restore, []edit{limit(10)}, "origin: limit 10/s -> 50/s"},
+		"a restored limit against a lowered one":  {restore, limit(10), []edit{limit(10)}, "origin: limit 10/s -> 50/s"},
+		"a restored limit against a raised one":   {restore, limit(80), nil, "limit 50/s -> 80/s"},
 		"the same change twice":                   {limit(10), limit(10), []edit{limit(10)}, ""},
 	} {
 		got := Reconcile(made(), made(tc.lost), made(tc.winner))
@@ -84,6 +88,20 @@ func TestAnEpochConsidersOnlyWhatItsAuthorHadSeen(t *testing.T) {
 	}
 	if after(lowered, 60).Considers(lowered) {
 		t.Error("a rival considers a change, because an earlier one had the same content")
+	}
+	later := active
+	for range 3 { // as when the members have removed the node that made the change
+		later = child(t, later, Edit{Document: scaled(50)}, dir)
+	}
+	if later.Considers(lowered) || !later.ReachesBackTo(active) {
+		t.Error("a descendant of the parent considers a change, because an earlier one had the same content")
+	}
+	if !child(t, child(t, lowered, Edit{Document: scaled(20)}, dir), Edit{Document: scaled(30)}, dir).Considers(lowered) {
+		t.Error("an epoch does not consider its ancestor")
+	}
+	resized := child(t, active, Edit{Document: scaled(50).WithSizes(Sizes{"origin": {Largest: 5}})}, dir)
+	if after(resized, 60).Considers(resized) {
+		t.Error("a rival considers a change that has only sizes")
 	}
 	replacement := after(lowered, 60, lowered)
 	if !replacement.Considers(lowered) || !after(replacement, 70, replacement).Considers(lowered) {

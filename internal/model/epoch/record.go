@@ -142,12 +142,37 @@ func (r *Record) Considers(o *Record) bool {
 	switch {
 	case r.Epoch.Parent == o.Epoch.ID || slices.Contains(r.History, o.Epoch.ID.Hash):
 		return true
+	case len(o.History) > 0 && o.History[0] == o.Content:
+		return false // o has changed no content, so no history shows it
 	case o.Epoch.ID.Less(r.Epoch.Parent): // o may be a more distant ancestor
-		return r.HadContent(o.Content)
+		return r.ReachesBackTo(o)
 	}
-	// An older release records only the content that it amends. The rest of the history proves
-	// nothing, because an operator may have made the same change in an earlier incident.
-	return len(r.History) > 0 && r.History[0] == o.Content
+	return r.historyFollows(o, 0) // an older release records only the content that it amends
+}
+
+// ReachesBackTo reports whether r's history includes o.
+func (r *Record) ReachesBackTo(o *Record) bool {
+	for i := range r.History {
+		if r.historyFollows(o, i) {
+			return true
+		}
+	}
+	return false
+}
+
+// HistoryIsFull reports whether r may have more ancestors than its history has room for.
+func (r *Record) HistoryIsFull() bool { return len(r.History) >= HistoryMax-1 }
+
+// historyFollows reports whether r's history, from position i on, is o's content followed by o's history.
+// The content alone would prove nothing, because an operator may have made the same change in an earlier incident.
+func (r *Record) historyFollows(o *Record, i int) bool {
+	have := slices.Compact(slices.Clone(r.History[i:]))
+	want := slices.Compact(slices.Concat([]uint64{o.Content}, o.History))
+	if r.HistoryIsFull() {
+		n := min(len(have), len(want))
+		return slices.Equal(have[:n], want[:n])
+	}
+	return slices.Equal(have, want)
 }
 
 // IsRoot reports whether the record is the first of its lineage.
