@@ -178,7 +178,7 @@ func (t *Tenure) ResumeRosters() {
 		if !slices.Contains(t.chain.Steady().Retuned, b.Name) {
 			continue
 		}
-		softPPM := int64(allocator.Whole)
+		softPPM := allocator.Whole
 		//mutant:resume-with-votes/resized set true
 		if slices.Contains(t.chain.Steady().Resized, b.Name) {
 			softPPM = b.SoftPPM
