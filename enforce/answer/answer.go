@@ -46,7 +46,7 @@ const (
 	IETF    Fields = iota // RateLimit and RateLimit-Policy lists
 	Draft03               // RateLimit-Limit, -Remaining, -Reset
 	X                     // X-RateLimit-Limit, -Remaining, -Reset
-	Off
+	Off                   // no headers, and no amount in a refusal
 )
 
 // QuotaExceeded is the registered problem type of the RateLimit draft.
@@ -152,6 +152,9 @@ func Never(r enforce.Reason) bool {
 // Refuse writes a complete refusal. Headers that are already set on w are sent too.
 func (c *Class) Refuse(w http.ResponseWriter, r Refusal) {
 	b := r.binding()
+	if r.Fields == Off {
+		b.Quota = binding.Withheld
+	}
 	if kind, isCall := isGRPC(r.Request); isCall {
 		c.Deny(w.Header(), r)
 		w.Header().Set(PushbackField, Pushback(b.Cause.Final(), b.Reset+r.Jitter))

@@ -31,8 +31,10 @@ func (c *Class) AppendDocument(dst []byte, b *enforce.Binding, jitter time.Durat
 	dst = AppendName(append(dst, `","violated-policies":[`...), c.name, b)
 	dst = append(append(dst, `"],`...), c.members...)
 	if hasFigures(b) {
-		dst = append(append(dst, `,"cause":"`...), b.Cause.String()...)
-		dst = append(appendLimit(append(dst, `","limit":"`...), b), '"')
+		dst = append(append(append(dst, `,"cause":"`...), b.Cause.String()...), '"')
+		if b.Quota != binding.Withheld {
+			dst = append(appendLimit(append(dst, `,"limit":"`...), b), '"')
+		}
 		if !b.Cause.Final() {
 			dst = strconv.AppendInt(append(dst, `,"retry_after":`...), retryAfter(b, jitter), 10)
 		}
@@ -145,9 +147,13 @@ func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration
 			dst = append(dst, n.class...)
 		case after[0] == 'k':
 			dst = append(dst, n.keyLimit...)
-		case after[0] == 'l':
+		case after[0] == 'l' && b.Quota != binding.Withheld:
 			dst = appendLimit(dst, b)
-		case hasFigures(b):
+		case after[0] == 'l' && strings.HasSuffix(before, " of "): // "its limit of %l"
+			dst = dst[:len(dst)-len(" of ")]
+		case after[0] == 'l':
+			dst = append(dst, "limit"...)
+		case hasFigures(b) && b.Quota != binding.Withheld:
 			dst = append(appendLimit(append(dst, " ("...), b), ')')
 		}
 	}

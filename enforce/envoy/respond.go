@@ -12,6 +12,7 @@ import (
 	"github.com/subak-io/subak/enforce/answer"
 	"github.com/subak-io/subak/enforce/gate"
 	"github.com/subak-io/subak/enforce/internal/admit"
+	"github.com/subak-io/subak/enforce/internal/binding"
 )
 
 const (
@@ -54,7 +55,11 @@ func (s *Service) write(c *call, ok bool) {
 		o.header("content-type", []byte("application/problem+json"))
 		o.header("cache-control", []byte("no-store"))
 		at := o.begin(responseBody)
-		*o = decisive.answers.AppendDocument(*o, &decisive.limit, jitter)
+		limit := decisive.limit
+		if s.cfg.Headers == gate.HeadersOff {
+			limit.Quota = binding.Withheld
+		}
+		*o = decisive.answers.AppendDocument(*o, &limit, jitter)
 		o.end(at)
 	}
 	if s.cfg.Metadata {

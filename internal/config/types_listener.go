@@ -48,7 +48,8 @@ type Listener struct {
 	// trusted_peers. Default none.
 	ProxyProtocolFrom []netip.Prefix `yaml:"proxy_protocol_from,omitempty"`
 	// Headers selects the rate-limit response headers: ietf (RateLimit, RateLimit-Policy), draft03
-	// (RateLimit-Limit, -Remaining, -Reset) or x (X-RateLimit-Limit and so on). Default ietf.
+	// (RateLimit-Limit, -Remaining, -Reset) or x (X-RateLimit-Limit and so on). off also keeps
+	// the amount out of the body of a refusal. Default ietf.
 	Headers Headers `yaml:"headers" default:"ietf"`
 	// RetryBy selects how early retries of refused requests are recognized; they get only leftover
 	// capacity. request compares address, method, host and URL; address compares only the address,

@@ -47,6 +47,9 @@ const (
 	ConcurrentUnit = "concurrent-requests"
 )
 
+// Withheld replaces the Quota of a limit whose amount a refusal must not tell the client.
+const Withheld = -1
+
 // OfTenant returns the name of a tenant's allowance for a period.
 func OfTenant(period string) string {
 	if period == "day" {
