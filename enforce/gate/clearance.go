@@ -23,7 +23,8 @@ const grantField = "X-Subak-Set-Cookie"
 // visitor is the state of one request at a listener with clearances.
 type visitor struct {
 	issued       int64 // when its clearance was issued, in Unix seconds
-	mayChallenge bool  // it is an uncleared navigation that could solve a challenge
+	maySolve     bool  // it is an uncleared navigation, whose page could store a solution
+	mayChallenge bool  // it is also a GET, which that page can repeat
 	overloaded   bool  // it must be challenged, because the class of one of its charges is overloaded
 	overloadedAt int32 // the index of that charge
 	challenged   bool
@@ -46,6 +47,10 @@ func visitorOf(f *match.Request) clearance.Visitor {
 	return clearance.Visitor{Host: f.Hostname, Client: f.Client}
 }
 
+func (g *Gate) siteOf(f *match.Request) clearance.Site {
+	return clearance.SiteOf(f.Hostname, g.admitter.keys.LineOf(f.Hostname))
+}
+
 // match finds the clearance and the charges of a parsed request.
 func (g *Gate) match(c *call) {
 	g.readClearance(c)
@@ -66,8 +71,8 @@ func (g *Gate) checkCookies(c *call) {
 	if keys == nil || f.Problem != "" {
 		return
 	}
-	if lines := f.Header["Cookie"]; len(lines) > 0 {
-		found, presented := keys.Check(lines, visitorOf(f), time.Now(), g.cfg.Clearance.TTL)
+	if clearance.MayContain(f.Header["Cookie"]) {
+		found, presented := g.findClearance(keys, f)
 		if f.Clearance, c.visitor.issued = found.ID, found.Issued; found.ID != 0 {
 			g.counters.clearance.valid.Add(1)
 			return
@@ -76,8 +81,23 @@ func (g *Gate) checkCookies(c *call) {
 		}
 	}
 	// A node that has just started refuses for lack of a share, which no clearance changes.
-	c.visitor.mayChallenge = g.cfg.Clearance.Challenge && f.Method == http.MethodGet && page.IsNavigation(f.Header) &&
+	c.visitor.maySolve = g.cfg.Clearance.Challenge && page.IsNavigation(f.Header) &&
 		!page.InForeignFrame(f.Header) && visitorOf(f).Clearable() && !g.deps.Room.Cold()
+	c.visitor.mayChallenge = c.visitor.maySolve && f.Method == http.MethodGet
+}
+
+// findClearance checks the host's own cookies, and if none is valid, those of its site.
+func (g *Gate) findClearance(keys clearance.Keys, f *match.Request) (found clearance.Clearance, presented bool) {
+	lines, now, ttl := f.Header["Cookie"], time.Now(), g.cfg.Clearance.TTL
+	if found, presented = keys.Check(lines, visitorOf(f), now, ttl); found.ID != 0 {
+		return found, true
+	}
+	site := g.siteOf(f)
+	if site.Line == "" {
+		return found, presented
+	}
+	found, shared := keys.CheckSite(lines, visitorOf(f), site, now, ttl)
+	return found, presented || shared
 }
 
 // newClearance returns a clearance that begins now. A visitor who is cleared keeps the identity, so
@@ -90,28 +110,43 @@ func newClearance(f *match.Request, now time.Time) clearance.Clearance {
 	return c
 }
 
-// grantCookie returns the Set-Cookie value that clears the visitor, or "" if the visitor needs none or
-// cannot have one.
-func (g *Gate) grantCookie(r *http.Request, c *call) string {
-	f, keys, now, ttl := &c.Parsed, g.clearanceKeys(), time.Now(), g.cfg.Clearance.TTL
-	if has := (clearance.Clearance{ID: f.Clearance, Issued: c.visitor.issued}); has.Fresh(now, ttl) || keys == nil || !visitorOf(f).Clearable() {
-		return ""
+// needsClearance reports whether the visitor can have a clearance, and has none or one that is due for renewal.
+func (g *Gate) needsClearance(c *call) bool {
+	has := clearance.Clearance{ID: c.Parsed.Clearance, Issued: c.visitor.issued}
+	return !has.Fresh(time.Now(), g.cfg.Clearance.TTL) && visitorOf(&c.Parsed).Clearable()
+}
+
+// grantCookies returns the Set-Cookie values that clear the visitor: for the host, and then for the site
+// if it is not zero. It returns nil if the node has no keys.
+func (g *Gate) grantCookies(r *http.Request, f *match.Request, site clearance.Site) []string {
+	keys, ttl := g.clearanceKeys(), g.cfg.Clearance.TTL
+	if keys == nil {
+		return nil
 	}
 	secure := r.TLS != nil
 	if proto := f.Header["X-Forwarded-Proto"]; f.Trusted && len(proto) > 0 {
 		secure = strings.HasPrefix(proto[0], "https")
 	}
-	return keys.Grant(visitorOf(f), newClearance(f, now), ttl, secure).String()
+	granted := newClearance(f, time.Now())
+	cookies := []string{keys.Grant(visitorOf(f), granted, ttl, secure).String()}
+	if site.Line != "" {
+		cookies = append(cookies, keys.GrantSite(visitorOf(f), site, granted, ttl, secure).String())
+	}
+	return cookies
 }
 
-// grant replaces a backend's Subak-Clear in h, the headers of the relayed response, with the cookie.
+// grant replaces a backend's Subak-Clear in h, the headers of the relayed response, with the cookies. It
+// also renews a clearance in use, but only with the challenge. Without it, the backend alone decides who stays cleared.
 func (g *Gate) grant(h http.Header, r *http.Request, c *call) {
-	asked := h[clearance.Header]
-	if delete(h, clearance.Header); len(asked) == 0 || !strings.EqualFold(asked[0], "true") {
+	field := h[clearance.Header]
+	delete(h, clearance.Header)
+	asked := len(field) > 0 && strings.EqualFold(field[0], "true")
+	renews := c.Parsed.Clearance != 0 && g.cfg.Clearance.Challenge
+	if !asked && !renews || !g.needsClearance(c) {
 		return
 	}
-	cookie := g.grantCookie(r, c)
-	if cookie == "" {
+	cookies := g.grantCookies(r, &c.Parsed, g.siteOf(&c.Parsed))
+	if cookies == nil {
 		return
 	}
 	g.counters.clearance.grants.Add(1)
@@ -120,7 +155,7 @@ func (g *Gate) grant(h http.Header, r *http.Request, c *call) {
 			delete(h, name)
 		}
 	}
-	h["Cache-Control"], h["Set-Cookie"] = []string{"private, no-store"}, append(slices.Clip(h["Set-Cookie"]), cookie)
+	h["Cache-Control"], h["Set-Cookie"] = []string{"private, no-store"}, append(slices.Clip(h["Set-Cookie"]), cookies...)
 }
 
 // offerGrant adds grantField to an admitted check. The public can reach the check path of a listener
@@ -129,8 +164,11 @@ func (g *Gate) offerGrant(h http.Header, r *http.Request, c *call) {
 	if g.cfg.Clearance == nil || !c.Parsed.Trusted && !c.visitor.proxyGrants || len(g.cfg.Backends) > 0 {
 		return
 	}
-	if cookie := g.grantCookie(r, c); cookie != "" {
-		h[grantField] = []string{cookie}
+	if !g.needsClearance(c) {
+		return
+	}
+	if cookies := g.grantCookies(r, &c.Parsed, clearance.Site{}); cookies != nil { // the proxies pass on only one
+		h[grantField] = cookies
 	}
 }
 
@@ -143,7 +181,7 @@ func collectClearances(c *collector[*Gate]) {
 		}, labels...)
 	}
 	add("gate_challenges_total", "Navigations that got the challenge. They also count as refused.", func(n *clearanceCounters, put put) { put(n.challenges.Load()) })
-	add("gate_clearances_granted_total", "Cookies that the listener set because a backend sent Subak-Clear.", func(n *clearanceCounters, put put) { put(n.grants.Load()) })
+	add("gate_clearances_granted_total", "Clearances that the listener granted because a backend sent Subak-Clear, or renewed.", func(n *clearanceCounters, put put) { put(n.grants.Load()) })
 	add("gate_clearances_checked_total", "Requests with a clearance cookie, by result: valid, or invalid (edited, expired, or for another host or network).", func(n *clearanceCounters, put put) {
 		put(n.valid.Load(), "valid")
 		put(n.invalid.Load(), "invalid")

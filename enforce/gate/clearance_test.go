@@ -336,7 +336,7 @@ func TestPagesShowNeitherTheLimitNorTheRequest(t *testing.T) {
 	e := newWebEdge(newFixture(t, 0, 0), gate.Config{RefusalPage: true, Debug: true})
 	const target = `/"><marquee>?</script><marquee>`
 	for _, c := range []struct{ method, header, want string }{
-		{"GET", "Referer: <marquee>", "challenge"}, {"GET", e.cookie(1, 0), "retry"}, {"POST", "Content-Length: 0", "static"},
+		{"GET", "Referer: <marquee>", "challenge"}, {"GET", e.cookie(1, 0), "retry"}, {"POST", "Content-Length: 0", "resend"},
 	} {
 		_, r := raw(t, e.url, fmt.Sprintf("%s %s HTTP/1.1\nHost: 127.0.0.1\n%s\n%s\n\n", c.method, target, navigation, c.header))
 		res, err := http.ReadResponse(r, nil)

@@ -2,10 +2,13 @@ package gate
 
 import (
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/subak-io/subak/enforce/answer"
+	"github.com/subak-io/subak/enforce/internal/match"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/edge/clearance"
 	"github.com/subak-io/subak/internal/edge/page"
 )
 
@@ -14,17 +17,18 @@ const (
 	pageField = "X-Subak-Page"
 	// pagePath follows the check path. It serves the page whose token is the query.
 	pagePath = "/page"
+	// modulePath is served for every host of a listener with the challenge.
+	modulePath = "/.well-known/subak/clear.js"
 )
 
 // pageFor returns the page for a request that a limit has refused. ok is false if the request gets
 // the usual refusal.
 func (g *Gate) pageFor(c *call) (p page.Page, ok bool) {
-	f := &c.Parsed
-	if keys := g.clearanceKeys(); keys != nil && g.rules.challenges(c) {
-		c.visitor.challenged = true
-		g.counters.clearance.challenges.Add(1)
-		ttl := g.cfg.Clearance.TTL
-		return page.Page{Kind: page.Challenge, Seconds: int64(ttl / time.Second), Puzzle: keys.Puzzle(visitorOf(f), newClearance(f, time.Now()), ttl)}, true
+	f, keys := &c.Parsed, g.clearanceKeys()
+	if keys != nil && g.rules.challenges(c) {
+		p = page.Page{Kind: page.Challenge, Seconds: g.ttlSeconds()}
+		g.challenge(&p, keys, c)
+		return p, true
 	}
 	if !g.cfg.RefusalPage || !page.IsNavigation(f.Header) {
 		return p, false
@@ -33,7 +37,56 @@ func (g *Gate) pageFor(c *call) (p page.Page, ok bool) {
 	if _, no := g.responder.refusal(c); !no.Binding.Cause.Final() {
 		retryAfter = answer.Seconds(no.Binding.Reset) + int64(no.Jitter/time.Second)
 	}
-	return page.Refusal(f.Method, retryAfter), true
+	p = page.Refusal(f.Method, retryAfter)
+	// Going back to the form makes no request, so only this page can clear its visitor.
+	if keys != nil && c.visitor.maySolve && p.WithPuzzle(g.ttlSeconds()) {
+		g.challenge(&p, keys, c)
+	}
+	return p, true
+}
+
+func (g *Gate) ttlSeconds() int64 { return int64(g.cfg.Clearance.TTL / time.Second) }
+
+// challenge adds the puzzle to a refused request's page, and counts it.
+func (g *Gate) challenge(p *page.Page, keys clearance.Keys, c *call) {
+	c.visitor.challenged = true
+	g.counters.clearance.challenges.Add(1)
+	g.addPuzzle(p, keys, &c.Parsed)
+}
+
+func (g *Gate) addPuzzle(p *page.Page, keys clearance.Keys, f *match.Request) {
+	p.Puzzle = keys.Puzzle(visitorOf(f), newClearance(f, time.Now()), g.cfg.Clearance.TTL)
+	if site := g.siteOf(f); site.Line != "" {
+		p.Seal = keys.Seal(p.Puzzle, f.Client, site)
+		p.Labels = uint8(strings.Count(f.Hostname, ".") - strings.Count(site.Domain, "."))
+	}
+}
+
+func (g *Gate) isModuleRequest(r *http.Request) bool {
+	return r.URL.Path == modulePath && g.cfg.Clearance != nil && g.cfg.Clearance.Challenge
+}
+
+// serveModule sends the script with which an application clears its visitor. It charges no limit, because
+// it must arrive in a flood. So it counts as a refusal of its connection.
+func (g *Gate) serveModule(w http.ResponseWriter, r *http.Request) {
+	c := &call{}
+	if g.cfg.Limits.Refusals > 0 {
+		announceClose(w, r, c)
+		defer g.reportToConnection(r, c)
+	}
+	if c.Parsed.Read(r, &g.trust); c.Parsed.Problem != "" {
+		g.responder.reject(w, r, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.Parsed.Problem})
+		return
+	}
+	g.checkCookies(c)
+	var challenge *page.Page
+	if keys := g.clearanceKeys(); keys != nil && g.needsClearance(c) {
+		challenge = &page.Page{Kind: page.Challenge, Seconds: g.ttlSeconds()}
+		g.addPuzzle(challenge, keys, &c.Parsed)
+	}
+	g.responder.limitDrain(w, r)
+	g.responder.addConfiguredHeaders(w.Header(), r)
+	g.pages.WriteModule(w, challenge)
 }
 
 // refuse responds to a request that a limit has refused, with a page or with the usual refusal.
@@ -93,7 +146,7 @@ func (g *Gate) respondToCheck(w http.ResponseWriter, r *http.Request, c *call) {
 // discard it and close the connection, so a check in nginx's form gets only the token.
 func (g *Gate) refuseCheckWithPage(w http.ResponseWriter, r *http.Request, p *page.Page) {
 	h := w.Header()
-	h[pageField] = []string{string(p.AppendToken(make([]byte, 0, 128)))}
+	h[pageField] = []string{string(p.AppendToken(make([]byte, 0, page.TokenBytes)))}
 	status := g.responder.startCheckRefusal(h, r, http.StatusTooManyRequests)
 	if len(r.Header["X-Original-Uri"]) == 0 {
 		g.pages.Write(w, status, p)

@@ -50,6 +50,26 @@ func (g *Gate) beginTransfer(r *http.Request) (connection *httpserver.Pauser) {
 	return connection
 }
 
+// announceClose makes the response end a visitor's connection that has used up its refusals. On HTTP/2,
+// net/http sends GOAWAY for this header.
+func announceClose(w http.ResponseWriter, r *http.Request, c *call) {
+	if c.closes = httpserver.PauserOf(r.Context()).MustClose(); c.closes {
+		w.Header()["Connection"] = []string{"close"}
+	}
+}
+
+// reportAdmission also undoes announceClose, because only a refusal ends a connection.
+func (c *call) reportAdmission(w http.ResponseWriter, r *http.Request, connection *httpserver.Pauser) {
+	if c.closes {
+		delete(w.Header(), "Connection")
+	}
+	connection.Admitted(c.forConnection(r))
+}
+
+func (c *call) forConnection(r *http.Request) httpserver.Request {
+	return httpserver.Request{Host: r.Host, Cleared: c.Parsed.Clearance != 0, Waited: c.wait.took}
+}
+
 // reportToConnection counts a served request as a refusal if it was not admitted, also if its client
 // has cancelled it. A check never counts, because a proxy admits a request whose check is late.
 func (g *Gate) reportToConnection(r *http.Request, c *call) {
@@ -58,7 +78,7 @@ func (g *Gate) reportToConnection(r *http.Request, c *call) {
 		return
 	}
 	if connection := httpserver.PauserOf(r.Context()); connection != nil {
-		connection.Refused(c.refusedBy(r), r.ProtoMajor)
+		connection.Refused(c.refusedBy(r), c.forConnection(r), r.ProtoMajor)
 		if !f.Trusted && isInternal(f.Client) {
 			if client := match.LastForwarded(f.Header); client.IsValid() {
 				g.admitter.proxies.record(f.Client, client, g.deps.Now())

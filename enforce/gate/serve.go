@@ -8,6 +8,7 @@ import (
 	"github.com/subak-io/subak/enforce/internal/keycheck"
 	"github.com/subak-io/subak/enforce/internal/modelcall"
 	"github.com/subak-io/subak/enforce/internal/proxy"
+	"github.com/subak-io/subak/internal/edge/clearance"
 )
 
 // call is the state of one request in the gate. It does not escape to the heap.
@@ -18,6 +19,7 @@ type call struct {
 	failingOver          bool           // the call admits a forwarded request to its next backend, so the request has its slots
 
 	visitor visitor // zero at a listener without clearances
+	closes  bool    // see announceClose
 
 	// The ruleSet sets these.
 	bill   charging.Bill
@@ -46,14 +48,20 @@ type call struct {
 
 // ServeHTTP checks one request against the limits, and then forwards or refuses it.
 func (g *Gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if g.pages != nil && g.isPageRequest(r) {
+	switch {
+	case g.pages != nil && g.isPageRequest(r):
 		g.servePage(w, r)
-		return
+	case g.pages != nil && g.isModuleRequest(r):
+		g.serveModule(w, r)
+	default:
+		g.handle(w, r, &call{})
 	}
-	g.handle(w, r, &call{})
 }
 
 func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
+	if g.cfg.Limits.Refusals > 0 {
+		announceClose(w, r, c)
+	}
 	if c.model.Listener = g.models; g.deps.Access.On() {
 		g.serveLogged(w, r, c)
 	} else {
@@ -119,7 +127,7 @@ func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 		// Reported first, because a browser asks for the rest of a page while the document is still arriving.
 		if connection := g.beginTransfer(r); connection != nil {
 			defer connection.EndTransfer()
-			connection.Admitted()
+			c.reportAdmission(w, r, connection)
 		}
 		g.forward(w, r, c)
 	case http.StatusTooManyRequests:
@@ -146,6 +154,9 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	x := c.Backends.Proxy.Prepare(w, r, &c.Parsed, options)
 	defer x.End()
 	defer g.settle(c, x)
+	if g.cfg.Clearance != nil {
+		clearance.RemoveCookies(x.Out().Header) // a cache would not serve a request with a cookie
+	}
 	res, problem := g.send(w, r, c, x) //nolint:bodyclose // x.End closes it
 	if to := x.Out().URL; to != r.URL {
 		c.backend = to.Host

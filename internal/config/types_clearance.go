@@ -8,7 +8,7 @@ type Clearance struct {
 	// collect more clearances. 10s to 30 days. Default 1h.
 	TTL time.Duration `yaml:"ttl" default:"1h"`
 	// Challenge lets a browser clear itself by a proof of work, when its request is refused or its
-	// class is overloaded. Default false: only a backend's Subak-Clear header clears a visitor.
+	// class is overloaded, and renews the clearances in use. Default false: only a backend's Subak-Clear header clears a visitor.
 	Challenge bool `yaml:"challenge" default:"false"`
 }
 

@@ -93,14 +93,19 @@ type Pauser struct {
 	requests    atomic.Int64
 	until       atomic.Int64  // the end of the pause, in nanoseconds after pauses.begin; 0 for none
 	large       atomic.Bool   // true only if account.large is
+	admittedAt  atomic.Int64  // the time of the latest admission, like until
+	admittedFor atomic.Uint64 // the destination of the latest admission that service knows
+	mustClose   atomic.Bool   // see MustClose
 	unanswered  atomic.Int64  // 1 + the bytes read since the last pause; 0 after an admission
 	transfers   atomic.Int32  // see BeginTransfer
-	served      atomic.Bool   // the latest request was admitted
+	served      atomic.Bool   // the latest request was admitted, or the connection is a visitor's and not due to close
 	multiplexed atomic.Bool   // the connection uses HTTP/2
 	wake        chan struct{} // the pause may have to end; capacity 1
 
 	// Guarded by pauses.mu.
 	account   refusalAccount
+	service   service
+	spared    int // the refusals of a visitor that would have begun a pause
 	client    clientRate
 	last      Refusal // the latest one with a limit
 	refusedAt time.Duration
@@ -117,17 +122,25 @@ func PauserOf(request context.Context) *Pauser {
 }
 
 // Admitted counts a request that was not refused.
-func (p *Pauser) Admitted() {
+func (p *Pauser) Admitted(r Request) {
+	now, destination := time.Since(p.of.begin), r.destination(p.of.floods.seed)
+	afterQuiet := r.followsQuiet(now, time.Duration(p.admittedAt.Swap(int64(now))))
 	p.unanswered.Store(0)
 	p.served.Store(true)
-	if p.requests.Add(1); p.large.Load() {
+	if p.requests.Add(1); p.large.Load() && p.admittedFor.Load() == destination && !afterQuiet {
 		return
 	}
 	p.of.mu.Lock()
 	defer p.of.mu.Unlock()
-	p.account.admit(time.Since(p.of.begin), &p.of.rate)
-	p.large.Store(p.account.large)
+	if p.account.admit(now, &p.of.rate) {
+		p.service.admit(destination, afterQuiet)
+		p.admittedFor.Store(destination)
+		p.large.Store(true)
+	}
 }
+
+// MustClose reports whether the next refusal must close the connection. It is false if p is nil.
+func (p *Pauser) MustClose() bool { return p != nil && p.mustClose.Load() }
 
 // BeginTransfer explains the connection's input until EndTransfer: it may be a request's body, or the
 // flow control of a response. Both methods do nothing if p is nil.
@@ -145,7 +158,7 @@ func (p *Pauser) EndTransfer() {
 }
 
 // Refused counts a refused request, whose HTTP version is protoMajor. On HTTP/1 it may wait.
-func (p *Pauser) Refused(r Refusal, protoMajor int) {
+func (p *Pauser) Refused(r Refusal, request Request, protoMajor int) {
 	s, requests, longest := p.of, p.requests.Add(1), p.of.longestHTTP1
 	if p.served.Store(false); protoMajor == 2 {
 		longest = s.longestHTTP2
@@ -156,11 +169,15 @@ func (p *Pauser) Refused(r Refusal, protoMajor int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Since(s.begin)
-	if p.account.paidAt <= now { // the first refusal of a flood
+	first := p.account.paidAt <= now // the first refusal of a flood
+	if first {
 		p.client = clientRate{since: now, before: requests}
 	}
+	p.service.observe(request.destination(s.floods.seed), first && request.followsQuiet(now, time.Duration(p.admittedAt.Load())))
+	p.account.visitor = p.service.visitor
 	until := p.account.refuse(now, longest, &s.rate, r.Fill > 0 && s.floods.refuse(now, r.Limit))
-	if p.large.Store(p.account.large); until <= now {
+	p.large.Store(p.account.large)
+	if p.service.visitor && p.spareLocked(until > now) || until <= now {
 		return
 	}
 	if p.until.Store(int64(until)); r.Fill <= 0 {
@@ -173,6 +190,19 @@ func (p *Pauser) Refused(r Refusal, protoMajor int) {
 			q.timer.Reset(q.due - now)
 		}
 	}
+}
+
+// spareLocked handles a refusal on a visitor's connection, and reports whether the connection stays
+// unpaused. A client that gets more refusals than it can have had in flight has evaded the close.
+func (p *Pauser) spareLocked(overdrawn bool) (spared bool) {
+	if p.mustClose.Store(overdrawn); !overdrawn {
+		p.spared = 0
+		p.served.Store(true)
+		return true
+	}
+	p.unanswered.CompareAndSwap(0, 1) // net/http discards the streams that follow GOAWAY
+	p.spared++
+	return p.spared <= streamsMax
 }
 
 func (q *resumeQueue) restart(refusedAt time.Duration, r *Refusal) {

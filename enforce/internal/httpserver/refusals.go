@@ -67,10 +67,14 @@ type refusalAccount struct {
 	paidAt  time.Duration // when the bucket is full again
 	large   bool          // the connection has the large burst
 	inFlood bool          // a flooded limit has refused it since the bucket was last full
+	visitor bool          // it keeps the large burst; see visitors.go
 }
 
-func (a *refusalAccount) admit(now time.Duration, rate *refusalRate) {
-	a.large = a.large || a.paidAt-now <= rate.small/2
+// admit reports whether an admission counts in the connection's favour.
+func (a *refusalAccount) admit(now time.Duration, rate *refusalRate) (counts bool) {
+	counts = a.paidAt-now <= rate.small/2
+	a.large = a.large || counts
+	return counts
 }
 
 // refuse charges a refusal, and returns the time until which the connection must not be read.
@@ -80,7 +84,7 @@ func (a *refusalAccount) admit(now time.Duration, rate *refusalRate) {
 func (a *refusalAccount) refuse(now, pauseMax time.Duration, rate *refusalRate, flooded bool) (until time.Duration) {
 	a.inFlood = flooded || a.inFlood && a.paidAt > now
 	a.paidAt = max(a.paidAt, now) + rate.interval
-	a.large = !a.inFlood && (a.large || a.paidAt-now > rate.small && rate.takeSpareBurst(now))
+	a.large = a.visitor || !a.inFlood && (a.large || a.paidAt-now > rate.small && rate.takeSpareBurst(now))
 	a.paidAt = min(a.paidAt, now+a.burst(rate)+pauseMax)
 	return a.paidAt - a.burst(rate)
 }

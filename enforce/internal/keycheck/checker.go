@@ -86,6 +86,8 @@ type limit struct {
 	direct         bool // see keylimit.Entry.Direct
 	readsClient    bool // the key includes the client's address
 	readsClearance bool // the key includes the identity of a clearance
+	definesLines   bool // see Checker.LineOf
+	sharesSite     bool // see Check.siteOf
 	outgoing       bool // this is the old version of the preceding limit, enforced while a configuration change is pending
 }
 
@@ -124,6 +126,8 @@ func compileLimit(e *keylimit.Entry, style answer.Style) limit {
 	if e.OnlyCallers() {
 		return l
 	}
+	l.definesLines = definesLines(&e.Limit)
+	l.sharesSite = sharesSite(&e.Limit)
 	for _, m := range e.Matches() {
 		l.conditions = append(l.conditions, compileCondition(&m))
 		l.readsPath = l.readsPath || m.Path != "" || m.Host != "" || m.Headers["Host"] != ""

@@ -28,6 +28,9 @@ func (h *Check) AddRequest(f *match.Request, tenant Tenant) {
 		it.team = f.Team != "" && tenant == Tenant{Name: f.Team} && len(l.per) == 1 && l.per[0].From == policy.Tenant
 		for k := range l.per {
 			part, ambiguity := l.per[k].ofRequest(f, tenant)
+			if l.sharesSite && l.per[k].From == policy.Host {
+				part = h.siteOf(f)
+			}
 			h.appendPart(&it, k, f, part, ambiguity)
 		}
 		if len(l.Plans) > 0 && f.Vouched() {

@@ -13,10 +13,11 @@ const edgeFile = `key_limits:
     classes:
       - {name: cleared, reserve: 60%, match: {cleared: true}}
       - {name: uncleared, reserve: 40%}
-  - name: visitor             # keeps one cookie from taking the whole class
-    per: {clearance: true}
-    limit: 10/s               # keep it well below the smallest reserve of a domain
-    burst: 100                # the largest page, and little more
+  - name: visitor             # keeps one network from taking a domain's whole reserve, however many cookies it has
+    match: {cleared: true}
+    per: {host: true, client: true, ipv4_prefix: 24, ipv6_prefix: 48}
+    limit: 15/s               # keep it well below the smallest reserve of a domain
+    burst: 300                # the pages that an office loads at once
     classes: [{name: all, reserve: 100%}]   # with a class, a page is decided locally, and may queue
 ` + bareListener + `
     clearance: {ttl: 1h, challenge: true}

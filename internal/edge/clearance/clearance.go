@@ -7,6 +7,8 @@
 //   - A puzzle is valid only together with a proof of work (puzzle.go). The challenge page finds the
 //     proof and stores the cookie itself, so a solution needs no request of its own.
 //
+// Either is valid for one host, and with a seal for the hosts that share its cap (site.go).
+//
 // The node chooses and signs the identity before the work is done. All solutions of one puzzle
 // therefore have the same identity.
 //
@@ -27,7 +29,8 @@ type Config struct {
 	// TTL is how long after its issue a clearance is valid. The checking node applies its own value,
 	// so that lowering it also shortens the clearances that exist.
 	TTL time.Duration
-	// Challenge lets a browser that is refused, or whose class is overloaded, solve a puzzle.
+	// Challenge lets a browser that is refused, or whose class is overloaded, solve a puzzle. Anyone can
+	// then get a new clearance, so the listener also renews those in use.
 	Challenge bool
 }
 

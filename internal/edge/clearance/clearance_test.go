@@ -37,7 +37,7 @@ func TestTheStoredFormatIsUnchanged(t *testing.T) {
 		{keys.Grant(home, golden, time.Hour, false).String(), "subak_clearance=" + goldenGrant + "; Path=/; Max-Age=3600; HttpOnly; SameSite=Lax"},
 		{
 			keys.Grant(at("example.com", "2001:db8:1:2::3"), golden, time.Minute, true).String(),
-			"__Host-subak_clearance=" + goldenGrantV6 + "; Path=/; Max-Age=60; HttpOnly; Secure; SameSite=Lax",
+			"__Host-subak_clearance=" + goldenGrantV6 + "; Path=/; Max-Age=60; HttpOnly; Secure; SameSite=None",
 		},
 		{Solve(hex.EncodeToString(puzzle[:])), goldenProof},
 	} {

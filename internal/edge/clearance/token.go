@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/binary"
+	"net/netip"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,8 @@ const (
 	version = 1
 
 	workAt, keyAt, issuedAt, identityAt, macAt = 1, 2, 4, 8, 16
+
+	macBytes = len(Token{}) - macAt
 
 	// The networks to which a clearance is bound. A visitor's address often changes within them, and
 	// they are the smallest that are routed on the internet.
@@ -93,18 +96,26 @@ func (k *Key) noteUse(c Clearance, ttl time.Duration) {
 	}
 }
 
-func (k *Key) mac(t *Token, v Visitor) (mac [len(Token{}) - macAt]byte) {
-	client, bits := clientaddr.Unwrap(v.Client), ipv6Bits
+func (k *Key) mac(t *Token, v Visitor) [macBytes]byte {
+	network := networkOf(v.Client)
+	message := make([]byte, 0, macAt+len(network)+hostMax)
+	return k.sum(append(append(append(message, t[:macAt]...), network[:]...), v.Host...))
+}
+
+func (k *Key) sum(message []byte) (mac [macBytes]byte) {
+	low, high := siphash.Hash128(k.k0, k.k1, message)
+	binary.LittleEndian.PutUint64(mac[:], low)
+	binary.LittleEndian.PutUint64(mac[8:], high)
+	return mac
+}
+
+func networkOf(address netip.Addr) [16]byte {
+	client, bits := clientaddr.Unwrap(address), ipv6Bits
 	if client.Is4() {
 		bits = ipv4Bits
 	}
 	prefix, _ := client.Prefix(bits) // fails only for a wrong length
-	network := prefix.Addr().As16()
-	message := make([]byte, 0, macAt+len(network)+hostMax)
-	low, high := siphash.Hash128(k.k0, k.k1, append(append(append(message, t[:macAt]...), network[:]...), v.Host...))
-	binary.LittleEndian.PutUint64(mac[:], low)
-	binary.LittleEndian.PutUint64(mac[8:], high)
-	return mac
+	return prefix.Addr().As16()
 }
 
 // Keys is an immutable, non-empty list of a cluster's keys. The first one signs, and all verify.
@@ -124,13 +135,18 @@ func (ks Keys) sign(v Visitor, c Clearance, ttl time.Duration, work uint8) Token
 	return t
 }
 
-// signer returns the key that has signed the token for this visitor, or nil.
-func (ks Keys) signer(t *Token, v Visitor) *Key {
+// signer returns the key that has signed the token for this visitor, or nil. For a site it checks the
+// seal instead, because the token's own MAC is for the host that issued it.
+func (ks Keys) signer(t *Token, v Visitor, site Site, seal *Seal) *Key {
 	for _, key := range ks {
 		if key.id != [2]byte(t[keyAt:]) {
 			continue
 		}
-		if mac := key.mac(t, v); subtle.ConstantTimeCompare(mac[:], t[macAt:]) == 1 {
+		if site.Line != "" {
+			if want := key.seal(t, v.Client, site); subtle.ConstantTimeCompare(want[:], seal[:]) == 1 {
+				return key
+			}
+		} else if mac := key.mac(t, v); subtle.ConstantTimeCompare(mac[:], t[macAt:]) == 1 {
 			return key
 		}
 	}

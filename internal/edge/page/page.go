@@ -1,5 +1,5 @@
 // Package page renders the HTML that a browser gets in place of a refusal: the challenge, and the
-// refusal pages.
+// refusal pages. It also renders the script with which an application clears its visitor.
 //
 // No page contains anything from the request, so nothing needs escaping. A page is a constant text
 // around a short token, which its script reads. The token describes the page completely, so a proxy
@@ -26,10 +26,15 @@ const (
 	Retry                 // reloads after a wait
 	Later                 // does nothing, because the wait is long or endless
 	Form                  // does nothing, because a reload would submit a form again
+	Resend                // is Form, but solves a puzzle, so that the form passes when the visitor sends it again
 	kinds
 )
 
-func (k Kind) String() string { return [kinds]string{"challenge", "retry", "later", "form"}[k] }
+func (k Kind) String() string {
+	return [kinds]string{"challenge", "retry", "later", "form", "resend"}[k]
+}
+
+func (k Kind) hasPuzzle() bool { return k == Challenge || k == Resend }
 
 // Page describes one response.
 type Page struct {
@@ -37,7 +42,12 @@ type Page struct {
 	// Seconds is the lifetime of the cookie for a challenge. For a refusal it is the Retry-After, or 0
 	// if waiting does not help.
 	Seconds int64
-	Puzzle  clearance.Token // only for a challenge
+
+	// The other fields are only for the kinds with a puzzle.
+	Puzzle clearance.Token
+	TTL    int64          // the lifetime of the cookie for Resend, in seconds
+	Seal   clearance.Seal // zero unless the host has a site
+	Labels uint8          // how many labels of the host precede the domain of its site
 }
 
 // retryMax is the longest Retry-After, in seconds, for which a page reloads by itself.
@@ -54,26 +64,69 @@ func Refusal(method string, retryAfter int64) Page {
 	return Page{Kind: Retry, Seconds: retryAfter}
 }
 
-// AppendToken appends the page's description, such as retry.5 or challenge.PUZZLE.3600.
-func (p *Page) AppendToken(dst []byte) []byte {
-	if dst = append(append(dst, p.Kind.String()...), '.'); p.Kind == Challenge {
-		dst = append(hex.AppendEncode(dst, p.Puzzle[:]), '.')
+// WithPuzzle turns the refusal of a form into Resend, and reports whether it did. It does not if the
+// wait is long or endless, because the limit is then not one that a flood has exhausted.
+func (p *Page) WithPuzzle(ttl int64) (changed bool) {
+	if p.Kind != Form || p.Seconds == 0 || p.Seconds > retryMax {
+		return false
 	}
-	return strconv.AppendInt(dst, p.Seconds, 10)
+	p.Kind = Resend
+	p.TTL = ttl
+	return true
 }
 
-// Parse reads the result of AppendToken.
-func Parse(token string) (p Page, ok bool) {
-	name, rest, _ := strings.Cut(token, ".")
-	for p.Kind < kinds && p.Kind.String() != name {
-		p.Kind++
+// AppendToken appends the page's description, such as retry.5, challenge.PUZZLE.3600 or
+// resend.5.PUZZLE.3600. For a site, .SEAL.LABELS follows a puzzle's lifetime.
+func (p *Page) AppendToken(dst []byte) []byte {
+	dst = append(dst, p.Kind.String()...)
+	ttl := p.Seconds
+	if p.Kind != Challenge {
+		dst = strconv.AppendInt(append(dst, '.'), p.Seconds, 10)
+		ttl = p.TTL
 	}
-	if ok = p.Kind < kinds; p.Kind == Challenge {
-		var puzzle string
-		puzzle, rest, _ = strings.Cut(rest, ".")
-		p.Puzzle, ok = clearance.ParsePuzzle(puzzle)
+	if !p.Kind.hasPuzzle() {
+		return dst
 	}
-	seconds, err := strconv.ParseUint(rest, 10, 63)
-	p.Seconds = int64(seconds)
-	return p, ok && err == nil
+	dst = hex.AppendEncode(append(dst, '.'), p.Puzzle[:])
+	dst = strconv.AppendInt(append(dst, '.'), ttl, 10)
+	if p.Seal != (clearance.Seal{}) {
+		dst = hex.AppendEncode(append(dst, '.'), p.Seal[:])
+		dst = strconv.AppendInt(append(dst, '.'), int64(p.Labels), 10)
+	}
+	return dst
 }
+
+// Parse reads the result of AppendToken, and accepts no other spelling.
+func Parse(token string) (p Page, ok bool) {
+	rest := token
+	next := func() (field string) {
+		field, rest, _ = strings.Cut(rest, ".")
+		return field
+	}
+	number := func() int64 {
+		n, _ := strconv.ParseUint(next(), 10, 63)
+		return int64(n)
+	}
+	for name := next(); p.Kind.String() != name; {
+		if p.Kind++; p.Kind == kinds {
+			return Page{}, false
+		}
+	}
+	ttl := &p.Seconds
+	if p.Kind != Challenge {
+		p.Seconds = number()
+		ttl = &p.TTL
+	}
+	if p.Kind.hasPuzzle() {
+		if p.Puzzle, ok = clearance.ParsePuzzle(next()); !ok {
+			return Page{}, false
+		}
+		*ttl = number()
+		p.Seal, _ = clearance.ParseSeal(next())
+		p.Labels = uint8(number())
+	}
+	return p, string(p.AppendToken(make([]byte, 0, TokenBytes))) == token // this finds the errors that are ignored above
+}
+
+// TokenBytes is enough for the token of any page that a node sends.
+const TokenBytes = 160

@@ -55,7 +55,7 @@ func TestOnlyAGetWithAShortWaitReloads(t *testing.T) {
 func TestThePolicyAllowsOnlyThePagesOwnCode(t *testing.T) {
 	inline := regexp.MustCompile(`(?s)<(style|script)[^>]*>(.*?)</(?:style|script)>`)
 	for kind := range kinds {
-		h, body := render(New(""), Page{Kind: kind, Seconds: 1})
+		h, body := render(New(""), Page{Kind: kind, Seconds: 3600, TTL: 3600, Seal: clearance.Seal{1}})
 		want := "default-src 'none'; base-uri 'none'; form-action 'none'; img-src data:"
 		for _, m := range inline.FindAllStringSubmatch(body, -1) {
 			want += "; " + m[1] + "-src " + hashSource(m[2])
@@ -71,7 +71,7 @@ func TestThePolicyAllowsOnlyThePagesOwnCode(t *testing.T) {
 
 func TestCompactingKeepsTheStrings(t *testing.T) {
 	quoted, comment := regexp.MustCompile(`"[^"\n]*"`), regexp.MustCompile(`//.*`)
-	for _, source := range []string{challengeScript, retryScript, style} {
+	for _, source := range []string{solveScript, challengeScript, formScript, retryScript, style} {
 		for _, text := range quoted.FindAllString(comment.ReplaceAllString(source, ""), -1) {
 			if !strings.Contains(compact(source), text) {
 				t.Errorf("%s was changed", text)
@@ -82,7 +82,10 @@ func TestCompactingKeepsTheStrings(t *testing.T) {
 
 // A token can come from a client, so nothing but its canonical form may reach the page.
 func FuzzParse(f *testing.F) {
-	for _, p := range []Page{{Kind: Challenge, Seconds: 3600, Puzzle: clearance.Token{1, 15, 3}}, {Kind: Retry, Seconds: 5}, {Kind: Later}, {Kind: Form, Seconds: 1}} {
+	for _, p := range []Page{
+		{Kind: Challenge, Seconds: 3600, Puzzle: clearance.Token{1, 15, 3}}, {Kind: Retry, Seconds: 5}, {Kind: Later}, {Kind: Form, Seconds: 1},
+		{Kind: Resend, Seconds: 2, TTL: 60, Puzzle: clearance.Token{1, 15, 3}, Seal: clearance.Seal{7}, Labels: 2},
+	} {
 		token := string(p.AppendToken(nil))
 		if got, ok := Parse(token); !ok || got != p {
 			f.Errorf("%s: got %+v, want %+v", token, got, p)

@@ -12,6 +12,10 @@ import (
 )
 
 var (
+	//go:embed solve.js
+	solveScript string
+	//go:embed form.js
+	formScript string
 	//go:embed challenge.js
 	challengeScript string
 	//go:embed retry.js
@@ -26,6 +30,7 @@ const FileBytesMax = 64 << 10
 // Set holds the pages of a listener.
 type Set struct {
 	templates [kinds]template
+	module    template
 	// The header values that all responses share.
 	contentType, noStore, challengeRetry []string
 }
@@ -39,15 +44,20 @@ type template struct {
 // New returns the pages. If own is not empty, that HTML replaces the refusal pages.
 func New(own string) *Set {
 	const busy = "This site is very busy"
+	const notProcessed = "<p>What you sent was not processed. Please wait a moment, go back, and send it again.</p>"
 	s := &Set{contentType: []string{"text/html; charset=utf-8"}, noStore: []string{"no-store"}, challengeRetry: []string{"5"}}
 	s.templates = [kinds]template{
-		Challenge: builtIn(busy, "<p>Please try again later. With JavaScript and cookies enabled, you can get in sooner.</p><button hidden>Try again</button>", challengeScript),
+		Challenge: builtIn(busy, "<p>Please try again later. With JavaScript and cookies enabled, you can get in sooner.</p><button hidden>Try again</button>", solveScript+challengeScript),
 		Retry:     builtIn(busy, `<p id="subak-retry">Please try again in a moment.</p>`, retryScript),
 		Later:     builtIn("Too many requests", "<p>Please try again later.</p>", ""),
-		Form:      builtIn(busy, "<p>What you sent was not processed. Please wait a moment, go back, and send it again.</p>", ""),
+		Form:      builtIn(busy, notProcessed, ""),
+		Resend:    builtIn(busy, notProcessed+"<button hidden>Go back</button>", solveScript+formScript),
 	}
+	s.module = template{head: compact(solveScript) + `await new Promise(done=>solve("`, tail: `",done))`}
 	if own != "" {
 		s.templates[Retry], s.templates[Later], s.templates[Form] = withScript(own, compact(retryScript)), template{head: own}, template{head: own}
+		// The braces keep the script's names apart from those of the page.
+		s.templates[Resend] = withScript(own, "{"+compact(solveScript)+"solve(document.currentScript.dataset.token,()=>{})}")
 	}
 	return s
 }
@@ -114,4 +124,20 @@ func (s *Set) Write(w http.ResponseWriter, status int, p *Page) {
 	w.WriteHeader(status)
 	_, _ = w.Write(*buf) // the client may be gone
 	buffers.Put(buf)
+}
+
+// WriteModule sends a JavaScript module that solves the puzzle of a challenge, and ends once the visitor is
+// cleared. If challenge is nil, the module is empty.
+func (s *Set) WriteModule(w http.ResponseWriter, challenge *Page) {
+	var text []byte
+	if challenge != nil {
+		text = make([]byte, 0, len(s.module.head)+TokenBytes+len(s.module.tail))
+		text = append(challenge.AppendToken(append(text, s.module.head...)), s.module.tail...)
+	}
+	h := w.Header()
+	h["Cache-Control"] = s.noStore
+	h["Content-Type"] = []string{"text/javascript"}
+	h["Content-Length"] = []string{strconv.Itoa(len(text))}
+	w.WriteHeader(http.StatusOK)
+	_, _ = w.Write(text) // the client may be gone
 }
