@@ -308,8 +308,8 @@ pages-test: ## visitors' pages and downloads at real nodes during a flood, besid
 	@scripts/check.sh pages-test $(GO) test -tags pages -count=1 -timeout 20m -v -run '$(RUN)' ./testbed/pages -pages '$(abspath $(PAGES))'
 
 .PHONY: edge-test
-edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: about ten minutes; RUN=regexp for some
-	@scripts/check.sh edge-test $(GO) test -tags edge -count=1 -timeout 20m -v -p 1 -run '$(RUN)' ./testbed/edge/...
+edge-test: ## domains' caps, clearance and the challenge at real nodes, in Chromium and behind proxies: about fifteen minutes; RUN=regexp for some
+	@scripts/check.sh edge-test $(GO) test -tags edge -count=1 -timeout 30m -v -p 1 -run '$(RUN)' ./testbed/edge/...
 
 .PHONY: overload-test
 overload-test: ## the files of every subak init job under a flood, with a stalled origin and a small or full disk: two minutes; FLOOD=10m for longer, RUN=regexp for some

@@ -111,8 +111,14 @@ func TestARefusalPageRetriesWithBackoff(t *testing.T) {
 
 func TestThePagesFitAPhoneInBothColorSchemes(t *testing.T) {
 	tab := startBrowser(t)
-	for _, p := range []page.Page{{Kind: page.Challenge, Puzzle: clearance.Token{1, 255}}, page.Refusal("GET", 300), page.Refusal("GET", 0), page.Refusal("POST", 1)} {
-		browserOpen(t, tab, startPageServer(t, "", p).url) // that puzzle has no solution, so its page stays
+	for _, p := range []page.Page{
+		{Kind: page.Challenge, Puzzle: clearance.Token{1, 255}}, page.Refusal("GET", 300), page.Refusal("GET", 0), page.Refusal("POST", 1),
+		{Kind: page.Resend, Seconds: 1, TTL: 60, Puzzle: clearance.Token{1, 1}},
+	} {
+		browserOpen(t, tab, startPageServer(t, "", p).url) // the challenge has no solution, so its page stays
+		if p.Kind == page.Resend {
+			browserAwait(t, tab, `!document.querySelector("button").hidden`)
+		}
 		for _, v := range []struct {
 			width        int64
 			scheme, text string

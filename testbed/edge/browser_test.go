@@ -25,7 +25,9 @@ import (
 const (
 	// browserHost is no loopback name, so without TLS the browser has no crypto.subtle and sends no
 	// Sec-Fetch headers.
-	browserHost   = "shop.example"
+	browserHost = "shop.example"
+	// suffixHost lies directly below a public suffix.
+	suffixHost    = "example.co.uk"
 	galleryImages = 20
 	// browserWait limits each step of the browser, only so that it cannot hang the test.
 	browserWait = 2 * time.Minute
@@ -180,7 +182,7 @@ func (s *browsedSite) flood(t *testing.T) (stop func()) {
 	}
 }
 
-// startBrowser returns the tab of a new Chromium, which resolves only browserHost.
+// startBrowser returns the tab of a new Chromium, which resolves only the names of these tests, all to loopback.
 func startBrowser(t *testing.T) context.Context {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
@@ -190,7 +192,7 @@ func startBrowser(t *testing.T) context.Context {
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(path), chromedp.NoSandbox, chromedp.DisableGPU, chromedp.IgnoreCertErrors,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("no-proxy-server", true),
-		chromedp.Flag("host-resolver-rules", "MAP "+browserHost+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.WSURLReadTimeout(browserWait))
+		chromedp.Flag("host-resolver-rules", "MAP *.example 127.0.0.1, MAP "+suffixHost+" 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"), chromedp.WSURLReadTimeout(browserWait))
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	t.Cleanup(stop)
 	tab, closeBrowser := chromedp.NewContext(allocator)
