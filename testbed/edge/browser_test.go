@@ -164,14 +164,15 @@ func (s *browsedSite) challengesAt(node int) bool {
 
 // flood sends three times the limit to the first node only, until stop is called.
 func (s *browsedSite) flood(t *testing.T) (stop func()) {
-	const senders, rate = 2, 300
+	// With fewer senders than may queue for a key's class, the flood would only be slowed down.
+	const senders, rate = 150, 300
 	ctx, cancel := context.WithCancel(t.Context())
+	began := time.Now()
 	var wg sync.WaitGroup
 	for sender := range senders {
 		wg.Go(func() {
-			for i, began := 0, time.Now(); ctx.Err() == nil; i++ {
-				s.get(0, fmt.Sprintf("/%d-%d.png", sender, i), "*/*")
-				rig.Sleep(ctx, time.Until(began.Add(time.Duration(i)*senders*time.Second/rate)))
+			for i := sender; rig.Sleep(ctx, time.Until(began.Add(time.Duration(i)*time.Second/rate))) == nil; i += senders {
+				s.get(0, fmt.Sprintf("/%d.png", i), "*/*")
 			}
 		})
 	}

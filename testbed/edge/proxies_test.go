@@ -157,8 +157,8 @@ func (s *proxiedSite) checkRefusals(g guest, ownPage string) {
 		}
 		return r
 	}
-	if r := refusal(http.MethodPost, "text/html"); r.body != ownPage {
-		s.t.Errorf("a form gets %v, want the refusal page", r)
+	if r := refusal(http.MethodPost, "text/html"); !strings.HasPrefix(r.body, ownPage+`<script data-token="resend.`) || !strings.HasSuffix(r.body, "</script>") {
+		s.t.Errorf("a form gets %v, want the refusal page with the script that clears the visitor", r)
 	}
 	if r := refusal(http.MethodGet, "application/json"); strings.Contains(r.header.Get("Content-Type"), "html") {
 		s.t.Errorf("an API call gets a page: %v", r)
