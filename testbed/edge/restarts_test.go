@@ -118,15 +118,16 @@ func (r *rollout) stopTraffic() {
 // at most its cap and the given number of bursts.
 func (r *rollout) end(bursts float64) {
 	r.t.Helper()
+	for _, admitted := range r.admitted { // a flood's first requests queue
+		r.Await("every host is overloaded", func() bool { return admitted.Refused() > 0 })
+	}
 	r.stopTraffic()
 	pages, missed := r.pages.Swap(0), r.missed.Swap(0)
 	if r.t.Logf("cleared visitors missed %d of %d pages", missed, pages); pages == 0 || missed*50 > pages {
 		r.t.Error("cleared visitors must get 98 % of their pages")
 	}
 	for _, admitted := range r.admitted {
-		if admitted.CheckBound(r.t, rolloutCap, bursts*rolloutCap+1); admitted.Refused() == 0 {
-			r.t.Error("a host was not overloaded")
-		}
+		admitted.CheckBound(r.t, rolloutCap, bursts*rolloutCap+1)
 	}
 }
 
