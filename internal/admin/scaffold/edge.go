@@ -16,7 +16,7 @@ const edgeFile = `key_limits:
   - name: visitor             # keeps one network from taking a domain's whole reserve, however many cookies it has
     match: {cleared: true}
     per: {host: true, client: true, ipv4_prefix: 24, ipv6_prefix: 48}
-    limit: 15/s               # keep it well below the smallest reserve of a domain
+    limit: 10/s               # keep it well below the smallest reserve of a domain
     burst: 100                # a large page; further requests queue, and do not delay other networks
     classes: [{name: all, reserve: 100%}]   # with a class, a page is decided locally, and may queue
 ` + bareListener + `
