@@ -165,5 +165,8 @@ func TestAPlanSaysWhetherItDisruptsTraffic(t *testing.T) {
 	check("key_limits: [{name: k, per: {client: true}, limit: $5/day}]", "has no prices")
 	nodes[2].end()
 	eventually(t, "c is unreachable", func() bool { return nodes[0].liveMembers() == 2 })
+	check(allowance, "")
+	nodes[1].end()
+	eventually(t, "a has no majority", func() bool { return nodes[0].liveMembers() == 1 })
 	check(allowance, "admit nothing")
 }

@@ -30,13 +30,13 @@ func (l *testNode) awaitProblem(message string) {
 	eventually(l.t, "status says "+message, func() bool { return strings.Contains(strings.Join(l.status().Reload.Problems, "\n"), message) })
 }
 
-// startWithPendingReload returns a node whose watched file sets 5000/s while a change to 4000/s is
+// startWithPendingReload returns a node whose watched file sets 5000/s while a trial of 4000/s is
 // still waiting for node b.
 func startWithPendingReload(t *testing.T) *testNode {
 	s := watchedSetup(t)
 	a := begin(t, s)
 	eventually(t, "a is ready", func() bool { return a.status().Ready })
-	a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(4000, 60)})
+	a.change(api.ChangeRequest{Name: "f.yaml", File: budgetFile(4000, 60), Canary: "a", CanarySeconds: 1})
 	s.saveWith(t, 5000)
 	a.awaitProblem("keeps trying")
 	return a
