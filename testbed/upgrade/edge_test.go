@@ -201,7 +201,7 @@ func (g *gateway) solveChallenge() string {
 // A host's count is stored under the name that the file gives it, so both versions must derive the
 // same name from each kind of line.
 func TestUpgradeKeepsTheCountsOfAFileOfKeys(t *testing.T) {
-	const domains = "domain,limit\nexample.com,3/month\n*.shop.example,4/month\nbücher.example,5/month\nretired.example,blocked\n"
+	const domains = "domain,limit\nexample.com,3/month\n*.shop.example,4/month\nbücher.example,5/month\nblog.example,7/month\nretired.example,blocked\n"
 	counts := []struct {
 		hosts  [3]string // they share a count
 		amount int
@@ -209,7 +209,8 @@ func TestUpgradeKeepsTheCountsOfAFileOfKeys(t *testing.T) {
 		{[3]string{"example.com", "Example.COM:8443", "example.com."}, 3},
 		{[3]string{"a.shop.example", "b.shop.example", "c.d.shop.example"}, 4},
 		{[3]string{"xn--bcher-kva.example", "XN--BCHER-KVA.example", "xn--bcher-kva.example:80"}, 5},
-		{[3]string{"unlisted.example", "www.example.com", "shop.example"}, 6},
+		{[3]string{"unlisted.example", "mail.example.com", "shop.example"}, 6},
+		{[3]string{"blog.example", "www.blog.example", "blog.example"}, 7}, // only the present version gets the www
 	}
 	since(t, v050, func(t *testing.T, old release) {
 		byEachTransfer(t, func(t *testing.T, by transfer) {
