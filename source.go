@@ -220,7 +220,8 @@ func (c Config) file() map[string]any {
 		file["nodes"], membership = "auto", c.Auto.file()
 		set(node, "weight", c.Auto.Weight)
 	}
-	if set(membership, "without_majority", c.WithoutMajority); len(membership) > 0 {
+	set(membership, "without_majority", c.WithoutMajority)
+	if len(membership) > 0 {
 		file["membership"] = membership
 	}
 	return file

@@ -45,7 +45,8 @@ func (a *Allocator) insuranceOf(k int) Rate {
 // price) that is the same for all classes, within the bounds from repayBounds. It finds by
 // bisection the offset at which the sum of the quotas stays the same.
 func (a *Allocator) repay() {
-	if a.repaid = false; len(a.credits) == 0 {
+	a.repaid = false
+	if len(a.credits) == 0 {
 		return
 	}
 	give, take := a.column[0], a.column[1]

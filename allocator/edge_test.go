@@ -131,7 +131,8 @@ func TestFloorIsServedOutOfTheCeilingOnly(t *testing.T) {
 	s := twoClasses()
 	s.Floors = [][]Rate{{20, 10}, nil}
 	got := check(t, scenario{spec: s, ceilings: []Rate{0, 25}, demand: []Rate{0, 0, 0, 100}})
-	if want := []Rate{0, 15, 0, 10}; got[1] < 10 || got[0] != 0 {
+	want := []Rate{0, 15, 0, 10}
+	if got[1] < 10 || got[0] != 0 {
 		t.Errorf("got %v, want something like %v", got, want)
 	}
 }

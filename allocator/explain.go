@@ -98,7 +98,8 @@ func (a *Allocator) Explain(k, i int, demand []Rate) (Explanation, error) {
 	a.explainGains(&e, j)
 	a.explainLoans(&e, j)
 	e.Reason = a.reason(&e, j)
-	if a.credits = credits; len(credits) > 0 {
+	a.credits = credits
+	if len(credits) > 0 {
 		_ = a.Allocate(target, demand) // cannot fail: the same demand was accepted above
 		e.Credits, e.Target = target[cell]-e.Target, target[cell]
 	}

@@ -48,7 +48,8 @@ func TestWithoutSecondDemandNoTargetMoves(t *testing.T) {
 		a := sc.build(t)
 		want := run(t, a, sc.demand)
 		got := slices.Clone(want)
-		if a.ShareSpare(got, sc.demand, make([]Rate, len(got))); !slices.Equal(got, want) {
+		a.ShareSpare(got, sc.demand, make([]Rate, len(got)))
+		if !slices.Equal(got, want) {
 			t.Fatalf("got %v, want %v", got, want)
 		}
 	})

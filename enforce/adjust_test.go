@@ -24,7 +24,8 @@ func TestARefundFillsNoMoreThanTheBucketAndLowersNoCount(t *testing.T) {
 	l, r := limiter(enforce.LimiterConfig{Classes: 1}, perSecond(100)), enforce.Request{Cost: 80}
 	v := l.DecideRequest(2e9, r)
 	before := offered(l, 0)
-	if l.Adjust(2500*ms, r, v, -70); offered(l, 0) != before {
+	l.Adjust(2500*ms, r, v, -70)
+	if offered(l, 0) != before {
 		t.Errorf("counts fell from %+v to %+v", before, offered(l, 0))
 	}
 	wantDrain(t, l, 2500*ms, 0, 100)

@@ -41,7 +41,8 @@ func (l *Limiter) SetWritten(w Written) {
 	whole := binding.AsWritten(w.Limit, w.Period)
 	classes := make([]binding.Limit, l.Classes())
 	for k := range classes {
-		if classes[k] = whole; k < len(w.Most) && w.Most[k] < w.Limit {
+		classes[k] = whole
+		if k < len(w.Most) && w.Most[k] < w.Limit {
 			classes[k] = binding.About(w.Most[k], whole.Window)
 		}
 		classes[k].Unit = w.Unit

@@ -74,7 +74,8 @@ func TestFairHeavyTenantsKeepTheirNamesInAFloodOfNames(t *testing.T) {
 			t.Fatalf("%s: %v, although its limit is 0", name, v.Reason)
 		}
 	}
-	if sums.collect(l); sums["(all)"] != 100_000 || sums["heavy"] < 1700 {
+	sums.collect(l)
+	if sums["(all)"] != 100_000 || sums["heavy"] < 1700 {
 		t.Errorf("%d units in all and %d of the heavy tenant, want 100000 and nearly 1800", sums["(all)"], sums["heavy"])
 	}
 }

@@ -95,7 +95,8 @@ func (g *harness) run(seconds int64, senders ...*sender) {
 func (g *harness) send(s *sender) {
 	r := requestOf(s.name, max(s.cost, 1))
 	r.Class, r.Client = s.class, s.client
-	if s.sent++; s.flow != nil {
+	s.sent++
+	if s.flow != nil {
 		r.Flow = s.flow(s.sent)
 	}
 	if s.decide != nil && s.decide(g.now, r) || s.decide == nil && g.l.DecideRequest(g.now, r).OK {
@@ -107,7 +108,8 @@ func (g *harness) send(s *sender) {
 
 func (g *harness) between(what string, got, minimum, maximum float64) {
 	g.Helper()
-	if g.Logf("%s: %.3f", what, got); !(got >= minimum && got <= maximum) {
+	g.Logf("%s: %.3f", what, got)
+	if !(got >= minimum && got <= maximum) {
 		g.Errorf("%s: %.3f, want %.3f to %.3f", what, got, minimum, maximum)
 	}
 }

@@ -49,7 +49,8 @@ func TestFairKeepsTheBoundUnderConcurrentUse(t *testing.T) {
 	}
 	wg.Wait()
 	// A worker that is paused while its tenant's account is freed can leave one count uncollected.
-	if sums.collect(l); admitted.Load() > 8000 || uint64(admitted.Load()-sums["(all)"]) > 30 {
+	sums.collect(l)
+	if admitted.Load() > 8000 || uint64(admitted.Load()-sums["(all)"]) > 30 {
 		t.Errorf("%d admitted of at most 8000, and %d collected", admitted.Load(), sums["(all)"])
 	}
 }

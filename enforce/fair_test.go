@@ -267,7 +267,8 @@ func TestFairAdmissionConvergesToDivisibleDRF(t *testing.T) {
 		g.measure(100, all...)
 		for i, s := range all {
 			off := math.Abs(s.got/want[i] - 1)
-			if worst = max(worst, off); off > 0.02 {
+			worst = max(worst, off)
+			if off > 0.02 {
 				t.Errorf("seed %d, %v of %v: %.2f/s, want %.2f/s", seed, tenants[i], capacity, s.got, want[i])
 			}
 		}

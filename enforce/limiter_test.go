@@ -587,7 +587,8 @@ func TestShareAndQuotaReportTheCurrentShare(t *testing.T) {
 	}
 	got := l.Quota(500*ms+1000, 0)
 	want := enforce.Quota{Rate: 30 * allocator.Unit, Cap: 30, Tokens: 15, Full: 500 * time.Millisecond}
-	if got.Full = got.Full.Round(10 * time.Microsecond); got != want {
+	got.Full = got.Full.Round(10 * time.Microsecond)
+	if got != want {
 		t.Fatalf("quota %+v, want %+v", got, want)
 	}
 	if q := l.Quota(0, 7); q != (enforce.Quota{}) {

@@ -34,7 +34,8 @@ func TestTheMemoryOfTenantsFollowsUse(t *testing.T) {
 				l.DecideRequest(1e9, requests[i/2])
 			}
 		})
-		if t.Logf("%d tenants: %d KiB", c.tenants, got>>10); got>>10 > c.maxKiB {
+		t.Logf("%d tenants: %d KiB", c.tenants, got>>10)
+		if got>>10 > c.maxKiB {
 			t.Errorf("%d tenants take %d KiB, want at most %d", c.tenants, got>>10, c.maxKiB)
 		}
 	}

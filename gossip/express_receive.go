@@ -138,7 +138,8 @@ func (e *express) openLocked(b []byte) (s *session, packet []byte, reason string
 	if !ok {
 		return nil, nil, reasonKey
 	}
-	if e.in = plain; len(plain) < expressFixed || len(plain) < expressFixed+int(plain[8]) {
+	e.in = plain
+	if len(plain) < expressFixed || len(plain) < expressFixed+int(plain[8]) {
 		return nil, nil, reasonMalformed
 	}
 	switch relate(e.peers.own.Load(), binary.BigEndian.Uint64(plain)) {

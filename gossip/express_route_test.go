@@ -170,7 +170,8 @@ func TestABusyLinkIsRelayedBeforeAnOwnerCountsAsSilent(t *testing.T) {
 		m.cut(bothWays(0, 1)...)
 		time.Sleep(2 * lanDelay)                                                      // let packets in flight arrive
 		for start := time.Now(); m.relay() == ""; time.Sleep(30 * time.Millisecond) { // the interval at which a request is retried
-			if m.nodes[0].SendExpress(nameOf(1), nil); time.Since(start) >= 120*time.Millisecond {
+			m.nodes[0].SendExpress(nameOf(1), nil)
+			if time.Since(start) >= 120*time.Millisecond {
 				t.Fatal("there is no relay after 120 ms")
 			}
 		}
@@ -192,10 +193,12 @@ func TestADeadPeerCostsATrickleOfProbesAndNoRelayedData(t *testing.T) {
 		m.kill(1)
 		time.Sleep(time.Minute)
 		probes := counter(m.nodes[0].metrics.pathProbes)
-		if t.Logf("%v probes", probes); probes == 0 || probes > 60 || m.total(forwardedBy) != 0 {
+		t.Logf("%v probes", probes)
+		if probes == 0 || probes > 60 || m.total(forwardedBy) != 0 {
 			t.Errorf("%v probes were sent and %v packets relayed", probes, m.total(forwardedBy))
 		}
-		if time.Sleep(time.Minute); counter(m.nodes[0].metrics.pathProbes) != probes {
+		time.Sleep(time.Minute)
+		if counter(m.nodes[0].metrics.pathProbes) != probes {
 			t.Error("probes go on after the peer was declared dead")
 		}
 	})
@@ -208,7 +211,8 @@ func TestProbesEndWhenNothingIsSent(t *testing.T) {
 		m.locked(func() { m.paused = true })
 		time.Sleep(3 * checkIdle)
 		probes := m.total(probesOf)
-		if time.Sleep(checkIdle); m.total(probesOf) != probes {
+		time.Sleep(checkIdle)
+		if m.total(probesOf) != probes {
 			t.Error("idle nodes go on probing")
 		}
 	})
@@ -224,7 +228,8 @@ func TestTheRelayNearestToBothEndsIsChosen(t *testing.T) {
 		time.Sleep(3 * time.Minute) // the coordinates converge
 		m.locked(func() { m.paused = false })
 		m.cut(bothWays(0, 1)...)
-		if time.Sleep(5 * time.Second); m.relay() != nameOf(5) {
+		time.Sleep(5 * time.Second)
+		if m.relay() != nameOf(5) {
 			t.Errorf("the relay is %q, want %s; the ranking is %v", m.relay(), nameOf(5), m.nodes[0].relaysTo(nameOf(1)))
 		}
 	})
@@ -298,7 +303,8 @@ func TestARecordedPacketIsRelayedOnlyOnce(t *testing.T) {
 			m.net.host(addrOf(0)).WriteTo(firstHop, addrOf(2))
 			m.net.host(addrOf(2)).WriteTo(secondHop, addrOf(1))
 		}
-		if time.Sleep(time.Second); counter(b.metrics.relayedReceived) != 2 {
+		time.Sleep(time.Second)
+		if counter(b.metrics.relayedReceived) != 2 {
 			t.Errorf("%v packets were delivered, want 2", counter(b.metrics.relayedReceived))
 		}
 	})
@@ -317,7 +323,8 @@ func TestAStreamTakesTheRelayToo(t *testing.T) {
 		if got := exchangeOn(s, request); !slices.Equal(got, append([]byte(nameOf(0)), request...)) {
 			t.Errorf("%d bytes came back as %d", len(request), len(got))
 		}
-		if time.Sleep(time.Second); m.nodes[2].relayedStreams.Load() != 0 {
+		time.Sleep(time.Second)
+		if m.nodes[2].relayedStreams.Load() != 0 {
 			t.Error("the relay keeps the stream open")
 		}
 	})

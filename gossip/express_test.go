@@ -75,7 +75,8 @@ func TestExpressPacketsFollowARotationAndRefuseEveryChangedByte(t *testing.T) {
 	}
 	for i := 1; i < len(old); i++ {
 		changed := slices.Clone(old)
-		if changed[i] ^= 1; opens(changed) || opens(old[:i]) {
+		changed[i] ^= 1
+		if opens(changed) || opens(old[:i]) {
 			t.Errorf("it opens when changed or cut at byte %d", i)
 		}
 	}
@@ -133,7 +134,8 @@ func TestExpressPacketsPassTheInboxByAndSpareOlderReleases(t *testing.T) {
 	known, _ := a.peers.nodeOf("b")
 	released := copyNode(known)
 	released.Name, released.Meta = "released", released.Meta[:metaBytes]
-	if a.peers.joined(released, 1, time.Now()); a.SendExpress("released", []byte("hello")) {
+	a.peers.joined(released, 1, time.Now())
+	if a.SendExpress("released", []byte("hello")) {
 		t.Error("sent to a release that cannot read it")
 	}
 }

@@ -124,7 +124,8 @@ func (k *joiner) resolveSeed(seed string) ([]string, error) {
 	var out []string
 	for _, ip := range ips {
 		a := netip.AddrPortFrom(ip, port)
-		if all = append(all, a); a.String() != self {
+		all = append(all, a)
+		if a.String() != self {
 			out = append(out, a.String())
 		}
 	}
@@ -266,7 +267,8 @@ func (t *seedTable) beginCall(a netip.AddrPort) bool {
 func (t *seedTable) endCall(a netip.AddrPort, answered bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.calls--; !answered {
+	t.calls--
+	if !answered {
 		delete(t.skipped, a)
 	}
 }

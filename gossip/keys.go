@@ -248,7 +248,8 @@ func (r *rotation) warnOfPeersWithoutKey() {
 func (r *rotation) SetStamp(secret []byte) {
 	r.keys.mu.Lock()
 	defer r.keys.mu.Unlock()
-	if r.keys.stamp = (keyID{}); len(secret) > 0 {
+	r.keys.stamp = (keyID{})
+	if len(secret) > 0 {
 		r.keys.stamp = idOf(secret)
 	}
 	r.keys.changed()

@@ -67,7 +67,8 @@ func TestANewKeyThatIsPutFirstIsUsedOnlyWhenAllHaveIt(t *testing.T) {
 			}
 		}
 		stranger := c.start(3, withKeys("o"))
-		if time.Sleep(time.Minute); stranger.Joined().Live > 0 {
+		time.Sleep(time.Minute)
+		if stranger.Joined().Live > 0 {
 			t.Error("the old key still opens the cluster")
 		}
 	})
@@ -98,7 +99,8 @@ func TestKeysThatCannotWorkAreRefusedOrNamed(t *testing.T) {
 		if err := n.SetKeys(keysOf("nn")); err == nil || !strings.Contains(err.Error(), "same as") || !c.allUse("o")() {
 			t.Errorf("one key twice: got %v", err)
 		}
-		if n.setKeys(t, "n"); n.logs.count("peers=n01,n02") != 1 {
+		n.setKeys(t, "n")
+		if n.logs.count("peers=n01,n02") != 1 {
 			t.Error("the log does not name the peers that are cut off")
 		}
 	})

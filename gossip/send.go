@@ -43,7 +43,8 @@ func (s *sender) SendTo(name string, packet []byte) error {
 	}
 	f := s.encodeFrame(kindUnicast, packet)
 	err := s.shortcut.send(t.node, f)
-	if s.count(t, viaUnicastOut, f, err); err != nil {
+	s.count(t, viaUnicastOut, f, err)
+	if err != nil {
 		return fmt.Errorf("send to %q: %w", name, err)
 	}
 	return nil
@@ -96,7 +97,8 @@ func (s *sender) Greet(name string, packet []byte) {
 		return
 	}
 	f := s.encodeFrame(kindGreeting, packet)
-	if to := (target{name: name, node: node}); len(packet) > MaxPacket {
+	to := (target{name: name, node: node})
+	if len(packet) > MaxPacket {
 		s.sendByTCP(to, f)
 	} else {
 		s.sendAll(f, []target{to}, viaUnicastOut)

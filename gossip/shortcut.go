@@ -100,7 +100,8 @@ func (s *shortcut) open(b []byte) (frame []byte) {
 		return nil
 	}
 	// The checksum is not verified, because the authentication tag is a stronger check.
-	if s.in = plain; len(plain) <= checkedAt || plain[0] != checksumMark || plain[checkedAt] != userMark {
+	s.in = plain
+	if len(plain) <= checkedAt || plain[0] != checksumMark || plain[checkedAt] != userMark {
 		return nil
 	}
 	return plain[checkedAt+1:]

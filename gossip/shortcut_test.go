@@ -47,7 +47,8 @@ func TestTheShortcutTakesOnlyWholeDatagramsUnderTheKeyInUse(t *testing.T) {
 	}
 	for i := range old {
 		changed := slices.Clone(old)
-		if changed[i] ^= 1; b.shortcut.open(changed) != nil || b.shortcut.open(old[:i]) != nil {
+		changed[i] ^= 1
+		if b.shortcut.open(changed) != nil || b.shortcut.open(old[:i]) != nil {
 			t.Errorf("it opens when changed or cut at byte %d", i)
 		}
 	}

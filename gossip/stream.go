@@ -144,7 +144,8 @@ func (x *streams) serveStream(conn *trackedConn) {
 	defer func() { _ = conn.Close() }()
 	timeout := time.AfterFunc(handshakeTimeout, func() { _ = conn.Close() })
 	s, names, reason := x.authenticate(conn)
-	if timeout.Stop(); reason != "" {
+	timeout.Stop()
+	if reason != "" {
 		x.metrics.dropped.WithLabelValues(reason).Inc()
 		return
 	}

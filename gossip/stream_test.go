@@ -114,7 +114,8 @@ func TestAStreamIsConfinedToItsKeyLineageAndPeer(t *testing.T) {
 		if err := errors.Join(err, b.SetKeys([][]byte{other, key})); err != nil || !answered(a, dial(), nameOf(1)) {
 			t.Fatalf("a stream under the callee's second key was refused: %v", err)
 		}
-		if b.SetKeys([][]byte{other}); len(exchangeOn(open, request)) > 0 {
+		b.SetKeys([][]byte{other})
+		if len(exchangeOn(open, request)) > 0 {
 			t.Error("a stream was served after its key was removed")
 		}
 	})

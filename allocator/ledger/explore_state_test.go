@@ -309,7 +309,8 @@ func (x *encoder) standing(now int64, l *Ledger) {
 }
 
 func (x *encoder) pending(p *Pending) {
-	if x.flag(p != nil); p != nil {
+	x.flag(p != nil)
+	if p != nil {
 		x.byte(byte(len(p.Retuned)), byte(len(p.Resized))) // a world has one budget
 	}
 }

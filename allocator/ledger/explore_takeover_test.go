@@ -77,7 +77,8 @@ func worldOfALoweredLimit() *smallWorld {
 
 func (x *encoder) takeover(now int64, l *Ledger) {
 	v, t := mirrorsOf(l).voter, mirrorsOf(l).tenure
-	if x.flag(v.nodes != nil); v.nodes == nil {
+	x.flag(v.nodes != nil)
+	if v.nodes == nil {
 		return
 	}
 	for _, is := range []bool{t.leaving, v.votesUnknown, t.returning, t.handedOver} {
@@ -104,7 +105,8 @@ func (x *encoder) takeover(now int64, l *Ledger) {
 }
 
 func (x *encoder) storedVotes(s *StoredVotes) {
-	if x.flag(s != nil); s == nil {
+	x.flag(s != nil)
+	if s == nil {
 		return
 	}
 	x.flag(s.Forgotten)

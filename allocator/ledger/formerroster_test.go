@@ -52,7 +52,8 @@ func TestRuleFormerRoster_MustKnowOfARestartUntilAllHaveActivated(t *testing.T) 
 func TestANodeOutsideTheRosterNeedsHalfOfItAsWitnesses(t *testing.T) {
 	f := newFixture(t, bootstrapped, map[NodeID]allocator.Rate{b: 10, c: 10, d: 10}).restarted()
 	for i, want := range []bool{false, true} {
-		if f.witnessed(f.epoch, i+1); f.l.Usable() != want {
+		f.witnessed(f.epoch, i+1)
+		if f.l.Usable() != want {
 			t.Errorf("proved by %d of three: %v", i+1, !want)
 		}
 	}

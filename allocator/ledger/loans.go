@@ -162,7 +162,8 @@ func (l *Ledger) Distrust(k NodeID, on bool) {
 	if l.Distrusted(k) == on || int(k) >= l.peers.Len() {
 		return
 	}
-	if l.peers.Distrust(int(k), on); on {
+	l.peers.Distrust(int(k), on)
+	if on {
 		l.books.Release(int(k), l.peers.Own().Seq+1)
 	}
 }

@@ -390,7 +390,8 @@ func TestFreezeGivesBackRecallsAndLeavesThePool(t *testing.T) {
 	f.merge(f.row(b, incB, 2, r.Seq, f.epoch)) // b has dropped its loan
 	f.wantEnforced(10)
 	f.l.Freeze(false)
-	if f.l.View(f.now, 0, &v); v.Ceilings[0] != 10*unit || v.Demand[0] != 3*unit {
+	f.l.View(f.now, 0, &v)
+	if v.Ceilings[0] != 10*unit || v.Demand[0] != 3*unit {
 		t.Errorf("view after the freeze %+v", v)
 	}
 }

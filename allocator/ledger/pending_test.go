@@ -59,13 +59,15 @@ func TestRuleSteady_EndsWithAnyEpochThatCouldReassignABase(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, bootstrapped, fiveBases)
 			steady := func() bool { return peers.Support(f.publish().Tagged.Part(tagSupport)).Steady() }
-			if f.adopt(epochOf(2, f.epoch, fiveBases)); !steady() {
+			f.adopt(epochOf(2, f.epoch, fiveBases))
+			if !steady() {
 				t.Fatal("not steady under a change that keeps the members")
 			}
 			other := epochOf(3, f.epoch, fiveBases)
 			change(other)
 			f.adopt(other)
-			if f.adopt(epochOf(4, f.epoch, fiveBases)); steady() {
+			f.adopt(epochOf(4, f.epoch, fiveBases))
+			if steady() {
 				t.Error("steady again without an activation")
 			}
 		})
@@ -103,7 +105,8 @@ func TestRuleSteadyWitnesses_ARestartResumesTheLowerCeiling(t *testing.T) {
 		f = f.nextIncarnation() // the withheld ceiling is saved too
 		f.confirmedBy(nil, b, c, d)
 		f.confirmedBy(peers.NewSupport(nil), b)
-		if f.wantEnforced(0); !f.l.Usable() {
+		f.wantEnforced(0)
+		if !f.l.Usable() {
 			t.Error("the restart is not confirmed")
 		}
 		f.confirmedBy(peers.NewSupport(nil), c)

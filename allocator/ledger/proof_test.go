@@ -215,7 +215,8 @@ func TestThoseWhoLeftNeedNotVouchForAnEpochThatIsActiveSomewhere(t *testing.T) {
 		seq := g.publish().Seq
 		for i, id := range []NodeID{d, e} {
 			r := g.row(id, incC+uint64(i), 1, seq, e2)
-			if r.Extra = []NodeID{a, b, c, d, e}; active {
+			r.Extra = []NodeID{a, b, c, d, e}
+			if active {
 				r.Extra = []NodeID{a, d, e}
 			}
 			g.merge(r)

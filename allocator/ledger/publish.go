@@ -92,7 +92,8 @@ func (l *Ledger) sections(now int64, r *Row) (sections []Section) {
 		s := Section{Ceiling: l.lending.Offered(now, b), Demand: was.Demand}
 		sameDemand := !l.books.Frozen() && slices.Equal(was.Demand, b.Demand)
 		if !sameDemand {
-			if s.Demand = make([]allocator.Rate, len(b.Demand)); !l.books.Frozen() {
+			s.Demand = make([]allocator.Rate, len(b.Demand))
+			if !l.books.Frozen() {
 				copy(s.Demand, b.Demand)
 			}
 		}

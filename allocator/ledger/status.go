@@ -104,7 +104,8 @@ func (l *Ledger) Status(now int64, s *Status) {
 		} else if r != nil {
 			x.Inc, x.Seq, x.Epoch, x.Acked, x.Digest = r.Inc, r.Seq, r.Epoch, r.Acked, r.Digest
 		}
-		if s.Members = append(s.Members, x); x.Self || !x.Live {
+		s.Members = append(s.Members, x)
+		if x.Self || !x.Live {
 			continue
 		}
 		for i, b := range l.books.Listed() {

@@ -347,7 +347,8 @@ func TestRuleHandoverEnds_TheNextIncarnationHasNoBaseBeforeTenure(t *testing.T) 
 	v, memory, _ := afterHandover(t)
 	v.start(c, memory)
 	v.run(term / 2)
-	if v.want(18, 18, 0); !v.all[c].Usable() {
+	v.want(18, 18, 0)
+	if !v.all[c].Usable() {
 		t.Fatal("c is still in quarantine, so this shows nothing")
 	}
 	v.run(termAndMargin - term/2)

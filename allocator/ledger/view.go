@@ -73,7 +73,8 @@ func (v *View) noteRow(i int, r *Row, section int) {
 		return
 	}
 	s := &r.Sections[section]
-	if v.Ceilings[i] = s.Ceiling; len(s.Demand) != v.K {
+	v.Ceilings[i] = s.Ceiling
+	if len(s.Demand) != v.K {
 		return // another epoch may have other classes
 	}
 	v.noteDemand(i, s.Demand)

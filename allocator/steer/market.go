@@ -123,7 +123,8 @@ func (m *market) evaluate(c *cluster, price []float64, softness float64) (value,
 		rate := s.bid * m.shed
 		value += rate * choose(m.choice, c.backends, s.Delay, price, softness)
 		for j, f := range m.choice {
-			if s.planned[j] = rate * f; f == 0 {
+			s.planned[j] = rate * f
+			if f == 0 {
 				continue
 			}
 			m.excess[j] += rate * f

@@ -70,7 +70,8 @@ func TestPriceDescendsWithoutDelay(t *testing.T) {
 				n.followPrices()
 				floats.ScaleTo(next[v.Self], p.Rate[v.Self], n.split)
 			}
-			if conserved(t, p, next); p.Total(next) > p.Total(flow)*(1+1e-9) {
+			conserved(t, p, next)
+			if p.Total(next) > p.Total(flow)*(1+1e-9) {
 				t.Errorf("the total rose from %g to %g", p.Total(flow), p.Total(next))
 			}
 			flow = next
@@ -91,7 +92,8 @@ func TestNodesWithLateRowsStayNearTheOptimum(t *testing.T) {
 					f.tick(stale, nil)
 					f.fits(t, f.allowed)
 				}
-				if conserved(t, p, f.flow); p.Total(f.flow) > 1.03*best {
+				conserved(t, p, f.flow)
+				if p.Total(f.flow) > 1.03*best {
 					t.Errorf("%s, %d stale: %g of the optimum", method, stale, p.Total(f.flow)/best)
 				}
 			}
@@ -104,7 +106,8 @@ func TestAllotmentsCoverLimitsThatTheBackendsCanCarry(t *testing.T) {
 		p.Rate[0] = 0
 		f, spare := newFleet(p, Price), Admissible(p.Backends)-floats.Sum(p.Rate)
 		f.tick(0, func(v *View) { v.Sources[0].Limit = spare })
-		if f.fits(t, f.allowed); floats.Sum(f.allowed[0]) < spare {
+		f.fits(t, f.allowed)
+		if floats.Sum(f.allowed[0]) < spare {
 			t.Errorf("an idle source may admit %g, but send %v", spare, f.allowed[0])
 		}
 	})
@@ -126,7 +129,8 @@ func TestTooMuchTrafficIsRefusedAlsoBehindAPartition(t *testing.T) {
 			f.fits(t, f.flow)
 		}
 		f.tick(0, nil)
-		if f.fits(t, f.flow); floats.Sum(f.Loads(f.flow)) < Admissible(p.Backends) {
+		f.fits(t, f.flow)
+		if floats.Sum(f.Loads(f.flow)) < Admissible(p.Backends) {
 			t.Errorf("after the partition the backends get only %v", f.Loads(f.flow))
 		}
 	})

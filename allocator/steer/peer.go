@@ -15,7 +15,8 @@ func (n *Node) Peer(index int, own Source) Plan {
 		p.Load[j], sent = max(0, c.load[j]-reported.Load[j])+load, sent+load
 	}
 	p.rank(c.backends, p.Load, s.Delay)
-	if p.Method = Market; !s.followsPrices {
+	p.Method = Market
+	if !s.followsPrices {
 		p.Order = p.Order[:0]
 		return p
 	}

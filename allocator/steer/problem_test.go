@@ -47,7 +47,8 @@ func eachProblem(t *testing.T, count int, links bool, law func(p *Problem)) {
 		count /= 5
 	}
 	for seed := range count {
-		if law(generate(uint64(seed), 2+seed%11, 2+seed%5, float64(1+seed%9)/10, links)); t.Failed() {
+		law(generate(uint64(seed), 2+seed%11, 2+seed%5, float64(1+seed%9)/10, links))
+		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
@@ -177,7 +178,8 @@ func TestTheIterationConvergesBelowTheSafeStepAndNotFarAbove(t *testing.T) {
 		for _, stale := range []int{0, 2, 5} {
 			safe := p.SafeStep(s.Flow, stale)
 			left, flow := disturbed(p, s, stale, 0.95*safe)
-			if conserved(t, p, flow); !(left < 1) {
+			conserved(t, p, flow)
+			if !(left < 1) {
 				t.Errorf("%d stale: the step %g multiplied the gap by %g", stale, safe, left)
 			}
 			if !oscillated {

@@ -83,7 +83,8 @@ func (f *follower) send(now float64) {
 func (f *follower) blind() bool { return f.id >= len(f.w.nodes)-f.w.Blind }
 
 func (f *follower) admit(float64) bool {
-	if f.observer.Admitted(1); !f.blind() {
+	f.observer.Admitted(1)
+	if !f.blind() {
 		f.began = f.observer.Begin()
 	}
 	return true

@@ -117,12 +117,14 @@ func (g *gradient) advance(now float64) {
 	case now >= g.measure || g.updatesAtMin >= 5:
 		g.saved, g.limit, g.began, g.updatesAtMin, g.latencies = max(g.limit, gradientMin), gradientMin, now, 0, g.latencies[:0]
 	case now >= g.update:
-		if g.update = now + gradientUpdate; len(g.latencies) == 0 {
+		g.update = now + gradientUpdate
+		if len(g.latencies) == 0 {
 			return
 		}
 		scaled := float64(g.limit) * min(max(g.unloaded*(1+gradientBuffer)/median(g.latencies), 0.5), 2)
 		next := min(max(int(scaled+math.Sqrt(scaled)), gradientMin), gradientMax)
-		if g.updatesAtMin++; next > gradientMin || g.limit > gradientMin {
+		g.updatesAtMin++
+		if next > gradientMin || g.limit > gradientMin {
 			g.updatesAtMin = 0
 		}
 		g.limit, g.latencies = next, g.latencies[:0]
@@ -130,7 +132,8 @@ func (g *gradient) advance(now float64) {
 }
 
 func (g *gradient) admit(now float64) bool {
-	if g.advance(now); g.inFlight >= g.limit {
+	g.advance(now)
+	if g.inFlight >= g.limit {
 		return false
 	}
 	g.inFlight++
@@ -139,7 +142,8 @@ func (g *gradient) admit(now float64) bool {
 
 func (g *gradient) onResponse(now float64, r *request) {
 	g.advance(now)
-	if g.inFlight--; r.sent < g.began {
+	g.inFlight--
+	if r.sent < g.began {
 		return
 	}
 	if g.latencies = append(g.latencies, now-r.sent); g.saved > 0 && len(g.latencies) >= gradientSamples {
@@ -167,7 +171,8 @@ func (c *cubic) fill(now float64) {
 }
 
 func (c *cubic) admit(now float64) bool {
-	if c.fill(now); c.on && c.tokens < 1 {
+	c.fill(now)
+	if c.on && c.tokens < 1 {
 		return false
 	}
 	c.tokens = max(0, c.tokens-1)
@@ -182,7 +187,8 @@ func (c *cubic) onResponse(now float64, r *request) {
 		c.half, c.responses = half, 0
 	}
 	if r.refused {
-		if c.peak = c.measured; c.on {
+		c.peak = c.measured
+		if c.on {
 			c.peak = min(c.peak, c.rate)
 		}
 		c.on, c.cutAt = true, now

@@ -210,7 +210,8 @@ func (w *world) tick(i int) {
 	if f, ok := n.rule.(*follower); ok {
 		w.result.Seconds[int(w.now)].State = f.state
 	}
-	if low, high := 1.0, 0.0; w.measured(w.now) {
+	low, high := 1.0, 0.0
+	if w.measured(w.now) {
 		for _, n := range w.nodes {
 			low, high = min(low, n.factor), max(high, n.factor)
 		}
@@ -236,7 +237,8 @@ func (w *world) arrive(t float64) {
 		cost = math.Ceil(w.Cost * logNormal(1)(w.arrivals))
 	}
 	// A request may overdraw the bucket, so that large requests are not starved.
-	if w.fill(n); n.tokens <= 0 || n.factor == 0 || !n.rule.admit(w.now) {
+	w.fill(n)
+	if n.tokens <= 0 || n.factor == 0 || !n.rule.admit(w.now) {
 		return
 	}
 	n.tokens -= cost
@@ -254,7 +256,8 @@ func (w *world) receive(r *request) {
 	if (o.Refuses == nil || !o.Refuses(r.tenant, w.origin)) && (o.Backlog == 0 || len(w.waiting) < o.Backlog) {
 		ok, quota, retry = w.limiterOf(o, r.tenant).take(o, w.now, r.cost)
 	}
-	if r.refused, r.said.RetryAfter = !ok, retry; w.Cost > 0 {
+	r.refused, r.said.RetryAfter = !ok, retry
+	if w.Cost > 0 {
 		r.said.Tokens = quota
 	} else {
 		r.said.Requests = quota
@@ -300,8 +303,10 @@ func (w *world) work() {
 }
 
 func (w *world) count(r *request) {
-	if w.result.Seconds[int(w.now)].Sent += r.cost; w.measured(w.now) {
-		if w.sent++; r.refused {
+	w.result.Seconds[int(w.now)].Sent += r.cost
+	if w.measured(w.now) {
+		w.sent++
+		if r.refused {
 			w.refused++
 		}
 	}
@@ -320,7 +325,8 @@ func (w *world) onResponse(r *request) {
 	}
 	r.ended = true
 	r.rule.onResponse(w.now, r)
-	if w.result.Seconds[int(r.sent)].Served += r.cost; w.measured(w.now) {
+	w.result.Seconds[int(r.sent)].Served += r.cost
+	if w.measured(w.now) {
 		w.result.Served += r.cost
 		w.latencies = append(w.latencies, w.now-r.sent)
 	}

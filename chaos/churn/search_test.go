@@ -123,7 +123,8 @@ func (s *search) disturb() {
 	case 6:
 		h.Kill()
 		s.after(s.span(), func() {
-			if h.Start(false); h.Up {
+			h.Start(false)
+			if h.Up {
 				s.restarted[h] = h.Core.Epoch().ID
 			}
 		})
@@ -144,7 +145,8 @@ func (s *search) stall(h *engine.Host) {
 	c := h.Core
 	s.after(s.span(), func() {
 		if h.Up && h.Core == c {
-			if h.Stalled--; h.Runs() {
+			h.Stalled--
+			if h.Runs() {
 				h.ResetStarvationCheck()
 				h.CheckExpiry()
 				h.Turn(h.Reading(), true)
@@ -251,7 +253,8 @@ func TestAfterAllRestartedInAChangeTheStatusSaysWhomToForget(t *testing.T) {
 		h.Kill()
 		h.Start(false)
 	}
-	if s.Run(2 * removeAfter); s.settled() || !s.healByForget() {
+	s.Run(2 * removeAfter)
+	if s.settled() || !s.healByForget() {
 		t.Fatalf("want a roster that is stuck until subak forget (violation: %v):\n%s", s.Err(), s.world)
 	}
 }

@@ -31,7 +31,8 @@ func TestATrialLastsAsLongAsTheProcessThatStartedIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	onTrial := func() bool { return other.Core.Progress(other.Reading()).Canary != "" }
-	if w.Run(time.Minute); !onTrial() {
+	w.Run(time.Minute)
+	if !onTrial() {
 		t.Fatal("the members ended a trial although the process that started it still runs")
 	}
 	editor.Kill()

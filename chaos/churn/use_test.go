@@ -41,7 +41,8 @@ func TestTheBudgetStaysInUseFromThreeToThirtyToTwo(t *testing.T) {
 				from, before := w.Now, w.Budgets[0].Admitted[0]
 				phase()
 				use := 100 * float64(w.Budgets[0].Admitted[0]-before) / (rate * time.Duration(w.Now-from).Seconds())
-				if t.Logf("%s: %.1f%% of the budget used", what, use); use < least || w.Err() != nil {
+				t.Logf("%s: %.1f%% of the budget used", what, use)
+				if use < least || w.Err() != nil {
 					t.Errorf("%s: want at least %.0f%% (violation: %v)", what, least, w.Err())
 				}
 			}

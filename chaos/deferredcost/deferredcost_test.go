@@ -99,7 +99,8 @@ func TestWithoutTheSettingTheLimitIsOverspentAndTheFrontendReportsIt(t *testing.
 	overspends := func(t *testing.T, c *cluster) {
 		u := flood(20_000, 1)
 		c.run(time.Minute, u)
-		if t.Logf("used %d", u.used); u.used < 10*60*perSecond || c.frontends[0].Unbooked() != "ai" {
+		t.Logf("used %d", u.used)
+		if u.used < 10*60*perSecond || c.frontends[0].Unbooked() != "ai" {
 			t.Errorf("used %d, and the frontend reports %q", u.used, c.frontends[0].Unbooked())
 		}
 	}
@@ -142,7 +143,8 @@ func TestAGreedyTenantOfAFairClassLeavesAModestOneItsPart(t *testing.T) {
 	greedy, modest := &client{name: "a", cost: 500, nodes: 1, gap: 100 * time.Millisecond}, &client{name: "b", cost: 500, nodes: 1, gap: time.Second}
 	file := strings.Replace(budgetFile(", tenants: {fair: true}", true), "classes:", "burst: 10s, classes:", 1)
 	withBudget(t, 1, file).run(2*time.Minute, greedy, modest)
-	if t.Logf("greedy %d, modest %d", greedy.used, modest.used); modest.used < greedy.used*2/3 {
+	t.Logf("greedy %d, modest %d", greedy.used, modest.used)
+	if modest.used < greedy.used*2/3 {
 		t.Errorf("the greedy one used %d, the modest one %d", greedy.used, modest.used)
 	}
 }

@@ -164,7 +164,8 @@ func (c *cluster) run(length time.Duration, clients ...*client) {
 			u.peak[node] = max(u.peak[node], u.flying[node])
 			at(now+callTakes, func() {
 				to := node
-				if u.flying[node] -= u.cost; u.reportsToAnyNode {
+				u.flying[node] -= u.cost
+				if u.reportsToAnyNode {
 					to = random.IntN(u.nodes)
 				}
 				c.call(to, u.name, u.cost)

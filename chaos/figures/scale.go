@@ -71,7 +71,8 @@ func setup(nodes int, limit int64) engine.Setup {
 func await(w *engine.World, done func() bool) bool {
 	for asked, end := w.Now, w.Now+int64(10*time.Second); w.Step(end); {
 		if w.Now-asked >= int64(time.Millisecond) {
-			if asked = w.Now; done() {
+			asked = w.Now
+			if done() {
 				return true
 			}
 		}

@@ -128,7 +128,8 @@ func TestRuleClassCredit_AFullLinkOfTheOwnerAddsUnderASecond(t *testing.T) {
 			w.Run(10 * time.Millisecond)
 		}
 	}
-	if t.Logf("the slowest page took %v longer", slowest); slowest > 700*time.Millisecond {
+	t.Logf("the slowest page took %v longer", slowest)
+	if slowest > 700*time.Millisecond {
 		failChecker(t, int(slowest/time.Millisecond), 700, "a page took %v longer", slowest)
 	}
 }
@@ -152,7 +153,8 @@ func TestRuleClassCredit_AFloodThatStartsEverywhereStaysWithinTheBound(t *testin
 		d.flood(w.Nodes, uncleared, 20*float64(rate)/float64(len(w.Nodes)), 2*second)
 		w.Run(3 * second)
 		got, bound := d.busiest(second), 4*int(rate)+len(w.Nodes)
-		if t.Logf("%d PoPs, %d/s: the busiest second has %d, and the bound is %d", *pops, rate, got, bound); got > bound {
+		t.Logf("%d PoPs, %d/s: the busiest second has %d, and the bound is %d", *pops, rate, got, bound)
+		if got > bound {
 			failChecker(t, got, bound, "%d requests passed in one second at %d/s", got, rate)
 		}
 	}
@@ -170,7 +172,8 @@ func TestAHighKeyWaitKeepsTheBoundOfOneBurst(t *testing.T) {
 			d.call(n, uncleared, nil)
 		}
 	}
-	if w.Run(second); d.busiest(30*time.Millisecond) > 70 || len(d.times) > 100 {
+	w.Run(second)
+	if d.busiest(30*time.Millisecond) > 70 || len(d.times) > 100 {
 		t.Errorf("%d requests passed, %d of them at once", len(d.times), d.busiest(30*time.Millisecond))
 	}
 }
@@ -265,12 +268,14 @@ func TestRuleClassQueuesAPage_OnlyAPageMayQueueAtAllNodes(t *testing.T) {
 	d := w.capped(5)
 	for _, n := range w.Nodes {
 		d.times = nil
-		if offer(d, []*Node{n}, 120); queued+len(d.times) != 120 {
+		offer(d, []*Node{n}, 120)
+		if queued+len(d.times) != 120 {
 			t.Errorf("of a page of 120 requests, %d passed and %d may queue", len(d.times), queued)
 		}
 		w.Run(second)
 	}
-	if offer(d, w.Nodes, 2000); queued > 2*128 {
+	offer(d, w.Nodes, 2000)
+	if queued > 2*128 {
 		failChecker(t, queued, 2*128, "%d requests of a flood may queue", queued)
 	}
 }

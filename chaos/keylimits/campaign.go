@@ -133,7 +133,8 @@ func (r *run) load() {
 			}
 		})
 		n.Request(req, func(v replication.Verdict, _ bool) {
-			switch answers++; {
+			answers++
+			switch {
 			case !v.OK:
 			case r.Rand.IntN(8) == 0: // refund the request, as if another limit had refused it
 				req.Cost = -req.Cost
@@ -164,7 +165,8 @@ func (r *run) checkAdmission(k *key, asked time.Duration, cost int64, v replicat
 	for _, a := range k.admitted {
 		sum += a.cost
 	}
-	if r.Admitted++; sum > k.Rule.Limit && r.Err == nil {
+	r.Admitted++
+	if sum > k.Rule.Limit && r.Err == nil {
 		r.Err = fmt.Errorf("at %v, %d had passed under %+v", r.Now, sum, k.Rule)
 	}
 }
@@ -238,7 +240,8 @@ func (r *run) fault() {
 }
 
 func (r *run) restart(n *Node) {
-	if r.trackStateLoss(); n.Core == nil {
+	r.trackStateLoss()
+	if n.Core == nil {
 		r.restarts++
 		n.Start()
 	}
@@ -292,13 +295,15 @@ func (r *run) checkServes() {
 		for range 2 * limit {
 			answered := false
 			r.Nodes[r.Rand.IntN(len(r.Nodes))].Request(req, func(v replication.Verdict, _ bool) {
-				if answered = true; v.OK {
+				answered = true
+				if v.OK {
 					passed++
 				} else {
 					refusal = cmp.Or(refusal, v)
 				}
 			})
-			if r.World.Run(6*r.delay + time.Millisecond); !answered {
+			r.World.Run(6*r.delay + time.Millisecond)
+			if !answered {
 				r.Err = errors.Join(r.Err, fmt.Errorf("after the faults, a request under %+v waits", req.Rule))
 				return
 			}

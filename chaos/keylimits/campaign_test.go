@@ -13,7 +13,8 @@ func TestNoFaultLetsAStrictKeyExceedItsLimit(t *testing.T) {
 	for seed := *first; seed < *first+*seeds && failed < 4; seed++ {
 		o := Run(seed)
 		holds += o.Holds
-		if admitted += o.Admitted; o.LostState {
+		admitted += o.Admitted
+		if o.LostState {
 			forgot++
 		}
 		if o.Err != nil {

@@ -200,7 +200,8 @@ func TestRuleClassWaitsBounded_AFloodDoesNotPileUpBehindADistantOwner(t *testing
 	w := apart(3)
 	d := w.domain(60, 40)
 	d.flood(w.Nodes, uncleared, 10_000, 2*second)
-	if w.Run(3 * second); d.mostWaiting > 2*domainCap {
+	w.Run(3 * second)
+	if d.mostWaiting > 2*domainCap {
 		failChecker(t, d.mostWaiting, 2*domainCap, "%d requests waited at one node", d.mostWaiting)
 	}
 }

@@ -56,7 +56,8 @@ func (w *World) clients(n int, r count.Rule) (all []*client) {
 func (c *client) call(n *Node) {
 	asked := c.w.Now
 	n.Request(c.req, func(v replication.Verdict, waited bool) {
-		if c.last, c.slowest = v, max(c.slowest, c.w.Now-asked); waited {
+		c.last, c.slowest = v, max(c.slowest, c.w.Now-asked)
+		if waited {
 			c.waited++
 		}
 		if v.OK {

@@ -52,7 +52,8 @@ func (c *client) within(from, to time.Duration) (n int) {
 func wantLimit(t *testing.T, w *World, keys []*client, gain func(*client) int) {
 	t.Helper()
 	for _, c := range keys {
-		if limit := int(c.req.Rule.Limit); c.refused > 0 {
+		limit := int(c.req.Rule.Limit)
+		if c.refused > 0 {
 			failChecker(t, c.passed, limit, "%+v: %d were refused below the limit", c.req.Rule, c.refused)
 		}
 		c.spread(int(c.req.Rule.Limit)-c.passed+gain(c)+5, 2*second)
@@ -124,7 +125,8 @@ func TestRuleReportUnspent_WhatACrashedNodeHadSpentStaysSpent(t *testing.T) {
 		for _, idle := range []time.Duration{0, 100 * time.Millisecond, 6 * second} {
 			w, keys := borrowers()
 			w.Run(tick)
-			if w.Nodes[1].Kill(); restart {
+			w.Nodes[1].Kill()
+			if restart {
 				w.Nodes[1].Start()
 			}
 			w.Run(idle)

@@ -23,7 +23,8 @@ func TestRuleCopyChanges_ACrashFreesNoSpentKeyAndRefusesNoOther(t *testing.T) {
 		}
 		w.Run(6 * second)
 		for i, c := range modest {
-			if spent[i].want(t, 20, 20); c.refused > 0 || c.slowest > 200*time.Millisecond {
+			spent[i].want(t, 20, 20)
+			if c.refused > 0 || c.slowest > 200*time.Millisecond {
 				t.Fatalf("%+v: %d were refused below the limit, and one waited for %v", rule, c.refused, c.slowest)
 			}
 		}
@@ -73,7 +74,8 @@ func TestRuleTransferShards_ADeployUnderLoadLosesNoCount(t *testing.T) {
 					w.Run(2 * second)
 				}
 				n.Stop(false)
-				if w.Run(second); replace {
+				w.Run(second)
+				if replace {
 					w.SetMembers(w.Nodes[i+1 : i+4])
 				} else {
 					n.Start()

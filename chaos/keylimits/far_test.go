@@ -36,12 +36,14 @@ func TestRuleOptimisticFraction_ABurstAtAllNodesGetsLessThanTwiceTheLimitAndNoMo
 		}
 		w.Run(second)
 	}
-	if burst(); c.passed < limit || c.passed >= 2*limit {
+	burst()
+	if c.passed < limit || c.passed >= 2*limit {
 		failChecker(t, c.passed, 2*limit, "%d passed", c.passed)
 	}
 	first := c.passed
 	w.Run(time.Minute)
-	if burst(); c.passed > first {
+	burst()
+	if c.passed > first {
 		failChecker(t, c.passed, first, "the spent key got %d more after a pause", c.passed-first)
 	}
 }

@@ -66,7 +66,8 @@ func TestTheOnlyBorrowerOfABusyKeySeldomWaitsForADistantOwner(t *testing.T) {
 		w.Run(second / 20)
 	}
 	w.Run(second)
-	if c.want(t, 90, 0); c.waited > 9 {
+	c.want(t, 90, 0)
+	if c.waited > 9 {
 		t.Errorf("%d requests waited, want a tenth at most", c.waited)
 	}
 }

@@ -43,7 +43,8 @@ func (r *run) submit(command wire.Command, succeeded func(*wire.Result)) {
 		}
 	})
 	n.Submit(command, func(result *wire.Result) {
-		if answers++; result != nil && result.OK && succeeded != nil {
+		answers++
+		if result != nil && result.OK && succeeded != nil {
 			succeeded(result)
 		}
 	})
@@ -84,7 +85,8 @@ func (r *run) checkSlot(ticket count.Ticket, until *time.Duration) {
 	if len(r.Faults) > 0 {
 		owners = len(r.Nodes) + r.restarts
 	}
-	if r.Holds++; len(s.openUntil) > owners*int(s.part.Rule.Limit) {
+	r.Holds++
+	if len(s.openUntil) > owners*int(s.part.Rule.Limit) {
 		r.Err = cmp.Or(r.Err, fmt.Errorf("at %v, %d holds are open under a limit of %d", r.Now, len(s.openUntil), s.part.Rule.Limit))
 	}
 }
@@ -109,7 +111,8 @@ func (r *run) checkSlotsReturned() {
 	for range 3 * limit {
 		r.submit(commandOn(wire.Take, r.slots.part, 0), func(*wire.Result) { granted++ })
 	}
-	if r.World.Run(6*r.delay + time.Millisecond); granted != limit {
+	r.World.Run(6*r.delay + time.Millisecond)
+	if granted != limit {
 		r.Err = cmp.Or(r.Err, fmt.Errorf("after the faults, %d of %d slots were granted", granted, limit))
 	}
 	for _, check := range r.atEnd {

@@ -103,7 +103,8 @@ func TestHoldsOutlastARollingRestartButAreNotSaved(t *testing.T) {
 	h.part.TTL = time.Hour
 	held := h.take(h.owner, 4, 4)
 	for i, n := range h.Nodes {
-		if n.Save(); len(n.Disk) > 0 {
+		n.Save()
+		if len(n.Disk) > 0 {
 			t.Errorf("%s saved %v", n.Name, n.Disk)
 		}
 		n.Stop(false)
@@ -160,7 +161,8 @@ func TestRuleSettleOnce_ASecondSettlementFreesNothing(t *testing.T) {
 	h.free(h.others[0], first)
 	h.take(h.owner, 1, 1) // reuses the record
 	again := h.free(h.others[1], first)
-	if h.take(h.owner, 1, 0); again {
+	h.take(h.owner, 1, 0)
+	if again {
 		t.Error("the hold was open twice")
 	}
 }
@@ -210,7 +212,8 @@ func TestRuleHeldNotSpent_OpenHoldsStartNoBanAndNoCachedRefusal(t *testing.T) {
 	h.take(h.owner, 1, 1)
 	c.call(h.others[0])
 	h.Run(time.Millisecond)
-	if c.want(t, 1, 1); refusal.Cause != wire.Held || refusal.Retry != replication.HeldRetry {
+	c.want(t, 1, 1)
+	if refusal.Cause != wire.Held || refusal.Retry != replication.HeldRetry {
 		t.Errorf("the refusal was %+v", refusal)
 	}
 }
@@ -222,11 +225,13 @@ func TestAHeldChargeRecallsLeasedTokens(t *testing.T) {
 		for range 20 {
 			c.call(h.others[0])
 		}
-		if h.Run(10 * time.Millisecond); local {
+		h.Run(10 * time.Millisecond)
+		if local {
 			n = h.owner
 		}
 		h.part.Cost = 980
-		if h.take(n, 2, 1); h.owner.Core.Stats().Recalls == 0 {
+		h.take(n, 2, 1)
+		if h.owner.Core.Stats().Recalls == 0 {
 			t.Error("no tokens were leased")
 		}
 	}

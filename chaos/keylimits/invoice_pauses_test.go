@@ -74,7 +74,8 @@ func TestInvoicesStayExactThroughOverlappingPausesAndDeploys(t *testing.T) {
 		for range 5 {
 			awake := slices.DeleteFunc(slices.Clone(s.Nodes), func(n *Node) bool { return resumes[n] > s.Now })
 			for i := range 6 * len(s.customers) {
-				if c, n := s.customers[i/6], s.Nodes[s.Rand.IntN(len(s.Nodes))]; i%2 == 0 {
+				c, n := s.customers[i/6], s.Nodes[s.Rand.IntN(len(s.Nodes))]
+				if i%2 == 0 {
 					s.After(s.upTo(2*time.Millisecond), func() { s.send(c, n) })
 				} else if !c.Rule.Strict {
 					s.After(s.upTo(2*time.Millisecond), func() { s.command(c, n, 1) })

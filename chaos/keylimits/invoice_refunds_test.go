@@ -29,7 +29,8 @@ func (s *shop) estimate(c *customer, n *Node, cost int64) (settle func(actual in
 	return func(actual int64) {
 		r.Cost, r.Rule.WindowLeft = actual-cost, s.monthEnd-s.Now
 		correct := (*replication.Core).CorrectCurrent
-		if c.admitted += r.Cost; r.Rule.WindowLeft <= 0 {
+		c.admitted += r.Cost
+		if r.Rule.WindowLeft <= 0 {
 			r.Rule.WindowLeft, correct = r.Rule.WindowLeft+r.Rule.Period, (*replication.Core).Correct
 		}
 		n.With(func(core *replication.Core, now int64) { correct(core, now, &r, tag) })

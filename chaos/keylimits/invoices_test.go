@@ -35,7 +35,8 @@ const thisMonth = 2
 
 func newShop(seed uint64, nodes int, far bool) *shop {
 	s := &shop{World: NewWorld(seed, nodes), monthEnd: 9 * 24 * time.Hour, open: true, slow: 250 * time.Microsecond}
-	if s.Slots = 16; far {
+	s.Slots = 16
+	if far {
 		s.slow = 40 * time.Millisecond
 	}
 	s.cutLinks(func(_, _ int) bool { return false })
@@ -91,7 +92,8 @@ func (s *shop) send(c *customer, n *Node) {
 	r.Rule.WindowLeft = s.monthEnd - s.Now
 	c.unanswered++
 	n.Request(r, func(v replication.Verdict, _ bool) {
-		if c.unanswered--; !v.OK {
+		c.unanswered--
+		if !v.OK {
 			return
 		}
 		c.admitted++
@@ -249,7 +251,8 @@ func TestCommandsToAnOwnerInALongPauseAreBilledOnce(t *testing.T) {
 				others[0].Submit(wire.Command{Op: op, Key: wire.NoBan(c.ID), Parts: []wire.Part{part}}, func(*wire.Result) { c.admitted += units })
 			}
 			submit(wire.Take, part.Cost)
-			if part.Actual = 10; !executed {
+			part.Actual = 10
+			if !executed {
 				submit(wire.Settle, part.Actual-part.Cost)
 			}
 			s.wantExact(t, s.invoices(pause+4*second), fmt.Sprintf("after %v, executed before: %t", pause, executed))

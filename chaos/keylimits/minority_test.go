@@ -87,7 +87,8 @@ func TestRuleMinorityFraction_AMinorityGetsItsFractionOfWhatWasLeftOnce(t *testi
 			w.start(others...)
 			c.expect(t, 30, 20, w.Nodes...)
 			w.kill(others...)
-			if c.expect(t, 1, 0, survivor); c.last.Retry < time.Hour {
+			c.expect(t, 1, 0, survivor)
+			if c.last.Retry < time.Hour {
 				t.Errorf("a key with nothing left gets a Retry-After of %v", c.last.Retry)
 			}
 		})
@@ -107,7 +108,8 @@ func TestTheNodesOfAMinorityShareOnePartThroughARestartWithoutADisk(t *testing.T
 			owner.Kill()
 			w.start(owner)
 			c.expect(t, 30, 12, owner, other)
-			if c.expect(t, 1, 0, other); c.last.Retry > count.MinorityRetry {
+			c.expect(t, 1, 0, other)
+			if c.last.Retry > count.MinorityRetry {
 				t.Errorf("the node that is not the owner returns a Retry-After of %v", c.last.Retry)
 			}
 		})

@@ -264,7 +264,8 @@ func TestAMembershipChangeRefusesNoStrictRequestAndCountsItTwiceAtMost(t *testin
 		for _, c := range keys {
 			c.want(t, 2, 0)
 			used := c.used(w.Nodes[0])
-			if interrupted += used - 2; used < 2 || used > 3 {
+			interrupted += used - 2
+			if used < 2 || used > 3 {
 				t.Fatalf("seed %d: two requests were counted %d times", seed, used)
 			}
 		}

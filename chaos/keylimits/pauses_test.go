@@ -76,7 +76,8 @@ func TestARequestThatIsForwardedToAFailedOwnerIsAnsweredSoon(t *testing.T) {
 	}
 	w.Run(4 * second)
 	for _, c := range keys {
-		if c.want(t, 1, 0); c.slowest > second/2 {
+		c.want(t, 1, 0)
+		if c.slowest > second/2 {
 			t.Errorf("a request waited for %v", c.slowest)
 		}
 	}

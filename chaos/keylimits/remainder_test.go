@@ -16,7 +16,8 @@ func TestAClientThatSendsOneRequestAtATimeIsToldTheExactRemainder(t *testing.T) 
 			c := w.client(rule)
 			for i := range 300 {
 				c.call(w.Nodes[i%3])
-				if w.Run(gap); !c.last.OK || c.last.Remaining != rule.Limit-int64(i)-1 {
+				w.Run(gap)
+				if !c.last.OK || c.last.Remaining != rule.Limit-int64(i)-1 {
 					t.Fatalf("%+v, a request every %v: request %d gets %+v", rule, gap, i+1, c.last)
 				}
 			}
@@ -39,7 +40,8 @@ func TestAKeyBorrowsWhileItsRequestsOverlapAndIsExactAgainAfterwards(t *testing.
 	}
 	for i := range 300 {
 		c.call(w.Nodes[i%3])
-		if w.Run(35 * time.Millisecond); i >= 150 && c.last.Remaining != int64(100_000-c.passed) {
+		w.Run(35 * time.Millisecond)
+		if i >= 150 && c.last.Remaining != int64(100_000-c.passed) {
 			t.Fatalf("after %d requests, the response says that %d are left", c.passed, c.last.Remaining)
 		}
 	}

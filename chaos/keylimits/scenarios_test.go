@@ -26,7 +26,8 @@ func TestAGreedyKeyGetsExactlyItsLimit(t *testing.T) {
 			}
 			w.Run(everywhere.times[0] + everywhere.last.Retry + 2*second - w.Now)
 			everywhere.call(w.any())
-			if w.Run(second); !everywhere.last.OK || everywhere.last.Remaining != rule.Limit-1 {
+			w.Run(second)
+			if !everywhere.last.OK || everywhere.last.Remaining != rule.Limit-1 {
 				t.Errorf("after its Retry-After, the key gets %+v", everywhere.last)
 			}
 		}
@@ -52,7 +53,8 @@ func TestAFloodAndAHotKeyCostFewPackets(t *testing.T) {
 		c, before := w.client(rule), w.Packets
 		c.spread(10_000, 10*second)
 		w.Run(11 * second)
-		if t.Logf("%+v: %d packets, %d waits", rule, w.Packets-before, c.waited); w.Packets-before > 1500 || c.waited > 300 {
+		t.Logf("%+v: %d packets, %d waits", rule, w.Packets-before, c.waited)
+		if w.Packets-before > 1500 || c.waited > 300 {
 			t.Error("too many for 10,000 requests")
 		}
 	}
@@ -103,7 +105,8 @@ func TestRuleCarryDebt_CostsThatComeAfterwardsAreTakenFromLaterWindows(t *testin
 					})
 				})
 			}
-			if w.Run(61 * second); used > 61_000+cost || used < 55_000 {
+			w.Run(61 * second)
+			if used > 61_000+cost || used < 55_000 {
 				failChecker(t, int(used), 60_000, "%+v: calls of %d used %d in a minute", rule, cost, used)
 			}
 		}
@@ -159,7 +162,8 @@ func TestInFarCitiesFewRequestsWaitAndNoKeyGainsInTheLongRun(t *testing.T) {
 	w.Run(minutes*time.Minute + second)
 	waited, most, wronged := 0, 0, 0
 	for _, c := range keys {
-		if waited, most = waited+c.waited, max(most, c.passed); c.passed+c.refused <= 100 {
+		waited, most = waited+c.waited, max(most, c.passed)
+		if c.passed+c.refused <= 100 {
 			wronged += c.refused
 		}
 	}
@@ -194,7 +198,8 @@ func TestRuleTokensExpire_ALateResponseAddsNothingToALaterPeriod(t *testing.T) {
 		slow.Pause(800 * time.Millisecond) // while its request to the owner is in flight
 		w.Run(1100 * time.Millisecond)
 		c.call(w.Nodes[1])
-		if w.Run(3 * second); c.passed == 0 || c.passed == 2 && c.times[1]-c.times[0] < second {
+		w.Run(3 * second)
+		if c.passed == 0 || c.passed == 2 && c.times[1]-c.times[0] < second {
 			failChecker(t, c.passed, 1, "requests passed at %v", c.times)
 		}
 	}

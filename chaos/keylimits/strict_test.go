@@ -105,7 +105,8 @@ func TestOnePauseDoesNotSlowASlidingWindowForGood(t *testing.T) {
 	other.Pause(800 * time.Millisecond) // while a request to the owner is in flight
 	w.Run(6 * second)
 	c.refused = 0
-	if w.Run(24 * second); c.refused > 0 {
+	w.Run(24 * second)
+	if c.refused > 0 {
 		t.Errorf("%d were refused below the limit", c.refused)
 	}
 }
@@ -116,7 +117,8 @@ func TestAStrictKeyWithAShortPeriodIsServedAtOnce(t *testing.T) {
 	c := w.client(strictly(count.Rule{Kind: count.Bucket, Limit: 10_000, Burst: 180, Period: second}).Counted())
 	c.spread(2000, second/2)
 	w.Run(5 * second)
-	if c.want(t, 2000, 0); c.slowest > 5*time.Millisecond {
+	c.want(t, 2000, 0)
+	if c.slowest > 5*time.Millisecond {
 		t.Errorf("a request waited for %v", c.slowest)
 	}
 }

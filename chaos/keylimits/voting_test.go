@@ -175,7 +175,8 @@ func TestRuleStopMarker_OneFromABackupGivesNoVote(t *testing.T) {
 		var backup Node
 		restartCleanly(w, b, func() { backup.Disk, backup.Marker = b.Disk, b.Marker })
 		keys := spendWithoutThird(t, w, strictMonth(5))
-		if b.Kill(); witnessRestarts {
+		b.Kill()
+		if witnessRestarts {
 			restartCleanly(w, w.Nodes[2], func() {})
 		}
 		w.isolate(0)
@@ -249,7 +250,8 @@ func TestRuleNumberOnce_ARestoreDuringARoundLosesNoCount(t *testing.T) {
 		callEach(w, []*client{c}, owner.Index, 1)
 		owner.Save()
 		saved := owner.Disk[0].Saved // the restored snapshot holds 4 more spent units, in the same counter shard or in another
-		if saved.Used = 5; !sameShard {
+		saved.Used = 5
+		if !sameShard {
 			saved.Tag, saved.Used = saved.Tag+2, 4
 		}
 		restore := func(core *replication.Core, now int64) { core.Restore(now, saved) }

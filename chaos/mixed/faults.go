@@ -72,7 +72,8 @@ func (w *world) some(percent int) []*process {
 
 func (w *world) crashAndRevive(victims []*process) {
 	for _, p := range victims {
-		if p.crash(); w.rand.Chance(30) {
+		p.crash()
+		if w.rand.Chance(30) {
 			p.loseDisk()
 		}
 	}
@@ -121,7 +122,8 @@ func (w *world) pause(p *process) {
 func (p *process) resume() {
 	if p.process == p && p.Paused > 0 {
 		p.w.logf("%s resumes", p.Name)
-		if p.Paused = 0; p.Up {
+		p.Paused = 0
+		if p.Up {
 			p.Turn(p.Reading(), true)
 		}
 	}
@@ -174,7 +176,8 @@ func (w *world) loseMachines() {
 	var lost []*machine
 	for i, m := range w.replicas {
 		if m != w.founder {
-			if w.replace(i); m.Disk != nil {
+			w.replace(i)
+			if m.Disk != nil {
 				lost = append(lost, m)
 			}
 		}

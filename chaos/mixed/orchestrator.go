@@ -62,7 +62,8 @@ func (w *world) advance(d *deploy) {
 		w.deploy = nil
 	default:
 		m := w.replicas[d.next]
-		if d.old, d.fresh = m.process, nil; d.old != nil && w.getsNewName(m) { // start the replacement before stopping the old process
+		d.old, d.fresh = m.process, nil
+		if d.old != nil && w.getsNewName(m) { // start the replacement before stopping the old process
 			d.fresh = w.install(w.replace(d.next), d.released)
 		}
 		d.next++

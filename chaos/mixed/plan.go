@@ -106,7 +106,8 @@ func (p *plan) document(s settings, names []string) *epoch.Document {
 	if p.takeoverPPM > 0 {
 		b.TakeoverPPM = &p.takeoverPPM
 	}
-	if d.Budgets = append(d.Budgets, b); s.named {
+	d.Budgets = append(d.Budgets, b)
+	if s.named {
 		d.Budgets[api].Tenants = []epoch.Tenants{{Class: "all", Keys: 16, Fair: &epoch.Fair{}}}
 		d.Budgets = append(d.Budgets, b.ForTenant(epoch.TenantOf{Name: "acme", Classes: []string{"all"}}, rate/4))
 	}

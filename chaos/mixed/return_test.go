@@ -80,7 +80,8 @@ func TestNodesAreProvedThoughHalfOfTheFormerRosterHasLostItsState(t *testing.T) 
 	s.expect("the change of the roster", func() bool { return len(s.replicas[0].process.Core.Document().Nodes) == 5 })
 	s.Run(s.plan.tick / 2)
 	for i, m := range s.replicas {
-		if m.process.crash(); i == 1 || i == 2 {
+		m.process.crash()
+		if i == 1 || i == 2 {
 			m.loseDisk()
 		}
 	}

@@ -40,7 +40,8 @@ func (s scenario) requireNoViolation() {
 func (s scenario) expect(what string, done func() bool) {
 	s.t.Helper()
 	ok := s.await(s.returnsWithin(), done)
-	if s.requireNoViolation(); !ok {
+	s.requireNoViolation()
+	if !ok {
 		s.t.Fatalf("%s did not happen:\n%s", what, s.world)
 	}
 }
@@ -49,10 +50,12 @@ func (s scenario) expect(what string, done func() bool) {
 // founded.
 func (s scenario) endsWith(lineages int) {
 	s.t.Helper()
-	if s.Run(time.Minute); s.Violation == nil {
+	s.Run(time.Minute)
+	if s.Violation == nil {
 		s.heal()
 	}
-	if s.requireNoViolation(); len(s.lineages) != lineages {
+	s.requireNoViolation()
+	if len(s.lineages) != lineages {
 		s.t.Fatalf("got %d lineages, want %d", len(s.lineages), lineages)
 	}
 }
@@ -115,7 +118,8 @@ func TestRuleStopFirst_TheLeaderWaitsForANodeThatMissesItsCall(t *testing.T) {
 	s.faults.losesGreeting = func(to *machine, packet []byte) bool { return to == s.founder && len(packet) > question }
 	s.replaceSecond("0")
 	s.Run(time.Minute)
-	if s.requireNoViolation(); s.secondLineage() {
+	s.requireNoViolation()
+	if s.secondLineage() {
 		t.Fatal("the leader has founded a lineage")
 	}
 	s.endsWith(2)
@@ -136,7 +140,8 @@ func TestRuleCountsFollow_ASpentAllowanceStaysSpentAfterARegroup(t *testing.T) {
 		s.expect("the regroup", s.secondLineage)
 		s.cutOff(s.founder) // so that only the leader's counts matter
 		s.Run(2 * s.plan.term)
-		if s.requireNoViolation(); s.lineages[1].spent[api] < 4*limit {
+		s.requireNoViolation()
+		if s.lineages[1].spent[api] < 4*limit {
 			t.Fatalf("only %d units were spent", s.lineages[1].spent[api])
 		}
 	}

@@ -96,7 +96,8 @@ func (Runner) Summary(totals []int64) string {
 	next, possible, met := len(outcomes), 0, 0
 	for x, y := range pairs {
 		runs[x][y], runs[y][x] = totals[next], totals[next]
-		if next++; canMeet(x, y) {
+		next++
+		if canMeet(x, y) {
 			possible, met = possible+1, met+int(min(runs[x][y], 1))
 		}
 	}

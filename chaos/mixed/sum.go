@@ -144,7 +144,8 @@ func (w *world) checkSum() {
 			if sum == 0 {
 				continue
 			}
-			if w.peak = max(w.peak, int64(sum*1_000_000/most)); sum > most {
+			w.peak = max(w.peak, int64(sum*1_000_000/most))
+			if sum > most {
 				w.Fail("sum", "%v enforces %d of %s, whose limit is %d", t, sum, inForce[b].Name, most)
 			}
 			if t.rival && total > 0 {

@@ -35,7 +35,8 @@ func (b *builder) build(ctx context.Context, list []Mutant) error {
 		if built[bin] {
 			continue
 		}
-		if built[bin] = true; m.Adversary.Tests != "" {
+		built[bin] = true
+		if m.Adversary.Tests != "" {
 			args = []string{"test", "-c", "-vet=off"}
 		}
 		args = append(args, "-trimpath", "-ldflags=-s -w", "-overlay", overlay, "-o", bin, "./"+cmp.Or(m.Adversary.Tests, "chaos/sim"))

@@ -150,7 +150,8 @@ func TestClientsThatSendOneRequestAtATimeAreRefusedAboveTheLimit(t *testing.T) {
 					}
 					return false
 				})
-				if t.Log("took", took); refused == 0 {
+				t.Log("took", took)
+				if refused == 0 {
 					t.Errorf("no request was refused within %s", within)
 				}
 			})

@@ -40,7 +40,8 @@ func TestWholeNodesKeepTheirGuaranteesUnderRandomFaults(t *testing.T) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			h := runVirtual(t, plan)
 			t.Logf("%v of virtual time, %d requests", h.Events[len(h.Events)-1].At.Sub(h.Events[0].At).Round(time.Second), len(h.Requests))
-			if check(t, plan, h); t.Failed() {
+			check(t, plan, h)
+			if t.Failed() {
 				t.Logf("To run it again: make sim-nodes FROM=%d SEEDS=1 ARGS='-test.count 20 -logs'", seed)
 			}
 		})
@@ -69,7 +70,8 @@ func TestDeploysScalingAndPausesEndWithNoAlarmAndExactInvoices(t *testing.T) {
 		exported[key{x.Limit, x.Key}] = x
 	}
 	for k, x := range exported {
-		if total += x.AtLeast; !x.Exact || x.AtLeast != told[k] {
+		total += x.AtLeast
+		if !x.Exact || x.AtLeast != told[k] {
 			t.Errorf("%s %s: clients count %g, and the export has %g, exact: %t %s", k.limit, k.name, told[k], x.AtLeast, x.Exact, x.Note)
 		}
 	}

@@ -112,7 +112,8 @@ func (c egressCluster) download(tenant string, machines ...int) *received {
 	got := new(received)
 	for _, machine := range machines {
 		c.downloads.Go(func() {
-			if err := c.get(machine, "/batch", tenant, math.MaxInt64, got); c.ctx.Err() == nil {
+			err := c.get(machine, "/batch", tenant, math.MaxInt64, got)
+			if c.ctx.Err() == nil {
 				c.t.Errorf("a download of %q has ended: %v", tenant, err)
 			}
 		})
@@ -125,7 +126,8 @@ func (c egressCluster) wantWithin(limit time.Duration, machine int, size int64, 
 	c.t.Helper()
 	began := time.Now()
 	err := c.get(machine, "/first", "visitor", size, to)
-	if c.t.Logf("%d bytes took %v", size, time.Since(began).Truncate(10*time.Millisecond)); err != nil || time.Since(began) > limit {
+	c.t.Logf("%d bytes took %v", size, time.Since(began).Truncate(10*time.Millisecond))
+	if err != nil || time.Since(began) > limit {
 		c.t.Errorf("%d bytes took %v, want at most %v; error: %v", size, time.Since(began), limit, err)
 	}
 }
@@ -150,7 +152,8 @@ func ratesOver(d time.Duration, counters ...*received) (rates []int64, sum int64
 
 func (c egressCluster) wantRate(what string, got, least, most int64) {
 	c.t.Helper()
-	if c.t.Logf("%s: %d B/s", what, got); got < least || got > most {
+	c.t.Logf("%s: %d B/s", what, got)
+	if got < least || got > most {
 		c.t.Errorf("%s: %d B/s, want %d to %d", what, got, least, most)
 	}
 }

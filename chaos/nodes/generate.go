@@ -110,7 +110,8 @@ func (g *generator) scale() {
 			g.add(Step{Action: ScaleIn, Nodes: nodes, Wait: g.between(0, 2*time.Second)})
 			g.members, n = g.members&^nodes, n-nodes.Len()
 		}
-		if g.settle(); g.IntN(3) == 0 {
+		g.settle()
+		if g.IntN(3) == 0 {
 			return
 		}
 	}
@@ -256,7 +257,8 @@ func (g *generator) episode(long bool) {
 		if i == longBefore {
 			g.wait(g.between(75*time.Second, 130*time.Second))
 		}
-		if g.add(undo...); i < len(undos)-1 {
+		g.add(undo...)
+		if i < len(undos)-1 {
 			g.wait(g.duration())
 		}
 	}

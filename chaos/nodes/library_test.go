@@ -53,7 +53,8 @@ func TestWaitGetsTheTokensThatPeersHaveStored(t *testing.T) {
 					callers.Go(func() { errs[i] = tc.wait(ctx, class) })
 				}
 				callers.Wait()
-				if t.Log("took", time.Since(began)); errors.Join(errs...) != nil {
+				t.Log("took", time.Since(began))
+				if errors.Join(errs...) != nil {
 					t.Error(errors.Join(errs...))
 				}
 			})

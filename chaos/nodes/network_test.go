@@ -139,7 +139,8 @@ func (e *endpoint) StreamCh() <-chan net.Conn           { return e.streams }
 
 func (e *endpoint) Shutdown() error {
 	e.net.edit(func() {
-		if e.cancel(); e.net.hosts[e.machine] == e {
+		e.cancel()
+		if e.net.hosts[e.machine] == e {
 			e.net.hosts[e.machine] = nil
 		}
 	})

@@ -60,7 +60,8 @@ func (o *operator) exchangeWithin(timeout time.Duration, method, address, path s
 	}
 	request.Header, a.Sent = header, time.Now()
 	response, err := o.cluster.Transport().RoundTrip(request)
-	if a.err = err; err == nil {
+	a.err = err
+	if err == nil {
 		a.status, a.header = response.StatusCode, response.Header
 		a.body, a.err = io.ReadAll(response.Body)
 		_ = response.Body.Close()
@@ -118,7 +119,8 @@ func (o *operator) watchStart(ctx context.Context, machine int) {
 func (o *operator) awaitSettled() (why string) {
 	wait := 2 * pollEvery
 	for deadline := time.Now().Add(settleMax); time.Now().Before(deadline); wait = min(wait+wait/4, 3*time.Second) {
-		if time.Sleep(wait); o.log.unready() != 0 {
+		time.Sleep(wait)
+		if o.log.unready() != 0 {
 			continue
 		}
 		if why = o.unsettled(); why == "" {

@@ -143,7 +143,8 @@ func (o *operator) readBill(machine int) {
 		if line.Model == model {
 			bill.Calls, bill.USD = bill.Calls+int(line.Calls), bill.USD+usd
 		} else {
-			if estimated, _ := strconv.ParseFloat(line.EstimatedUSD, 64); !u.Complete {
+			estimated, _ := strconv.ParseFloat(line.EstimatedUSD, 64)
+			if !u.Complete {
 				usd -= estimated // as the manual says, to get a lower bound
 			}
 			bill.BatchUSD += usd

@@ -120,7 +120,8 @@ func (c *clients) retriedCall(r *rand.Rand, first history.Set) {
 	c.sessions.Go(func() {
 		for machine := range attempts {
 			request, _, reached := c.decide(machine, k, "")
-			if request.Call = call; reached {
+			request.Call = call
+			if reached {
 				c.operator.log.add(func(h *history.History) { h.Requests = append(h.Requests, request) })
 			}
 			if request.Outcome != history.Unknown {

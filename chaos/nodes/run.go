@@ -111,7 +111,8 @@ func (r *run) steps() error {
 			r.clients.start() // only after the first step, which waits for the cluster to settle
 		}
 		r.clients.expect(s.Wait)
-		if time.Sleep(s.Wait); s.Wait > 5*time.Second {
+		time.Sleep(s.Wait)
+		if s.Wait > 5*time.Second {
 			r.operator.lookForAlarms(r.running &^ r.paused) // an alarm may clear when the fault ends
 		}
 	}
@@ -214,7 +215,8 @@ func (r *run) kill(nodes history.Set) {
 }
 
 func (r *run) pause(nodes history.Set, paused bool) {
-	if r.paused &^= nodes; paused {
+	r.paused &^= nodes
+	if paused {
 		r.paused |= nodes
 		r.log.event(history.Paused, nodes, "")
 	} else {
@@ -226,7 +228,8 @@ func (r *run) pause(nodes history.Set, paused bool) {
 }
 
 func (r *run) cut(s Step) {
-	switch note := fmt.Sprintf("(%s %s)", s.Action, s.To); {
+	note := fmt.Sprintf("(%s %s)", s.Action, s.To)
+	switch {
 	case s.Action == Heal:
 		r.log.event(history.Rejoined, s.Nodes, note)
 	case s.Nodes|s.To == r.operator.members():

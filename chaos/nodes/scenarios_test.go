@@ -80,7 +80,8 @@ func staysExhausted(t *testing.T, steps ...Step) {
 			cluster.check(r.step(s))
 		}
 		for i := range 100 {
-			if time.Sleep(50 * time.Millisecond); r.clients.send(i%plan.Nodes, spent).Outcome == history.Admitted {
+			time.Sleep(50 * time.Millisecond)
+			if r.clients.send(i%plan.Nodes, spent).Outcome == history.Admitted {
 				t.Fatalf("the exhausted key is admitted again\n%s", r.log.result().Explain(history.Violation{At: time.Now()}))
 			}
 		}
@@ -118,7 +119,8 @@ func TestABillIsIncompleteFromTheDiscoveryOfAnotherClusterUntilTheMerge(t *testi
 		for deadline := time.Now().Add(settleMax); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 			var bill api.Usage
 			_, err := r.operator.call(0, api.UsagePath, nil, &bill)
-			switch cluster.check(err); {
+			cluster.check(err)
+			switch {
 			case !bill.Complete:
 				discovered = discovered || strings.Contains(strings.Join(bill.Gaps, " "), "c runs in a separate cluster")
 			case len(bill.Lines) == 0 && discovered:

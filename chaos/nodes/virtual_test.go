@@ -225,7 +225,8 @@ func (v *virtual) FillDisk(machine int, full bool) {
 		return
 	}
 	synctest.Wait()
-	if dir := v.dirs[machine]; full {
+	dir := v.dirs[machine]
+	if full {
 		v.check(errors.Join(os.Rename(dir, dir+".full"), os.WriteFile(dir, nil, 0o600)))
 	} else {
 		v.check(errors.Join(os.Remove(dir), os.Rename(dir+".full", dir)))
@@ -309,7 +310,8 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 		return streaming.RoundTrip(r)
 	}
 	w := httptest.NewRecorder()
-	if d.handler.ServeHTTP(w, r); r.Body != nil {
+	d.handler.ServeHTTP(w, r)
+	if r.Body != nil {
 		_, _ = io.Copy(io.Discard, r.Body)
 		_ = r.Body.Close()
 	}

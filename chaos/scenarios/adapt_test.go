@@ -205,7 +205,8 @@ func TestProbesStandInForRequestsThatNobodySees(t *testing.T) {
 	probe()
 	var served, throttled float64
 	for second := range 40 {
-		if c := w.count(time.Second); second >= 20 {
+		c := w.count(time.Second)
+		if second >= 20 {
 			served, throttled = served+c.served, throttled+c.throttled
 		}
 	}
@@ -273,7 +274,8 @@ func TestAScarceBudgetTakesTurnsAtTheLowerRate(t *testing.T) {
 	throttle()
 	w.sendInTurn(2, w.each/10, 0, 1, 2)
 	before := len(w.passed)
-	if w.sendInTurn(16, w.each/10, 0, 1, 2); len(w.passed)-before < 7 || len(w.passed)-before > 9 || !h.Budget("origin").Pace().Pooled {
+	w.sendInTurn(16, w.each/10, 0, 1, 2)
+	if len(w.passed)-before < 7 || len(w.passed)-before > 9 || !h.Budget("origin").Pace().Pooled {
 		t.Errorf("%d requests have passed in the time of 16", len(w.passed)-before)
 	}
 }

@@ -86,11 +86,13 @@ func (w *adaptWorld) feed() {
 
 func (w *adaptWorld) request(h *host, class int) {
 	l := h.Budget("origin").Limiter
-	if w.seen.offered[class]++; !l.Decide(h.Reading(), class, 1).OK {
+	w.seen.offered[class]++
+	if !l.Decide(h.Reading(), class, 1).OK {
 		return
 	}
 	w.seen.admitted[class]++
-	if out := w.answer(); w.unseen == nil || !w.unseen(h) {
+	out := w.answer()
+	if w.unseen == nil || !w.unseen(h) {
 		out.Class = class
 		l.Origin().Follow(1)
 		l.Origin().Begin().End(out)

@@ -125,7 +125,8 @@ func TestBaselineNaiveSeesItsExcessInTheTurnThatMakesIt(t *testing.T) {
 		}
 		seen++
 	}
-	if w.run(time.Second); seen == 0 {
+	w.run(time.Second)
+	if seen == 0 {
 		t.Error("it never took more than its base")
 	}
 }

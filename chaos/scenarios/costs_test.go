@@ -31,10 +31,12 @@ func TestAMoreExpensiveRuleIsServedOnceItsCostIsTold(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if set(epoch.Sizes{name: {Largest: 1}, "other": {Largest: 7}}); h.Core.Budgets()[0].Limiter != before || installed != 0 {
+	set(epoch.Sizes{name: {Largest: 1}, "other": {Largest: 7}})
+	if h.Core.Budgets()[0].Limiter != before || installed != 0 {
 		t.Error("a cost of one, or for no budget here, changed a limiter")
 	}
-	if set(epoch.Sizes{name: {Largest: cost}}); h.Core.Budgets()[0].Limiter == before || installed != 1 {
+	set(epoch.Sizes{name: {Largest: cost}})
+	if h.Core.Budgets()[0].Limiter == before || installed != 1 {
 		t.Error("no new limiter is in force, or the Installed callback did not run")
 	}
 	if !pays() {

@@ -103,7 +103,8 @@ func TestRepeatsAtOneNodeGetTheWholeLimitAndGiveItBack(t *testing.T) {
 		c := w.hosts[0].hammer(class)
 		w.run(time.Second)
 		for range 4 {
-			if w.measure(1, c); c.served < 480 {
+			w.measure(1, c)
+			if c.served < 480 {
 				t.Errorf("%d/s served, want 480", c.served)
 			}
 		}
@@ -179,18 +180,21 @@ func TestABusyTenantGetsItsPartOfWhatNobodyElseWants(t *testing.T) {
 				r := enforce.Request{Class: class, Tenant: 11, Client: key}
 				busy := w.hosts[0].send(1000, r)
 				w.run(3 * time.Second)
-				if w.measure(4, busy); busy.served < 240 || busy.served > 260 {
+				w.measure(4, busy)
+				if busy.served < 240 || busy.served > 260 {
 					t.Errorf("alone: %d/s, want half of the limit", busy.served)
 				}
 				second := w.hosts[1].send(1000, r)
 				w.run(8 * time.Second)
-				if w.measure(4, busy, second); busy.served+second.served < 240 || busy.served+second.served > 260 {
+				w.measure(4, busy, second)
+				if busy.served+second.served < 240 || busy.served+second.served > 260 {
 					t.Errorf("at two nodes: %d/s, want half of the limit", busy.served+second.served)
 				}
 				second.stopped = true
 				near, far := w.hosts[0].send(25, enforce.Request{Class: class, Tenant: 12}), w.hosts[2].send(330, enforce.Request{Class: class})
 				w.run(3 * time.Second)
-				if w.measure(4, busy, near, far); near.served < near.sent*98/100 || far.served < far.sent*98/100 {
+				w.measure(4, busy, near, far)
+				if near.served < near.sent*98/100 || far.served < far.sent*98/100 {
 					t.Error("the busy tenant takes from others")
 				}
 			})

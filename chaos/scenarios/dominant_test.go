@@ -36,7 +36,8 @@ func (w *tenantWorld) call(name string, perSecond float64, c caller) {
 			}
 		}
 		if verdicts := make([]enforce.Verdict, len(charges)); enforce.DecideAll(h.Reading(), charges, verdicts) {
-			if w.got[name]++; c.estimate != nil {
+			w.got[name]++
+			if c.estimate != nil {
 				enforce.AdjustAll(h.Reading(), charges, verdicts, c.cost)
 			}
 		}

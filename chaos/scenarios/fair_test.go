@@ -34,7 +34,8 @@ func TestALoneTenantBringsItsNodeAllTheShareThatItMayUse(t *testing.T) {
 		w := sharingWorld(t, testDocument(500, 1, 1, 1, 1, 1), tenants)
 		busy := w.hosts[0].send(1000, enforce.Request{Tenant: 11, Name: "busy"})
 		w.run(5 * time.Second)
-		if w.measure(20, busy); busy.served < want*97/100 || busy.served > want*105/100 {
+		w.measure(20, busy)
+		if busy.served < want*97/100 || busy.served > want*105/100 {
 			t.Errorf("%d/s, want %d/s", busy.served, want)
 		}
 	}

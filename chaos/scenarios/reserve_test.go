@@ -72,11 +72,13 @@ func (w *world) settlesInMode(want allocator.Mode) uint64 {
 			!slices.ContainsFunc(w.hosts, func(h *host) bool { return h.Core.Budgets()[0].Spec.Mode != want })
 	}
 	w.until(10*time.Second, "all nodes use "+epoch.ModeName(want), settled)
-	if w.run(5 * time.Second); !settled() {
+	w.run(5 * time.Second)
+	if !settled() {
 		w.t.Fatalf("the nodes did not stay in mode %s", epoch.ModeName(want))
 	}
 	id := w.hosts[0].Core.Epoch().ID
-	if w.run(2 * time.Second); w.hosts[0].Core.Epoch().ID != id {
+	w.run(2 * time.Second)
+	if w.hosts[0].Core.Epoch().ID != id {
 		w.t.Fatalf("epoch %v was followed by %v", id, w.hosts[0].Core.Epoch().ID)
 	}
 	return id.Version
@@ -213,7 +215,8 @@ func TestPoolFirstComesBackAfterAnEpochWithoutModes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h.Core.Receive(h.Reading(), "n2", packets[0]); h.Core.Budgets()[0].Spec.Mode != allocator.ClassFirst {
+	h.Core.Receive(h.Reading(), "n2", packets[0])
+	if h.Core.Budgets()[0].Spec.Mode != allocator.ClassFirst {
 		t.Fatal("a node without a file does not use the default under an epoch without modes")
 	}
 	if after := w.settlesInMode(allocator.PoolFirst); after != before+2 {

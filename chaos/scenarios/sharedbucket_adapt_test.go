@@ -33,7 +33,8 @@ func (p *smallProvider) answer(w *sharedBucketWorld, h *engine.Host, bill *cost.
 	if over := p.missing + float64(tokens) - p.accepts; over <= 0 {
 		p.missing, p.tokens = p.missing+float64(tokens), p.tokens+float64(tokens)
 	} else {
-		if out.Verdict, p.refused = adapt.Throttled, p.refused+1; p.sendsRetryAfter {
+		out.Verdict, p.refused = adapt.Throttled, p.refused+1
+		if p.sendsRetryAfter {
 			out.Signals.RetryAfter = time.Duration(over / p.accepts * float64(time.Minute))
 		}
 		var kept int64
@@ -68,7 +69,8 @@ func TestJointBucketFollowsAProviderThatTakesLessThanIsWritten(t *testing.T) {
 				p.calls, p.refused, p.tokens = 0, 0, 0
 				w.Run(minutes * time.Minute)
 				used, refused := p.tokens/(minutes*p.accepts), p.refused/p.calls
-				if t.Logf("used %.3f, refused %.3f", used, refused); used < c.used || refused > c.refused {
+				t.Logf("used %.3f, refused %.3f", used, refused)
+				if used < c.used || refused > c.refused {
 					t.Errorf("want %+v", c)
 				}
 			})

@@ -66,7 +66,8 @@ func TestJointLargePromptsAtHalfLoadDelayNoSmallCall(t *testing.T) {
 						t.Errorf("%d large calls have passed after a second, want 1", large)
 					}
 					w.measure(3)
-					if w.requireServed(small); large != 4 {
+					w.requireServed(small)
+					if large != 4 {
 						t.Errorf("%d large calls have passed, want all 4", large)
 					}
 				})
@@ -104,7 +105,8 @@ func TestJointSmallTeamIsServedBesideAFloodOfLargeCalls(t *testing.T) {
 			w.trickle(0, "search", 800, 3*time.Second)
 			w.Run(20 * time.Second)
 			w.measure(3)
-			if w.requireServed("search"); w.team("batch").tokens < 2*providerTokens {
+			w.requireServed("search")
+			if w.team("batch").tokens < 2*providerTokens {
 				t.Errorf("the flood got %d tokens in three minutes", w.team("batch").tokens)
 			}
 		})
@@ -119,7 +121,8 @@ func TestJointLargeCallIsServedBesideAFloodOfSmallOnes(t *testing.T) {
 		w.Run(10 * time.Second)
 		w.call(0, "docs", 80_000, time.Hour, nil)
 		for range 4 {
-			if w.measure(1); w.team("docs").served == 1 {
+			w.measure(1)
+			if w.team("docs").served == 1 {
 				return
 			}
 		}

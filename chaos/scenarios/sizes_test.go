@@ -54,7 +54,8 @@ func (w *world) settlesAt(want epoch.Size) (version uint64) {
 	}
 	w.until(10*time.Second, "all nodes have the size", settled)
 	id := w.hosts[0].Core.Epoch().ID
-	if w.run(3 * time.Second); !settled() || w.hosts[0].Core.Epoch().ID != id {
+	w.run(3 * time.Second)
+	if !settled() || w.hosts[0].Core.Epoch().ID != id {
 		w.t.Fatalf("epoch %v was followed by %v", id, w.hosts[0].Core.Epoch().ID)
 	}
 	return id.Version
@@ -69,7 +70,8 @@ func TestNodesWithOtherRulesOrNoFileComeToTheSameSizes(t *testing.T) {
 		w.settlesAt(perMinute)
 		joiner := w.addNode("late")
 		w.hosts[3].apply(core.Change{Document: w.hosts[3].Core.Document().WithNodes(append(fiveNodes().Nodes, epoch.Node{Name: "late", Weight: 9}))})
-		if w.settlesAt(perMinute); joiner.Core.Position() < 0 {
+		w.settlesAt(perMinute)
+		if joiner.Core.Position() < 0 {
 			t.Error("the late node is no member")
 		}
 	}
@@ -123,7 +125,8 @@ func TestANodeKeepsTheCostOfItsOwnRuleWithoutUndoingAChange(t *testing.T) {
 	w.settlesAt(perMinute)
 	lower := epoch.Size{Period: time.Minute, Largest: 2}
 	p := w.hosts[1].apply(core.Change{Document: w.hosts[1].edit(sized(lower))})
-	if w.run(5 * time.Second); !w.everywhere(p.Epoch)() || w.hosts[0].size() != perMinute || w.hosts[1].size() != lower {
+	w.run(5 * time.Second)
+	if !w.everywhere(p.Epoch)() || w.hosts[0].size() != perMinute || w.hosts[1].size() != lower {
 		t.Errorf("%+v and %+v under %v", w.hosts[0].size(), w.hosts[1].size(), w.hosts[0].Core.Epoch().ID)
 	}
 }
@@ -149,7 +152,8 @@ func TestSizesComeBackAfterAnEpochWithoutThem(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if h.Core.Receive(h.Reading(), "n2", packets[0]); h.size().Period != 0 {
+	h.Core.Receive(h.Reading(), "n2", packets[0])
+	if h.size().Period != 0 {
 		t.Fatal("a node without a file has a period under an epoch without sizes")
 	}
 	if after := w.settlesAt(perMinute); after != before+2 {
@@ -164,7 +168,8 @@ func TestACanaryTriesSizesAlone(t *testing.T) {
 	editor, plain := w.hosts[0], epoch.Size{Largest: 1}
 	try := func() core.Plan {
 		p := editor.apply(core.Change{Document: editor.edit(sized(perMinute)), Canary: "n3"})
-		if w.run(2 * time.Second); w.hosts[3].size() != perMinute || editor.size() != plain {
+		w.run(2 * time.Second)
+		if w.hosts[3].size() != perMinute || editor.size() != plain {
 			t.Fatalf("the canary has %+v, and another node %+v", w.hosts[3].size(), editor.size())
 		}
 		return p

@@ -49,7 +49,8 @@ func TestASmallTenantPassesAtAnyNodeOfASlowBudget(t *testing.T) {
 			// The two lightly loaded nodes each report 0.001/s, the smallest demand that a gossip
 			// row can encode.
 			least := 0.94 - 2*0.001/rate
-			if t.Logf("small tenants: %.3f and %.3f admitted; %.3f of the limit used", apart, spread, used); min(apart, spread) < 0.95 || used < least {
+			t.Logf("small tenants: %.3f and %.3f admitted; %.3f of the limit used", apart, spread, used)
+			if min(apart, spread) < 0.95 || used < least {
 				t.Errorf("want 0.95 admitted and %.2f used", least)
 			}
 		})

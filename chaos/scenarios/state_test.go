@@ -104,7 +104,8 @@ func TestAnOldCopyOfTheStateLeadsToAStartWithoutState(t *testing.T) {
 		victim.Start(false)
 		// The node exchanges state with a peer by push/pull before it can send its first gossip
 		// row.
-		if peer := w.hosts[(seed+2)%5]; seed%2 == 0 {
+		peer := w.hosts[(seed+2)%5]
+		if seed%2 == 0 {
 			victim.Core.ReceiveState(victim.Reading(), peer.Name, peer.Core.State())
 			if victim.drops["memory-outdated"] == 0 {
 				t.Errorf("seed %d: not recognised on joining", 300+seed)

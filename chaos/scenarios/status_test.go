@@ -34,7 +34,8 @@ func TestNoNodeOfAHealthyClusterEverSeesASumOverTheLimit(t *testing.T) {
 					continue
 				}
 				s := h.seenSum(board)
-				if looks++; s.Share > s.Limit {
+				looks++
+				if s.Share > s.Limit {
 					t.Fatalf("at %v %s sees %v of %v", time.Duration(w.Now), h.Name, s.Share, s.Limit)
 				} else if s.Share == s.Limit {
 					full++
@@ -75,7 +76,8 @@ func (w *world) moveLoadAndDisturb() {
 		for _, other := range w.hosts {
 			other.load[1] = float64(w.rng.IntN(3)/2) * 6000
 		}
-		if w.run(500 * time.Millisecond); i == 8 {
+		w.run(500 * time.Millisecond)
+		if i == 8 {
 			undo()
 		}
 	}

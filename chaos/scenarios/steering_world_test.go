@@ -109,7 +109,8 @@ func (w *steeredWorld) offer(rates ...float64) {
 func (w *steeredWorld) arrive(i, class int) {
 	wait := 0.1
 	if r, h := w.offered[i][class], w.Hosts[i]; r > 0 && h.Up {
-		if wait = w.rand.ExpFloat64() / r; h.Decide(h.Reading(), 0, class, 1) {
+		wait = w.rand.ExpFloat64() / r
+		if h.Decide(h.Reading(), 0, class, 1) {
 			w.seen.admitted[class]++
 			w.send(i)
 		}
@@ -171,7 +172,8 @@ func (s *site) report(now int64) orca.Report {
 func (w *steeredWorld) run(seconds float64) traffic {
 	w.t.Helper()
 	w.seen = traffic{load: make([]float64, len(w.sites))}
-	if w.Run(time.Duration(seconds * 1e9)); w.Err() != nil {
+	w.Run(time.Duration(seconds * 1e9))
+	if w.Err() != nil {
 		w.t.Fatal(w.Err())
 	}
 	s := w.seen

@@ -85,7 +85,8 @@ func TestTheSoftPartOfAKilledNodeIsUsedUntilItReturns(t *testing.T) {
 		h := w.hosts[0]
 		h.Kill()
 		taken := w.until(3300*time.Millisecond, "the soft part is in use", w.uses(want))
-		if w.run(4 * time.Second); !w.uses(want)() {
+		w.run(4 * time.Second)
+		if !w.uses(want)() {
 			t.Errorf("%d%%: %.1f %% are in use, want %.1f", percent, inUse(w.hosts), want)
 		}
 		h.Start(false)
@@ -124,7 +125,8 @@ func TestARollingRestartHandsEachBaseOverWithinHalfASecond(t *testing.T) {
 		w.run(2 * time.Second)
 		fine, longest := w.Now, int64(0)
 		w.during = func() {
-			if longest = max(longest, w.Now-fine); inUse(w.hosts) > 74.5 {
+			longest = max(longest, w.Now-fine)
+			if inUse(w.hosts) > 74.5 {
 				fine = w.Now
 			}
 		}
@@ -186,7 +188,8 @@ func TestAForcedRemovalKeepsTheSoftPartInUseWhileItWaits(t *testing.T) {
 	w.hosts[3].Kill()
 	w.run(4 * time.Second)
 	w.hosts[0].apply(forget("n3"))
-	if w.run(3 * time.Second); !w.uses(87.5)() {
+	w.run(3 * time.Second)
+	if !w.uses(87.5)() {
 		t.Errorf("%.1f %% are in use during the wait", inUse(w.hosts))
 	}
 	w.until(500*time.Millisecond, "the hard part is in use too", w.uses(100))
@@ -291,7 +294,8 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetWithTakeover(t *testing.T) {
 			for range 12 {
 				w.flip()
 				w.run(time.Duration(w.rng.IntN(1000)) * time.Millisecond)
-				switch h := w.hosts[w.rng.IntN(len(w.hosts))]; w.rng.IntN(6) {
+				h := w.hosts[w.rng.IntN(len(w.hosts))]
+				switch w.rng.IntN(6) {
 				case 0, 1:
 					for _, other := range w.hosts {
 						other.cut = other == h && !h.cut
@@ -308,7 +312,8 @@ func TestEnvoysAndNodesTogetherKeepTheBudgetWithTakeover(t *testing.T) {
 				case 5: // this change is refused while another one is in progress
 					_, _ = h.Core.Apply(h.Reading(), h.WallMillis(), core.Change{Document: h.edit(takeoverOf(percents[w.rng.IntN(4)])), Revert: true})
 				}
-				if w.run(2 * time.Second); p.shorts() > 0 {
+				w.run(2 * time.Second)
+				if p.shorts() > 0 {
 					t.Fatalf("by %v, %d schedules were below what was carved", time.Duration(w.Now), p.shorts())
 				}
 			}

@@ -96,7 +96,8 @@ func TestTurnsFollowTheWeightsAndPassOverADeadNode(t *testing.T) {
 	}
 	w.hosts[0].Kill()
 	w.passed = nil
-	if w.sendInTurn(12, 100*time.Millisecond, 0, 1, 2); len(w.passed) < 8 {
+	w.sendInTurn(12, 100*time.Millisecond, 0, 1, 2)
+	if len(w.passed) < 8 {
 		t.Errorf("%d passed, want three quarters of 12", len(w.passed))
 	}
 }
@@ -128,7 +129,8 @@ func TestANodeThatWaitsForItsTurnKeepsItsRequestAndNamesAFairWait(t *testing.T) 
 	w := newScarceWorld(t, 1, time.Minute, 1, 1, 1)
 	w.servedIn(3*time.Minute, nil)
 	w.sendInTurn(0.2, time.Second, 0)
-	if w.sendInTurn(0.1, time.Second, 1); !slices.Equal(w.at, []int{1, 1, 0}) {
+	w.sendInTurn(0.1, time.Second, 1)
+	if !slices.Equal(w.at, []int{1, 1, 0}) {
 		t.Errorf("the nodes passed %v, want what each had saved", w.at)
 	}
 	h := w.hosts[1]
@@ -146,7 +148,8 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 		w := newScarceWorld(t, 6, time.Minute, []int64{1, 2, 1, 3, 1}[:3+seed%3]...)
 		w.jitter = 300 * time.Millisecond
 		for range 25 {
-			switch h := w.hosts[rng.IntN(len(w.hosts))]; rng.IntN(5) {
+			h := w.hosts[rng.IntN(len(w.hosts))]
+			switch rng.IntN(5) {
 			case 0:
 				h.cut = !h.cut
 			case 1:
@@ -168,7 +171,8 @@ func TestNoFaultMakesAScarceLimitPassMoreThanItHasEarned(t *testing.T) {
 		// Each node that waited for its turn accumulates a token for one request, and keeps it.
 		w.sendInTurn(float64(len(w.hosts)+1), 100*time.Millisecond, 1, 2)
 		w.passed = nil
-		if w.sendInTurn(6, 100*time.Millisecond, 1, 2); len(w.passed) < 5 {
+		w.sendInTurn(6, 100*time.Millisecond, 1, 2)
+		if len(w.passed) < 5 {
 			t.Errorf("seed %d: after the faults, requests passed at %v, want one each %v", seed, w.passed, w.each)
 		}
 	}
@@ -182,7 +186,8 @@ func TestShortTurnsWasteLittleOfTheRate(t *testing.T) {
 		w.jitter = 150 * time.Millisecond
 		w.sendInTurn(10, 250*time.Millisecond, 0, 1, 2, 3, 4) // warm up until the buckets reach their steady state
 		w.passed = nil
-		if w.sendInTurn(60, 250*time.Millisecond, 0, 1, 2, 3, 4); len(w.passed) < 57 {
+		w.sendInTurn(60, 250*time.Millisecond, 0, 1, 2, 3, 4)
+		if len(w.passed) < 57 {
 			t.Errorf("%d/min: %d passed, want 95 %% of 60", limit, len(w.passed))
 		}
 	}

@@ -111,7 +111,8 @@ func (w *tenantWorld) count(seconds time.Duration) (sum float64) {
 	w.t.Helper()
 	clear(w.asked)
 	clear(w.got)
-	if w.Run(seconds * time.Second); w.Err() != nil {
+	w.Run(seconds * time.Second)
+	if w.Err() != nil {
 		w.t.Fatal(w.Err())
 	}
 	for _, n := range w.got {
@@ -126,7 +127,8 @@ func (w *tenantWorld) expect(seconds time.Duration, tolerance float64, want map[
 	w.count(seconds)
 	for name, rate := range want {
 		got := w.got[name] / float64(seconds)
-		if w.t.Logf("%s gets %.3f of %.3g/s", name, got/rate, rate); math.Abs(got/rate-1) > tolerance {
+		w.t.Logf("%s gets %.3f of %.3g/s", name, got/rate, rate)
+		if math.Abs(got/rate-1) > tolerance {
 			w.t.Errorf("%s gets %.4g/s, want %.4g/s", name, got, rate)
 		}
 	}
@@ -177,7 +179,8 @@ func TestTenPlacesGainNothing(t *testing.T) {
 		w.count(30)
 		sum := w.count(20)
 		gain, others := w.got["x"]/20/200, (sum-w.got["x"])/20/800
-		if t.Logf("%s: gain %.3f, the others get %.3f of their parts", name, gain, others); gain > 1.05 || others < 0.95 {
+		t.Logf("%s: gain %.3f, the others get %.3f of their parts", name, gain, others)
+		if gain > 1.05 || others < 0.95 {
 			t.Fail()
 		}
 	}
@@ -202,7 +205,8 @@ func TestSmallTenantsAreServedAndTheRestIsUsed(t *testing.T) {
 	w.send("alone", 100, 4)
 	w.count(12)
 	sum := w.count(30)
-	if t.Log(sum/30, w.got, w.asked); sum < 0.98*30_000 || w.got["beside"] < 0.99*w.asked["beside"] || w.got["alone"] < 0.97*w.asked["alone"] {
+	t.Log(sum/30, w.got, w.asked)
+	if sum < 0.98*30_000 || w.got["beside"] < 0.99*w.asked["beside"] || w.got["alone"] < 0.97*w.asked["alone"] {
 		t.Fail()
 	}
 }
@@ -231,7 +235,8 @@ func (w *tenantWorld) disturb() {
 		return
 	}
 	h := w.Hosts[w.random.IntN(len(w.Hosts))]
-	if h.Kill(); h.ID == 0 {
+	h.Kill()
+	if h.ID == 0 {
 		h.Disk = nil
 	}
 	h.Start(false)
@@ -246,7 +251,8 @@ func TestATenantsLimitMovesWithItAndHoldsWhateverFails(t *testing.T) {
 	w.send("acme", 150, 1, 2, 3, 4)
 	for range 15 {
 		w.disturb()
-		if w.count(4); w.got["acme"] > 100*(4+1) {
+		w.count(4)
+		if w.got["acme"] > 100*(4+1) {
 			t.Fatalf("acme got %v in 4 s", w.got["acme"])
 		}
 	}
@@ -269,7 +275,8 @@ func TestAnAllowanceHoldsWhateverFailsAndIsRenewed(t *testing.T) {
 	}
 	w.Net.Cut = nil
 	sum += w.count(39)
-	if t.Log("admitted in February:", sum); sum > 20_000 || sum < 17_000 {
+	t.Log("admitted in February:", sum)
+	if sum > 20_000 || sum < 17_000 {
 		t.Fail()
 	}
 	w.count(1)
@@ -289,7 +296,8 @@ func TestATenantsSpentAllowanceLeavesTheClassToOthers(t *testing.T) {
 	w := newTenantWorld(t, 3, 300, limitAcme(300, epoch.Allowance{Amount: 1000, Per: calendar.Day}))
 	w.send("acme", 200, 0, 1)
 	w.send("other", 500, 2)
-	if w.count(30); w.got["acme"] != 1000 {
+	w.count(30)
+	if w.got["acme"] != 1000 {
 		t.Errorf("acme got %v", w.got["acme"])
 	}
 	h := w.Hosts[0]

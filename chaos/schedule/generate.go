@@ -366,7 +366,8 @@ func (ad *adversary) cut() (side uint64) {
 		other = ad.everybody()
 	}
 	for i := range ad.w.nodes {
-		if ad.up[i] = other; side>>i&1 == 1 {
+		ad.up[i] = other
+		if side>>i&1 == 1 {
 			ad.up[i] = side
 		}
 	}

@@ -107,7 +107,8 @@ func amend(rng *sim.Rand, e, from *ledger.Epoch) {
 			continue
 		}
 		old := from.Budgets[at]
-		if b.Base = slices.Clone(old.Base); rng.Chance(80) {
+		b.Base = slices.Clone(old.Base)
+		if rng.Chance(80) {
 			b.Takeover, b.SoftPPM = old.Takeover, old.SoftPPM
 		}
 		halve := sumOf(b.Base) > 2400 && rng.Chance(30)

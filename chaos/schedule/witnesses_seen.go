@@ -49,7 +49,8 @@ func (w *world) countHiddenIncarnation(r *ledger.Row, p *process) {
 		if !r.Recovering || !w.unknown(x) {
 			continue
 		}
-		if former := p.l.PeerRow(x.name); forced {
+		former := p.l.PeerRow(x.name)
+		if forced {
 			w.seen.ForcedHidden = 1
 		} else if former != nil && former.Acked && former.Epoch == e.ID {
 			w.seen.AckedHidden = 1

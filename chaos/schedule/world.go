@@ -143,7 +143,8 @@ func chooseSetup(rng *sim.Rand, p *Profile, mode chaos.Mode) setup {
 	}
 	s.exactly = rng.Chance(sim.Pick(rng, p.Exact...))
 	for u := range s.budgets {
-		if s.classes[u] = 1; s.exactly {
+		s.classes[u] = 1
+		if s.exactly {
 			s.classes[u] = 1 + rng.IntN(maxClasses)
 		}
 	}

@@ -88,7 +88,8 @@ func (s *randomSite) spread(r engine.Request, rate float64) (from, to int) {
 func (s *randomSite) run(t *testing.T) service.Result {
 	t.Helper()
 	r, err := s.Run()
-	if t.Logf("%s%+v", s.file, s.Streams); err != nil {
+	t.Logf("%s%+v", s.file, s.Streams)
+	if err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -208,7 +209,8 @@ func TestTheReachableNodesServeTheSumOfTheirBases(t *testing.T) {
 		s.Prepare = func(w *engine.World) {
 			configure(w)
 			w.At(int64(4*time.Second), engine.Custom, func() {
-				if w.Net.Cut = func(from, to int) bool { return from == away || to == away }; seed%3 == 0 {
+				w.Net.Cut = func(from, to int) bool { return from == away || to == away }
+				if seed%3 == 0 {
 					w.Hosts[away].Kill()
 				}
 			})

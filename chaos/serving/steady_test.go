@@ -28,7 +28,8 @@ func newSteadySite(t *testing.T, seed uint64, limit int64) *steadySite {
 	s.Start()
 	s.Run(5 * time.Second)
 	t.Cleanup(func() {
-		if s.CheckAdmissions(); s.Err() != nil {
+		s.CheckAdmissions()
+		if s.Err() != nil {
 			t.Errorf("seed %d: %v", seed, s.Err())
 		}
 	})
@@ -95,7 +96,8 @@ func TestSteadyTrafficGetsItsRateSoonAfterItBeginsBesideAFlood(t *testing.T) {
 		s.Run(2 * time.Second)
 		served, offered = served+s.served[0], offered+s.offered[0]
 	}
-	if t.Logf("%.1f %% of the first class are served in its first 2 s", 100*served/offered); served < 0.992*offered {
+	t.Logf("%.1f %% of the first class are served in its first 2 s", 100*served/offered)
+	if served < 0.992*offered {
 		t.Error("want 99.2 %")
 	}
 }

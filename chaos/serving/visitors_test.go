@@ -151,7 +151,8 @@ func TestSteadyTrafficAtQuietNodesLeavesTheRestOfTheLimitToAFlood(t *testing.T) 
 		}
 		return trial.Run()
 	})
-	if t.Logf("%.1f %% of the limit used", got.usedPercent); got.usedPercent < 97.5 {
+	t.Logf("%.1f %% of the limit used", got.usedPercent)
+	if got.usedPercent < 97.5 {
 		t.Error("want 97.5 %")
 	}
 }
@@ -164,7 +165,8 @@ func TestPagesArriveAtAClusterThatStartedDuringAFlood(t *testing.T) {
 		trial.Prepare = func(w *engine.World) { w.Hosts[3].Load[0][1] = 600_000 }
 		return trial.Run()
 	})
-	if t.Log(&got.visitors); got.visitors.WholePercent() < 95 {
+	t.Log(&got.visitors)
+	if got.visitors.WholePercent() < 95 {
 		t.Error("want 95 % of the pages whole")
 	}
 }

@@ -83,7 +83,8 @@ func (c *campaign) run(ctx context.Context, out, errs io.Writer) int {
 	_ = sim.Parallel(limited, c.jobs, c.seeds, progress, func(n int) error {
 		seed := c.first + uint64(n)
 		res := c.runner.Run(seed, c.modeOf(seed), c.steps)
-		if c.add(res); res.Violation != nil && !c.keepGoing {
+		c.add(res)
+		if res.Violation != nil && !c.keepGoing {
 			stop()
 		}
 		return nil
@@ -121,7 +122,8 @@ func (c *campaign) finish(interrupted bool, took time.Duration) int {
 	t := &c.total
 	t.Seen = map[string]int64{}
 	for i, k := range c.runner.Counters() {
-		if t.Seen[k.Name] = t.counts[i]; t.Seeds >= minSeedsForCoverage && k.Must && t.counts[i] == 0 && slices.ContainsFunc(c.modes, k.In) {
+		t.Seen[k.Name] = t.counts[i]
+		if t.Seeds >= minSeedsForCoverage && k.Must && t.counts[i] == 0 && slices.ContainsFunc(c.modes, k.In) {
 			t.Missing = append(t.Missing, k.Name)
 		}
 	}

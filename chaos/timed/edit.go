@@ -176,7 +176,8 @@ func (w *world) endTrials() {
 		if h.Runs() && h.Core.Progress(h.Reading()).Canary != "" {
 			_, err := h.Core.Promote(h.Reading(), h.WallMillis())
 			h.Logf("promotes what is on trial: %v", err)
-			if h.Turn(h.Reading(), true); err == nil {
+			h.Turn(h.Reading(), true)
+			if err == nil {
 				return
 			}
 		}

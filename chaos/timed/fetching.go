@@ -132,7 +132,8 @@ func (h *host) chooseRelease(c *core.Config) {
 // redrawBurst sometimes gives a budget another burst. Like a limit, it is never raised above its
 // initial value.
 func (w *world) redrawBurst(d *epoch.Document, r *sim.Rand) {
-	if first := w.Setup.Burst; w.fetches() && r.Chance(50) {
+	first := w.Setup.Burst
+	if w.fetches() && r.Chance(50) {
 		d.Budgets[r.IntN(len(d.Budgets))].Burst = sim.Pick(r, first, first, first*3/4, first/2, first/10)
 	}
 }

@@ -215,7 +215,8 @@ func (w *world) problem() (wrong string) {
 				wrong = h.Name + " enforces nothing of " + s.Name
 			}
 		}
-		if w.sums[i].add(sum); wrong == "" && slices.Max(w.sums[i]) < s.Limit*99/100-grain {
+		w.sums[i].add(sum)
+		if wrong == "" && slices.Max(w.sums[i]) < s.Limit*99/100-grain {
 			wrong = fmt.Sprintf("%s: not more than %d of %d have been enforced for a second", s.Name, slices.Max(w.sums[i]), s.Limit)
 		}
 	}

@@ -128,7 +128,8 @@ func (r *Refusal) binding() enforce.Binding {
 	b := r.Binding
 	if !b.Exists() {
 		b = binding.OfBucket(r.Quota.Rate, r.Quota.Cap)
-		if b.Reset, b.Cause = r.Wait, cause.Class; r.Never {
+		b.Reset, b.Cause = r.Wait, cause.Class
+		if r.Never {
 			b.Cause = cause.TooLarge
 		}
 	}

@@ -137,10 +137,12 @@ func appendDetail(dst []byte, n *names, b *enforce.Binding, jitter time.Duration
 	}
 	for rest != "" {
 		before, after, found := strings.Cut(rest, "%")
-		if dst = append(dst, before...); !found {
+		dst = append(dst, before...)
+		if !found {
 			break
 		}
-		switch rest = after[1:]; {
+		rest = after[1:]
+		switch {
 		case after[0] == 'b':
 			dst = append(dst, n.budget...)
 		case after[0] == 'c':
@@ -176,8 +178,11 @@ func appendLimit(dst []byte, b *enforce.Binding) []byte {
 	}
 	if b.Unit == money.Unit {
 		dst = money.AppendDollars(dst, b.Quota)
-	} else if dst = strconv.AppendInt(dst, b.Quota, 10); b.Unit != "" && b.Unit != "requests" {
-		dst = appendWord(append(dst, ' '), b.Unit)
+	} else {
+		dst = strconv.AppendInt(dst, b.Quota, 10)
+		if b.Unit != "" && b.Unit != "requests" {
+			dst = appendWord(append(dst, ' '), b.Unit)
+		}
 	}
 	dst = append(dst, '/')
 	switch {

@@ -45,14 +45,16 @@ func (c *Class) tell(h *setter, f Fields, b *enforce.Binding) {
 		var buf [256]byte
 		policy := c.AppendPolicy(buf[:0], b)
 		both := string(c.AppendState(policy, b)) // one allocation for both header values
-		if h.set("Ratelimit-Policy", both[:len(policy)]); !b.Cause.Final() {
+		h.set("Ratelimit-Policy", both[:len(policy)])
+		if !b.Cause.Final() {
 			h.set("Ratelimit", both[len(policy):])
 		}
 	}
 }
 
 func triple(h *setter, limit, remaining, reset string, b *enforce.Binding) {
-	if h.set(limit, strconv.FormatInt(quotaOf(b), 10)); !b.Cause.Final() {
+	h.set(limit, strconv.FormatInt(quotaOf(b), 10))
+	if !b.Cause.Final() {
 		h.set(remaining, strconv.FormatInt(remainingOf(b), 10))
 		h.set(reset, strconv.FormatInt(Seconds(b.Reset), 10))
 	}
@@ -103,7 +105,8 @@ func (c *Class) appendItem(dst []byte, b *enforce.Binding) []byte {
 // AppendName appends the policy name of the limit b: class, which has the form BUDGET/CLASS,
 // followed by a slash and b.Name if b has a name.
 func AppendName(dst []byte, class string, b *enforce.Binding) []byte {
-	if dst = append(dst, class...); b.Name != "" {
+	dst = append(dst, class...)
+	if b.Name != "" {
 		dst = appendWord(append(dst, '/'), b.Name)
 	}
 	return dst

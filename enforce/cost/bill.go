@@ -36,7 +36,8 @@ func (b *Bill) Admit(now, bodyBytes int64) bool {
 	b.Verdicts, b.Meters, b.paid = make([]enforce.Verdict, len(b.Charges)), make([]*Meter, len(ts)), make([]int64, len(ts))
 	for i, t := range b.Tariffs {
 		r := &ts[i].Request
-		if b.paid[i] = r.Cost; t != nil {
+		b.paid[i] = r.Cost
+		if t != nil {
 			b.paid[i] = t.estimate(r.Tenant, bodyBytes, billstate.CallOf(&b.tickets).Request)
 			r.Cost = min(b.paid[i], t.rule.Cost)
 			ts[i].Extra = b.paid[i] - r.Cost

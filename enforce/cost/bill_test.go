@@ -81,7 +81,8 @@ func TestOvershootIsBoundedByTheEstimateErrorsInFlight(t *testing.T) {
 			for _, last := range all[i:] {
 				sum += last.cost
 				over := sum - perSecond*(last.at-first.at+1e9)/1e9
-				if wasOver = wasOver || over > allowed/3; over > allowed {
+				wasOver = wasOver || over > allowed/3
+				if over > allowed {
 					t.Fatalf("over by %d in %v, allowed %d", over, time.Duration(last.at-first.at), allowed)
 				}
 			}

@@ -117,7 +117,8 @@ func (m *Meter) running(now int64) int64 {
 		return (now - m.start + int64(time.Millisecond) - 1) / int64(time.Millisecond)
 	case Tokens, InputTokens, OutputTokens:
 		t := m.response.Estimate(0)
-		if billstate.CallOf(&m.bill.tickets).SoFar = t; t.Output > m.output {
+		billstate.CallOf(&m.bill.tickets).SoFar = t
+		if t.Output > m.output {
 			m.output, m.outputAt = t.Output, now
 		}
 		return m.tariff.rule.Measure.of(t.Input, t.Output)

@@ -144,7 +144,8 @@ func (r *recording) usage() (s reportedUsage) {
 		u := r.events[len(r.events)-1]
 		s = apart(u.n("prompt_eval_count"), 0, 0, u.n("eval_count"))
 	default:
-		if s = byOpenAI(r.last("usage", "response.usage", "x_groq.usage")); strings.Contains(host, "groq") {
+		s = byOpenAI(r.last("usage", "response.usage", "x_groq.usage"))
+		if strings.Contains(host, "groq") {
 			s.counted -= s.cached
 		}
 	}

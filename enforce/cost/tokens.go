@@ -50,7 +50,8 @@ func (m *Meter) endTokens(e Ending) (paid, spent int64, o Outcome) {
 		t = m.estimateUsage(e, complete)
 	}
 	if known := [...]bool{sum, input, output}[rule.Measure-Tokens]; !complete || !known {
-		if paid, o = m.fallback(e, &t), Broken; complete {
+		paid, o = m.fallback(e, &t), Broken
+		if complete {
 			o = Unreported
 		}
 	}

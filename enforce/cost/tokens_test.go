@@ -57,7 +57,8 @@ func (x exchange) run(piece int) (r result) {
 	*billstate.CallOf(b) = billstate.Call{Request: x.req, Interrupted: x.stranded}
 	b.Admit(start, 0)
 	m := b.Meters[0]
-	if r.reserved = bucket - l.Quota(start, 0).Tokens; x.status > 0 {
+	r.reserved = bucket - l.Quota(start, 0).Tokens
+	if x.status > 0 {
 		m.Head(x.status, x.header)
 	}
 	for p := range slices.Chunk([]byte(x.body), piece) {
@@ -202,7 +203,8 @@ func TestTheEstimateAdaptsToTheOutputAndTheProvider(t *testing.T) {
 	if got := x.run(9).reserved; got != 7000 {
 		t.Errorf("reserved %d at Azure, want 7000", got)
 	}
-	if x.req, x.body, x.whole = nil, sse(text(4)), false; x.run(9).Spent != 10+defaultOutput {
+	x.req, x.body, x.whole = nil, sse(text(4)), false
+	if x.run(9).Spent != 10+defaultOutput {
 		t.Error("cheap calls have lowered the price of hanging up")
 	}
 }
@@ -314,7 +316,8 @@ func TestWorkThatCanBeFetchedLaterIsNoOutage(t *testing.T) {
 	if got := x.run(9); got.Outage || got.Spent != 910 {
 		t.Errorf("a client that has the id spends %d; outage: %v", got.Spent, got.Outage)
 	}
-	if x.status, x.body = -1, ""; !x.run(9).Outage {
+	x.status, x.body = -1, ""
+	if !x.run(9).Outage {
 		t.Error("a client that received no response was charged")
 	}
 }

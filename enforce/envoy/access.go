@@ -19,7 +19,8 @@ func (s *Service) logAccess(ctx context.Context, c *call) {
 		return
 	}
 	e := accesslog.Entry{Listener: s.cfg.Name, Frontend: "rls", Domain: c.domain, Decision: accesslog.Admitted, Waited: c.waited}
-	if c.explain(&e); e.Decision == accesslog.Refused && s.cfg.Shadow {
+	c.explain(&e)
+	if e.Decision == accesslog.Refused && s.cfg.Shadow {
 		e.Decision = accesslog.Shadowed
 	}
 	if !s.deps.Access.Records(e.Decision) {
@@ -58,7 +59,8 @@ func (c *call) explain(e *accesslog.Entry) {
 		}
 	}
 	if c.keyCheck.Log(e) && e.Decision != accesslog.Refused {
-		if e.Decision = accesslog.Refused; c.decided { // the call passed, so the refusing key limit is in shadow mode
+		e.Decision = accesslog.Refused
+		if c.decided { // the call passed, so the refusing key limit is in shadow mode
 			e.Decision = accesslog.Shadowed
 		}
 	}

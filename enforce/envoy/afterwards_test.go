@@ -72,7 +72,8 @@ func TestCostsAfterwardsWithoutTheSettingAreLoggedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask(t, s, edge(hits(vip(), 500)))
-	if ask(t, s, edge(web())); log.Len() > 0 {
+	ask(t, s, edge(web()))
+	if log.Len() > 0 {
 		t.Errorf("a dear request and another descriptor's cheap one: %s", &log)
 	}
 	for _, c := range []struct {

@@ -62,7 +62,8 @@ func handle(srv any, ctx context.Context, receive func(any) error, _ grpc.UnaryS
 	}
 	c.pool = d
 	s := d.service.Load()
-	if c.maxRead = s.maxDescriptorsRead(); s.deps.RateLimit != nil {
+	c.maxRead = s.maxDescriptorsRead()
+	if s.deps.RateLimit != nil {
 		defer func(began time.Time) { s.deps.RateLimit.Stats().RecordCall(time.Since(began)) }(time.Now())
 	}
 	if err := receive(c); err != nil {

@@ -47,7 +47,8 @@ func (c *call) probeClasses(refusal *keyapi.Result) (longer bool) {
 			continue
 		}
 		t := &c.tickets[j.ticket]
-		if t.Probe(c.now, c.tickets[:j.ticket]); t.OK() {
+		t.Probe(c.now, c.tickets[:j.ticket])
+		if t.OK() {
 			continue
 		}
 		if limit := t.Binding(c.now); refusal.OutlastedBy(&limit) {
@@ -68,7 +69,8 @@ func (c *call) applyKeyLimits(ok bool) {
 		if binding.Answers == nil || j.denied {
 			continue
 		}
-		if binding.Or(keyapi.Result{Answers: j.answers, Limit: j.limit, Cost: j.cost}); binding.Name != "" {
+		binding.Or(keyapi.Result{Answers: j.answers, Limit: j.limit, Cost: j.cost})
+		if binding.Name != "" {
 			j.answers, j.label, j.limit, j.cost, j.ofKey = binding.Answers, binding.Name, binding.Limit, binding.Cost, true
 			j.ok = binding.Limit.Cause == cause.None
 		}

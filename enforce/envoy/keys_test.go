@@ -36,7 +36,8 @@ func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
 	wantCodes(t, ask(t, s, edge(hits(key("a"), 0))), "+ +") // zero hits check without charging
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
 	res = ask(t, s, edge(key("b"), key("a")))
-	if wantCodes(t, res, "- +-"); header(res, "retry-after") != "60" || !strings.Contains(string(res.GetRawBody()), `"key_limit":"per-key"`) {
+	wantCodes(t, res, "- +-")
+	if header(res, "retry-after") != "60" || !strings.Contains(string(res.GetRawBody()), `"key_limit":"per-key"`) {
 		t.Errorf("refusal %v", res)
 	}
 	wantCodes(t, ask(t, s, edge(hits(key("b"), 2))), "+ +") // key b has not been charged so far
@@ -44,7 +45,8 @@ func TestADescriptorsStatusHasItsKeysFigures(t *testing.T) {
 	wantCodes(t, ask(t, s, edge(key(""))), "- -")
 	wantCodes(t, ask(t, s, edge()), "- ")
 	res = ask(t, s, edge(describe(entry("x-api-key", "c"), entry("x-api-key", "d"))))
-	if wantCodes(t, res, "- -"); header(res, "retry-after") != "" {
+	wantCodes(t, res, "- -")
+	if header(res, "retry-after") != "" {
 		t.Errorf("a key given twice: %v", res)
 	}
 }
@@ -113,7 +115,8 @@ func TestEnvoyTakesNoSlotAndCountsEveryCallWithoutTheHeader(t *testing.T) {
 	wantCodes(t, ask(t, s, edge(key("a"))), "+ +")
 	wantCodes(t, ask(t, s, edge(key("a"), describe(entry("cookie", " ")))), "+ ++")
 	res := ask(t, s, edge(key("a")))
-	if wantCodes(t, res, "- -"); !strings.Contains(string(res.GetRawBody()), `"cause":"banned"`) {
+	wantCodes(t, res, "- -")
+	if !strings.Contains(string(res.GetRawBody()), `"cause":"banned"`) {
 		t.Errorf("refusal %v", res)
 	}
 	wantCodes(t, ask(t, s, edge(key("a"), describe(entry("cookie", "id=1")))), "+ ++")

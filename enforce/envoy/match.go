@@ -141,7 +141,8 @@ func (m *Matcher) target(t Target) (*Target, error) {
 	}
 	for _, have := range m.targets {
 		same := *have
-		if same.at = t.at; same == t {
+		same.at = t.at
+		if same == t {
 			return have, nil
 		}
 	}

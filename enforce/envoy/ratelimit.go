@@ -64,7 +64,8 @@ func (s *Service) serveAny(ctx context.Context, c *call) error {
 	if c.count > chargedDescriptors && s.mayCharge(c.domain) {
 		c.descriptors = c.descriptors[:0] // the call is then refused as oversized, and counts against no limit
 	}
-	if c.tree.decisive = false; s.deps.RateLimit == nil || c.count > len(c.descriptors) {
+	c.tree.decisive = false
+	if s.deps.RateLimit == nil || c.count > len(c.descriptors) {
 		s.serve(ctx, c)
 		return nil
 	}
@@ -209,7 +210,8 @@ func (t *treeCall) explain(e *accesslog.Entry) {
 	if !t.Over && !t.Shadowed {
 		return
 	}
-	if e.Decision, e.Cause = accesslog.Shadowed, accesslog.RateLimit; t.Over {
+	e.Decision, e.Cause = accesslog.Shadowed, accesslog.RateLimit
+	if t.Over {
 		e.Decision = accesslog.Refused
 	}
 	if i, st := t.exceeded(); st != nil {

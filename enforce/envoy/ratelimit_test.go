@@ -54,7 +54,8 @@ func TestBehindATreeTheBudgetIsChargedAllOrNothing(t *testing.T) {
 		t.Errorf("120 hits of a budget of 100: %s", got)
 	}
 	res := ask(t, s, edge(hits(vip(), 40)))
-	if wantCodes(t, res, "+ +"); res.Statuses[0].LimitRemaining != 1000-160 {
+	wantCodes(t, res, "+ +")
+	if res.Statuses[0].LimitRemaining != 1000-160 {
 		t.Errorf("%v: the tree counts every hit", res)
 	}
 }

@@ -31,7 +31,8 @@ func (s *Service) afterTreeRefusal(ctx context.Context, c *call) (waitsLonger bo
 	if s.payKeys(ctx, c) {
 		c.keyCheck.Finish(false)
 	}
-	if c.now = s.deps.Now(); hasCosts {
+	c.now = s.deps.Now()
+	if hasCosts {
 		s.chargeReported(c)
 	}
 	if s.cfg.Shadow || slices.ContainsFunc(c.results, func(j result) bool { return !j.ok }) { // a refusal by OnUnknown has no retry time

@@ -97,7 +97,8 @@ func (c *call) findBindings() {
 			continue
 		}
 		t := &c.tickets[j.ticket]
-		if j.cost = t.Request.Cost; j.ok {
+		j.cost = t.Request.Cost
+		if j.ok {
 			j.limit = t.Left(c.now) // use the remaining quota even if the descriptor passes only because the service is in shadow mode
 		} else {
 			j.limit = t.Binding(c.now)

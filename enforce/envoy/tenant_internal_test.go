@@ -16,7 +16,8 @@ func TestADescriptorNamesTenantKeyAndPriority(t *testing.T) {
 		{"x", "key", "y"}:    {Flow: uint64(enforce.FlowOf(6, enforce.Normal))},
 	} {
 		var got admit.Request
-		if s.identifyTenant(pairs, &by, &got); got != want {
+		s.identifyTenant(pairs, &by, &got)
+		if got != want {
 			t.Errorf("%v: %+v, want %+v", by, got, want)
 		}
 	}

@@ -59,7 +59,8 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 	if g.isCheck(r) || len(g.cfg.Backends) == 0 {
 		e.Frontend = "check"
 	}
-	if c.explain(&e, w.problem); !g.deps.Access.Records(e.Decision) {
+	c.explain(&e, w.problem)
+	if !g.deps.Access.Records(e.Decision) {
 		return
 	}
 	f := &c.Parsed
@@ -82,7 +83,8 @@ func (g *Gate) logAccess(w *recorder, r *http.Request, c *call) {
 // explain fills in the log entry's budget, class, tenant and cost, and the decision with its cause.
 // problem may be nil.
 func (c *call) explain(e *accesslog.Entry, problem *proxy.Problem) {
-	if e.Tenant = c.Parsed.Team; !c.bill.Free() {
+	e.Tenant = c.Parsed.Team
+	if !c.bill.Free() {
 		charge, ticket := c.bill.PrimaryForLog()
 		e.Budget, e.Class, e.Tenant, e.Cost = charge.To.Budget, charge.To.Name, ticket.Request.Name, ticket.Request.Cost
 		if why := ticket.Cause(); why != cause.None && !c.keyRefused {

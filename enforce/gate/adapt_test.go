@@ -55,7 +55,8 @@ func TestOnlyResponsesAboutCapacityCountAsThrottling(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		hangUp = cancel
 		sendOne(ctx, w.gate(gate.Config{Backends: to(serve(t, c.backend)), ResponseTimeout: c.timeout}), nil)
-		if cancel(); controller().Throttled != c.throttled {
+		cancel()
+		if controller().Throttled != c.throttled {
 			t.Errorf("%s: want %d ppm throttled", c.name, c.throttled)
 		}
 	}
@@ -93,7 +94,8 @@ func TestABudgetInTokensReceivesTheActualCost(t *testing.T) {
 		m := newMetered(t, tokenCharge(cost.Tokens), func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", contentType)
 			usage := fmt.Sprintf(`{"usage":{"total_tokens":%d}}`, used)
-			if used += 160; contentType != "application/json" {
+			used += 160
+			if contentType != "application/json" {
 				usage = "data: " + usage + "\n\ndata: [DONE]\n\n"
 			}
 			io.WriteString(w, usage)
@@ -101,7 +103,8 @@ func TestABudgetInTokensReceivesTheActualCost(t *testing.T) {
 		origin := m.tokens.lim.Origin()
 		adapttest.Adapt(origin)
 		for _, want := range []int64{42, 42 + 160/16} {
-			if sendOne(t.Context(), m.gate, strings.NewReader(`{"model":"m","messages":[]}`)); origin.UsualCost() != want {
+			sendOne(t.Context(), m.gate, strings.NewReader(`{"model":"m","messages":[]}`))
+			if origin.UsualCost() != want {
 				t.Errorf("%s: the usual cost is %d, want %d", contentType, origin.UsualCost(), want)
 			}
 		}

@@ -54,7 +54,8 @@ func (z *zone) set(addresses ...string) { z.addresses.Store(&addresses) }
 
 func (z *zone) answer(m dnsmessage.Message) []byte {
 	q, addresses := m.Questions[0], *z.addresses.Load()
-	if m.Response, m.Authoritative, m.Additionals = true, true, nil; len(addresses) == 0 {
+	m.Response, m.Authoritative, m.Additionals = true, true, nil
+	if len(addresses) == 0 {
 		m.RCode = dnsmessage.RCodeServerFailure
 	}
 	for _, text := range addresses {
@@ -134,7 +135,8 @@ func answers(g *gate.Gate, n int, session string) map[string]int {
 	for range n {
 		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
 		r.Header.Set("X-Session", session)
-		if g.ServeHTTP(w, r); w.Code == http.StatusOK {
+		g.ServeHTTP(w, r)
+		if w.Code == http.StatusOK {
 			got[w.Body.String()]++
 		} else {
 			got[fmt.Sprint(w.Code)]++
@@ -166,7 +168,8 @@ func TestAllAddressesOfANameAreUsedAndFollowDNS(t *testing.T) {
 
 		r.set("127.0.0.1")
 		r.now.Add(int64(time.Hour))
-		if awaitAnswers(t, r.proxy, "1:6"); faults(r.proxy) != "" {
+		awaitAnswers(t, r.proxy, "1:6")
+		if faults(r.proxy) != "" {
 			t.Error(faults(r.proxy))
 		}
 	}
@@ -200,7 +203,8 @@ func TestAServerWithOnlyOneVersionOfIPIsNoFault(t *testing.T) {
 
 func TestANameThatDoesNotResolveYetIsUsedOnceItDoes(t *testing.T) {
 	r := newReplicas(t, "http", gate.Config{})
-	if wantHits(t, "before", answers(r.proxy, 2, ""), "502:2"); !strings.Contains(faults(r.proxy), "does not resolve") {
+	wantHits(t, "before", answers(r.proxy, 2, ""), "502:2")
+	if !strings.Contains(faults(r.proxy), "does not resolve") {
 		t.Errorf("faults: %q", faults(r.proxy))
 	}
 	r.set("127.0.0.1", "127.0.0.2")
@@ -216,7 +220,8 @@ func TestAStickyKeyKeepsItsAddressOnEveryNode(t *testing.T) {
 	a, b, used := node("127.0.0.1", "127.0.0.2", "127.0.0.3"), node("127.0.0.3", "127.0.0.1", "127.0.0.2"), map[string]int{}
 	for key := range 90 {
 		here, there := fmt.Sprint(answers(a, 2, fmt.Sprint(key))), fmt.Sprint(answers(b, 2, fmt.Sprint(key)))
-		if used[here]++; here != there {
+		used[here]++
+		if here != there {
 			t.Errorf("key %d: %s and %s", key, here, there)
 		}
 	}
@@ -250,7 +255,8 @@ func TestEachAddressIsProbed(t *testing.T) {
 		r := newReplicas(t, "http", gate.Config{Steering: steeringIf(steered, "app")}, "127.0.0.1", "127.0.0.2", "127.0.0.3")
 		probing(t, r.proxy, func(*gate.Prober) {})
 		r.sick.Store(2)
-		if awaitAnswers(t, r.proxy, "1:3 3:3"); !strings.Contains(faults(r.proxy), "at 127.0.0.2 is avoided because it answers 503 to GET /healthz") {
+		awaitAnswers(t, r.proxy, "1:3 3:3")
+		if !strings.Contains(faults(r.proxy), "at 127.0.0.2 is avoided because it answers 503 to GET /healthz") {
 			t.Errorf("faults: %q", faults(r.proxy))
 		}
 		r.sick.Store(0)

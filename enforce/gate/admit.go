@@ -33,8 +33,11 @@ type admitter struct {
 func (a *admitter) admit(w http.ResponseWriter, r *http.Request, c *call) {
 	if c.mayWait(a.queue) {
 		a.admitOrWait(w, r, c)
-	} else if a.admitOnce(r, c); c.verdict == http.StatusTooManyRequests && (c.waitsForStatus() || c.keyCheck.ClassWait() > 0) {
-		a.waitAfterRefusal(w, r, c)
+	} else {
+		a.admitOnce(r, c)
+		if c.verdict == http.StatusTooManyRequests && (c.waitsForStatus() || c.keyCheck.ClassWait() > 0) {
+			a.waitAfterRefusal(w, r, c)
+		}
 	}
 }
 
@@ -103,7 +106,8 @@ func (a *admitter) decide(ctx context.Context, c *call, proxied *http.Request) (
 		return http.StatusTooManyRequests
 	}
 	admitted := a.payOrFetch(ctx, c, proxied)
-	if c.keyCheck.Finish(admitted); !admitted {
+	c.keyCheck.Finish(admitted)
+	if !admitted {
 		return http.StatusTooManyRequests
 	}
 	if !c.model.Background {
@@ -125,10 +129,12 @@ func (a *admitter) payKeys(ctx context.Context, c *call, proxied *http.Request) 
 	if proxied != nil {
 		c.keyCheck.HoldFor = keycheck.RenewedTTL
 	}
-	if c.bill.ReportTo(c.keyCheck); c.model.On() {
+	c.bill.ReportTo(c.keyCheck)
+	if c.model.On() {
 		c.model.ReportTo(c.keyCheck)
 	}
-	if c.keyCheck.AddRequest(&c.Parsed, a.rules.keyTenant(c)); c.Exempt {
+	c.keyCheck.AddRequest(&c.Parsed, a.rules.keyTenant(c))
+	if c.Exempt {
 		c.keyCheck.KeepOnly(policy.Priced)
 	}
 	if c.model.On() && !c.model.HasPrices(&c.Request, c.keyCheck) {
@@ -188,7 +194,8 @@ func (g *Gate) refundUndelivered(w http.ResponseWriter, r *http.Request, c *call
 	if c.verdict != http.StatusOK || c.keyCheck.Empty() || !c.viaServeAsk && !g.isCheck(r) {
 		return
 	}
-	if httpserver.Send(w); c.keyCheck.Late() && httpserver.Undelivered(r.Context(), w) {
+	httpserver.Send(w)
+	if c.keyCheck.Late() && httpserver.Undelivered(r.Context(), w) {
 		c.keyCheck.Finish(false)
 	}
 }

@@ -47,7 +47,8 @@ func TestATeamsKeyReachesTheBackendInNoPlace(t *testing.T) {
 			} else if name != "" {
 				r.Header.Set(name, value)
 			}
-			if r.Header.Set("Authorization", "Bearer "+shown); shown == "" {
+			r.Header.Set("Authorization", "Bearer "+shown)
+			if shown == "" {
 				r.Method = "OPTIONS"
 				r.Header.Del("Authorization")
 				r.Header.Set("Origin", "https://app.example")
@@ -67,7 +68,8 @@ func TestATeamsKeyReachesTheBackendInNoPlace(t *testing.T) {
 		r, w := httptest.NewRequest("GET", "/v1/"+other+"/models", nil), httptest.NewRecorder()
 		r.Header.Set("Authorization", header)
 		r.Header.Set("User-Agent", other)
-		if g.ServeHTTP(w, r); w.Code != 401 || strings.Contains(fmt.Sprint(r.RequestURI, r.URL, r.Header, w.Body), other) {
+		g.ServeHTTP(w, r)
+		if w.Code != 401 || strings.Contains(fmt.Sprint(r.RequestURI, r.URL, r.Header, w.Body), other) {
 			t.Errorf("a key in the path: status %d, and there remain %s %v", w.Code, r.RequestURI, r.Header)
 		}
 	}

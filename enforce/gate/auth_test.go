@@ -50,7 +50,8 @@ func TestABackendGetsItsOwnKeyAndNoneOfTheTeam(t *testing.T) {
 	}
 	for _, header := range []string{"X-None: 1", "Authorization: Bearer " + accountKey} {
 		a = send(t, "GET", u, "/v1/models", header)
-		if wantStatus(t, a, 401); !strings.Contains(a.body, `"error":{"message":"this gateway`) || strings.Contains(a.body, accountKey) {
+		wantStatus(t, a, 401)
+		if !strings.Contains(a.body, `"error":{"message":"this gateway`) || strings.Contains(a.body, accountKey) {
 			t.Errorf("the refusal is %s", a.body)
 		}
 	}
@@ -58,7 +59,8 @@ func TestABackendGetsItsOwnKeyAndNoneOfTheTeam(t *testing.T) {
 		t.Errorf("%v strangers were counted", got)
 	}
 	a = send(t, "OPTIONS", u, "/v1/models", "Origin: http://app.example", "Access-Control-Request-Method: POST")
-	if wantStatus(t, a, 200); strings.Contains(a.body, accountKey) {
+	wantStatus(t, a, 200)
+	if strings.Contains(a.body, accountKey) {
 		t.Error("a preflight without a key has used that of the backend")
 	}
 	wantStatus(t, send(t, "TRACE", u, "/", asSearch), 405)
@@ -86,7 +88,8 @@ func TestOnlyWhatABrowserSendsIsAFreePreflight(t *testing.T) {
 			name, value, _ := strings.Cut(line, ": ")
 			r.Header.Set(name, value)
 		}
-		if g.ServeHTTP(w, r); w.Code != c.want {
+		g.ServeHTTP(w, r)
+		if w.Code != c.want {
 			t.Errorf("%s %s: got %d, want %d", c.header, c.body, w.Code, c.want)
 		}
 	}

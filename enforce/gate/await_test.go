@@ -57,7 +57,8 @@ func (c *cold) send(requests int, path string) {
 	for range requests {
 		c.clients.Go(func() {
 			w := httptest.NewRecorder()
-			switch c.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil)); w.Code {
+			c.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+			switch w.Code {
 			case http.StatusOK:
 				c.admitted.Add(1)
 			case http.StatusTooManyRequests:
@@ -93,7 +94,8 @@ func TestRequestsWaitForTheFirstShareAndAreDemandOnce(t *testing.T) {
 		if took := time.Since(c.began) - time.Second; took < 200*time.Millisecond || took > 350*time.Millisecond {
 			t.Errorf("20 requests took %v at 100 a second", took)
 		}
-		if time.Sleep(time.Second); c.awaited() != 0 || c.limiter.Repeats(0) != 0 {
+		time.Sleep(time.Second)
+		if c.awaited() != 0 || c.limiter.Repeats(0) != 0 {
 			t.Error("the requests still count as waiting, or as repeats")
 		}
 	})

@@ -47,7 +47,8 @@ func (s *ruleSet) compileBackendSets() error {
 		for i := 0; haveBudgets(backends) && i < len(backends); i++ {
 			b := cmp.Or(backends[i].Budgets, &BackendBudgets{})
 			own, err := s.compileCharges(b.Target, b.Charges, tenant)
-			if w.Charges, errs = append(w.Charges, own), append(errs, err); own != nil {
+			w.Charges, errs = append(w.Charges, own), append(errs, err)
+			if own != nil {
 				w.Eligible = append(w.Eligible, i)
 			}
 			for _, c := range own {
@@ -67,7 +68,8 @@ func (s *ruleSet) compileBackendSets() error {
 func attachProxies(sets []charging.BackendSet, rules []Rule, listeners *proxy.Proxy) {
 	group := 0
 	for i := range sets {
-		if sets[i].Proxy = listeners; i < len(rules) && len(rules[i].Backends) > 0 {
+		sets[i].Proxy = listeners
+		if i < len(rules) && len(rules[i].Backends) > 0 {
 			sets[i].Proxy = listeners.Group(group)
 			group++
 		}
@@ -141,7 +143,8 @@ func (g *Gate) send(w http.ResponseWriter, r *http.Request, c *call, x *proxy.Ex
 			others = c.Backends.FilterEligible(x.Others())
 		}
 		if len(others) == 0 || !g.failOver(w, r, c, x, res, others) {
-			if c.bill.OnResponse(c.watch, res, g.deps.Now); len(others) > 0 {
+			c.bill.OnResponse(c.watch, res, g.deps.Now)
+			if len(others) > 0 {
 				x.OthersAreFull()
 			}
 			return res, problem
@@ -162,7 +165,8 @@ func (g *Gate) failOver(w http.ResponseWriter, r *http.Request, c *call, x *prox
 	g.biller.SetBackend(&next.bill, &next.Parsed, c.Backends.Charges[others[0]])
 	c.releaseSeat()
 	g.admitter.admit(w, r, &next)
-	if c.seat, c.wait.took = next.seat, c.wait.took+next.wait.took; next.verdict != http.StatusOK {
+	c.seat, c.wait.took = next.seat, c.wait.took+next.wait.took
+	if next.verdict != http.StatusOK {
 		return false
 	}
 	failure := charging.Failure{Status: x.Failure(), Sent: x.Sent(), Connected: x.Connected()}

@@ -223,7 +223,8 @@ func TestNoCallFailsWhileOneOfTwoDeploymentsDoesAndATeamPaysOnce(t *testing.T) {
 				const calls = 4
 				a := newAccount(t, map[string]int64{"calls-a": 100, "calls-b": 100, "tokens": tokensAtFirst, "tokens-a": tokensAtFirst, "tokens-b": tokensAtFirst})
 				bad, good := newDeployment(t, "Bad"), newDeployment(t, "Good")
-				if bad.fail(failure); failure == nil {
+				bad.fail(failure)
+				if failure == nil {
 					bad.URL = &url.URL{Scheme: "http", Host: closedPort(t)}
 				}
 				cfg := gate.Config{Backends: []gate.Backend{bad.Backend, good.Backend}, Charges: tokensOf("tokens")}

@@ -51,7 +51,8 @@ const (
 func pricedGateway(t *testing.T, answer string) func(method, path, body string) *httptest.ResponseRecorder {
 	const key = "sk-team-K8D3VZ6HP2J9YF4A"
 	provider := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if io.Copy(io.Discard, r.Body); strings.HasPrefix(answer, "data:") {
+		io.Copy(io.Discard, r.Body)
+		if strings.HasPrefix(answer, "data:") {
 			w.Header().Set("Content-Type", "text/event-stream")
 		}
 		io.WriteString(w, answer)
@@ -82,7 +83,8 @@ func pricedGateway(t *testing.T, answer string) func(method, path, body string) 
 	t.Cleanup(g.Close)
 	return func(method, path, body string) *httptest.ResponseRecorder {
 		r, res := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
-		if r.Header.Set("Authorization", "Bearer "+key); strings.HasPrefix(body, "--b") {
+		r.Header.Set("Authorization", "Bearer "+key)
+		if strings.HasPrefix(body, "--b") {
 			r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 		}
 		g.ServeHTTP(res, r)

@@ -31,7 +31,8 @@ func TestCurlDoesNotRepeatAPostWhoseBackendDiedInItsResponse(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, %d bytes", c.name, len(arrived)), func(t *testing.T) {
 				var orders atomic.Int64
 				cfg := gate.Config{Backends: to(origin(t, func(w http.ResponseWriter, r *http.Request) {
-					if io.Copy(io.Discard, r.Body); r.URL.Path != "/order" {
+					io.Copy(io.Discard, r.Body)
+					if r.URL.Path != "/order" {
 						return
 					}
 					orders.Add(1)
@@ -98,7 +99,8 @@ func TestLargeTrailersOfAResponsePass(t *testing.T) {
 				t.Fatal(err)
 			}
 			body, err := io.ReadAll(res.Body)
-			if res.Body.Close(); err != nil || string(body) != "body" || res.Trailer.Get("Signature") != value {
+			res.Body.Close()
+			if err != nil || string(body) != "body" || res.Trailer.Get("Signature") != value {
 				t.Errorf("%s, %d bytes: body %q, %v, and a trailer of %d bytes", method, size, body, err, len(res.Trailer.Get("Signature")))
 			}
 		}

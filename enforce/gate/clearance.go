@@ -54,7 +54,8 @@ func (g *Gate) siteOf(f *match.Request) clearance.Site {
 // match finds the clearance and the charges of a parsed request.
 func (g *Gate) match(c *call) {
 	g.readClearance(c)
-	if g.rules.match(c); c.visitor.mayChallenge {
+	g.rules.match(c)
+	if c.visitor.mayChallenge {
 		g.rules.findOverload(c)
 	}
 }
@@ -73,7 +74,8 @@ func (g *Gate) checkCookies(c *call) {
 	}
 	if clearance.MayContain(f.Header["Cookie"]) {
 		found, presented := g.findClearance(keys, f)
-		if f.Clearance, c.visitor.issued = found.ID, found.Issued; found.ID != 0 {
+		f.Clearance, c.visitor.issued = found.ID, found.Issued
+		if found.ID != 0 {
 			g.counters.clearance.valid.Add(1)
 			return
 		} else if presented {

@@ -44,7 +44,8 @@ func newWebEdge(w *fixture, cfg gate.Config, limits ...policy.Limit) *webEdge {
 	w.t.Cleanup(e.log.Close)
 	deps := w.deps()
 	deps.ClearanceKeys, deps.Access = new(clearance.CurrentKeys), e.log
-	if deps.ClearanceKeys.Store(&e.keys); limits != nil {
+	deps.ClearanceKeys.Store(&e.keys)
+	if limits != nil {
 		deps.Keys = &keylimittest.New(w.t, true, limits...).Service
 	}
 	cfg.Name, cfg.TrustedHops, cfg.Default = "edge", 1, gate.Target{Budget: "origin", Class: "low"}
@@ -146,7 +147,8 @@ func TestABackendClearsAVisitorForOneHostAndNetwork(t *testing.T) {
 func TestAClientsOwnSubakClearDoesNothing(t *testing.T) {
 	e := newWebEdge(newFixture(t, 100, 100), gate.Config{})
 	a := e.get("/", "Subak-Clear: true", "Subak_Clear: true")
-	if wantHeader(t, a, "Set-Cookie", ""); strings.Contains(strings.ToLower(a.body), "clear") {
+	wantHeader(t, a, "Set-Cookie", "")
+	if strings.Contains(strings.ToLower(a.body), "clear") {
 		t.Errorf("the backend got %s", a.body)
 	}
 }
@@ -217,7 +219,8 @@ func TestEveryNavigationIsChallengedWhileItsClassIsOverloaded(t *testing.T) {
 
 	e.overload()
 	a := e.get("/", navigation)
-	if wantKind(t, a, "challenge"); e.counts(1).Offered != 3 || e.counts(1).Admitted != 2 {
+	wantKind(t, a, "challenge")
+	if e.counts(1).Offered != 3 || e.counts(1).Admitted != 2 {
 		t.Errorf("the challenged request must count as demand: %+v", e.counts(1))
 	}
 	wantKind(t, e.get("/image.png"), "200")
@@ -363,7 +366,8 @@ func TestABusyListenerSendsTheOperatorsRefusalPage(t *testing.T) {
 	<-entered
 	defer close(release)
 	a := send(t, "GET", u, "/", navigation)
-	if wantKind(t, a, "retry"); a.StatusCode != 503 || !strings.HasPrefix(a.body, "<h1>Ours</h1>") {
+	wantKind(t, a, "retry")
+	if a.StatusCode != 503 || !strings.HasPrefix(a.body, "<h1>Ours</h1>") {
 		t.Errorf("got %d: %s", a.StatusCode, a.body)
 	}
 	wantKind(t, send(t, "GET", u, "/"), "503")

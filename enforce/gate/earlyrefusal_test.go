@@ -47,7 +47,8 @@ func flood(t *testing.T, g *gate.Gate, gap time.Duration, passes, retryAfter int
 		})
 		time.Sleep(gap)
 	}
-	if clients.Wait(); passed != passes {
+	clients.Wait()
+	if passed != passes {
 		t.Errorf("%d requests passed, want %d", passed, passes)
 	}
 	if len(faults) > 0 {

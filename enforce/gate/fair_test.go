@@ -48,7 +48,8 @@ func TestAFairClassFindsTenantKeyAndPriority(t *testing.T) {
 			got := 0
 			for i := range 2500 {
 				w.now.Add(1e7)
-				if passes(c.flood, i); i%5 == 0 && passes(c.client, i) && i >= 1500 {
+				passes(c.flood, i)
+				if i%5 == 0 && passes(c.client, i) && i >= 1500 {
 					got++
 				}
 			}

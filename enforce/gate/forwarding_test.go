@@ -38,7 +38,8 @@ func TestAnUntrustedProxyIsNoticed(t *testing.T) {
 			if got := k.UntrustedProxy(); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
-			if k.fixture.now.Add(int64(time.Hour)); k.UntrustedProxy() != "" {
+			k.fixture.now.Add(int64(time.Hour))
+			if k.UntrustedProxy() != "" {
 				t.Error("it is still reported an hour later")
 			}
 		})

@@ -91,7 +91,8 @@ func (g *Gate) Renew(cfg Config, limits enforce.Limits) (*Gate, error) {
 	for name, value := range cfg.AddHeaders {
 		next.responder.added.Set(name, value)
 	}
-	if next.models = next.newModels(log); cfg.Clearance != nil || cfg.RefusalPage {
+	next.models = next.newModels(log)
+	if cfg.Clearance != nil || cfg.RefusalPage {
 		next.pages = page.New(cfg.RefusalHTML)
 	}
 	return next, nil

@@ -144,7 +144,8 @@ func TestAClientThatIsGoneFreesTheOrigin(t *testing.T) {
 func TestAKeptConnectionIsWatchedToo(t *testing.T) {
 	arrived, free := make(chan struct{}), make(chan struct{})
 	c, _ := dialProxy(t, false, func(w http.ResponseWriter, r *http.Request) {
-		if reads(w, r); r.Method == http.MethodPost {
+		reads(w, r)
+		if r.Method == http.MethodPost {
 			close(arrived)
 			<-r.Context().Done()
 			close(free)

@@ -52,7 +52,8 @@ func TestUnfinishedHeadsAreEvictedForClientsThatFinishTheirs(t *testing.T) {
 					t.Helper()
 					io.WriteString(c, text)
 					answer := make([]byte, 1000)
-					if n, err := c.Read(answer); !bytes.HasPrefix(answer, []byte("HTTP/1.1 200")) {
+					n, err := c.Read(answer)
+					if !bytes.HasPrefix(answer, []byte("HTTP/1.1 200")) {
 						t.Errorf("%q, %v", answer[:n], err)
 					}
 				}

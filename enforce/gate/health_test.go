@@ -152,7 +152,8 @@ func TestOneClientsOwnErrorsTakeNoBackendFromTheOthers(t *testing.T) {
 			}
 			if steered {
 				samples := make([]route.Sample, 3)
-				if f.table.Collect(samples); samples[0].Failed > 1 || samples[0].Failing {
+				f.table.Collect(samples)
+				if samples[0].Failed > 1 || samples[0].Failing {
 					t.Errorf("steering got %+v", samples[0])
 				}
 			}

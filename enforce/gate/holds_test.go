@@ -198,7 +198,8 @@ func TestAHoldIsSettledBeforeTheClientSeesWhatEndsIt(t *testing.T) {
 			for pair := range 9 {
 				var got []string
 				next := func() { got = append(got, c.outcome(pair/3, "")) }
-				if c.serve(pair, eagerClient{httptest.NewRecorder(), next, next}, ""); fmt.Sprint(got) != want {
+				c.serve(pair, eagerClient{httptest.NewRecorder(), next, next}, "")
+				if fmt.Sprint(got) != want {
 					c.t.Errorf("requests after the head and the body got %v, want %s", got, want)
 				}
 			}
@@ -291,7 +292,8 @@ func TestWaitingGivesNoFurtherGuesses(t *testing.T) {
 				guesses++
 			}
 		}
-		if c.expect("", outcomes{"banned": 3}); guesses != 5 {
+		c.expect("", outcomes{"banned": 3})
+		if guesses != 5 {
 			c.t.Errorf("%d guesses reached the backend, want 5", guesses)
 		}
 	})

@@ -69,7 +69,8 @@ func newJobCluster(t *testing.T, o jobOptions) *jobCluster {
 	prices.Store(list)
 	keys, _ := teams.Parse("search sk-search-K8D3VZ6HP2J9YF4A\nsupport sk-support-K8D3VZ6HP2J9YF4A")
 	for _, m := range c.members {
-		if m.SetNotes(m.Counter); !o.noLimits {
+		m.SetNotes(m.Counter)
+		if !o.noLimits {
 			m.Set(keylimit.NewLimits([]policy.Limit{limit(money.Unit, policy.Priced), limit("tokens", "tokens")}, keylimit.Environment{Counter: m.Counter, Wall: time.Now}))
 		}
 		w, tokens := newFixture(t, 0, 1000), newFixture(t, 0, 1_000_000)
@@ -81,7 +82,8 @@ func newJobCluster(t *testing.T, o jobOptions) *jobCluster {
 			Name: "gateway", Teams: new(teams.Keys), Backends: to(&url.URL{Scheme: "http", Host: "127.0.0.1:1"}), Rules: o.rules,
 			Default: gate.Target{Budget: "origin", Class: "low"}, Charges: []gate.Charge{tokenCharge(cost.Tokens)},
 		}
-		if cfg.Teams.Set(keys); o.configure != nil {
+		cfg.Teams.Set(keys)
+		if o.configure != nil {
 			o.configure(&cfg)
 		}
 		g, err := gate.New(cfg, deps)
@@ -122,7 +124,8 @@ func (c *jobCluster) send(node int, call jobCall, want int) {
 	r := httptest.NewRequestWithContext(context.WithValue(c.t.Context(), jobCallKey{}, call), method, path, strings.NewReader(call.body))
 	r.Header.Set("Authorization", "Bearer sk-"+cmp.Or(call.team, "search")+"-K8D3VZ6HP2J9YF4A")
 	res := httptest.NewRecorder()
-	if c.gates[node].ServeHTTP(res, r); res.Code != want {
+	c.gates[node].ServeHTTP(res, r)
+	if res.Code != want {
 		c.t.Errorf("%s: got %d %s, want %d", call.route, res.Code, res.Body, want)
 	}
 }
@@ -340,7 +343,8 @@ func TestAJobIsBilledOnceIfAnyNodeCrashes(t *testing.T) {
 	for i := range 6 {
 		synctest.Test(t, func(t *testing.T) {
 			c, crashes := newJobCluster(t, jobOptions{}), i%3
-			if c.send(crashes, startBackground(jobResponse("queued", 0)), 200); i < 3 {
+			c.send(crashes, startBackground(jobResponse("queued", 0)), 200)
+			if i < 3 {
 				c.send(crashes, pollBackground("completed", 900), 200)
 			}
 			time.Sleep(200 * time.Millisecond)

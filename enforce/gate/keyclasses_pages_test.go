@@ -59,7 +59,8 @@ func (e *distantEdge) load(g *gate.Gate, requests, connections int, cleared bool
 					v := clearance.Visitor{Host: r.Host, Client: netip.MustParseAddrPort(r.RemoteAddr).Addr()}
 					r.AddCookie(e.keys.Grant(v, clearance.Clearance{ID: 1, Issued: time.Now().Unix()}, time.Hour, false))
 				}
-				if g.ServeHTTP(w, r); w.Code == http.StatusOK {
+				g.ServeHTTP(w, r)
+				if w.Code == http.StatusOK {
 					served.Add(1)
 				}
 			}

@@ -63,7 +63,8 @@ func (k *keyed) do(target string, header ...string) response {
 	r, w := httptest.NewRequestWithContext(ctx, method, target, nil), httptest.NewRecorder()
 	for _, line := range header {
 		name, value, _ := strings.Cut(line, ": ")
-		if r.Header.Add(name, value); name == "From" {
+		r.Header.Add(name, value)
+		if name == "From" {
 			r.RemoteAddr = value
 		}
 	}
@@ -347,7 +348,8 @@ func TestAProxyMayKeepOnlyAKeysRefusalAndOnlyBriefly(t *testing.T) {
 		k.Advance(c.after)
 		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "/v1/quota/ask", strings.NewReader(c.body))
 		r.Header.Set("Content-Type", c.kind)
-		if k.ServeAsk(w, r, c.current); w.Code != c.status || w.Header().Get("X-Subak-Keep") != c.keep {
+		k.ServeAsk(w, r, c.current)
+		if w.Code != c.status || w.Header().Get("X-Subak-Keep") != c.keep {
 			t.Errorf("%.20q: %d %v, want %d and to keep it for %q", c.body, w.Code, w.Header(), c.status, c.keep)
 		}
 	}

@@ -71,7 +71,8 @@ func (c *Config) objectPolicy() *objects.Policy {
 	}
 	p, backends := &objects.Policy{Isolate: c.Isolate}, len(c.Backends)
 	for _, r := range c.Rules {
-		if backends += len(r.Backends); c.Isolate {
+		backends += len(r.Backends)
+		if c.Isolate {
 			p.Share(r.Match.Path)
 			p.Share(r.Match.Model)
 		}
@@ -111,7 +112,8 @@ func (g *Gate) matchModelCall(w http.ResponseWriter, r *http.Request, c *call) {
 		return
 	}
 	c.bill.Model = m.ForBill()
-	if g.rules.writeBill(c, charges); c.Problem == nil {
+	g.rules.writeBill(c, charges)
+	if c.Problem == nil {
 		m.Place(w, r, in)
 	}
 }
@@ -139,7 +141,8 @@ func (g *Gate) serveTeamLimits(w http.ResponseWriter, r *http.Request, c *call) 
 
 // replaceAccountHeaders shows a team its own limits, never those of the provider account that it shares.
 func (rs *responder) replaceAccountHeaders(h http.Header, r *http.Request, c *call) {
-	if modelcall.HideAccount(h); !rs.cfg.QuietAdmitted {
+	modelcall.HideAccount(h)
+	if !rs.cfg.QuietAdmitted {
 		rs.addQuota(h, nil, c, rs.deps.Now())
 		rs.addTeamHeaders(h, r, c)
 	}

@@ -95,7 +95,8 @@ func TestAnOutageCostsNoAllowanceAndNoKeyLimit(t *testing.T) {
 		}
 	})
 	for range 2 * monthlyCalls {
-		if a.bucket.now.Add(1e9); a.chat(`{"model":"m","max_tokens":900}`).Code == 429 {
+		a.bucket.now.Add(1e9)
+		if a.chat(`{"model":"m","max_tokens":900}`).Code == 429 {
 			t.Fatal("the outage has spent a limit")
 		}
 	}
@@ -183,7 +184,8 @@ func TestABackendThatRefusesStreamOptionsIsAskedOnlyOnce(t *testing.T) {
 			Options any `json:"stream_options"`
 		}
 		json.NewDecoder(r.Body).Decode(&body)
-		switch requests.Add(1); {
+		requests.Add(1)
+		switch {
 		case body.Model == "wrong":
 			http.Error(w, "no such model", 400)
 		case body.Options != nil:

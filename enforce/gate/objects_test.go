@@ -146,7 +146,8 @@ func TestAFollowUpGoesWhereItsObjectIs(t *testing.T) {
 				}
 				second := o.create("POST /v1/files", uploadOf("user_data", "2"))
 				o.create("POST /v1/chat/completions", `{"model":"m","file_ids":["`+file+`","`+second+`"],"stream":true}`)
-				if both := `{"model":"m","file_id":"` + file + `","previous_response_id":"` + response + `"}`; isolate && model == "m" {
+				both := `{"model":"m","file_id":"` + file + `","previous_response_id":"` + response + `"}`
+				if isolate && model == "m" {
 					o.create("POST /v1/responses", both)
 				} else if isolate {
 					o.expect(400, "search", "POST /v1/responses", both)
@@ -240,7 +241,8 @@ func TestARefusedResponsesWebSocketMakesTheClientUseHTTP(t *testing.T) {
 			for path, want := range map[string]int{"/v1/responses": 426, "/v1/other": 403} {
 				r, res := httptest.NewRequest("GET", path, nil), httptest.NewRecorder()
 				r.Header = http.Header{"Authorization": {"Bearer sk-search-K8D3VZ6HP2J9YF4A"}, "Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
-				if c.gates[0].ServeHTTP(res, r); res.Code != want {
+				c.gates[0].ServeHTTP(res, r)
+				if res.Code != want {
 					t.Errorf("%s: %s gets %d %s, want %d", name, path, res.Code, res.Body, want)
 				}
 			}

@@ -74,7 +74,8 @@ func (g *Gate) serveModule(w http.ResponseWriter, r *http.Request) {
 		announceClose(w, r, c)
 		defer g.reportToConnection(r, c)
 	}
-	if c.Parsed.Read(r, &g.trust); c.Parsed.Problem != "" {
+	c.Parsed.Read(r, &g.trust)
+	if c.Parsed.Problem != "" {
 		g.responder.reject(w, r, &proxy.Problem{Status: http.StatusBadRequest, Detail: c.Parsed.Problem})
 		return
 	}
@@ -105,7 +106,8 @@ func (g *Gate) refuseWithPage(w http.ResponseWriter, r *http.Request, c *call) (
 	if !c.BodyRead {
 		g.responder.limitDrain(w, r)
 	}
-	if g.responder.addConfiguredHeaders(w.Header(), r); c.viaServeAsk {
+	g.responder.addConfiguredHeaders(w.Header(), r)
+	if c.viaServeAsk {
 		w.Header()[pageField] = []string{string(p.AppendToken(nil))}
 	}
 	g.pages.Write(w, http.StatusTooManyRequests, &p)

@@ -121,7 +121,8 @@ func (s *site) connect(from, preamble string, h2 bool) *http.ClientConn {
 	tr := s.socket.transport(s.t, h2)
 	tr.DialContext = func(context.Context, string, string) (net.Conn, error) {
 		c := s.dial(from)
-		if s.latest = c; preamble != "" {
+		s.latest = c
+		if preamble != "" {
 			io.WriteString(c, preamble)
 		}
 		return c, nil
@@ -177,7 +178,8 @@ func (s *site) flood(conns []*http.ClientConn, streams int, path string, length 
 		for range streams {
 			clients.Go(func() {
 				for ; ctx.Err() == nil; time.Sleep(10 * time.Millisecond) {
-					if status := statusOn(ctx, c, path); ctx.Err() == nil {
+					status := statusOn(ctx, c, path)
+					if ctx.Err() == nil {
 						counts[status].Add(1)
 					}
 				}
@@ -262,7 +264,8 @@ func TestConnectionsThatArePausedTogetherResumeAtDifferentTimes(t *testing.T) {
 				}
 			})
 		}
-		if clients.Wait(); times.Load() == 1 {
+		clients.Wait()
+		if times.Load() == 1 {
 			t.Error("all connections resumed at once")
 		}
 	})
@@ -403,7 +406,8 @@ func TestRefusalsOfAnUntrustedProxyAreNoticed(t *testing.T) {
 		for i := range 3 {
 			statusOn(s.t.Context(), c, "/denied", "X-Forwarded-For", fmt.Sprint("192.0.2.", i))
 		}
-		if synctest.Wait(); !strings.Contains(s.gate.UntrustedProxy(), "trusted_peers") {
+		synctest.Wait()
+		if !strings.Contains(s.gate.UntrustedProxy(), "trusted_peers") {
 			t.Errorf("got the warning %q", s.gate.UntrustedProxy())
 		}
 	})
@@ -474,7 +478,8 @@ func TestAConnectionThatIsClosedBeyondItsBurstTakesSeveralPlaces(t *testing.T) {
 		// and their refusals would pause the connection before the node has seen it close.
 		s.latest.Close()
 		streams.Wait()
-		if synctest.Wait(); s.accepts("192.0.2.1", "") {
+		synctest.Wait()
+		if s.accepts("192.0.2.1", "") {
 			t.Error("the client could connect again at once")
 		}
 		time.Sleep(61 * time.Second)

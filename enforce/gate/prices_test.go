@@ -72,7 +72,8 @@ func TestAGetWithABodySpendsATeamsMoneyAndStopsWhenThatIsSpent(t *testing.T) {
 			r.ContentLength = -1
 			r.Header.Set("Content-Type", "text/plain")
 		}
-		if g.ServeHTTP(res, r); res.Code != row.want || row.want == 429 && !strings.Contains(res.Body.String(), "$1/") {
+		g.ServeHTTP(res, r)
+		if res.Code != row.want || row.want == 429 && !strings.Contains(res.Body.String(), "$1/") {
 			t.Errorf("%s %s: got %d %s, want %d", row.method, row.target, res.Code, res.Body, row.want)
 		}
 	}

@@ -66,7 +66,8 @@ func brokenReply(body string) func() *http.Response {
 }
 
 func (p *providers) RoundTrip(r *http.Request) (*http.Response, error) {
-	if p.calls[r.URL.Host]++; r.Body != nil {
+	p.calls[r.URL.Host]++
+	if r.Body != nil {
 		io.Copy(io.Discard, r.Body)
 	}
 	res := replyOf(200, chatUsage)()
@@ -117,7 +118,8 @@ func eachGatewaySetup(t *testing.T, name string, test func(t *testing.T, setup s
 // ask sends a POST, or a GET if body is empty.
 func (p *providers) ask(team, path, body string) (w *httptest.ResponseRecorder) {
 	r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(body))
-	if r.Header.Set("Authorization", "Bearer key-of-"+team); body == "" {
+	r.Header.Set("Authorization", "Bearer key-of-"+team)
+	if body == "" {
 		r.Method = http.MethodGet
 	}
 	defer func() {
@@ -174,7 +176,8 @@ func TestAConversationStaysAtOneHealthyBackendAtEveryNode(t *testing.T) {
 			}
 		}
 		clear(p.replies)
-		if p.now.Add(int64(time.Minute)); p.turn(0, 0) != home || p.turn(0, 1) != home {
+		p.now.Add(int64(time.Minute))
+		if p.turn(0, 0) != home || p.turn(0, 1) != home {
 			t.Error("it does not return")
 		}
 	})
@@ -200,7 +203,8 @@ func TestNoCallFailsWhileOneProviderKeyWorks(t *testing.T) {
 			for path, body := range map[string]string{"/v1/models": "", "/v1/messages/count_tokens": aChat, "/v1/files": "{}", chatPath: aChat} {
 				p := newProviders(t, setup, "a", "b", "c")
 				p.replies["a"], p.replies["b"] = refusal, refusal
-				if p.wantServed(12, "search", path, body); path != chatPath {
+				p.wantServed(12, "search", path, body)
+				if path != chatPath {
 					continue
 				}
 				if p.calls["a"] != 1 || strings.Count(faults(p.gate), "its key") != 2 {
@@ -208,7 +212,8 @@ func TestNoCallFailsWhileOneProviderKeyWorks(t *testing.T) {
 				}
 				clear(p.replies)
 				p.now.Add(int64(2 * time.Second))
-				if p.wantServed(6, "search", path, body); faults(p.gate) != "" {
+				p.wantServed(6, "search", path, body)
+				if faults(p.gate) != "" {
 					t.Errorf("the alarm stays: %s", faults(p.gate))
 				}
 			}
@@ -233,7 +238,8 @@ func TestTheAlarmForAnOnlyKeyLastsUntilAPaidCallSucceeds(t *testing.T) {
 			t.Errorf("alarms: %s; log:\n%s", faults(p.gate), log)
 		}
 		p.replies["a"] = replyOf(200, textEvent+usageEvent)
-		if p.ask("search", chatPath, aChat); faults(p.gate) != "" || !strings.Contains(p.logged.String(), "accepts its key again") {
+		p.ask("search", chatPath, aChat)
+		if faults(p.gate) != "" || !strings.Contains(p.logged.String(), "accepts its key again") {
 			t.Errorf("alarms: %s; log:\n%s", faults(p.gate), &p.logged)
 		}
 	}
@@ -275,7 +281,8 @@ func TestACallersOwnErrorsEjectNoBackend(t *testing.T) {
 		p.replies["a"] = replyOf(401, "{}")
 		p.wantServed(6, "search", chatPath, aChat)
 		clear(p.replies)
-		if p.wantServed(2, "support", chatPath, aChat); p.calls["a"] < 2 || faults(p.gate) != "" {
+		p.wantServed(2, "support", chatPath, aChat)
+		if p.calls["a"] < 2 || faults(p.gate) != "" {
 			t.Errorf("calls: %v; alarms: %s", p.calls, faults(p.gate))
 		}
 	})
@@ -335,11 +342,13 @@ func TestAStreamWithoutEventsIsNeitherDelayedNorRepeated(t *testing.T) {
 			r.Header.Set("Authorization", "Bearer key-of-search")
 			go p.gate.ServeHTTP(w, r)
 			io.WriteString(model, text)
-			if synctest.Wait(); w.Body.String() != text {
+			synctest.Wait()
+			if w.Body.String() != text {
 				t.Errorf("the client has %q of %q", w.Body, text)
 			}
 			model.Close()
-			if synctest.Wait(); p.calls["b"] > 0 {
+			synctest.Wait()
+			if p.calls["b"] > 0 {
 				t.Errorf("the call that answered %q was repeated", text)
 			}
 		})
@@ -382,12 +391,14 @@ func TestAStreamStartsWhileTheModelStillReasons(t *testing.T) {
 		go p.gate.ServeHTTP(w, r)
 		io.WriteString(model, openingEvents)
 		time.Sleep(20 * time.Second)
-		if synctest.Wait(); w.Body.String() != openingEvents {
+		synctest.Wait()
+		if w.Body.String() != openingEvents {
 			t.Errorf("after 20 s the client has %q", w.Body)
 		}
 		io.WriteString(model, textEvent)
 		model.Close()
-		if synctest.Wait(); w.Body.String() != openingEvents+textEvent {
+		synctest.Wait()
+		if w.Body.String() != openingEvents+textEvent {
 			t.Errorf("in the end the client has %q", w.Body)
 		}
 	})

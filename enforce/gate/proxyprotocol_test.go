@@ -29,7 +29,8 @@ func peerSeen(r *bufio.Reader) string {
 		return "closed"
 	}
 	defer res.Body.Close()
-	if body, _ := io.ReadAll(res.Body); res.StatusCode == http.StatusOK {
+	body, _ := io.ReadAll(res.Body)
+	if res.StatusCode == http.StatusOK {
 		return string(body)
 	}
 	return res.Status

@@ -109,7 +109,8 @@ func TestARequestIsRepeatedOnceOnANewConnectionHoweverManyAreIdle(t *testing.T) 
 			if err != nil {
 				return
 			}
-			switch arrivals.Add(1); req.URL.Path {
+			arrivals.Add(1)
+			switch req.URL.Path {
 			case "/fill":
 				filling.Done()
 				filling.Wait()

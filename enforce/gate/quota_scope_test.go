@@ -40,7 +40,8 @@ type windows struct {
 
 func (o *windows) RoundTrip(r *http.Request) (*http.Response, error) {
 	res := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: http.NoBody}
-	if o.hits[r.URL.Host]++; o.used[o.account] < o.limit {
+	o.hits[r.URL.Host]++
+	if o.used[o.account] < o.limit {
 		o.used[o.account]++
 	} else {
 		res.StatusCode = http.StatusTooManyRequests
@@ -85,7 +86,8 @@ func TestOnlyAQuotaForAllCallersLowersTheLimit(t *testing.T) {
 					if !shared {
 						origin.account = c.caller(nth)
 					}
-					if g.ServeHTTP(httptest.NewRecorder(), request(c.caller(nth))); nth%100 == 99 {
+					g.ServeHTTP(httptest.NewRecorder(), request(c.caller(nth)))
+					if nth%100 == 99 {
 						lowest = min(lowest, second().Factor)
 					}
 				}

@@ -78,7 +78,8 @@ func TestTheTighterOfTwoSetsOfQuotaFieldsIsKeptWhole(t *testing.T) {
 		if row.want == theirs {
 			row.want = row.sent
 		}
-		if slices.Sort(got); a.StatusCode != row.status || !slices.Equal(got, slices.Sorted(strings.SplitSeq(row.want, "|"))) {
+		slices.Sort(got)
+		if a.StatusCode != row.status || !slices.Equal(got, slices.Sorted(strings.SplitSeq(row.want, "|"))) {
 			t.Errorf("%d with %s\n got %d with %q\nwant %s", row.status, row.sent, a.StatusCode, got, row.want)
 		}
 	}

@@ -213,12 +213,14 @@ func framed(t *testing.T, begun func(f *http2.Framer, stream uint32, n int64) (e
 			}
 			id := data.StreamID
 			if _, known := open[id]; !known {
-				if open[id] = nil; !begun(f, id, streams.Add(1)) {
+				open[id] = nil
+				if !begun(f, id, streams.Add(1)) {
 					open[id] = new(bytes.Buffer)
 				}
 			}
 			if body := open[id]; body != nil {
-				if body.Write(data.Data()); data.StreamEnded() {
+				body.Write(data.Data())
+				if data.StreamEnded() {
 					bodies <- body.String()
 					answer200(f, id)
 				}

@@ -37,7 +37,8 @@ func (rs *responder) refuse(w http.ResponseWriter, r *http.Request, c *call) {
 		rs.limitDrain(w, r)
 	}
 	rs.addConfiguredHeaders(w.Header(), r)
-	if rs.explain(w.Header(), c); c.model.On() && c.model.SharedAccount {
+	rs.explain(w.Header(), c)
+	if c.model.On() && c.model.SharedAccount {
 		rs.addTeamHeaders(w.Header(), r, c)
 	}
 	answers, no := rs.refusal(c)

@@ -37,13 +37,15 @@ func (s *ruleSet) chargesFor(c *call) (charges []charging.Charge) {
 	rules, unmatched := s.patterns.Match(&c.Parsed, make([]int, 0, 4)) // avoids a heap allocation
 	c.Exempt = !unmatched
 	c.wait.set(s.cfg.waitOf(rules, unmatched))
-	if c.Backends = &s.backendSets[s.patterns.Len()]; len(rules) > 0 {
+	c.Backends = &s.backendSets[s.patterns.Len()]
+	if len(rules) > 0 {
 		c.Backends = &s.backendSets[rules[0]]
 	}
 	for _, i := range rules {
 		charges, c.Exempt = charging.Merge(charges, s.charges[i]), c.Exempt && s.cfg.Rules[i].Allow
 	}
-	if c.unmatched, c.matchedRule = unmatched, len(rules) > 0; unmatched {
+	c.unmatched, c.matchedRule = unmatched, len(rules) > 0
+	if unmatched {
 		charges = charging.Merge(charges, s.fallback)
 	}
 	if s.readsMethods {
@@ -175,7 +177,8 @@ func (s *ruleSet) compileCharges(target Target, others []Charge, tenant TenantSo
 		if err := errors.Join(err, c.Validate()); err != nil {
 			return nil, fmt.Errorf("charges[%d]: %w", i, err)
 		}
-		switch units, tariff := max(c.Cost, 1), s.biller.VariableCost(charging.Terms(c)); to {
+		units, tariff := max(c.Cost, 1), s.biller.VariableCost(charging.Terms(c))
+		switch to {
 		case nil:
 			return nil, nil
 		case first.To:

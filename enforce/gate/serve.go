@@ -62,7 +62,8 @@ func (g *Gate) handle(w http.ResponseWriter, r *http.Request, c *call) {
 	if g.cfg.Limits.Refusals > 0 {
 		announceClose(w, r, c)
 	}
-	if c.model.Listener = g.models; g.deps.Access.On() {
+	c.model.Listener = g.models
+	if g.deps.Access.On() {
 		g.serveLogged(w, r, c)
 	} else {
 		g.serve(w, r, c)
@@ -94,14 +95,16 @@ func (g *Gate) serve(w http.ResponseWriter, r *http.Request, c *call) {
 // concurrency slot.
 func (g *Gate) serveProxy(w http.ResponseWriter, r *http.Request, c *call) {
 	if problem := g.proxy.Arrive(r); problem != nil {
-		if c.Problem = problem; !g.rejectWithPage(w, r, c, problem) {
+		c.Problem = problem
+		if !g.rejectWithPage(w, r, c, problem) {
 			g.responder.reject(w, r, problem)
 		}
 		return
 	}
 	defer g.proxy.Depart()
 
-	if c.Parsed.Read(r, &g.trust); c.Parsed.Team != "" && c.Parsed.Path == modelcall.TeamLimitsPath {
+	c.Parsed.Read(r, &g.trust)
+	if c.Parsed.Team != "" && c.Parsed.Path == modelcall.TeamLimitsPath {
 		g.serveTeamLimits(w, r, c)
 		return
 	}
@@ -168,7 +171,8 @@ func (g *Gate) forward(w http.ResponseWriter, r *http.Request, c *call) {
 	}
 	if problem == nil {
 		h := x.Response.Head()
-		if g.responder.addRelayedHeaders(h, r, res, c); g.cfg.Clearance != nil {
+		g.responder.addRelayedHeaders(h, r, res, c)
+		if g.cfg.Clearance != nil {
 			g.grant(h, r, c)
 		}
 		problem = x.Response.Relay(pacer)
@@ -186,7 +190,8 @@ func (c *call) onResponse(r *http.Request, x *proxy.Exchange, res *http.Response
 		c.model.OnResponse(x, res)
 	}
 	c.measurement.OnResponse(res)
-	if holds.onResponse(r, res); c.model.On() {
+	holds.onResponse(r, res)
+	if c.model.On() {
 		return c.model.TagResponse(x, res)
 	}
 	return nil
@@ -196,7 +201,8 @@ func (c *call) onResponse(r *http.Request, x *proxy.Exchange, res *http.Response
 func (g *Gate) settle(c *call, x *proxy.Exchange) {
 	c.measurement.End()
 	c.keyCheck.KeepEstimates() // an aborted response panics, and so never closes the check
-	if c.watch.End(c.measurement); c.model.On() {
+	c.watch.End(c.measurement)
+	if c.model.On() {
 		c.model.End(x)
 	}
 	if !x.Connected() {

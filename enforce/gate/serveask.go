@@ -68,7 +68,8 @@ func (g *Gate) ServeAsk(w http.ResponseWriter, r *http.Request, mayKeep bool) {
 	described, c := parseDescribedRequest(lines).WithContext(ctx), &call{viaServeAsk: true, mayKeep: mayKeep}
 	if g.cfg.Clearance != nil {
 		scheme := r.URL.Query().Get("scheme")
-		if c.visitor.proxyGrants = scheme != ""; scheme == "https" {
+		c.visitor.proxyGrants = scheme != ""
+		if scheme == "https" {
 			described.TLS = &tls.ConnectionState{}
 		}
 	}

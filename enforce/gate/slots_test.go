@@ -92,7 +92,8 @@ func TestStalledRequestsLeaveRoomForHigherClassesAndOtherListeners(t *testing.T)
 	}
 	n.leave()
 	n.clients.Wait()
-	if n.now.Add(int64(time.Minute)); n.slots.Taken() != 0 || len(g.BackendFaults()) != 0 {
+	n.now.Add(int64(time.Minute))
+	if n.slots.Taken() != 0 || len(g.BackendFaults()) != 0 {
 		t.Errorf("afterwards, %d slots are taken, and the faults are %q", n.slots.Taken(), g.BackendFaults())
 	}
 }

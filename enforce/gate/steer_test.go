@@ -47,7 +47,8 @@ func newTwoSites(t *testing.T, sticky gate.Sticky) *twoSites {
 }
 
 func (s *twoSites) RoundTrip(r *http.Request) (*http.Response, error) {
-	if s.attempts[r.URL.Host]++; s.status[r.URL.Host] == 0 {
+	s.attempts[r.URL.Host]++
+	if s.status[r.URL.Host] == 0 {
 		return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 	}
 	return &http.Response{StatusCode: s.status[r.URL.Host], Header: http.Header{}, Body: http.NoBody}, nil
@@ -93,7 +94,8 @@ func TestSteeringEjectsAndReadmitsBackends(t *testing.T) {
 func TestStickyRequestsStayWithOneBackend(t *testing.T) {
 	for sticky, want := range map[gate.Sticky]int{{Header: "x-session"}: 1, {Header: "host"}: 1, {Cookie: "session"}: 1, {Client: true}: 1, {Cookie: "other"}: 2, {Cookie: "absent"}: 2} {
 		s := newTwoSites(t, sticky)
-		if got := s.burst(20); len(s.attempts) != want {
+		got := s.burst(20)
+		if len(s.attempts) != want {
 			t.Errorf("%+v: %s, want %d backends", sticky, got, want)
 		}
 	}

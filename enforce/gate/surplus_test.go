@@ -40,7 +40,8 @@ func TestNoUploadGetsBytesThatFollowedAnotherResponse(t *testing.T) {
 			}
 		})
 	}
-	if running.Wait(); foreign.Load() > 0 || own.Load() == 0 {
+	running.Wait()
+	if foreign.Load() > 0 || own.Load() == 0 {
 		t.Errorf("%d requests got their own response, and %d another", own.Load(), foreign.Load())
 	}
 }

@@ -38,7 +38,8 @@ func TestServingOneRequestTwiceIsNoLoop(t *testing.T) {
 		r, again := httptest.NewRequest("GET", "/", nil), httptest.NewRecorder()
 		r.Header["Via"] = prior
 		g.ServeHTTP(httptest.NewRecorder(), r)
-		if g.ServeHTTP(again, r); again.Code != http.StatusOK {
+		g.ServeHTTP(again, r)
+		if again.Code != http.StatusOK {
 			t.Errorf("Via %q: status %d", prior, again.Code)
 		}
 	}

@@ -54,7 +54,8 @@ func TestTheRefusalOfAFormClearsItsVisitor(t *testing.T) {
 		wantStatus(t, send(t, "POST", e.url, "/", navigation), 200) // a form is never refused while a token is free
 		a := send(t, "POST", e.url, "/", navigation)
 		cookie, _ := solution(t, a)
-		if wantStatus(t, a, 429); !strings.HasPrefix(a.body, own) || strings.Contains(a.body, "reload") {
+		wantStatus(t, a, 429)
+		if !strings.HasPrefix(a.body, own) || strings.Contains(a.body, "reload") {
 			t.Errorf("got %s", a.body)
 		}
 		wantStatus(t, send(t, "POST", e.url, "/", navigation, cookie), 200)
@@ -80,7 +81,8 @@ func TestAClearanceInUseIsRenewedWithItsIdentity(t *testing.T) {
 		wantHeader(t, e.get("/", cookie), "Set-Cookie", "")
 	}
 	a := e.get("/", e.cookie(7, 31*time.Minute))
-	if wantHeader(t, a, "Cache-Control", "private, no-store"); len(a.Cookies()) != 1 {
+	wantHeader(t, a, "Cache-Control", "private, no-store")
+	if len(a.Cookies()) != 1 {
 		t.Fatalf("got the cookies %v", a.Cookies())
 	}
 	renewed := "Cookie: subak_clearance=" + a.Cookies()[0].Value
@@ -174,7 +176,8 @@ func TestWithoutHeadersARefusalNamesNoAmount(t *testing.T) {
 	e := newWebEdge(newFixture(t, 100, 100), gate.Config{Headers: gate.HeadersOff}, keylimittest.Limit(1, policy.Source{From: policy.Host}))
 	e.get("/")
 	a := e.get("/")
-	if wantStatus(t, a, 429); regexp.MustCompile(`1/|"limit"`).MatchString(a.body) || !strings.Contains(a.body, "over its limit in") || !strings.Contains(a.body, `"retry_after":`) {
+	wantStatus(t, a, 429)
+	if regexp.MustCompile(`1/|"limit"`).MatchString(a.body) || !strings.Contains(a.body, "over its limit in") || !strings.Contains(a.body, `"retry_after":`) {
 		t.Errorf("got %s", a.body)
 	}
 }
@@ -202,7 +205,8 @@ func (s *site) refusalsUntilClosed(c *http.ClientConn, host string, most int) (r
 		if res.StatusCode == http.StatusTooManyRequests {
 			refused++
 		}
-		if s.metric("connections_paused"); time.Since(began) > 0 {
+		s.metric("connections_paused")
+		if time.Since(began) > 0 {
 			s.t.Fatalf("the connection was paused after %d refusals", refused)
 		}
 	}

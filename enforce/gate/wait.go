@@ -62,7 +62,8 @@ func (a *admitter) payOrFetch(ctx context.Context, c *call, proxied *http.Reques
 		w.Most = min(cmp.Or(c.wait.limit, checkFetchWait), w.Most)
 	}
 	admitted = c.bill.PayOrFetch(ctx, &w, func() bool { return c.pay(a.biller, proxied) })
-	if c.wait.took = w.Took; admitted {
+	c.wait.took = w.Took
+	if admitted {
 		w.Ending = waitAdmitted
 	}
 	if w.Took > 0 {
@@ -109,10 +110,12 @@ func (c *call) setMayWait(hopeful bool) {
 
 // admitOrWait is admit for a request that may wait.
 func (a *admitter) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) {
-	if c.setMayWait(true); c.wait.limit > 0 {
+	c.setMayWait(true)
+	if c.wait.limit > 0 {
 		c.bill.NoRepeat()
 	}
-	if a.admitOnce(r, c); c.verdict != http.StatusTooManyRequests {
+	a.admitOnce(r, c)
+	if c.verdict != http.StatusTooManyRequests {
 		return
 	}
 	a.waitAfterRefusal(w, r, c)
@@ -120,7 +123,8 @@ func (a *admitter) admitOrWait(w http.ResponseWriter, r *http.Request, c *call) 
 
 // waitAfterRefusal queues a request whose first attempt was refused provisionally.
 func (a *admitter) waitAfterRefusal(w http.ResponseWriter, r *http.Request, c *call) {
-	if c.wait.retrying = true; c.wait.limit == 0 && c.waitsForStatus() {
+	c.wait.retrying = true
+	if c.wait.limit == 0 && c.waitsForStatus() {
 		c.allowStatusWait()
 	} else if limit := c.keyCheck.ClassWait(); limit > 0 {
 		c.wait.limit, c.wait.forClass = limit, true
@@ -148,7 +152,8 @@ func (a *admitter) prepareStatusWait(c *call) {
 	if c.wait.limit > 0 || c.wait.never || c.wait.retrying || !c.keyCheck.CountsStatus() {
 		return
 	}
-	if c.keyCheck.WaitsForStatus = true; !a.queue.Empty() && a.queue.HasLane(c.queueEntry().LaneKey) {
+	c.keyCheck.WaitsForStatus = true
+	if !a.queue.Empty() && a.queue.HasLane(c.queueEntry().LaneKey) {
 		c.allowStatusWait()
 		c.keyCheck.WillRetry = true
 	}

@@ -38,7 +38,8 @@ func (p *waitingGate) chat(t *testing.T, team string, maxTokens int) time.Durati
 	r, w, began := httptest.NewRequest(http.MethodPost, "/v1/chat/completions?"+team, strings.NewReader(body)), httptest.NewRecorder(), time.Now()
 	r.Header.Set("X-Team", team)
 	r.Header.Set("Content-Type", "application/json")
-	if p.ServeHTTP(w, r); w.Code != http.StatusOK {
+	p.ServeHTTP(w, r)
+	if w.Code != http.StatusOK {
 		t.Errorf("%s got %d: %s", team, w.Code, w.Body)
 	}
 	return time.Since(began)

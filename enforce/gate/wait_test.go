@@ -173,7 +173,8 @@ func TestWaitersKeepTheirPositionsAcrossAnEpochAndAReload(t *testing.T) {
 		p.Close()
 		p.Gate = next
 		p.batch(t, numbered(50, 60), http.StatusOK)
-		if p.clients.Wait(); strings.Join(p.reached, "") != strings.Join(numbered(0, 60), "") {
+		p.clients.Wait()
+		if strings.Join(p.reached, "") != strings.Join(numbered(0, 60), "") {
 			t.Errorf("the order was %v", p.reached)
 		}
 	})

@@ -219,7 +219,8 @@ func TestAPlaceIsOfOneTableOnly(t *testing.T) {
 	}
 	for _, edge := range []*Bucket{tables[1].First(0), tables[1].First(1<<64 - 1)} {
 		var p Place
-		if p.Remember(edge); tables[1].At(&p) != edge {
+		p.Remember(edge)
+		if tables[1].At(&p) != edge {
 			t.Error("the first or the last bucket is not found")
 		}
 	}

@@ -60,7 +60,8 @@ func TestStickyKeysMoveOnlyFromTheBackendThatIsLost(t *testing.T) {
 	var got [3]float64
 	for key := range 10_000 {
 		before, after := all.Pick(0, strconv.Itoa(key), 0), without.Pick(0, strconv.Itoa(key), 0)
-		if got[before] += 1e-4; (before == after) == (before == 2) {
+		got[before] += 1e-4
+		if (before == after) == (before == 2) {
 			t.Fatalf("key %d went from %d to %d", key, before, after)
 		}
 	}
@@ -72,7 +73,8 @@ func TestStickyKeysMoveOnlyFromTheBackendThatIsLost(t *testing.T) {
 func TestAMovedRequestCountsOnceAndEjectsNothing(t *testing.T) {
 	routes, got := table([]float64{1, 0, 0}, []float64{9, 9, 9}), make([]Sample, 3)
 	routes.Move(routes.Pick(0, "", 0), 1)
-	if routes.Collect(got); got[0] != (Sample{}) || got[2].Sent != 1 {
+	routes.Collect(got)
+	if got[0] != (Sample{}) || got[2].Sent != 1 {
 		t.Errorf("%+v", got)
 	}
 }

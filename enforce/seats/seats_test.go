@@ -57,7 +57,8 @@ func TestLimitsAreReachedNeverExceededAndNothingIsLeft(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), some())
 					if r.Enter(ctx, 1+i%4) == nil {
 						n, own := all.Add(1), byTenant[i%4].Add(1)
-						if reached.CompareAndSwap(false, n == 5 && own == 2); n > 5 || own > 2 {
+						reached.CompareAndSwap(false, n == 5 && own == 2)
+						if n > 5 || own > 2 {
 							t.Errorf("%d in flight, %d of one tenant", n, own)
 						}
 						time.Sleep(some())

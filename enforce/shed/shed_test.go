@@ -31,7 +31,8 @@ func TestTheLowestClassGoesFirst(t *testing.T) {
 				t.Errorf("capacity %d: class %d got %d/s, want %v", capacity, k, n/15, want[k])
 			}
 		}
-		if backlog = 0; s.Drops(int64(time.Minute), 2, 3) {
+		backlog = 0
+		if s.Drops(int64(time.Minute), 2, 3) {
 			t.Errorf("capacity %d: still shedding after a pause", capacity)
 		}
 	}

@@ -58,7 +58,8 @@ func (f *Files) logDir(log *slog.Logger, before map[string]bool) map[string]bool
 	logged, count := map[string]bool{}, 0
 	each := func(message string, problems []string) {
 		for _, problem := range problems {
-			if logged[problem] = before[problem]; !before[problem] && count < maxLogged {
+			logged[problem] = before[problem]
+			if !before[problem] && count < maxLogged {
 				log.Warn(message, "problem", problem)
 				logged[problem], count = true, count+1
 			}

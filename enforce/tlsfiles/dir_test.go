@@ -142,7 +142,8 @@ func (d *directory) want(f *tlsfiles.Files, labels map[string]string) {
 		chain, err := handshake(f.TLS(), &tls.Config{ServerName: name, InsecureSkipVerify: true})
 		got := fmt.Sprint(err)
 		if err == nil {
-			if got = chain[0].Subject.CommonName; len(chain) != 2 {
+			got = chain[0].Subject.CommonName
+			if len(chain) != 2 {
 				got += " without its chain"
 			}
 		}

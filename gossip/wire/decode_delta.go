@@ -64,7 +64,8 @@ func (d *Decoder) changes(row *ledger.Row, f *rowFrame) error {
 			return err
 		}
 		s := row.Sections[at]
-		if d.change(r, &s, mask, row.Seq, f.Ref); r.why != ReasonNone {
+		d.change(r, &s, mask, row.Seq, f.Ref)
+		if r.why != ReasonNone {
 			return r.err()
 		}
 		if equalSections(&s, &row.Sections[at]) {

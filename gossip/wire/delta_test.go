@@ -140,7 +140,8 @@ func TestRebuiltRowsAreThePublishedOnes(t *testing.T) {
 			}
 			sent = append(append(sent, bytes.Clone(packet)), extra...)
 			for rng.IntN(3) > 0 { // anything ever sent may arrive, any number of times
-				if i := len(sent) - 1 - min(rng.IntN(6)*rng.IntN(4), len(sent)-1); rng.Float64() >= loss {
+				i := len(sent) - 1 - min(rng.IntN(6)*rng.IntN(4), len(sent)-1)
+				if rng.Float64() >= loss {
 					give(sent[i])
 				}
 			}

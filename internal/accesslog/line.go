@@ -187,7 +187,8 @@ func textUpTo(b []byte, key, s string, maxLen int) []byte {
 		i += size
 		copied = i
 	}
-	if b = append(b, s[copied:i]...); i < len(s) {
+	b = append(b, s[copied:i]...)
+	if i < len(s) {
 		b = append(b, "…"...)
 	}
 	return append(b, '"')
@@ -204,7 +205,8 @@ func plainPrefix(s string) int {
 }
 
 func appendRune(b []byte, r rune) []byte {
-	switch high, low := utf16.EncodeRune(r); {
+	high, low := utf16.EncodeRune(r)
+	switch {
 	case r == '"' || r == '\\':
 		return append(b, '\\', byte(r))
 	case unicode.IsPrint(r):

@@ -107,7 +107,8 @@ func (l *Log) use(out *output) {
 func (l *Log) SetRefusalRate(perSecond int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.sampler.interval = 0; perSecond > 0 {
+	l.sampler.interval = 0
+	if perSecond > 0 {
 		l.sampler.interval = time.Second / time.Duration(perSecond)
 	}
 }
@@ -135,7 +136,8 @@ func (l *Log) omitsLocked(e *Entry) bool {
 	if l.sampler.interval == 0 || Requests(l.requests.Load()) != Refusals || l.closed || l.sampler.keeps(time.Now(), e) {
 		return false
 	}
-	if l.omitted.Add(1); l.summary == nil {
+	l.omitted.Add(1)
+	if l.summary == nil {
 		l.summary = time.AfterFunc(summaryAfter, l.summarize)
 	}
 	return true

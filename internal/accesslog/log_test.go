@@ -138,7 +138,8 @@ func TestAFloodOfRefusalsIsSampledAndCounted(t *testing.T) {
 				Cause   string
 				Omitted int64
 			}
-			if must(t, json.Unmarshal([]byte(line), &e)); e.Omitted > 0 {
+			must(t, json.Unmarshal([]byte(line), &e))
+			if e.Omitted > 0 {
 				omitted, summaries = omitted+e.Omitted, summaries+1
 			} else {
 				logged[e.Cause]++

@@ -92,7 +92,8 @@ func (c *coverage) covers(s *statement) bool {
 	if s.Limit == c.reference.Limit {
 		c.window = max(c.window, s.Reset)
 	}
-	if c.spentRun++; !s.spent() {
+	c.spentRun++
+	if !s.spent() {
 		c.spentRun = 0
 	}
 	c.ranOut = c.ranOut || c.spentRun >= spentResponses && (s.alike || !s.served)

@@ -134,7 +134,8 @@ func (e *Estimator) Step(sums *Sums, set Settings) {
 			best = p
 		}
 	}
-	if grown := e.grow(&s); best.reason == Unlimited {
+	grown := e.grow(&s)
+	if best.reason == Unlimited {
 		best = grown
 	} else if best.rate > grown.rate && e.phase != calm && best.reason != Queueing {
 		best = grown // headers and load reports do not show the origin's queue, so they must not speed up growth
@@ -152,7 +153,8 @@ func (e *Estimator) Step(sums *Sums, set Settings) {
 	if e.cut == 0 || s.Limit <= 0 || best.rate >= s.Limit {
 		e.cut, e.cutFor, e.growth = 0, 0, 0
 	}
-	if e.length, e.written = s.length.Microseconds(), 0; e.cut > 0 {
+	e.length, e.written = s.length.Microseconds(), 0
+	if e.cut > 0 {
 		e.written = min(set.Written, maxField)
 	}
 }

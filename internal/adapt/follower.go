@@ -81,7 +81,8 @@ func (f *Follower) Receive(now int64, peer uint64, r Report) {
 func (d *decision) take(sums *Sums, set Settings, author int64) {
 	e, steps := &d.estimator, int64(1)
 	wasCalm := e.phase == calm
-	if e.Step(sums, set); wasCalm && e.phase == draining {
+	e.Step(sums, set)
+	if wasCalm && e.phase == draining {
 		steps = 4
 	}
 	d.step, d.responses, d.author = (d.step+steps)&stepMask, min(sums.responses(), maxField), author

@@ -227,7 +227,8 @@ func (o *Observer) state(q Quota, worth int64) {
 		return
 	}
 	reset := clamp(q.Reset, 0, maxReset)
-	if o.longest = max(o.longest, reset); remaining >= limit-1 { // a window has just begun
+	o.longest = max(o.longest, reset)
+	if remaining >= limit-1 { // a window has just begun
 		o.longest = reset
 	}
 	window := max(min(q.Window, maxReset), (o.longest + time.Second - 1).Truncate(time.Second), time.Second)
@@ -256,7 +257,8 @@ func (o *Observer) read(now int64, r *Report) (minLatency time.Duration) {
 	}
 	r.inFlight, r.callers = o.inFlight, o.callers
 	r.preferred = o.preferred
-	if r.partial = 0; o.coverage.contradicted(now) {
+	r.partial = 0
+	if o.coverage.contradicted(now) {
 		r.partial = 1
 	}
 	minLatency, o.minLatency = o.minLatency, 0

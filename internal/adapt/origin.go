@@ -80,7 +80,8 @@ func (c Call) End(out Outcome) {
 	switch {
 	case c.observer != nil:
 		out.Began = c.began
-		if c.observer.End(out); out.Verdict == Served {
+		c.observer.End(out)
+		if out.Verdict == Served {
 			c.origin.NoteCost(out.Cost)
 		}
 	case c.origin != nil && out.Verdict == Throttled:

@@ -127,7 +127,8 @@ func (e *Estimator) high(s *step) bool {
 func (e *Estimator) rose(s *step) int64 {
 	short := One - min(ratio(s.served, s.accepted), One)
 	level := e.rising == 0 || s.served < e.lastServed+e.lastServed/8+2*s.chance()
-	if e.rising++; short < 2*percent || !level || !e.high(s) ||
+	e.rising++
+	if short < 2*percent || !level || !e.high(s) ||
 		s.fastestLatency() < duration(e.lastMinLatency)+time.Duration(Scale(int64(s.length), max(short/4, 2*percent))) {
 		e.rising = 0
 	}
@@ -147,7 +148,8 @@ func (e *Estimator) watch(s *step) proposal {
 	e.before, e.suspect, e.growth = e.factor(s.Settings), min(e.latency, s.latency().Microseconds()), 0
 	// When traffic falls, the remaining responses are the slow ones from earlier steps, so they are
 	// no sign of a queue.
-	if e.highSteps, e.steps = e.highSteps+1, min(e.steps+s.length.Microseconds(), maxField); s.accepted < s.served-s.served/8-s.chance() {
+	e.highSteps, e.steps = e.highSteps+1, min(e.steps+s.length.Microseconds(), maxField)
+	if s.accepted < s.served-s.served/8-s.chance() {
 		e.highSteps, e.steps = 0, 0
 	}
 	if e.highSteps <= 1 {
@@ -262,7 +264,8 @@ func (e *Estimator) maintain(s *step) proposal {
 		// response. The typical latency also varies with which nodes, near or far, are sending.
 		atLeast, delay = 0, 0
 	}
-	if e.highSteps++; !e.high(s) {
+	e.highSteps++
+	if !e.high(s) {
 		e.highSteps = 0
 	}
 	switch {

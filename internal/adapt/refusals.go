@@ -57,7 +57,8 @@ type attribute struct {
 
 // Served notes a request that was served.
 func (r *Refusals) Served(now int64, s *Scope) {
-	if r.note(now, s); !r.Sampling() {
+	r.note(now, s)
+	if !r.Sampling() {
 		return
 	}
 	r.episode.toSample--
@@ -72,7 +73,8 @@ func (r *Refusals) Sampling() bool { return r.episode != nil && r.episode.toSamp
 
 // Refused records a 429, and reports whether the quota behind it applies to only some requests.
 func (r *Refusals) Refused(now int64, s *Scope) (partial bool) {
-	if r.note(now, s); r.episode == nil {
+	r.note(now, s)
+	if r.episode == nil {
 		r.episode = &episode{began: now, faded: now}
 	}
 	e := r.episode
@@ -161,7 +163,8 @@ func (a *attribute) serve(value uint32) {
 		a.refused.served += requestUnit
 		return
 	}
-	if a.spared.served += requestUnit; len(a.servedOf) < maxValues {
+	a.spared.served += requestUnit
+	if len(a.servedOf) < maxValues {
 		a.servedOf[value] += requestUnit
 	}
 }
@@ -178,7 +181,8 @@ func (a *attribute) refuse(now int64, value uint32) {
 	// The origin has rejected this attribute value for the first time. Its earlier served requests
 	// therefore no longer count as evidence that some values are exempt from the quota.
 	a.spared.served, a.spared.throttled = max(0, a.spared.served-a.servedOf[value]), a.spared.throttled+requestUnit
-	if delete(a.servedOf, value); len(a.refusedAt) < maxValues {
+	delete(a.servedOf, value)
+	if len(a.refusedAt) < maxValues {
 		a.refusedAt[value] = now
 	}
 }
@@ -195,7 +199,8 @@ func (a *attribute) fade(now int64) {
 		*n = fade(*n)
 	}
 	for value, n := range a.servedOf {
-		if a.servedOf[value] = fade(n); n < requestUnit/4 {
+		a.servedOf[value] = fade(n)
+		if n < requestUnit/4 {
 			delete(a.servedOf, value)
 		}
 	}

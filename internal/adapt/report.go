@@ -105,7 +105,8 @@ func Parse(data []byte) (r Report, rest []byte, ok bool) {
 		if marks>>(i%7)&1 == 0 {
 			continue
 		}
-		if n := int64(in.Uint(uint64(maxAt(i)))); i < len(fields) {
+		n := int64(in.Uint(uint64(maxAt(i))))
+		if i < len(fields) {
 			*fields[i] = n
 		}
 	}

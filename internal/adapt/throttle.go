@@ -54,7 +54,8 @@ func (e *Estimator) throttlingRule(s *step) proposal {
 	}
 	e.headroomFor = 0
 	if n <= 0 {
-		if e.pendingThrottles = 0; e.growth >= 4*percent || e.cut == 0 {
+		e.pendingThrottles = 0
+		if e.growth >= 4*percent || e.cut == 0 {
 			e.runAccepted = 0
 		}
 		if e.accepted > 0 && s.accepted > e.accepted {

@@ -75,7 +75,8 @@ func (t *Tracker) Tick(now int64, y Tally, set Settings) {
 	set.hurry = y.Timed > 0 && e.phase == calm && e.baseline > 0 && delay > y.Slack/2 && e.highSteps <= 2*risingSteps
 
 	step := f.decision.step
-	if f.Tick(now, set); e.phase != calm || e.highSteps > 0 || e.cut > 0 {
+	f.Tick(now, set)
+	if e.phase != calm || e.highSteps > 0 || e.cut > 0 {
 		t.reportUntil = now + int64(reportFor)
 	} else if !t.Busy(now) {
 		f.decision.step, f.self.to.decision.step = step, step

@@ -68,7 +68,8 @@ func (k frontendChecker) gateway(path string, l *Listener) {
 		c.Usage.Names = c.anyClass(func(*Tenants) bool { return true })
 	}
 	for name, value := range l.AddHeaders {
-		if at := yamlfile.Join(path+".add_headers", name); isSecret(name, value) {
+		at := yamlfile.Join(path+".add_headers", name)
+		if isSecret(name, value) {
 			k.Fault(at, "is a credential, and add_headers would hand it to every client that is refused", "move it to set_headers of the backend that needs it")
 		}
 	}
@@ -144,7 +145,8 @@ func (k frontendChecker) auth(path string, l *Listener) {
 		if !slices.ContainsFunc(limit.Per.parts(), func(s policy.Source) bool { return s.From == policy.Header && credential.IsKeyHeader(s.Name) }) {
 			continue
 		}
-		if at := fmt.Sprintf("key_limits[%d].per", i); onlyFrontend {
+		at := fmt.Sprintf("key_limits[%d].per", i)
+		if onlyFrontend {
 			k.Fault(at, gone, "write per: {tenant: true}, which is the team")
 		} else {
 			k.Warn(at, fmt.Sprintf("%s; so all teams are one key at listener %s; per: {tenant: true} is the team", gone, l.Name))
@@ -174,7 +176,8 @@ func (k frontendChecker) setHeaders(path string, b *Backend) (hasKey bool) {
 	k.headers(path+".set_headers", b.SetHeaders)
 	for name, value := range b.SetHeaders {
 		at := yamlfile.Join(path+".set_headers", name)
-		switch hasKey = hasKey || credential.IsKeyHeader(name) && value != ""; http.CanonicalHeaderKey(name) {
+		hasKey = hasKey || credential.IsKeyHeader(name) && value != ""
+		switch http.CanonicalHeaderKey(name) {
 		case "Host":
 			k.Fault(at, "cannot be set here", "remove it; rewrite_host: true on the listener sends the backend's own name")
 		case "Connection", "Content-Length", "Content-Encoding", "Accept-Encoding", "Expect", "Keep-Alive", "Te", "Trailer", "Transfer-Encoding", "Upgrade", "Via":

@@ -104,7 +104,8 @@ func (l *Listener) resolvedRules(path string) (all []resolvedRule) {
 func (l *Listener) backendCosts(charge func(own string, charges []Charge)) {
 	for _, c := range l.resolvedRules("") {
 		for _, b := range c.backends {
-			if both := slices.Concat(c.charges, b.Charges); b.hasBudgets() {
+			both := slices.Concat(c.charges, b.Charges)
+			if b.hasBudgets() {
 				charge(c.budget, both)
 				charge(b.Budget, both)
 			}
@@ -136,7 +137,8 @@ func (k frontendChecker) routing(path string, l *Listener) {
 			b.Class = k.c.classOrOnly(b.Budget, b.Class)
 			k.target(at, b.Budget, b.Class)
 		}
-		if k.charges(at+".charges", l, b.Charges); b.Budget != "" {
+		k.charges(at+".charges", l, b.Charges)
+		if b.Budget != "" {
 			k.requireOwnBackendChoice(at+".budget", l)
 		} else if b.hasBudgets() {
 			k.requireOwnBackendChoice(at+".charges", l)

@@ -164,7 +164,8 @@ func (k frontendChecker) chargeMeasure(path string, c *Charge) {
 		k.Fault(path+".measure", fmt.Sprintf("counts milliseconds, but %s is in %s", b.Name, b.Limit.Unit.noun()), "write its limit like 8000 ms/s")
 	}
 	for i, field := range c.Fields {
-		switch at := fmt.Sprintf("%s.fields[%d]", path, i); {
+		at := fmt.Sprintf("%s.fields[%d]", path, i)
+		switch {
 		case r.Measure == cost.Header && !httpguts.ValidHeaderFieldName(field):
 			k.Fault(at, fmt.Sprintf("%q is not a header name", field), "write a name such as X-Cost")
 		case r.Measure == cost.JSON && !isJSONPath(field):

@@ -34,7 +34,8 @@ type keyChecker struct{ *checker }
 func (k keyChecker) limits() {
 	limits, keys := k.c.KeyLimits, 0
 	for i := range limits {
-		if keys += len(limits[i].Keys); limits[i].policy().IPv6Prefix != 0 {
+		keys += len(limits[i].Keys)
+		if limits[i].policy().IPv6Prefix != 0 {
 			keys++ // the config epoch stores the IPv6 prefix as one more key
 		}
 	}
@@ -180,7 +181,8 @@ func (k keyChecker) plans(path string, p *KeyPlans, unit string) {
 	}
 	for name, amounts := range p.Limits {
 		at := yamlfile.Join(path+".limits", name)
-		if k.label(at, name); strings.Contains(name, "*") {
+		k.label(at, name)
+		if strings.Contains(name, "*") {
 			k.Warn(at, starWarning)
 		}
 		k.amounts(at, amounts, unit)
@@ -205,12 +207,14 @@ func (k keyChecker) keys(path string, l *KeyLimit, p *policy.Limit) {
 	first := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(l.Keys)) {
 		at := yamlfile.Join(path, key)
-		if k.label(at, key); strings.Contains(key, "*") && !reads(p, policy.Host) {
+		k.label(at, key)
+		if strings.Contains(key, "*") && !reads(p, policy.Host) {
 			k.Warn(at, starWarning)
 		}
 		k.amounts(at, l.Keys[key], p.Unit)
 		spelt, err := p.Canonical(key)
-		if other, again := first[spelt]; p.PerHost() && err != nil {
+		other, again := first[spelt]
+		if p.PerHost() && err != nil {
 			k.Fault(at, "has a key that no request can have: "+err.Error(), "correct it")
 		} else if again && err == nil && mayRepeat(p, spelt) {
 			k.Warn(at, fmt.Sprintf("has the same host on line %d, and only one of the two applies; remove the other", k.Place(other).Line))
@@ -284,7 +288,8 @@ func (k keyChecker) holds(path string, p *policy.Limit) {
 // no budgets, package epoch checks this against the cluster's current budgets.
 func (k keyChecker) cost(path string, p *policy.Limit) {
 	unit, names := cmp.Or(p.Unit, "requests"), budgetsIn(p.Unit, k.c.budgetUnits())
-	switch at := path + ".cost_of"; {
+	at := path + ".cost_of"
+	switch {
 	case p.OnlyCallers(): // each call states its cost
 	case p.Unit == money.Unit: // see checker.dollars
 	case k.c.keepsBudgets || slices.ContainsFunc(k.c.Budgets, func(b Budget) bool { return b.Limit.Unit == "" }):

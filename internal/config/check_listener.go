@@ -161,7 +161,8 @@ func (k frontendChecker) target(path, budget, class string) {
 }
 
 func (k frontendChecker) rule(path string, l *Listener, r *ClassRule) {
-	if k.ruleMatch(path+".match", l, &r.Match); r.Allow {
+	k.ruleMatch(path+".match", l, &r.Match)
+	if r.Allow {
 		k.allowsOnly(path, r.Cost, "budget", "class", "tenant", "charges", "egress", "wait", "backends")
 		return
 	}
@@ -210,7 +211,8 @@ func (k frontendChecker) headers(path string, header map[string]string) {
 		canonical := http.CanonicalHeaderKey(name)
 		other, again := first[canonical]
 		first[canonical] = name
-		switch at := yamlfile.Join(path, name); {
+		at := yamlfile.Join(path, name)
+		switch {
 		case !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value):
 			k.Fault(at, "is not an HTTP header", "write NAME: VALUE, such as X-Verified: \"1\"")
 		case again:

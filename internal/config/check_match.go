@@ -11,7 +11,8 @@ import (
 
 // ruleMatch checks the match of a listener's rule.
 func (k frontendChecker) ruleMatch(path string, l *Listener, m *Match) {
-	if k.match(path, m); m.empty() {
+	k.match(path, m)
+	if m.empty() {
 		k.Fault(path, "matches every request", "write a condition such as path, host or network; use the listener's default for the rest")
 	}
 	if len(m.Descriptor) > 0 {
@@ -34,7 +35,8 @@ func (k keyChecker) matches(path string, all Matches) {
 	}
 	for i := range all {
 		at, m := entryPath(k.Report, path, i), &all[i]
-		if frontendChecker(k).match(at, m); len(all) > 1 && m.empty() && k.noErrorsBelow(at) {
+		frontendChecker(k).match(at, m)
+		if len(all) > 1 && m.empty() && k.noErrorsBelow(at) {
 			k.Fault(at, "matches all requests, so the other matches have no effect", "give it a condition, or remove it")
 		}
 		if m.Model != "" {
@@ -51,7 +53,8 @@ func (k keyChecker) matches(path string, all Matches) {
 // match checks the conditions that every place can use, and converts the methods to upper case.
 func (k frontendChecker) match(path string, m *Match) {
 	for i, method := range m.Method {
-		if m.Method[i] = strings.ToUpper(method); !httpguts.ValidHeaderFieldName(method) {
+		m.Method[i] = strings.ToUpper(method)
+		if !httpguts.ValidHeaderFieldName(method) {
 			k.Fault(fmt.Sprintf("%s.method[%d]", path, i), fmt.Sprintf("%q is not an HTTP method", method), "write one method in each entry, such as [GET, POST]")
 		}
 	}

@@ -31,7 +31,8 @@ func (k frontendChecker) steering() {
 	total := 0
 	for i := range k.c.Listeners {
 		path, l := fmt.Sprintf("listeners[%d]", i), &k.c.Listeners[i]
-		if k.probe(path+".probe", l); !l.Steering.On() {
+		k.probe(path+".probe", l)
+		if !l.Steering.On() {
 			k.unsteered(path, l)
 			continue
 		}
@@ -116,7 +117,8 @@ func (c *Config) findLoop(b Backend, start *Listener, seen map[*Listener]bool) s
 		if !reached || seen[l] {
 			continue
 		}
-		if seen[l] = true; l == start {
+		seen[l] = true
+		if l == start {
 			return " -> " + l.Name
 		}
 		for _, next := range l.Backends {

@@ -9,7 +9,8 @@ import (
 
 // classCredits rejects a budget's credits setting if it is out of range or could have no effect.
 func (k *checker) classCredits(path string, b *Budget) {
-	switch path += ".credits"; {
+	path += ".credits"
+	switch {
 	case b.Credits == 0:
 	case b.Credits < minCredits || b.Credits > enforce.MaxCredits:
 		k.Fault(path, fmt.Sprintf("%v is not between 10s and 24h", b.Credits), "write 5m, or remove it")

@@ -61,7 +61,8 @@ func TestTheExampleShowsEveryFieldAndNothingElse(t *testing.T) {
 	// ratelimit is commented out too, because it needs files or a server.
 	_, rateLimit, _ := strings.Cut(Example(), "    # ratelimit:")
 	eachField(reflect.TypeFor[Config](), "", func(path string, parent reflect.Type, field reflect.StructField) {
-		if name := yamlfile.FieldName(field); parent == reflect.TypeFor[Match]() { // all places share these fields
+		name := yamlfile.FieldName(field)
+		if parent == reflect.TypeFor[Match]() { // all places share these fields
 			shown[path] = shown["listeners[].rules[].match."+name] || shown["key_limits[].match[]."+name] || strings.Contains(Example(), "          # "+name+": ")
 		}
 		if strings.HasPrefix(path, "envoy[].ratelimit") {

@@ -39,10 +39,12 @@ func (c *Config) Over(present *epoch.Document) *epoch.Document {
 	if c.keepsNodes {
 		auto = present.Auto
 	}
-	if d = d.Over(present); c.keepsBudgets {
+	d = d.Over(present)
+	if c.keepsBudgets {
 		d = present.WithNodes(d.Nodes)
 	}
-	if d.KeyLimits = present.KeyLimits; !c.keepsKeyLimits {
+	d.KeyLimits = present.KeyLimits
+	if !c.keepsKeyLimits {
 		d.KeyLimits = c.keyPolicyWithBudgets(d.Budgets)
 	}
 	d.Auto, d.Calendar = auto, c.calendarOver(present.Calendar)

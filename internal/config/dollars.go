@@ -52,7 +52,8 @@ func (a *KeyAmount) readDollars(number string, amount policy.Amount) error {
 	case micro > policy.MaxUnits:
 		return bad("is more than $70M")
 	}
-	if a.Unit, a.Blocked = money.Unit, micro == 0; !a.Blocked {
+	a.Unit, a.Blocked = money.Unit, micro == 0
+	if !a.Blocked {
 		amount.Units = micro
 		a.Amount = amount
 	}

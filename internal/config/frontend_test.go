@@ -202,7 +202,8 @@ func TestTrustedHopsAutoSkipsTrustedPeers(t *testing.T) {
 		"From: 10.0.0.1": "10.0.0.1",
 		"From: 192.0.2.1|X-Forwarded-For: 10.0.0.2": "192.0.2.1",
 	} {
-		if f.want(429, "GET /|"+request); f.keys.LastRefused() != want {
+		f.want(429, "GET /|"+request)
+		if f.keys.LastRefused() != want {
 			t.Errorf("%s: the client is %s, want %s", request, f.keys.LastRefused(), want)
 		}
 	}

@@ -29,7 +29,8 @@ func (c *Config) GuardedFiles() []GuardedFile {
 		GuardedFile{Path: c.Admin.ReadTokenFile, Holds: "the admin tokens for reading"},
 		GuardedFile{Path: c.Admin.KeysTokenFile, Holds: "the admin tokens for keys"})
 	for _, l := range c.Listeners {
-		if files = append(files, GuardedFile{Path: l.TLS.KeyFile, Holds: "a private key for TLS"}); l.Auth != nil {
+		files = append(files, GuardedFile{Path: l.TLS.KeyFile, Holds: "a private key for TLS"})
+		if l.Auth != nil {
 			list, _ := l.Auth.Read() // CheckKeyFiles reports an error
 			files = append(files, GuardedFile{Path: l.Auth.KeyFile, Holds: "the teams' keys", Public: list != nil && list.OnlyDigests()})
 		}

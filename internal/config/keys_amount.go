@@ -32,7 +32,8 @@ func (a *KeyAmount) UnmarshalText(text []byte) error {
 	bad := func(what string) error {
 		return yamlfile.Wrong(fmt.Sprintf("%q %s", s, what), "write an amount such as 100/min, 10/5s, 5M/month, 200k tokens/day or $500/month, or unlimited, or blocked")
 	}
-	if *a = (KeyAmount{Written: s, Blocked: strings.EqualFold(s, blocked)}); a.Blocked || strings.EqualFold(s, "unlimited") {
+	*a = (KeyAmount{Written: s, Blocked: strings.EqualFold(s, blocked)})
+	if a.Blocked || strings.EqualFold(s, "unlimited") {
 		return nil
 	}
 	if strings.Count(s, "/") > 1 {
@@ -70,7 +71,8 @@ func (a *KeyAmount) UnmarshalText(text []byte) error {
 		a.Blocked = true
 	default:
 		amount.Units = n.Int64()
-		if a.Amount = amount; unit != Requests {
+		a.Amount = amount
+		if unit != Requests {
 			a.Unit = unit.noun()
 		}
 	}
@@ -92,7 +94,8 @@ func keyPeriod(words string) (policy.Amount, bool) {
 // allowed returns the amounts in canonical form.
 func (a KeyAmounts) allowed() (out policy.Allowed) {
 	for _, x := range a {
-		if out.Blocked = out.Blocked || x.Blocked; x.Amount.Units > 0 {
+		out.Blocked = out.Blocked || x.Blocked
+		if x.Amount.Units > 0 {
 			out.Amounts = append(out.Amounts, x.Amount)
 		}
 	}

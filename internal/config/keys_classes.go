@@ -25,7 +25,8 @@ func (k keyChecker) classes(path string, l *KeyLimit) {
 	before, sum := len(k.Faults()), Percent(0)
 	for i := range l.Classes {
 		at, c := fmt.Sprintf("%s[%d]", path, i), &l.Classes[i]
-		if sum += c.Reserve; len(l.Classes) > 1 && !k.Given(at+".reserve") {
+		sum += c.Reserve
+		if len(l.Classes) > 1 && !k.Given(at+".reserve") {
 			k.Fault(at+".reserve", "is missing", "write the class's guaranteed part, such as 60%")
 		} else if c.Reserve < 0 || c.Reserve > Whole {
 			k.Fault(at+".reserve", "is not between 0% and 100%", "write the class's guaranteed part, such as 60%")

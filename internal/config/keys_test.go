@@ -228,7 +228,8 @@ func TestNoMessageRepeatsAWrittenKey(t *testing.T) {
 		if err == nil {
 			err = errors.New(strings.Join(c.Warnings(), "\n"))
 		}
-		if said = append(said, err); !strings.Contains(err.Error(), ":5") {
+		said = append(said, err)
+		if !strings.Contains(err.Error(), ":5") {
 			t.Errorf("%s: no line in %v", entry, err)
 		}
 	}

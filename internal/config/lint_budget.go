@@ -160,7 +160,8 @@ func (d *linter) tenantBounds(s tenantSection, b *Budget) {
 		case l.Rate > b.Limit.Rate:
 			d.warnf(at+".limit", "%v is %s, %.3g times the whole budget of %v, so it is never reached", l, l.words(), float64(l.Rate)/float64(b.Limit.Rate), b.Limit)
 		case l.Rate > 0:
-			if limit = *l; l.Period >= day {
+			limit = *l
+			if l.Period >= day {
 				d.spread(at+".limit", limit)
 			}
 		}

@@ -208,7 +208,8 @@ func TestARuleThatChoosesABackendNeedsNoBudgetAndLiftsNoLimit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFrontend(t, c[0], c[1]+"rules: [{match: {host: shop.test}, backends: [{url: '"+other.URL+"'}]}]")
 			f.want(202, "GET http://shop.test/", "GET http://shop.test/")
-			if f.want(429, "GET http://shop.test/"); len(f.cfg.Warnings()) > 0 {
+			f.want(429, "GET http://shop.test/")
+			if len(f.cfg.Warnings()) > 0 {
 				t.Errorf("warnings: %q", f.cfg.Warnings())
 			}
 		})

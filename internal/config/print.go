@@ -44,7 +44,8 @@ func withoutCredentials(listeners []Listener) []Listener {
 		for j, r := range l.Rules {
 			listeners[i].Rules[j].Backends = withoutValues(r.Backends)
 		}
-		if listeners[i].Backends = withoutValues(l.Backends); l.Probe == nil {
+		listeners[i].Backends = withoutValues(l.Backends)
+		if l.Probe == nil {
 			continue
 		}
 		probe := *l.Probe

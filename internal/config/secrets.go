@@ -124,7 +124,8 @@ func (c *Config) missingFiles() []string {
 	}
 	there(c.SecretFiles()...)
 	for _, t := range c.tlsSections() {
-		if there(t.Dir); there(t.CertFile, t.KeyFile, t.ClientCAFile) && t.CertFile != "" {
+		there(t.Dir)
+		if there(t.CertFile, t.KeyFile, t.ClientCAFile) && t.CertFile != "" {
 			out = append(out, t.certFileWarnings()...)
 		}
 	}

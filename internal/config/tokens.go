@@ -58,7 +58,8 @@ func readTokens(field, file string) (tokens, warnings []string, faults Faults) {
 	}
 	if tokens == nil {
 		what, fix := tokenProblem("")
-		if what = "the first line " + what; len(warnings) > 0 {
+		what = "the first line " + what
+		if len(warnings) > 0 {
 			what = "has no token: " + warnings[0]
 		}
 		faults = Faults{at.Fault(field, what, fix)}

@@ -138,7 +138,8 @@ func (b *Budget) limitedTenants() (list []*limitedTenant) {
 				continue
 			}
 			t := &limitedTenant{name: n.Name, limit: *cmp.Or(n.Limit, &b.Limit), allowances: epochAllowances(n.Allowances)}
-			if t.written = n.Limit != nil; n.Limit.Blocked() {
+			t.written = n.Limit != nil
+			if n.Limit.Blocked() {
 				t.limit = Limit{Amount: Amount{Rate: epoch.BlockedRate}}
 			}
 			if byName[n.Name] == nil {
@@ -166,7 +167,8 @@ func (k *checker) countLimits() {
 	tenants := 0
 	for i := range k.c.Budgets {
 		for _, t := range k.c.Budgets[i].limitedTenants() {
-			if tenants++; t.differs {
+			tenants++
+			if t.differs {
 				k.Fault(fmt.Sprintf("budgets[%d].classes", i), fmt.Sprintf("tenant %q has different limits or allowances in %s", t.name, strings.Join(t.classes, " and ")),
 					"write the same in each: the classes of a budget share them")
 			}

@@ -89,7 +89,8 @@ func ValuesOf(name string, data []byte, env []string) (Values, error) {
 		values[source], err = local.Read(source)
 		return values[source], err
 	}}
-	if r.Decode(name, data, Default()); !r.OK() {
+	r.Decode(name, data, Default())
+	if !r.OK() {
 		return nil, r.Faults()
 	}
 	return values, nil

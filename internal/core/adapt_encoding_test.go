@@ -40,7 +40,8 @@ func TestManyBudgetsTakeTurnsInRowsOfABoundedSize(t *testing.T) {
 	}
 	for range 20 {
 		part := from.appendPart(0, nil)
-		if to.merge(0, rowWith(part)); len(part) > 2*maxAdaptBytes {
+		to.merge(0, rowWith(part))
+		if len(part) > 2*maxAdaptBytes {
 			t.Fatalf("a part of %d bytes", len(part))
 		}
 	}

@@ -69,7 +69,8 @@ func (c *Core) Leave(now int64, wallMillis uint64) {
 func (c *Core) SetFile(now int64, file epoch.File) error {
 	before := c.node.File
 	c.changes.FileChanged()
-	if c.node.File = file; !c.shares.Resized(c.changes.Document()) {
+	c.node.File = file
+	if !c.shares.Resized(c.changes.Document()) {
 		return nil
 	}
 	install, err := c.prepare(now, c.changes.Record(c.node.Epoch.ID))

@@ -22,7 +22,8 @@ func TestMetersAreReadSeldomWithoutDemandAndOftenFromTheFirstRequestOn(t *testin
 				b.core.Budgets()[0].Limiter.Decide(p.now, 1, 1)
 			}
 			last := b.core.timing.sampleDue
-			if b.core.Turn(p.now, uint64(p.now/1e6), false); b.core.timing.sampleDue != last {
+			b.core.Turn(p.now, uint64(p.now/1e6), false)
+			if b.core.timing.sampleDue != last {
 				n++
 			}
 		}
@@ -56,7 +57,8 @@ func TestANodeWithoutLoansSettlesOnlyBudgetsThatNeedALoan(t *testing.T) {
 	if looksAgain() {
 		t.Error("the node settles a budget without demand")
 	}
-	if p.demand(1, 1, 2000); !looksAgain() || !b.core.Ledger().Quiet() {
+	p.demand(1, 1, 2000)
+	if !looksAgain() || !b.core.Ledger().Quiet() {
 		t.Error("the node skips a budget in which a peer needs a loan")
 	}
 }

@@ -33,7 +33,8 @@ func TestOrderAPostponedEpochIsAcknowledgedInThePassThatAdoptsIt(t *testing.T) {
 	p.ticks(10)
 	b.full = true
 	plan, err := p.boxes[1].core.Apply(p.now, uint64(p.now/1e6), Change{Document: documentWith(3, 1)()})
-	if p.ticks(2); err != nil || b.core.Epoch().ID == plan.Epoch {
+	p.ticks(2)
+	if err != nil || b.core.Epoch().ID == plan.Epoch {
 		t.Fatalf("the epoch was not postponed: %v", err)
 	}
 	b.full = false

@@ -87,7 +87,8 @@ func (s *scenario) step() []byte {
 		return done
 	})
 	for i, b := range s.boxes {
-		if b.core.shares.NeverSleep = s.neverSleep; s.now >= s.pausedTo[i] {
+		b.core.shares.NeverSleep = s.neverSleep
+		if s.now >= s.pausedTo[i] {
 			s.note(b.core.Turn(s.now, uint64(s.now/1e6), b.received))
 			b.received = false
 		}
@@ -179,7 +180,8 @@ func (s *scenario) event(b *testNode) {
 // edit makes one change to a configuration.
 func (s *scenario) edit(d *epoch.Document, index int) *epoch.Document {
 	index %= len(d.Budgets)
-	switch b := &d.Budgets[index]; s.random.IntN(6) {
+	b := &d.Budgets[index]
+	switch s.random.IntN(6) {
 	case 0:
 		b.Spec.Budget += 30 * allocator.Unit
 		b.Spec.Classes[0].Reservation += 30 * allocator.Unit
@@ -228,13 +230,15 @@ func TestSleepingBudgetsChangeNoShareMessageOrStoredState(t *testing.T) {
 			sum.Write(got)
 			for _, b := range sleeping.boxes {
 				for _, budget := range b.core.Budgets() {
-					if all++; budget.Asleep() {
+					all++
+					if budget.Asleep() {
 						asleep++
 					}
 				}
 			}
 		}
-		if t.Logf("seed %d: trace %x, budgets slept %d %% of the time", seed, sum.Sum64(), 100*asleep/all); asleep == 0 {
+		t.Logf("seed %d: trace %x, budgets slept %d %% of the time", seed, sum.Sum64(), 100*asleep/all)
+		if asleep == 0 {
 			t.Errorf("seed %d: no budget slept, so nothing was compared", seed)
 		}
 	}

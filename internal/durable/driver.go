@@ -288,7 +288,8 @@ func (d *Driver) update(f func(*tracker)) {
 	for _, g := range d.tracker.gaps {
 		_, awaited := d.tracker.awaited(now, g)
 		open := g.Open(now) && !awaited
-		switch d.logged[g.ID] = open; {
+		d.logged[g.ID] = open
+		switch {
 		case open && !logged[g.ID]:
 			d.cfg.Log.Error("loss: "+g.Cause, "gap", g.ID)
 		case !open && logged[g.ID]:
@@ -367,7 +368,8 @@ func (d *Driver) HandOver() {
 // of nodes with a copy, and report a loss only if that copy turns out to be needed.
 func (d *Driver) handedOver(t *tracker, k *trackedKind, err error, savedOutside bool) {
 	now := time.Now()
-	if k.handedOver, k.finished = err == nil, err == nil; err == nil && len(k.reported) == 0 {
+	k.handedOver, k.finished = err == nil, err == nil
+	if err == nil && len(k.reported) == 0 {
 		t.recordCrashes(now, k, now.Add(-t.silence/4)) // the successors may never have known those writers
 	}
 	var from time.Time

@@ -52,7 +52,8 @@ func TestALossExpiresWithItsFactsAndExpiredFactsAreNoLoss(t *testing.T) {
 		for _, matters := range []bool{true, false} {
 			c.stop("a")
 			c.check(os.Remove(filepath.Join(c.dir("a"), "facts")))
-			if c.start("a"); matters {
+			c.start("a")
+			if matters {
 				c.expectLoss(3*time.Minute, "vanished")
 				time.Sleep(time.Minute)
 			}
@@ -194,17 +195,20 @@ func TestATimeoutYieldsAGap(t *testing.T) {
 	inCluster(t, "abc", diskless, func(c *cluster) {
 		a := c.node("a")
 		a.kind.waiting.Store(true)
-		if c.expectNoLoss(); a.Unready() == "" {
+		c.expectNoLoss()
+		if a.Unready() == "" {
 			t.Error("it is ready while it still fetches")
 		}
-		if c.expectLoss(3*time.Second, "a could not fetch them all"); a.Unready() != "" {
+		c.expectLoss(3*time.Second, "a could not fetch them all")
+		if a.Unready() != "" {
 			t.Error("it waits beyond the deadline")
 		}
 		a.Accept(nil)
 
 		began := time.Now()
 		c.node("b").kind.stuck.Store(true)
-		if c.stop("b"); time.Since(began) != HandOverMax {
+		c.stop("b")
+		if time.Since(began) != HandOverMax {
 			t.Errorf("the stop took %v", time.Since(began))
 		}
 		c.expectLoss(time.Second, "b had no data directory")

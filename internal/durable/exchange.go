@@ -60,7 +60,8 @@ func (d *Driver) receive(in inbound) {
 				d.reportAt = time.Time{}
 				signal(d.wake)
 			}
-			if t.receive(time.Now(), in.from, &r); r.Gaps != t.gaps.digest() {
+			t.receive(time.Now(), in.from, &r)
+			if r.Gaps != t.gaps.digest() {
 				lacking = slices.Clone(t.gaps)
 			}
 		})

@@ -93,7 +93,8 @@ func (l *gapLog) add(g Gap) (changed bool) {
 	for len(*l) > maxGaps {
 		i := l.leastImportant()
 		evicted := (*l)[i]
-		if *l = slices.Delete(*l, i, i+1); !evicted.Closed() && !isSummary(evicted) {
+		*l = slices.Delete(*l, i, i+1)
+		if !evicted.Closed() && !isSummary(evicted) {
 			l.insert(summaryOf(evicted))
 		}
 	}

@@ -50,7 +50,8 @@ func (k *fileKind) Load() (Loaded, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return Loaded{}, nil
 	}
-	if k.stored.Store(true); string(text) != fileText {
+	k.stored.Store(true)
+	if string(text) != fileText {
 		err = errors.New("the file is damaged")
 	}
 	return Loaded{Found: true, Damage: err}, nil
@@ -182,7 +183,8 @@ func (c *cluster) start(names string) {
 				return View{Live: append(live, c.old...), Members: c.currentMembers(), Alone: c.size == 1}
 			},
 			Send: func(peer string, packet []byte) {
-				if c.packets.Add(1); len(packet) > 1100 {
+				c.packets.Add(1)
+				if len(packet) > 1100 {
 					c.t.Errorf("a datagram has %d bytes", len(packet))
 				}
 				if to := c.node(peer); to != nil && c.reaches(name, peer) {
@@ -235,7 +237,8 @@ func (c *cluster) wipe(names string) {
 }
 
 func (c *cluster) check(err error) {
-	if c.t.Helper(); err != nil {
+	c.t.Helper()
+	if err != nil {
 		c.t.Fatal(err)
 	}
 }

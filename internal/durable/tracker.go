@@ -132,7 +132,8 @@ func (t *tracker) loadLists(k *trackedKind, saved manifestKind) {
 	k.returned, k.whole, k.copied, k.savedAt = saved.HandedOver, saved.Whole, t.began, t.began
 	beforeStart := t.began.Add(-time.Nanosecond)
 	for i, x := range k.list {
-		if k.list[i].lastSeen, k.list[i].saved = beforeStart, true; x.Node != t.self {
+		k.list[i].lastSeen, k.list[i].saved = beforeStart, true
+		if x.Node != t.self {
 			k.awaited[x.Node] = t.began
 		}
 	}
@@ -190,7 +191,8 @@ func (t *tracker) receive(now time.Time, from string, r *report) {
 			continue
 		}
 		listed := len(k.list)
-		if k.observe(now, s); len(k.list) < listed {
+		k.observe(now, s)
+		if len(k.list) < listed {
 			k.movedAt = now
 		}
 		if from != t.self {
@@ -231,7 +233,8 @@ func (t *tracker) advance(now time.Time, k *trackedKind, p Progress, live []stri
 	if k.progress.Waiting != "" && p.Waiting == "" && len(live) > 0 {
 		k.movedAt = now
 	}
-	if k.progress = p; p.Copied {
+	k.progress = p
+	if p.Copied {
 		k.copied = later(t.began, now.Add(-k.CopyDelay))
 	}
 	if t.stage == leaving || t.stage == draining {

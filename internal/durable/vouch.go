@@ -126,7 +126,8 @@ func (t *tracker) dropAbsent(k *trackedKind, s *observation) {
 func (t *tracker) reportLost(now time.Time, k *trackedKind, lost []holder, fatal int) {
 	ownLost := slices.ContainsFunc(lost, func(x holder) bool { return x.Node == t.self && x.replaced })
 	for _, g := range t.gapsOf(now, k, lost, fatal) {
-		if t.gaps.add(g); g.Fatal > 0 && !ownLost {
+		t.gaps.add(g)
+		if g.Fatal > 0 && !ownLost {
 			k.reported, k.reportedAt = append(k.reported, g.ID), now
 		}
 	}

@@ -42,7 +42,8 @@ func TestAClosingSocketLetsItsBacklogBeAcceptedFirst(t *testing.T) {
 		c, err := s.lease.Accept()
 		accepted = err == nil && c.Close() == nil
 	}
-	if s.stopAccepting(); !accepted || l.looks != 3 {
+	s.stopAccepting()
+	if !accepted || l.looks != 3 {
 		t.Errorf("accepted: %v, after %d looks at the queue, want 3", accepted, l.looks)
 	}
 }

@@ -72,7 +72,8 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 	}
 	rates := d.rates
 	if d.cfg.TLS != c.TLS || (rates == nil) != (service == nil) || d.quota != quotas || d.limits != limits { // a new server is needed, as it always is for a new frontend
-		if rates = nil; service != nil {
+		rates = nil
+		if service != nil {
 			rates = envoy.NewDoor(service)
 		}
 		r.restart = "TLS or services"
@@ -85,7 +86,8 @@ func (d *envoyFrontend) prepare(c *config.Envoy, at int) (r renewal, err error) 
 			limits.follow(c.RateLimit)
 		}
 		d.limits = limits
-		if d.cfg, d.rates, d.quota = *c, rates, quotas; rates != nil {
+		d.cfg, d.rates, d.quota = *c, rates, quotas
+		if rates != nil {
 			rates.Swap(service)
 		}
 		if quotas == nil {

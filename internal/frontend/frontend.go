@@ -217,7 +217,8 @@ func (m *Manager) Serve(start func(func(context.Context) error)) {
 		start(m.warmUp)
 	}
 	for _, d := range m.listeners {
-		if run := d.socket.lease.run; len(d.kind.cfg.Backends) > 0 {
+		run := d.socket.lease.run
+		if len(d.kind.cfg.Backends) > 0 {
 			start(m.onceKeysCount(run))
 		} else {
 			start(run)

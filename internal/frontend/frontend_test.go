@@ -132,7 +132,8 @@ func TestAReloadThatFailsAtItsLastFrontendChangesNone(t *testing.T) {
 	if m.listeners[0].kind.gate.Load() != before || fmt.Sprint(m.Addrs()) != addrs {
 		t.Error("a frontend has changed")
 	}
-	if m.Renew(); m.listeners[0].kind.gate.Load() == before {
+	m.Renew()
+	if m.listeners[0].kind.gate.Load() == before {
 		t.Error("the next epoch does not reach the frontends")
 	}
 }
@@ -152,7 +153,8 @@ func TestAPlannerThatWasTakenOverFollowsTheEpochs(t *testing.T) {
 		t.Fatalf("after the reload: %v, and quotas of %d classes, want 1", err, classes())
 	}
 	m.planners.deps.Budgets = func() gate.Budgets { return nil }
-	if m.Renew(); classes() != 0 {
+	m.Renew()
+	if classes() != 0 {
 		t.Error("a budget that is gone still has quotas")
 	}
 }

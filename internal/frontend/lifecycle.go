@@ -135,7 +135,8 @@ func (d *frontend[K]) open(e *changeSet, r renewal, at int, name, address string
 	e.undos = append(e.undos, d.close)
 	e.steps = append(e.steps, func(start starter) {
 		r.commit()
-		if e.log("frontend opens", d.socket); start != nil {
+		e.log("frontend opens", d.socket)
+		if start != nil {
 			start(d.lease.run)
 		}
 	})
@@ -146,7 +147,8 @@ func (d *frontend[K]) renew(e *changeSet, r renewal, name string) {
 	e.steps = append(e.steps, func(start starter) {
 		quotas := d.kind.planner()
 		d.name = name
-		if r.commit(); r.server == nil {
+		r.commit()
+		if r.server == nil {
 			return
 		}
 		e.log("listener restarted because its "+r.restart+" changed", d.socket)

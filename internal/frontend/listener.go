@@ -74,7 +74,8 @@ func (d *listener) prepare(l *config.Listener, at int) (renewal, error) {
 	}
 	r := renewal{restart: "TLS, limits, proxies or mode", discard: g.Close, commit: func() {
 		d.cfg, d.keys, d.keepsBodies, d.page = *l, keys, gc.KeepsBodies(), gc.RefusalHTML
-		if d.gate.Store(g); before != nil {
+		d.gate.Store(g)
+		if before != nil {
 			before.Close()
 		}
 	}}

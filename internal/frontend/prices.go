@@ -56,7 +56,8 @@ func (e *changeSet) planPrices(cfg *config.Config) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.cfg, p.watch, p.problem = cfg, watch, problem
-		if p.setLocked(table); watch != nil && len(p.fileNamed) == 0 {
+		p.setLocked(table)
+		if watch != nil && len(p.fileNamed) == 0 {
 			p.fileNamed <- struct{}{}
 		}
 	})

@@ -64,7 +64,8 @@ func (d *listener) serveProxies(w http.ResponseWriter, r *http.Request, q *quota
 	if !q.authorize(w, r) {
 		return
 	}
-	if current := d.snippets.isCurrent(r, &d.deps); r.URL.Path == checkPath {
+	current := d.snippets.isCurrent(r, &d.deps)
+	if r.URL.Path == checkPath {
 		d.gate.Load().ServeAsk(w, r, current)
 	} else {
 		q.service.ServePoll(w, r, q.onUnknown)

@@ -156,7 +156,8 @@ func (m *Manager) LoadQuotas(c *core.Core, provisional bool) {
 // connect gives the named quota service its assignments from the previous incarnation, and a
 // callback that records new ones.
 func (q *quotaRecorder) connect(name string, deps *quota.Deps) {
-	if deps.AnswerFrom = q.formerEnd; q.path == "" {
+	deps.AnswerFrom = q.formerEnd
+	if q.path == "" {
 		return
 	}
 	q.mu.Lock()

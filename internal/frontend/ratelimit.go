@@ -211,7 +211,8 @@ func (d *jsonFrontend) listen(address string, _ int, name string) (net.Listener,
 const jsonTimeout = 10 * time.Second
 
 func (d *jsonFrontend) prepare(j *jsonEntry, _ int) (r renewal, err error) {
-	if d.at = j.at; !d.started {
+	d.at = j.at
+	if !d.started {
 		r.server = jsonServer{&http.Server{
 			Handler: ratelimit.Handler(d.check, d.deps.Ready), ErrorLog: slog.NewLogLogger(d.deps.Log.Handler(), slog.LevelDebug),
 			ReadTimeout: jsonTimeout, WriteTimeout: jsonTimeout, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10,

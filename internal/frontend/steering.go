@@ -74,7 +74,8 @@ func (s *steeringWorkers) follow(cfg *config.Config, listeners []*frontend[*list
 		if d.kind.keys != nil {
 			workers = append(workers, d.kind.keys)
 		}
-		if workers = append(workers, prober(l, g)); !l.Steering.On() {
+		workers = append(workers, prober(l, g))
+		if !l.Steering.On() {
 			continue
 		}
 		s.listeners = append(s.listeners, steeredListener(cfg, l, g.Routes()))

@@ -42,7 +42,8 @@ func TestAnInvalidLineDoesNotBlockRevocationsAndRaisesAnAlarm(t *testing.T) {
 		for key, want := range step.admitted {
 			w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/v1/models", nil)
 			r.Header.Set("Authorization", "Bearer "+key)
-			if listener.ServeHTTP(w, r); (w.Code == http.StatusOK) != want {
+			listener.ServeHTTP(w, r)
+			if (w.Code == http.StatusOK) != want {
 				t.Errorf("%s: %s gets %d", step.name, key, w.Code)
 			}
 		}

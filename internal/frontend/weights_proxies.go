@@ -69,7 +69,8 @@ func (n *nginxWeights) Apply(ctx context.Context, servers []weightedServer) erro
 	cmd := exec.CommandContext(ctx, n.Reload[0], n.Reload[1:]...)
 	cmd.WaitDelay = time.Second
 	output, err := cmd.CombinedOutput()
-	if n.loaded = err == nil; err != nil {
+	n.loaded = err == nil
+	if err != nil {
 		return fmt.Errorf("%s: %w: %.200q; fix: make that command work for the node's user", strings.Join(n.Reload, " "), err, bytes.TrimSpace(output))
 	}
 	return nil
@@ -92,7 +93,8 @@ func (h haproxyWeights) Apply(ctx context.Context, servers []weightedServer) err
 		if _, err := fmt.Sscan(reply, &have); err != nil {
 			return fmt.Errorf("HAProxy answers %.100q for %s; fix: use the same backend and server names in both files", reply, name)
 		}
-		if command := fmt.Sprintf("set weight %s %d", name, want); want > have {
+		command := fmt.Sprintf("set weight %s %d", name, want)
+		if want > have {
 			raise = append(raise, command)
 		} else if want < have {
 			lower = append(lower, command)

@@ -81,7 +81,8 @@ func TestOnlyALostServerCutsTheIntervalShort(t *testing.T) {
 		}}
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		if e.Run(ctx); strings.Join(r.calls, ", ") != "1s 0.5, 3s 1, 13s 0.6" {
+		e.Run(ctx)
+		if strings.Join(r.calls, ", ") != "1s 0.5, 3s 1, 13s 0.6" {
 			t.Error(r.calls)
 		}
 	})

@@ -50,7 +50,8 @@ func (c *Counter) Set(ctx context.Context, charges []Charge, ttl time.Duration) 
 // with the same id changes nothing for replication.ReceiptTTL. An empty id matches no other.
 func (c *Counter) RefundOnce(ctx context.Context, charges []Charge, id string) error {
 	return c.adjust(ctx, wire.Refund, charges, func(m *command) {
-		if m.Receipt = rand.Uint64(); id != "" {
+		m.Receipt = rand.Uint64()
+		if id != "" {
 			m.Receipt = siphash.Hash(m.Key, m.Parts[0].ID, []byte(id))
 		}
 	})

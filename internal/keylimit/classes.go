@@ -54,7 +54,8 @@ func (ch *Charge) ClassID() uint64 {
 
 // endWaitLocked decides a charge whose owner has not responded in time.
 func (c *Counter) endWaitLocked(ctx context.Context, ch *Charge, w *replication.Waiter, probe bool) {
-	switch now := c.nowLocked(); {
+	now := c.nowLocked()
+	switch {
 	case probe || !ch.InClass(): // a probe knows no classes
 		c.core.Timeout(now, ch.ID, w)
 	case ctx.Err() != nil:
@@ -122,7 +123,8 @@ func (c *Counter) payClass(ctx context.Context, one []Charge) bool {
 	c.longestLifetime = max(c.longestLifetime, ch.Rule.Lifetime())
 	var decided bool
 	ch.Verdict, decided = c.core.TakeClass(now, &ch.Request, ch.classRule(), ch.claim)
-	if ch.paid, ch.pending = ch.OK, !decided; !decided {
+	ch.paid, ch.pending = ch.OK, !decided
+	if !decided {
 		c.awaitLocked(ctx, now, one, false)
 	}
 	return !ch.Refuses()

@@ -79,7 +79,8 @@ func (c *Counter) takeLocked(ctx context.Context, now int64, charges []Charge, f
 		var decided bool
 		c.longestLifetime = max(c.longestLifetime, ch.Rule.Lifetime())
 		ch.Verdict, decided = c.core.Take(now, &ch.Request)
-		if ch.paid, ch.pending = ch.OK, !decided; ch.paid && decided {
+		ch.paid, ch.pending = ch.OK, !decided
+		if ch.paid && decided {
 			c.addTotalLocked(&ch.Rule, ch.Cost)
 		}
 		ok, waits = ok && (!decided || !ch.Refuses()), waits || !decided
@@ -320,7 +321,8 @@ func (c *Counter) addLocked(ch *Charge, units int64) {
 	if units == 0 {
 		return
 	}
-	if by := (replication.Request{ID: ch.ID, Rule: ch.debtRule(), Cost: units}); ch.renewed {
+	by := (replication.Request{ID: ch.ID, Rule: ch.debtRule(), Cost: units})
+	if ch.renewed {
 		c.core.Correct(c.nowLocked(), &by, ch.Tag)
 	} else {
 		c.core.CorrectCurrent(c.nowLocked(), &by, ch.Tag)

@@ -46,7 +46,8 @@ func TestHugeCostDoesNotResetAKey(t *testing.T) {
 	first, second := decide(t, n, 0), decide(t, n, 0)
 	n.Limits().Correct(first, 150)
 	n.Limits().Correct(second, math.MaxInt64)
-	if n.Advance(25 * time.Hour); decide(t, n, 1).OK {
+	n.Advance(25 * time.Hour)
+	if decide(t, n, 1).OK {
 		t.Error("the debt is gone")
 	}
 }
@@ -60,7 +61,8 @@ func TestACountDoesNotPassToAnotherUnit(t *testing.T) {
 		n.Set(keylimit.NewLimits([]policy.Limit{l}, keylimit.Environment{Counter: first.Counter, Wall: keylimittest.Start}))
 	}
 	for _, unit := range []string{"", "tokens", "bytes", "USD"} {
-		if inUnit(unit); !decide(t, n, 60).OK {
+		inUnit(unit)
+		if !decide(t, n, 60).OK {
 			t.Errorf("in %q, the key begins with the count of another unit", unit)
 		}
 	}

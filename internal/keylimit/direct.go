@@ -132,7 +132,8 @@ func commandsFor(op wire.Op, charges []Charge, selected func(*Charge) bool) (com
 func (ch *Charge) part() wire.Part {
 	p := wire.Part{ID: ch.ID, Rule: ch.debtRule(), Cost: ch.Cost, Tag: ch.Tag}
 	if d := ch.direct; d != nil {
-		if p.Concurrent, p.TTL, p.Ticket = d.slot, d.ttl, d.ticket; d.slot {
+		p.Concurrent, p.TTL, p.Ticket = d.slot, d.ttl, d.ticket
+		if d.slot {
 			p.Cost = min(p.Cost, 1)
 			p.TTL *= time.Duration(p.Cost)
 		}
@@ -180,7 +181,8 @@ func (c *Counter) run(ctx context.Context, commands []*command, maxWait time.Dur
 			c.core.GiveUp(c.nowLocked(), &m.Call)
 		}
 	}
-	if waiting, w.open = false, 0; len(w.done) > 0 {
+	waiting, w.open = false, 0
+	if len(w.done) > 0 {
 		<-w.done
 	}
 	return !slices.ContainsFunc(commands, func(m *command) bool { return m.result == nil })
@@ -202,7 +204,8 @@ func (m *command) verdict(i int) replication.Verdict {
 func (m *command) apply() {
 	taken := m.Op == wire.Take && m.result != nil && m.result.OK
 	for i, ch := range m.charges {
-		if ch.direct.ticket = (count.Ticket{}); taken && !ch.wantsReservation() {
+		ch.direct.ticket = (count.Ticket{})
+		if taken && !ch.wantsReservation() {
 			ch.direct.ticket = m.result.Parts[i].Ticket
 		}
 		switch v := m.verdict(i); {

@@ -50,12 +50,14 @@ func (l *Limits) CorrectEstimates(ctx context.Context, job string, encoded []byt
 	var h Hold
 	c := wire.NewReader()
 	c.Load(encoded)
-	if h.code(c); !c.OK() {
+	h.code(c)
+	if !c.OK() {
 		return
 	}
 	for i := range h.parts {
 		p := &h.parts[i]
-		switch p.Actual = min(cost, count.MaxLimit); {
+		p.Actual = min(cost, count.MaxLimit)
+		switch {
 		case age < p.Rule.Lifetime():
 			// The estimate may be spread over several shards, and the window is known to be the same.
 			if p.calendar != "" && !p.Rule.Strict {

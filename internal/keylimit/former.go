@@ -96,7 +96,8 @@ type hasher struct {
 }
 
 func (s Secret) hasher(name, unit string) (h hasher) {
-	if h.k0, h.k1 = s.hashKeys(name); unit != "" {
+	h.k0, h.k1 = s.hashKeys(name)
+	if unit != "" {
 		h.unit = h.hash([]byte(unit))
 	}
 	return h

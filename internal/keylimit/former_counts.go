@@ -288,7 +288,8 @@ func (c *Counter) readFormerCounts(ctx context.Context, charges []Charge, exact 
 	}
 	c.checkStrictReads(reads)
 	for _, ch := range readers {
-		if reads = ch.applyReads(reads); ch.former.known {
+		reads = ch.applyReads(reads)
+		if ch.former.known {
 			ch.former.of.usage.put(now, ch)
 		}
 	}

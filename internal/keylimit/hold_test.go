@@ -72,20 +72,23 @@ func (c threeNodes) parallel(requests, want int, ttl time.Duration) (holds []key
 			}
 		})
 	}
-	if wg.Wait(); len(holds) != want {
+	wg.Wait()
+	if len(holds) != want {
 		c.Fatalf("%d of %d passed, want %d", len(holds), requests, want)
 	}
 	return holds
 }
 
 func (c threeNodes) must(err error) {
-	if c.Helper(); err != nil {
+	c.Helper()
+	if err != nil {
 		c.Fatal(err)
 	}
 }
 
 func (c threeNodes) wantOpen(open bool, err error) {
-	if c.Helper(); !open || err != nil {
+	c.Helper()
+	if !open || err != nil {
 		c.Fatalf("open: %v, error: %v", open, err)
 	}
 }
@@ -171,7 +174,8 @@ func TestNoSlotLeaksWhenCallersHangUp(t *testing.T) {
 		c.parallel(30, 4, 0)
 		var gaveUp int64
 		for _, m := range c.members {
-			if gaveUp += m.Stats().TimedOut; m.Stats().Shards > 4 {
+			gaveUp += m.Stats().TimedOut
+			if m.Stats().Shards > 4 {
 				c.Errorf("four slots take %d shards", m.Stats().Shards)
 			}
 		}

@@ -48,7 +48,8 @@ func (l *Limits) DecodeHold(id string) (h Hold, err error) {
 	}
 	c := wire.NewReader()
 	c.Load(body)
-	if h.code(c); !c.OK() {
+	h.code(c)
+	if !c.OK() {
 		return Hold{}, ErrBadHold
 	}
 	return h, nil
@@ -67,7 +68,8 @@ func (h *Hold) code(c *wire.Coder) {
 	for i := range wire.List(c, &h.parts, maxHoldParts) {
 		p := &h.parts[i]
 		// Earlier releases reject a longer ID, but ignore Actual, so that field carries the flag.
-		if p.Actual = 0; p.bans {
+		p.Actual = 0
+		if p.bans {
 			p.Actual = 1
 		}
 		p.Code(c)

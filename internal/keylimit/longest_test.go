@@ -105,7 +105,8 @@ func TestAFloodOfRefusalsRarelyWaitsForTheOtherAmount(t *testing.T) {
 		waited := 0
 		for i := range 3000 {
 			began := time.Now()
-			if c.wait(i, "a"); time.Since(began) > 0 {
+			c.wait(i, "a")
+			if time.Since(began) > 0 {
 				waited++
 			}
 			time.Sleep(time.Millisecond)

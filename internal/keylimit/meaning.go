@@ -61,7 +61,8 @@ func (e *Entry) storedWindow(allowed *policy.Allowed, a policy.Amount) string {
 		return "an amount per calendar " + string(a.Calendar)
 	}
 	var r count.Rule
-	if e.rule(&r, allowed, &a); r.Period < count.PersistentPeriod {
+	e.rule(&r, allowed, &a)
+	if r.Period < count.PersistentPeriod {
 		return ""
 	}
 	kind := "a fixed window"

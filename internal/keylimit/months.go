@@ -118,7 +118,8 @@ func (c *Counter) ReportUsage(ctx context.Context) (unreported time.Duration) {
 	defer tick.Stop()
 	for {
 		c.With(func(core *replication.Core, now int64) {
-			if unreported = 0; core.UnreportedSince() <= began {
+			unreported = 0
+			if core.UnreportedSince() <= began {
 				unreported = time.Duration(now-core.UnreportedSince()) + replication.ReportDelay
 			}
 		})

@@ -47,7 +47,8 @@ func MergeCharges(charges []Charge, from int) []Charge {
 		} else if lower {
 			*both = c
 		}
-		if both.Rule.Burst = burst; both.Rule.Estimated {
+		both.Rule.Burst = burst
+		if both.Rule.Estimated {
 			both.Cost = min(both.Cost, both.Rule.Capacity())
 		}
 	}

@@ -101,7 +101,8 @@ type Refusals interface {
 
 // Report counts a decided request. text is read only if the request was not admitted.
 func (e *Entry) Report(r Result, key Key, text []byte, public bool) {
-	if e.Counts[r].Add(1); e.Stated {
+	e.Counts[r].Add(1)
+	if e.Stated {
 		e.RecordStatement(key)
 	}
 	if r != Admitted && e.env.Refusals != nil {

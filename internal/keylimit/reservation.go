@@ -57,7 +57,8 @@ func (c *Counter) Book(ch *Charge, spent int64) {
 		return
 	}
 	current := *ch
-	if current.advanceCalendar(); ch.Rule.Strict {
+	current.advanceCalendar()
+	if ch.Rule.Strict {
 		spent = max(spent, ch.Cost)
 	}
 	c.mu.Lock()
@@ -94,7 +95,8 @@ func (c *Counter) prepareReservations(charges []Charge) {
 		if ch := &charges[i]; ch.wantsReservation() {
 			c.mu.Lock()
 			r := &ch.direct.reservation
-			if r.ticket, r.booked = c.tickets.next(), min(r.booked, ch.Cost); ch.Rule.Strict {
+			r.ticket, r.booked = c.tickets.next(), min(r.booked, ch.Cost)
+			if ch.Rule.Strict {
 				r.booked = ch.Cost
 				c.sendReservationLocked(ch, wire.Take, false)
 			}

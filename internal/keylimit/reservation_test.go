@@ -97,7 +97,8 @@ func TestCallsPassAndAreSettledWhileAnyNodeIsCutOff(t *testing.T) {
 		c.at(node+1).Correct(before, 40)
 		after := c.reserve(node+1, 10, 100)
 		c.at(node+1).Correct(after, 5)
-		if c.wantFree(node+1, 1955, wire.Spent); !c.reserve(node, 10, 100).OK {
+		c.wantFree(node+1, 1955, wire.Spent)
+		if !c.reserve(node, 10, 100).OK {
 			c.Error("the node that is cut off refuses")
 		}
 	})
@@ -139,7 +140,8 @@ func TestAReservationOutlastsTheMonth(t *testing.T) {
 	n.Advance(keylimit.RenewInterval)
 	l.Correct(&call[0], 150)
 	look := chargesOf(l, "alice", 0, 0)
-	if l.Inspect(t.Context(), look); look[0].Remaining != 1950 {
+	l.Inspect(t.Context(), look)
+	if look[0].Remaining != 1950 {
 		t.Errorf("the new month has %d left, want it to pay only for the output", look[0].Remaining)
 	}
 }
@@ -149,12 +151,14 @@ func TestAnEstimateBeyondTheLastHoldIsChargedInFull(t *testing.T) {
 	var call []keylimit.Charge
 	for i := range count.MaxHolds + 1 {
 		call = chargesOf(l, "alice", 10, 0)
-		if call[0].Reserve(1); !l.Decide(t.Context(), call) || call[0].Reserved() != (i < count.MaxHolds) {
+		call[0].Reserve(1)
+		if !l.Decide(t.Context(), call) || call[0].Reserved() != (i < count.MaxHolds) {
 			t.Fatalf("call %d: %+v, reserved: %v", i, call[0].Verdict, call[0].Reserved())
 		}
 	}
 	call = chargesOf(l, "alice", 0, 0)
-	if l.Inspect(t.Context(), call); call[0].Remaining != 100_000-count.MaxHolds-10 {
+	l.Inspect(t.Context(), call)
+	if call[0].Remaining != 100_000-count.MaxHolds-10 {
 		t.Errorf("%d are left", call[0].Remaining)
 	}
 }

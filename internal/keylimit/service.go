@@ -188,7 +188,8 @@ func (e *Entry) AllowedFor(key Key, plan string) (allowed *policy.Allowed, reset
 		o, found = e.overrideUnderAll(key)
 	}
 	if found {
-		if reset = o.Reset; o.Fits(e.Unit) {
+		reset = o.Reset
+		if o.Fits(e.Unit) {
 			allowed = o.Allowed
 		}
 	}
@@ -247,7 +248,8 @@ func (e *Entry) AppendCharges(to []Charge, key Key, plan string, cost int64) (ch
 	if e.Direct() {
 		return e.appendDirect(to, key, allowed, reset, cost), allowed.Blocked
 	}
-	if charges = e.appendCharges(to, key, allowed, reset, cost); key.all != nil { // saves most requests a call
+	charges = e.appendCharges(to, key, allowed, reset, cost)
+	if key.all != nil { // saves most requests a call
 		e.addFormerCounts(charges[len(to):], key, allowed)
 	}
 	return charges, allowed.Blocked
@@ -283,10 +285,12 @@ func countID(key, amount uint64) uint64 {
 // the count's ID, so that incompatible rules never share a count.
 func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (kind uint64) {
 	r.Strict, r.Limit, r.Period = e.Strict, a.Units, a.Period
-	switch kind = uint64(a.Period); {
+	kind = uint64(a.Period)
+	switch {
 	case a.Calendar != "":
 		e.byCalendar(r, a.Calendar)
-		if kind = uint64(len(a.Calendar)); a.Calendar == calendar.Month && !e.Stated && !e.Sum {
+		kind = uint64(len(a.Calendar))
+		if a.Calendar == calendar.Month && !e.Stated && !e.Sum {
 			r.Burst = e.total
 		}
 	case len(e.Classes) > 0 && *a == shortest(allowed):
@@ -296,7 +300,8 @@ func (e *Entry) rule(r *count.Rule, allowed *policy.Allowed, a *policy.Amount) (
 	case e.Sliding:
 		r.Kind = count.Sliding
 	}
-	if kind = kind*8 + uint64(r.Kind); r.Strict {
+	kind = kind*8 + uint64(r.Kind)
+	if r.Strict {
 		*r, kind = r.Counted(), kind+4
 	}
 	if len(e.CountStatus) > 0 {

@@ -176,7 +176,8 @@ func afterOwnersPause(t *testing.T, test func(c threeNodes, owner int, h keylimi
 	runs := 0
 	duringEachPause(t, func(c threeNodes, paused int, pause time.Duration) {
 		charges, ok := c.decide(paused, 1, pause+150*time.Millisecond)
-		if c.wantOpen(ok, nil); c.members[paused].Stats().AtOwner == 0 {
+		c.wantOpen(ok, nil)
+		if c.members[paused].Stats().AtOwner == 0 {
 			return
 		}
 		runs++
@@ -211,7 +212,8 @@ func TestASlotIsFreedAtOnceAfterAPause(t *testing.T) {
 			c.members[paused].Pause(time.Second)
 			time.Sleep(time.Second)
 			resumed := time.Now()
-			if c.wantOpen(c.at(paused).Settle(c.Context(), h, 0)); time.Since(resumed) > 100*time.Millisecond {
+			c.wantOpen(c.at(paused).Settle(c.Context(), h, 0))
+			if time.Since(resumed) > 100*time.Millisecond {
 				c.Errorf("node %d took %v", paused, time.Since(resumed))
 			}
 		})

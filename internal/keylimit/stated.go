@@ -88,7 +88,8 @@ func (s *Stated) Entry(st Statement, parse func([]string) (policy.Allowed, error
 	l, texts := &statedLimit{Statement: st, id: id, keyCalls: s.names.keyCalls}, []string(nil)
 	l.Name = strings.Clone(st.Name)
 	for i, text := range st.Amounts {
-		if l.Amounts[i] = strings.Clone(text); text != "" {
+		l.Amounts[i] = strings.Clone(text)
+		if text != "" {
 			texts = append(texts, text)
 		}
 	}
@@ -97,7 +98,8 @@ func (s *Stated) Entry(st Statement, parse func([]string) (policy.Allowed, error
 		return nil, err
 	}
 	l.listed = s.names.add(l.Name, frequent, s.env.Wall())
-	if l.entry = s.newEntry(l, allowed); l.listed != nil {
+	l.entry = s.newEntry(l, allowed)
+	if l.listed != nil {
 		l.listed.setLatest(l)
 	}
 	place.Store(l)
@@ -220,7 +222,8 @@ func (s *Service) WithStated() *Limits {
 		return configured
 	}
 	all := NewLimits(nil, stated.env)
-	if all.Entries = stated.entries(configured); configured != nil {
+	all.Entries = stated.entries(configured)
+	if configured != nil {
 		all.Entries = slices.Concat(configured.Entries, all.Entries)
 	}
 	return all

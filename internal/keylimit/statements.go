@@ -162,7 +162,8 @@ func (e *Entry) Uses(key uint64) (uses []StatedUse) {
 	now := e.env.Wall().Unix()
 	for _, served := range l.listed.statements.all() {
 		use := served.use
-		if use.Idle = time.Duration(max(0, now-served.usedAt.Load())) * time.Second; key != 0 {
+		use.Idle = time.Duration(max(0, now-served.usedAt.Load())) * time.Second
+		if key != 0 {
 			use.KeyIdle = l.keyCalls.idle(key, served.id, now)
 		}
 		uses = append(uses, use)

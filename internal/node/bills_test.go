@@ -174,7 +174,8 @@ func TestATeamPaysTheProvidersPricesUpToItsDollars(t *testing.T) {
 	g.price("2e-05")
 	eventually(t, "the new table is in force", func() bool { return strings.Contains(a.logged.String(), "prices.file has changed") })
 	close(g.release)
-	if calls.Wait(); refused.Load() != 19 {
+	calls.Wait()
+	if refused.Load() != 19 {
 		t.Errorf("%d calls were refused, want 19", refused.Load())
 	}
 	g.mustCall(a, "search")
@@ -229,7 +230,8 @@ func runBillHandover(t *testing.T) (completed bool) {
 		for _, l := range all[i:] { // after a stall, the nodes may consider each other dead
 			eventually(t, l.name+" sees the nodes that run", func() bool { return l.liveMembers() == len(all)-i })
 		}
-		if all[i].end(); strings.Contains(all[i].logged.String(), ",search,lark,output,") {
+		all[i].end()
+		if strings.Contains(all[i].logged.String(), ",search,lark,output,") {
 			return false
 		}
 		complete(all[i+1], states)

@@ -30,7 +30,8 @@ func TestBootstrapFilesThatArriveOneByOneStartOneCluster(t *testing.T) {
 	a, writeA := beginWithBootstrapFile(t, setup{name: "a", dir: t.TempDir()})
 	b, writeB := beginWithBootstrapFile(t, setup{name: "b", dir: t.TempDir(), seed: a.node.gossip.Addr()})
 	eventually(t, "a asks for its file", func() bool { return strings.Contains(a.status().Reason, "write true to") })
-	if writeA("yes"); a.bootstrapped() || !strings.Contains(a.logged.String(), "contain true or nothing") {
+	writeA("yes")
+	if a.bootstrapped() || !strings.Contains(a.logged.String(), "contain true or nothing") {
 		t.Fatalf("yes was not refused:\n%s", a.logged)
 	}
 	writeA("true\n")
@@ -46,7 +47,8 @@ func TestAMinorityDoesNotFollowItsBootstrapFile(t *testing.T) {
 	write("true")
 	beginWithBootstrapFile(t, setup{name: "b", roster: roster, seed: a.node.gossip.Addr()})
 	eventually(t, "a meets b", func() bool { return strings.Contains(a.status().Reason, "write true to") })
-	if write("true"); a.bootstrapped() {
+	write("true")
+	if a.bootstrapped() {
 		t.Error("two of four nodes started a cluster")
 	}
 }

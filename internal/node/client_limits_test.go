@@ -45,7 +45,8 @@ func TestANewTenantHasItsBurstAndCountsItDownAtEveryFrontend(t *testing.T) {
 				if via == "forward-auth" { // forward-auth sends no RateLimit headers for an admitted request
 					continue
 				}
-				if a.expectPolicy(t, via, "api/default/each", 5, 3600); a.r != left {
+				a.expectPolicy(t, via, "api/default/each", 5, 3600)
+				if a.r != left {
 					t.Errorf("%s under %s: r=%d with %d left", via, tenants, a.r, left)
 				}
 			}
@@ -139,7 +140,8 @@ func TestABlockedTenantIsRefusedPermanentlyAtEveryFrontend(t *testing.T) {
 		for _, tenant := range []string{"a", "b", "c"} {
 			a := s.request(via, tenant, "/")
 			a.expectPolicy(t, via, "api/default/tenant", 0, 1)
-			if a.expectCause(t, via, "blocked", "is blocked", "waiting does not help"); a.retryAfter != "" || a.r >= 0 {
+			a.expectCause(t, via, "blocked", "is blocked", "waiting does not help")
+			if a.retryAfter != "" || a.r >= 0 {
 				t.Errorf("%s: %+v names a time", via, a)
 			}
 		}
@@ -205,7 +207,8 @@ func TestResponsesStateALimitAsItWasConfigured(t *testing.T) {
 	} {
 		runConcurrently(t, &all, budget, func(t *testing.T) {
 			s := startAPINode(t, budget, "")
-			if s.await(4); strings.Contains(budget, "tenants") {
+			s.await(4)
+			if strings.Contains(budget, "tenants") {
 				s.await(60_000) // otherwise the class would have fewer units left than the tenant
 			}
 			for _, via := range []string{"proxy", "rls", "middleware"} {
@@ -243,7 +246,8 @@ func TestASpentAllowanceIsNamedAtOnceWithTheTimeAtWhichItRenews(t *testing.T) {
 		for left := int64(9); left >= 0; left-- {
 			var a limitInfo
 			eventually(t, "a request passes", func() bool { a = s.request("proxy", "acme", "/"); return a.status == http.StatusOK })
-			if a.expectPolicy(t, "proxy", c.policy, 10, 0); a.r != left {
+			a.expectPolicy(t, "proxy", c.policy, 10, 0)
+			if a.r != left {
 				t.Errorf("%s: r=%d with %d left", c.cause, a.r, left)
 			}
 		}

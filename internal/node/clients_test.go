@@ -149,7 +149,8 @@ func (s *apiNode) read(status int, h http.Header, body []byte) limitInfo {
 		}
 		for _, member := range list {
 			item := member.(httpsfv.Item)
-			if name := item.Value.(string); a.policy == "" {
+			name := item.Value.(string)
+			if a.policy == "" {
 				a.policy = name
 			} else if name != a.policy {
 				s.t.Errorf("RateLimit speaks of %q, and RateLimit-Policy of %q", name, a.policy)

@@ -63,7 +63,8 @@ func TestCountsThatWereSetAsideAreReadAsOutdated(t *testing.T) {
 		if err := a.node.accounts.ForCore(false).SetAside(); err != nil {
 			t.Fatal(err)
 		}
-		if file := filepath.Join(dir, "allowances", "outdated.json"); torn {
+		file := filepath.Join(dir, "allowances", "outdated.json")
+		if torn {
 			raw, _ := os.ReadFile(file)
 			if err := os.WriteFile(file, bytes.Replace(raw, []byte(`"units":`), []byte(`"units":1`), 1), 0o600); err != nil {
 				t.Fatal(err)

@@ -106,7 +106,8 @@ func (c *fileComparison) compare(now time.Time, own []frontend.FileDigest, runni
 			d.peers, d.changed = peers, now
 		}
 		d.lasting = d.lasting || now.Sub(d.changed) >= c.grace || now.Sub(d.began) >= fileGraceMax
-		if c.differences[f.Listener] = d; d.lasting {
+		c.differences[f.Listener] = d
+		if d.lasting {
 			problems = append(problems, differenceMessage(f.Listener, peers))
 		}
 	}

@@ -64,12 +64,14 @@ func TestOnlyALastingDifferenceOfFilesIsAProblem(t *testing.T) {
 			now := time.Unix(int64(second), 0)
 			var running []string
 			for i, version := range tc.peers {
-				if running = append(running, fmt.Sprint("n", i)); version(second) > 0 {
+				running = append(running, fmt.Sprint("n", i))
+				if version(second) > 0 {
 					c.receive(now, running[i], encodeDigests([]frontend.FileDigest{{Listener: "g", Digest: uint64(version(second))}, {Listener: "only there", Digest: 7}}))
 				}
 			}
 			if len(c.compare(now, []frontend.FileDigest{{Listener: "g", Digest: 2}, {Listener: "only here", Digest: 9}}, running)) > 0 {
-				if last = second; first == never {
+				last = second
+				if first == never {
 					first = second
 				}
 			}

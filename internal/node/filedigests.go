@@ -58,7 +58,8 @@ func (n *Node) compareFiles(ctx context.Context) error {
 		}
 		own, lacking := n.ownDigests()
 		var peers []string
-		if period = repeatDigestsEvery; len(own) > 0 || len(lacking) > 0 && n.digests.hasReceived() {
+		period = repeatDigestsEvery
+		if len(own) > 0 || len(lacking) > 0 && n.digests.hasReceived() {
 			period, peers = compareFilesEvery, n.runningPeers()
 		}
 		message, now := encodeDigests(own), time.Now()
@@ -88,10 +89,14 @@ func (n *Node) ownDigests() (own, lacking []frontend.FileDigest) {
 	own = n.frontends.FileDigests()
 	if limits := n.Keys().Limits(); limits != nil {
 		for _, e := range limits.Entries {
-			if d := (frontend.FileDigest{Listener: keysFilePrefix + e.Name}); e.File == nil {
+			d := (frontend.FileDigest{Listener: keysFilePrefix + e.Name})
+			if e.File == nil {
 				lacking = append(lacking, d)
-			} else if d.Digest = e.File.Digest; len(own) < digestEntriesMax {
-				own = append(own, d)
+			} else {
+				d.Digest = e.File.Digest
+				if len(own) < digestEntriesMax {
+					own = append(own, d)
+				}
 			}
 		}
 	}

@@ -120,7 +120,8 @@ func TestAFrontendFollowsAConfigMapOfRateLimits(t *testing.T) {
 	if refusals, _ := metric(t, a, "ratelimit_service_config_load_error", "door=e"); refusals < 2 {
 		t.Errorf("%v refusals are counted, want both bad files", refusals)
 	}
-	if mustSpend(t, conn, "ann", 1, "OK 6/20"); !a.status().Ready {
+	mustSpend(t, conn, "ann", 1, "OK 6/20")
+	if !a.status().Ready {
 		t.Error("a bad file has made it unready")
 	}
 	eventually(t, "the status counts the calls", func() bool { return a.status().RateLimitCalls > 0 })

@@ -97,7 +97,8 @@ func sendSteadily(t *testing.T, l *testNode, paths ...string) (stop func()) {
 			}
 			_, _ = io.Copy(io.Discard, resp.Body)
 			resp.Body.Close()
-			if answers[resp.StatusCode]++; resp.StatusCode >= 500 {
+			answers[resp.StatusCode]++
+			if resp.StatusCode >= 500 {
 				t.Errorf("answer %d", resp.StatusCode)
 			}
 		}
@@ -335,7 +336,8 @@ func TestANodeMayEndInTheMiddleOfAnything(t *testing.T) {
 	a.end()
 	<-ended
 	mustLog(t, a.logged.String(), "requests still under way were cut off")
-	if b.end(); hasError(b.logged.String()) {
+	b.end()
+	if hasError(b.logged.String()) {
 		t.Errorf("b:\n%s", b.logged.String())
 	}
 }

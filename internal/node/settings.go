@@ -54,7 +54,8 @@ func (n *Node) checkMergedSettings(t loop.Turn) {
 	if root := t.Core.Epoch().Root; root != w.lineage {
 		w.left, w.lineage = w.doc, root
 	}
-	if w.doc = t.Core.Document(); w.merges == n.joining.Merges() || w.left == nil {
+	w.doc = t.Core.Document()
+	if w.merges == n.joining.Merges() || w.left == nil {
 		return
 	}
 	w.merges = n.joining.Merges()

@@ -37,7 +37,8 @@ func TestAnyNodeShowsEachCountOfALibrarysKey(t *testing.T) {
 			s.seed = nodes[0].node.gossip.Addr()
 		}
 		file, _, _ := strings.Cut(s.yaml(), "budgets:")
-		if file += "budgets: [{name: origin, limit: 10/s}]\n"; name != "c" { // c only helps to count
+		file += "budgets: [{name: origin, limit: 10/s}]\n"
+		if name != "c" { // c only helps to count
 			file += "limit_api: {listen: '127.0.0.1:0'}\n"
 		}
 		nodes = append(nodes, beginText(t, s, file))
@@ -53,7 +54,8 @@ func TestAnyNodeShowsEachCountOfALibrarysKey(t *testing.T) {
 	count := func(l *testNode, key, limit string, calls int) (allowed bool) {
 		for range calls {
 			reply := l.callAPI("limit", fmt.Sprintf(`{"name":"express-rate-limit","key":%q,"limit":%q,"count_refused":true}`, key, limit))
-			if allowed = reply.Allowed; reply.status != http.StatusOK {
+			allowed = reply.Allowed
+			if reply.status != http.StatusOK {
 				t.Fatalf("a call gets %+v", reply)
 			}
 		}

@@ -34,9 +34,11 @@ func (n *Node) usage(ctx context.Context, month string) (api.Usage, error) {
 	asking.Go(func() { tenants, tenantsErr = n.accounts.Usage(ctx, month) })
 	all, err := n.bills.Usage(ctx, month)
 	asking.Wait()
-	if all.Tenants = tenants; restoring {
+	all.Tenants = tenants
+	if restoring {
 		const gap = "this node has not restored the snapshot at the witness yet; ask again once it is ready"
-		if all.Complete, all.Gaps, all.Missing = false, append(all.Gaps, gap), n.bills.MonthSoFar(all.Month); tenants != nil {
+		all.Complete, all.Gaps, all.Missing = false, append(all.Gaps, gap), n.bills.MonthSoFar(all.Month)
+		if tenants != nil {
 			tenants.Complete, tenants.Gaps, tenants.Missing = false, append(tenants.Gaps, gap), all.Missing
 		}
 	}

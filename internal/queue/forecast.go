@@ -106,7 +106,8 @@ func (f *forecast) misses(w *waiter, ahead needs, now time.Time) bool {
 // first call should report again.
 func (q *Queue) forecastLocked(l *lane, supplies []Supply) (again time.Duration) {
 	f, now := &l.forecast, time.Now()
-	if f.supplies, f.at = supplies, now; len(supplies) == 0 {
+	f.supplies, f.at = supplies, now
+	if len(supplies) == 0 {
 		return 0
 	}
 	if again = l.sweepDue.Sub(now); again > 0 {
@@ -115,7 +116,8 @@ func (q *Queue) forecastLocked(l *lane, supplies []Supply) (again time.Duration)
 	ahead := needs{}
 	for e := l.calls.Front(); e != nil; {
 		w := e.Value.(*waiter)
-		if e = e.Next(); f.misses(w, ahead, now) {
+		e = e.Next()
+		if f.misses(w, ahead, now) {
 			q.removeLocked(w)
 			w.signal()
 		} else {

@@ -27,7 +27,8 @@ func (s occupancy) add(w *waiter) {
 
 func (s occupancy) remove(w *waiter) {
 	calls := s[w.holder()]
-	if calls.Remove(w.held); calls.Len() == 0 {
+	calls.Remove(w.held)
+	if calls.Len() == 0 {
 		delete(s, w.holder())
 	}
 }

@@ -72,7 +72,8 @@ func TestATenantIsServedInOrderAndOnlyItsHeadTries(t *testing.T) {
 			want = append(want, fmt.Sprint(i))
 			s.send(t.Context(), want[i], of(1, int64(10+i%7*100)))
 		}
-		if s.end(t); !slices.Equal(s.served, want) || s.looks > 2*len(want) {
+		s.end(t)
+		if !slices.Equal(s.served, want) || s.looks > 2*len(want) {
 			t.Errorf("%d attempts served %v", s.looks, s.served)
 		}
 	})
@@ -118,7 +119,8 @@ func TestLanesRefusedByAFairLimitHoldNoTurnButCountAsBacklog(t *testing.T) {
 		ahead := s.Ahead(LaneKey{Tenant: 2})
 		time.Sleep(2 * time.Second)
 		cancel()
-		if s.end(t); ahead || crowds != [2]Depth{{3, 6}, {3, 6}} {
+		s.end(t)
+		if ahead || crowds != [2]Depth{{3, 6}, {3, 6}} {
 			t.Errorf("a new tenant must queue: %v; the heads saw %v", ahead, crowds)
 		}
 	})
@@ -128,12 +130,14 @@ func TestALargeCallIsServedDespiteAStreamOfNewTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newFixture()
 		for i := range uint64(1000) {
-			if s.send(t.Context(), "small", of(10+i, 10)); i == 3 {
+			s.send(t.Context(), "small", of(10+i, 10))
+			if i == 3 {
 				s.send(t.Context(), "large", of(1, 50))
 			}
 			time.Sleep(8 * time.Millisecond)
 		}
-		if s.end(t); slices.Index(s.served, "large") > 50 {
+		s.end(t)
+		if slices.Index(s.served, "large") > 50 {
 			t.Errorf("the large call was number %d", slices.Index(s.served, "large"))
 		}
 	})
@@ -154,7 +158,8 @@ func TestALaneBlockedByItsOwnLimitDelaysNoOtherAndIsNoBacklog(t *testing.T) {
 		if took := time.Since(began); took != 10*time.Millisecond || backlog != (Depth{1, 1}) {
 			t.Errorf("it took %v, and saw %+v", took, backlog)
 		}
-		if s.end(t); s.outcomes[TimedOut] != 5 {
+		s.end(t)
+		if s.outcomes[TimedOut] != 5 {
 			t.Errorf("endings: %v", s.outcomes)
 		}
 	})
@@ -185,7 +190,8 @@ func TestAFullQueueEvictsForASmallTenantAndAHigherClass(t *testing.T) {
 			fill(MaxWaiters - int(s.waiting.Load()))
 		}
 		close(stop)
-		if s.end(t); s.outcomes[Full] != 2 || s.outcomes[Stopped] != MaxWaiters {
+		s.end(t)
+		if s.outcomes[Full] != 2 || s.outcomes[Stopped] != MaxWaiters {
 			t.Errorf("endings: %v", s.outcomes)
 		}
 	})
@@ -198,7 +204,8 @@ func TestNoWaitingCallIsLostAsOthersArriveAndLeave(t *testing.T) {
 			for range 200 {
 				c, name := of(random.Uint64N(4), 1+random.Int64N(20)), "patient"
 				c.Keys, c.Pool = random.Uint64N(3), random.Uint64N(2)
-				if c.PoolIsFair = c.Pool == 0; random.IntN(2) == 0 {
+				c.PoolIsFair = c.Pool == 0
+				if random.IntN(2) == 0 {
 					c.Most, name = time.Duration(random.IntN(300))*time.Millisecond, "hasty"
 				} else {
 					patient++

@@ -50,7 +50,8 @@ func (q *Queue) setShortLocked(l *lane, short bool) {
 		return
 	}
 	pool := l.head().Pool
-	if l.short = short; short {
+	l.short = short
+	if short {
 		q.short[pool] += l.calls.Len()
 	} else if q.short[pool] -= l.calls.Len(); q.short[pool] == 0 {
 		delete(q.short, pool)
@@ -76,7 +77,8 @@ func (q *Queue) contendLocked(l *lane) {
 // withdrawLocked removes a lane from the queue for the turn (the right to attempt admission). If
 // the lane holds the turn, it passes the turn to the next lane.
 func (q *Queue) withdrawLocked(l *lane) {
-	if q.setShortLocked(l, false); !l.contends {
+	q.setShortLocked(l, false)
+	if !l.contends {
 		return
 	}
 	t, w := l.turn, l.head()
@@ -100,7 +102,8 @@ func (t *turn) enqueue(l *lane) {
 }
 
 func (t *turn) pass() {
-	if t.holder = nil; len(t.next) > 0 {
+	t.holder = nil
+	if len(t.next) > 0 {
 		t.holder, t.clock = t.next[0], t.next[0].tag
 		t.next = slices.Delete(t.next, 0, 1)
 		t.holder.head().signal()

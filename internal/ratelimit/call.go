@@ -84,7 +84,8 @@ func (s *Service) Evaluate(ctx context.Context, c *Call) error {
 		s.stats.RedisError.Add(1)
 		return err
 	}
-	if c.setOverallCode(); c.Over && c.Settings.Shadow {
+	c.setOverallCode()
+	if c.Over && c.Settings.Shadow {
 		c.Over, c.Shadowed = false, true
 		s.stats.GlobalShadowMode.Add(1)
 	}

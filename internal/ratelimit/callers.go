@@ -87,7 +87,8 @@ func (r *recentCallers) put(st *Status) {
 	slot.mu.Lock()
 	defer slot.mu.Unlock()
 	if slot.key != st.key.ID {
-		if slot.key, slot.counter = st.key.ID, st.match.AppendCounter(slot.counter[:0]); len(slot.counter) > counterBytesMax {
+		slot.key, slot.counter = st.key.ID, st.match.AppendCounter(slot.counter[:0])
+		if len(slot.counter) > counterBytesMax {
 			slot.counter = nil
 		}
 	}

@@ -22,7 +22,8 @@ func (s *Service) count(ctx context.Context, c *Call) error {
 	if sums == nil {
 		return ErrNoCounter
 	}
-	if c.claim(sums, s.deps.Wall()); len(c.claims) == 0 {
+	c.claim(sums, s.deps.Wall())
+	if len(c.claims) == 0 {
 		return nil
 	}
 	by := time.Now().Add(sums.Wait)
@@ -118,7 +119,8 @@ func (c *Call) skipIncrementsIfOver() {
 // hits. A refund is never over the limit.
 func (s *Service) setStatus(c *Call, st *Status, count int64) {
 	limit := int64(st.Limit.Requests)
-	if st.Remaining = uint32(max(0, limit-count)); st.refund {
+	st.Remaining = uint32(max(0, limit-count))
+	if st.refund {
 		s.ruleOf(c, st).NegativeHits.Add(uint64(st.hits))
 		return
 	}
@@ -137,13 +139,17 @@ func (s *Service) setStatus(c *Call, st *Status, count int64) {
 	rule.NearLimit.Add(uint64(max(0, min(count, limit)-max(near, count-st.hits))))
 	if !st.Exceeded {
 		rule.WithinLimit.Add(uint64(st.hits))
-	} else if rule.OverLimit.Add(uint64(over)); st.Limit.Shadow {
-		rule.ShadowMode.Add(uint64(over))
+	} else {
+		rule.OverLimit.Add(uint64(over))
+		if st.Limit.Shadow {
+			rule.ShadowMode.Add(uint64(over))
+		}
 	}
 }
 
 func (s *Service) ruleOf(c *Call, st *Status) *stats.Rule {
-	if c.name = st.match.AppendMetric(c.name[:0]); st.match.Detailed() {
+	c.name = st.match.AppendMetric(c.name[:0])
+	if st.match.Detailed() {
 		return s.stats.Detailed(c.name)
 	}
 	return s.stats.Rule(c.name)

@@ -51,7 +51,8 @@ func (m *model) match(now int64, r *rlsv3.RateLimitRequest) (all []modelled) {
 			one.hits = int64(d.HitsAddend.Value)
 		}
 		if l := one.limit; l != nil {
-			if replaced = append(replaced, l.Replaces...); !l.Unlimited {
+			replaced = append(replaced, l.Replaces...)
+			if !l.Unlimited {
 				one.key = fmt.Sprint(string(found.AppendCounter(nil)), l.Unit, now/l.Unit.Seconds())
 			}
 		}
@@ -80,7 +81,8 @@ func (m *model) respond(now int64, r *rlsv3.RateLimitRequest) *rlsv3.RateLimitRe
 	var ordinary, quotas []rlsv3.RateLimitResponse_Code
 	for i, d := range all {
 		st := &rlsv3.RateLimitResponse_DescriptorStatus{Code: ok}
-		if res.Statuses = append(res.Statuses, st); d.limit != nil && d.limit.Unlimited {
+		res.Statuses = append(res.Statuses, st)
+		if d.limit != nil && d.limit.Unlimited {
 			st.LimitRemaining = math.MaxUint32
 			continue
 		}

@@ -245,7 +245,8 @@ func TestJSONRespondsWithAStatusForEveryOutcome(t *testing.T) {
 		handler := ratelimit.Handler(n.frontend.ShouldRateLimit, nil)
 		check := func(body string, status int, words string) {
 			w := httptest.NewRecorder()
-			if handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/json", strings.NewReader(body))); w.Code != status || !strings.Contains(w.Body.String(), words) {
+			handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/json", strings.NewReader(body)))
+			if w.Code != status || !strings.Contains(w.Body.String(), words) {
 				t.Errorf("%.80s: got %d %s, want %d with %q", body, w.Code, w.Body, status, words)
 			}
 		}

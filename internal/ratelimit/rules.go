@@ -183,7 +183,8 @@ func (r *Rule) entriesOf(key string) (entries []tree.Entry) {
 	if len(entries) == len(parts) && (r.IsDomain() || len(entries) == len(r.steps)) {
 		return entries
 	}
-	if entries = nil; r.IsDomain() || len(parts) != len(r.Per) {
+	entries = nil
+	if r.IsDomain() || len(parts) != len(r.Per) {
 		return nil
 	}
 	for _, step := range r.steps {
@@ -237,7 +238,8 @@ func CheckOverride(a policy.Allowed) error {
 // applyOverride returns l with the amount of an override. The name, metadata and modes of l are
 // kept.
 func applyOverride(l tree.Limit, a *policy.Allowed) tree.Limit {
-	switch l.Unlimited = false; {
+	l.Unlimited = false
+	switch {
 	case a.Blocked:
 		l.Requests, l.Unit = 0, cmp.Or(l.Unit, tree.Second)
 	case len(a.Amounts) == 0:

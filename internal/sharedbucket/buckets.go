@@ -88,7 +88,8 @@ func (a *Wakeup) Arm(on bool) { a.armed.Store(on) }
 // Trigger wakes the control loop if the wakeup is armed. a may be nil.
 func (a *Wakeup) Trigger() {
 	if a != nil && a.armed.Load() && a.armed.CompareAndSwap(true, false) {
-		if a.triggered.Store(true); a.Wake != nil {
+		a.triggered.Store(true)
+		if a.Wake != nil {
 			a.Wake()
 		}
 	}

@@ -122,7 +122,8 @@ func TestTheNodesNeverAdmitMoreThanOneBucketOfABurstWould(t *testing.T) {
 				n.waiting = r.Int64N(nodes * base)
 			}
 			// Spend only now and then, so that fetched tokens stay stored while the donors refill.
-			if w.spent = 0; r.IntN(20) == 0 {
+			w.spent = 0
+			if r.IntN(20) == 0 {
 				for _, n := range w.nodes {
 					w.spend(n)
 				}

@@ -94,7 +94,8 @@ func (a *Account) grantForCall(now int64, from string, class int, request *Messa
 	tokens, _ := a.Buckets.Level(now, -1)
 	// Reduce the tokens earmarked for this node's own large call. Otherwise small calls would have
 	// to leave tokens in the bucket that were just granted to the peer.
-	if c := &a.classes[class]; oldest {
+	c := &a.classes[class]
+	if oldest {
 		c.earmark = min(c.earmark, max(tokens-a.keep(), 0))
 	}
 	more = max(min(more, a.size(now)-max(tokens, 0)), 0)
@@ -159,7 +160,8 @@ func (p *overflowBuffer) take(now int64, class int, maximum int64) (taken int64)
 func (a *Account) drainOverflow(now int64, send func(to string, n Message)) {
 	p := &a.overflow
 	for k := range a.classes {
-		if p.add(now, k, a.Buckets.Spilled(k)); len(p.batches) > 0 {
+		p.add(now, k, a.Buckets.Spilled(k))
+		if len(p.batches) > 0 {
 			a.Buckets.Deposit(now, k, p.take(now, k, a.freeSpace(now, k)))
 		}
 	}

@@ -116,7 +116,8 @@ func TestRuleShrinkFirst_TheDonorDoesNotRefillTokensInTransit(t *testing.T) {
 		return nil
 	}
 	w.call(asker, 15_000)
-	if w.await(asker, 15_000, time.Second); given == 0 {
+	w.await(asker, 15_000, time.Second)
+	if given == 0 {
 		t.Fatal("nothing was given")
 	}
 	w.run(5*time.Second, nil)
@@ -238,7 +239,8 @@ func TestOfCallsThatRaceForTheSameTokensOnePasses(t *testing.T) {
 		}
 		wg.Wait()
 		tokens, _ := w.level(w.nodes[0])
-		if w.wantTokens("left", tokens, capacity-12_000*unit); passed.Load() != 1 {
+		w.wantTokens("left", tokens, capacity-12_000*unit)
+		if passed.Load() != 1 {
 			t.Fatalf("%d calls have passed", passed.Load())
 		}
 	}

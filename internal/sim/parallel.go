@@ -24,7 +24,8 @@ func Parallel(ctx context.Context, workers, n int, progress func(done, all int),
 					stop(err)
 				}
 				mu.Lock()
-				if done++; progress != nil {
+				done++
+				if progress != nil {
 					progress(done, n)
 				}
 				mu.Unlock()

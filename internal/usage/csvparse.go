@@ -101,7 +101,8 @@ func (s *csvParser) read(line int, row []string) error {
 	var counts [4]int64
 	for i, column := range []string{"requests", "used", "refusals", "refused"} {
 		text, ok := cell(column), false
-		if counts[i], ok = wholeNumber(text); short || text == "" && s.columns[column] == len(row)-1 {
+		counts[i], ok = wholeNumber(text)
+		if short || text == "" && s.columns[column] == len(row)-1 {
 			return errShort
 		} else if !ok {
 			return fmt.Errorf("%s is %q, which is no whole number with all its digits", column, text)

@@ -79,7 +79,8 @@ func (f *files) load() (b *Totals, exist bool, err error) {
 		f.fromRecord = true
 		return b, true, nil
 	}
-	if f.inParts = false; b == nil {
+	f.inParts = false
+	if b == nil {
 		b, f.recordLost = unbounded(f.month), export != nil && sealed
 		if _, err := os.Lstat(f.path(baselinePath)); export == nil && (sealed || f.torn != nil || err == nil) {
 			f.notifyf(true, "neither %s nor %s is left, so this node counts %s from 0", f.path(recordPath), f.path(exportPath), f.month)
@@ -225,7 +226,8 @@ func monthsIn(dir string) (months []string) {
 // Errors are ignored, because leftover files are harmless.
 func (f *files) prune() {
 	for i, month := range monthsIn(f.dir) {
-		if old := (files{dir: f.dir, month: month}); i >= monthsKept && month != f.month {
+		old := (files{dir: f.dir, month: month})
+		if i >= monthsKept && month != f.month {
 			for _, pattern := range []string{sealPath, exportPath, recordPath, baselinePath} {
 				_ = os.Remove(old.path(pattern))
 			}

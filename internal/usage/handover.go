@@ -226,7 +226,8 @@ func (t *Receiver) Handle(now int64, from string, l Message) {
 		x.lastSeen = now
 		t.send(from, mustMarshal(Message{Kind: ready, ID: l.ID, Ticket: x.number, Leaving: leaving, Parts: true}))
 	case l.Kind == counts && x != nil && x.number == l.Ticket:
-		if x.lastSeen = now; x.response == "" {
+		x.lastSeen = now
+		if x.response == "" {
 			x.response = refused
 			if b, err := l.Counts.unpack(); err == nil && !t.closed {
 				t.sink.Save(from, l, b)

@@ -35,7 +35,8 @@ func TestMonthsFollowTheCalendarAndNeverGoBack(t *testing.T) {
 	count("2026-12", 4)
 	s.Advance(now)
 	now = now.Add(time.Second)
-	if s.Advance(now); s.Snapshot().Month != "2027-01" {
+	s.Advance(now)
+	if s.Snapshot().Month != "2027-01" {
 		t.Errorf("at midnight the month is %s, even without a flush", s.Snapshot().Month)
 	}
 	count("2027-01", 1)

@@ -77,11 +77,13 @@ func (s *Store) ImportFiles() (err error) {
 	defer s.disk.Unlock()
 	for _, month := range monthsIn(s.cfg.Dir) {
 		f := s.filesOf(month)
-		if f.notify = func(Notice) {}; f.unchanged() {
+		f.notify = func(Notice) {}
+		if f.unchanged() {
 			continue
 		}
 		found, _, loadErr := f.load()
-		if err = errors.Join(err, loadErr); loadErr == nil {
+		err = errors.Join(err, loadErr)
+		if loadErr == nil {
 			f.notify = s.cfg.Notify
 			err = errors.Join(err, s.importFound(f, found))
 		}
@@ -112,7 +114,8 @@ func (s *Store) importFound(f *files, found *Totals) error {
 		return err
 	}
 	before := unbounded(f.month)
-	if err = nil; !absent {
+	err = nil
+	if !absent {
 		var r record
 		if r, err = decodeRecord(data); err == nil {
 			before, err = r.unpack()

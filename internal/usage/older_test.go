@@ -49,7 +49,8 @@ func (r *releases) runOlder(do func()) {
 	r.restart()
 	do()
 	r.flush(12)
-	if r.must(os.Remove(r.path(baselinePath))); err == nil {
+	r.must(os.Remove(r.path(baselinePath)))
+	if err == nil {
 		r.write(baselinePath, baseline)
 	}
 }
@@ -79,7 +80,8 @@ func TestCountsOfAnOlderReleaseAreImportedOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := &releases{fixture: &fixture{T: t, dir: t.TempDir()}, imports: map[uint64]Import{}}
 			r.runOlder(func() { r.count(100) })
-			if r.run(10); len(r.losses) > 0 {
+			r.run(10)
+			if len(r.losses) > 0 {
 				t.Fatalf("the upgrade reports %q", r.losses)
 			}
 			c.between(r)

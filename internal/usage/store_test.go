@@ -152,7 +152,8 @@ func TestTheTotalsSurviveDamageToTheFiles(t *testing.T) {
 			d.count(1)
 			d.flush(12)
 			kept, _ := filepath.Glob(d.dir + "/*/*.kept-*")
-			if d.restart(); !bytes.Equal(d.read(d.path(exportPath)), csvOf(c.used+1)) || d.losses != nil || len(kept) != c.kept {
+			d.restart()
+			if !bytes.Equal(d.read(d.path(exportPath)), csvOf(c.used+1)) || d.losses != nil || len(kept) != c.kept {
 				t.Errorf("at the next start: losses %q, kept %v\n%s", d.losses, kept, d.read(d.path(exportPath)))
 			}
 		})

@@ -39,7 +39,8 @@ func healed(j *checker, c *scenario.Expectation) report.Claim {
 		need = max(1, int(stableFor/j.r.Bin))
 	}
 	for k, run := start, 0; k < end; k++ {
-		if run++; !holds(k) {
+		run++
+		if !holds(k) {
 			run = 0
 		}
 		if run == need {

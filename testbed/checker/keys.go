@@ -39,7 +39,8 @@ func keysKept(j *checker, _ *scenario.Expectation) []report.Claim {
 	fair := statement{"a key within its limit is never refused", "0 refusals"}
 	var most, offered, wronged int64
 	for _, key := range j.r.Keys {
-		if most, offered = max(most, key.Admitted), max(offered, key.Admitted+key.Refused); key.Admitted+key.Refused <= k.Limit {
+		most, offered = max(most, key.Admitted), max(offered, key.Admitted+key.Refused)
+		if key.Admitted+key.Refused <= k.Limit {
 			wronged += key.Refused
 		}
 	}

@@ -44,7 +44,8 @@ func (j *checker) slowest(expectation string, all []gap, within time.Duration, n
 			worst = g
 		}
 	}
-	switch where := j.r.Nodes[max(0, worst.node)]; {
+	where := j.r.Nodes[max(0, worst.node)]
+	switch {
 	case worst.never:
 		return stmt.verdict(false, "never at %s", where)
 	case len(all) > 1:

@@ -23,7 +23,8 @@ func (j *checker) fullest() float64 {
 		for _, i := range all {
 			offered[b] += total(j.r.Series[i].Offered, classes, span{b, b + 1})
 		}
-		if sum += offered[b]; b >= second {
+		sum += offered[b]
+		if b >= second {
 			sum -= offered[b-second]
 		}
 		most = max(most, sum)

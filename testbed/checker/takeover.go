@@ -116,7 +116,8 @@ func oneShort(j *checker, c *scenario.Expectation) report.Claim {
 	run, longest := 0, 0
 	for k := w.from; k < w.to; k++ {
 		sum := j.enforced(j.nodes(nil), k)
-		if run++; sum >= (1-enforcedWithin)*j.limit(k)-j.base(largest, k) {
+		run++
+		if sum >= (1-enforcedWithin)*j.limit(k)-j.base(largest, k) {
 			run = 0
 		}
 		longest = max(longest, run)

@@ -18,7 +18,8 @@ func retryUntilConclusive(say func(format string, args ...any), runOnce func() e
 	var discarded []string
 	for try := 1; ; try++ {
 		o := runOnce()
-		if o.Run.Discarded = discarded; try == maxTries || conclusive(&o) {
+		o.Run.Discarded = discarded
+		if try == maxTries || conclusive(&o) {
 			return o
 		}
 		for _, v := range o.Verdicts {

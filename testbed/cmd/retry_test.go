@@ -12,7 +12,8 @@ import (
 func TestOnlyFailuresOnABusyMachineAreRetried(t *testing.T) {
 	try := func(kept, busy, withinBound bool) evidence.Outcome {
 		o := outcome("a", true, kept)
-		if o.Run.Origin.Bound.LevelOK = withinBound; busy {
+		o.Run.Origin.Bound.LevelOK = withinBound
+		if busy {
 			o.Run.Busy = []string{"late"}
 		}
 		return o

@@ -153,7 +153,8 @@ func (o *options) runAll(ctx context.Context, out io.Writer, picked []scenario.S
 			}
 			outcome := retryUntilConclusive(s.say, func() evidence.Outcome {
 				outcome := o.runOne(ctx, s, &picked[i], run.Options{Variant: v, Binaries: bins, Machine: m, Earlier: maps.Clone(earlier)})
-				if s.End(); ctx.Err() == nil {
+				s.End()
+				if ctx.Err() == nil {
 					s.conclude(&outcome)
 				}
 				return outcome
@@ -202,7 +203,8 @@ func (o *options) simulate(sc *scenario.Scenario, outcome *evidence.Outcome) err
 		return err
 	}
 	row, err := c.Compare()
-	if outcome.Simulated = &row.Subak; v == evidence.Static {
+	outcome.Simulated = &row.Subak
+	if v == evidence.Static {
 		outcome.Simulated = &row.Static
 	}
 	return err

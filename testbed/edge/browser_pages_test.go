@@ -43,7 +43,8 @@ func startPageServer(t *testing.T, own string, p page.Page) *pageServer {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.loads = append(s.loads, time.Now()); r.URL.Path != "/" {
+		s.loads = append(s.loads, time.Now())
+		if r.URL.Path != "/" {
 			t.Errorf("the page has requested %s", r.URL)
 		}
 		if c, _ := keys.Check(r.Header["Cookie"], v, time.Now(), time.Hour); c.ID == uint64(len(s.loads)-1) && c.ID != 0 {

@@ -65,7 +65,8 @@ func TestChromiumIsClearedInAFloodAndGetsWholePagesAtEveryNode(t *testing.T) {
 				must(t, rig.Sleep(ctx, time.Second))
 			}
 			before := site.challenges()
-			if site.wantWholePages(t, tab, "cleared"); site.challenges() != before {
+			site.wantWholePages(t, tab, "cleared")
+			if site.challenges() != before {
 				t.Error("a cleared visitor was challenged again")
 			}
 		})

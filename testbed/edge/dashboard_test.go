@@ -146,7 +146,8 @@ func TestTheDashboardAndTopShowAFloodedDomain(t *testing.T) {
 	refused, err := ams.Admin.RefusedKeys(t.Context(), "site", 1)
 	must(t, err)
 	flood, seen := refused.Floods.List[0], float64(arrived.Load()-before)/time.Since(began).Seconds()
-	if t.Logf("the origin gets %.1f/s, and %.1f/s are reported", seen, flood.Admitted); math.Abs(flood.Admitted-seen) > 0.1*seen {
+	t.Logf("the origin gets %.1f/s, and %.1f/s are reported", seen, flood.Admitted)
+	if math.Abs(flood.Admitted-seen) > 0.1*seen {
 		t.Error("they differ by more than a tenth")
 	}
 	page.look("domains")
@@ -157,7 +158,8 @@ func TestTheDashboardAndTopShowAFloodedDomain(t *testing.T) {
 		"key show site shop.example": `classes +cleared 60%, uncleared 40%`,
 	} {
 		out := ams.MustRun(strings.Fields(command)...)
-		if t.Logf("subak %s\n%s", command, out); !regexp.MustCompile(pattern).MatchString(out) {
+		t.Logf("subak %s\n%s", command, out)
+		if !regexp.MustCompile(pattern).MatchString(out) {
 			t.Errorf("it does not match %s", pattern)
 		}
 	}

@@ -125,7 +125,8 @@ func (c *cdn) get(client *http.Client, node int, from cdnClient, path string, na
 func (c *cdn) login(t *testing.T, host string, number int) cdnClient {
 	v := cdnClient{host: host, address: fmt.Sprintf("10.%d.%d.1", number/256, number%256)}
 	status, cookie := c.get(c.browsers, number%cdnNodes, v, "/login", false)
-	if v.cookie = cookie; cookie == "" {
+	v.cookie = cookie
+	if cookie == "" {
 		t.Fatalf("the login at %s got status %d and no cookie", host, status)
 	}
 	return v
@@ -244,7 +245,8 @@ func (c *cdn) checkOrigins(t *testing.T, length time.Duration) {
 	for d := range cdnFlooded {
 		arrivals := c.arrivals[cdnDomain(d)]
 		used := float64(len(arrivals)) / length.Seconds() / cdnCap * 100
-		if t.Logf("%s used %.1f %% of its cap, and at most %.0f of its burst", cdnDomain(d), used, cdnExcess(arrivals, cdnCap)); used < 95 {
+		t.Logf("%s used %.1f %% of its cap, and at most %.0f of its burst", cdnDomain(d), used, cdnExcess(arrivals, cdnCap))
+		if used < 95 {
 			t.Errorf("%s must use 95 %% of its cap", cdnDomain(d))
 		}
 	}

@@ -160,7 +160,8 @@ const guestOriginText = "origin saw Subak-Clear="
 func newGuestOrigin(t *testing.T) string {
 	origin := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h, own := w.Header(), r.Header.Get(clearance.Header)
-		if h.Set("Cache-Control", "max-age=600"); own != "" {
+		h.Set("Cache-Control", "max-age=600")
+		if own != "" {
 			h.Set(clearance.Header, own)
 		}
 		if r.URL.Path == "/login" {

@@ -80,7 +80,8 @@ func TestVisitorsAreClearedBehindProxies(t *testing.T) {
 			stranger := newGuest(t, proxiedHost)
 			s.checkCalm(stranger)
 			cleared := map[string]guest{}
-			if s.checkLogin(p, stranger); !p.ignoresClear {
+			s.checkLogin(p, stranger)
+			if !p.ignoresClear {
 				cleared["a visitor who has logged in"] = stranger.loggedIn(s.Fleet, s.url(""))
 			}
 
@@ -125,7 +126,8 @@ func (s *proxiedSite) wantNoInternalHeaders(r guestResponse) {
 
 func (s *proxiedSite) checkLogin(p proxySetup, g guest) {
 	r := g.navigate(s.url("/login"))
-	if s.wantNoInternalHeaders(r); p.ignoresClear {
+	s.wantNoInternalHeaders(r)
+	if p.ignoresClear {
 		return
 	}
 	if c := r.granted(); c == nil || c.Secure || !slices.Contains(r.header["Set-Cookie"], "session=1") || !slices.Contains(r.header["Cache-Control"], "private, no-store") {
@@ -178,7 +180,8 @@ func TestACachedRefusalOfTheFloodSparesOtherClasses(t *testing.T) {
 				s.wantServed("a visitor of the first class", newGuest(t, proxiedHost), header)
 				stop()
 				asked, _ := s.node.Metric(`budget_key_requests_total{limit="site",result="refused"`)
-				if t.Logf("the node has refused %.0f of %d", asked, sent.Refused()); asked == 0 || int(asked) >= sent.Refused() {
+				t.Logf("the node has refused %.0f of %d", asked, sent.Refused())
+				if asked == 0 || int(asked) >= sent.Refused() {
 					t.Error("the proxy has cached no refusal")
 				}
 			})
@@ -195,7 +198,8 @@ func TestAnOutdatedLuaModuleGivesNobodyTheCookie(t *testing.T) {
 		p.nginxWithModule(string(module))
 	}}, ", clearance: {challenge: true}", "{cleared: true}")
 	r := newGuest(t, proxiedHost).navigate(s.url("/"))
-	if s.wantNoInternalHeaders(r); !r.served() || r.granted() != nil {
+	s.wantNoInternalHeaders(r)
+	if !r.served() || r.granted() != nil {
 		t.Errorf("got %v, want the page without a cookie", r)
 	}
 }

@@ -123,7 +123,8 @@ func (r *rollout) end(bursts float64) {
 	}
 	r.stopTraffic()
 	pages, missed := r.pages.Swap(0), r.missed.Swap(0)
-	if r.t.Logf("cleared visitors missed %d of %d pages", missed, pages); pages == 0 || missed*50 > pages {
+	r.t.Logf("cleared visitors missed %d of %d pages", missed, pages)
+	if pages == 0 || missed*50 > pages {
 		r.t.Error("cleared visitors must get 98 % of their pages")
 	}
 	for _, admitted := range r.admitted {

@@ -157,7 +157,8 @@ func TestShoppersFinishTheCheckout(t *testing.T) {
 	phase("in calm", func(v *shopper, _ int) {
 		v.enterWithAllPictures()
 		do(v.steps())
-		if s.crawl(v.t, false); v.cleared || browserValue[string](v.t, v.tab, "document.cookie") != "" {
+		s.crawl(v.t, false)
+		if v.cleared || browserValue[string](v.t, v.tab, "document.cookie") != "" {
 			v.t.Error("a shopper was challenged")
 		}
 	})
@@ -221,7 +222,8 @@ func TestAShopperWhoScrollsPastRefusedPicturesGetsTheNextPageAtOnce(t *testing.T
 	// These exceed even the large burst, which the flood takes away only if the machine is fast enough.
 	v.result(`await Promise.all(Array.from({length: 108}, (_, i) => fetch("/more/" + i)))`)
 	browserOpen(t, v.tab, v.www+"/plain")
-	if v.seeTitle("plain"); paused.Load() {
+	v.seeTitle("plain")
+	if paused.Load() {
 		t.Errorf("the shopper's connection was paused, and the next page came after %v", time.Since(began))
 	}
 }
@@ -269,7 +271,8 @@ func (s *shop) wholePages(addresses []string) (whole int) {
 				}
 			})
 		}
-		if requests.Wait(); !failed.Load() {
+		requests.Wait()
+		if !failed.Load() {
 			whole++
 		}
 		must(s.t, rig.Sleep(s.t.Context(), time.Until(next)))

@@ -73,7 +73,8 @@ func New(t testing.TB, config string) *Fleet {
 	f.nowhere = f.FreeAddress()
 	t.Cleanup(func() {
 		for _, n := range f.all() {
-			if n.Kill(); t.Failed() && n.Process() != nil {
+			n.Kill()
+			if t.Failed() && n.Process() != nil {
 				t.Logf("the log of %s ends with:\n%s", n.Name, n.Process().Last(15))
 			}
 		}

@@ -211,7 +211,8 @@ func (c *cluster) spendQuotas() {
 	time.Sleep(12 * time.Second)
 	// On a busy machine, a request can be counted twice for a moment, and the key's last one refused.
 	late := c.admitted(ams)
-	if c.t.Logf("%d requests passed, and %d more later", passed, late); c.admitted(ams) > 0 || passed < 240 {
+	c.t.Logf("%d requests passed, and %d more later", passed, late)
+	if c.admitted(ams) > 0 || passed < 240 {
 		c.t.Fatal("the quotas are not spent")
 	}
 	time.Sleep(time.Second)

@@ -68,7 +68,8 @@ func TestTheWitnessListsEveryPodThatMayRunAndSwapsOnce(t *testing.T) {
 
 	w, ctx := r.openAs("running", cluster), t.Context()
 	first, err := w.ReadWithPods(ctx)
-	if slices.Sort(want); err != nil || w.Pod() != "running" || first.Record != nil || !slices.Equal(first.Pods, want) {
+	slices.Sort(want)
+	if err != nil || w.Pod() != "running" || first.Record != nil || !slices.Equal(first.Pods, want) {
 		t.Fatalf("%s sees %+v, %v", w.Pod(), first, err)
 	}
 	largest := bytes.Repeat([]byte{0xff}, witness.RecordMax)

@@ -91,7 +91,8 @@ func TestCountsBlocksAndTheBillOutliveAllPods(t *testing.T) {
 	r.expectBill(calls, "")
 	for key := range 10 {
 		admitted := r.callModel(fmt.Sprint("customer", key), limit)
-		if calls += admitted; admitted != limit-used {
+		calls += admitted
+		if admitted != limit-used {
 			t.Fatalf("after a scale to zero, key %d had %d calls left, want %d", key, admitted, limit-used)
 		}
 	}

@@ -148,7 +148,8 @@ func (p *connections) takeIdle() *connection {
 	defer p.mu.Unlock()
 	for len(p.idle) > 0 {
 		c := p.idle[len(p.idle)-1]
-		if p.idle = p.idle[:len(p.idle)-1]; time.Since(c.idleSince) < gate.DefaultIdleTimeout/2 {
+		p.idle = p.idle[:len(p.idle)-1]
+		if time.Since(c.idleSince) < gate.DefaultIdleTimeout/2 {
 			return c
 		}
 		c.Close()
@@ -189,7 +190,8 @@ func offer(t *testing.T, rate float64, clients int, send func(ctx context.Contex
 		statuses = map[int]int{}
 	)
 	stopPace := fleet.Pace(t, rate, clients, func(n int) {
-		if status := send(ctx, n); ctx.Err() == nil {
+		status := send(ctx, n)
+		if ctx.Err() == nil {
 			mu.Lock()
 			defer mu.Unlock()
 			statuses[status]++

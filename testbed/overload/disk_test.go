@@ -38,7 +38,8 @@ func TestOnAFullDiskALimitIsLoweredAndRestartedNodesServe(t *testing.T) {
 		t.Run(job, func(t *testing.T) {
 			s := newSite(t, job, 4<<20, []string{"--nodes", "3", "--backend", stalledOrigin(t)})
 			s.awaitService()
-			if s.fillDisk(); c.from != "" {
+			s.fillDisk()
+			if c.from != "" {
 				s.edit(c.from, c.to)
 				s.subak("apply", "-f", scaffold.SharedFile, "-c", s.fileOf(0), "--wait")
 			}

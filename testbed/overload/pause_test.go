@@ -53,7 +53,8 @@ func pipeline(c net.Conn, host string, n int) (served, responses int) {
 		if err != nil {
 			break
 		}
-		if io.Copy(io.Discard, res.Body); res.StatusCode == http.StatusOK {
+		io.Copy(io.Discard, res.Body)
+		if res.StatusCode == http.StatusOK {
 			served++
 		}
 	}
@@ -72,7 +73,8 @@ func sendStreams(c net.Conn, cancel bool) {
 		for _, f := range [][2]string{{":method", "GET"}, {":scheme", "http"}, {":authority", floodedHost}, {":path", "/"}, {"x-healthy", "yes"}} {
 			fields.WriteField(hpack.HeaderField{Name: f[0], Value: f[1]})
 		}
-		if err = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true}); cancel {
+		err = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block.Bytes(), EndStream: true, EndHeaders: true})
+		if cancel {
 			frames.WriteRSTStream(id, http2.ErrCodeCancel)
 		}
 	}
@@ -175,7 +177,8 @@ func TestTheEdgeJobServesVisitorsBesideClientsThatCancelNeverReadOrReconnect(t *
 	stopped := time.Now()
 	f.await("the pauses of the closed connections to end", func() bool { return !strings.Contains(f.subak("status"), "PAUSED") })
 	f.measure()
-	if t.Logf("peak memory: %d MiB; the last pause ended after %v", f.memory>>20, time.Since(stopped)); f.memory > memoryLimit/2 {
+	t.Logf("peak memory: %d MiB; the last pause ended after %v", f.memory>>20, time.Since(stopped))
+	if f.memory > memoryLimit/2 {
 		t.Error("the node must stay within half of its memory")
 	}
 }

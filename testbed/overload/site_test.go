@@ -47,7 +47,8 @@ func TestMain(m *testing.M) {
 
 // stall responds only to requests that have the header X-Healthy.
 func stall(w http.ResponseWriter, r *http.Request) {
-	if io.Copy(io.Discard, r.Body); r.Header.Get("X-Healthy") == "" {
+	io.Copy(io.Discard, r.Body)
+	if r.Header.Get("X-Healthy") == "" {
 		<-r.Context().Done()
 	}
 	w.Header().Set("Content-Type", "application/json")

@@ -92,7 +92,8 @@ func (d *downloads) received(bytes int) {
 func (d *downloads) addSmall(got load.Transfer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.small++; got.Status == http.StatusOK && got.Whole && got.Bytes == smallBytes {
+	d.small++
+	if got.Status == http.StatusOK && got.Whole && got.Bytes == smallBytes {
 		d.smallWhole++
 	}
 	d.slowest = max(d.slowest, got.Took)

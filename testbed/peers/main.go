@@ -84,7 +84,8 @@ func serveCommand(out io.Writer) *cobra.Command {
 				return err
 			}
 			fmt.Fprintln(out, l.Addr())
-			switch backend := args[len(args)-1]; args[0] {
+			backend := args[len(args)-1]
+			switch args[0] {
 			case "allow":
 				return bare.Allow(l)
 			case "refuse":

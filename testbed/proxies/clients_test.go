@@ -20,7 +20,8 @@ func TestAProxyWithQuotasReadsClientsAndOverridesAsItsNodeDoes(t *testing.T) {
 		d := r.quotaProxy(name)
 		// The proxy takes the client's address from X-Real-IP, because the test cannot connect from
 		// those addresses.
-		if text, added := r.snippet(name, "--module", r.module(name)); name == "nginx" {
+		text, added := r.snippet(name, "--module", r.module(name))
+		if name == "nginx" {
 			d.startNginx(1, text+"set_real_ip_from 127.0.0.1;\n")
 		} else {
 			file := r.write("haproxy.cfg", fmt.Sprintf(haproxySite, 1, r.dir, r.site, "http-request set-src req.hdr(X-Real-IP)\n"+added, r.origin.addr))

@@ -27,7 +27,8 @@ func TestFloodOfOneProxy(t *testing.T) {
 				if got := seen.Rate(10 * time.Second); got < 950 {
 					t.Errorf("%.0f/s of 1000/s", got)
 				}
-				if stop(); seen.Admitted()+seen.Refused() < 100_000 {
+				stop()
+				if seen.Admitted()+seen.Refused() < 100_000 {
 					t.Error("the machine is too busy to offer ten times the limit")
 				}
 				seen.CheckBound(t, 1000, float64(100+workers))
@@ -47,7 +48,8 @@ func TestFloodOfTwoProxies(t *testing.T) {
 		}
 		took := time.Since(start).Round(10 * time.Millisecond)
 		rate := seen.Rate(time.Second)
-		if t.Logf("the capacity is at %s after %v: %.0f/s", d.name, took, rate); took > time.Second || rate < 900 {
+		t.Logf("the capacity is at %s after %v: %.0f/s", d.name, took, rate)
+		if took > time.Second || rate < 900 {
 			t.Fail()
 		}
 		stop()
@@ -69,7 +71,8 @@ func TestFloodOfTwoProxies(t *testing.T) {
 	} {
 		step.do()
 		rate := seen.Rate(2 * time.Second)
-		if t.Logf("%s: %.0f/s", step.what, rate); rate < step.least || rate > step.most {
+		t.Logf("%s: %.0f/s", step.what, rate)
+		if rate < step.least || rate > step.most {
 			t.Errorf("want %.0f to %.0f", step.least, step.most)
 		}
 	}
@@ -91,7 +94,8 @@ func TestFloodlessReloadsRefuseNothing(t *testing.T) {
 			time.Sleep(1500 * time.Millisecond)
 		}
 		stop()
-		if t.Logf("at 60%% of the limit, with 4 reloads: %d admitted, %d refused", seen.Admitted(), seen.Refused()); seen.Refused() > 0 {
+		t.Logf("at 60%% of the limit, with 4 reloads: %d admitted, %d refused", seen.Admitted(), seen.Refused())
+		if seen.Refused() > 0 {
 			t.Fail()
 		}
 	})

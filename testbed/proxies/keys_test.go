@@ -96,7 +96,8 @@ func TestAProxyWithQuotasAsksItsNodeAboutKeys(t *testing.T) {
 		}
 		clients.Wait()
 		asked := int(r.metric(`budget_key_requests_total{limit="per-key",result="refused"`))
-		if t.Logf("the node has refused %d of %d", asked, flood); admitted.Load() != 40 || asked == 0 || asked > flood/4 {
+		t.Logf("the node has refused %d of %d", asked, flood)
+		if admitted.Load() != 40 || asked == 0 || asked > flood/4 {
 			t.Errorf("%d passed a limit of 40, and the node has refused %d of %d itself", admitted.Load(), asked, flood)
 		}
 		const stale = "written for other key limits"

@@ -140,7 +140,8 @@ func (r *stage) startQuotaProxy(name string, workers int, fallbacks ...string) *
 	}
 	d := own.quotaProxy(name)
 	flags := append(fallbacks, "--module", d.module(name))
-	if text, added := r.snippet(name, flags...); name == "nginx" {
+	text, added := r.snippet(name, flags...)
+	if name == "nginx" {
 		d.startNginx(workers, text)
 	} else {
 		file := d.write("haproxy.cfg", fmt.Sprintf(haproxySite, workers, d.dir, d.site, added, r.origin.addr))

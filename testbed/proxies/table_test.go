@@ -55,7 +55,8 @@ func allFrontends() []frontend {
 		frontends = append(frontends, frontend{kind: name + " quotas", has: requests, open: func(r *stage, cases []frontendCase) requester { return openQuotas(r, cases, name) }})
 	}
 	for _, d := range frontends {
-		if d.current = true; strings.HasPrefix(d.kind, "nginx") || strings.HasPrefix(d.kind, "haproxy") {
+		d.current = true
+		if strings.HasPrefix(d.kind, "nginx") || strings.HasPrefix(d.kind, "haproxy") {
 			frontends = append(frontends, d)
 		}
 	}
@@ -82,7 +83,8 @@ func (d frontend) answers(t *testing.T) {
 			start := time.Now()
 			for _, s := range c.steps {
 				if other, differs := s.unlike[d.kind]; differs {
-					if s.want = other.want; !strings.Contains(r.warnings, other.warning) {
+					s.want = other.want
+					if !strings.Contains(r.warnings, other.warning) {
 						t.Errorf("%s: subak snippet does not say %q, only:\n%s", s.request, other.warning, r.warnings)
 					}
 				}
@@ -119,8 +121,10 @@ func (c frontendCase) awaitTokens(t *testing.T, ask requester) {
 	await := func(request func() string) {
 		for inRow := 0; inRow < 3; round++ {
 			a, err := ask(request())
-			if inRow++; err != nil || verdict(a) != "pass" {
-				if inRow = 0; time.Now().After(deadline) {
+			inRow++
+			if err != nil || verdict(a) != "pass" {
+				inRow = 0
+				if time.Now().After(deadline) {
 					t.Fatalf("%s: still no tokens: %v %v", request(), a.Response, err)
 				}
 				time.Sleep(100 * time.Millisecond)
@@ -222,7 +226,8 @@ func (r *stage) tableFile(cases []frontendCase) (text string, rules []string) {
 			class += ", tenants: " + c.tenants
 		}
 		text += fmt.Sprintf("  - {name: %s, limit: 100000/s, classes: [{%s}], %s}\n", c.name, class, c.budget)
-		if rules = append(rules, c.rules...); c.rules != nil {
+		rules = append(rules, c.rules...)
+		if c.rules != nil {
 			continue
 		}
 		for _, path := range c.paths() {

@@ -119,7 +119,8 @@ func (c *processes) Kill(set history.Set) {
 }
 
 func (c *processes) Pause(machine int, paused bool) {
-	if p := c.nodes[machine].Process(); paused {
+	p := c.nodes[machine].Process()
+	if paused {
 		c.check(p.Pause())
 	} else {
 		c.check(p.Resume())

@@ -91,7 +91,8 @@ key_limits:
 	counting := &keyFleet{Fleet: f, t: t}
 	counting.awaitCounting(a, b, c)
 
-	if proxies[b].blocked.Store(a.Gossip, true); !oneWay {
+	proxies[b].blocked.Store(a.Gossip, true)
+	if !oneWay {
 		proxies[a].blocked.Store(b.Gossip, true)
 	}
 	awaitSuspicion(f, a, proxies[b])
@@ -101,13 +102,15 @@ key_limits:
 		for i := range 2 * keys * limit { // each key requests its entire limit from both nodes
 			unused := []string{fmt.Sprint(header, i)} // the other limit sees a new key each time
 			h := http.Header{"X-Plain": unused, "X-Strict": unused}
-			if h.Set(header, fmt.Sprint("key", i%keys)); []*fleet.Node{a, b}[i/keys%2].Check(h) == http.StatusOK {
+			h.Set(header, fmt.Sprint("key", i%keys))
+			if []*fleet.Node{a, b}[i/keys%2].Check(h) == http.StatusOK {
 				admitted++
 			}
 		}
 		// A pause on a busy machine may let a few extra requests through. If the two nodes counted
 		// separately, about a third more would be admitted, which is well above that tolerance.
-		if t.Logf("%s: %d admitted", header, admitted); admitted > keys*limit+slack || admitted < keys*limit*9/10 {
+		t.Logf("%s: %d admitted", header, admitted)
+		if admitted > keys*limit+slack || admitted < keys*limit*9/10 {
 			t.Errorf("%s: %d requests were admitted, want %d", header, admitted, keys*limit)
 		}
 	}
@@ -180,11 +183,13 @@ func TestRateLimitReplicasCountTogetherThroughAThird(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if response.Body.Close(); response.StatusCode == http.StatusOK {
+		response.Body.Close()
+		if response.StatusCode == http.StatusOK {
 			admitted++
 		}
 	}
-	if t.Logf("%d admitted", admitted); admitted > keys*limit*11/10 || admitted < keys*limit*9/10 {
+	t.Logf("%d admitted", admitted)
+	if admitted > keys*limit*11/10 || admitted < keys*limit*9/10 {
 		t.Errorf("%d requests were admitted, want %d", admitted, keys*limit)
 	}
 	f.Await("a has the most refused keys of all replicas", func() bool {

@@ -85,7 +85,8 @@ listeners: [{name: door, listen: "$LISTENER", backends: [{url: %q}], default: {b
 		if err != nil {
 			return false
 		}
-		if body = res.Body; res.StatusCode != http.StatusOK {
+		body = res.Body
+		if res.StatusCode != http.StatusOK {
 			_ = body.Close()
 		}
 		return res.StatusCode == http.StatusOK

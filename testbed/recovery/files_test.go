@@ -107,7 +107,8 @@ func TestASpreadsheetDoesNotResetTheMonth(t *testing.T) {
 		t.Fatal(err)
 	}
 	admitExactly(f, a.Start(fleet.Options{Disk: true}), 5)
-	if a.Stop(billGrace); billOf(a) != 35 {
+	a.Stop(billGrace)
+	if billOf(a) != 35 {
 		t.Errorf("the bill has %d of 35", billOf(a))
 	}
 }
@@ -154,7 +155,8 @@ func TestUsageOutlastsNodesWithoutDisks(t *testing.T) {
 		awaitMetricOf(f, next, "budget_class_month_used", float64(10*i))
 		old = next
 	}
-	if old.Stop(billGrace); !strings.Contains(old.Log(), "no other node has taken this usage") {
+	old.Stop(billGrace)
+	if !strings.Contains(old.Log(), "no other node has taken this usage") {
 		t.Error("the last node did not log the usage")
 	}
 }

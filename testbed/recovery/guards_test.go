@@ -23,7 +23,8 @@ func send(method, url, body string, header ...string) int {
 	r.Close = true
 	r.Header.Set("Content-Type", "application/json")
 	for ; len(header) > 0; header = header[2:] {
-		if r.Header.Set(header[0], header[1]); header[0] == "Host" {
+		r.Header.Set(header[0], header[1])
+		if header[0] == "Host" {
 			r.Host = header[1]
 		}
 	}
@@ -78,7 +79,8 @@ func TestQuotaRequestsCostLittleMemoryAndComeFromNoWebPage(t *testing.T) {
 	if got := ask(tenants); got != http.StatusOK {
 		t.Errorf("a question with 130,000 tenants got %d", got)
 	}
-	if t.Logf("the node had at most %d MiB", peakMiB(t, a)); peakMiB(t, a) > 192 {
+	t.Logf("the node had at most %d MiB", peakMiB(t, a))
+	if peakMiB(t, a) > 192 {
 		t.Error("want at most 192 MiB")
 	}
 }

@@ -118,15 +118,19 @@ func checkHangUps(f *keyFleet) {
 			for range *hangUpRequests / clients {
 				path, patience := "/export/short", time.Minute
 				if random.IntN(4) == 0 {
-					if patience = 100 * time.Microsecond << random.IntN(9); random.IntN(4) == 0 {
+					patience = 100 * time.Microsecond << random.IntN(9)
+					if random.IntN(4) == 0 {
 						path = "/export/stream"
 					}
 				}
 				ctx, hangUp := context.WithTimeout(f.t.Context(), patience)
 				if res := f.get(ctx, f.members[random.IntN(3)], path, fmt.Sprint("busy", random.IntN(keys))); res == nil {
 					unanswered.Add(1)
-				} else if io.Copy(io.Discard, res.Body); res.StatusCode == http.StatusOK {
-					admitted.Add(1)
+				} else {
+					io.Copy(io.Discard, res.Body)
+					if res.StatusCode == http.StatusOK {
+						admitted.Add(1)
+					}
 				}
 				hangUp()
 			}

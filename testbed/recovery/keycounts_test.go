@@ -53,7 +53,8 @@ func (f *keyFleet) send(path, key string, requests int, nodes ...*fleet.Node) (a
 		}
 		_, _ = io.Copy(io.Discard, answer.Body)
 		_ = answer.Body.Close()
-		if last = answer.Header; answer.StatusCode == http.StatusOK {
+		last = answer.Header
+		if answer.StatusCode == http.StatusOK {
 			admitted++
 		}
 	}

@@ -63,7 +63,8 @@ func eachShape(t *testing.T, test func(*testing.T, *keyFleet), shapes ...keyShap
 	t.Parallel()
 	seen := map[keyShape]bool{}
 	for _, s := range shapes {
-		if seen[s] = true; *fullSize {
+		seen[s] = true
+		if *fullSize {
 			seen[keyShape{10, s.auto, s.disks}] = true
 		}
 	}

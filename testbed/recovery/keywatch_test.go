@@ -34,7 +34,8 @@ func (f *keyFleet) disturbances() int { return len(f.pauses.Seen()) }
 // attempt, fails the test.
 func (f *keyFleet) excused(since int, last bool) bool {
 	missed := f.missed
-	if f.missed = nil; len(missed) == 0 {
+	f.missed = nil
+	if len(missed) == 0 {
 		return false
 	}
 	time.Sleep(time.Second) // a pause is detected only when it ends

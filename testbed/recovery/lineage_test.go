@@ -46,7 +46,8 @@ func TestAFounderThatKeepsItsFlagsJoinsItsCluster(t *testing.T) {
 			a.Stop(f.Patience)
 		}
 		a.Start(founder)
-		if f.AwaitReady(a); lineageOf(a) != first {
+		f.AwaitReady(a)
+		if lineageOf(a) != first {
 			t.Fatalf("restart %d has founded a second cluster", restart)
 		}
 		f.AwaitShared(nodes...)
@@ -104,7 +105,8 @@ func TestTwoClustersThatMeetMergeAndJoinTheirCounts(t *testing.T) {
 	f.AwaitShared(a, b, c)
 	load := f.Offer(fleet.Traffic{Rate: 120})
 	f.Await("the rest is spent", func() bool { return load.Counts().Admitted >= 98 })
-	if load.Rate(4 * time.Second); load.Counts().Admitted > 100 {
+	load.Rate(4 * time.Second)
+	if load.Counts().Admitted > 100 {
 		t.Errorf("%d more were admitted, after 100 of 200", load.Counts().Admitted)
 	}
 }
@@ -173,7 +175,8 @@ func TestANodeThatIsLeftAloneKeepsItsBaseUntilItRegroups(t *testing.T) {
 	if _, why := c.Readyz(); strings.HasPrefix(why, "fenced") || time.Since(killed) < 11*time.Second {
 		t.Errorf("c was not ready after %v, before it regrouped: %s", time.Since(killed), why)
 	}
-	if f.AwaitShared(c); lineageOf(c) == before {
+	f.AwaitShared(c)
+	if lineageOf(c) == before {
 		t.Error("c has the whole limit in its old lineage")
 	}
 }
@@ -189,7 +192,8 @@ func TestSurvivorsWinAgainstAReplacementThatBeganAlone(t *testing.T) {
 	f.AwaitReady(x)
 	f.Await("b has regrouped", func() bool { return nodes[1].Ready() && lineageOf(nodes[1]) != before })
 	f.Start(fleet.Options{}, "y") // its seeds are in both clusters
-	if f.AwaitShared(f.Running()...); x.Status().Budgets[0].Limit != 45 {
+	f.AwaitShared(f.Running()...)
+	if x.Status().Budgets[0].Limit != 45 {
 		t.Error("the applied cut is undone")
 	}
 }

@@ -48,7 +48,8 @@ key_limits:
 			t.Error(err)
 			return
 		}
-		if res.Body.Close(); res.StatusCode != http.StatusTooManyRequests { // a backend's failure is billed too
+		res.Body.Close()
+		if res.StatusCode != http.StatusTooManyRequests { // a backend's failure is billed too
 			served[limit][key].Add(1)
 		}
 	}

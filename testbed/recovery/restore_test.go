@@ -99,7 +99,8 @@ func TestBansHoldAfterARestoreUnderANewGossipKey(t *testing.T) {
 	if first, restored := c.used("login", "first"), c.used("bucket", "k"); held != 2*keys || first != 1 || restored != 7 {
 		t.Errorf("%d of %d bans and blocks hold, and the counts are %d and %d, want 1 and 7", held, 2*keys, first, restored)
 	}
-	if c.post("reset", "stated", "k0", stated); !c.post("limit", "stated", "k0", stated).Allowed {
+	c.post("reset", "stated", "k0", stated)
+	if !c.post("limit", "stated", "k0", stated).Allowed {
 		t.Error("a reset does not end a restored block")
 	}
 }

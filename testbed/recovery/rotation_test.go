@@ -74,7 +74,8 @@ func (o *outcomes) every(ctx context.Context, gap time.Duration, method, base, p
 				result := outcome(r)
 				o.mu.Lock()
 				defer o.mu.Unlock()
-				if o.seen[path+" "+result]++; result != "200" && path != "/tight" {
+				o.seen[path+" "+result]++
+				if result != "200" && path != "/tight" {
 					o.errors = append(o.errors, time.Now().Format("15:04:05.000"))
 				}
 			})

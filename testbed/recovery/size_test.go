@@ -47,7 +47,8 @@ func TestAThousandIdleFairBudgetsFitIn100MiB(t *testing.T) {
 		}
 		most = max(most, u.RSS)
 	}
-	if t.Logf("%d MiB", most>>20); most > 100<<20 {
+	t.Logf("%d MiB", most>>20)
+	if most > 100<<20 {
 		t.Errorf("%d MiB are resident, want at most 100", most>>20)
 	}
 }
@@ -80,7 +81,8 @@ func TestTheStatusOfAHugeClusterComesInPages(t *testing.T) {
 	for want, args := range map[string][]string{"Page 1 of 50": nil, "Page 50 of 50": {"--page", "50"}, "BUDGET b777: 300/s": {"b777"}} {
 		start := time.Now()
 		out, _ := n.Run(append([]string{"status", "--timeout", "1m"}, args...)...)
-		if t.Logf("status %v: %d bytes in %v", args, len(out), time.Since(start)); !strings.Contains(out, want) || len(out) > 20_000 {
+		t.Logf("status %v: %d bytes in %v", args, len(out), time.Since(start))
+		if !strings.Contains(out, want) || len(out) > 20_000 {
 			t.Errorf("status %v has %d bytes, and should have %q:\n%.1000s", args, len(out), want, out)
 		}
 	}
@@ -102,7 +104,8 @@ func TestTheStatusOfAHugeClusterComesInPages(t *testing.T) {
 	time.AfterFunc(span, func() { resp.Body.Close() })
 	size, _ := io.Copy(io.Discard, events)
 	rate := int64(float64(size) / max(span, time.Since(began)).Seconds())
-	if t.Logf("the dashboard takes %d kB/s", rate/1000); rate == 0 || rate > 200_000 {
+	t.Logf("the dashboard takes %d kB/s", rate/1000)
+	if rate == 0 || rate > 200_000 {
 		t.Errorf("the dashboard takes %d B/s, want at most 200 kB/s", rate)
 	}
 
@@ -126,7 +129,8 @@ func TestStatusIsNeverBrokenWhileCapacityMoves(t *testing.T) {
 			}
 			for _, n := range nodes {
 				b := n.Status().Budgets[0]
-				if looks, lent = looks+1, lent+len(b.Loans); b.SumShare > b.Limit {
+				looks, lent = looks+1, lent+len(b.Loans)
+				if b.SumShare > b.Limit {
 					over++
 				}
 			}

@@ -83,13 +83,15 @@ key_limits: [{name: day, per: {header: X-Key}, limit: 1M/day}]`, 2*keys+10_000)+
 			items = k.Items
 		}
 	}
-	if t.Logf("%d keys: saved %d counts in %d MiB", keys, items, saved.Bytes>>20); items < int64(keys) {
+	t.Logf("%d keys: saved %d counts in %d MiB", keys, items, saved.Bytes>>20)
+	if items < int64(keys) {
 		t.Error("counts are missing")
 	}
 	for _, n := range nodes {
 		tableMiB := n.Status().Keys.Bytes >> 20
 		beyond := peakMiB(t, n) - idle[n.Name] - tableMiB
-		if t.Logf("%s: %d MiB before, a table of %d MiB, and at most %d MiB beyond both", n.Name, idle[n.Name], tableMiB, beyond); beyond >= 100 {
+		t.Logf("%s: %d MiB before, a table of %d MiB, and at most %d MiB beyond both", n.Name, idle[n.Name], tableMiB, beyond)
+		if beyond >= 100 {
 			t.Error("that is too much")
 		}
 	}

@@ -113,7 +113,8 @@ func (b *backedUp) left() map[string]string {
 	left := map[string]string{}
 	show := func(turn int, limit, key string) {
 		k, err := b.nodes[turn%len(b.nodes)].Admin.ShowKey(b.t.Context(), api.KeyRequest{Name: limit, Key: key})
-		if left[limit+" "+key] = k.Limit; err != nil {
+		left[limit+" "+key] = k.Limit
+		if err != nil {
 			left[limit+" "+key] = err.Error()
 		} else if len(k.Amounts) > 0 && k.Limit != "blocked" {
 			left[limit+" "+key] = fmt.Sprint(k.Amounts[0].Left)

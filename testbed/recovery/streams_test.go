@@ -107,7 +107,8 @@ func (g *streamingGateway) stopBusy(nodes ...*fleet.Node) {
 			g.t.Errorf("%s exits with %d, or has logged no progress", nodes[i].Name, code)
 		}
 	}
-	if g.streams.Wait(); g.t.Failed() {
+	g.streams.Wait()
+	if g.t.Failed() {
 		g.t.FailNow()
 	}
 }
@@ -165,7 +166,8 @@ func TestStreamsOutlastARollingRestartOfAGateway(t *testing.T) {
 	systemd.Close()
 	_, said, _ := strings.Cut(<-notices, "EXTEND_TIMEOUT_USEC=")
 	var micros int64
-	if fmt.Sscanf(said, "%d", &micros); micros < (15*time.Minute).Microseconds() || !strings.Contains(said, "STATUS=stopping; requests in flight") {
+	fmt.Sscanf(said, "%d", &micros)
+	if micros < (15*time.Minute).Microseconds() || !strings.Contains(said, "STATUS=stopping; requests in flight") {
 		t.Errorf("systemd was told %q", said)
 	}
 }

@@ -93,7 +93,8 @@ func TestATenantHasItsFirstLimitAtTheCanary(t *testing.T) {
 	nodes[1].Kill() // so that all requests reach the canary node
 	load := f.Offer(fleet.Traffic{Rate: 30, Tenants: []string{"acme"}})
 	rate := load.Rate(5 * time.Second)
-	if t.Logf("%.1f/s are admitted", rate); rate < 8 {
+	t.Logf("%.1f/s are admitted", rate)
+	if rate < 8 {
 		t.Error("want about 10/s")
 	}
 	load.CheckBound(10, 10+2)

@@ -26,7 +26,8 @@ func peakMiB(t *testing.T, n *fleet.Node) int {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Process().PID()))
 	_, peak, _ := strings.Cut(string(status), "VmHWM:")
 	var kiB int
-	if _, _ = fmt.Sscan(peak, &kiB); kiB == 0 {
+	_, _ = fmt.Sscan(peak, &kiB)
+	if kiB == 0 {
 		t.Fatalf("no peak of memory: %v", err)
 	}
 	return kiB >> 10
@@ -94,7 +95,8 @@ listeners: [{name: gateway, listen: "$LISTENER", budget: calls, charges: [{budge
 			}
 			transport := &http.Transport{Protocols: new(http.Protocols)}
 			transport.Protocols.SetHTTP1(!tc.http2)
-			if transport.Protocols.SetUnencryptedHTTP2(tc.http2); tc.http2 {
+			transport.Protocols.SetUnencryptedHTTP2(tc.http2)
+			if tc.http2 {
 				transport.MaxConnsPerHost = 1
 			}
 			defer transport.CloseIdleConnections()
@@ -112,7 +114,8 @@ listeners: [{name: gateway, listen: "$LISTENER", budget: calls, charges: [{budge
 				})
 			}
 			calling.Wait()
-			if t.Logf("%d MiB at most, %.1f s", peakMiB(t, a), time.Since(began).Seconds()); peakMiB(t, a) > 200 {
+			t.Logf("%d MiB at most, %.1f s", peakMiB(t, a), time.Since(began).Seconds())
+			if peakMiB(t, a) > 200 {
 				t.Error("want at most 200 MiB")
 			}
 		})

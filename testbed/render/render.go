@@ -159,7 +159,8 @@ func Count(outcomes []evidence.Outcome) (t Tally) {
 	for i := range outcomes {
 		o := &outcomes[i]
 		for _, v := range o.Verdicts {
-			if t.Expectations++; v.Kept {
+			t.Expectations++
+			if v.Kept {
 				t.Kept++
 			}
 		}

@@ -253,7 +253,8 @@ func broken(r *evidence.Run) (merged []report.Span) {
 	}
 	var all []report.Span
 	for _, w := range r.Origin.Bound.Results {
-		if from := time.Duration(w.Start); !w.OK() {
+		from := time.Duration(w.Start)
+		if !w.OK() {
 			all = append(all, report.Span{From: from.Seconds(), To: (from + w.Window).Seconds()})
 		}
 	}

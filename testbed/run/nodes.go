@@ -87,7 +87,8 @@ func (d *activeFault) down(ctx context.Context, band *evidence.Band) error {
 	go func() { ended <- each(d.nodes, func(_, i int) error { d.end(i, sig); return nil }) }()
 	more := d.waitForEnd(ctx)
 	err := <-ended
-	if band.To = d.record.now(); !more {
+	band.To = d.record.now()
+	if !more {
 		return err
 	}
 	return each(d.nodes, func(_, i int) error { return d.begin(ctx, i) })

@@ -97,7 +97,8 @@ func (s *Sampler) Watch(ctx context.Context) {
 		wg.Go(func() { every(s.pace.Usage, n.readUsage) })
 		wg.Go(func() {
 			every(s.pace.Metrics, n.scrape)
-			if n.scrape(); n.page != "" {
+			n.scrape()
+			if n.page != "" {
 				_ = os.WriteFile(strings.TrimSuffix(n.LogFile, "log")+"metrics", []byte(n.page+"\n"), 0o600) // best effort: only for debugging
 			}
 		})

@@ -32,7 +32,8 @@ func (k *Keys) Sums(node, nodes int) []float64 {
 	sums, here, all := make([]float64, k.Count), 0.0, 0.0
 	for key := range sums {
 		weight := math.Pow(float64(key+1), -zipfExponent)
-		if here += weight * (1 - local) / float64(nodes); key%nodes == node {
+		here += weight * (1 - local) / float64(nodes)
+		if key%nodes == node {
 			here += weight * local
 		}
 		sums[key], all = here, all+weight

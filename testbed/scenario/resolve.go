@@ -124,7 +124,8 @@ func (f Fault) resolve(phases []Phase, names, absent []string) Fault {
 // between returns when the named phase begins and ends, or the entire run if name is "".
 func between(phases []Phase, name string) (start, end time.Duration) {
 	for _, p := range phases {
-		if end += p.Length; p.Name == name {
+		end += p.Length
+		if p.Name == name {
 			return end - p.Length, end
 		}
 	}

@@ -84,7 +84,8 @@ func (g *gateway) run(all ...traffic) []outcome {
 			g.t.Fatalf("calls.mjs: %v\n%s%s", err, &out[2*i], &out[2*i+1])
 		}
 		for _, r := range results {
-			if outcomes[i].add(r); r.Status == http.StatusOK && r.Output != tr.output {
+			outcomes[i].add(r)
+			if r.Status == http.StatusOK && r.Output != tr.output {
 				g.t.Errorf("an answer has %d of %d tokens", r.Output, tr.output)
 			}
 		}

@@ -202,7 +202,8 @@ func (g *gateway) start() *gateway {
 func (g *gateway) watchForStalls(admin string) {
 	last := time.Now()
 	_ = rig.Every(g.t.Context(), 100*time.Millisecond, func() error {
-		if get(admin+"/healthz", ""); time.Since(last) > stall {
+		get(admin+"/healthz", "")
+		if time.Since(last) > stall {
 			g.stalled.Store(true)
 		}
 		last = time.Now()

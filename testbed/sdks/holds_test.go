@@ -137,7 +137,8 @@ key_limits:
 	time.Sleep(16 * time.Second) // until the output has been booked, and then saved to disk
 	g.nodes[0].Kill()
 	killed := time.Now()
-	if g.nodes = g.nodes[1:]; nodes == 1 {
+	g.nodes = g.nodes[1:]
+	if nodes == 1 {
 		g.launch(0)
 		g.awaitReady()
 	}

@@ -108,7 +108,8 @@ func (d *deployment) respond(q request) any {
 		d.pending = append(d.pending, finish)
 		return response
 	}
-	if finish(); q.body["stream"] == true {
+	finish()
+	if q.body["stream"] == true {
 		return responseStream(response)
 	}
 	return response

@@ -206,7 +206,8 @@ func (s stream) send(w http.ResponseWriter, r *http.Request, mode mode) {
 		fmt.Fprint(w, events)
 		http.NewResponseController(w).Flush()
 	}
-	switch flush(s.preamble); mode {
+	flush(s.preamble)
+	switch mode {
 	case overloaded:
 		flush(s.overload)
 	case endless:

@@ -186,7 +186,8 @@ func (c *cluster) teamAt(t *testing.T, deployment int) *team {
 	for c.teams < spareTeams {
 		m, found := c.newTeam(t), false
 		m.newFile("first")
-		if c.mock.locked(func() { found = c.mock.deployments[deployment].objects[c.mock.newest[c.filePrefix]] != nil }); found {
+		c.mock.locked(func() { found = c.mock.deployments[deployment].objects[c.mock.newest[c.filePrefix]] != nil })
+		if found {
 			return m
 		}
 	}

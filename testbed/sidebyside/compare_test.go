@@ -110,7 +110,8 @@ func (c *comparison) compareCall(i int, call *rls.RateLimitRequest, theirs, ours
 	c.seen["calls"]++
 	causes := c.note(call, began.Unix(), ended.Unix(), slow)
 	if err != nil || wantErr != nil {
-		if c.seen["calls that are errors"]++; status.Code(err) != status.Code(wantErr) {
+		c.seen["calls that are errors"]++
+		if status.Code(err) != status.Code(wantErr) {
 			c.report(i, unexplained, []string{"error"}, call, wantErr, err)
 		}
 		return
@@ -215,7 +216,8 @@ func differences(want, got *rls.RateLimitResponse, causes []string) (cause strin
 		add(w.GetLimitRemaining() != g.GetLimitRemaining(), "limit_remaining", causes[i])
 		add(!proto.Equal(w.GetCurrentLimit(), g.GetCurrentLimit()), "current_limit", "")
 	}
-	if overall := want.GetOverallCode() != got.GetOverallCode(); slices.Contains(fields, "code") {
+	overall := want.GetOverallCode() != got.GetOverallCode()
+	if slices.Contains(fields, "code") {
 		add(overall, "overall_code", cause)
 	} else {
 		add(overall, "overall_code", "")

@@ -73,7 +73,8 @@ func summarize(timings []timing, counts func(timing) bool) (s summary) {
 		if !counts(x) {
 			continue
 		}
-		if s.took = append(s.took, x.took); x.failed {
+		s.took = append(s.took, x.took)
+		if x.failed {
 			s.failed++
 		}
 		if x.took > gatewayTimeout {

@@ -74,7 +74,8 @@ func TestUpgradeAndRollbackKeepEveryRowAndColumnOfTheBill(t *testing.T) {
 		var before string
 		for round, binary := range []string{old.binary, present, old.binary, present} {
 			n := f.Node("a").Start(fleet.Options{Disk: true, Binary: binary})
-			if f.AwaitReady(n); round > 0 {
+			f.AwaitReady(n)
+			if round > 0 {
 				if after := releasedRows(t, n); after != before {
 					t.Fatalf("%s reads\n%sfor\n%s", binary, after, before)
 				}

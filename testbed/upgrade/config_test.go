@@ -99,7 +99,8 @@ func TestAPIKeepsTheMeaningOfTheFilesThatReleasesTaught(t *testing.T) {
 			kept(t, "values of "+filepath.Base(dir), withNewDefaultMode(read(t, filepath.Join(dir, "subak.yaml")), leaves(t, before)), leaves(t, after))
 			compared++
 		}
-		if t.Logf("compared %d files", compared); compared < 2 {
+		t.Logf("compared %d files", compared)
+		if compared < 2 {
 			t.Error("the release has more valid files than that")
 		}
 	})

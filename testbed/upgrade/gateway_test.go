@@ -175,7 +175,8 @@ func TestUpgradeKeepsKeyCountsOverridesAndBillsOnDisk(t *testing.T) {
 				o.Flags = first
 			}
 			nodes := g.Start(o, "ams", "fra", "sin")
-			if g.awaitServing(); i == 0 {
+			g.awaitServing()
+			if i == 0 {
 				g.setOverrides()
 			} else {
 				g.checkState()

@@ -50,7 +50,8 @@ func send(t *testing.T, n *fleet.Node, route, key, body string) (int, string) {
 	method, path, _ := strings.Cut(route, " ")
 	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.Listener+path, strings.NewReader(body))
 	must(t, err)
-	if req.Header.Set("Content-Type", "application/json"); key != "" {
+	req.Header.Set("Content-Type", "application/json")
+	if key != "" {
 		req.Header.Set("Authorization", "Bearer "+key)
 	}
 	resp, err := (&http.Client{Timeout: patience}).Do(req)

@@ -102,7 +102,8 @@ func (g *gateway) checkLosses(want []string) {
 	g.t.Helper()
 	for _, n := range g.Running() {
 		var got []string
-		if eventually(func() bool { got = losses(g.t, n); return subset(want, got) }); !subset(want, got) {
+		eventually(func() bool { got = losses(g.t, n); return subset(want, got) })
+		if !subset(want, got) {
 			g.t.Fatalf("%s, version %s, lists the losses\n%s\nwant\n%s", n.Name, n.Status().Version, got, want)
 		}
 	}

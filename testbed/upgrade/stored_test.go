@@ -125,7 +125,8 @@ func bill(t *testing.T, nodes []*fleet.Node) tally {
 		}
 		for _, line := range lines[1:] {
 			amount, err := strconv.Atoi(line[7])
-			if must(t, err); amount > 0 {
+			must(t, err)
+			if amount > 0 {
 				used[line[5]] += amount
 			}
 		}
@@ -196,7 +197,8 @@ func opensVotes(t *testing.T, old release) {
 		for _, n := range nodes[:2] {
 			n.Kill()
 			text, err := os.ReadFile(filepath.Join(n.DataDir, "state.json"))
-			if must(t, err); !strings.HasPrefix(string(text), `{"format":3,`) {
+			must(t, err)
+			if !strings.HasPrefix(string(text), `{"format":3,`) {
 				t.Errorf("the state file of %s begins with %.20s, want format 3", n.Name, text)
 			}
 		}

@@ -37,7 +37,8 @@ func (g *gateway) startListed(binary string, flags ...string) {
 // awaitReady waits until the nodes share their budget, and count keys together if they have key limits.
 func (g *gateway) awaitReady() {
 	g.t.Helper()
-	if g.AwaitShared(g.Running()...); g.Running()[0].Status().Keys != nil {
+	g.AwaitShared(g.Running()...)
+	if g.Running()[0].Status().Keys != nil {
 		g.awaitServing()
 	}
 }

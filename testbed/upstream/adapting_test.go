@@ -171,7 +171,8 @@ func boundedUnderFalseSignals(t *testing.T, s *scenario) {
 	var most, under, longest float64
 	for at := degradedAt; at+window <= endAt; at += time.Second {
 		part := s.over(at, at+window, "").admits / s.limit
-		if most, under = math.Max(most, part), under+1; part >= 0.04 { // the minimum rate, less the random variation of 50 requests
+		most, under = math.Max(most, part), under+1
+		if part >= 0.04 { // the minimum rate, less the random variation of 50 requests
 			under = 0
 		}
 		longest = math.Max(longest, under)

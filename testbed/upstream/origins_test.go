@@ -58,7 +58,8 @@ type quota struct {
 func (q *quota) setDegraded(degraded bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.degraded = degraded; degraded {
+	q.degraded = degraded
+	if degraded {
 		q.level = min(q.level, q.lowered)
 	}
 }

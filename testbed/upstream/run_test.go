@@ -92,7 +92,8 @@ func runScenarios(t *testing.T, scenarios []*scenario) {
 		}
 	}
 	wg.Go(func() { _ = rig.Every(ctx, time.Second, func() error { sampleLimits(ctx, c, scenarios); return nil }) })
-	if wg.Wait(); errors.Is(ctx.Err(), context.Canceled) {
+	wg.Wait()
+	if errors.Is(ctx.Err(), context.Canceled) {
 		t.Fatalf("after %v, %d requests had no response: the machine is too busy, or a queue keeps growing; try fewer scenarios", time.Since(began), maxOpenRequests)
 	}
 	must(t, c.Crashed())
@@ -176,7 +177,8 @@ func (s *scenario) over(from, to time.Duration, stream string) (sum tally) {
 		if c.at < from || c.at >= to || stream != "" && c.stream != stream {
 			continue
 		}
-		if sum.offered++; !c.admitted {
+		sum.offered++
+		if !c.admitted {
 			continue
 		}
 		sum.admitted, sum.admits = sum.admitted+1, sum.admits+c.cost/(to-from).Seconds()
@@ -184,11 +186,13 @@ func (s *scenario) over(from, to time.Duration, stream string) (sum tally) {
 			sum.throttled++
 			continue
 		}
-		if times = append(times, c.took); c.status == http.StatusOK {
+		times = append(times, c.took)
+		if c.status == http.StatusOK {
 			sum.serves += c.cost / (to - from).Seconds()
 		}
 	}
-	if slices.Sort(times); len(times) > 0 {
+	slices.Sort(times)
+	if len(times) > 0 {
 		sum.median = times[len(times)/2]
 	}
 	return sum

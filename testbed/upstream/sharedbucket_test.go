@@ -111,7 +111,8 @@ var bucketScenarios = map[string]func(*account){
 	"spread":   func(a *account) { a.allPass(50, 0, 3000, inTurn) },
 	"too-large": func(a *account) {
 		got := a.call(a.t.Context(), 0, "docs", "/patient", 300_000)
-		if a.t.Log(got); got.status/100 != 4 || got.took > time.Second || !strings.Contains(got.body, "max_tokens") {
+		a.t.Log(got)
+		if got.status/100 != 4 || got.took > time.Second || !strings.Contains(got.body, "max_tokens") {
 			a.t.Error("want a clear refusal at once")
 		}
 	},
@@ -121,7 +122,8 @@ var bucketScenarios = map[string]func(*account){
 			wg.Go(func() {
 				time.Sleep(5 * time.Second)
 				got := a.call(a.t.Context(), inTurn(i), "docs", "/patient", 100_512)
-				if a.t.Logf("a large call: %d after %v", got.status, got.took.Round(time.Millisecond)); got.status != http.StatusOK {
+				a.t.Logf("a large call: %d after %v", got.status, got.took.Round(time.Millisecond))
+				if got.status != http.StatusOK {
 					a.t.Error(got.body)
 				}
 			})
@@ -151,7 +153,8 @@ var bucketScenarios = map[string]func(*account){
 			}
 		}
 		used := 100 * float64(sum) / tokensMin / length.Minutes()
-		if a.t.Logf("%.1f %% of the limit was used", used); used < 98 {
+		a.t.Logf("%.1f %% of the limit was used", used)
+		if used < 98 {
 			a.t.Error("want 98 %")
 		}
 	},
@@ -193,7 +196,8 @@ func TestThreeNodesActAsOneBucket(t *testing.T) {
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
 				a.t = t
-				if bucketScenarios[name](a); a.refused > 0 {
+				bucketScenarios[name](a)
+				if a.refused > 0 {
 					t.Errorf("the provider refused %d calls", a.refused)
 				}
 			})

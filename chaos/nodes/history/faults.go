@@ -100,8 +100,11 @@ func (d *damage) end(e Event, s Setup) {
 	}
 	if e.Kind == Killed {
 		d.crashed, d.lastErasure = d.crashed|e.Nodes, e.At
-	} else if d.left |= e.Nodes; d.separated != 0 || d.serving() == 0 {
-		d.stranded |= e.Nodes
+	} else {
+		d.left |= e.Nodes
+		if d.separated != 0 || d.serving() == 0 {
+			d.stranded |= e.Nodes
+		}
 	}
 	if unsaved := e.Nodes & d.full & d.stranded; unsaved != 0 { // neither a peer nor the disk got the last state, as in a crash
 		d.crashed, d.lastErasure = d.crashed|unsaved, e.At
@@ -296,7 +299,8 @@ func (f *faults) fateIn(e *episode, d *damage, k durability, made Span) fate {
 	if erased == 0 {
 		return kept
 	}
-	if erased |= d.emptied | d.full&d.ended; k.moves {
+	erased |= d.emptied | d.full&d.ended
+	if k.moves {
 		erased |= d.left
 	}
 	if erased.Len() < f.copies(k, d, replicated) {

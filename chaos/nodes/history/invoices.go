@@ -56,7 +56,8 @@ func (c *checker) truthOf(f figure, charges []charge) (t truth) {
 		if fate != kept && c.untraceable(x.Span, f.Done) || c.faults.mayBeInOtherCluster(x, f) || c.faults.mayBeNewCluster(f.node, f.Span) {
 			continue
 		}
-		if t.told += x.least; !slices.ContainsFunc(f.missing, x.overlaps) {
+		t.told += x.least
+		if !slices.ContainsFunc(f.missing, x.overlaps) {
 			t.uncovered += x.least
 		}
 	}

@@ -20,7 +20,8 @@ func (c *checker) checkSliding() {
 				inPeriod++
 			}
 		}
-		if k.requests = append(k.requests, r); inPeriod >= Sliding.Amount() {
+		k.requests = append(k.requests, r)
+		if inPeriod >= Sliding.Amount() {
 			c.fail(k.violation("no excess", r.Done), "%s admitted a request after %d others within %v", Name(r.Node), inPeriod, SlidingPeriod)
 		}
 	}

@@ -40,7 +40,8 @@ The demo picks free ports and leaves no processes or files behind.`,
 			}
 			// --short does not apply to the --changes demo, which must wait for the protocol's
 			// timeouts.
-			if o.JSON = p.json; short && !changes {
+			o.JSON = p.json
+			if short && !changes {
 				o.Scale = shortScale
 			}
 			return untilSignal(cmd.Context(), func(ctx context.Context) error {

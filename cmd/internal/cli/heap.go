@@ -58,7 +58,8 @@ func (h *gcTuner) next(requested int64, cycles, live uint64) int {
 	}
 	// Stay in busy mode between bursts, because memory that was returned to the OS is slow to get
 	// back.
-	if h.idleSeconds++; cycles > 0 || loaded {
+	h.idleSeconds++
+	if cycles > 0 || loaded {
 		h.idleSeconds = 0
 	}
 	if h.idleSeconds >= idleAfterSeconds {

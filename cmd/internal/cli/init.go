@@ -139,7 +139,8 @@ func (n *initRun) interview() error {
 		if _, given := flags[q.Name]; given || q.Prompt == "" || !n.Answers.Applies(q.Name) {
 			continue
 		}
-		if q.Default = n.Answers.Default(q.Name); q.Name == scaffold.JobName {
+		q.Default = n.Answers.Default(q.Name)
+		if q.Name == scaffold.JobName {
 			fmt.Fprintf(n.err, "%s\n\n", jobList())
 		}
 		for {

@@ -247,7 +247,8 @@ func keyChangePage(done *api.KeyChange, action api.KeyAction, plan string) *page
 	if !done.Saved {
 		p.line("not on this node's disk: it is lost if all nodes stop and none has saved it")
 	}
-	if p.key(&done.Key, plan); done.Key.Unused {
+	p.key(&done.Key, plan)
+	if done.Key.Unused {
 		p.labelled("note", "this key had no count; if it should be in use, compare its spelling or its fingerprint with subak top")
 	}
 	return p
@@ -309,7 +310,8 @@ func (p *page) key(k *api.Key, plan string) *page {
 		if !o.Until.IsZero() {
 			words += ", until " + formatTime(o.Until)
 		}
-		if p.labelled(label, words, o.Note); o.Void != "" {
+		p.labelled(label, words, o.Note)
+		if o.Void != "" {
 			p.labelled("", "NO EFFECT: "+o.Void)
 		}
 	}

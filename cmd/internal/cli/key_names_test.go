@@ -184,7 +184,8 @@ func TestALineOfTheAccessLogLeadsToItsKey(t *testing.T) {
 	p.prints(`2 of 3/hour`, "key", "show", "per-key", used)
 	p.prints(`key_id `+unused, "key", "show", "per-key", unused)
 	p.prints(`^exit 5.*may be a key or a key_id`, "key", "block", "per-key", unused)
-	if p.pipe(unused, "key", "block", "per-key", "-"); p.statusWith("X-Key", unused)/100 == 2 {
+	p.pipe(unused, "key", "block", "per-key", "-")
+	if p.statusWith("X-Key", unused)/100 == 2 {
 		t.Error("a key of hexadecimal digits from standard input is not blocked")
 	}
 }

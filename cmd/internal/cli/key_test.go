@@ -60,7 +60,8 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 			text := fmt.Sprintf(staffedNode, fmt.Sprint(dir, "/", i), ports[i], strings.Join(ports, `","`))
 			all.Go(func() { nodes[i] = launch(t, text, append(strings.Fields(flags), "--node", fmt.Sprint("n", i))...) })
 		}
-		if all.Wait(); t.Failed() {
+		all.Wait()
+		if t.Failed() {
 			t.FailNow()
 		}
 		for _, i := range which {
@@ -114,7 +115,8 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 	}
 	start("--bootstrap", 0, 1, 2)
 	awaitOutput(0, "key show per-key -", `exit 0.*3/hour, the default\nleft +3 of 3/hour\nused +0 of 3/hour\n$`)
-	if everywhere("3/hour, the default"); !admitted(3) {
+	everywhere("3/hour, the default")
+	if !admitted(3) {
 		return false
 	}
 	awaitOutput(1, "key show per-key -", `exit 0.*0 of 3/hour, renews in (59m|1h)`)
@@ -128,7 +130,8 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 	// Accept any number of confirming nodes, since a node may confirm late. Retrying until all
 	// confirm would not work, because only the first attempt prints that the earlier override ends.
 	awaitOutput(2, "key block per-key - --for 1d", `exit 0\nblocked: in force at \d nodes?\nthis ends its earlier override \(5/hour\).*until`)
-	if everywhere("blocked, by an override"); !admitted(0) {
+	everywhere("blocked, by an override")
+	if !admitted(0) {
 		return false
 	}
 
@@ -136,7 +139,8 @@ func keyAdminScenario(t *testing.T) (undisturbed bool) {
 	nodes[0].must(os.RemoveAll(dir + "/1"))
 	start("", 0, 1, 2)
 	awaitOutput(1, "key list", `exit 0.*`+fingerprint+` +- +reset.*`+fingerprint+` +- +blocked.*2 overrides`)
-	if everywhere("blocked, by an override"); !admitted(0) {
+	everywhere("blocked, by an override")
+	if !admitted(0) {
 		return false
 	}
 	awaitOutput(1, "key unset per-key -", `exit 0.*the default`)

@@ -49,7 +49,8 @@ missing counts resume without them, so their keys may exceed their limits once. 
 with missing calls stays marked as incomplete.`,
 		Example: "  subak loss accept key-counts-5f3a91c2\n  subak loss accept --all",
 		Args: func(_ *cobra.Command, ids []string) error {
-			if request.IDs = ids; request.All == (len(ids) > 0) {
+			request.IDs = ids
+			if request.All == (len(ids) > 0) {
 				return errors.New("give either the IDs that subak loss list shows, or --all")
 			}
 			return nil

@@ -119,7 +119,8 @@ func (s *simPages) run(ctx context.Context, files []string) error {
 	}
 	onProgress, stop := s.progress("simulated seconds", false)
 	cluster, central, err := s.trial.Compare(ctx, onProgress)
-	if stop(); err != nil {
+	stop()
+	if err != nil {
 		return fmt.Errorf("simulate: %w", err)
 	}
 	s.report.Seed, s.report.NoWait, s.report.Seconds = s.seed, s.noWait, s.trial.Span.Seconds()
@@ -231,7 +232,8 @@ func (in *pagesInput) Read(b []byte) (int, error) {
 		return 0, fmt.Errorf("the input is larger than %d GiB; fix: keep only the busiest hours", pagesInputMax>>30)
 	}
 	n, err := in.file.Read(b)
-	if in.read += int64(n); in.progress != nil {
+	in.read += int64(n)
+	if in.progress != nil {
 		in.progress(int(in.read/1e6), int(max(in.read, in.size)/1e6))
 	}
 	return n, cmp.Or(in.ctx.Err(), err)
@@ -310,7 +312,8 @@ func tooManyRequests(who string, requests float64, most int) error {
 }
 
 func (s *simPages) addFlood() error {
-	if s.report.Flood = "none"; s.flood == "" || s.flood == "none" {
+	s.report.Flood = "none"
+	if s.flood == "" || s.flood == "none" {
 		return nil
 	}
 	total, class := floodTimesLimit*s.limit, len(s.names.Classes)-1

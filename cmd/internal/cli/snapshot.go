@@ -360,7 +360,8 @@ type progressReader struct {
 
 func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.in.Read(p)
-	if r.read += int64(n); r.onProgress != nil {
+	r.read += int64(n)
+	if r.onProgress != nil {
 		r.onProgress(int(r.read>>10), int(r.size>>10))
 	}
 	return n, err
@@ -378,7 +379,8 @@ func snapshotPage(text *page, s *api.Snapshot) *page {
 	for _, k := range s.Kinds {
 		rows = append(rows, []string{k.Kind, humanize.Comma(k.Items), humanize.IBytes(uint64(k.Bytes))})
 	}
-	if text.line(""); rows == nil {
+	text.line("")
+	if rows == nil {
 		text.line("It is empty: the cluster had nothing to back up.")
 	} else {
 		text.table("", []string{"KIND", ">ITEMS", ">SIZE"}, rows)

@@ -113,7 +113,8 @@ func adaptPart(p *page, b *api.Budget) {
 	if b.Adapt == nil {
 		return
 	}
-	if p.line("  adapt       %s", b.Adapt.Words); b.Adapt.Seen != "" {
+	p.line("  adapt       %s", b.Adapt.Words)
+	if b.Adapt.Seen != "" {
 		p.line("              %s", b.Adapt.Seen)
 	}
 }

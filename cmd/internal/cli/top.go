@@ -68,7 +68,8 @@ func (a *nodeCommand) showTenants(ctx context.Context, q api.TenantQuery, args [
 	return a.withClient(ctx, func(ctx context.Context, c *api.Client) error {
 		t, err := c.Tenants(ctx, q)
 		for _, id := range otherIDs {
-			if other := q; err == nil && len(t.Classes) == 0 {
+			other := q
+			if err == nil && len(t.Classes) == 0 {
 				other.ID = id
 				t, err = c.Tenants(ctx, other)
 			}

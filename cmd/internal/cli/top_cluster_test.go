@@ -45,7 +45,8 @@ func offer(t *testing.T, warm, counted time.Duration, loads ...tenantLoad) map[s
 				r, _ := http.NewRequest(http.MethodGet, "http://"+listener+"/v1/check", nil)
 				r.Header.Set("X-Key", l.name)
 				for due := start; time.Since(start) < warm+counted; due = due.Add(time.Second / time.Duration(l.perSecond)) {
-					if time.Sleep(time.Until(due)); time.Since(due) > 2*time.Second {
+					time.Sleep(time.Until(due))
+					if time.Since(due) > 2*time.Second {
 						t.Errorf("the machine is too busy to offer the load of %s", l.name)
 						return
 					}
@@ -54,7 +55,8 @@ func offer(t *testing.T, warm, counted time.Duration, loads ...tenantLoad) map[s
 						continue
 					}
 					_, _ = io.Copy(io.Discard, resp.Body)
-					if resp.Body.Close(); resp.StatusCode/100 == 2 && time.Since(start) >= warm {
+					resp.Body.Close()
+					if resp.StatusCode/100 == 2 && time.Since(start) >= warm {
 						mu.Lock()
 						got[l.name]++
 						mu.Unlock()
@@ -80,7 +82,8 @@ func TestTenantsOverFiveProcesses(t *testing.T) {
 			text := fmt.Sprintf(tenantNode, fmt.Sprint(dir, "/", i), ports[i], `"`+strings.Join(ports[:5], `","`)+`"`, listeners[i])
 			all.Go(func() { nodes[i] = launch(t, text, append([]string{"--node", fmt.Sprint("n", i)}, flags...)...) })
 		}
-		if all.Wait(); t.Failed() {
+		all.Wait()
+		if t.Failed() {
 			t.FailNow()
 		}
 	}
@@ -92,11 +95,13 @@ func TestTenantsOverFiveProcesses(t *testing.T) {
 	t.Log(nodes[0].run("top"), nodes[0].run("explain", "--tenant", "spread"), nodes[0].run("explain", "api"))
 	sum := got["spread"] + got["b"] + got["loud"] + got["d"] + got["e"]
 	for _, name := range []string{"spread", "b", "loud", "d", "e"} {
-		if t.Logf("%s: %.2f %% of %.1f/s", name, 100*got[name]/sum, sum/30); math.Abs(got[name]/sum-0.2) > 0.01 || sum < 0.97*500*30 {
+		t.Logf("%s: %.2f %% of %.1f/s", name, 100*got[name]/sum, sum/30)
+		if math.Abs(got[name]/sum-0.2) > 0.01 || sum < 0.97*500*30 {
 			t.Fail()
 		}
 	}
-	if t.Logf("limited: %.1f/s", got["limited"]/30); got["limited"] > 20*31 || got["limited"] < 19*30 {
+	t.Logf("limited: %.1f/s", got["limited"]/30)
+	if got["limited"] > 20*31 || got["limited"] < 19*30 {
 		t.Fail()
 	}
 
@@ -107,7 +112,8 @@ func TestTenantsOverFiveProcesses(t *testing.T) {
 	}
 	start()
 	after := offer(t, 0, 15*time.Second, tenantLoad{"trial", 300, listeners[:1]})["trial"]
-	if t.Logf("of 3000 a month: %v before all nodes were killed, %v after", before, after); before+after > 3000 || before+after < 2000 {
+	t.Logf("of 3000 a month: %v before all nodes were killed, %v after", before, after)
+	if before+after > 3000 || before+after < 2000 {
 		t.Fail()
 	}
 	t.Log(nodes[0].run("explain", "--tenant", "trial"))

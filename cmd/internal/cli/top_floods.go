@@ -59,7 +59,8 @@ func (p *page) flood(f *api.Overloaded) {
 	} else if f.Limit > 0 {
 		words = append(words, "limit "+rate(f.Limit))
 	}
-	if words = append(words, rate(f.Refused)+" refused"); f.Shadow {
+	words = append(words, rate(f.Refused)+" refused")
+	if f.Shadow {
 		words = append(words, "but in shadow mode all requests pass")
 	}
 	p.line("%s in %s: %s", cmp.Or(terminalText(f.Title), f.Fingerprint), f.Name, strings.Join(words, ", "))

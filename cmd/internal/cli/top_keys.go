@@ -44,7 +44,8 @@ func (a *nodeCommand) showTop(ctx context.Context, q api.TenantQuery, args []str
 		}
 		p := &page{}
 		if all.Keys == nil || len(tenants.Classes)+len(tenants.Allowances) > 0 {
-			if p = topPage(&tenants); all.Keys != nil {
+			p = topPage(&tenants)
+			if all.Keys != nil {
 				p.line("")
 			}
 		}

@@ -73,7 +73,8 @@ func TestUsageAndAllowancesSurviveAStopAndAKill(t *testing.T) {
 	_ = p.cmd.Wait()
 
 	p = launch(t, text, "--usage-names")
-	if p.await(spend, `sk-secret +40/month +40 .*spent`); admitted > 40 || p.call("sk-secret") {
+	p.await(spend, `sk-secret +40/month +40 .*spent`)
+	if admitted > 40 || p.call("sk-secret") {
 		t.Errorf("%d of 40 were admitted, or one more", admitted)
 	}
 	p.await(func() string { return fmt.Sprint(p.call("=A1,\xff"), p.run("top", "--by", "cost")) }, `^true.*%3DA1,%FF`)

@@ -38,7 +38,8 @@ If classes use fair sharing, a second table has the cluster-wide usage of their 
   subak usage --tenants --csv > tenants.csv`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if month == thisMonth { // --month has an optional value, so "--month 2026-03" leaves the month in args
-				if month = ""; len(args) > 0 {
+				month = ""
+				if len(args) > 0 {
 					month, args = args[0], args[1:]
 				}
 			}

@@ -39,7 +39,8 @@ func (p *page) tenantUsage(month string, u *api.TenantUsage, maxPerClass int) *p
 	}
 	p.line("%s, by tenant\n", month)
 	p.table("", []string{"BUDGET", "CLASS", "TENANT", ">REQUESTS", ">USED", ">REFUSALS", ">REFUSED"}, rows)
-	if p.line(""); hidden > 0 {
+	p.line("")
+	if hidden > 0 {
 		p.line("The sums include %s; --tenants lists all.", count(hidden, "more tenant", "more tenants"))
 	}
 	return p.countedAt(u.Nodes, withMissingTimes(u.Gaps, u.Missing))

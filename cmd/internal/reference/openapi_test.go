@@ -91,7 +91,8 @@ func TestARealNodeMatchesTheOpenAPIDescription(t *testing.T) {
 			server = limitAPI
 		}
 		got := validatedCall(t, &routers.Route{Spec: doc, Path: path, Method: method, PathItem: doc.Paths.Value(path), Operation: doc.Paths.Value(path).GetOperation(method)}, server+target, body)
-		if succeeded[path] = succeeded[path] || got == http.StatusOK; got != want {
+		succeeded[path] = succeeded[path] || got == http.StatusOK
+		if got != want {
 			t.Errorf("%s %s: got %d, want %d", method, target, got, want)
 		}
 	}

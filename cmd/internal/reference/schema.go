@@ -71,7 +71,8 @@ func (s fileSchema) structure(t reflect.Type, inList bool) object {
 		if text, ok := field.Tag.Lookup("default"); ok {
 			value["default"] = asWritten(field.Type, text)
 		}
-		if value["description"], properties[name] = about, value; inList && always.MatchString(about) {
+		value["description"], properties[name] = about, value
+		if inList && always.MatchString(about) {
 			required = append(required, name)
 		}
 	}

@@ -151,7 +151,8 @@ func TestTheShareIsNotExceededWhicheverEnvoyReconnects(t *testing.T) {
 			f.lookAlike(1 << (seed % 3))
 			f.loss = 0.002
 			for range 25 {
-				switch m := f.envoys[f.rng.IntN(len(f.envoys))]; f.rng.IntN(8) {
+				m := f.envoys[f.rng.IntN(len(f.envoys))]
+				switch f.rng.IntN(8) {
 				case 0:
 					resumed += f.planner.counters.resumed
 					f.restart(time.Duration(f.rng.Int64N(6 * sec)))

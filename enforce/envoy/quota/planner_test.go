@@ -196,7 +196,8 @@ func TestShadowModeLetsEverythingPassAndCounts(t *testing.T) {
 		}
 	}
 	var c [1]enforce.Counts
-	if l.Counts(c[:]); c[0].Offered == 0 || l.Carved(5*sec, nil) != 0 {
+	l.Counts(c[:])
+	if c[0].Offered == 0 || l.Carved(5*sec, nil) != 0 {
 		t.Errorf("%d counted, %d delegated", c[0].Offered, l.Carved(5*sec, nil))
 	}
 }
@@ -311,7 +312,8 @@ func TestAHostileClientGrowsNothingBeyondTheBounds(t *testing.T) {
 	}
 	for _, id := range []map[string]string{nil, {}, {"k": strings.Repeat("x", idBytesMax)}} {
 		before := p.buckets
-		if p.report(now, 1, usage(id, 1, 1)); p.buckets != before {
+		p.report(now, 1, usage(id, 1, 1))
+		if p.buckets != before {
 			t.Errorf("took a bucket id of %d pairs", len(id))
 		}
 	}

@@ -253,7 +253,8 @@ func grow(now int64, live []*sub, lacks []allocator.Rate, free, start allocator.
 	for i, s := range live {
 		s.next.reserved += gains[i]
 		free -= gains[i]
-		if lacks[i] = 0; s.poll == nil && !s.meter.measured && s.sentAt == 0 && s.reserved == 0 {
+		lacks[i] = 0
+		if s.poll == nil && !s.meter.measured && s.sentAt == 0 && s.reserved == 0 {
 			lacks[i] = start - s.next.reserved
 		}
 	}

@@ -85,7 +85,8 @@ func (m *mixed) converse(a *simProxy) {
 		return
 	}
 	r := m.ask(a, false)
-	if a.sent, a.due = m.now, m.now+250*ms; m.rng.Float64() >= m.lost {
+	a.sent, a.due = m.now, m.now+250*ms
+	if m.rng.Float64() >= m.lost {
 		a.reply, a.arrives = &r, m.now+m.rng.Int64N(m.delay)
 	}
 }
@@ -108,7 +109,8 @@ func TestProxiesAndEnvoysNeverExceedTheShareUnderFaults(t *testing.T) {
 		}
 		for round := range 20 {
 			a := m.proxies[m.rng.IntN(3)]
-			if a.demand = float64(m.rng.IntN(3) * 700); m.rng.IntN(5) == 0 {
+			a.demand = float64(m.rng.IntN(3) * 700)
+			if m.rng.IntN(5) == 0 {
 				*a = simProxy{name: fmt.Sprint("restarted", round), demand: a.demand}
 			}
 			for _, e := range m.envoys {
@@ -129,7 +131,8 @@ func TestCapacityMovesBetweenProxiesWithinASecond(t *testing.T) {
 	for range 20 {
 		m.run(time.Second + time.Duration(m.rng.Int64N(250*ms)))
 		from.demand, to.demand = 0, 10_000
-		if m.run(900 * time.Millisecond); to.rate < 990 {
+		m.run(900 * time.Millisecond)
+		if to.rate < 990 {
 			t.Fatalf("the busy proxy has %.0f of 1000", to.rate)
 		}
 		from, to = to, from
@@ -160,15 +163,18 @@ func TestAQuietProxyIsServedBesideAFlood(t *testing.T) {
 func TestAProxyThatLeavesFreesItsRateAtOnceAndOneThatDiesAfterItsTTL(t *testing.T) {
 	for last, wait := range map[bool]time.Duration{true: 100 * time.Millisecond, false: 2500 * time.Millisecond} {
 		m := newMixed(t, 4, 0, 5000)
-		if m.run(2 * time.Second); last {
+		m.run(2 * time.Second)
+		if last {
 			m.ask(m.proxies[0], true)
 		}
 		m.proxies[0] = &simProxy{name: "next", demand: 5000}
-		if m.run(wait); m.proxies[0].rate < 700 {
+		m.run(wait)
+		if m.proxies[0].rate < 700 {
 			t.Errorf("last %v: the successor has %.0f of 1000", last, m.proxies[0].rate)
 		}
 		m.proxies = nil
-		if m.run(3 * time.Second); !m.planner.idle(m.now) || m.planner.buckets != 0 {
+		m.run(3 * time.Second)
+		if !m.planner.idle(m.now) || m.planner.buckets != 0 {
 			t.Errorf("last %v: the planner remembers proxies that are gone", last)
 		}
 	}
@@ -187,7 +193,8 @@ func TestAResponseCountsUntilALaterOneIsConfirmed(t *testing.T) {
 		t.Errorf("%v is delegated before the cut is confirmed", got)
 	}
 	a.got = m.ask(a, false).Number
-	if m.ask(a, false); m.limiter.Carved(m.now, nil) != 0 {
+	m.ask(a, false)
+	if m.limiter.Carved(m.now, nil) != 0 {
 		t.Error("a confirmed cut has freed nothing")
 	}
 }
@@ -207,7 +214,8 @@ func TestPollsOverHTTP(t *testing.T) {
 		now += 100 * ms
 		w, r := httptest.NewRecorder(), httptest.NewRequest(method, Path, strings.NewReader(body))
 		r.Header.Set("Content-Type", kind)
-		if s.ServeHTTP(w, r); w.Code != status || !strings.Contains(w.Body.String(), text) {
+		s.ServeHTTP(w, r)
+		if w.Code != status || !strings.Contains(w.Body.String(), text) {
 			t.Errorf("%s %s: %d %s; want %d with %q", method, body, w.Code, w.Body, status, text)
 		}
 		s.turn()
@@ -225,7 +233,8 @@ func TestPollsOverHTTP(t *testing.T) {
 		want("POST", kind, body, http.StatusBadRequest, text)
 	}
 	var counts [1]enforce.Counts
-	if l.Counts(counts[:]); counts[0].Admitted != 14 || counts[0].Refused != 1800 {
+	l.Counts(counts[:])
+	if counts[0].Admitted != 14 || counts[0].Refused != 1800 {
 		t.Errorf("counted %+v", counts[0])
 	}
 	saved = false
@@ -243,7 +252,8 @@ func TestASingleRequestAtAProxyIsCounted(t *testing.T) {
 		m.ask(m.proxies[0], false)
 	}
 	var counts [1]enforce.Counts
-	if m.limiter.Counts(counts[:]); counts[0].Admitted != 1 {
+	m.limiter.Counts(counts[:])
+	if counts[0].Admitted != 1 {
 		t.Errorf("counted %+v", counts[0])
 	}
 }
@@ -259,7 +269,8 @@ func TestTheNodesEstimateFollowsAProxysDemandWithinASecond(t *testing.T) {
 				m.poll(now, 0, rate/4, 1)
 			}
 			_, refused := m.feed(now)
-			if fed += refused; now%(20*ms) == 0 {
+			fed += refused
+			if now%(20*ms) == 0 {
 				got, _ = estimator.Update(now, fed)
 				fed = 0
 			}

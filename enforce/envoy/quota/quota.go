@@ -146,7 +146,8 @@ func (s *Service) turn() (more bool) {
 
 func (s *Service) turnLocked(now int64) (more bool) {
 	actions := s.planner.turn(now)
-	if s.plannedAt, s.unsaved = now, !s.persist(now); s.unsaved {
+	s.plannedAt, s.unsaved = now, !s.persist(now)
+	if s.unsaved {
 		s.planner.markUnsent(now, actions)
 		return true
 	}

@@ -103,7 +103,8 @@ func (o *orphans) add(x orphan, highest int) {
 
 func (o *orphans) set(key string, alike []orphan) {
 	o.count += len(alike) - len(o.byKey[key])
-	if o.byKey[key] = alike; len(alike) == 0 {
+	o.byKey[key] = alike
+	if len(alike) == 0 {
 		delete(o.byKey, key)
 	}
 }

@@ -105,7 +105,8 @@ func (p *planner) activate(now int64, x *pool) {
 		// The next report covers one interval of polls, and may include a full bucket.
 		s.at, s.meter.started = now, false
 		s.credit = credit{at: now - s.unreportedFor()}
-		if s.credit.add(s.cost * unit); p.inShadow(x) {
+		s.credit.add(s.cost * unit)
+		if p.inShadow(x) {
 			s.credit.shadowAt = now
 		}
 	}

@@ -134,7 +134,8 @@ func (w *sites) poll(a *sessionProxy) {
 		}
 	}
 	r, err := w.service.handlePoll(q)
-	if a.due = w.now + 250*ms; err != nil || w.rng.Float64() < w.lost {
+	a.due = w.now + 250*ms
+	if err != nil || w.rng.Float64() < w.lost {
 		return // the proxy stays in its session, which is harder for the node than a full poll
 	}
 	if len(r.Buckets) > len(q.Buckets)+addedMax {
@@ -149,7 +150,8 @@ func (a *sessionProxy) apply(now int64, r pollResponse) {
 		var i int
 		_, _ = fmt.Sscan(x.Budget, &i)
 		b := &a.buckets[i]
-		if b.rate, b.until, b.got, b.shadow, b.steadyIn = x.Rate, now+int64(x.TTL*1e9), r.Number, x.Shadow, 0; x.Steady {
+		b.rate, b.until, b.got, b.shadow, b.steadyIn = x.Rate, now+int64(x.TTL*1e9), r.Number, x.Shadow, 0
+		if x.Steady {
 			b.steadyIn = r.Session
 		}
 	}
@@ -158,7 +160,8 @@ func (a *sessionProxy) apply(now int64, r pollResponse) {
 			b.until = max(b.until, now+int64(r.Renew*1e9))
 		}
 	}
-	if a.due = now + int64(r.Again*1e9); a.session == 0 {
+	a.due = now + int64(r.Again*1e9)
+	if a.session == 0 {
 		a.session = r.Session
 	} else if a.session != r.Session {
 		a.session = 0
@@ -189,7 +192,8 @@ func TestIdleClassesKeepTheirQuotasWithoutBeingPolledOrPlanned(t *testing.T) {
 		t.Errorf("the flooded proxy has %.0f of 1000, and %d pools are planned", got, active)
 	}
 	w.proxies[0].buckets[7].flooded = false
-	if w.run(13 * sec); len(w.service.planner.active) != 0 {
+	w.run(13 * sec)
+	if len(w.service.planner.active) != 0 {
 		t.Error("the pool is still planned after the flood")
 	}
 }
@@ -226,11 +230,13 @@ func TestChangesAtTheNodeReachIdleClasses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newSites(t, 2, 30, 2)
-			if w.run(4 * sec); len(w.service.planner.active) != 0 || c.want(w) {
+			w.run(4 * sec)
+			if len(w.service.planner.active) != 0 || c.want(w) {
 				t.Fatal("the pools are not steady before the change")
 			}
 			c.change(w)
-			if w.run(c.within); !c.want(w) {
+			w.run(c.within)
+			if !c.want(w) {
 				t.Error("the change has had no effect")
 			}
 		})
@@ -255,7 +261,8 @@ func TestSteadyQuotasStayReservedUnderFaults(t *testing.T) {
 		w := newSites(t, seed, 5, 3)
 		for range 40 {
 			domain, at := w.rng.IntN(5), w.rng.IntN(3)
-			switch a := w.proxies[at]; w.rng.IntN(12) {
+			a := w.proxies[at]
+			switch w.rng.IntN(12) {
 			case 0:
 				w.restart()
 			case 1:

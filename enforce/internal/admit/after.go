@@ -44,7 +44,8 @@ func (t *Ticket) wait(now int64, staggered bool) time.Duration {
 		n := t.need(now)
 		wait = max(t.sharedWait(v, &n), v.AllowanceWait(t.Request.Cost))
 	}
-	if wait = t.tenant.RetryAfter(v, wait); staggered {
+	wait = t.tenant.RetryAfter(v, wait)
+	if staggered {
 		wait = max(wait, t.tenant.ScheduledRetry(now))
 	}
 	return wait

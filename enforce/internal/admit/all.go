@@ -72,7 +72,8 @@ func takeAll(now int64, ts []Ticket) bool {
 		if !ts[i].pays() {
 			continue
 		}
-		if ts[i].take(now); !ts[i].OK() { // another goroutine took the tokens after the check
+		ts[i].take(now)
+		if !ts[i].OK() { // another goroutine took the tokens after the check
 			for j := range ts[:i] {
 				ts[j].giveBack()
 			}

@@ -25,7 +25,8 @@ func TestChargesAreRefundedIfTokensVanishAfterTheCheck(t *testing.T) {
 		{Limiter: ls[1], Request: Request{Class: 0, Cost: 1}},
 	}
 	for i := range ts {
-		if ts[i].Check(now, ts[:i]); !ts[i].OK() {
+		ts[i].Check(now, ts[:i])
+		if !ts[i].OK() {
 			t.Fatalf("ticket %d: %v", i, ts[i].Cause())
 		}
 	}

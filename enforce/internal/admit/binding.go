@@ -68,7 +68,8 @@ func (t *Ticket) refusing(v bucket.View) (l binding.Limit) {
 	if l.Renews && l.Remaining >= t.Request.Cost { // the node's allowance balance was refilled after the refusal
 		l.Reset, l.Renews = 0, false
 	}
-	if l.Cause = why; !why.Final() {
+	l.Cause = why
+	if !why.Final() {
 		t.preferExhausted(&l, v.Allowance(t.Request.Cost), cause.Allowance)
 		t.preferExhausted(&l, t.tenant.Refusing(v, cause.TenantAllowance), cause.TenantAllowance)
 	}

@@ -22,7 +22,8 @@ func ChargeCompleted(now int64, ts []Ticket, shadow bool) {
 		if shadow || t.Limiter.shadow {
 			check := Ticket{Limiter: t.Limiter, Request: t.Request}
 			check.Request.Cost = 1
-			if check.Check(now, nil); check.why != cause.None {
+			check.Check(now, nil)
+			if check.why != cause.None {
 				continue
 			}
 		}
@@ -58,7 +59,8 @@ func (t *Ticket) CountCheck(now int64) {
 		return
 	}
 	again := t.mark.Repeat()
-	if t.refreshTenant(again); t.Peek {
+	t.refreshTenant(again)
+	if t.Peek {
 		t.count(now, t.Request.Cost*bucket.Unit, ownWait)
 	}
 	more := t.Limiter.completedCost[t.Request.Class].Load() - t.Request.Cost

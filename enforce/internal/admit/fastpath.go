@@ -113,7 +113,8 @@ type repeatBackoff struct {
 }
 
 func (t *Ticket) beginBackoff(now int64, why cause.Cause) {
-	if l := t.Limiter; t.mark.Impatient() && t.Request.Cost == 1 && !t.tenant.Fair() && why.Shortage() {
+	l := t.Limiter
+	if t.mark.Impatient() && t.Request.Cost == 1 && !t.tenant.Fair() && why.Shortage() {
 		r := &l.backoffs[t.Request.Class]
 		r.why.Store(uint32(why))
 		r.until.Store(now + int64(min(l.buckets.Burst()/backoffParts, backoffMax)))

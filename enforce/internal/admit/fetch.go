@@ -61,7 +61,8 @@ type Fetch struct {
 func (t *Ticket) BeginFetch(f *Fetch) {
 	if w := t.waiters(); w != nil && w != f.waiters {
 		f.End()
-		if f.waiters, f.units = w, t.Request.Cost; f.Offered {
+		f.waiters, f.units = w, t.Request.Cost
+		if f.Offered {
 			w.AddOffered(f.units)
 		}
 		w.Join(f.units)
@@ -71,7 +72,8 @@ func (t *Ticket) BeginFetch(f *Fetch) {
 // End ends the registration, if there is one.
 func (f *Fetch) End() {
 	if f.waiters != nil {
-		if f.waiters.Leave(f.units); f.Offered {
+		f.waiters.Leave(f.units)
+		if f.Offered {
 			f.waiters.AddOffered(-f.units)
 		}
 		f.waiters = nil

@@ -61,7 +61,8 @@ func New(buckets *bucket.Group, tenants []*tenant.Table, repeats *repeat.Table, 
 func (l *Limiter) Inherit(before *Limiter, from []int) {
 	same := len(from) == len(before.tenants)
 	for k, old := range from {
-		if same = same && k == old; old >= 0 {
+		same = same && k == old
+		if old >= 0 {
 			l.waited[k].units.Store(before.waited[old].units.Load())
 			l.completedCost[k].Store(before.completedCost[old].Load())
 			l.deficits[k].advice.Store(before.deficits[old].advice.Load())

@@ -53,7 +53,8 @@ func TestACallNeedsItsEntireEstimateBeforeTheFirstAdvice(t *testing.T) {
 	l.SharedBuckets().Deposit(now, 0, 30*rate)
 	for i, want := range []bool{true, false} {
 		ticket := Ticket{Limiter: l, Request: Request{Cost: 1000}, Extra: 19_000}
-		if ticket.Decide(now); ticket.OK() != want {
+		ticket.Decide(now)
+		if ticket.OK() != want {
 			t.Errorf("call %d of 20,000 tokens from a bucket with 30,000: admitted %v", i+1, ticket.OK())
 		}
 	}

@@ -32,7 +32,8 @@ func RefuseAll(now int64, ts []Ticket, by int, why cause.Cause) {
 	for i := range ts {
 		t := &ts[i]
 		t.resolve(now)
-		if t.why = cause.Sibling; i == by {
+		t.why = cause.Sibling
+		if i == by {
 			t.why = why
 		}
 		t.count(now, t.Request.Cost*bucket.Unit, ownWait)

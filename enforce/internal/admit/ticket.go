@@ -195,7 +195,8 @@ const ownWait time.Duration = -1
 // If the request was refused, a retry within the duration wait will count as an early retry.
 func (t *Ticket) count(now, dominant int64, wait time.Duration) {
 	l, r, again := t.Limiter, &t.Request, t.mark.Repeat()
-	if t.counted = r.Cost; t.why != cause.None {
+	t.counted = r.Cost
+	if t.why != cause.None {
 		t.why = l.attributeToOrigin(now, t.why)
 	}
 	if t.Waits && !t.OK() {

@@ -161,7 +161,8 @@ func TestAFloodOfRepeatsKeepsTheCauseOfItsRefusal(t *testing.T) {
 		front.Decide(now, 0, 10)
 		for i := range 4 {
 			ticket := admit.Ticket{Limiter: l, Request: r}
-			if ticket.Decide(now); ticket.Cause() != want {
+			ticket.Decide(now)
+			if ticket.Cause() != want {
 				t.Errorf("repeat %d: %v, want %v", i, ticket.Cause(), want)
 			}
 		}

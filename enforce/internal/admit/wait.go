@@ -116,7 +116,8 @@ func (l *Limiter) Awaited(now int64, class int) (q Queue) {
 	q.Offered = l.buckets.Waiters(class).Offered()
 	q.Withheld, q.WithheldRepeats = l.withheld[class].fresh.Load(), l.withheld[class].repeats.Load()
 	recent := func(at *atomic.Int64) bool { return at.Load() != 0 && now-at.Load() < awaitedFor }
-	if q.ByTenant, q.Cold = recent(&w.tenantLimitedAt), recent(&w.coldAt); recent(&w.reportedAt) {
+	q.ByTenant, q.Cold = recent(&w.tenantLimitedAt), recent(&w.coldAt)
+	if recent(&w.reportedAt) {
 		q.Units = w.backlog.Load()
 	}
 	return q

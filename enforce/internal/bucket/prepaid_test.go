@@ -31,7 +31,8 @@ func TestPrepaidTokensLastUntilTheNextClockReading(t *testing.T) {
 		}
 	}
 	for _, cost := range []int64{0, -1, -1 << 63, clocklessMax + 1, 1<<63 - 1} {
-		if c.Spend(g, sec, 1); c.spendClockless(g, cost) {
+		c.Spend(g, sec, 1)
+		if c.spendClockless(g, cost) {
 			t.Errorf("a cost of %d was prepaid", cost)
 		}
 	}
@@ -76,7 +77,8 @@ func TestNothingIsPrepaidIfALaterBucketIsTooSmall(t *testing.T) {
 		g.set(0, append(steps, tc.then...))
 		g.leaseNow(sec, 0)
 		c := g.StripeOf(0, 0)
-		if g.decideOn(c, sec, 0, 1); c.lease.Load()&leftMask == 0 || uint64(c.clockless.Load()) != tc.want {
+		g.decideOn(c, sec, 0, 1)
+		if c.lease.Load()&leftMask == 0 || uint64(c.clockless.Load()) != tc.want {
 			t.Errorf("%s: %d left, %d of it may be prepaid at once; want %d", name, c.lease.Load()&leftMask, c.clockless.Load(), tc.want)
 		}
 	}

@@ -58,7 +58,8 @@ func (c *Stripe) refuseEmpty(v View, class, k int, cost int64, changes uint64) c
 			}
 		}
 	}
-	if d := &c.emptyPeriod; until > v.now+emptyPeriodMin && c.filling.CompareAndSwap(false, true) {
+	d := &c.emptyPeriod
+	if until > v.now+emptyPeriodMin && c.filling.CompareAndSwap(false, true) {
 		d.at.Store(0)
 		d.until.Store(until)
 		d.maximum.Store(uint64(maximum)<<8 | uint64(why))

@@ -461,7 +461,8 @@ func TestNoLeasePaysOnceTheLoweringHasReturned(t *testing.T) {
 		g.leaseNow(now, 0)
 		for n := range 4 {
 			c := g.StripeOf(n, 0)
-			if g.decideOn(c, now, 0, 1); c.Spend(g, now, 1) && c.spendClockless(g, 1) {
+			g.decideOn(c, now, 0, 1)
+			if c.Spend(g, now, 1) && c.spendClockless(g, 1) {
 				byLease++
 			}
 		}
@@ -544,7 +545,8 @@ func TestALeaseEndsByTheClockWithItsSegment(t *testing.T) {
 	g.set(0, append(steps, sharesOf(0)...))
 	g.leaseNow(sec/2, 0)
 	c := g.StripeOf(0, 0)
-	if g.decideOn(c, sec/2, 0, 1); c.lease.Load()&leftMask == 0 {
+	g.decideOn(c, sec/2, 0, 1)
+	if c.lease.Load()&leftMask == 0 {
 		t.Fatal("no lease began")
 	}
 	if c.Spend(g, sec/2-1, 1) {

@@ -130,7 +130,8 @@ func (bill *Bill) ReportWaiting(o Forecast, rest time.Duration, depth queue.Dept
 	tickets := bill.tickets()
 	for i := range tickets {
 		if t := &tickets[i]; t.Refuses() && t.Cause().OfTenant() == o.OwnLimit {
-			if t.ReportWaiting(bill.Decided, rest, depth.InLane, depth.InPool); cold {
+			t.ReportWaiting(bill.Decided, rest, depth.InLane, depth.InPool)
+			if cold {
 				t.ReportWaitingCold(bill.Decided)
 			}
 		}

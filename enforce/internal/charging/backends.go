@@ -70,10 +70,12 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 		b.SetBackend(bill, f, among.Charges[backend])
 		bill.SetWaits(true)
 		m, admitted = b.Pay(bill, proxied)
-		if bill.SetWaits(waits); admitted {
+		bill.SetWaits(waits)
+		if admitted {
 			return m, backend, true
 		}
-		if refused = append(refused, *bill); !bill.backendRefuses() {
+		refused = append(refused, *bill)
+		if !bill.backendRefuses() {
 			break // a charge that applies to every backend was refused, so the other backends would fail too
 		}
 		if among.AwaitFirst && waits && len(refused) == 1 && bill.Forecast().FetchWait > 0 {
@@ -81,7 +83,8 @@ func (b *Biller) PayFirstAvailable(bill *Bill, f *match.Request, proxied *http.R
 		}
 	}
 	at := soonest(refused)
-	if *bill, backend = refused[at], among.Order[at]; !waits {
+	*bill, backend = refused[at], among.Order[at]
+	if !waits {
 		b.SetBackend(bill, f, among.Charges[backend])
 		m, admitted = b.Pay(bill, proxied)
 	}
@@ -143,7 +146,8 @@ func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, nextMeasurem
 	for _, t := range m.timers {
 		t.Stop()
 	}
-	if m.interrupted = m.client.Err() == nil; m.any(countsTokens) {
+	m.interrupted = m.client.Err() == nil
+	if m.any(countsTokens) {
 		m.waiveFixed(m.now(), m.backendTickets)
 	} else if !failure.Connected {
 		m.unbillFixed(m.now(), m.backendTickets)
@@ -156,7 +160,8 @@ func (bill *Bill) Move(m *Measurement, failure Failure, next *Bill, nextMeasurem
 		m.endMeter(m.now(), one, cost.Ending{Sent: failure.Sent, Whole: failure.Status != 0, RequestBytes: m.x.BodyBytes(), OpaqueBytes: m.prompt.OpaqueBytes()})
 	}
 	m.backendTickets, m.interrupted = slices.Clone(next.tickets()), false
-	if m.meters, m.timers = m.meters[:staying:staying], nil; nextMeasurement != nil {
+	m.meters, m.timers = m.meters[:staying:staying], nil
+	if nextMeasurement != nil {
 		m.meters, m.backendTickets = append(m.meters, nextMeasurement.meters...), nextMeasurement.tickets
 	}
 	return m

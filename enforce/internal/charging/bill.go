@@ -86,7 +86,8 @@ func (bill *Bill) tickets() []admit.Ticket {
 // retries too early.
 func (b *Biller) Prepare(bill *Bill, f *match.Request, charges []Charge) {
 	charges = bill.Model.payable(charges)
-	if bill.charges = charges; len(charges) > 1 {
+	bill.charges = charges
+	if len(charges) > 1 {
 		bill.several = make([]admit.Ticket, len(charges))
 	}
 	tickets, client := bill.tickets(), b.repeatKey(f)

@@ -55,7 +55,8 @@ func (b *Biller) Pacer(bill *Bill, f *match.Request) proxy.Pacer {
 		if c.Egress.limiter.Tenants(c.Egress.index) != nil {
 			b.identifyTenant(f, &Charge{To: c.Egress, Tenant: c.Tenant}, &r)
 		}
-		if p := b.newPacer(c.Egress, r); all == nil {
+		p := b.newPacer(c.Egress, r)
+		if all == nil {
 			all = p
 		} else {
 			all = bothPacers{all, p}

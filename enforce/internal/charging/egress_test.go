@@ -148,7 +148,8 @@ func TestAWaitForEgressEndsWithTheStallLimitTheClientOrAShare(t *testing.T) {
 			t.Errorf("%v after %v", err, time.Since(begin))
 		}
 		counts := make([]enforce.Counts, 1)
-		if lim.Counts(counts); counts[0].Refused != 100 {
+		lim.Counts(counts)
+		if counts[0].Refused != 100 {
 			t.Errorf("counts %+v, want the piece refused once", counts[0])
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -169,7 +170,8 @@ func TestPiecesAreAPartOfTheBucketButNotNeedlesslySmall(t *testing.T) {
 		p, lim := paced(8000)
 		for rate, want := range map[int64]int64{80_000: 10_000, 5000: 1024, 400: 100, 3: 1, 0: 1024, 1 << 40: bufferBytes} {
 			setRate(lim, p.now(), rate)
-			if p.cut(p.now(), bufferBytes); p.ticket.Request.Cost != want {
+			p.cut(p.now(), bufferBytes)
+			if p.ticket.Request.Cost != want {
 				t.Errorf("at %d/s: %d, want %d", rate, p.ticket.Request.Cost, want)
 			}
 		}
@@ -216,7 +218,8 @@ func TestAStreamContinuesWithTheSuccessorOfItsLimiter(t *testing.T) {
 		next := lim.Succeed(p.now(), enforce.LimiterConfig{Classes: 2}, []int{-1, 0}, steps)
 		n, err := p.Take(t.Context(), 5000, time.Minute)
 		counts := make([]enforce.Counts, 2)
-		if next.Counts(counts); n != 1024 || err != nil || counts[1].Admitted != 1024 {
+		next.Counts(counts)
+		if n != 1024 || err != nil || counts[1].Admitted != 1024 {
 			t.Errorf("%d bytes, %v, counts %+v; want 1024 bytes from the second class", n, err, counts)
 		}
 	})

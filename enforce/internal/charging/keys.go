@@ -33,7 +33,8 @@ func (b *Biller) RefusesLonger(bill *Bill, f *match.Request, among Choice, key *
 	}
 	var refused []Bill
 	for _, backend := range among.Order {
-		if b.SetBackend(bill, f, among.Charges[backend]); !b.refusesLonger(bill, key) {
+		b.SetBackend(bill, f, among.Charges[backend])
+		if !b.refusesLonger(bill, key) {
 			return false
 		}
 		refused = append(refused, *bill)
@@ -46,10 +47,12 @@ func (b *Biller) refusesLonger(bill *Bill, key *keyapi.Result) (longer bool) {
 	tickets := bill.tickets()
 	for i := range tickets {
 		t := &tickets[i]
-		if t.UseLatest(); i == 0 {
+		t.UseLatest()
+		if i == 0 {
 			bill.Decided = b.now()
 		}
-		if t.Probe(bill.Decided, tickets[:i]); !t.OK() {
+		t.Probe(bill.Decided, tickets[:i])
+		if !t.OK() {
 			limit := t.Binding(bill.Decided)
 			longer = longer || key.OutlastedBy(&limit)
 		}

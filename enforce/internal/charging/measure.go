@@ -78,7 +78,8 @@ func (b *Biller) measure(bill *Bill, r *http.Request) *Measurement {
 		}
 	}
 	admitted := own.Admit(bill.Decided, r.ContentLength)
-	if copy(bill.tickets(), tickets); !admitted {
+	copy(bill.tickets(), tickets)
+	if !admitted {
 		return nil
 	}
 	m := &Measurement{charges: bill.charges, tickets: tickets, llmRequest: bill.Model.Request, pricer: bill.Model.Pricer, client: r.Context(), now: b.now, log: b.cfg.Log}
@@ -164,7 +165,8 @@ func (m *Measurement) OnResponse(res *http.Response) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.response = res; m.pricer != nil {
+	m.response = res
+	if m.pricer != nil {
 		m.pricer.SentTo(m.x.Out().URL.Hostname())
 	}
 	for _, one := range m.meters {

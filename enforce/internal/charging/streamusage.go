@@ -75,7 +75,8 @@ func (s *modelSet) has(name string) bool {
 }
 
 func (s *modelSet) set(name string, in bool) {
-	if hash := xxhash.Sum64String(name); in {
+	hash := xxhash.Sum64String(name)
+	if in {
 		s[hash%uint64(len(s))].Store(hash)
 	} else {
 		s[hash%uint64(len(s))].CompareAndSwap(hash, 0)

@@ -50,7 +50,8 @@ func (bill *Bill) Watch(w *Watch, x *proxy.Exchange, f *match.Request, moved boo
 		}
 		if w == nil {
 			w = &Watch{x: x, scope: x.Scope(t.Request.Name)}
-			if w.caller = callerID(t.Request.Name, f); t.Request.Name == "" {
+			w.caller = callerID(t.Request.Name, f)
+			if t.Request.Name == "" {
 				w.caller = adapt.WithCredentials(w.caller, &w.scope)
 			}
 			x.Watch()
@@ -112,7 +113,8 @@ func (w *Watch) onResponse(res *http.Response, own bool) {
 		return
 	}
 	w.out, w.res = w.x.Outcome(), res
-	if w.out.CallerHash, w.out.Scope = w.caller, w.scope; res == nil && w.out.Verdict == adapt.Served { // the proxy rejected the response
+	w.out.CallerHash, w.out.Scope = w.caller, w.scope
+	if res == nil && w.out.Verdict == adapt.Served { // the proxy rejected the response
 		w.out.Verdict = adapt.Nothing
 	}
 	out, served := w.out, w.out.Verdict == adapt.Served
@@ -121,7 +123,8 @@ func (w *Watch) onResponse(res *http.Response, own bool) {
 	}
 	for i := range w.charges {
 		c := &w.charges[i]
-		if out.Cost = c.paid; c.ofBackend != own {
+		out.Cost = c.paid
+		if c.ofBackend != own {
 			continue
 		}
 		if served && c.variable != nil {
@@ -149,8 +152,10 @@ func (w *Watch) End(m *Measurement) {
 		out.Verdict, out.OverQuota = proxy.VerdictOf(w.res), proxy.OverQuota(w.res) // evaluated again, since the trailers have arrived
 	}
 	for _, c := range w.charges {
-		if out.Cost = c.paid; c.variable != nil && out.Verdict == adapt.Served {
-			if out.Cost = m.paidBy(c.variable); c.call == (adapt.Call{}) {
+		out.Cost = c.paid
+		if c.variable != nil && out.Verdict == adapt.Served {
+			out.Cost = m.paidBy(c.variable)
+			if c.call == (adapt.Call{}) {
 				c.origin.NoteCost(out.Cost)
 			}
 		}

@@ -75,7 +75,8 @@ func (c *Schedule) Delegable(now int64, class int, proxy string, until int64) al
 	if uint(class) >= uint(c.buckets.Classes()) || !c.buckets.Open(now) {
 		return 0
 	}
-	if c.turnOn(); c.buckets.KeepsBucket() {
+	c.turnOn()
+	if c.buckets.KeepsBucket() {
 		return 0 // until the node has reacted to Delegating
 	}
 	c.mu.Lock()
@@ -135,7 +136,8 @@ func (c *Schedule) ShareWithDelegated(now int64, dst []allocator.Rate) allocator
 			continue
 		}
 		rate := rateAt(x.profile, now)
-		if total += rate; x.class < len(dst) {
+		total += rate
+		if x.class < len(dst) {
 			dst[x.class] += rate
 		}
 	}

@@ -46,7 +46,8 @@ func (b *streamedBody) Read(p []byte) (int, error) {
 	if !complete {
 		err = cmp.Or(b.conn.interruption(), err)
 	}
-	if b.err = err; !b.done.Swap(true) {
+	b.err = err
+	if !b.done.Swap(true) {
 		b.conn.release(complete && b.keepAlive)
 	}
 	return n, err

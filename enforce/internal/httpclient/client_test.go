@@ -246,11 +246,13 @@ func TestALateResponseReachesNoRequest(t *testing.T) {
 				defer cancel(nil)
 				began, want := time.Now(), errTimeout
 				done := g.send(request(ctx, "GET", "http://backend/"))
-				if p.respond(begun); timeout == 0 {
+				p.respond(begun)
+				if timeout == 0 {
 					want = errors.New("the client hung up")
 					cancel(want)
 				}
-				if g.wantError(done, want); time.Since(began) < timeout {
+				g.wantError(done, want)
+				if time.Since(began) < timeout {
 					t.Error("the timeout was early")
 				}
 				p.wantClosed()
@@ -306,7 +308,8 @@ func TestTheLimitsOfTheHeadSpareTheBody(t *testing.T) {
 	spy.Conn, g.pool.idle[0].socket = g.pool.idle[0].socket, spy
 	done := g.start("GET")
 	p.respond(framings["large"].response)
-	if g.wantBody(done, framings["large"].body); !spy.last.IsZero() {
+	g.wantBody(done, framings["large"].body)
+	if !spy.last.IsZero() {
 		t.Errorf("the body had the deadline %v", spy.last)
 	}
 	done = g.start("GET")
@@ -352,7 +355,8 @@ func TestAWriteToAFullSocketEnds(t *testing.T) {
 			}
 		})
 		ctx, cancel := context.WithCancel(t.Context())
-		if g.timeout = timeout; timeout == 0 {
+		g.timeout = timeout
+		if timeout == 0 {
 			ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { cancel() }})
 		}
 		g.wantError(g.send(request(ctx, "GET", "http://backend/")), want)
@@ -386,7 +390,8 @@ func TestIdleConnections(t *testing.T) {
 			g := newRig(t, &http.Transport{MaxIdleConnsPerHost: idleMax})
 			done := g.start("GET")
 			busy := g.accept().respond("")
-			if idle := g.overNewConnection(); idleMax > 1 {
+			idle := g.overNewConnection()
+			if idleMax > 1 {
 				g.CloseIdleConnections()
 				idle.wantClosed()
 			}
@@ -488,7 +493,8 @@ func TestConcurrentRequestsGetTheirOwnResponses(t *testing.T) {
 				if err == nil {
 					got, err = io.ReadAll(res.Body)
 				}
-				if cancel(); err == nil && string(got) != bodyOf(id) || err != nil && !hangsUp {
+				cancel()
+				if err == nil && string(got) != bodyOf(id) || err != nil && !hangsUp {
 					t.Errorf("request %d got %.20q, %v", id, got, err)
 				}
 			}

@@ -112,7 +112,8 @@ func (c *conn) checkAndWrite(fd uintptr) (done bool) {
 	if c.written = socket.WriteNow(fd, c.unsent); c.written < len(c.unsent) {
 		err = c.writeRest()
 	}
-	if c.unsent = nil; c.trace != nil && c.trace.WroteRequest != nil {
+	c.unsent = nil
+	if c.trace != nil && c.trace.WroteRequest != nil {
 		c.trace.WroteRequest(httptrace.WroteRequestInfo{Err: err})
 	}
 	return err != nil || !c.reused // a new socket was not checked, so it may be readable already
@@ -138,7 +139,8 @@ func (c *conn) Read(p []byte) (int, error) {
 		c.watch()
 		n, err = c.socket.Read(p)
 	}
-	if c.readLimit -= int64(n); err != nil {
+	c.readLimit -= int64(n)
+	if err != nil {
 		c.broken, c.timedOut = true, errors.Is(err, os.ErrDeadlineExceeded)
 	}
 	return n, err

@@ -169,7 +169,8 @@ func FuzzPlain(f *testing.F) {
 	f.Fuzz(func(t *testing.T, response string) {
 		buffer := []byte(response)
 		res := parsePlain(buffer, r)
-		if clear(buffer); res == nil {
+		clear(buffer)
+		if res == nil {
 			return
 		}
 		got, want := describe(res, nil), describe(http.ReadResponse(bufio.NewReader(strings.NewReader(response)), r))

@@ -57,7 +57,8 @@ func (p *pool) get(ctx context.Context, to *url.URL) (*conn, error) {
 	select {
 	case <-w.ready:
 	case <-ctx.Done():
-		if p.deliver(w, nil, nil); w.conn != nil {
+		p.deliver(w, nil, nil)
+		if w.conn != nil {
 			p.put(w.conn)
 		}
 		return nil, context.Cause(ctx)
@@ -114,7 +115,8 @@ func (p *pool) keep(c *conn) bool {
 		return false
 	}
 	c.reused = true
-	if p.idle = append(p.idle, c); p.sweeper == nil {
+	p.idle = append(p.idle, c)
+	if p.sweeper == nil {
 		p.scheduleLocked()
 	}
 	return true

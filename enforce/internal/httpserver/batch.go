@@ -64,7 +64,8 @@ func (b *batched) Write(p []byte) (int, error) {
 	if b.pending == nil {
 		b.pending = batches.Get().(*[]byte)
 	}
-	if *b.pending = append(*b.pending, p...); !b.sending {
+	*b.pending = append(*b.pending, p...)
+	if !b.sending {
 		b.sending = true
 		go b.send()
 	}
@@ -100,7 +101,8 @@ func (b *batched) send() {
 		batches.Put(batch)
 		b.mu.Lock()
 	}
-	if b.sending = false; err != nil {
+	b.sending = false
+	if err != nil {
 		b.err = err
 		b.taken.Broadcast()
 	}

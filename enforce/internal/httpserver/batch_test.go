@@ -102,7 +102,8 @@ func TestAClosedConnectionEndsAlthoughItsClientNeverReads(t *testing.T) {
 			synctest.Wait()
 			server.Close()
 			time.Sleep(c.within)
-			if synctest.Wait(); server.of.count() != 0 {
+			synctest.Wait()
+			if server.of.count() != 0 {
 				t.Errorf("with %s, the connection is open after %v", name, c.within)
 			}
 		})

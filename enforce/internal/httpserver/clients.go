@@ -128,7 +128,8 @@ func (p *place) close(pauser *Pauser) {
 func (p *place) release() {
 	p.of.mu.Lock()
 	defer p.of.mu.Unlock()
-	if p.resizeLocked(0); p.timer != nil {
+	p.resizeLocked(0)
+	if p.timer != nil {
 		p.timer.Stop()
 		p.timer = nil
 		p.of.closed--
@@ -138,7 +139,8 @@ func (p *place) release() {
 func (p *place) resizeLocked(size int) {
 	counts := p.of.counts
 	counts[p.client] += size - p.size
-	if p.size = size; counts[p.client] == 0 {
+	p.size = size
+	if counts[p.client] == 0 {
 		delete(counts, p.client)
 	}
 }

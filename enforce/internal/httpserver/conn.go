@@ -129,7 +129,8 @@ func (c *conn) Read(p []byte) (int, error) {
 	// An HTTP/2 connection that its client has closed may have a long backlog of cancelled requests.
 	// They get no response whose failure would end the connection.
 	if pauser := c.pauser.Load(); pauser != nil && n > 0 {
-		if pauser.read(n); pauser.delay(c.interrupted) && pauser.multiplexed.Load() && socket.HungUp(c.raw()) {
+		pauser.read(n)
+		if pauser.delay(c.interrupted) && pauser.multiplexed.Load() && socket.HungUp(c.raw()) {
 			return 0, io.EOF
 		}
 	}

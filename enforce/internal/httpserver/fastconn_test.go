@@ -56,7 +56,8 @@ func TestSlowClientsMeetTheSameDeadlinesOnBothPaths(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			pair := newServerPair(t, func(w http.ResponseWriter, r *http.Request) {
-				if io.Copy(w, r.Body); r.URL.Path == "/slow" {
+				io.Copy(w, r.Body)
+				if r.URL.Path == "/slow" {
 					work(r, 2*time.Hour)
 				}
 				fmt.Fprint(w, r.Context().Err())
@@ -72,7 +73,8 @@ func TestSlowClientsMeetTheSameDeadlinesOnBothPaths(t *testing.T) {
 					}
 				})
 				text, _ := io.ReadAll(c)
-				if said[i] = normalizeResponses(string(text)); time.Since(began) != tc.want {
+				said[i] = normalizeResponses(string(text))
+				if time.Since(began) != tc.want {
 					t.Errorf("%s, fast=%v: closed after %v, want %v", name, i == 0, time.Since(began), tc.want)
 				}
 				client.Wait()
@@ -96,7 +98,8 @@ func TestNoClientGetsAnothersResponse(t *testing.T) {
 			w.Header()["Id"] = append(w.Header()["Id"], r.Header["Id"]...)
 			work(r, delay)
 			io.Copy(w, r.Body)
-			if Release(w); r.URL.Path == "/abort" {
+			Release(w)
+			if r.URL.Path == "/abort" {
 				panic(http.ErrAbortHandler)
 			}
 		})
@@ -153,7 +156,8 @@ func TestAStalledWriteAndCloseCancelTheRequest(t *testing.T) {
 				go io.WriteString(client, heads[0]+strings.Repeat("x", 4*aheadMax)) // so that no read is pending
 				began, want := time.Now(), probeAfter/2
 				time.Sleep(want)
-				if s.Close(); stalls {
+				s.Close()
+				if stalls {
 					want = cfg.WriteStall * 3 / 2
 				}
 				if took := (<-ended).Sub(began); took != want {

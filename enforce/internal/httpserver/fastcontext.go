@@ -56,7 +56,8 @@ func (c *fastContext) arm() {
 func (c *fastContext) watch() {
 	stop := context.AfterFunc(c.closed, c.cancel)
 	err := c.client.awaitDisconnect(make([]byte, 1))
-	if stop(); !c.client.interrupted.Load() || !errors.Is(err, os.ErrDeadlineExceeded) {
+	stop()
+	if !c.client.interrupted.Load() || !errors.Is(err, os.ErrDeadlineExceeded) {
 		c.cancel()
 	}
 	c.watched <- struct{}{}

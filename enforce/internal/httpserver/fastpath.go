@@ -163,7 +163,8 @@ func (c *fastConn) fill() error {
 	}
 	kept := copy(c.buffer, c.unread)
 	n, err := c.client.next(c.buffer[kept:])
-	if c.unread = c.buffer[:kept+n]; n > 0 {
+	c.unread = c.buffer[:kept+n]
+	if n > 0 {
 		return nil // the next read returns err again
 	}
 	return err

@@ -102,7 +102,8 @@ func (p *fastParser) parse(r *fastRequest, in []byte) (size int, _ parsed) {
 	case size > len(in):
 		return 0, partialBody
 	}
-	if r.Body = http.NoBody; size > head {
+	r.Body = http.NoBody
+	if size > head {
 		r.body.data, r.Body = append(r.body.data, in[head:size]...), &r.body
 	}
 	return size, simple
@@ -119,7 +120,8 @@ func (p *fastParser) parseHead(r *fastRequest, in []byte) (size int, _ parsed) {
 			break
 		}
 		line, ok := in[size:size+end-1], false
-		switch size += end + 1; {
+		size += end + 1
+		switch {
 		case i == 0:
 			ok = p.requestLine(r, line)
 		case len(line) > 0:
@@ -236,7 +238,8 @@ func (r *fastRequest) add(i int, name, value string) (ok bool) {
 		return false
 	case "Content-Length":
 		n, err := strconv.ParseUint(value, 10, 16) // takes no sign
-		if r.ContentLength = int64(n); earlier != nil || err != nil || len(value) > len("65535") {
+		r.ContentLength = int64(n)
+		if earlier != nil || err != nil || len(value) > len("65535") {
 			return false
 		}
 	case "Connection":

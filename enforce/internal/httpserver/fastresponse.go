@@ -94,7 +94,8 @@ func (w *fastResponse) RepeatHead(head []byte, status, length int) bool {
 }
 
 func (w *fastResponse) Write(p []byte) (int, error) {
-	if w.WriteHeader(http.StatusOK); len(p) == 0 {
+	w.WriteHeader(http.StatusOK)
+	if len(p) == 0 {
 		return 0, nil
 	}
 	if !w.mayHaveBody() {
@@ -132,7 +133,8 @@ func (*fastResponse) EnableFullDuplex() error         { return nil }
 // finish sends the rest of the response, and reports whether another may follow it.
 func (w *fastResponse) finish() (more bool) {
 	w.returned = true
-	if w.flushBody(); w.chunked {
+	w.flushBody()
+	if w.chunked {
 		_, _ = w.wire.WriteString("0\r\n")
 		_ = w.trailer().Write(w.wire)
 		_, _ = w.wire.WriteString("\r\n")
@@ -145,7 +147,8 @@ func (w *fastResponse) finish() (more bool) {
 
 func (w *fastResponse) recycle() {
 	b := w.responseBuffers
-	if w.responseBuffers = nil; cap(b.head) > fastRequestMax || len(b.header) > fastFieldsMax {
+	w.responseBuffers = nil
+	if cap(b.head) > fastRequestMax || len(b.header) > fastFieldsMax {
 		return // one large head must not make later responses expensive
 	}
 	clear(b.header)
@@ -159,7 +162,8 @@ type bodyFramer struct{ w *fastResponse }
 
 func (f bodyFramer) Write(p []byte) (int, error) {
 	w := f.w
-	switch w.commitHead(p); {
+	w.commitHead(p)
+	switch {
 	case w.toHEAD:
 		return len(p), nil
 	case !w.chunked:

@@ -88,7 +88,8 @@ func TestFramingStopsAtWhatCanBeReadTwoWays(t *testing.T) {
 func handed(f *framing, pieces [][]byte) (out []byte) {
 	for _, p := range pieces {
 		n := f.checkAll(p)
-		if out = append(out, p[:n]...); f.problem != "" {
+		out = append(out, p[:n]...)
+		if f.problem != "" {
 			break
 		}
 	}

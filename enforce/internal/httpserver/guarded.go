@@ -274,7 +274,8 @@ func (c *guarded) Write(p []byte) (int, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	text := p
-	if c.silent = 0; !c.responding && !interim(p) {
+	c.silent = 0
+	if !c.responding && !interim(p) {
 		c.responding, text = true, c.opening(p)
 	}
 	sent := 0

@@ -67,7 +67,8 @@ func (h *head) await(waiting bool) {
 	if h == nil {
 		return
 	}
-	if h.serving.Store(!waiting); !waiting {
+	h.serving.Store(!waiting)
+	if !waiting {
 		h.reset()
 	}
 }

@@ -127,7 +127,8 @@ func (p *Pauser) Admitted(r Request) {
 	afterQuiet := r.followsQuiet(now, time.Duration(p.admittedAt.Swap(int64(now))))
 	p.unanswered.Store(0)
 	p.served.Store(true)
-	if p.requests.Add(1); p.large.Load() && p.admittedFor.Load() == destination && !afterQuiet {
+	p.requests.Add(1)
+	if p.large.Load() && p.admittedFor.Load() == destination && !afterQuiet {
 		return
 	}
 	p.of.mu.Lock()
@@ -160,7 +161,8 @@ func (p *Pauser) EndTransfer() {
 // Refused counts a refused request, whose HTTP version is protoMajor. On HTTP/1 it may wait.
 func (p *Pauser) Refused(r Refusal, request Request, protoMajor int) {
 	s, requests, longest := p.of, p.requests.Add(1), p.of.longestHTTP1
-	if p.served.Store(false); protoMajor == 2 {
+	p.served.Store(false)
+	if protoMajor == 2 {
 		longest = s.longestHTTP2
 	} else {
 		p.hold(p.conn.interrupted) // a pause that is still due means that the request was pipelined, and so was read before it
@@ -180,13 +182,15 @@ func (p *Pauser) Refused(r Refusal, request Request, protoMajor int) {
 	if p.service.visitor && p.spareLocked(until > now) || until <= now {
 		return
 	}
-	if p.until.Store(int64(until)); r.Fill <= 0 {
+	p.until.Store(int64(until))
+	if r.Fill <= 0 {
 		return
 	}
 	p.last, p.refusedAt = r, now
 	if q := s.queues[r.Limit]; q != nil {
 		was := q.due
-		if q.restart(now, &r); q.due < was { // a timer that fires too early sets itself again
+		q.restart(now, &r)
+		if q.due < was { // a timer that fires too early sets itself again
 			q.timer.Reset(q.due - now)
 		}
 	}
@@ -195,7 +199,8 @@ func (p *Pauser) Refused(r Refusal, request Request, protoMajor int) {
 // spareLocked handles a refusal on a visitor's connection, and reports whether the connection stays
 // unpaused. A client that gets more refusals than it can have had in flight has evaded the close.
 func (p *Pauser) spareLocked(overdrawn bool) (spared bool) {
-	if p.mustClose.Store(overdrawn); !overdrawn {
+	p.mustClose.Store(overdrawn)
+	if !overdrawn {
 		p.spared = 0
 		p.served.Store(true)
 		return true
@@ -283,7 +288,8 @@ func (p *Pauser) enter() (leave func()) {
 	defer s.mu.Unlock()
 	now, r := time.Since(s.begin), p.last
 	withheld := min(p.client.pause(now, p.requests.Load()), withheldMax/max(r.Cost, 1)) * r.Cost
-	if s.paused.Add(1); r.Withheld != nil {
+	s.paused.Add(1)
+	if r.Withheld != nil {
 		r.Withheld.Add(withheld)
 	}
 	dequeue := func() {}
@@ -291,7 +297,8 @@ func (p *Pauser) enter() (leave func()) {
 		dequeue = s.enqueueLocked(p, now)
 	}
 	return func() {
-		if s.paused.Add(-1); r.Withheld != nil {
+		s.paused.Add(-1)
+		if r.Withheld != nil {
 			r.Withheld.Add(-withheld)
 		}
 		dequeue()
@@ -312,7 +319,8 @@ func (s *pauses) enqueueLocked(p *Pauser, now time.Duration) (dequeue func()) {
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if q.conns.Remove(entry); q.conns.Len() == 0 {
+		q.conns.Remove(entry)
+		if q.conns.Len() == 0 {
 			q.timer.Stop()
 			delete(s.queues, id)
 		}

@@ -114,7 +114,8 @@ func New(cfg Config, h http.Handler, log *slog.Logger) (*Server, error) {
 	}
 	// Pings detect a dead client while its streams are idle.
 	s.http.HTTP2 = &http.HTTP2Config{SendPingTimeout: 30 * time.Second, PingTimeout: 15 * time.Second, MaxReadFrameSize: frameMax}
-	if h2 := s.http.HTTP2; cfg.KeepsBodies {
+	h2 := s.http.HTTP2
+	if cfg.KeepsBodies {
 		h2.MaxConcurrentStreams, h2.MaxReceiveBufferPerStream, h2.MaxReceiveBufferPerConnection = streamsMax, streamWindow, streamsMax*streamWindow
 	}
 	s.http.Protocols.SetHTTP1(true)

@@ -17,14 +17,17 @@ func TestANewConnectionDoesNotWaitBehindRefusedOnes(t *testing.T) {
 		for range refused {
 			go queue.await(true)
 		}
-		if synctest.Wait(); !queue.backlogged() {
+		synctest.Wait()
+		if !queue.backlogged() {
 			t.Error("the refused connections do not wait")
 		}
-		if queue.await(false); queue.waiting.Load() != int64(refused) {
+		queue.await(false)
+		if queue.waiting.Load() != int64(refused) {
 			t.Errorf("%d connections wait after the new one has passed, want %d", queue.waiting.Load(), refused)
 		}
 		<-queue.refused
-		if synctest.Wait(); queue.waiting.Load() != 0 {
+		synctest.Wait()
+		if queue.waiting.Load() != 0 {
 			t.Errorf("%d connections still wait", queue.waiting.Load())
 		}
 	})
@@ -38,11 +41,13 @@ func TestNoConnectionIsResumedEarlyWhileReadersWaitForTurns(t *testing.T) {
 		p.until.Store(int64(time.Minute))
 		s.turns.waiting.Store(int64(cap(s.turns.held)) + 1)
 		defer p.enter()()
-		if time.Sleep(5 * fill); !p.isPaused() {
+		time.Sleep(5 * fill)
+		if !p.isPaused() {
 			t.Error("the connection was resumed despite the backlog")
 		}
 		s.turns.waiting.Store(0)
-		if time.Sleep(fill / 2); p.isPaused() {
+		time.Sleep(fill / 2)
+		if p.isPaused() {
 			t.Error("the connection is still paused after the backlog")
 		}
 	})
@@ -66,7 +71,8 @@ func TestWhichReadsWaitForATurn(t *testing.T) {
 			p.requests.Store(1)
 			tc.prepare(p)
 			go p.delay(func() bool { return false })
-			if synctest.Wait(); queue.waiting.Load() != tc.waiting {
+			synctest.Wait()
+			if queue.waiting.Load() != tc.waiting {
 				t.Errorf("%s: %d reads wait, want %d", name, queue.waiting.Load(), tc.waiting)
 			}
 			<-queue.held

@@ -44,7 +44,8 @@ type service struct {
 }
 
 func (s *service) admit(destination uint64, afterQuiet bool) {
-	if s.observe(destination, afterQuiet); s.destination == 0 {
+	s.observe(destination, afterQuiet)
+	if s.destination == 0 {
 		s.destination = destination
 	}
 }

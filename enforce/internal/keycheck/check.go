@@ -204,7 +204,8 @@ func (h *Check) Pay(ctx context.Context) bool {
 	if h.Empty() {
 		return true
 	}
-	if h.ok = true; h.Remote {
+	h.ok = true
+	if h.Remote {
 		h.began = h.Now()
 	}
 	for i := range h.items {
@@ -423,7 +424,8 @@ func (h *Check) ChargeCompleted() {
 // into later windows, from which it could not be refunded if the estimate was too high.
 func (h *Check) Estimate(budget string, units int64) {
 	h.correct(budget, func(c *keylimit.Charge) {
-		if estimate := withinLimit(c, units); c.Reserved() {
+		estimate := withinLimit(c, units)
+		if c.Reserved() {
 			c.Cost = estimate
 		} else {
 			h.Correct(c, estimate)

@@ -64,7 +64,8 @@ func (h *Check) addDescriptor(l *limit, d *Descriptor, all []Descriptor) {
 	if l.CostOf == "" {
 		it.cost.Done = d.Done
 	}
-	if it.number = d.Number; l.readsPath {
+	it.number = d.Number
+	if l.readsPath {
 		it.problem = d.request.Problem
 	}
 	for k := range l.per {

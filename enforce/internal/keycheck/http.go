@@ -63,7 +63,8 @@ func (h *Check) appendPart(it *item, k int, f *match.Request, part string, ambig
 	} else if s.From == policy.Clearance && f.Clearance != 0 {
 		h.text = strconv.AppendUint(h.text, f.Clearance, 16)
 	}
-	if part = s.Normalize(part); k < len(it.per)-1 {
+	part = s.Normalize(part)
+	if k < len(it.per)-1 {
 		h.text = policy.AppendPart(h.text, part)
 	} else {
 		h.text = append(h.text, part...)

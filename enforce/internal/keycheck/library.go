@@ -11,7 +11,8 @@ import (
 // PayFor adds the keys of an HTTP request that a Go program serves, and calls Pay.
 func (h *Check) PayFor(ctx context.Context, r keyapi.Request) (result keyapi.Result, ok bool) {
 	var f match.Request
-	if f.Read(r.HTTP, &match.Trust{Hops: r.TrustedHops}); f.Problem != "" {
+	f.Read(r.HTTP, &match.Trust{Hops: r.TrustedHops})
+	if f.Problem != "" {
 		return keyapi.Result{Problem: f.Problem}, false
 	}
 	f.Header = r.HTTP.Header // include the hop-by-hop headers, since the program's handler sees them too

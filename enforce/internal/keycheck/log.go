@@ -22,7 +22,8 @@ func (h *Check) logAmount(e *accesslog.Entry, result *keyapi.Result) {
 			return
 		}
 		source := it.Source(it.key, it.plan)
-		if e.KeySource, e.KeyUnit, e.KeyBlocked = string(source), it.Unit, it.refusal == cause.Blocked; source == keylimit.FromPlan {
+		e.KeySource, e.KeyUnit, e.KeyBlocked = string(source), it.Unit, it.refusal == cause.Blocked
+		if source == keylimit.FromPlan {
 			e.KeyPlan = it.PlanNamed(it.plan)
 		}
 		for k := it.chargeSpan.from; k < it.chargeSpan.to; k++ {

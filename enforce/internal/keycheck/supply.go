@@ -96,7 +96,8 @@ func (h *Check) Outlook(waited time.Duration) (earliest, retryAfter time.Duratio
 	case cause.Concurrent, cause.Held:
 		return 0, holdPollInterval, false
 	case cause.KeyLimit, cause.Banned:
-		if earliest = limit.Reset; waited < SettleTime {
+		earliest = limit.Reset
+		if waited < SettleTime {
 			earliest = min(earliest, h.shortestWait())
 		}
 		return earliest, min(limit.Reset, maxPollInterval), false

@@ -68,7 +68,8 @@ func TestAfterAPauseACallCountsOnlyIfItsCallerCanReadTheResponse(t *testing.T) {
 			}
 			e := n.deps.Keys.Limits().Entries[2]
 			charges, _ := e.AppendCharges(nil, e.Hash([]byte("k")), "", 1)
-			if keys.Limits().Inspect(context.Background(), charges); 3-charges[0].Remaining != c.want && runtime.GOOS == "linux" {
+			keys.Limits().Inspect(context.Background(), charges)
+			if 3-charges[0].Remaining != c.want && runtime.GOOS == "linux" {
 				t.Errorf("%s, %s: %d counted, want %d", c.name, network, 3-charges[0].Remaining, c.want)
 			}
 			caller.Close()

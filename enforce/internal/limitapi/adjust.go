@@ -54,7 +54,8 @@ var errSetCalendar = errors.New(`with "count_refused", a block moves the end of 
 func (q *request) block(ctx context.Context) *problem {
 	return q.withCharges(func(c *call, charges []keylimit.Charge) error {
 		entry, key := q.check.KeyOf(0)
-		if entry.RecordStatement(key); !c.CountsRefused {
+		entry.RecordStatement(key)
+		if !c.CountsRefused {
 			return q.limits.Block(ctx, charges, c.ttl)
 		}
 		// The libraries that count refused calls block a key by overwriting its count and its expiry.
@@ -63,7 +64,8 @@ func (q *request) block(ctx context.Context) *problem {
 			if ch.Amount.Calendar != "" {
 				return errSetCalendar
 			}
-			if ch.Cost = min(ch.Rule.Limit+1, ch.Rule.Capacity()); c.has(fieldUsed) {
+			ch.Cost = min(ch.Rule.Limit+1, ch.Rule.Capacity())
+			if c.has(fieldUsed) {
 				ch.Cost = c.used
 			}
 		}

@@ -80,7 +80,8 @@ func amountOf(r *keyapi.Result) amount {
 func (a *amount) setCount(c *keylimit.Charge) {
 	a.Amount, a.unit, a.slots = c.Amount, c.Entry.Unit, c.IsSlot()
 	a.limit, a.used, a.remaining = c.Rule.Headroom(c.Rule.Capacity()), max(0, c.Total()), max(0, c.Rule.Headroom(c.Remaining))
-	switch a.resetMs = milliseconds(c.Reset); {
+	a.resetMs = milliseconds(c.Reset)
+	switch {
 	case a.cause == cause.Banned:
 		a.remaining, a.resetMs = 0, max(a.retryMs, a.resetMs*min(a.used, 1))
 	case a.slots, a.used == 0 && !c.Rule.Sum && a.Calendar == "":
@@ -158,14 +159,16 @@ func (q *request) respond() {
 		}
 		b = a.appendJSON(appendComma(b, i), q.ttl)
 	}
-	if q.out = b; q.list {
+	q.out = b
+	if q.list {
 		q.out = append(b, "]}"...)
 	}
 }
 
 func (a *answer) appendJSON(b []byte, ttl time.Duration) []byte {
 	b = a.appendFigures(strconv.AppendBool(append(b, `{"allowed":`...), a.cause == cause.None))
-	if b = appendNumber(b, `,"retry_after_ms":`, a.retryMs); a.cause != cause.None {
+	b = appendNumber(b, `,"retry_after_ms":`, a.retryMs)
+	if a.cause != cause.None {
 		b = appendText(b, `,"cause":`, a.cause.String())
 	}
 	b = append(b, `,"amounts":[`...)
@@ -173,7 +176,8 @@ func (a *answer) appendJSON(b []byte, ttl time.Duration) []byte {
 		each := &a.amounts[i]
 		b = append(each.appendFigures(appendText(appendComma(b, i), `{"amount":`, each.text())), '}')
 	}
-	if b = append(b, ']'); a.hold != "" {
+	b = append(b, ']')
+	if a.hold != "" {
 		b = appendNumber(appendText(b, `,"hold":`, a.hold), `,"ttl_ms":`, ttl.Milliseconds())
 	}
 	return append(b, '}')

@@ -109,7 +109,8 @@ func parse(to []call, body []byte, rt *route) (calls []call, list bool, _ *probl
 }
 
 func (c *call) read(r *reader, rt *route) *problem {
-	if c.cost = 1; !r.take("{") {
+	c.cost = 1
+	if !r.take("{") {
 		return invalid("a call to %s must be a JSON object", rt.path)
 	}
 	for seen := fields(0); !r.take("}"); {
@@ -122,10 +123,12 @@ func (c *call) read(r *reader, rt *route) *problem {
 		if seen&f != 0 {
 			return invalid("%v is given twice; send each field once", f)
 		}
-		if seen |= f; r.take("null") {
+		seen |= f
+		if r.take("null") {
 			continue
 		}
-		if c.given |= f; !c.readValue(r, f) {
+		c.given |= f
+		if !c.readValue(r, f) {
 			return invalid("%v must be %s", f, expected(f))
 		}
 	}

@@ -29,7 +29,8 @@ func (q *request) limit(ctx context.Context) (p *problem) {
 		noWait = noWait || c.given&fieldWait != 0 && c.wait == 0
 		wait, q.ttl, spends = max(wait, c.wait), max(q.ttl, c.ttl), spends || c.cost > 0
 	}
-	switch q.ttl = cmp.Or(q.ttl, keylimit.DefaultHoldTTL); {
+	q.ttl = cmp.Or(q.ttl, keylimit.DefaultHoldTTL)
+	switch {
 	case !spends:
 		p = q.look(ctx)
 	case wait > 0:
@@ -70,7 +71,8 @@ func (q *request) admit(ctx context.Context, kind attempt) *problem {
 	if c := q.check; c != nil {
 		c.HoldFor, c.HoldEstimates, c.WillRetry, c.ProbeOnly, c.Remote = q.ttl, true, retries, yields, true
 	}
-	switch q.outcome, q.keyRefused = refused, !q.check.Pay(ctx); {
+	q.outcome, q.keyRefused = refused, !q.check.Pay(ctx)
+	switch {
 	case q.keyRefused:
 		q.budgetsRefuseLonger = q.biller.RefusesLonger(&q.bill, nil, charging.Choice{}, new(q.check.Result()))
 	case yields:

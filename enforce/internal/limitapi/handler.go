@@ -152,7 +152,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !began.IsZero() {
 		q.log(r, rt, status, began)
 	}
-	if httpserver.Send(w); q.check.Late() && httpserver.Undelivered(r.Context(), w) {
+	httpserver.Send(w)
+	if q.check.Late() && httpserver.Undelivered(r.Context(), w) {
 		q.check.Finish(false) // the caller has given up, and may have sent the call to another node
 	}
 	httpserver.Release(w)

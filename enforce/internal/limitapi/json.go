@@ -39,7 +39,8 @@ func (r *reader) text() (text string, ok bool) {
 		}
 	}
 	quoted := r.rest[:end+1]
-	if r.rest = r.rest[end+1:]; !escaped {
+	r.rest = r.rest[end+1:]
+	if !escaped {
 		return quoted[1:end], true
 	}
 	var decoded string

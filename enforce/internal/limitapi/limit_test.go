@@ -117,7 +117,8 @@ func TestASlotGoesToTheCallerThatStillWaits(t *testing.T) {
 		callers.Go(func() { nodes[1].expect("limit", call, `"allowed":true`, `"1 concurrent"`) })
 		time.Sleep(2 * time.Second)
 		nodes[2].expect("settle", `{"hold":"`+hold+`"}`, "true")
-		if callers.Wait(); time.Since(began) > 3*time.Second {
+		callers.Wait()
+		if time.Since(began) > 3*time.Second {
 			t.Errorf("the slot was taken after %v", time.Since(began))
 		}
 	})

@@ -109,7 +109,8 @@ func (q *request) explain(e *accesslog.Entry) {
 	} else if c := &q.calls[0]; !q.list && (q.outcome != done || c.has(fieldCost)) {
 		e.Cost = c.cost
 	}
-	if q.check.Log(e); q.calls[0].CountsRefused {
+	q.check.Log(e)
+	if q.calls[0].CountsRefused {
 		e.KeyRemaining = max(0, q.answers[0].remaining)
 	}
 	switch {

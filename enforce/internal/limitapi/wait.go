@@ -48,7 +48,8 @@ func (q *request) admitOrWait(ctx context.Context, timeout time.Duration) (p *pr
 		return q.biller.NextAttempt(ctx, &q.bill, q.check, q.refusal(timeout, time.Since(began)), depth)
 	})
 	q.waiting.Add(-1)
-	switch q.waited = time.Since(began); {
+	q.waited = time.Since(began)
+	switch {
 	case p != nil || q.outcome == allowed:
 		return p
 	case ending == queue.Canceled:

@@ -85,7 +85,8 @@ func (f *Request) locate(r *http.Request) {
 // nginx takes the host from an absolute target, but can give the origin the client's Host header. It
 // therefore sends that header too, as X-Subak-Host.
 func (f *Request) ReadCheck(r *http.Request, t *Trust) (ok bool) {
-	if f.identify(r, t); !f.Trusted {
+	f.identify(r, t)
+	if !f.Trusted {
 		f.locate(r)
 		return true
 	}

@@ -53,7 +53,8 @@ func (p *pairGlob) in(f *Request) certainty {
 func (p *pairGlob) readList(r *readings, list, separator, marks string) {
 	for n, more := 1, true; more; n++ {
 		var pair string
-		if pair, list, more = strings.Cut(list, separator); p.cookie {
+		pair, list, more = strings.Cut(list, separator)
+		if p.cookie {
 			pair = strings.Trim(pair, " \t")
 		}
 		if standard := p.readPair(r, pair); standard && n <= MaxPairs {
@@ -89,7 +90,8 @@ func (p *pairGlob) readPair(r *readings, pair string) (standard bool) {
 		}
 	}
 	decoded, wellFormed := unescape(value, !p.cookie)
-	if r.add(p.want.Matches(decoded)); !wellFormed { // Express then decodes nothing
+	r.add(p.want.Matches(decoded))
+	if !wellFormed { // Express then decodes nothing
 		r.add(p.want.Matches(value))
 	}
 	return name == p.name && wellFormed

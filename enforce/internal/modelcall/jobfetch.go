@@ -39,7 +39,8 @@ func (f *jobFetch) Begin(client context.Context, h http.Header, keys *keycheck.C
 }
 
 func (f *jobFetch) OnResponse(res *http.Response, host string) {
-	switch region := llm.RegionOf(host); {
+	region := llm.RegionOf(host)
+	switch {
 	case res.StatusCode != http.StatusOK:
 	case f.route.Action == jobs.Poll:
 		tap(res, jobs.NewStateReader(f.route, res.Header, func(s *jobs.State) { f.onState(s, region) }), nil)

@@ -131,7 +131,8 @@ func (j *JobStart) onState(s *jobs.State, region string) {
 		return
 	}
 	job := &pendingJob{id: j.id, stated: jobUsage{note: j.estimate.note}}
-	if j.settled = true; j.stored { // a poll may have seen the end first
+	j.settled = true
+	if j.stored { // a poll may have seen the end first
 		job = j.accounts.findJob(ctx, j.id)
 	}
 	j.accounts.settleAt(ctx, job, s, region)

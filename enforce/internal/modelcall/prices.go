@@ -116,11 +116,13 @@ func (c *Call) openCostMeter(in *incoming.Request, charges []charging.Charge) bo
 		return true
 	}
 	t := &costMeter{store: c.Spending, list: c.prices(), team: in.Parsed.Team}
-	if c.costMeter = t; c.request != nil {
+	c.costMeter = t
+	if c.request != nil {
 		t.llmRequest = *c.request
 	}
 	var err error
-	if t.store.Expect(); t.list != nil {
+	t.store.Expect()
+	if t.list != nil {
 		t.price, err = spending.PriceOf(t.list, &t.llmRequest)
 	}
 	return checkPrice(in, err)

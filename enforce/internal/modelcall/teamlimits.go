@@ -48,7 +48,8 @@ func (c *Call) AddTeamHeaders(h http.Header, r *http.Request, keys *keycheck.Che
 			tokens.Or(t)
 		}
 	}
-	if keys.Each(tighten); bill != nil {
+	keys.Each(tighten)
+	if bill != nil {
 		bill.EachLimit(c.Now(), tighten)
 	}
 	_, anthropic := r.Header["Anthropic-Version"]

@@ -57,7 +57,8 @@ func (u *unmeasuredCall) End(sent bool) {
 		return
 	}
 	var micro int64
-	if u.ended = true; u.mayHaveWorked(sent) && !u.response.Failed() {
+	u.ended = true
+	if u.mayHaveWorked(sent) && !u.response.Failed() {
 		c := u.call()
 		c.Team = u.team
 		micro = u.accounts.Spending.Add(time.Now(), &c)

@@ -153,7 +153,8 @@ func (p *pool) lookUp(b *backend) {
 	addresses, err := p.Resolver.LookupNetIP(ctx, "ip", s.name)
 	switch {
 	case err == nil && len(addresses) > 0:
-		if s.replace(addresses); s.stale.Swap(false) {
+		s.replace(addresses)
+		if s.stale.Swap(false) {
 			p.log.Info("backend's name resolves again", "backend", b.name)
 		}
 	case b.link.open.Err() == nil && s.list()[0].address.IsValid() && !s.stale.Swap(true):

@@ -125,7 +125,8 @@ func (b *Body) fill(ctx context.Context, size int64) *Problem {
 func (b *Body) readTo(end int) (whole bool, _ *Problem) {
 	for len(b.data) < end {
 		n, err := b.from.Read(b.data[len(b.data):end])
-		if b.data = b.data[:len(b.data)+n]; errors.Is(err, io.EOF) {
+		b.data = b.data[:len(b.data)+n]
+		if errors.Is(err, io.EOF) {
 			return true, nil
 		} else if err != nil {
 			return false, cmp.Or(b.from.failure(), errBadBody)
@@ -246,7 +247,8 @@ func (o *outbound) sendBuffered(b *Body, failsOver bool) {
 func (w *bufferedBody) copyTo(x *outbound) {
 	w.last = &bodyCopy{Body: w.body, splice: w.splice, grace: w.grace, total: int(x.BodyBytes()) - w.cut + len(w.text)}
 	w.body.current.Store(w.last)
-	if x.out.Body = w.last; x.out.Trailer == nil || x.out.ContentLength >= 0 { // HTTP/2 allows both a length and trailers
+	x.out.Body = w.last
+	if x.out.Trailer == nil || x.out.ContentLength >= 0 { // HTTP/2 allows both a length and trailers
 		x.out.ContentLength = int64(w.last.total)
 	}
 	if w.last.total == 0 {

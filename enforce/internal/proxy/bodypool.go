@@ -86,7 +86,8 @@ func (r *bodyPool) reserve(ctx context.Context, b *Body, size, end int64) *Probl
 		case <-granted:
 		case <-ctx.Done():
 		}
-		if r.mu.Lock(); ctx.Err() != nil {
+		r.mu.Lock()
+		if ctx.Err() != nil {
 			r.queue = slices.DeleteFunc(r.queue, func(other *Body) bool { return other == b })
 			return ErrLeft
 		}
@@ -121,7 +122,8 @@ func (r *bodyPool) holdLocked(b *Body, bytes int64) {
 	if r.byOwner[b.owner] += bytes - b.held; r.byOwner[b.owner] == 0 {
 		delete(r.byOwner, b.owner)
 	}
-	if b.held = bytes; bytes == 0 {
+	b.held = bytes
+	if bytes == 0 {
 		delete(r.bodies, b)
 	} else {
 		r.bodies[b] = struct{}{}
@@ -163,7 +165,8 @@ func (r *bodyPool) reclaimLocked(passed time.Duration) {
 			r.serveLocked()
 		}
 	}
-	if r.timer = nil; len(r.queue) > 0 {
+	r.timer = nil
+	if len(r.queue) > 0 {
 		r.timer = time.AfterFunc(reclaimInterval, func() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -176,7 +179,8 @@ func (r *bodyPool) reclaimLocked(passed time.Duration) {
 func (r *bodyPool) filled(b *Body, bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if b.reading = false; bytes < b.held {
+	b.reading = false
+	if bytes < b.held {
 		r.holdLocked(b, bytes)
 		r.serveLocked()
 	}
@@ -209,7 +213,8 @@ func (r *bodyPool) drop(b *Body) {
 }
 
 func (r *bodyPool) dropLocked(b *Body) {
-	if b.release(); b.held > 0 {
+	b.release()
+	if b.held > 0 {
 		r.holdLocked(b, 0)
 		r.serveLocked()
 	}

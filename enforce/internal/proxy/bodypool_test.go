@@ -95,7 +95,8 @@ func TestUploadsOfAnySizesAllEndWithinTheBound(t *testing.T) {
 			for range uploads {
 				size := 1 + random.Int64N(BodyMax)>>random.IntN(8)
 				u, declared, owner := sends(size), size, strconv.Itoa(random.IntN(3))
-				if u.pause = time.Duration(random.IntN(1500)) * time.Millisecond; random.IntN(3) == 0 {
+				u.pause = time.Duration(random.IntN(1500)) * time.Millisecond
+				if random.IntN(3) == 0 {
 					declared = -1
 				}
 				wg.Go(func() {
@@ -178,7 +179,8 @@ func TestOneOwnersBodiesKeepNoOtherWaitingAndAClientMayLeaveTheQueue(t *testing.
 		if time.Since(began) > 0 || len(left) > 0 {
 			t.Errorf("the others waited for %v, and %d of the batch did not", time.Since(began), len(left))
 		}
-		if leave(); <-left != ErrLeft || entries(p, true) > 0 {
+		leave()
+		if <-left != ErrLeft || entries(p, true) > 0 {
 			t.Error("the client has left, but is still in the queue")
 		}
 		time.Sleep(reclaimInterval)
@@ -210,7 +212,8 @@ func TestAStreamedBodyBorrowsWithoutTheLockAndWhatItGivesBackServesTheQueue(t *t
 		p := newBufferingProxy()
 		p.bodies.mu.Lock()
 		all, more := p.bodies.borrow(limit), p.bodies.borrow(1)
-		if p.bodies.mu.Unlock(); !all || more {
+		p.bodies.mu.Unlock()
+		if !all || more {
 			t.Fatalf("lends all: %v, and more: %v", all, more)
 		}
 		began := time.Now()
@@ -226,7 +229,8 @@ func TestASpliceCorrectsTheLengthOfABodyWithTrailers(t *testing.T) {
 	for declared, want := range map[int64]int64{2: 5, -1: -1} {
 		x := &outbound{out: &http.Request{ContentLength: declared, Trailer: http.Header{"Sum": nil}}, buffered: &bufferedBody{body: &Body{}}}
 		x.body.read.Store(2)
-		if x.Splice(1, 0, "abc"); x.out.ContentLength != want {
+		x.Splice(1, 0, "abc")
+		if x.out.ContentLength != want {
 			t.Errorf("%d became %d, want %d", declared, x.out.ContentLength, want)
 		}
 	}
@@ -241,7 +245,8 @@ func TestABodyAboveTheLimitGets413(t *testing.T) {
 		}
 	}
 	b, problem := sends(BodyMax).keep(t.Context(), p, "", -1)
-	if b.Free(); problem != nil {
+	b.Free()
+	if problem != nil {
 		t.Errorf("at the limit: %v", problem)
 	}
 }
@@ -275,7 +280,8 @@ func TestTheWaitForAnotherBackendIsNoIdleStream(t *testing.T) {
 		s := &eventStream{x: x, events: errorEvents{}, from: strings.NewReader("event: error\n\n")}
 		s.withhold(withholdFor)
 		failed := s.fault() != apierror.NoFault
-		if time.Sleep(time.Minute); !failed || x.idle.expired() {
+		time.Sleep(time.Minute)
+		if !failed || x.idle.expired() {
 			t.Errorf("failed: %v, cut: %v", failed, x.idle.expired())
 		}
 	})

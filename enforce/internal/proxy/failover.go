@@ -71,7 +71,8 @@ func (p *pool) order(r *request, tried []*backend) (order []int) {
 	}
 	for i := 0; tried == nil && i < len(p.table); i++ { // advance the round robin past unhealthy backends, as byWeight does
 		b := p.backends[p.table[(p.turn.Add(1)-1)%uint64(len(p.table))]]
-		if first = b.index; fits(b) {
+		first = b.index
+		if fits(b) {
 			break
 		} else if p.trialDue(b, r) {
 			order = append(order, b.index)
@@ -155,7 +156,8 @@ func (x *Exchange) Again() bool {
 	}
 	// The transport may still be writing the previous attempt, so the next one gets a copy of the
 	// request.
-	if x.out = new(*x.out); x.bare != nil {
+	x.out = new(*x.out)
+	if x.bare != nil {
 		x.out.Header = x.bare
 	}
 	x.out.Header, x.bare, x.Response.res, x.next = maps.Clone(x.out.Header), nil, nil, x.last.backend
@@ -166,12 +168,14 @@ func (x *Exchange) Again() bool {
 // send is Exchange.Send with Call.Failover.
 func (f *failover) send(x *Exchange, b *backend) (*http.Response, *Problem) {
 	for ; ; b, x.next = x.next, nil {
-		if f.failed, f.status = false, 0; !slices.Contains(f.tried, b) {
+		f.failed, f.status = false, 0
+		if !slices.Contains(f.tried, b) {
 			f.tried = append(f.tried, b)
 		}
 		var problem *Problem
 		res, again, err := x.sendTo(b)
-		if f.refused = again || err == nil && res.StatusCode == http.StatusTooManyRequests; err == nil {
+		f.refused = again || err == nil && res.StatusCode == http.StatusTooManyRequests
+		if err == nil {
 			x.replay.settle()
 			res, problem = x.handleResponse(res)
 		} else {
@@ -210,7 +214,8 @@ func (f *failover) recordStatus(x *Exchange, status int) {
 	}
 	f.failed, f.status = failing(status), status
 	if fault := x.last.verdict.fault; fault.OfKey() && x.last.sentKey() {
-		if f.failed, f.refused = true, true; fault.OfAccount() {
+		f.failed, f.refused = true, true
+		if fault.OfAccount() {
 			f.badKeys++
 		}
 	}

@@ -73,7 +73,8 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	if p.pool.Transport == nil || p.cfg.Steering != nil {
 		x.trace.GotConn, x.trace.GotFirstResponseByte = x.gotConn, x.surplus.onFirstByte
 	}
-	if x.ctx = (exchangeContext{r.Context(), x}); c.Context != nil {
+	x.ctx = (exchangeContext{r.Context(), x})
+	if c.Context != nil {
 		x.ctx.Context = c.Context
 	}
 	var ctx context.Context = &x.ctx
@@ -88,7 +89,8 @@ func (p *Proxy) Prepare(w http.ResponseWriter, r *http.Request, f *match.Request
 	if c.Failover {
 		x.failover = &failover{repeatable: c.Repeatable}
 	}
-	if x.out = out; c.Body != nil {
+	x.out = out
+	if c.Body != nil {
 		x.sendBuffered(c.Body, c.Failover)
 	} else if r.ContentLength != 0 && r.Body != nil && r.Body != http.NoBody {
 		x.body.init(w, r, &p.cfg, x.idle)

@@ -159,14 +159,16 @@ func (h *health) failed(now int64, f failure, streak int) (out, repeated bool) {
 		h.readmitLocked()
 	}
 	repeated, h.last, h.lastAt = h.last == f.caller, f.caller, now
-	if h.streak++; len(h.callers) < callersMin && !slices.Contains(h.callers, f.caller) {
+	h.streak++
+	if len(h.callers) < callersMin && !slices.Contains(h.callers, f.caller) {
 		h.callers, h.newCallerAt = append(h.callers, f.caller), now
 	}
 	if h.until == 0 && (h.streak < streak || len(h.callers) < callersMin && now < h.provenUntil) {
 		return false, repeated
 	}
 	h.responseFault = f.why
-	if h.backOffLocked(now); f.retryAfter > 0 {
+	h.backOffLocked(now)
+	if f.retryAfter > 0 {
 		h.retryAfterEnd = now + int64(min(max(f.retryAfter, backoffMin), retryAfterMax))
 		h.until = h.retryAfterEnd
 	}
@@ -204,7 +206,8 @@ func (h *health) notConnected(now int64, s healthState, why string) {
 func (h *health) probed(fault string) {
 	h.mu.Lock()
 	defer h.unlock()
-	if h.probeFault = fault; h.dialFault != "" {
+	h.probeFault = fault
+	if h.dialFault != "" {
 		h.readmitLocked()
 	}
 }

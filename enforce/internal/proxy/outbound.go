@@ -93,7 +93,8 @@ func (o *outbound) target(b *backend) {
 	if b.query != "" {
 		u.RawQuery = strings.TrimSuffix(b.query+"&"+u.RawQuery, "&")
 	}
-	if o.out.URL = u; o.proxy.pool.hasBackendHeaders {
+	o.out.URL = u
+	if o.proxy.pool.hasBackendHeaders {
 		o.applyBackendHeaders(b)
 	}
 	if o.proxy.cfg.RewriteHost {

@@ -19,7 +19,8 @@ type picker struct {
 // returns failed again only if there is no alternative.
 func (k *picker) choose(failed *backend) *backend {
 	var b *backend
-	switch k.trial = nil; {
+	k.trial = nil
+	switch {
 	case k.pin != 0:
 		b = k.proxy.pool.backends[k.pin-1]
 	case k.steered != nil:
@@ -31,7 +32,8 @@ func (k *picker) choose(failed *backend) *backend {
 	}
 	seated := k.seat.moveTo(b, k.proxy.pool, k.proxy.cfg.Concurrency.PerBackend)
 	if seated != b {
-		if k.trial = nil; k.pin != 0 {
+		k.trial = nil
+		if k.pin != 0 {
 			return nil
 		}
 	}
@@ -139,7 +141,8 @@ func (p *pool) healthiest(skip *backend) *backend {
 	best, rank := skip, unreachable+1
 	for _, b := range p.backends {
 		if s := b.addresses.state(); b != skip && s < rank {
-			if best, rank = b, s; s == inUse {
+			best, rank = b, s
+			if s == inUse {
 				break
 			}
 		}

@@ -42,7 +42,8 @@ func TestConversationsSpreadByWeightAndMoveOnlyToANewBackend(t *testing.T) {
 	counts := map[string]int{}
 	for conversation := range uint64(8000) {
 		from, to := before.ranked(conversation)[0].account, after.ranked(conversation)[0].account
-		if counts[to]++; to != from && to != "new" {
+		counts[to]++
+		if to != from && to != "new" {
 			t.Fatalf("a conversation moves from %s to %s", from, to)
 		}
 	}

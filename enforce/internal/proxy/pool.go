@@ -167,7 +167,8 @@ func roundRobin(weights []int) []uint16 {
 	scaled := make([]int, len(weights))
 	n := 0
 	for i, w := range weights {
-		if scaled[i] = w / g; total/g > slotsMax {
+		scaled[i] = w / g
+		if total/g > slotsMax {
 			scaled[i] = max(1, int(int64(w)*slotsMax/int64(total)))
 		}
 		n += scaled[i]

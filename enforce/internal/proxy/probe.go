@@ -107,7 +107,8 @@ func (w *watcher) round(ctx context.Context) {
 			wg.Go(func() { p.probe(ctx) })
 		}
 	}
-	if wg.Wait(); routes == nil || ctx.Err() != nil {
+	wg.Wait()
+	if routes == nil || ctx.Err() != nil {
 		return
 	}
 	least := never
@@ -156,7 +157,8 @@ func (p *prober) probe(ctx context.Context) {
 	}
 	if err == nil {
 		p.passed, p.bad, p.latency = p.passed+1, 0, max(latency, 1)
-		if e.probed(""); e.state() == inUse && p.Path != "" {
+		e.probed("")
+		if e.state() == inUse && p.Path != "" {
 			p.pool.recovered(p.backend, e)
 		}
 		return
@@ -214,7 +216,8 @@ func (p *prober) roundTrip(ctx context.Context) (latency time.Duration, connecte
 	req.Header.Set("User-Agent", "subak-probe")
 	maps.Copy(req.Header, p.Header)
 	b.headers.writeTo(req.Header)
-	if p.Metric.Request(req.Header); p.Host != "" {
+	p.Metric.Request(req.Header)
+	if p.Host != "" {
 		req.Host = p.Host
 	}
 	res, err := p.transport.RoundTrip(req)

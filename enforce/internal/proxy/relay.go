@@ -49,7 +49,8 @@ type Pacer interface {
 func (rs *Response) Relay(pacer Pacer) *Problem {
 	res, h := rs.res, rs.w.Header()
 	defer res.Body.Close()
-	if rs.idle.start(); rs.buffered != nil && rs.delivered() {
+	rs.idle.start()
+	if rs.buffered != nil && rs.delivered() {
 		rs.buffered.body.Free() // release the request body early, because a streamed response may last for minutes
 	}
 	out := responseWriter{ctx: rs.in.Context(), to: rs.w, idle: rs.idle, pacer: pacer, pacerTimeout: rs.proxy.cfg.WriteStall}

@@ -122,7 +122,8 @@ func (k *replayBuffer) settle() {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.keeping = false; k.current.at == len(k.data) && !k.filling {
+	k.keeping = false
+	if k.current.at == len(k.data) && !k.filling {
 		k.dropLocked()
 	}
 }

@@ -81,7 +81,8 @@ func (o *backendHeaders) writeTo(h http.Header) {
 		}
 	}
 	for name, values := range o.header {
-		if h[name] = values[:1:1]; values[0] == "" {
+		h[name] = values[:1:1]
+		if values[0] == "" {
 			h[name] = nil
 		}
 	}
@@ -114,7 +115,8 @@ func (o *outbound) applyBackendHeaders(b *backend) {
 	if o.bare == nil {
 		o.bare = o.out.Header
 	}
-	if o.out.Header = o.bare; b.headers != nil && (o.team != "" || !o.proxy.cfg.OnlyTeams) {
+	o.out.Header = o.bare
+	if b.headers != nil && (o.team != "" || !o.proxy.cfg.OnlyTeams) {
 		o.out.Header = maps.Clone(o.bare)
 		b.headers.writeTo(o.out.Header)
 	}

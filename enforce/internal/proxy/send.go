@@ -26,7 +26,8 @@ const (
 // [Response.Head] and then [Response.Relay]; the response body may be wrapped before that.
 func (x *Exchange) Send() (*http.Response, *Problem) {
 	b := x.next
-	if x.next = nil; b == nil {
+	x.next = nil
+	if b == nil {
 		b = x.picker.choose(nil)
 	}
 	if b == nil {
@@ -157,7 +158,8 @@ func repeatable(r *http.Request) bool {
 // a protocol switch.
 func (x *Exchange) handleResponse(res *http.Response) (*http.Response, *Problem) {
 	x.last.measure(x.recordResponse(res), res.Header)
-	if x.Response.res = res; x.last.backend.headers != nil {
+	x.Response.res = res
+	if x.last.backend.headers != nil {
 		x.Response.redact(res)
 	}
 	if res.StatusCode != http.StatusSwitchingProtocols {

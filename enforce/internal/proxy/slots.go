@@ -97,7 +97,8 @@ func (p *Proxy) inFlightMax() int64 {
 
 // overInFlight counts a request that is refused because too many are in flight.
 func (p *Proxy) overInFlight() *Problem {
-	if p.counts[OverInFlight].Add(1); p.cfg.InFlight == 0 {
+	p.counts[OverInFlight].Add(1)
+	if p.cfg.InFlight == 0 {
 		p.fullUntil.Store(p.pool.Now() + int64(fullFaultFor))
 	}
 	return errInFlight

@@ -72,7 +72,8 @@ func (x *Exchange) followStream(res *http.Response) *eventStream {
 	case coding != "" && coding != "identity", !mayMove && !s.ofModel:
 		return nil
 	}
-	if res.Body, s.events = s, x.proxy.pool.Classifier.NewEventReader(); mayMove {
+	res.Body, s.events = s, x.proxy.pool.Classifier.NewEventReader()
+	if mayMove {
 		began := time.Now()
 		s.withhold(withholdFor - f.withheld)
 		f.withheld += time.Since(began)

@@ -135,7 +135,8 @@ func (x *Exchange) recordResponse(res *http.Response) (status int) {
 		x.last.verdict.served = false // the address works, but the logged outage goes on
 		return status
 	}
-	if x.failover.recordStatus(x, status); status == http.StatusOK && stream != nil && stream.ofModel {
+	x.failover.recordStatus(x, status)
+	if status == http.StatusOK && stream != nil && stream.ofModel {
 		x.last.recordServed(x.last.endpoint)
 		stream.judging = true
 		return status
@@ -180,11 +181,13 @@ func (a *attempt) recordStatus(status int, wait time.Duration) int {
 // recordSuccess ends the failure streak of the last attempt's address.
 func (a *attempt) recordSuccess() {
 	p, e := a.proxy.pool, a.endpoint
-	if a.verdict.served = true; !e.troubled.Load() {
+	a.verdict.served = true
+	if !e.troubled.Load() {
 		return
 	}
 	now, allOut := p.Now(), p.best(nil) == avoided
-	if e.served(now, a.caller()); allOut {
+	e.served(now, a.caller())
+	if allOut {
 		// All addresses were failing and one has recovered, so a common cause such as a database
 		// outage has probably ended. Readmit them all, or the first to recover would get the entire
 		// load.
@@ -203,7 +206,8 @@ func (a *attempt) recordFailure(why string, wait time.Duration) (repeated bool) 
 		if b.addresses.unusedFamily(e) {
 			continue
 		}
-		if all++; e != a.endpoint && (e.state() != inUse || b.addresses.key.out.Load()) {
+		all++
+		if e != a.endpoint && (e.state() != inUse || b.addresses.key.out.Load()) {
 			out++
 		}
 	}

@@ -133,7 +133,8 @@ func (t *Table) Find(now int64, key uint64) Mark {
 	word, other := t.setOf(words, key)
 	w := word.Load()
 	if (w^key)>>tagShift != 0 {
-		if word, w = other, other.Load(); (w^key)>>tagShift != 0 {
+		word, w = other, other.Load()
+		if (w^key)>>tagShift != 0 {
 			return Mark{}
 		}
 	}

@@ -279,7 +279,8 @@ func (f *Fair) Collect() (uses []Use) {
 			}
 		}
 	}
-	if uses, b.pending = b.pending, nil; rest != (Use{Rest: true}) {
+	uses, b.pending = b.pending, nil
+	if rest != (Use{Rest: true}) {
 		uses = append(uses, rest)
 	}
 	return uses

@@ -14,7 +14,8 @@ func (t *Tenant) ChargeCompleted(now int64, core int, dominant int64) {
 		}
 	}
 	t.Adjust(now, t.cost)
-	if t.limit = nil; t.fair != nil { // Adjust has already updated the counters of the tenant's limit
+	t.limit = nil
+	if t.fair != nil { // Adjust has already updated the counters of the tenant's limit
 		t.served(core, dominant, false)
 	}
 }
@@ -24,7 +25,8 @@ func (t *Tenant) ChargeCompleted(now int64, core int, dominant int64) {
 func (t *Tenant) CountMoreRefused(why cause.Cause, units int64, again bool) (demand bool) {
 	if t.fair != nil {
 		u := t.fair.registry.usageOf(t.account, 0)
-		if u.refused.Add(units); again {
+		u.refused.Add(units)
+		if again {
 			u.repeated.Add(units)
 		}
 		if t.limit != nil && why != cause.Blocked {

@@ -65,7 +65,8 @@ func TestFairFastPathGivesTheSameTagsAndCounts(t *testing.T) {
 			} else {
 				(&admit.Ticket{Limiter: c.Limiter, Request: r}).Decide(2 * sec)
 			}
-			if tags = append(tags, f.TagOf(r.Tenant)); i%10_000 == 9999 {
+			tags = append(tags, f.TagOf(r.Tenant))
+			if i%10_000 == 9999 {
 				uses = append(uses, f.Collect()...)
 				f.SetRules(map[string]tenant.Rule{r.Name: {Weight: 500}})
 			}

@@ -79,7 +79,8 @@ func (f *Fair) rank(st *position, r *Request, again bool) {
 	priority, n := flow(r.Flow).priority()*st.window, &st.nest
 	n.depth, n.lag = 0, 0
 	if st.account == nil || !st.account.hasSeveralFlows(r) {
-		if st.bonus = priority / priorityParts; again {
+		st.bonus = priority / priorityParts
+		if again {
 			st.bonus -= st.window / priorityParts
 		}
 		return

@@ -22,7 +22,8 @@ func (t *Tenant) Spendable(v bucket.View, q bucket.Quota) bucket.Quota {
 
 // Quota reduces the class's quota to the tokens that fairness and the tenant's own limits allow.
 func (t *Tenant) Quota(v bucket.View, q bucket.Quota) bucket.Quota {
-	if q = t.Spendable(v, q); t.keptInside(v.Now()) != cause.None {
+	q = t.Spendable(v, q)
+	if t.keptInside(v.Now()) != cause.None {
 		q.Tokens = 0
 	}
 	if t.limit != nil {
@@ -72,7 +73,8 @@ func (t *Tenant) Tightest(v bucket.View) (l binding.Limit, rate allocator.Rate) 
 	if t.keptInside(v.Now()) != cause.None {
 		l.Remaining = 0
 	}
-	if l.Tighten(t.describeAllowance(v.Now(), 0)); l.Renews {
+	l.Tighten(t.describeAllowance(v.Now(), 0))
+	if l.Renews {
 		rate = 0
 	}
 	return l, rate

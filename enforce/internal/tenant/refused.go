@@ -88,7 +88,8 @@ func (s *refusedSet) add(now int64, key uint64, name string) *refusedTenant {
 
 func (x *refusedTenant) count(now, cost int64) {
 	if span, was := now/refusedSpan, x.span.Load(); span > was && x.span.CompareAndSwap(was, span) {
-		if x.past.Store(x.present.Swap(0)); span > was+1 {
+		x.past.Store(x.present.Swap(0))
+		if span > was+1 {
 			x.past.Store(0)
 		}
 	}

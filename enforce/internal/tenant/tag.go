@@ -51,7 +51,8 @@ func (f *Fair) locate(st *position, r *Request, again bool) {
 		a, note = f.registry.find(a, key, name)
 		f.tags.SetNote(st.tag, key, note)
 	}
-	if st.account = a; a != nil {
+	st.account = a
+	if a != nil {
 		st.weight, st.limit = Weight(a.weight.Load()), a.limit.Load()
 		if Weight(a.tagWeight.Load()) != st.weight {
 			f.reweigh(st, r.Cost)

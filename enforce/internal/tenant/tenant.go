@@ -67,7 +67,8 @@ func (tb *Table) Refresh(t *Tenant, r *Request, again bool) {
 
 func (tb *Table) update(t *Tenant, r *Request, again bool) {
 	t.cost, t.named = r.Cost, r.Name != ""
-	if t.limit = nil; tb.fair != nil {
+	t.limit = nil
+	if tb.fair != nil {
 		tb.fair.locate(&t.position, r, again)
 	}
 	t.bounded = t.boundable && !t.limit.Own()
@@ -186,7 +187,8 @@ func (t *Tenant) LimitWaiters() *bucket.Waiters {
 
 // Return undoes Take.
 func (t *Tenant) Return() {
-	if t.returnToBound(t.cost); t.limit != nil {
+	t.returnToBound(t.cost)
+	if t.limit != nil {
 		t.limit.Refund(0, t.cost)
 	}
 }

@@ -36,7 +36,8 @@ func (f *Fair) measureOthers(began, now, rounds, moved int64) {
 	usual, minimum := f.baseReserve(size, large)
 
 	trim, missed := v.trim.Load(), min(bucket.BoundCost(starved)*bucket.Unit, size/missedParts)
-	switch decayed := earned / trimDecayBuckets; {
+	decayed := earned / trimDecayBuckets
+	switch {
 	case v.waiting() && size <= rate+rate/sleepMarginParts && (trim < 0 || lost > 0):
 		// This bucket is small enough to fill up while a refused client waits for its Retry-After.
 		// If all clients wait, the tokens that were reserved for other tenants are lost to

@@ -195,7 +195,8 @@ func (c *Config) admit(ctx context.Context, method string, to *charged) (err err
 				return err
 			}
 			defer func() {
-				if keys.Finish(err == nil); err == nil {
+				keys.Finish(err == nil)
+				if err == nil {
 					to.holds = keys.Start()
 				}
 			}()

@@ -179,7 +179,8 @@ func (m *middleware) admit(w http.ResponseWriter, r *http.Request, keys keyapi.C
 		}
 	}
 	if keys != nil {
-		if keys.Finish(ok); ok {
+		keys.Finish(ok)
+		if ok {
 			holds = keys.Start()
 		}
 	}

@@ -17,7 +17,8 @@ import (
 func lowestFactor(w *fixture, call func(nth int)) int64 {
 	second, lowest := adapttest.Follow(w.budgets[0].Limiter.Origin(), 100), int64(adapt.One)
 	for nth := range 800 {
-		if call(nth); nth%100 == 99 {
+		call(nth)
+		if nth%100 == 99 {
 			lowest = min(lowest, second().Factor)
 		}
 	}

@@ -30,7 +30,8 @@ func TestTheHandlerIsTheOriginOfABudgetWithAdapt(t *testing.T) {
 		wrap, _ := httplimit.New(httplimit.Config{Class: w.class(t, "low")})
 		h := wrap(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			io.Copy(io.Discard, r.Body)
-			if time.Sleep(200 * time.Millisecond); r.URL.Path == "/busy" {
+			time.Sleep(200 * time.Millisecond)
+			if r.URL.Path == "/busy" {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 			w.(http.Flusher).Flush()

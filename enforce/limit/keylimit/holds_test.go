@@ -121,7 +121,8 @@ func TestParallelRequestsWaitForTheStatusOfEarlierOnes(t *testing.T) {
 						serve(t.Context(), keys, func() int { served.Add(1); time.Sleep(tt.takes); return tt.status })
 					})
 				}
-				if requests.Wait(); served.Load() != int64(tt.served) {
+				requests.Wait()
+				if served.Load() != int64(tt.served) {
 					t.Errorf("%s, %+v: %d of 20 requests were served", server, tt, served.Load())
 				}
 			}
@@ -151,7 +152,8 @@ func TestAGuessCountsIfTheMiddlewareSeesNoStatus(t *testing.T) {
 func TestTheSlotOfAForgottenDecisionIsFreed(t *testing.T) {
 	keys := handle(t, policy.Limit{Name: "export", Concurrent: 1}) // its clock stands still, so no hold expires
 	d, err := keys.Decide(t.Context(), keylimit.Call{Limit: "export"}, "")
-	if runtime.GC(); err != nil || d.Quota != 1 || causeOf(t, keys, "export") != "concurrent" {
+	runtime.GC()
+	if err != nil || d.Quota != 1 || causeOf(t, keys, "export") != "concurrent" {
 		t.Fatalf("the call took no slot: %+v, %v", d, err)
 	}
 	runtime.KeepAlive(d)

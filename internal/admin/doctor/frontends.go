@@ -45,7 +45,8 @@ func (x *examination) checkTLS() {
 			x.fail("tls", "use PEM files that the node's user can read: a certificate with its chain, and the matching key", "%s.tls: %v", e.field, err)
 			continue
 		}
-		if until := f.Expires().Format(time.DateOnly); e.tls.Dir != "" {
+		until := f.Expires().Format(time.DateOnly)
+		if e.tls.Dir != "" {
 			x.ok("tls", "%s.tls: the first certificate to expire is valid until %s", e.field, until)
 		} else {
 			x.ok("tls", "%s.tls: %s is valid until %s", e.field, e.tls.CertFile, until)

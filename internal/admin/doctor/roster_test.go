@@ -20,7 +20,8 @@ func TestRostersThatStrandCapacity(t *testing.T) {
 		for i, w := range weights {
 			x.cfg.Nodes = append(x.cfg.Nodes, config.Node{Name: fmt.Sprint("n", i), Weight: w})
 		}
-		if x.checkRoster(); len(x.checks) != 1 || !strings.Contains(fmt.Sprint(x.checks), want) {
+		x.checkRoster()
+		if len(x.checks) != 1 || !strings.Contains(fmt.Sprint(x.checks), want) {
 			t.Errorf("weights %v: want %q, got %v", weights, want, x.checks)
 		}
 	}
@@ -40,7 +41,8 @@ func TestAutomaticRostersThatCannotChange(t *testing.T) {
 		"is never removed":        {Nodes: 3, MaxNodes: 9, Majority: true},
 	} {
 		var x examination
-		if x.checkMembership(&api.Status{Membership: &m}); !strings.Contains(fmt.Sprint(x.checks), want) {
+		x.checkMembership(&api.Status{Membership: &m})
+		if !strings.Contains(fmt.Sprint(x.checks), want) {
 			t.Errorf("want %q, got %v", want, x.checks)
 		}
 	}

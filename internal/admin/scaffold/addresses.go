@@ -205,7 +205,8 @@ func (p *plan) assignAddresses(free func(netip.AddrPort) bool) error {
 	}
 	for i := 1; i < len(p.nodes); i++ {
 		n := &p.nodes[i]
-		if n.frontend, n.gossip, n.admin = first.frontend, first.gossip, first.admin; p.local() {
+		n.frontend, n.gossip, n.admin = first.frontend, first.gossip, first.admin
+		if p.local() {
 			n.frontend, n.gossip, n.admin = here.next(n.frontend), here.next(n.gossip), here.next(n.admin)
 		}
 	}

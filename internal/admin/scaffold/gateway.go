@@ -88,7 +88,8 @@ func (p *plan) planGateway() error {
 		if len(words) == 0 {
 			continue
 		}
-		if name = strings.Join(words, " "); len(words) > 1 {
+		name = strings.Join(words, " ")
+		if len(words) > 1 {
 			return &AnswerError{Teams, quote(name) + " has a space, which a team's name cannot have", "write " + strings.Join(words, "-") + ", or a comma between two teams"}
 		}
 		if list, err := teams.Parse(name + " sk-any"); err != nil || !list.Has(name) {

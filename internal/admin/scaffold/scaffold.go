@@ -330,7 +330,8 @@ func (p *plan) startSteps() []Step {
 		secrets = append(secrets, f.Name)
 	}
 	copyFiles := "Copy " + SharedFile + " and " + strings.Join(secrets, " and ") + " into one directory (for systemd, /etc/subak) on"
-	if first := p.nodes[0]; len(p.nodes) == 1 {
+	first := p.nodes[0]
+	if len(p.nodes) == 1 {
 		start := Step{"Start the node", []string{run + " >refused.log 2>subak.log &"}}
 		if !p.local() {
 			start.Purpose = copyFiles + " " + first.host + ", and start the node there"

@@ -64,7 +64,8 @@ func (w *writer) setFallbacks(buckets []*bucket) error {
 		if !named {
 			f = w.fallback[""]
 		}
-		if b.fallback = number(perSecond(f.rate) / float64(b.Cost*parts[b.name()])); f.pass {
+		b.fallback = number(perSecond(f.rate) / float64(b.Cost*parts[b.name()]))
+		if f.pass {
 			b.fallback = `"pass"`
 		}
 	}

@@ -119,7 +119,8 @@ func (p *plan) HAProxyFrontend() ([]string, error) {
 	f.comment("The request draws a ticket, and passes if the list has its number.")
 	sc := fmt.Sprint("sc", p.counters.bucket)
 	f.do("track-"+sc+" var(txn.subak) table subak_buckets", "")
-	if counted := " { " + sc + "_inc_gpc0 ge 0 }"; slices.ContainsFunc(p.Buckets, (*bucket).refuses) {
+	counted := " { " + sc + "_inc_gpc0 ge 0 }"
+	if slices.ContainsFunc(p.Buckets, (*bucket).refuses) {
 		if p.Blocks() {
 			f.refuse(p.blockedHeaders(), "", "%[var(txn.subak_policy)]", overLimit+" { var(txn.subak_blocked) -m found }"+counted)
 		}

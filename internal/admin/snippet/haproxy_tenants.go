@@ -170,7 +170,8 @@ func (f *frontend) choose(b *bucket, here string) (t limitParams, limited string
 		for _, name := range paramNames() {
 			values = append(values, l.params(b)[name])
 		}
-		if text := "str(" + strings.Join(values, ":") + ")"; l == b.each {
+		text := "str(" + strings.Join(values, ":") + ")"
+		if l == b.each {
 			f.set("terms", text, here)
 		} else if names := haproxyQuoteAll("=", l.names); len(names) > 0 {
 			f.set("terms", text, here+f.anyOf(tenantName+" -m str", names))

@@ -131,7 +131,8 @@ func (p *plan) insert(t *template.Template, f File) (string, error) {
 		if i == at {
 			block("", "sections")
 		}
-		if out.WriteString(line + "\n"); strings.TrimSpace(line) == marker {
+		out.WriteString(line + "\n")
+		if strings.TrimSpace(line) == marker {
 			block("    ", "rules")
 		}
 	}

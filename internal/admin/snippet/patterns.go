@@ -37,7 +37,8 @@ func pcre(flags, pattern, slash, end string) string {
 	for i := 1; i < len(parts)-1; i++ {
 		text += "(?>.*?" + literal(parts[i], slash) + ")"
 	}
-	if last := parts[len(parts)-1]; len(parts) > 1 {
+	last := parts[len(parts)-1]
+	if len(parts) > 1 {
 		if last == "" {
 			return text
 		}

@@ -188,7 +188,8 @@ func (v *view) originWords(b *core.Budget, k, i int, node string) (words []strin
 	unit := v.shownUnit(b)
 	s := api.Budget{ShedTo: Units(b.ShedTo()), Adapt: v.adaptStatus(b)}
 	if a := s.Adapt; a != nil {
-		if words = append(words, "By adapt, "+a.Words+"."); s.Lowered() && a.Factor > 0 {
+		words = append(words, "By adapt, "+a.Words+".")
+		if s.Lowered() && a.Factor > 0 {
 			words[0] = "By adapt, the budget is " + a.Words + "."
 		}
 		if a.Seen != "" {

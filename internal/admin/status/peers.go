@@ -19,7 +19,8 @@ func (b *Reporter) logPeers(v *view) {
 		if m.Self || !known && !m.Live { // peers that were never live are reported by the readiness check
 			continue
 		}
-		switch live[name] = m.Live; {
+		live[name] = m.Live
+		switch {
 		case was && !m.Live:
 			if seen.Members == nil {
 				v.members(&seen)

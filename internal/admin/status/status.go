@@ -141,7 +141,8 @@ func (b *Reporter) Status(f Facts, withCells func(budget string) bool) *api.Stat
 	s.Provisional, s.Member = f.Provisional, !f.Provisional && c.Position() >= 0
 	// A node that has not joined a cluster has only an epoch derived from its own file, which is
 	// not in force.
-	if l := v.ledger; !f.Provisional {
+	l := v.ledger
+	if !f.Provisional {
 		s.Epoch = api.Epoch{
 			Version: l.Epoch.Version, Hash: fmt.Sprintf("%016x", l.Epoch.Hash),
 			Fingerprint: fmt.Sprintf("%016x", c.Epoch().Root), Acked: l.Acked, Active: l.Active == l.Epoch,

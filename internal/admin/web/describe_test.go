@@ -35,7 +35,8 @@ func TestEveryKeyThatIsReadFromAQueryIsDescribed(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, m := range reads.FindAllStringSubmatch(string(text), -1) {
-			if found++; !described[m[1]] && !strings.HasSuffix(file, "_test.go") {
+			found++
+			if !described[m[1]] && !strings.HasSuffix(file, "_test.go") {
 				t.Errorf("%s reads the key %s, which describe.go lacks", file, m[1])
 			}
 		}

@@ -57,7 +57,8 @@ func TestAPageListsAFewBudgetsAndSumsUpAll(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if resp.Body.Close(); resp.StatusCode != http.StatusBadRequest {
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusBadRequest {
 			t.Errorf("%s gets %d, want 400", query, resp.StatusCode)
 		}
 	}

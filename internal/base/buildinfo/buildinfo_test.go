@@ -30,7 +30,8 @@ func TestTheVersionIsSubaksHoweverItWasBuilt(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := describe(build, c.linked)
-		if got.Go, got.Platform = "", ""; got != c.want {
+		got.Go, got.Platform = "", ""
+		if got != c.want {
 			t.Errorf("%s: got %+v, want %+v", c.name, got, c.want)
 		}
 	}

@@ -64,7 +64,8 @@ func (p *pair) refresh(certFile, keyFile string, now time.Time) error {
 			return err
 		}
 	}
-	if p.infos = infos; slices.ContainsFunc(infos, func(i fs.FileInfo) bool { return now.Sub(i.ModTime()).Abs() < timeResolution }) {
+	p.infos = infos
+	if slices.ContainsFunc(infos, func(i fs.FileInfo) bool { return now.Sub(i.ModTime()).Abs() < timeResolution }) {
 		p.infos = nil
 	}
 	if sum := sha256.Sum256(bytes.Join(texts, []byte{0})); sum != p.sum {
@@ -136,7 +137,8 @@ func firstCertificate(text []byte) (der []byte, err error) {
 	blocks := 0
 	block, rest := pem.Decode(text)
 	for ; block != nil; block, rest = pem.Decode(rest) {
-		if blocks++; der == nil && block.Type == "CERTIFICATE" {
+		blocks++
+		if der == nil && block.Type == "CERTIFICATE" {
 			der = block.Bytes
 		}
 	}

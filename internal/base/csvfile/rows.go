@@ -74,10 +74,12 @@ func (t *Rows) readLine() (line, bool) {
 		return line{}, false
 	}
 	text, err := t.src.next()
-	if t.err = err; err != nil {
+	t.err = err
+	if err != nil {
 		return line{}, false
 	}
-	if t.count++; len(bytes.TrimSpace(text)) > 0 && text[len(text)-1] != '\n' {
+	t.count++
+	if len(bytes.TrimSpace(text)) > 0 && text[len(text)-1] != '\n' {
 		t.Unended = t.count
 	}
 	return line{t.count, string(text)}, true
@@ -167,7 +169,8 @@ func splitCells(cells []string, text string, separator byte) ([]string, cellsSta
 		} else if strings.TrimSpace(text[:end]) != "" {
 			return cells, malformed
 		}
-		if cells = append(cells, cell); end == len(text) {
+		cells = append(cells, cell)
+		if end == len(text) {
 			return cells, complete
 		}
 		text = text[end+1:]
@@ -205,7 +208,8 @@ func CountLines(r io.Reader, most int) (lines int, err error) {
 			continue
 		}
 		b := buf[:n]
-		if lines += bytes.Count(b, []byte("\n")) + bytes.Count(b, []byte("\r")) - bytes.Count(b, []byte("\r\n")); last == '\r' && b[0] == '\n' {
+		lines += bytes.Count(b, []byte("\n")) + bytes.Count(b, []byte("\r")) - bytes.Count(b, []byte("\r\n"))
+		if last == '\r' && b[0] == '\n' {
 			lines--
 		}
 		last = b[n-1]

@@ -17,11 +17,13 @@ func TestAFalseLengthTakesLittleMemory(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		for range times {
-			if v.Part = nil; Msgpack([]byte(damaged), &v) == nil {
+			v.Part = nil
+			if Msgpack([]byte(damaged), &v) == nil {
 				t.Fatalf("%q was read", damaged)
 			}
 		}
-		if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > times*most {
+		runtime.ReadMemStats(&after)
+		if after.TotalAlloc-before.TotalAlloc > times*most {
 			t.Errorf("%q took %d MiB each time", damaged, (after.TotalAlloc-before.TotalAlloc)/times>>20)
 		}
 	}

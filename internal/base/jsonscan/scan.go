@@ -121,7 +121,8 @@ func (s *Scanner) stringPart(p []byte) []byte {
 		weight += int(weightByFirstBits[p[end]>>4])
 	}
 	s.keep(p[:end])
-	if s.size += int64(weight); end == len(p) {
+	s.size += int64(weight)
+	if end == len(p) {
 		return nil
 	}
 	if s.escaped = p[end] == '\\'; !s.escaped {

@@ -23,12 +23,15 @@ func (m *messages) Write(p []byte) {
 			m.head(p[0])
 		} else {
 			n = int(min(m.left, uint64(len(p))))
-			if m.left -= uint64(n); m.first&controlBit == 0 {
+			m.left -= uint64(n)
+			if m.first&controlBit == 0 {
 				m.to.Write(p[:n])
 			}
 		}
-		if p = p[n:]; m.inHead >= 2 && m.longer == 0 && m.left == 0 {
-			if m.inHead = 0; m.first&(finalBit|controlBit) == finalBit {
+		p = p[n:]
+		if m.inHead >= 2 && m.longer == 0 && m.left == 0 {
+			m.inHead = 0
+			if m.first&(finalBit|controlBit) == finalBit {
 				m.to.Reset()
 			}
 		}

@@ -85,7 +85,8 @@ func ParseSum(text string) Sum {
 // AppendDollars appends an amount of microdollars in the notation of configuration files: $500,
 // $0.50 or $0.000125.
 func AppendDollars(dst []byte, micro int64) []byte {
-	if dst = append(dst, '$'); micro%Dollar == 0 {
+	dst = append(dst, '$')
+	if micro%Dollar == 0 {
 		return strconv.AppendInt(dst, micro/Dollar, 10)
 	}
 	return Sum{Micro: micro}.appendTo(dst)

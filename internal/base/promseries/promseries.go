@@ -58,7 +58,8 @@ type metric struct {
 func (m *metric) Desc() *prometheus.Desc { return m.family.Desc }
 
 func (m *metric) Write(out *dto.Metric) error {
-	if out.Label = m.labels; m.family.counter {
+	out.Label = m.labels
+	if m.family.counter {
 		out.Counter = &dto.Counter{Value: &m.value}
 	} else {
 		out.Gauge = &dto.Gauge{Value: &m.value}

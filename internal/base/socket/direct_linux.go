@@ -104,7 +104,8 @@ func (c *call) once(number, fd, flags uintptr) bool {
 	for {
 		left := c.bytes[c.n:]
 		n, _, errno := syscall.RawSyscall6(number, fd, uintptr(unsafe.Pointer(unsafe.SliceData(left))), uintptr(len(left)), flags, 0, 0)
-		if c.errno = errno; errno == 0 {
+		c.errno = errno
+		if errno == 0 {
 			c.n += int(n)
 		}
 		if errno != syscall.EINTR {

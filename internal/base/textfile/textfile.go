@@ -106,7 +106,8 @@ func (l *Lines) Next() ([]byte, error) {
 	if bytes.HasPrefix(text, []byte("```")) && len(text) <= len("```plaintext") {
 		text = nil
 	}
-	if l.line = append(l.line[:0], text...); ended {
+	l.line = append(l.line[:0], text...)
+	if ended {
 		l.line = append(l.line, '\n')
 	}
 	return l.line, nil

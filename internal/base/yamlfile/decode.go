@@ -86,7 +86,8 @@ func (d *decoder) decodeSwitch(path string, n ast.Node, v reflect.Value) bool {
 		return false
 	}
 	var on bool
-	if d.leaf(path, n, reflect.ValueOf(&on).Elem()); !on {
+	d.leaf(path, n, reflect.ValueOf(&on).Elem())
+	if !on {
 		v.SetZero()
 	}
 	return true

@@ -81,7 +81,8 @@ func cutAtComma(list *ast.SequenceNode, i int, entry reflect.Type) (whole string
 		if next == "" || !unicode.IsDigit(rune(next[0])) {
 			break
 		}
-		if whole, ok = whole+","+next, true; !isNumber(next) {
+		whole, ok = whole+","+next, true
+		if !isNumber(next) {
 			break
 		}
 	}

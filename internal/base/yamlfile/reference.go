@@ -67,7 +67,8 @@ func (d *decoder) expand(path, written string) (text string, refers, ok bool) {
 			return strings.ReplaceAll(ref, "$${", "${")
 		}
 		source, fallback, hasFallback := strings.Cut(strings.TrimSuffix(ref[len("${"):], "}"), ":-")
-		if sources = append(sources, source); !needed {
+		sources = append(sources, source)
+		if !needed {
 			return ""
 		}
 		value, err := d.read(ref, source)

@@ -45,7 +45,8 @@ func hideColons(s string) string {
 		return s
 	}
 	rest, endsKey := strings.CutSuffix(s, ":")
-	if rest = strings.ReplaceAll(rest, ":", colonStandIn); endsKey {
+	rest = strings.ReplaceAll(rest, ":", colonStandIn)
+	if endsKey {
 		return rest + ":"
 	}
 	return rest

@@ -57,7 +57,8 @@ func TestAMinorityOfAServicesAddressesDoesNotRegroup(t *testing.T) {
 		t.Fatalf("half of the addresses went ahead: %+v", s)
 	}
 	env.Services = nil // the other pod has ended
-	if run(4 * time.Second); len(p.begun) != 1 {
+	run(4 * time.Second)
+	if len(p.begun) != 1 {
 		t.Errorf("the only living process founded nothing: %+v", a.Status(now))
 	}
 }
@@ -65,7 +66,8 @@ func TestAMinorityOfAServicesAddressesDoesNotRegroup(t *testing.T) {
 func TestARecordOfALaterFormatIsNeverReplaced(t *testing.T) {
 	a, _ := regrouping()
 	a.witness.withPods = true
-	if a.OnRead(0, WitnessState{Record: []byte{snapshotFormat + 1}, Pods: []string{""}}, nil); a.witness.observation != nil || a.Status(0).WitnessErr == nil {
+	a.OnRead(0, WitnessState{Record: []byte{snapshotFormat + 1}, Pods: []string{""}}, nil)
+	if a.witness.observation != nil || a.Status(0).WitnessErr == nil {
 		t.Error("a record of a later format was accepted")
 	}
 }

@@ -39,7 +39,8 @@ func (a *Agent) foundIfRequested(now int64) {
 	if err == nil {
 		err = a.begin(now, s)
 	}
-	if a.events.Err = err; err == nil {
+	a.events.Err = err
+	if err == nil {
 		a.rival.unsureUntil = now + int64(time.Minute)
 	}
 }

@@ -20,7 +20,8 @@ func (a *Agent) followMajority(now int64) {
 		}
 	}
 	if c == nil || !c.Majority(now) {
-		if m.since = 0; c == nil || now-m.seenAt > int64(a.cfg.RemoveAfter) {
+		m.since = 0
+		if c == nil || now-m.seenAt > int64(a.cfg.RemoveAfter) {
 			m.before = 0
 		}
 		if now < m.lostAt && a.pledgeBroken() { // an invited peer runs another lineage, so regroup again without the usual wait

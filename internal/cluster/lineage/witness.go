@@ -93,12 +93,14 @@ func (a *Agent) OnRead(now int64, s WitnessState, err error) {
 	case damage != nil:
 		a.events.RecordsLost++
 	}
-	if w.observation = nil; err != nil {
+	w.observation = nil
+	if err != nil {
 		w.finishRequest(now, err)
 		w.saving = nil
 		return
 	}
-	if w.recorded = record.Lineage; w.withPods {
+	w.recorded = record.Lineage
+	if w.withPods {
 		w.observation = &observation{s.Version, record, s.Pods, w.requestedAt, now}
 	}
 	if w.saving == nil || !a.saves(now) || !w.withPods && w.recorded != a.lineage() {
@@ -112,7 +114,8 @@ func (a *Agent) OnRead(now int64, s WitnessState, err error) {
 // OnSwapped processes the result of [Process.SwapWitness].
 func (a *Agent) OnSwapped(now int64, err error) {
 	w := &a.witness
-	if w.swapErr = err; errors.Is(err, ErrChanged) {
+	w.swapErr = err
+	if errors.Is(err, ErrChanged) {
 		w.swapErr = nil
 	}
 	w.finishRequest(now, nil)
@@ -205,7 +208,8 @@ const (
 func (a *Agent) keepRecord(now int64) {
 	w := &a.witness
 	if !a.saves(now) {
-		if w.saved = nil; a.majority.since != 0 {
+		w.saved = nil
+		if a.majority.since != 0 {
 			w.err, w.swapErr = nil, nil // another process is responsible for the record, and reports its errors
 		}
 		return

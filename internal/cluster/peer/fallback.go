@@ -135,7 +135,8 @@ func (f *Fallback) Deliver(from string, fragment Fragment) {
 }
 
 func (p *pendingResponse) add(fragment Fragment) {
-	if p.fragments[fragment.Index] = fragment.Data; len(p.fragments) != fragment.Count {
+	p.fragments[fragment.Index] = fragment.Data
+	if len(p.fragments) != fragment.Count {
 		return
 	}
 	var parts [][]byte

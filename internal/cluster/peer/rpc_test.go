@@ -171,7 +171,8 @@ func TestABusyMethodQueuesItsCallsAndDelaysNoOther(t *testing.T) {
 		if _, err := caller.Call(t.Context(), "b", "echo", nil); err != nil || started.Load() != maxRunning {
 			t.Errorf("another method: %v, with %d slow calls started, want %d", err, started.Load(), maxRunning)
 		}
-		if calls.Wait(); started.Load() != 3*maxRunning {
+		calls.Wait()
+		if started.Load() != 3*maxRunning {
 			t.Errorf("%d runs for %d calls", started.Load(), 3*maxRunning)
 		}
 	})

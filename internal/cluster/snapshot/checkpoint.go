@@ -153,7 +153,8 @@ type collector struct {
 }
 
 func (c *collector) Add(chunk Chunk) error {
-	if c.size += len(chunk.Data); !c.overflowed() {
+	c.size += len(chunk.Data)
+	if !c.overflowed() {
 		c.chunks = append(c.chunks, chunk)
 	}
 	return nil

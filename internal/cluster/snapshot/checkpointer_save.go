@@ -75,15 +75,19 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 	save := &saver{participants: p, trailer: Trailer{Until: map[string]time.Time{}}}
 	for _, x := range k.checkpointKinds() {
 		all := &collector{}
-		if save.out = all; x.Name == durable.GapLog {
+		save.out = all
+		if x.Name == durable.GapLog {
 			all.chunks = k.exportHere(ctx, x, s) // all nodes have the same log of gaps
 		} else if err := save.addKind(ctx, x); err != nil {
 			return false, err
 		}
 		if x.Copies > 0 {
 			s.spare, s.Trimmed = append(s.spare, all.chunks...), s.Trimmed || all.overflowed()
-		} else if s.needed = append(s.needed, all.chunks...); all.overflowed() {
-			s.lack(x.Name)
+		} else {
+			s.needed = append(s.needed, all.chunks...)
+			if all.overflowed() {
+				s.lack(x.Name)
+			}
 		}
 	}
 	old, live := &r.stored, k.cfg.Live()
@@ -111,7 +115,8 @@ func (k *Checkpointer) gatherAll(ctx context.Context, p *participants, r *witnes
 		if unknown == nil && (x.Copies == 0 || !doubtful || c.Data == nil) {
 			continue
 		}
-		if s.until[c.Kind] = latestUntil(time.Time{}, s.until, old.until)[c.Kind]; i < len(old.needed) {
+		s.until[c.Kind] = latestUntil(time.Time{}, s.until, old.until)[c.Kind]
+		if i < len(old.needed) {
 			s.needed = append(s.needed, c)
 		} else {
 			s.spare = append(s.spare, c)

@@ -35,7 +35,8 @@ func (k *Checkpointer) start(ctx context.Context) (registered bool) {
 		if ctx.Err() != nil {
 			return false
 		}
-		if k.recordResult(err); k.merged || optional {
+		k.recordResult(err)
+		if k.merged || optional {
 			break
 		}
 		if time.Since(began) > durable.CatchUpMax {
@@ -95,7 +96,8 @@ func (k *Checkpointer) restore(ctx context.Context) error {
 			}
 		}
 		s := k.mergeHere(ctx, r)
-		if k.merged = ctx.Err() == nil; continued && !r.behind() && slices.Contains(s.Running, k.cfg.Node) {
+		k.merged = ctx.Err() == nil
+		if continued && !r.behind() && slices.Contains(s.Running, k.cfg.Node) {
 			return ctx.Err()
 		}
 		s.Stopped = without(s.Stopped, k.cfg.Node)
@@ -148,7 +150,8 @@ func (k *Checkpointer) mergeEverywhere(ctx context.Context, p *participants, r *
 		if err := p.survey(ctx); err != nil {
 			return false, err
 		}
-		if all.conclude(before, kinds); !all.result.Repeat {
+		all.conclude(before, kinds)
+		if !all.result.Repeat {
 			return false, nil
 		}
 		moved = true
@@ -190,7 +193,8 @@ func (k *Checkpointer) mergeHere(ctx context.Context, r *witnessState) *checkpoi
 		if err == nil || unmerged[c.Kind] {
 			continue
 		}
-		if unmerged[c.Kind] = true; !continued && ctx.Err() == nil {
+		unmerged[c.Kind] = true
+		if !continued && ctx.Err() == nil {
 			k.cfg.Driver.Report(durable.Gap{
 				ID: fmt.Sprintf("%s-%08x", c.Kind, uint32(old.Version)), Kind: c.Kind, To: since, Expires: old.until[c.Kind],
 				Cause: fmt.Sprintf("%s could not restore all %s from %s: %v", k.cfg.Node, c.Kind, k.witness.Secret, err),

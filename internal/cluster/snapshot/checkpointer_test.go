@@ -228,7 +228,8 @@ func TestAnUnusableSecretIsALoss(t *testing.T) {
 			p.stop("d")
 			_, last := p.secret.state()
 			spoil(p.secret, older, last)
-			if p = p.replace("e", "f"); cause == outdated {
+			p = p.replace("e", "f")
+			if cause == outdated {
 				p.expect([]int{7}, 10, cause)
 			} else {
 				p.expect(nil, 0, cause)

@@ -34,7 +34,8 @@ func encode(t testing.TB, h Header, chunks []Chunk, trailer Trailer) []byte {
 	w, err := NewWriter(&file, h)
 	for _, c := range chunks {
 		before := file.Len()
-		if err = errors.Join(err, w.Add(c)); file.Len()-before != c.Size() {
+		err = errors.Join(err, w.Add(c))
+		if file.Len()-before != c.Size() {
 			t.Fatalf("a chunk took %d bytes, but its size is %d", file.Len()-before, c.Size())
 		}
 	}

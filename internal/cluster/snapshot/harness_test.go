@@ -265,7 +265,8 @@ func (k *numbers) Save(bool) (err error) {
 
 func (k *numbers) Progress() (p durable.Progress) {
 	k.node.cluster.with(func() {
-		if p.Waiting = k.waiting; len(k.has) > 0 {
+		p.Waiting = k.waiting
+		if len(k.has) > 0 {
 			p.Until = time.Now().AddDate(0, 0, 10)
 		}
 	})
@@ -273,7 +274,8 @@ func (k *numbers) Progress() (p durable.Progress) {
 }
 
 func (k *numbers) Placement() (p durable.Placement) {
-	if c := k.node.cluster; k.about.Copies > 0 {
+	c := k.node.cluster
+	if k.about.Copies > 0 {
 		c.with(func() { p.Version = c.version })
 	}
 	return p
@@ -288,7 +290,8 @@ func (k *numbers) Export(_ context.Context, scope durable.Scope) iter.Seq2[[]byt
 		defer c.with(func() { k.exporting-- })
 		for i := range 100 {
 			var wanted bool
-			if c.with(func() { wanted = k.has[i] && (!scope.Owned || k.holderLocked(i, 0)) }); wanted {
+			c.with(func() { wanted = k.has[i] && (!scope.Owned || k.holderLocked(i, 0)) })
+			if wanted {
 				if !yield([]byte(strconv.Itoa(i)+strings.Repeat(" ", c.padding)), nil) {
 					return
 				}

@@ -196,7 +196,8 @@ func (r *restorer) add(ctx context.Context, c Chunk) error {
 
 func (r *restorer) sendBatch(ctx context.Context) error {
 	batch := r.batch
-	if r.batch, r.batchSize = (mergeRequest{}), 0; len(batch.Chunks) == 0 {
+	r.batch, r.batchSize = (mergeRequest{}), 0
+	if len(batch.Chunks) == 0 {
 		return nil
 	}
 	return r.broadcast(ctx, batch.Kind, mergeMethod, batch)

@@ -50,7 +50,8 @@ func TestRuleRestoreLeavesGap_AllFactsReturnAndTheTimeSinceTheSaveIsALossOnce(t 
 		c.nodes["a"].driver.Accept(nil)
 		time.Sleep(time.Minute)
 		accepted := c.nodes["c"].driver.List("")
-		if c.restore("c", file); c.facts() != want || !reflect.DeepEqual(c.nodes["c"].driver.List(""), accepted) || accepted[0].Open(time.Now()) {
+		c.restore("c", file)
+		if c.facts() != want || !reflect.DeepEqual(c.nodes["c"].driver.List(""), accepted) || accepted[0].Open(time.Now()) {
 			t.Errorf("after a second restore: %s%+v", c.facts(), c.nodes["c"].driver.List(""))
 		}
 	})
@@ -98,7 +99,8 @@ func TestARestoreIntoAClusterThatLostNothingRaisesNoAlarm(t *testing.T) {
 		file, _ = single.save("a")
 		first.stop()
 		time.Sleep(time.Hour)
-		if single.start("a", dir); single.restore("a", file).Losses != nil {
+		single.start("a", dir)
+		if single.restore("a", file).Losses != nil {
 			t.Error("a restart with the disk counts as the loss of the cluster")
 		}
 	})

@@ -75,7 +75,8 @@ func (c *cluster) whenExportingCounts(f func() error) {
 		if to == "b" && method == exportMethod {
 			time.Sleep(time.Second)
 			var begun bool
-			if c.with(func() { begun = c.nodes["a"].counts.exports > 0 }); begun {
+			c.with(func() { begun = c.nodes["a"].counts.exports > 0 })
+			if begun {
 				return f()
 			}
 		}
@@ -119,7 +120,8 @@ func TestAnExportThatLosesItsPositionBeginsAgain(t *testing.T) {
 		c.fill(20)
 		var calls atomic.Int32
 		c.whenExportingCounts(func() error {
-			if b := c.nodes["b"]; calls.Add(1) == 2 { // the call is served twice, and its first response is lost
+			b := c.nodes["b"]
+			if calls.Add(1) == 2 { // the call is served twice, and its first response is lost
 				e := b.exports.waiting[0]
 				b.serveExport(t.Context(), exportRequest{ID: e.id, Batch: e.batch, Kind: durable.KeyCounts, Owned: true})
 			}
@@ -157,7 +159,8 @@ func TestInterruptedSavesLeaveNothingBehind(t *testing.T) {
 		if open() == 0 || open() > maxExports {
 			t.Errorf("%d exports are open", open())
 		}
-		if time.Sleep(exportIdle + time.Second); open() != 0 {
+		time.Sleep(exportIdle + time.Second)
+		if open() != 0 {
 			t.Errorf("%d exports are still open", open())
 		}
 	})
@@ -171,7 +174,8 @@ func TestASaveLacksTheUsageAtAnOlderRelease(t *testing.T) {
 			c.fail("b", how)
 			p, _ := c.nodes["a"].findParticipants(t.Context())
 			s := saver{participants: p, trailer: Trailer{Until: map[string]time.Time{durable.Usage: durable.Forever}}}
-			if s.checkCopies(kind{Description: durable.Description{Name: durable.Usage}}, p.latest); len(s.trailer.Lacks) != lacks {
+			s.checkCopies(kind{Description: durable.Description{Name: durable.Usage}}, p.latest)
+			if len(s.trailer.Lacks) != lacks {
 				t.Errorf("%v: it lacks %v", how, s.trailer.Lacks)
 			}
 		})

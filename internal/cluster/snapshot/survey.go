@@ -81,7 +81,8 @@ func (s survey) settled(kind string) bool {
 	views := map[uint64]bool{}
 	for _, state := range s {
 		k := state.Kinds[kind]
-		if views[k.Holders] = true; k.Moving || k.CatchingUp {
+		views[k.Holders] = true
+		if k.Moving || k.CatchingUp {
 			return false
 		}
 	}
@@ -129,7 +130,8 @@ func (p *participants) survey(ctx context.Context) error {
 	})
 	p.latest = survey{}
 	for i, node := range nodes {
-		if p.latest[node] = states[i]; errs[i] != nil {
+		p.latest[node] = states[i]
+		if errs[i] != nil {
 			p.drop(node, errs[i])
 		}
 	}

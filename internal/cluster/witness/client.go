@@ -76,7 +76,8 @@ func open(cluster, dir string, getenv func(string) string) (*Client, error) {
 	if err := cmp.Or(errToken, errNamespace, errAuthority); err != nil {
 		return nil, err
 	}
-	if c.namespace, c.pod = namespace, podOf(token); c.pod == "" {
+	c.namespace, c.pod = namespace, podOf(token)
+	if c.pod == "" {
 		return nil, fmt.Errorf("%s/token names no pod; fix: let the kubelet mount the token, instead of a Secret", dir)
 	}
 	roots := x509.NewCertPool()

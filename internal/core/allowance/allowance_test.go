@@ -199,7 +199,8 @@ func TestAChangedAmountCountsWhatWasSpent(t *testing.T) {
 		for _, m := range l.nodes {
 			l.configure(m)
 		}
-		if l.rounds(80, l.nodes, 3); l.spent != l.amount {
+		l.rounds(80, l.nodes, 3)
+		if l.spent != l.amount {
 			t.Errorf("spent %d of %d", l.spent, l.amount)
 		}
 	}
@@ -213,7 +214,8 @@ func TestACleanRestartLosesNothingAndACrashLittle(t *testing.T) {
 			l.nodes[0].Close()
 		}
 		l.start(l.nodes[0])
-		if l.rounds(150, l.nodes, 1); l.spent > 5000 || l.spent < 5000-lost {
+		l.rounds(150, l.nodes, 1)
+		if l.spent > 5000 || l.spent < 5000-lost {
 			t.Errorf("clean %v: spent %d", clean, l.spent)
 		}
 	}
@@ -224,7 +226,8 @@ func TestAnIdleClusterStopsSaving(t *testing.T) {
 		l := newTestCluster(1, 5, amount)
 		l.rounds(40, l.nodes, 0)
 		disk := l.nodes[0].disk
-		if l.rounds(40, l.nodes, 0); disk != l.nodes[0].disk {
+		l.rounds(40, l.nodes, 0)
+		if disk != l.nodes[0].disk {
 			t.Errorf("an allowance of %d is still being saved", amount)
 		}
 	}
@@ -251,7 +254,8 @@ func TestANodeThatCannotSaveSpendsNothingTwice(t *testing.T) {
 	l.rounds(40, l.nodes, 1)
 	l.nodes[0].diskFull = false
 	l.start(l.nodes[0])
-	if l.rounds(40, l.nodes, 1); l.spent != 1000 {
+	l.rounds(40, l.nodes, 1)
+	if l.spent != 1000 {
 		t.Errorf("spent %d", l.spent)
 	}
 }
@@ -263,7 +267,8 @@ func TestAnOldRowIsNoVoteForANodeThatLostItsState(t *testing.T) {
 	m.disk = nil
 	l.start(m)
 	m.Read(l.now, "n1", 1, false, old)
-	if l.step(m); m.open[0].Complete {
+	l.step(m)
+	if m.open[0].Complete {
 		t.Error("the empty table counts as complete")
 	}
 }
@@ -282,7 +287,8 @@ func TestTheCountOutlivesAllNodesThatAreReplacedInTurn(t *testing.T) {
 			l.configure(m)
 		}
 	}
-	if l.rounds(200, l.nodes, 3); l.spent != l.amount {
+	l.rounds(200, l.nodes, 3)
+	if l.spent != l.amount {
 		t.Errorf("spent %d of %d", l.spent, l.amount)
 	}
 }
@@ -319,7 +325,8 @@ func TestClaimsRiseWhileAChangeOfTheRosterIsPending(t *testing.T) {
 		l.configure(m)
 	}
 	const rounds = 200
-	if l.rounds(rounds, l.nodes[:2], 2); l.spent < rounds*100*95/100 {
+	l.rounds(rounds, l.nodes[:2], 2)
+	if l.spent < rounds*100*95/100 {
 		t.Errorf("%d of %d requests passed", l.spent, rounds*100)
 	}
 }
@@ -331,7 +338,8 @@ func TestAMemberThatIsBeingRemovedConfirmsNothing(t *testing.T) {
 	l.roster, m.pending = []string{"n0", "n2"}, true
 	l.configure(m)
 	granted := m.open[0].Granted
-	if l.rounds(100, l.nodes[:2], 1); l.spent > granted {
+	l.rounds(100, l.nodes[:2], 1)
+	if l.spent > granted {
 		t.Errorf("%d were spent, of which the other member that stays knows %d", l.spent, granted)
 	}
 }

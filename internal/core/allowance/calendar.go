@@ -23,7 +23,8 @@ type calendars struct {
 // SetCalendar sets the calendar of the adopted epoch. It takes effect only when that epoch is in
 // force. Until then the change may be abandoned, and a member may run a version without calendars.
 func (c *calendars) SetCalendar(adopted calendar.Calendar) {
-	if c.adoptedCalendar = adopted; !c.known {
+	c.adoptedCalendar = adopted
+	if !c.known {
 		c.calendar, c.known = adopted, true
 	}
 }
@@ -51,7 +52,8 @@ func (s *StoredTable) end() time.Time {
 // setEnd sets the end of the window. For a UTC day or month it leaves End zero, which is the form
 // that releases without calendars understand.
 func (s *StoredTable) setEnd(end time.Time) {
-	if s.End = end; s.in(calendar.Calendar{}) {
+	s.End = end
+	if s.in(calendar.Calendar{}) {
 		s.End = time.Time{}
 	}
 }

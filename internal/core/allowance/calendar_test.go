@@ -34,7 +34,8 @@ func TestAChangeOfCalendarKeepsTheCountExactly(t *testing.T) {
 			t.Errorf("%+v: %d are spent until %v, status %+v", s, l.spent, end, got)
 		}
 	}
-	if l.rounds(200, l.nodes, 3); l.spent != l.amount {
+	l.rounds(200, l.nodes, 3)
+	if l.spent != l.amount {
 		t.Errorf("spent %d of %d", l.spent, l.amount)
 	}
 }
@@ -85,7 +86,8 @@ func TestRuleCalendarChangesLast_ItWaitsUntilItsEpochIsInForce(t *testing.T) {
 	l.useCalendar(t, otherCalendars[0], m)
 	m.Close()
 	l.start(m)
-	if l.rounds(200, l.nodes, 1); l.spent != l.amount {
+	l.rounds(200, l.nodes, 1)
+	if l.spent != l.amount {
 		t.Errorf(`checker "allowance" objects at a peak of %d ppm: spent %d of %d`, l.spent*1e6/l.amount, l.spent, l.amount)
 	}
 }
@@ -103,7 +105,8 @@ func TestANodeThatMissedTheChangeBringsNoOldCountIntoALaterMonth(t *testing.T) {
 	l.rounds(5, l.nodes, 0)
 	l.useCalendar(t, calendar.Spec{FirstDay: 20}, l.nodes[2])
 	l.spent = 0
-	if l.rounds(200, l.nodes, 3); l.spent != l.amount {
+	l.rounds(200, l.nodes, 3)
+	if l.spent != l.amount {
 		t.Errorf("spent %d of %d in the new month", l.spent, l.amount)
 	}
 }
@@ -116,7 +119,8 @@ func TestCountsOfAnotherLineageWithAnotherCalendarStillCount(t *testing.T) {
 	if !fresh.nodes[0].Inherit(old.nodes[0].Counts()) {
 		t.Fatal("the counts are refused")
 	}
-	if fresh.rounds(60, fresh.nodes, 1); old.spent == 0 || old.spent+fresh.spent != 1000 {
+	fresh.rounds(60, fresh.nodes, 1)
+	if old.spent == 0 || old.spent+fresh.spent != 1000 {
 		t.Errorf("spent %d and %d of 1000", old.spent, fresh.spent)
 	}
 }

@@ -64,7 +64,8 @@ func (c Claim) append(dst []byte) []byte {
 // appendWithLineage is like append, but adds the Lineage field if the claim comes from another
 // bootstrap of the cluster.
 func (c Claim) appendWithLineage(dst []byte) []byte {
-	if dst = c.append(dst); c.foreign() {
+	dst = c.append(dst)
+	if c.foreign() {
 		dst = binary.BigEndian.AppendUint64(dst, c.Lineage)
 	}
 	return dst
@@ -111,7 +112,8 @@ func (t *table) merge(c Claim) bool {
 		if cmp.Or(cmp.Compare(c.Version, old.Version), cmp.Compare(c.Units, old.Units)) <= 0 {
 			c = old
 		}
-		if c.Lineage = lineage; c == old {
+		c.Lineage = lineage
+		if c == old {
 			return false
 		}
 		t.Claims[i] = c

@@ -90,12 +90,14 @@ func TestANodeThatWentOnUnsavedSpendsNothingTwice(t *testing.T) {
 	l.rounds(10, l.nodes, 0)
 	m := l.nodes[0]
 	m.diskFull, m.cfg.SetAside = true, func() error { m.disk.Outdated = true; return nil }
-	if l.rounds(30, l.nodes, 1); l.spent < 1000 || m.Disk() != Bypassed {
+	l.rounds(30, l.nodes, 1)
+	if l.spent < 1000 || m.Disk() != Bypassed {
 		t.Fatalf("spent %d, disk %d", l.spent, m.Disk())
 	}
 	m.diskFull = false
 	l.start(m)
-	if l.rounds(100, l.nodes, 3); l.spent > l.amount {
+	l.rounds(100, l.nodes, 3)
+	if l.spent > l.amount {
 		t.Errorf("spent %d", l.spent)
 	}
 }

@@ -82,7 +82,8 @@ func (b *Tracker) Facts(now int64, wall time.Time) (chunks [][]byte) {
 		t := b.tables[key]
 		var facts []Claim
 		for _, c := range t.Claims {
-			if v, reported := t.votes[c.Node]; c.Node == b.self {
+			v, reported := t.votes[c.Node]
+			if c.Node == b.self {
 				c.Units = t.spent()
 			} else if reported && b.peers.byNode[c.Node].live(now) {
 				c.Units = v.spent

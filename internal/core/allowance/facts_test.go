@@ -66,7 +66,8 @@ func TestRuleRestoreByOrigin_AClusterThatIsFoundedAgainAddsTheSnapshotOnce(t *te
 	third.restoreSnapshot(t, slices.Concat(l.snapshot(), late))
 	third.spent = l.spent
 	for _, l := range []*testCluster{l, third} {
-		if l.spendAll(t); l.spent != l.amount {
+		l.spendAll(t)
+		if l.spent != l.amount {
 			t.Errorf("spent %d of %d", l.spent, l.amount)
 		}
 	}
@@ -93,7 +94,8 @@ func TestARestoreIntoTheClusterThatMadeTheSnapshotChangesNothing(t *testing.T) {
 		chunks := l.snapshot()
 		since(l)
 		before := l.nodes[0].Counts()
-		if l.restoreSnapshot(t, chunks); len(chunks) != 3 || !bytes.Equal(l.nodes[0].Counts(), before) {
+		l.restoreSnapshot(t, chunks)
+		if len(chunks) != 3 || !bytes.Equal(l.nodes[0].Counts(), before) {
 			t.Errorf("%s: %d chunks have changed the counts", name, len(chunks))
 		}
 	}
@@ -113,7 +115,8 @@ func TestARestoreAddsNothingToALineageThatHasInheritedTheCounts(t *testing.T) {
 		l.syncs, l.spent = true, former.spent
 		l.rounds(20, l.nodes, 0)
 		l.restoreSnapshot(t, chunks)
-		if l.spendAll(t); l.spent != l.amount {
+		l.spendAll(t)
+		if l.spent != l.amount {
 			t.Errorf("auto %v: spent %d of %d", auto, l.spent, l.amount)
 		}
 	}
@@ -161,7 +164,8 @@ func TestFactsWaitForAnAllowanceThatIsAddedLater(t *testing.T) {
 		l.start(m) // restart from disk, with the allowance configured
 	}
 	l.spent = lost.spent
-	if l.spendAll(t); l.spent != l.amount {
+	l.spendAll(t)
+	if l.spent != l.amount {
 		t.Errorf("spent %d of %d", l.spent, l.amount)
 	}
 }

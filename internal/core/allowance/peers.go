@@ -110,7 +110,8 @@ func (b *Tracker) followPeers(now int64) {
 		return gone
 	})
 	was := p.mixed
-	if p.mixed = mixed; was && !mixed {
+	p.mixed = mixed
+	if was && !mixed {
 		for _, t := range b.tables {
 			b.dropFolded(t)
 		}

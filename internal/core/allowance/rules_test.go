@@ -50,7 +50,8 @@ func TestRuleCountOnce_OneNameInTwoLineagesCountsTwice(t *testing.T) {
 			heir.nodes[0].Inherit(counts)
 		}
 	}
-	if heir.spendAll(t); heir.spent != heir.amount {
+	heir.spendAll(t)
+	if heir.spent != heir.amount {
 		t.Errorf("spent %d of %d", heir.spent, heir.amount)
 	}
 }
@@ -67,7 +68,8 @@ func TestRuleCompactionAgreed_ACutOffNodeFoldsNothing(t *testing.T) {
 	l.syncs = false
 	l.rounds(150, l.nodes[2:], 0)
 	l.syncs = true
-	if l.spendAll(t); alone.open[0].claimOf(foldID).Units != foldFrom {
+	l.spendAll(t)
+	if alone.open[0].claimOf(foldID).Units != foldFrom {
 		t.Errorf("the departed were not folded in the end: %v", alone.open[0].Claims)
 	}
 }
@@ -94,7 +96,8 @@ func TestRuleInvalidateFileFirst_ANodeThatCannotSetAsideStopsAtItsMark(t *testin
 	disk := m.Disk()
 	m.diskFull = false
 	l.start(m)
-	if l.spendAll(t); disk != Blocking {
+	l.spendAll(t)
+	if disk != Blocking {
 		t.Errorf("the disk was in state %d", disk)
 	}
 }
@@ -122,7 +125,8 @@ func (l *testCluster) leaveOne(t *testing.T) {
 	l.rounds(10, two, 0)
 	l.dropParts()
 	for i := 0; !two[0].MayBeRemoved() || !two[1].MayBeRemoved(); i++ {
-		if l.rounds(1, l.nodes, 0); i == 50 {
+		l.rounds(1, l.nodes, 0)
+		if i == 50 {
 			t.Fatal("the two may never go")
 		}
 	}
@@ -159,7 +163,8 @@ func TestACorrectionGivesNoReserveAwayASecondTime(t *testing.T) {
 		t.Error(err)
 	}
 	l.spent = 100
-	if l.spendAll(t); l.spent != l.amount {
+	l.spendAll(t)
+	if l.spent != l.amount {
 		t.Errorf("spent %d of %d", l.spent, l.amount)
 	}
 }

@@ -37,7 +37,8 @@ func TestAnAllowanceIsNotReportedAsSpentWhileAPeerCanReturnUnits(t *testing.T) {
 	l.rounds(10, l.nodes, 0)
 	l.spend(l.nodes[1], 1)
 	for range 100 {
-		if l.rounds(1, l.nodes, 1); l.nodes[0].Status(l.now)[0].Spent && l.spent < l.amount {
+		l.rounds(1, l.nodes, 1)
+		if l.nodes[0].Status(l.now)[0].Spent && l.spent < l.amount {
 			t.Fatalf("reported as spent after %d of %d", l.spent, l.amount)
 		}
 	}

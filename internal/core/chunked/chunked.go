@@ -174,7 +174,8 @@ func (p *Transport) reassemble(now int64, r route, part *wire.Parcel) []byte {
 		in = &incoming{digest: part.Digest, total: part.Total, parts: map[int][]byte{}}
 		p.arriving[r] = in
 	}
-	if in.lastChunkAt = now; in.parts[part.Offset] == nil {
+	in.lastChunkAt = now
+	if in.parts[part.Offset] == nil {
 		in.parts[part.Offset] = part.Part
 		in.have += len(part.Part)
 		p.buffered += len(part.Part)

@@ -65,7 +65,8 @@ func TestAnUnfinishedValueIsDropped(t *testing.T) {
 	l := newLink()
 	l.send(make([]byte, 2*wire.ParcelPart))
 	l.deliver(l.packets[0])
-	if l.to.Flush(l.now + 2*reassemblyTimeout); l.to.buffered != 0 || len(l.to.arriving) != 0 || l.got != nil {
+	l.to.Flush(l.now + 2*reassemblyTimeout)
+	if l.to.buffered != 0 || len(l.to.arriving) != 0 || l.got != nil {
 		t.Errorf("%d bytes are held, %d values arrived", l.to.buffered, len(l.got))
 	}
 }
@@ -77,7 +78,8 @@ func FuzzADamagedPartGivesNoOtherValue(f *testing.F) {
 	f.Add(bytes.Replace(l.packets[0], []byte("value"), []byte("valve"), 1))
 	f.Fuzz(func(t *testing.T, packet []byte) {
 		l := newLink()
-		if l.deliver(packet); l.got != nil && string(l.got[0]) != "value" {
+		l.deliver(packet)
+		if l.got != nil && string(l.got[0]) != "value" {
 			t.Errorf("got %q", l.got[0])
 		}
 	})
@@ -103,7 +105,8 @@ func FuzzPartsInAnyOrderGiveOnlyValuesThatWereSent(f *testing.F) {
 				t.Errorf("%d bytes arrived that were not sent", len(got))
 			}
 		}
-		if l.to.Flush(l.now + 2*reassemblyTimeout); l.to.buffered != 0 {
+		l.to.Flush(l.now + 2*reassemblyTimeout)
+		if l.to.buffered != 0 {
 			t.Errorf("%d bytes are still held", l.to.buffered)
 		}
 	})

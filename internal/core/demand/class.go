@@ -161,7 +161,8 @@ func (g *gauge) update(now, units int64) (rate allocator.Rate, jumped bool) {
 	if g.slow == nil {
 		return rate, jumped
 	}
-	if g.units += units; now >= g.due {
+	g.units += units
+	if now >= g.due {
 		g.slowRate, _ = g.slow.Update(now, g.units)
 		g.units, g.due = 0, now+int64(g.pace.Interval)
 	}

@@ -25,7 +25,8 @@ func TestACallIsRefusedOnlyIfItHasNoEffect(t *testing.T) {
 			_, err := Query(calls, func(Turn) (int, error) { time.Sleep(c.work); took = true; return 0, nil })
 			time.Sleep(10 * callTimeout)
 			synctest.Wait()
-			if close(calls); took == errors.Is(err, ErrBusy) || took != (c.busy < callTimeout) {
+			close(calls)
+			if took == errors.Is(err, ErrBusy) || took != (c.busy < callTimeout) {
 				t.Errorf("%s: took effect %v, with the error %v", name, took, err)
 			}
 		})

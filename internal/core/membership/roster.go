@@ -28,7 +28,8 @@ type task struct{ dead, nodes int }
 // changeRoster creates the next epoch if a roster change is due and it is this node's turn. Dead
 // nodes are removed first, because no other change can complete while it waits for them.
 func (m *Manager) changeRoster(now int64) {
-	if m.undeclared = nil; m.node.Pos < 0 {
+	m.undeclared = nil
+	if m.node.Pos < 0 {
 		return
 	}
 	dead := m.dead(now)

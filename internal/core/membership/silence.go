@@ -68,7 +68,8 @@ func (m *Manager) dead(now int64) map[string]uint64 {
 			s = &silence{incarnation, led.PeerRow(id), now, map[ledger.NodeID]report{}}
 		}
 		m.silent[id] = s
-		if m.gather(now, id, s); m.ended(now, s) {
+		m.gather(now, id, s)
+		if m.ended(now, s) {
 			dead[m.node.Dir.Name(id)] = incarnation
 		}
 	}

@@ -26,7 +26,8 @@ func TestAnyCurvesKeepTheSumAndTheBoundsOfCells(t *testing.T) {
 		d.divide(target)
 		var sum allocator.Rate
 		for i, c := range d.cells {
-			if sum += target[i] - before[i]; target[i] < c.floor || target[i] > max(c.ceiling, before[i]) {
+			sum += target[i] - before[i]
+			if target[i] < c.floor || target[i] > max(c.ceiling, before[i]) {
 				t.Fatalf("%+v: %v became %v", d, before, target)
 			}
 		}

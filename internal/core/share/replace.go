@@ -26,7 +26,8 @@ func (s *Set) Draft(now int64, rec *epoch.Record) ([]*Budget, error) {
 			return nil, fmt.Errorf("core: budget %q: %w", doc.Name, err)
 		}
 		old := Named(s.budgets, b.Name)
-		if b.firstTried = s.triesFirstLimit(rec, b, old); old != nil {
+		b.firstTried = s.triesFirstLimit(rec, b, old)
+		if old != nil {
 			b.follow(old)
 		} else if s.beginsHere(rec, isAdded(b.Name)) {
 			b.turn.first = firstRequest{had: true, due: true, mine: true}

@@ -149,7 +149,8 @@ const (
 // Sample reads the meters and gives the demand to the ledger.
 func (s *Set) Sample(now int64, leaving bool) (r Sampled) {
 	pos, pressures := s.node.Pos, 0
-	if s.sizing.leaving = leaving; leaving {
+	s.sizing.leaving = leaving
+	if leaving {
 		s.node.Ledger.DeferHandover(s.grantsEnd(now, s.budgets...))
 	}
 	awake := s.Awake()
@@ -171,7 +172,8 @@ func (s *Set) Sample(now int64, leaving bool) (r Sampled) {
 			r.Changed = true
 			s.Mark(b.Index)
 		}
-		if s.report(b); !b.Pressure.None() {
+		s.report(b)
+		if !b.Pressure.None() {
 			pressures++
 		}
 	}

@@ -90,7 +90,8 @@ func lowerSpec(spec allocator.Spec, to allocator.Rate) allocator.Spec {
 func (s *Set) allocateShed(b *Budget, ceilings []allocator.Rate, view *ledger.View) {
 	sh := &b.shed
 	if to := sh.wanted(); to != sh.to {
-		if sh.to, sh.alloc = to, nil; to > 0 {
+		sh.to, sh.alloc = to, nil
+		if to > 0 {
 			sh.alloc, _ = allocator.New(lowerSpec(b.Spec, to)) // cannot fail, since the budget's own specification is valid
 		}
 	}

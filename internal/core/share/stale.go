@@ -47,7 +47,8 @@ func (s *Set) MarkAwake() { s.allStale = true }
 // MarkLent marks the budgets whose loans this node's new row may have changed. row may be nil. A
 // sleeping budget lends nothing, but rule "lower-first" should not depend on that.
 func (s *Set) MarkLent(row *ledger.Row) {
-	if s.MarkAwake(); row == nil {
+	s.MarkAwake()
+	if row == nil {
 		return
 	}
 	for i := range row.Sections {

@@ -234,7 +234,8 @@ func (s *Set) joinQueue(now int64, t *turn) {
 // poolForTurn gives the entire target rate to the node whose turn it is, if the budget's limit is
 // so low that the nodes take turns.
 func (b *Budget) poolForTurn() {
-	if b.InTurn = -1; !b.Pace().Pooled {
+	b.InTurn = -1
+	if !b.Pace().Pooled {
 		return
 	}
 	// If no node is waiting for a turn, the targets stay almost unchanged: the node with the

@@ -69,7 +69,8 @@ func (m *meter) observe(now int64, elapsed float64, s *route.Sample) {
 	if s.Probe > 0 {
 		m.probes.add(now, s.Probe)
 	}
-	if m.errors.observe(elapsed, s); m.errors > manyErrors {
+	m.errors.observe(elapsed, s)
+	if m.errors > manyErrors {
 		m.erring.raise(now, problemLasts)
 	}
 	if s.Looped {
@@ -78,7 +79,8 @@ func (m *meter) observe(now int64, elapsed float64, s *route.Sample) {
 	if m.unanswered < stuckAfter {
 		m.stuckSince = now
 	}
-	if m.unanswered += s.Sent; s.Answered > 0 || !s.Usable() {
+	m.unanswered += s.Sent
+	if s.Answered > 0 || !s.Usable() {
 		m.unanswered, m.stuckSince = 0, now
 	}
 }

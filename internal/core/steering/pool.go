@@ -119,7 +119,8 @@ func (p *pool) tick(now int64) {
 // the last routing plan.
 func (p *pool) measureTraffic(now int64, elapsed float64) {
 	count := p.Table.Collect(p.samples)
-	if p.refused += uint64(count); count > 0 {
+	p.refused += uint64(count)
+	if count > 0 {
 		p.refusing.raise(now, problemLasts)
 	}
 	for j := range p.samples {
@@ -157,7 +158,8 @@ func (p *pool) newlyAdmitted(elapsed float64) float64 {
 	before := p.admitted
 	p.admitted = 0
 	for _, c := range p.counts {
-		if p.admitted += c.Admitted; p.budget.Doc.Shadow {
+		p.admitted += c.Admitted
+		if p.budget.Doc.Shadow {
 			p.admitted += c.Refused
 		}
 	}
@@ -181,7 +183,8 @@ func (p *pool) divide(rate float64, into []float64) {
 func (p *pool) expectLoads() {
 	p.divide(p.own.rate, p.own.load)
 	for j, planned := range p.own.load {
-		if p.own.load[j] = 0; p.meters[j].Usable() {
+		p.own.load[j] = 0
+		if p.meters[j].Usable() {
 			p.own.load[j] = clamp(planned+p.meters[j].drift, 0, p.own.rate)
 		}
 	}
@@ -192,7 +195,8 @@ func (p *pool) expectLoads() {
 func (p *pool) measureBackends(now int64, elapsed float64) {
 	for j, b := range p.view.Backends {
 		m, s := &p.meters[j], &p.samples[j]
-		if m.observe(now, elapsed, s); b.Capacity == 0 {
+		m.observe(now, elapsed, s)
+		if b.Capacity == 0 {
 			m.overloaded = 0
 			continue
 		}
@@ -202,7 +206,8 @@ func (p *pool) measureBackends(now int64, elapsed float64) {
 		if !m.capacity.Busy(now) && p.part == 1 {
 			m.queue.observe(elapsed, s, u)
 		}
-		if m.overloaded += elapsed; u < 1 && !(m.reported.active(now) && m.utilization >= 1) {
+		m.overloaded += elapsed
+		if u < 1 && !(m.reported.active(now) && m.utilization >= 1) {
 			m.overloaded = 0
 		}
 	}

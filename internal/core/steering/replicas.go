@@ -35,7 +35,8 @@ func (p *pool) findReplicas(now int64) (replicas route.Set) {
 		if m.isStrained(now) {
 			m.strained.raise(now, strainLasts)
 		}
-		if distance[j] = math.Inf(1); m.Usable() && !m.strained.active(now) {
+		distance[j] = math.Inf(1)
+		if m.Usable() && !m.strained.active(now) {
 			distance[j] = m.probes.minimum() + b.Penalty.Seconds()
 		}
 		nearest = min(nearest, distance[j])

@@ -66,7 +66,8 @@ func (p *pool) followRoster() {
 	for _, m := range p.epoch.Roster {
 		add(m.ID)
 	}
-	if p.view.Self = p.node.Pos; p.node.Pos < 0 {
+	p.view.Self = p.node.Pos
+	if p.node.Pos < 0 {
 		p.view.Self = len(p.peers)
 		add(p.node.ID)
 	}
@@ -94,7 +95,8 @@ func (p *pool) readSources(now int64) {
 		}
 	}
 	p.view.Stale = 0
-	if slices.Sort(p.ages); len(p.ages) > 0 {
+	slices.Sort(p.ages)
+	if len(p.ages) > 0 {
 		p.view.Stale = p.ages[len(p.ages)*95/100] + transitTicks
 	}
 }
@@ -109,7 +111,8 @@ func (p *pool) readPeer(now int64, x *peer) (age float64) {
 	}
 	if row, part := p.node.PeerPart(x.id, ledger.TagSteering); row != x.row {
 		copy(p.scratch, x.load)
-		if x.row, x.leaving = row, false; p.layout.read(part, &x.report) {
+		x.row, x.leaving = row, false
+		if p.layout.read(part, &x.report) {
 			x.fresh.raise(now, p.node.Live)
 			p.followEjections(x, p.scratch)
 			p.readTracked(now, x, row.Tagged.Part(ledger.TagBackends))
@@ -161,7 +164,8 @@ func (p *pool) reachablePart() float64 {
 	var present, all float64
 	for i, m := range p.epoch.Roster {
 		if s := p.peers[i].standing; s != left {
-			if all += float64(m.Weight); s != absent {
+			all += float64(m.Weight)
+			if s != absent {
 				present += float64(m.Weight)
 			}
 		}

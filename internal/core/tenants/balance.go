@@ -44,7 +44,8 @@ func (c *class) updateBalances(now int64, tick time.Duration) {
 // tenant has stopped sending. Otherwise the other tenants would pay for its moves between nodes.
 func (c *class) noteMoves(x *tenant, elapsed, level float64, tick time.Duration) {
 	waste := 0.0
-	if x.moving = max(x.moving-elapsed, 0); x.move() > slightMove {
+	x.moving = max(x.moving-elapsed, 0)
+	if x.move() > slightMove {
 		x.moving, waste = movingFor*c.window, min(x.move().demand(x.left, false)/x.weight, level)*wastedTicks*tick.Seconds()
 	}
 	x.left, x.wasted = 0, (x.wasted*c.window+waste)/(c.window+elapsed)
@@ -73,7 +74,8 @@ func (c *class) updateBalance(x *tenant, elapsed, level float64) {
 		most = max(most, full)
 	}
 	x.credit = min(max(x.credit+due*elapsed-got, least), most)
-	if x.boost = min(max(x.credit/full, 0), 1); x.moving > 0 && x.credit < 0 {
+	x.boost = min(max(x.credit/full, 0), 1)
+	if x.moving > 0 && x.credit < 0 {
 		x.boost = debtCut * x.credit / full
 	}
 }
@@ -94,8 +96,11 @@ type absence struct{ credit, total float64 }
 func (c *credits) configure(span time.Duration) {
 	if span == 0 {
 		*c = credits{}
-	} else if c.span = span.Seconds(); c.absent == nil {
-		c.absent = map[epoch.TenantID]absence{}
+	} else {
+		c.span = span.Seconds()
+		if c.absent == nil {
+			c.absent = map[epoch.TenantID]absence{}
+		}
 	}
 }
 

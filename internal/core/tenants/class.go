@@ -147,7 +147,8 @@ func (c *class) collect(now int64, record Recorder) {
 		if x.stopped() && !x.silent {
 			x.left += x.counted(x.requested)
 		}
-		if x.silent = x.stopped(); level > 0 {
+		x.silent = x.stopped()
+		if level > 0 {
 			x.requested = min(x.requested, maxDemandParts*max(x.effectiveWeight()*level/x.counted(1), minPartRequests*float64(c.budget.LargestCost())/span))
 		}
 	}

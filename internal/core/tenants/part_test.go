@@ -36,7 +36,8 @@ func TestDamagedPartsLeaveABoundedValidState(t *testing.T) {
 	if len(c.known) != maxKnown-maxLocal {
 		t.Errorf("%d tenants of peers are known", len(c.known))
 	}
-	if c.expire(1); len(c.known)+len(c.curves) > 0 {
+	c.expire(1)
+	if len(c.known)+len(c.curves) > 0 {
 		t.Error("figures outlived their time")
 	}
 }

@@ -172,12 +172,14 @@ func (x *Exchange) Receive(now time.Time, a *Response) *Request {
 	if x.month >= a.Oldest {
 		for _, h := range x.newer(now, mine, a.Heads, a.Full) {
 			data, _ := b.storage.read(x.month, h.ID)
-			if q.Parts = append(q.Parts, data); data == nil {
+			q.Parts = append(q.Parts, data)
+			if data == nil {
 				q.Parts, x.Failed = q.Parts[:len(q.Parts)-1], true
 			}
 		}
 	}
-	if x.lastRequest = q; len(q.Want)+len(q.Parts) == 0 {
+	x.lastRequest = q
+	if len(q.Want)+len(q.Parts) == 0 {
 		return nil
 	}
 	return q

@@ -186,7 +186,8 @@ func (s *storage) saveIndex() error {
 	empty := s.isEmpty()
 	var lines []string
 	s.mu.Lock()
-	if s.indexDue, s.noCounts = s.indexDue || s.noCounts && !empty, empty; !s.indexDue {
+	s.indexDue, s.noCounts = s.indexDue || s.noCounts && !empty, empty
+	if !s.indexDue {
 		s.mu.Unlock()
 		return nil
 	}

@@ -93,13 +93,15 @@ func (r *Replicator) StopWaiting() { r.caughtUp.Store(true) }
 // HandOver implements [durable.Kind]. It finalizes this process's counts, and sends all stored
 // counts to peers that keep running.
 func (r *Replicator) HandOver(ctx context.Context) error {
-	if r.store.Close(time.Now()); len(r.store.Months()) == 0 {
+	r.store.Close(time.Now())
+	if len(r.store.Months()) == 0 {
 		return nil
 	}
 	_ = r.save() // the final Save retries, and reports any error
 	for {
 		peers := r.cluster.Peers()
-		switch r.handedOver.Store(r.give(ctx, peers)); {
+		r.handedOver.Store(r.give(ctx, peers))
+		switch {
 		case r.handedOver.Load():
 			return nil
 		case !r.anySilent(peers, ErrUnsupported):

@@ -151,7 +151,8 @@ func (b *Store) openLocked(now time.Time) {
 func (b *Store) Update(now time.Time, count func(Content)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.advanceMonthLocked(now); b.own == nil {
+	b.advanceMonthLocked(now)
+	if b.own == nil {
 		b.openLocked(now)
 	}
 	if b.own.Empty {
@@ -167,7 +168,8 @@ func (b *Store) Update(now time.Time, count func(Content)) {
 func (b *Store) View(now time.Time, read func(Content)) (month string, id uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.advanceMonthLocked(now); b.own == nil {
+	b.advanceMonthLocked(now)
+	if b.own == nil {
 		return b.month, 0
 	}
 	read(b.own.content)
@@ -188,7 +190,8 @@ func (b *Store) seal(now time.Time, last bool) {
 	b.sealing.Lock()
 	defer b.sealing.Unlock()
 	b.mu.Lock()
-	if b.advanceMonthLocked(now); last && b.own != nil {
+	b.advanceMonthLocked(now)
+	if last && b.own != nil {
 		b.ended, b.own = append(b.ended, b.own), nil
 	} else if b.own == nil && b.expected.Load() {
 		b.openLocked(now)

@@ -172,7 +172,8 @@ func (r *Replicator) catchUp(ctx context.Context, peers []string) {
 				}
 			})
 		}
-		if all.Wait(); ctx.Err() != nil {
+		all.Wait()
+		if ctx.Err() != nil {
 			return
 		}
 	}
@@ -228,7 +229,8 @@ func (r *Replicator) exchange(ctx context.Context, peer, month string, fresh boo
 			return nil // a cancellation is not the peer's failure
 		}
 		r.mu.Lock()
-		if delete(r.failures, peer); err != nil {
+		delete(r.failures, peer)
+		if err != nil {
 			r.failures[peer] = failure{time.Now(), err}
 		}
 		r.mu.Unlock()
@@ -276,7 +278,8 @@ func (r *Replicator) give(ctx context.Context, peers []string) bool {
 				}
 			})
 		}
-		if all.Wait(); ctx.Err() != nil {
+		all.Wait()
+		if ctx.Err() != nil {
 			break
 		}
 	}

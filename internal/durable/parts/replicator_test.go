@@ -211,7 +211,8 @@ func TestEveryLostFileIsDamageUntilAPeerReplacesIt(t *testing.T) {
 			var first string
 			for i := range 2 {
 				a := c.start("a", dir)
-				if a.count(5); i == 0 {
+				a.count(5)
+				if i == 0 {
 					first = a.store.storage.path(a.store.Month(time.Now()), a.store.Open())
 				}
 				if err := a.stop(); err != nil {

@@ -156,7 +156,8 @@ func (s *survey) check(read []Head) (r Report) {
 		lost[id] = true
 	}
 	for _, h := range read {
-		if delete(lost, h.ID); h.Imported {
+		delete(lost, h.ID)
+		if h.Imported {
 			continue
 		}
 		byNode[h.Node] = append(byNode[h.Node], h)
@@ -203,7 +204,8 @@ func (s *survey) checkNode(r *Report, name string, parts []Head) {
 			node.State, node.Until = Old, until
 			r.addGap(lost, fmt.Sprintf("%s does not answer, and a copy stands in: any %s that it had after %s are missing", node.Name, s.Items, moment))
 		case !h.Closed && h.ID != open:
-			if node.State, node.Until = Crashed, until; !last && parts[i+1].From > h.Until {
+			node.State, node.Until = Crashed, until
+			if !last && parts[i+1].From > h.Until {
 				lost.To = time.UnixMilli(parts[i+1].From) // the node's next process was running by then
 			}
 			r.addGap(lost, fmt.Sprintf("%s has crashed: any %s that it had between %s and the crash are missing", node.Name, s.Items, moment))

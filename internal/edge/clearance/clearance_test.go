@@ -111,7 +111,8 @@ func TestAllSolutionsOfAPuzzleGiveOneIdentity(t *testing.T) {
 	puzzle, found := keys.Puzzle(home, golden, time.Hour), 0
 	for i := uint32(0); found < 3; i++ {
 		var n nonce
-		if binary.BigEndian.PutUint32(n[:], i); puzzle.solvedBy(n) {
+		binary.BigEndian.PutUint32(n[:], i)
+		if puzzle.solvedBy(n) {
 			found++
 			if got := check("subak_proof=" + hex.EncodeToString(puzzle[:]) + "." + hex.EncodeToString(n[:])); got != golden {
 				t.Errorf("solution %d: got %+v, want %+v", i, got, golden)

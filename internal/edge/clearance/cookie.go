@@ -114,7 +114,8 @@ func RemoveCookies(h http.Header) {
 			kept = append(kept, rest)
 		}
 	}
-	if h["Cookie"] = kept; kept == nil {
+	h["Cookie"] = kept
+	if kept == nil {
 		delete(h, "Cookie")
 	}
 }

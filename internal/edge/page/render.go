@@ -102,7 +102,8 @@ func compact(source string) string {
 
 // SetHeaders sets the headers that belong to a page even if its body is not sent.
 func (s *Set) SetHeaders(h http.Header, p *Page) {
-	if h["Cache-Control"] = s.noStore; p.Kind == Challenge {
+	h["Cache-Control"] = s.noStore
+	if p.Kind == Challenge {
 		h["Retry-After"] = s.challengeRetry
 	} else if p.Seconds > 0 {
 		h["Retry-After"] = []string{strconv.FormatInt(p.Seconds, 10)}
@@ -114,10 +115,12 @@ var buffers = sync.Pool{New: func() any { return new([]byte) }}
 // Write sends a page. Headers that are already set on w are sent too.
 func (s *Set) Write(w http.ResponseWriter, status int, p *Page) {
 	t, h, buf := &s.templates[p.Kind], w.Header(), buffers.Get().(*[]byte)
-	if *buf = append((*buf)[:0], t.head...); t.tail != "" {
+	*buf = append((*buf)[:0], t.head...)
+	if t.tail != "" {
 		*buf = append(p.AppendToken(*buf), t.tail...)
 	}
-	if s.SetHeaders(h, p); t.policy != nil {
+	s.SetHeaders(h, p)
+	if t.policy != nil {
 		h["Content-Security-Policy"] = t.policy
 	}
 	h["Content-Type"], h["Content-Length"] = s.contentType, []string{strconv.Itoa(len(*buf))}

@@ -36,7 +36,8 @@ func (r *nestedReader) found(path, head []byte, weight int64) {
 	if r.current == nil {
 		r.current = llm.NewResponseReader(llm.LettersPerToken)
 	}
-	if r.current.FoundIn(&r.scan, path, head, weight); r.onValue != nil {
+	r.current.FoundIn(&r.scan, path, head, weight)
+	if r.onValue != nil {
 		r.onValue(path, head)
 	}
 }
@@ -46,7 +47,8 @@ func (r *nestedReader) closed(path []byte) {
 	if !ok || r.current == nil {
 		return
 	}
-	if r.current.ClosedIn(path); len(path) == 0 {
+	r.current.ClosedIn(path)
+	if len(path) == 0 {
 		r.onEnd(r.current)
 		r.current = nil
 	}

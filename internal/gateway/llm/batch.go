@@ -36,7 +36,8 @@ func ReadBatch(body []byte, visit func(*Request) error) (err error) {
 
 // eachMember consumes an object. read must consume the values that have the given key and first byte.
 func (p *parser) eachMember(key string, first byte, read func()) {
-	if p.need(p.next() == '{'); p.failed {
+	p.need(p.next() == '{')
+	if p.failed {
 		return
 	}
 	for more := p.open('}'); more; more = p.comma('}') {

@@ -15,7 +15,8 @@ const cachedMin = 1024
 // prompt that later turns repeat: the instructions, and the messages up to the user's first.
 func Conversation(r *http.Request, team string, body []byte) uint64 {
 	p := parser{text: body}
-	if p.space(); p.next() != '{' || !RunsModel(r) || routeAsWritten(r.URL.Path).api == Embeddings {
+	p.space()
+	if p.next() != '{' || !RunsModel(r) || routeAsWritten(r.URL.Path).api == Embeddings {
 		return 0
 	}
 	var key, start uint64
@@ -50,7 +51,8 @@ func (p *parser) hashFirstTurn() (hash uint64, others bool) {
 	}
 	complete := false
 	for more := p.open(']'); more; more = p.comma(']') {
-		if others = complete; complete || p.next() != '{' {
+		others = complete
+		if complete || p.next() != '{' {
 			p.value(nil, 2)
 			continue
 		}
@@ -90,7 +92,8 @@ func (p *parser) hashText(key []byte, depth int) (hash uint64) {
 	case '"':
 		text, weight := p.quoted()
 		// Claude Code starts its instructions with a block of metadata that can differ in each call.
-		if p.weight += weight; len(text) > 0 && !bytes.HasPrefix(text, []byte("x-anthropic-billing-header:")) {
+		p.weight += weight
+		if len(text) > 0 && !bytes.HasPrefix(text, []byte("x-anthropic-billing-header:")) {
 			hash = xxhash.Sum64(text)
 		}
 	default:

@@ -199,7 +199,8 @@ func (x *extrasReader) foundTool(path, value []byte) bool {
 
 func (x *extrasReader) foundDelegate(path, value []byte) bool {
 	const tool = ".tool_usage.image_gen."
-	switch t := &x.imageTool; string(path) {
+	t := &x.imageTool
+	switch string(path) {
 	case ".usage.iterations.type":
 		x.step.advises = string(value) == "advisor_message"
 	case ".usage.iterations.model":
@@ -279,7 +280,8 @@ func (x *extrasReader) closed(path []byte) {
 
 func (x *extrasReader) endItem() {
 	item := x.item
-	if x.item = (outputItem{}); item.unbilled {
+	x.item = (outputItem{})
+	if item.unbilled {
 		return
 	}
 	switch item.tool {
@@ -329,7 +331,8 @@ func (x *extrasReader) addTo(u *Usage, toolTokens int64) {
 	queries := cmp.Or(x.count(statedQuery), x.count(groundingQuery))
 	u.MapSearches = cmp.Or(x.count(statedMapQuery), x.count(mapQuery))
 	if x.count(mapSource) > 0 {
-		if u.MapSearches = 1; x.count(webSource) == 0 { // Gemini lists the queries to Maps as web searches
+		u.MapSearches = 1
+		if x.count(webSource) == 0 { // Gemini lists the queries to Maps as web searches
 			u.MapSearches, queries = max(queries, 1), 0
 		}
 	}

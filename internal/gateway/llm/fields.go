@@ -155,7 +155,8 @@ const outputMax, choicesMax = 1 << 24, 1 << 10
 
 func readJSON(req *Request, body []byte) error {
 	r := requestParser{parser: parser{text: body}, req: *req}
-	if r.space(); r.next() != '{' {
+	r.space()
+	if r.next() != '{' {
 		if bytes.HasPrefix(body, []byte("\xef\xbb\xbf")) {
 			return errors.New("the body begins with a byte order mark, which JSON must not have")
 		}
@@ -165,13 +166,15 @@ func readJSON(req *Request, body []byte) error {
 	if err := r.members(atTop); err != nil {
 		return err
 	}
-	if r.space(); r.at < len(body) {
+	r.space()
+	if r.at < len(body) {
 		return errors.New("the body goes on after its JSON object")
 	}
 	*req = r.req
 	req.Model, req.Stream, req.Background = r.model, r.stream, r.background
 	req.Prompt, req.MaxOutput = TokensOf(r.weight), r.maxOutput*max(r.choices, 1)
-	if req.EscapeBytes = r.escapeBytes; req.API == Other {
+	req.EscapeBytes = r.escapeBytes
+	if req.API == Other {
 		req.Media.Count = max(req.Media.Count, r.choices)
 	}
 	if req.API == Chat && r.stream {

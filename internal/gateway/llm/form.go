@@ -49,7 +49,8 @@ func readFormPart(req *Request, part *multipart.Part) (ok bool) {
 	}
 	head, headErr := io.ReadAll(io.LimitReader(part, optionMax))
 	size, err := io.Copy(io.Discard, part)
-	if size += int64(len(head)); part.FileName() == "" {
+	size += int64(len(head))
+	if part.FileName() == "" {
 		req.Prompt += TokensOf(size)
 		if f := mediaFieldOf(atTop, name); f != fText { // head is only the start of a text
 			req.setOption(f, string(head))

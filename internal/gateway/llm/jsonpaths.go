@@ -64,7 +64,8 @@ func unwrap(path []byte) []byte {
 		return path
 	}
 	dot := 1 + bytes.IndexByte(path[1:], '.')
-	switch rest := path[dot:]; string(path[:dot]) {
+	rest := path[dot:]
+	switch string(path[:dot]) {
 	case ".response", ".message", ".interaction", ".x_groq", ".delta", ".metadata":
 		if bytes.HasPrefix(rest, []byte(".usage.")) || bytes.HasPrefix(rest, []byte(".meta.")) || bytes.HasPrefix(rest, []byte(".tool_usage.")) {
 			return rest

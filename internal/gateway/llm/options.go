@@ -64,7 +64,8 @@ func (a *Request) readOption(f field, value []byte) {
 			Type string `json:"type"`
 			Size string `json:"search_context_size"`
 		}
-		if _ = json.Unmarshal(value, &object); f == fTier {
+		_ = json.Unmarshal(value, &object)
+		if f == fTier {
 			text = object.Type
 		} else {
 			text = cmp.Or(object.Size, "medium")

@@ -64,7 +64,8 @@ func (p *parser) open(closer byte) bool {
 // comma consumes the comma or closing bracket after an element, and reports whether another element
 // follows.
 func (p *parser) comma(closer byte) bool {
-	if p.space(); p.skip(',') {
+	p.space()
+	if p.skip(',') {
 		p.space()
 		return true
 	}
@@ -114,13 +115,15 @@ func (p *parser) value(key []byte, depth int) {
 }
 
 func (p *parser) word(w string) {
-	if p.need(bytes.HasPrefix(p.text[p.at:], []byte(w))); !p.failed {
+	p.need(bytes.HasPrefix(p.text[p.at:], []byte(w)))
+	if !p.failed {
 		p.at += len(w)
 	}
 }
 
 func (p *parser) number() {
-	if p.skip('-'); !p.skip('0') {
+	p.skip('-')
+	if !p.skip('0') {
 		p.digits()
 	}
 	if p.skip('.') {

@@ -80,7 +80,8 @@ func mayBeEventLine(start []byte) bool {
 }
 
 func (p *Progress) beginData() {
-	if p.event.hasData = true; p.data.Found == nil {
+	p.event.hasData = true
+	if p.data.Found == nil {
 		p.data.Found = p.event.found
 	}
 	p.data.Reset()
@@ -88,7 +89,8 @@ func (p *Progress) beginData() {
 
 // Scan is Write, and returns the state. last completes the last event when the stream ends.
 func (p *Progress) Scan(text []byte, last bool) apierror.Progress {
-	if p.Write(text); last {
+	p.Write(text)
+	if last {
 		p.Write([]byte("\n\n\n"))
 	}
 	return p.Progress

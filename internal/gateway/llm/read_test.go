@@ -65,7 +65,8 @@ func TestReadExtractsTheModelAndLimits(t *testing.T) {
 		{"POST /v1/chat/completions%3F/files", `{"model":"a"}`, "", Request{Model: "a"}},
 	} {
 		got, err := read(tc.line, tc.body, tc.header)
-		if got.Prompt, got.EscapeBytes, got.Media = 0, 0, (Media{}); err != nil || got != tc.want {
+		got.Prompt, got.EscapeBytes, got.Media = 0, 0, (Media{})
+		if err != nil || got != tc.want {
 			t.Errorf("%s %s: %+v, %v", tc.line, tc.body, got, err)
 		}
 	}

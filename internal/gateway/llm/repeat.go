@@ -23,7 +23,8 @@ func Repeatable(r *http.Request, req *Request, body []byte) bool {
 	}
 	if req == nil {
 		read, err := Read(r, body)
-		if req = &read; err != nil {
+		req = &read
+		if err != nil {
 			return false
 		}
 	}

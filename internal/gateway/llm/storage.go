@@ -22,7 +22,8 @@ func onlyStores(path string, body []byte) bool {
 		return false
 	}
 	p := parser{text: body}
-	if p.space(); p.next() != '{' {
+	p.space()
+	if p.next() != '{' {
 		return len(body) == 0
 	}
 	for more := p.open('}'); more; more = p.comma('}') {

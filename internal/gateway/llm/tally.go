@@ -57,7 +57,8 @@ func (a *ResponseReader) reportedInTurn() Tally {
 		v[readExtra], v[writeExtra] = 0, 0
 	}
 	t := Tally{Input: v[input] + v[toolInput] + v[writeExtra], Output: v[output] + v[reasoningExtra]}
-	if rest := v[total] - t.Input - v[readExtra]; t.Input > 0 || t.Output == 0 {
+	rest := v[total] - t.Input - v[readExtra]
+	if t.Input > 0 || t.Output == 0 {
 		t.Output = max(t.Output, rest) // some servers include reasoning tokens only in the total
 	} else {
 		t.Input = max(rest-t.Output, 0)
@@ -122,7 +123,8 @@ func (a *ResponseReader) Estimate(prompt int64) Tally {
 		t.Output, t.Usage.Output = t.Output-prompt, max(t.Usage.Output-prompt, 0)
 		t.Usage.Reasoning = min(t.Usage.Reasoning, t.Usage.Output)
 	}
-	if out += t.Output; a.partial() {
+	out += t.Output
+	if a.partial() {
 		out = max(out, a.tokensIn(a.all))
 	}
 	t.Raise(prompt, out)

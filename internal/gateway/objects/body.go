@@ -125,7 +125,8 @@ func (p *formPart) readHead(head string) bool {
 		name, value, _ := strings.Cut(line, ":")
 		kind, params, err := mime.ParseMediaType(value)
 		ok := false
-		switch lower := strings.ToLower(value); strings.ToLower(name) {
+		lower := strings.ToLower(value)
+		switch strings.ToLower(name) {
 		case "content-disposition":
 			ok = err == nil && p.name == "" && strings.Count(lower, "name*") == strings.Count(lower, "filename*")
 			p.name, p.isFile = params["name"], params["filename"] != ""

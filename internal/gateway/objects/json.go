@@ -78,7 +78,8 @@ func (r *jsonReader) value(f field, in scope, depth int) bool {
 	case c != '[':
 		return r.literal(f)
 	}
-	if r.at++; r.take(']') {
+	r.at++
+	if r.take(']') {
 		return true
 	}
 	if in == inResult {
@@ -93,7 +94,8 @@ func (r *jsonReader) value(f field, in scope, depth int) bool {
 }
 
 func (r *jsonReader) object(in scope, depth int) bool {
-	if r.at++; r.take('}') {
+	r.at++
+	if r.take('}') {
 		return true
 	}
 	if in == inItem && r.call.Isolate {
@@ -110,7 +112,8 @@ func (r *jsonReader) object(in scope, depth int) bool {
 func (r *jsonReader) member(in scope, depth int) bool {
 	if n := textMember(r.data[r.at:]); n > 0 && in != inTool {
 		start := r.at
-		if r.at += n; r.peek() == '"' {
+		r.at += n
+		if r.peek() == '"' {
 			return r.quoted() != nil
 		}
 		r.at = start

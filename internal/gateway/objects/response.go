@@ -122,7 +122,8 @@ func (t *tagger) writeJSON(p []byte) {
 			continue
 		}
 		start := i
-		if i += t.stringLength(p[i:]); !t.keeps {
+		i += t.stringLength(p[i:])
+		if !t.keeps {
 			continue
 		}
 		t.text = append(t.text, p[start:min(i, start+idMax+1-len(t.text))]...)
@@ -132,7 +133,8 @@ func (t *tagger) writeJSON(p []byte) {
 				t.next, t.wantKey = t.stack[len(t.stack)-1].at.members[string(t.text)], false
 			}
 		case t.next.holds == resultsURL:
-			if t.out, copied = append(t.out, p[copied:start]...), i; !t.inString {
+			t.out, copied = append(t.out, p[copied:start]...), i
+			if !t.inString {
 				t.out = append(t.out, t.resultsURL()...)
 			}
 		case !t.inString:
@@ -215,7 +217,8 @@ func (t *tagger) tagOf(at *position, id string) string {
 	}
 	r := ref{kind: at.kind, id: id, backend: t.backend}
 	if at.holds == subjectID {
-		if r.kind = c.route.kind; c.hasBatch {
+		r.kind = c.route.kind
+		if c.hasBatch {
 			r.kind = kindBatchInput
 		}
 	}

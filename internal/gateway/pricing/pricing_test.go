@@ -87,7 +87,8 @@ func TestFindReturnsThePriceOrAnErrorNamingTheModel(t *testing.T) {
 		if err == nil && p.Name != c.want || err != nil && (!strings.Contains(err.Error(), c.want) || !strings.Contains(c.want, " ")) {
 			t.Errorf("%q at %q: got %v, %v; want %s", c.model, c.provider, p, err, c.want)
 		}
-		if list.Default = NewPrice("", nil); err != nil {
+		list.Default = NewPrice("", nil)
+		if err != nil {
 			if p, _ := list.Find(c.model); p != list.Default {
 				t.Errorf("%q does not have the default price", c.model)
 			}

@@ -56,14 +56,16 @@ func (p *Price) Quote(t *Tokens, calls int64, m *Mode) Quote {
 		var known bool
 		if k.IsToken() {
 			r, known = p.tokenRate(k, tier, prompt/calls)
-			if r = r.scaled(multiplier, unity); !known || unknown != nil || mayDiffer {
+			r = r.scaled(multiplier, unity)
+			if !known || unknown != nil || mayDiffer {
 				q.Inferred |= 1 << k
 			}
 			known = k != CacheWrite12Hours || p.Charges(k)
 		} else {
 			r, known = p.unitRate(k, tier, m)
 		}
-		if q.Costs[k] = r.Times(q.Tokens[k]); !known {
+		q.Costs[k] = r.Times(q.Tokens[k])
+		if !known {
 			q.Unpriced = append(q.Unpriced, "usage:"+k.String())
 		}
 	}
@@ -84,7 +86,8 @@ func (p *Price) resolve(m *Mode) (tier Tier, multiplier Rate, unknown []string) 
 		case name == "fast" && m.Tier == name && p.hasTier(Priority): // OpenAI has two names for this tier
 			tier = Priority
 		default:
-			if unknown = append(unknown, option.label+option.name); name == m.Tier && !slices.Contains(tiersWithoutSurcharge, name) {
+			unknown = append(unknown, option.label+option.name)
+			if name == m.Tier && !slices.Contains(tiersWithoutSurcharge, name) {
 				tier = p.dearestTier()
 			}
 		}

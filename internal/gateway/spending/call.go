@@ -48,7 +48,8 @@ func CallOf(list *pricing.List, price *pricing.Price, req *llm.Request, u *llm.U
 	case req.Trains && u.Estimated:
 		return Call{Model: c.Model, Unpriced: []string{"usage:training"}}
 	}
-	if c.Stated = ^pricing.OutputKinds; !u.InputStated {
+	c.Stated = ^pricing.OutputKinds
+	if !u.InputStated {
 		c.Stated &^= pricing.PromptKinds
 	}
 	if price != nil && !price.Free() {
@@ -141,7 +142,8 @@ func (c *Call) addDelegate(list *pricing.List, d *llm.Delegate) {
 	if other.Price == nil || !other.Price.ByTokens {
 		other.Price, other.Estimated, other.Unpriced = c.Price, true, []string{"model:" + cmp.Or(d.Model, "unnamed")}
 	}
-	if c.delegate = other; d.Included {
+	c.delegate = other
+	if d.Included {
 		for k, n := range other.Tokens {
 			c.Tokens[k] = max(c.Tokens[k]-n, 0)
 		}
@@ -209,7 +211,8 @@ func (c *Call) entryOf(part *Call) entry {
 		e.Reasons.add(noteText(reason), calls)
 	}
 	if part.Price == nil {
-		if e.Unpriced = calls; len(e.Reasons) == 0 {
+		e.Unpriced = calls
+		if len(e.Reasons) == 0 {
 			e.Reasons.add(NoPrices, calls)
 		}
 		return e

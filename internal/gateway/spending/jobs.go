@@ -70,7 +70,8 @@ func (j *Job) Cost() (sum money.Sum) {
 // recorded for its ID in this month or the last. It counts once, however many nodes record it.
 func (b *Store) Record(now time.Time, j *Job) {
 	b.Update(now, func(c parts.Content) {
-		if own := c.(*monthTotals); j.Pending {
+		own := c.(*monthTotals)
+		if j.Pending {
 			b.recordPending(own, j)
 		} else if j.Exclusive || !own.settled[j.ID] {
 			b.recordSettled(now, own, j)
@@ -104,7 +105,8 @@ func (b *Store) recordSettled(now time.Time, own *monthTotals, j *Job) {
 	if wasOwn := own.dropPending(j.ID); wasOwn && j.Exclusive || len(own.settled) >= maxSettled {
 		return
 	}
-	if own.settled[j.ID] = true; j.Exclusive {
+	own.settled[j.ID] = true
+	if j.Exclusive {
 		return
 	}
 	var w writer
@@ -194,7 +196,8 @@ type share struct {
 // decode returns no lines if they are malformed.
 func (s share) decode() []*Line {
 	r := reader{rest: s.lines}
-	if lines := r.fullLines(maxJobLines + 1); !r.failed {
+	lines := r.fullLines(maxJobLines + 1)
+	if !r.failed {
 		return lines
 	}
 	return nil

@@ -74,7 +74,8 @@ func (c *Call) addUnits(req *llm.Request, u *llm.Usage) {
 	if p.Unit != 0 && (!p.ByTokens || u.Estimated && !u.InputStated && req.API == llm.Other) {
 		c.Tokens, c.Estimated = pricing.Tokens{}, false
 		stated, guessed := unitsOf(p, req, u)
-		if t[p.Unit] = stated; stated == 0 || p.ByTokens || !coversQuality(p, req.Media.Quality) || !coversResolution(p, c.Resolution) {
+		t[p.Unit] = stated
+		if stated == 0 || p.ByTokens || !coversQuality(p, req.Media.Quality) || !coversResolution(p, c.Resolution) {
 			c.guess(p.Unit, cmp.Or(stated, guessed, 1))
 		}
 		return

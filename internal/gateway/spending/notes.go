@@ -118,7 +118,8 @@ func (r *recentNotes) add(now time.Time, l *Line) {
 func (r *recentNotes) put(now time.Time, n recentNote) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.last[n] = now; len(r.last) > maxRecent {
+	r.last[n] = now
+	if len(r.last) > maxRecent {
 		delete(r.last, slices.MinFunc(slices.Collect(maps.Keys(r.last)), func(a, b recentNote) int { return r.last[a].Compare(r.last[b]) }))
 	}
 }
@@ -129,13 +130,15 @@ func (b *Store) Unpriced(now time.Time) (lines []string) {
 	defer b.recent.mu.Unlock()
 	groups := map[recentNote][]string{}
 	for n, at := range b.recent.last {
-		if group := (recentNote{model: n.model, ignored: n.ignored}); now.Sub(at) < recentFor {
+		group := (recentNote{model: n.model, ignored: n.ignored})
+		if now.Sub(at) < recentFor {
 			groups[group] = append(groups[group], n.text)
 		}
 	}
 	for group, texts := range groups {
 		format := "%s: there is no price for %s; subak usage lists the calls"
-		if slices.Sort(texts); group.ignored {
+		slices.Sort(texts)
+		if group.ignored {
 			format = "%s: the bill ignores %s in prices.file"
 		}
 		lines = append(lines, fmt.Sprintf(format, group.model, strings.Join(texts, ", ")))

@@ -87,7 +87,8 @@ func TestAnyNodeReplacesTheEstimateOfAJob(t *testing.T) {
 	a.DropSettled(now)
 	a.Close(now)
 	var old Line
-	if a.Read(a.Heads(march), func(body []byte) { addAsReleased(&old, body) }); old.Cost().String() != "23.00" {
+	a.Read(a.Heads(march), func(body []byte) { addAsReleased(&old, body) })
+	if old.Cost().String() != "23.00" {
 		t.Errorf("v0.3.0 reads $%v", old.Cost())
 	}
 	record(b, now, 3, false, 4)
@@ -127,7 +128,8 @@ func TestAJobThatSeveralNodesSettleIsBilledOnce(t *testing.T) {
 	b.DropSettled(now)
 	expect(march, "1.00")
 	var old Line
-	if a.Read(a.Heads(march), func(body []byte) { addAsReleased(&old, body) }); old.Cost().String() != "1.00" {
+	a.Read(a.Heads(march), func(body []byte) { addAsReleased(&old, body) })
+	if old.Cost().String() != "1.00" {
 		t.Errorf("an older release reads $%v", old.Cost())
 	}
 
@@ -179,7 +181,8 @@ func TestRegionsAndBatchesChangeTheRate(t *testing.T) {
 		{"tern", "us-east5-aiplatform.googleapis.com", "", "2.40"},
 	} {
 		two := CallOf(list, list.Lookup(c.model), &llm.Request{Region: llm.RegionOf(c.host)}, &llm.Usage{Input: 2000, Tier: c.tier})
-		if two.Calls = 2; two.Cost().String() != c.want {
+		two.Calls = 2
+		if two.Cost().String() != c.want {
 			t.Errorf("%+v: got %v", c, two.Cost())
 		}
 	}
@@ -218,7 +221,8 @@ func FuzzAnyExtensionCanBeSummed(f *testing.F) {
 	f.Fuzz(func(t *testing.T, extension []byte) {
 		var w writer
 		var sum Total
-		if w.embed(Key{}, extension); !isValid(w.out) {
+		w.embed(Key{}, extension)
+		if !isValid(w.out) {
 			t.Fatal("the part is rejected")
 		}
 		sum.AddPart(w.out)

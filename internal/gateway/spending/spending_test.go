@@ -93,7 +93,8 @@ func TestNoCallCountsTwiceAndOnlyACrashLosesAny(t *testing.T) {
 				}
 				unsafe[i] = 0
 			}
-			switch now = now.Add(time.Second); rapid.IntRange(0, 7).Draw(t, "step") {
+			now = now.Add(time.Second)
+			switch rapid.IntRange(0, 7).Draw(t, "step") {
 			case 0:
 				b.Seal(now)
 			case 1:
@@ -131,7 +132,8 @@ func TestARestoredOrDamagedDiskIsRepairedFromAPeer(t *testing.T) {
 	now, dir, backup := inMarch(), t.TempDir(), t.TempDir()
 	a, peer := newStore("a", dir), newStore("b", "")
 	save := func(b *Store) {
-		if b.Seal(now); b.Save(now) != nil {
+		b.Seal(now)
+		if b.Save(now) != nil {
 			t.Fatal("cannot save")
 		}
 	}
@@ -155,7 +157,8 @@ func TestARestoredOrDamagedDiskIsRepairedFromAPeer(t *testing.T) {
 	restored := start(backup)
 	restored.Add(now, call("search", 1))
 	save(restored)
-	if syncStores(now, restored, peer, once); total(restored, march).Calls != 3 || total(peer, march).Calls != 3 {
+	syncStores(now, restored, peer, once)
+	if total(restored, march).Calls != 3 || total(peer, march).Calls != 3 {
 		t.Errorf("after a restore, %d and %d calls are counted, want 3", total(restored, march).Calls, total(peer, march).Calls)
 	}
 
@@ -190,13 +193,15 @@ func TestMonthsFollowTheCalendarAndPassToANewNode(t *testing.T) {
 	if got, next := total(fresh, march), total(fresh, "2031-04"); got.Tokens[pricing.Input] != 1 || next.Tokens[pricing.Input] != 10 || !bill.Parts[0].Closed {
 		t.Errorf("March has %+v in %+v, and April %+v", got, bill.Parts, next)
 	}
-	if _ = a.Save(ends.AddDate(9, 0, 0)); len(a.Months()) != 2 {
+	_ = a.Save(ends.AddDate(9, 0, 0))
+	if len(a.Months()) != 2 {
 		t.Errorf("a clock that jumped has left %v", a.Months())
 	}
 	may := ends.AddDate(0, 1, 0)
 	fresh.Add(may, call("search", 1))
 	fresh.Seal(may)
-	if _ = fresh.Save(may); !slices.Equal(fresh.Months(), []string{"2031-05", "2031-04"}) {
+	_ = fresh.Save(may)
+	if !slices.Equal(fresh.Months(), []string{"2031-05", "2031-04"}) {
 		t.Errorf("without a disk, %v are kept", fresh.Months())
 	}
 }
@@ -227,7 +232,8 @@ func TestATeamSeesItsOwnCallsAtOnceAndEachOnlyOnce(t *testing.T) {
 	syncStores(now, a, b, once)
 	for want := int64(2); want < 6; want++ {
 		a.Add(now, call("search", 1))
-		if a.Seal(now); want == 3 {
+		a.Seal(now)
+		if want == 3 {
 			a.Close(now)
 		}
 		if month, lines := a.Team(now, "search"); month != march || len(lines) != 1 || lines[0].Calls != want {

@@ -48,7 +48,8 @@ func (t *Total) addSettled(id uint64, from *jobs) {
 		t.subtract(added)
 		return
 	}
-	if t.settled[id] = true; itemized {
+	t.settled[id] = true
+	if itemized {
 		t.shares[id] = share{added.rank, slices.Clone(added.lines)}
 	}
 }
@@ -151,7 +152,8 @@ func (c *totalCache) refresh(b *Store, now time.Time, month string, open uint64,
 	if c.month == month && c.open == open && (c.changes == changes || now.Sub(c.at).Abs() < ttl) {
 		return
 	}
-	if c.open, c.changes, c.at, c.openTotals = open, changes, now, (Total{}); c.month != month {
+	c.open, c.changes, c.at, c.openTotals = open, changes, now, (Total{})
+	if c.month != month {
 		c.month, c.added, c.closedTotals = month, map[uint64]bool{}, Total{}
 		c.settledBefore, c.readBefore = map[uint64]bool{}, map[uint64]uint64{}
 	}

@@ -38,7 +38,8 @@ func (s *keySearch) removeCopies(r *http.Request) (inAddress bool) {
 				kept = append(kept, value)
 			}
 		}
-		if r.Header[name] = kept; kept == nil {
+		r.Header[name] = kept
+		if kept == nil {
 			delete(r.Header, name)
 		}
 	}

@@ -86,7 +86,8 @@ func TestCopiesInAnyOrderAddUpToWhatAllNodesUsed(t *testing.T) {
 func TestACalendarWindowEndsWithItsDayAndCarriesItsDebt(t *testing.T) {
 	c, r := New(100, true, rand.Uint64), Rule{Limit: 10, Period: 23 * time.Hour, WindowLeft: time.Minute}
 	k := open(c, second, r)
-	if k.Take(13, TakeOptions{}); k.Reset() != time.Minute {
+	k.Take(13, TakeOptions{})
+	if k.Reset() != time.Minute {
 		t.Errorf("the day ends in %v", k.Reset())
 	}
 	r.WindowLeft = 23 * time.Hour

@@ -105,7 +105,8 @@ func (c *Counts) Merge(now int64, from Copy, extend bool) bool {
 			return false
 		}
 	}
-	switch end := now + int64(from.TTL); {
+	end := now + int64(from.TTL)
+	switch {
 	case isBucket(from.Tag):
 		setFullAt(l, max(fullAt(l), end))
 	case extend || l.End() <= now:

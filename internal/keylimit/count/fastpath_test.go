@@ -15,7 +15,8 @@ func TestFastPathCountsLikeTheSlowPath(t *testing.T) {
 		quick, long, r, now := New(100, true, tag), New(100, true, tag), someRule(t), second
 		byCalendar := rapid.Bool().Draw(t, "calendar")
 		for range 30 {
-			if now += rapid.Int64Range(0, int64(r.Period)/8).Draw(t, "pause"); byCalendar {
+			now += rapid.Int64Range(0, int64(r.Period)/8).Draw(t, "pause")
+			if byCalendar {
 				r.WindowLeft = r.Period - time.Duration(now)%r.Period
 			}
 			n := rapid.Int64Range(1, r.Capacity()).Draw(t, "cost")
@@ -23,8 +24,11 @@ func TestFastPathCountsLikeTheSlowPath(t *testing.T) {
 			got, _ := k.Take(n, TakeOptions{})
 			if l := quick.TakeFast(now, 1, &r, n); l == nil {
 				open(quick, now, r).Take(n, TakeOptions{})
-			} else if taken++; l.Tag != got.Tag || r.Limit-l.Used() != k.Remaining || l.End()-now != int64(k.Reset()) {
-				t.Fatalf("the shard is %+v, with %d left for %v", l, k.Remaining, k.Reset())
+			} else {
+				taken++
+				if l.Tag != got.Tag || r.Limit-l.Used() != k.Remaining || l.End()-now != int64(k.Reset()) {
+					t.Fatalf("the shard is %+v, with %d left for %v", l, k.Remaining, k.Reset())
+				}
 			}
 			if !slices.Equal(quick.Find(1), long.Find(1)) {
 				t.Fatalf("the shards are %v, want %v", quick.Find(1), long.Find(1))

@@ -200,7 +200,8 @@ func (c *Counts) writeRecord(now int64, record Copy) *table.Shard {
 
 // mergeRecord is Merge for a record. It returns nil if the table is full.
 func (c *Counts) mergeRecord(now int64, from Copy) *table.Shard {
-	if c.hasRecords = true; from.Used == tombstone {
+	c.hasRecords = true
+	if from.Used == tombstone {
 		c.removeReset(from)
 	}
 	records := c.Find(from.ID)
@@ -212,7 +213,8 @@ func (c *Counts) mergeRecord(now int64, from Copy) *table.Shard {
 	}
 	//mutant:hold-version set #1!=#2
 	newer := from.Used > l.Used()
-	switch end := now + int64(from.TTL); {
+	end := now + int64(from.TTL)
+	switch {
 	case newer:
 		l.SetUsed(from.Used)
 		l.SetEnd(end)

@@ -56,7 +56,8 @@ func (r *Rule) endedBy(now int64) int64 {
 
 func (k *Key) add() {
 	k.sum()
-	if k.unrestricted = k.Remaining; k.restricted() {
+	k.unrestricted = k.Remaining
+	if k.restricted() {
 		k.restrict()
 	}
 	k.Remaining -= k.withheld
@@ -84,7 +85,8 @@ func (k *Key) sum() {
 			}
 		default:
 			k.Remaining -= l.Used()
-			if k.last = max(k.last, end); k.first == 0 || end < k.first {
+			k.last = max(k.last, end)
+			if k.first == 0 || end < k.first {
 				k.first = end
 			}
 		}

@@ -34,11 +34,13 @@ func TestAMinorityGetsExactlyItsFractionWhateverItsRestarts(t *testing.T) {
 		}
 		var passed int64
 		for ; ; passed++ {
-			if now += second / 100; rapid.IntRange(0, 9).Draw(t, "restart") == 0 {
+			now += second / 100
+			if rapid.IntRange(0, 9).Draw(t, "restart") == 0 {
 				c = reloaded(t, c, now)
 			}
 			k := open(c, now, r)
-			if k.Restrict(some, all); k.Remaining < 1 {
+			k.Restrict(some, all)
+			if k.Remaining < 1 {
 				if short := k.WaitFor(1) <= MinorityRetry; short != (used+passed < limit) {
 					t.Fatalf("after %d and %d of %d, the wait is %v", used, passed, limit, k.WaitFor(1))
 				}
@@ -57,7 +59,8 @@ func TestAMinorityGetsExactlyItsFractionWhateverItsRestarts(t *testing.T) {
 		c = reloaded(t, c, now)
 		c.DeleteMarkers(table.Slots)
 		k := open(c, now, r)
-		if k.Restrict(some, all); k.Remaining < (limit-used-passed)*int64(some)/int64(all) || open(c, now, r).Remaining != limit-used-passed {
+		k.Restrict(some, all)
+		if k.Remaining < (limit-used-passed)*int64(some)/int64(all) || open(c, now, r).Remaining != limit-used-passed {
 			t.Fatalf("a later minority has %d of %d", k.Remaining, open(c, now, r).Remaining)
 		}
 	})

@@ -120,7 +120,8 @@ func (c *Counts) undoDuplicate(now int64, receipt uint64) (done bool) {
 		undone.Used |= 1
 		c.writeRecord(now, undone)
 		var k Key
-		if k.Open(c, now, id, &rule); wasRefund {
+		k.Open(c, now, id, &rule)
+		if wasRefund {
 			k.takeIn(end, units, TakeOptions{})
 		} else {
 			k.Refund(undone.Tag, units)
@@ -152,7 +153,8 @@ func (k *Key) RefundAndName(tag uint32, n int64) (in uint32, units int64) {
 	}
 	for i := range k.shards {
 		l := &k.shards[i]
-		if units = l.Used(); !IsRefund(l) || isBucket(l.Tag) || l.End() <= k.now {
+		units = l.Used()
+		if !IsRefund(l) || isBucket(l.Tag) || l.End() <= k.now {
 			continue
 		}
 		if earlier := withTag(before, l.Tag); earlier != nil {

@@ -55,7 +55,8 @@ func (k *Key) Take(n int64, t TakeOptions) (got Taken, ok bool) {
 	if k.restricted() {
 		rest = min(k.unrestricted, max(0, rest)*int64(k.all)/int64(k.some))
 	}
-	if capacity := k.rule.Headroom(k.rule.Capacity()); rest > 0 {
+	capacity := k.rule.Headroom(k.rule.Capacity())
+	if rest > 0 {
 		level = (capacity - rest) * (table.MaxLevel + 1) / capacity
 	}
 	for i := range k.shards {

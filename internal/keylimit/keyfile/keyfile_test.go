@@ -291,7 +291,8 @@ func BenchmarkLoad(b *testing.B) {
 				before := heapInUse()
 				peak = max(peak, peakHeap(func() { list, _ = file.Read() })-before)
 				runtime.GC()
-				if kept = heapInUse() - before; list.Len() != lines {
+				kept = heapInUse() - before
+				if list.Len() != lines {
 					b.Fatalf("%d keys", list.Len())
 				}
 			}

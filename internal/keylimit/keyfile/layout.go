@@ -73,7 +73,8 @@ func plainHeading(cell string) string {
 func keyColumn(header []string, l *policy.Limit) int {
 	source := l.Sources()[0]
 	return slices.IndexFunc(header, func(cell string) bool {
-		switch heading := plainHeading(cell); source.From {
+		heading := plainHeading(cell)
+		switch source.From {
 		case policy.Host:
 			return hostHeading.MatchString(heading)
 		case policy.Client:
@@ -213,7 +214,8 @@ func (lay *layout) appendAmounts(to []byte, cells []string) []byte {
 		if cell == "" || c.optional && !isAmount(cell) {
 			continue
 		}
-		if to = append(to, cell...); c.period != "" && isNumber(cell) {
+		to = append(to, cell...)
+		if c.period != "" && isNumber(cell) {
 			// An unquoted comma in 1,000 splits the number. Restore it, so that it is not read as 1.
 			if rest := cellAt(cells, c.index+1); isNumber(rest) && (len(cells) > len(lay.header) || len(rest) == 3 && rest[0] == '0' && isDigit(rest[1])) {
 				to = append(append(to, ','), rest...)

@@ -125,7 +125,8 @@ func (l *List) entries() iter.Seq2[place, entry] {
 			for offset := 0; offset < len(chunk); {
 				p := place((i+1)<<chunkBits | offset)
 				e := l.at(p)
-				if offset += e.size; !yield(p, e) {
+				offset += e.size
+				if !yield(p, e) {
 					return
 				}
 			}

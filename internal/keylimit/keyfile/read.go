@@ -150,7 +150,8 @@ func (r *reader) readTop() (top []result) {
 		if err != nil { // the next call repeats it
 			break
 		}
-		if next.Cells = slices.Clone(next.Cells); next.bad == nil {
+		next.Cells = slices.Clone(next.Cells)
+		if next.bad == nil {
 			rows = append(rows, next.Row)
 		}
 		top = append(top, next)

@@ -122,7 +122,8 @@ func (n *Node) Retire(now Time, r *Record) {
 // Merge applies a record that already has a timestamp, and pushes it to the peers. It returns nil
 // if the set has a later record.
 func (n *Node) Merge(now Time, r *Record) *Push {
-	if n.now = now; !r.Valid() || !n.set.Merge(now.Wall, r) {
+	n.now = now
+	if !r.Valid() || !n.set.Merge(now.Wall, r) {
 		return nil
 	}
 	return n.push(r)
@@ -134,7 +135,8 @@ func (n *Node) push(r *Record) *Push {
 	b := (&packet{kind: kindRecords, number: n.number}).bytes()
 	r.code(writer(b))
 	p := &Push{Missing: slices.Clone(n.peers), number: n.number, packet: b.Bytes(), until: n.now.Monotonic + pushTimeout}
-	if n.resend(p); len(n.pushes) < maxPushes {
+	n.resend(p)
+	if len(n.pushes) < maxPushes {
 		n.pushes = append(n.pushes, p)
 	}
 	return p
@@ -159,7 +161,8 @@ func (n *Node) Turn(now Time, peers []string, alone bool) {
 		n.caughtUp = true
 	}
 	if p := &n.pull; p.peer != "" && now.Monotonic-p.at >= pullTimeout {
-		if p.at, p.tries = now.Monotonic, p.tries+1; p.tries < pullTries {
+		p.at, p.tries = now.Monotonic, p.tries+1
+		if p.tries < pullTries {
 			n.send(p.peer, &packet{kind: kindSummaryRequest, number: p.next})
 		} else {
 			n.pull = pull{}
@@ -176,7 +179,8 @@ func (n *Node) send(peer string, p *packet) { n.cfg.Send(peer, p.bytes().Bytes()
 // Receive processes a packet, and reports whether it was well formed. It does not retain the bytes.
 func (n *Node) Receive(now Time, from string, b []byte) bool {
 	p, ok := parse(b)
-	if n.now = now; !ok {
+	n.now = now
+	if !ok {
 		return false
 	}
 	switch p.kind {
@@ -258,7 +262,8 @@ func (n *Node) sendRecords(to string, want *packet) {
 		}
 		for _, h := range n.set.records[b] {
 			one.Reset()
-			if h.code(c); len(out)+one.Len() > MaxPacketBytes {
+			h.code(c)
+			if len(out)+one.Len() > MaxPacketBytes {
 				n.cfg.Send(to, out)
 				out = slices.Clone(head)
 			}

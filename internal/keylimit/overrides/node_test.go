@@ -64,7 +64,8 @@ func (w *world) start(m *machine) {
 		set.Merge(w.time(m).Wall, &r)
 	}
 	m.Node = NewNode(Config{FirstPushNumber: w.rng.Uint64() >> 1, Changed: func(r *Record) { m.disk = append(m.disk, *r) }, Send: func(peer string, b []byte) {
-		if w.packets++; len(b) > MaxPacketBytes {
+		w.packets++
+		if len(b) > MaxPacketBytes {
 			w.t.Fatalf("a packet has %d bytes", len(b))
 		}
 		to := w.nodes[slices.IndexFunc(w.nodes, func(o *machine) bool { return o.name == peer })]
@@ -106,7 +107,8 @@ func (w *world) run(ms int64) {
 func (w *world) until(limit int64, what string, holds func() bool) (ms int64) {
 	w.t.Helper()
 	for ; !holds(); ms += 10 {
-		if w.run(10); ms >= limit {
+		w.run(10)
+		if ms >= limit {
 			w.t.Fatalf(objection+"not after %d ms: %s", limit, what)
 		}
 	}
@@ -164,7 +166,8 @@ func TestRuleLaterWins_AllNodesEndWithTheLatestRecordsThatAnyHas(t *testing.T) {
 			keys[i] = w.rng.Uint64() >> (i % 3 * 12) // some share a group or a bucket
 		}
 		for range 80 {
-			switch m := w.nodes[w.rng.IntN(len(w.nodes))]; w.rng.IntN(12) {
+			m := w.nodes[w.rng.IntN(len(w.nodes))]
+			switch w.rng.IntN(12) {
 			case 0, 1:
 				m.side = w.rng.Int64N(2)
 			case 2: // restart with an old disk, or without one
@@ -228,7 +231,8 @@ func TestChangeSupersedesTheLocalRecordDespiteClockSkew(t *testing.T) {
 	w.write(fast, block(7))
 	w.run(Tick)
 	w.write(slow, Record{Key: 7, Removed: true})
-	if w.run(Tick); fast.blocks(7) || slow.blocks(7) {
+	w.run(Tick)
+	if fast.blocks(7) || slow.blocks(7) {
 		t.Error("the block outlived its removal")
 	}
 }
@@ -297,7 +301,8 @@ func TestNodeIsCaughtUpOnlyWithAllOverridesAndTheirNumberIsBounded(t *testing.T)
 	w.nodes, w.loss, w.packets = append(w.nodes, joiner), 0.01, 0
 	w.start(joiner)
 	took := w.until(10_000, "the new node has caught up", joiner.CaughtUp)
-	if t.Logf("%d ms and %d packets", took, w.packets); joiner.set.Len() != MaxActive {
+	t.Logf("%d ms and %d packets", took, w.packets)
+	if joiner.set.Len() != MaxActive {
 		t.Errorf("it is caught up with %d overrides", joiner.set.Len())
 	}
 }
@@ -317,7 +322,8 @@ func TestANodeWaitsOnlyBrieflyForPeersThatAreSilentOrStartingToo(t *testing.T) {
 	w.run(pushTimeout + Tick)
 	m.side, w.delay = 0, 100
 	w.until(1000, "it sees that it lacks something", func() bool { return !m.CaughtUp() })
-	if w.until(1000, "it has caught up again", m.CaughtUp); !m.blocks(7) {
+	w.until(1000, "it has caught up again", m.CaughtUp)
+	if !m.blocks(7) {
 		t.Error("it is caught up without the block")
 	}
 }

@@ -34,7 +34,8 @@ func stampsOf(bucket []*storedRecord) *[]stamps {
 			list = append(list, stamps{key: h.Key})
 		}
 		_, moved := h.movedTo()
-		switch last := &list[len(list)-1]; {
+		last := &list[len(list)-1]
+		switch {
 		case h.Kind == Limits && !moved:
 			last.limits = h.Stamp
 		case h.Kind == Reset && h.applied:
@@ -102,7 +103,8 @@ func (s *Set) CopyToCurrent(current uint64, scope uint32, former []uint64) *Reco
 		case latest == nil || h.Stamp > latest.Stamp:
 			latest, tied = h, false
 		case h.Stamp == latest.Stamp:
-			if tied = true; !latest.applied && h.applied {
+			tied = true
+			if !latest.applied && h.applied {
 				latest = h
 			}
 		}

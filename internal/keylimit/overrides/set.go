@@ -214,13 +214,15 @@ func (s *Set) refreshBucket(now int64, b int) {
 			return true
 		}
 		h.applied = h.Applies(now)
-		if s.scheduleExpiry(h); h.applied {
+		s.scheduleExpiry(h)
+		if h.applied {
 			s.applied++
 			list = appendActive(list, h, len(s.records[b]))
 		}
 		return false
 	})
-	if s.hasAny.Store(s.applied > 0); list == nil {
+	s.hasAny.Store(s.applied > 0)
+	if list == nil {
 		s.active[b].Store(nil)
 	} else {
 		s.active[b].Store(&list)
@@ -237,7 +239,8 @@ func appendActive(list []activeOverride, h *storedRecord, limit int) []activeOve
 	if len(list) == 0 || list[len(list)-1].key != h.Key {
 		list = append(list, activeOverride{key: h.Key})
 	}
-	if last := &list[len(list)-1]; h.Kind == Reset {
+	last := &list[len(list)-1]
+	if h.Kind == Reset {
 		last.Reset = h.Number()
 	} else {
 		last.Allowed, last.Unit, last.Ends = &h.Allowed, h.Unit, h.Ends

@@ -85,7 +85,8 @@ func (r *Record) code(c *coder) {
 	c.flag(&r.Removed)
 	c.flag(&r.Allowed.Blocked)
 	n := len(r.Allowed.Amounts)
-	if number(c, &n, policy.MaxAmounts); c.dec != nil && n > 0 {
+	number(c, &n, policy.MaxAmounts)
+	if c.dec != nil && n > 0 {
 		r.Allowed.Amounts = make([]policy.Amount, n)
 	}
 	for i := range r.Allowed.Amounts {
@@ -127,7 +128,8 @@ func (c *coder) flag(v *bool) {
 	if *v {
 		n = 1
 	}
-	if number(c, &n, 1); c.dec != nil {
+	number(c, &n, 1)
+	if c.dec != nil {
 		*v = n == 1
 	}
 }

@@ -78,7 +78,8 @@ func (s Source) String() string { return strings.TrimSpace(string(s.From) + " " 
 func (l *Limit) DescribeKey() string {
 	words := make([]string, len(l.Sources()))
 	for i, s := range l.Sources() {
-		if words[i] = s.String(); s.From == Client && l.IPv4Prefix != 0 {
+		words[i] = s.String()
+		if s.From == Client && l.IPv4Prefix != 0 {
 			words[i] += fmt.Sprintf(" (IPv4 by /%d, IPv6 by /%d)", l.IPv4Prefix, l.ClientBits())
 		} else if s.From == Client && l.IPv6Prefix != 0 {
 			words[i] += fmt.Sprintf(" (IPv6 by /%d)", l.IPv6Prefix)

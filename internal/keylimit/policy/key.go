@@ -70,7 +70,8 @@ func (l *Limit) Canonical(key string) (string, error) {
 		case s.From == Path && !strings.HasPrefix(part, "/"):
 			return "", errors.New("a path begins with /")
 		}
-		if part = s.Normalize(part); last {
+		part = s.Normalize(part)
+		if last {
 			text = append(text, part...)
 		} else {
 			text = AppendPart(text, part)

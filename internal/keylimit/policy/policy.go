@@ -67,7 +67,8 @@ func (l *Limit) Matches() []Match { return append([]Match{l.Match}, l.OrMatch...
 
 // SetMatches is the inverse of Matches. With an empty list, the limit applies to all requests.
 func (l *Limit) SetMatches(all []Match) {
-	if l.Match, l.OrMatch = (Match{}), nil; len(all) > 0 {
+	l.Match, l.OrMatch = (Match{}), nil
+	if len(all) > 0 {
 		l.Match, l.OrMatch = all[0], append(l.OrMatch, all[1:]...)
 	}
 }

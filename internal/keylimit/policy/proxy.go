@@ -73,7 +73,8 @@ func PlanForProxy(limits []Limit) (p ProxyPlan) {
 
 func (p *ProxyPlan) readsMatch(m *Match) {
 	p.Path, p.Client = p.Path || m.Path != "", p.Client || m.ReadsClient()
-	if p.Query = p.Query || len(m.Query) > 0; m.Cleared != nil {
+	p.Query = p.Query || len(m.Query) > 0
+	if m.Cleared != nil {
 		p.reads(Source{From: Clearance})
 	}
 	if len(m.Methods) > 0 {

@@ -164,7 +164,8 @@ func (o *owner) handleAdjustment(from *peer, a *wire.Adjustment) {
 	case a.Units < 0 && a.Current:
 		o.refundCurrent(&Request{a.ID, a.Rule, a.Units}, a.Tag)
 	default:
-		if o.correct(&Request{a.ID, a.Rule, a.Units}, a.Tag, a.Forwarded); a.Units < 0 {
+		o.correct(&Request{a.ID, a.Rule, a.Units}, a.Tag, a.Forwarded)
+		if a.Units < 0 {
 			o.replicator.copyNow(a.ID)
 		}
 	}
@@ -209,7 +210,8 @@ func (rq *requester) reportSpent(rk *remoteKey, recaller *peer, end bool) {
 	if end {
 		a.Unspent, rk.remaining, rk.tokens, rk.until = rk.tokens, rk.remaining+rk.tokens, 0, 0
 	}
-	if rk.reported = rk.tokens; leased && to == rk.source {
+	rk.reported = rk.tokens
+	if leased && to == rk.source {
 		a.Lease = rk.leaseNumber
 	} else if leased && rk.tokens == 0 {
 		rq.sendLeaseReport(rk.source, &wire.LeaseReport{Number: rk.leaseNumber, ID: rk.id})

@@ -109,7 +109,8 @@ func (c *Core) SetMonths(now int64, months ...Month) {
 		}
 		a.months[i].Month = m
 	}
-	if a.noteNodesWithoutTotals(); len(before) > 0 && len(months) > 0 && c.Horizon() > now {
+	a.noteNodesWithoutTotals()
+	if len(before) > 0 && len(months) > 0 && c.Horizon() > now {
 		a.noteMove(&before[len(before)-1])
 	}
 }
@@ -117,7 +118,8 @@ func (c *Core) SetMonths(now int64, months ...Month) {
 func (a *archive) current() *archiveMonth { return &a.months[len(a.months)-1] }
 
 func (a *archive) observe(counts *count.Counts) {
-	if counts.OnDiscard, counts.OnLateRefund, counts.OnMonthly = nil, nil, nil; len(a.months) == 0 {
+	counts.OnDiscard, counts.OnLateRefund, counts.OnMonthly = nil, nil, nil
+	if len(a.months) == 0 {
 		return
 	}
 	counts.OnMonthly = a.noteExpiry
@@ -149,7 +151,8 @@ func (a *archive) noteDropped(end int64) {
 func (a *archive) collect(now int64, slot int) {
 	for i := range a.months {
 		m := &a.months[i]
-		if a.shareSpread(now, m, slot); m.collected[slot] || now < m.End-m.tolerance() {
+		a.shareSpread(now, m, slot)
+		if m.collected[slot] || now < m.End-m.tolerance() {
 			continue
 		}
 		a.now, m.collected[slot] = now, now > m.End+m.tolerance()
@@ -169,7 +172,8 @@ func (a *archive) collect(now int64, slot int) {
 // for the first due shard, because a snapshot exports the slot of the flags before all others.
 func (a *archive) noteEnd(m *archiveMonth) {
 	if a.since < m.End && m.End <= a.now {
-		if m.flags |= MonthArchived; slices.ContainsFunc(a.peers, a.isOlder) {
+		m.flags |= MonthArchived
+		if slices.ContainsFunc(a.peers, a.isOlder) {
 			m.flags |= MonthOlderNode
 		}
 	}

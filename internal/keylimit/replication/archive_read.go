@@ -123,7 +123,8 @@ func SumMonth(shards []MonthShard) map[uint64]int64 {
 		}
 	}
 	for _, s := range merged {
-		if refund := count.RefundTag(s.Tag); s.Net {
+		refund := count.RefundTag(s.Tag)
+		if s.Net {
 			used[s.ID] += s.Used
 		} else if s.Tag != refund {
 			used[s.ID] += s.Used - merged[name{s.ID, refund}].Used

@@ -28,7 +28,8 @@ func TestAKeyKeepsNoClassStateAfterItsFlood(t *testing.T) {
 	if len(states.byID) != keys {
 		t.Fatalf("%d of %d flooded keys have a state", len(states.byID), keys)
 	}
-	if run(15 * time.Second); len(states.byID)+states.order.len() > 0 {
+	run(15 * time.Second)
+	if len(states.byID)+states.order.len() > 0 {
 		t.Errorf("%d states are left", len(states.byID))
 	}
 }

@@ -255,7 +255,8 @@ func (c *cluster) checkPeers() {
 		case !p.link.Live(c.now, c.heartbeat()*deadHeartbeats):
 			c.setLive(p, false)
 		default:
-			if p.liveAt = c.now; p.link.Overdue(c.now, silenceTimeout) {
+			p.liveAt = c.now
+			if p.link.Overdue(c.now, silenceTimeout) {
 				p.silent, c.changedAt = true, c.now
 			}
 		}

@@ -92,7 +92,8 @@ func (cm *commander) submit(call *Call) {
 	case len(cm.calls) >= maxCalls:
 		cm.giveUp(call)
 	default:
-		if cm.send(call, call.relayed); !call.finished {
+		cm.send(call, call.relayed)
+		if !call.finished {
 			cm.calls = append(cm.calls, call)
 		}
 	}
@@ -234,7 +235,8 @@ func (c *cluster) sendResult(to *pendingRequest, result *wire.Result) {
 		return
 	}
 	result.Number = to.command.Number
-	if result.Code(c.begin(wire.KindResult)); len(refunds) > 0 && c.takesAdjustments(to.from) {
+	result.Code(c.begin(wire.KindResult))
+	if len(refunds) > 0 && c.takesAdjustments(to.from) {
 		c.enqueueWithFallback(to.from, refunds...)
 	} else {
 		c.enqueue(to.from)
@@ -265,7 +267,8 @@ func (cm *commander) undo(a *attempt, granted *wire.Result) {
 	parts := slices.Clone(take.Parts)
 	for i := range parts {
 		p := &parts[i]
-		if p.Tag, p.Ticket, p.Actual = granted.Parts[i].Tag, granted.Parts[i].Ticket, 0; p.Rule.Strict {
+		p.Tag, p.Ticket, p.Actual = granted.Parts[i].Tag, granted.Parts[i].Ticket, 0
+		if p.Rule.Strict {
 			p.Actual = p.Cost // the command did not charge it
 		}
 		if p.Rule.Kind == count.Bucket && cm.now-a.sent > maxOwnerPause {

@@ -56,7 +56,8 @@ func (o *owner) needsRecall(m *wire.Command) *wire.Part {
 	for i := range m.Parts {
 		if p := &m.Parts[i]; m.Op == wire.Take && counted(p) && o.leasedOut(p.ID, &p.Rule, nil) {
 			var k count.Key
-			if o.open(&k, p.ID, &p.Rule); k.Remaining-o.counts.Margins(o.now, p.ID) < p.Cost+p.Reservation.Margin {
+			o.open(&k, p.ID, &p.Rule)
+			if k.Remaining-o.counts.Margins(o.now, p.ID) < p.Cost+p.Reservation.Margin {
 				return p
 			}
 		}
@@ -152,7 +153,8 @@ func (o *owner) check(p *wire.Part) (state wire.PartResult, exhausted bool) {
 	if p.Cost > 0 { // a mere look shows what has been spent
 		free -= o.counts.Margins(o.now, p.ID)
 	}
-	if state.Remaining = max(0, free); !p.Rule.Sum || k.Started() {
+	state.Remaining = max(0, free)
+	if !p.Rule.Sum || k.Started() {
 		state.Reset = k.Reset()
 	}
 	switch need := max(p.Cost+p.Reservation.Margin, 1); {
@@ -191,7 +193,8 @@ func (o *owner) noteHolds(a *pendingRequest, k *count.Key, response *wire.TokenR
 	}
 	// Older releases cannot decode the cause, and a forwarded request may come from one.
 	understood := !a.Forwarded && o.takesCommands(a.from)
-	if response.Retry = 0; understood && response.Tokens == 0 && a.Need > 0 {
+	response.Retry = 0
+	if understood && response.Tokens == 0 && a.Need > 0 {
 		response.Cause = wire.Held
 	}
 }
@@ -237,7 +240,8 @@ func (o *owner) chargeParts(m *wire.Command, states []wire.PartResult) {
 			if p.Reserves() { // Remaining also caps the estimate of a job, which outlasts the margins
 				free -= o.counts.Margins(o.now, p.ID) + p.Reservation.Margin
 			}
-			if state.Remaining, state.Reset = max(0, free), k.Reset(); p.TTL > 0 || p.Reserves() {
+			state.Remaining, state.Reset = max(0, free), k.Reset()
+			if p.TTL > 0 || p.Reserves() {
 				o.replicator.copyNow(p.ID) // or the next owner could refund units that it never counted
 			}
 		}
@@ -289,7 +293,8 @@ func (o *owner) correctOnce(m *wire.Command, p *wire.Part, units int64) (first b
 		return false
 	}
 	var k count.Key
-	if o.open(&k, p.ID, &p.Rule); units > 0 {
+	o.open(&k, p.ID, &p.Rule)
+	if units > 0 {
 		got := o.charge(&k, units, m.Forwarded, 0)
 		r.Tag, r.Units = got.Tag, got.Used-got.From
 	} else {
@@ -328,7 +333,8 @@ func (o *owner) reset(m *wire.Command) {
 			continue
 		}
 		o.archive.beforeReset(p.ID, &p.Rule)
-		if o.counts.Reset(o.now, p.ID); m.Span > 0 {
+		o.counts.Reset(o.now, p.ID)
+		if m.Span > 0 {
 			var k count.Key
 			p.Rule.Period, p.Rule.WindowLeft = min(m.Span, count.MaxPeriod), 0
 			o.open(&k, p.ID, &p.Rule)

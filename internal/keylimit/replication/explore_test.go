@@ -122,7 +122,8 @@ func (c *cluster) running() []*keynet.Node {
 }
 
 func (c *cluster) apply(s step) bool {
-	if c.net = s.network; !s.do(c) {
+	c.net = s.network
+	if !s.do(c) {
 		return false
 	}
 	for _, roster := range c.rosters {
@@ -142,7 +143,8 @@ func (c *cluster) send(nodes ...*keynet.Node) bool {
 	open := len(nodes)
 	for _, n := range nodes {
 		n.Request(c.request, func(v replication.Verdict, _ bool) {
-			if open--; v.OK {
+			open--
+			if v.OK {
 				c.admitted++
 			}
 		})
@@ -357,7 +359,8 @@ func (w *world) explore(depth int) (r result) {
 }
 
 func (r *result) count(c *cluster) {
-	if r.states++; c.admitted == c.world.limit {
+	r.states++
+	if c.admitted == c.world.limit {
 		r.spent++
 	}
 	if !slices.ContainsFunc(c.running(), func(n *keynet.Node) bool { return n.Core.Stats().StrictServes }) {
@@ -425,7 +428,8 @@ func TestExplorerFindsATimeoutThatLosesMonthlyCounts(t *testing.T) {
 	}
 	w.timerGivesUp = true
 	r := w.explore(4)
-	if t.Log(r.failure); !strings.HasPrefix(r.failure, "2 requests passed under a limit of 1") {
+	t.Log(r.failure)
+	if !strings.HasPrefix(r.failure, "2 requests passed under a limit of 1") {
 		t.Errorf("got %+v", r)
 	}
 }

@@ -12,7 +12,8 @@ func TestTwoBalancesWithOneCacheIndexAreFoundUntilRemoved(t *testing.T) {
 		t.Error("the first two are not found, or the third is")
 	}
 	at.put(c)
-	if at.remove(b); at.find(b.id) != nil || at.find(c.id) != c {
+	at.remove(b)
+	if at.find(b.id) != nil || at.find(c.id) != c {
 		t.Error("a removed balance is found, or the latest is not")
 	}
 }

@@ -30,7 +30,8 @@ func (o *owner) relay(a *wire.TokenResponse) bool {
 	if !ok {
 		return false
 	}
-	switch delete(o.relays, a.Number); {
+	delete(o.relays, a.Number)
+	switch {
 	case !r.repeated:
 		o.respond(&r.pendingRequest, a)
 	case a.Monthly:

@@ -16,7 +16,8 @@ func TestALongBackoffEndsWhenThePeerIsHeardAgain(t *testing.T) {
 	l.Send(40*second, count) // the next retransmission is almost 10 s away
 	l.receivedAt = 41 * second
 	l.Send(41*second, count)
-	if l.Send(41*second+maxBackoffWhileHeard, count); sent != 3 {
+	l.Send(41*second+maxBackoffWhileHeard, count)
+	if sent != 3 {
 		t.Errorf("the packet was sent %d times, want 3", sent)
 	}
 }

@@ -47,7 +47,8 @@ func newOwner(c *cluster, replicator *replicator, r *proposer, rq *requester) *o
 }
 
 func (o *owner) open(k *count.Key, id uint64, r *count.Rule) {
-	if o.openKey(k, o.counts, id, r); r.Monthly() {
+	o.openKey(k, o.counts, id, r)
+	if r.Monthly() {
 		//mutant:bill-spent/withhold drop
 		k.Withhold(o.uncounted(id))
 	}
@@ -78,8 +79,11 @@ func (o *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 		if r.Cost > 0 && o.fitsWithoutHolds(r.ID, k.Remaining, need) {
 			v.Cause, v.Retry = wire.Held, HeldRetry
 		}
-	} else if v.OK = true; r.Cost > 0 {
-		v.Tag = o.charge(&k, r.Cost, substitute, 0).Tag
+	} else {
+		v.OK = true
+		if r.Cost > 0 {
+			v.Tag = o.charge(&k, r.Cost, substitute, 0).Tag
+		}
 	}
 	v.Remaining, v.Reset = max(0, k.Remaining), k.Reset()
 	o.stats.AtOwner++
@@ -88,7 +92,8 @@ func (o *owner) take(r *Request, substitute bool) (v Verdict, decided bool) {
 
 func (o *owner) correct(r *Request, tag uint32, substitute bool) {
 	var k count.Key
-	if o.open(&k, r.ID, &r.Rule); r.Cost > 0 {
+	o.open(&k, r.ID, &r.Rule)
+	if r.Cost > 0 {
 		o.charge(&k, r.Cost, substitute, 0)
 	} else if r.Cost < 0 {
 		k.Refund(tag, -r.Cost)
@@ -119,7 +124,8 @@ func (o *owner) handleRequest(from *peer, a *wire.TokenRequest) {
 		o.release(l, from) // a node requests tokens only after it has spent or returned its lease
 	}
 	var k count.Key
-	if o.open(&k, a.ID, &a.Rule); a.Debt > 0 {
+	o.open(&k, a.ID, &a.Rule)
+	if a.Debt > 0 {
 		o.charge(&k, a.Debt, a.Forwarded, 0)
 	}
 	if a.Need > 0 && (l != nil && len(l.waiting) > 0 || k.Remaining < a.Need && o.leasedOut(a.ID, &a.Rule, nil)) {
@@ -175,7 +181,8 @@ func (c *cluster) respond(to *pendingRequest, a *wire.TokenResponse) {
 		return
 	}
 	a.Monthly = a.Monthly && c.takesAdjustments(to.from)
-	if a.Code(c.begin(a.Kind())); a.Monthly && a.Counted > 0 {
+	a.Code(c.begin(a.Kind()))
+	if a.Monthly && a.Counted > 0 {
 		c.enqueueWithFallback(to.from, refundOf(a))
 	} else {
 		c.enqueue(to.from)

@@ -292,7 +292,8 @@ func (pr *proposer) backsOff(d *strictKey) bool {
 func (pr *proposer) refund(id uint64, rule *count.Rule, tag uint32, n int64) {
 	var k count.Key
 	k.Open(pr.counts, pr.now, id, rule)
-	if k.Refund(tag, n); pr.inherits(id) { // another owner may be raising the same refund shard
+	k.Refund(tag, n)
+	if pr.inherits(id) { // another owner may be raising the same refund shard
 		pr.noteStrictDoubt(id, rule, n)
 	}
 	pr.announce(id)

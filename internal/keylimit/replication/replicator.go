@@ -77,7 +77,8 @@ func (c *cluster) streamSlot(p *peer, kind wire.Kind, from *count.Counts, at *cu
 
 func (c *Core) readCopy(now int64, kind wire.Kind) {
 	var shard count.Copy
-	switch c.reader.Copy(&shard); {
+	c.reader.Copy(&shard)
+	switch {
 	case !c.reader.OK():
 	case kind == wire.KindCopy:
 		c.owner.noteCopy(now, &shard)
@@ -171,7 +172,8 @@ func (r *replicator) handOver(p *peer) {
 		// Expired shards are not sent, so last month's must be archived first. That can move the
 		// cursor back, if the link is congested.
 		slot := at.slot
-		if r.archive.collect(r.now, slot); at.slot != slot {
+		r.archive.collect(r.now, slot)
+		if at.slot != slot {
 			return
 		}
 		//mutant:transfer-shards set false

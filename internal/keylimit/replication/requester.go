@@ -111,7 +111,8 @@ func (rq *requester) optimisticDivisor(rk *remoteKey) int {
 func (rq *requester) remoteKeyFor(rk *remoteKey, r *Request) *remoteKey {
 	if rk == nil {
 		rk = &remoteKey{balance: &balance{id: r.ID, usedAt: rq.now}, rule: r.Rule}
-		if rq.keys[r.ID] = rk; rq.cached.len() < maxRemoteKeys {
+		rq.keys[r.ID] = rk
+		if rq.cached.len() < maxRemoteKeys {
 			rq.cached.push(rk)
 		} else {
 			rk.transient = true
@@ -148,7 +149,8 @@ func (rq *requester) refreshEstimate(rk *remoteKey) *remoteKey {
 func (rq *requester) wait(r *Request, w *Waiter) {
 	rk := rq.keys[r.ID]
 	isNew := rk == nil
-	if rk = rq.remoteKeyFor(rk, r); isNew {
+	rk = rq.remoteKeyFor(rk, r)
+	if isNew {
 		rk.recordDemand(rq.now, r.Cost)
 	}
 	if slices.ContainsFunc(rk.waiters, func(other *Waiter) bool { return !other.probe }) {
@@ -226,8 +228,11 @@ func (rk *remoteKey) addNeeds(request *wire.TokenRequest) (highest int64) {
 	for _, w := range rk.waiters {
 		if w.probe {
 			probed = w.cost
-		} else if request.Need, highest = min(request.Need+w.needs(), count.MaxLimit), max(highest, w.cost); w.cost > 0 && (request.Minimum == 0 || w.cost < request.Minimum) {
-			request.Minimum = w.cost
+		} else {
+			request.Need, highest = min(request.Need+w.needs(), count.MaxLimit), max(highest, w.cost)
+			if w.cost > 0 && (request.Minimum == 0 || w.cost < request.Minimum) {
+				request.Minimum = w.cost
+			}
 		}
 	}
 	if request.Need == 0 {
@@ -247,7 +252,8 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 		return
 	}
 	short, usable := in.Tokens < rk.request.need, rk.request.sent+int64(in.ValidFor)
-	if rk.soleUntil = 0; !in.Leased && in.Tokens-rk.request.need > in.Remaining/int64(max(1, rq.serving)) {
+	rk.soleUntil = 0
+	if !in.Leased && in.Tokens-rk.request.need > in.Remaining/int64(max(1, rq.serving)) {
 		rk.soleUntil = min(usable, now+leaseDuration(&rk.rule, true))
 	}
 	if in.Overloaded && !rq.announces(from) { // an earlier release has only this one state
@@ -257,7 +263,8 @@ func (rq *requester) handleResponse(from *peer, in *wire.TokenResponse) {
 	rk.request.to, rk.request.debt = nil, 0
 	rk.remaining, rk.optimistic, rk.final = in.Remaining, rk.debt, in.Cause == wire.Spent && (short || !in.Leased)
 	rk.respondedAt, rk.resetAt, rk.retryAt = now, now+int64(in.Reset), now+int64(in.Retry)
-	if rk.tokens, rk.used = in.Tokens, in.Used; in.Tokens > 0 {
+	rk.tokens, rk.used = in.Tokens, in.Used
+	if in.Tokens > 0 {
 		rk.tag, rk.source, rk.until = in.Tag, from, min(usable, now+leaseDuration(&rk.rule, rq.far(from)))
 		rk.usedUntil = rk.request.sent + int64(in.Reset)
 		rq.recordLease(rk, in)
@@ -372,7 +379,8 @@ func (rq *requester) decideLocally(rk *remoteKey, w *Waiter) {
 func (rq *requester) correct(r *Request, tag uint32, current bool) {
 	rk := rq.remoteKeyFor(rq.keys[r.ID], r)
 	current = current || tag == rk.tag && rq.now < rk.usedUntil
-	if rq.correctStrictBill(r, tag, current); r.Cost > 0 {
+	rq.correctStrictBill(r, tag, current)
+	if r.Cost > 0 {
 		rk.rule.Estimated = true // also set here, for a frontend that makes no estimate and reports costs only after the response
 		var paid int64
 		if rq.now < rk.until {

@@ -16,10 +16,12 @@ type pendingReturn struct {
 // recordLease records the leased tokens in a response, and schedules reports on them.
 func (rq *requester) recordLease(rk *remoteKey, in *wire.TokenResponse) {
 	spare := in.Tokens - rk.request.need
-	if rk.uncounted = in.Monthly; in.Monthly {
+	rk.uncounted = in.Monthly
+	if in.Monthly {
 		spare = in.Tokens - in.Counted
 	}
-	if rk.leaseNumber, rk.reported = in.Number, max(0, spare); spare > 0 && !rk.reporting {
+	rk.leaseNumber, rk.reported = in.Number, max(0, spare)
+	if spare > 0 && !rk.reporting {
 		rk.reporting, rq.leasing = true, append(rq.leasing, rk)
 	}
 }
@@ -134,7 +136,8 @@ func (rq *requester) sendAfterRefunds() {
 			return false
 		}
 		if rk := rq.keys[r.ID]; rk != nil {
-			if rk.awaitsRefund = false; rk.busy() {
+			rk.awaitsRefund = false
+			if rk.busy() {
 				rq.sendRequest(rk)
 			}
 		}

@@ -85,12 +85,14 @@ func (c *Core) merge(now int64, s Saved) bool {
 	if s.ID == 0 {
 		return true
 	}
-	if c.archive.noteSaved(now, &s); s.TTL <= 0 {
+	c.archive.noteSaved(now, &s)
+	if s.TTL <= 0 {
 		c.cluster.now = now
 		shard, keep := c.archive.archived(s.Copy)
 		return !keep || c.counts.Merge(now, shard, false)
 	}
-	if s.Persistent = true; s.Strict {
+	s.Persistent = true
+	if s.Strict {
 		c.cluster.now = now
 		return c.proposer.restore(s.Copy)
 	}
@@ -128,7 +130,8 @@ func (c *Core) Placement() (holders uint64, rankedAt int64, moving bool) {
 	for slot := range c.cluster.slots {
 		o := &c.cluster.slots[slot]
 		for _, p := range o {
-			if holders = mix(holders + 1); p != nil {
+			holders = mix(holders + 1)
+			if p != nil {
 				holders ^= p.hash
 			}
 		}

@@ -49,7 +49,8 @@ func (pr *proposer) noteStrictDoubt(id uint64, r *count.Rule, units int64) {
 	}
 	var k count.Key
 	id, rule := doubtID(id), monthlyRule(r.WindowLeft)
-	if k.Open(pr.counts, pr.now, id, &rule); len(pr.counts.Find(id)) < maxDoubtShards {
+	k.Open(pr.counts, pr.now, id, &rule)
+	if len(pr.counts.Find(id)) < maxDoubtShards {
 		if got, ok := k.Take(units, count.TakeOptions{}); ok {
 			shard, _ := k.Copy(got.Tag)
 			pr.ordinary.Put(pr.now, shard)

@@ -81,7 +81,8 @@ func (vt *voter) broadcast(voters []*peer) {
 func (vt *voter) describe(to *peer, h *wire.Hello) {
 	h.Roster, h.Weight, h.WasCaughtUp, h.WantsTransfer = vt.roster, vt.weight(), vt.wasCaughtUp(), vt.wantsTransfer()
 	if t := &to.transfer; t.roster == vt.roster && t.cursor.slot == len(vt.slots) && to.link.Delivered(t.mark) {
-		if h.TransferDone, h.TransferWeight, h.TransferRoster = true, t.weight, t.caughtUpIn; t.doneAt == 0 {
+		h.TransferDone, h.TransferWeight, h.TransferRoster = true, t.weight, t.caughtUpIn
+		if t.doneAt == 0 {
 			t.doneAt = vt.now
 		}
 	}

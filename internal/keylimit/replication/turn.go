@@ -71,48 +71,57 @@ func (c *Core) read(from *peer, sentAt int64) {
 		switch kind {
 		case wire.KindHello:
 			var h wire.Hello
-			if h.Code(in); in.OK() && c.cluster.handleHello(from, h, sentAt) {
+			h.Code(in)
+			if in.OK() && c.cluster.handleHello(from, h, sentAt) {
 				c.advanceState()
 			}
 		case wire.KindTokenRequest, wire.KindClassRequest:
 			c.request.Expect(kind)
-			if c.request.Code(in); in.OK() && (from.live || !c.deferRequest(pendingRequest{from: from, arrived: now, TokenRequest: c.request})) {
+			c.request.Code(in)
+			if in.OK() && (from.live || !c.deferRequest(pendingRequest{from: from, arrived: now, TokenRequest: c.request})) {
 				c.owner.handleRequest(from, &c.request)
 			}
 		case wire.KindAdjustment:
 			var a wire.Adjustment
-			if a.Code(in); in.OK() {
+			a.Code(in)
+			if in.OK() {
 				c.owner.handleAdjustment(from, &a)
 			}
 		case wire.KindTokenResponse, wire.KindMonthlyResponse, wire.KindOverloadedResponse:
 			a := wire.TokenResponse{Monthly: kind == wire.KindMonthlyResponse, Overloaded: kind == wire.KindOverloadedResponse}
-			if a.Code(in); in.OK() && !c.owner.relay(&a) {
+			a.Code(in)
+			if in.OK() && !c.owner.relay(&a) {
 				c.requester.handleResponse(from, &a)
 				c.commander.sendPostponed()
 			}
 		case wire.KindClassState:
 			var s wire.ClassState
-			if s.Code(in); in.OK() {
+			s.Code(in)
+			if in.OK() {
 				c.requester.handleClassState(from, &s)
 			}
 		case wire.KindRefusals:
 			var r wire.Refusals
-			if r.Code(in); in.OK() {
+			r.Code(in)
+			if in.OK() {
 				c.owner.handleRefusals(&r)
 			}
 		case wire.KindTokenReturn:
 			c.tokenReturn = wire.TokenReturn{}
-			if c.tokenReturn.Code(in); in.OK() {
+			c.tokenReturn.Code(in)
+			if in.OK() {
 				c.owner.handleReturn(from, &c.tokenReturn)
 			}
 		case wire.KindLeaseReport:
 			var h wire.LeaseReport
-			if h.Code(in); in.OK() {
+			h.Code(in)
+			if in.OK() {
 				c.readLeaseReport(from, &h)
 			}
 		case wire.KindRecall:
 			var r wire.Recall
-			if r.Code(in); in.OK() {
+			r.Code(in)
+			if in.OK() {
 				c.requester.handleRecall(from, r.ID)
 			}
 		case wire.KindCopy, wire.KindStrictCopy, wire.KindRight, wire.KindSpentCopy:
@@ -121,16 +130,19 @@ func (c *Core) read(from *peer, sentAt int64) {
 			c.readCommand(from)
 		case wire.KindResult:
 			var r wire.Result
-			if r.Code(in); in.OK() {
+			r.Code(in)
+			if in.OK() {
 				c.commander.handleResult(&r)
 			}
 		case wire.KindProposal:
 			var p wire.Proposal
-			if p.Code(in); in.OK() {
+			p.Code(in)
+			if in.OK() {
 				c.voter.vote(from, &p, &c.vote)
 			}
 		case wire.KindVote:
-			if c.vote.Code(in); in.OK() {
+			c.vote.Code(in)
+			if in.OK() {
 				c.proposer.handleVote(from, &c.vote)
 			}
 		}
@@ -142,7 +154,8 @@ func (c *Core) read(from *peer, sentAt int64) {
 
 func (c *Core) readCommand(from *peer) {
 	request := pendingRequest{from: from, session: from.session, arrived: c.cluster.now, command: &wire.Command{}}
-	if request.command.Code(c.reader); c.reader.OK() && !c.deferRequest(request) {
+	request.command.Code(c.reader)
+	if c.reader.OK() && !c.deferRequest(request) {
 		c.commander.handleCommand(request)
 	}
 }

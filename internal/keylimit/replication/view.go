@@ -85,7 +85,8 @@ func (c *cluster) rank() {
 	for slot := range c.slots {
 		var o placement
 		o[0], o[1] = topTwo(slot, now)
-		if c.successors[slot] = o[0]; !steady {
+		c.successors[slot] = o[0]
+		if !steady {
 			first, second := topTwo(slot, soon)
 			c.successors[slot] = first
 			if !o.has(first) {
@@ -95,7 +96,8 @@ func (c *cluster) rank() {
 				o[3] = second
 			}
 		}
-		if c.slots[slot] = o; o[0] == c.self {
+		c.slots[slot] = o
+		if o[0] == c.self {
 			own[slot/64] |= 1 << (slot % 64)
 		}
 	}
@@ -163,7 +165,8 @@ func (c *cluster) minority() bool { return 2*c.counted < c.expected }
 // openKey opens a key's count. In a minority partition, it restricts the key to that partition's
 // share of the remaining units.
 func (c *cluster) openKey(k *count.Key, counts *count.Counts, id uint64, r *count.Rule) {
-	if k.Open(counts, c.now, id, r); c.minority() {
+	k.Open(counts, c.now, id, r)
+	if c.minority() {
 		k.Restrict(max(1, c.counted), c.expected)
 	}
 }

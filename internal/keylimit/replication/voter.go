@@ -99,7 +99,8 @@ func (vt *voter) newRoster() {
 		// Forget completed transfers of counts: the membership may return to an earlier list, and
 		// an old transfer would then look current. A peer that is not a member misses all further
 		// proposals, so the progress of sending to it is reset too.
-		if p.transferReceived, p.transfer.roster = false, 0; !p.member {
+		p.transferReceived, p.transfer.roster = false, 0
+		if !p.member {
 			p.transfer = transfer{}
 		}
 	}

@@ -33,7 +33,8 @@ type VoterStatus struct {
 // VoterStatus returns this node's status as a voter.
 func (c *Core) VoterStatus(now int64) VoterStatus {
 	v := c.voter
-	if v.now = now; v.weight() == wire.CaughtUp || !v.self.member {
+	v.now = now
+	if v.weight() == wire.CaughtUp || !v.self.member {
 		return VoterStatus{CaughtUp: true}
 	}
 	if !v.transfersComplete() || c.proposer.quorumAvailable(nil) {

@@ -295,7 +295,8 @@ func (t *Table) evictOne(now int64, id uint64) bool {
 				t.removeAt(t.evictionSlot, i)
 				return true
 			}
-			if seen++; victim == nil || l.Level() < victim.Level() || l.Level() == victim.Level() && l.Used() < victim.Used() {
+			seen++
+			if victim == nil || l.Level() < victim.Level() || l.Level() == victim.Level() && l.Used() < victim.Used() {
 				victim = l
 			}
 		}

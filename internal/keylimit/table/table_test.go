@@ -31,7 +31,8 @@ func TestATableHoldsWhatAMapHolds(t *testing.T) {
 		for _, l := range tab.Find(id) {
 			got = append(got, l.Tag)
 		}
-		if all += len(want); !slices.Equal(got, want) {
+		all += len(want)
+		if !slices.Equal(got, want) {
 			t.Fatalf("ID %x has the tags %v, want %v", id, got, want)
 		}
 	}

@@ -18,7 +18,8 @@ func (s *ClassState) Code(c *Coder) {
 	c.id(&s.ID)
 	c.span(&s.Overloaded)
 	c.span(&s.Flooded)
-	if c.flag(&s.HasCredit); s.HasCredit {
+	c.flag(&s.HasCredit)
+	if s.HasCredit {
 		c.amount(&s.Credit)
 	}
 }

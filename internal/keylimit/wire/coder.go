@@ -78,7 +78,8 @@ func (c *Coder) word(v *uint64) {
 // rejects a larger one.
 func (c *Coder) bounded(v *int64, limit int64) {
 	n := uint64(min(max(*v, 0), limit))
-	if c.word(&n); n > uint64(limit) {
+	c.word(&n)
+	if n > uint64(limit) {
 		n, c.bad = 0, true
 	}
 	if !c.writes {
@@ -89,7 +90,8 @@ func (c *Coder) bounded(v *int64, limit int64) {
 // Int encodes or decodes a number from 0 to limit.
 func (c *Coder) Int(v *int, limit int) {
 	n := int64(*v)
-	if c.bounded(&n, int64(limit)); !c.writes {
+	c.bounded(&n, int64(limit))
+	if !c.writes {
 		*v = int(n)
 	}
 }
@@ -101,7 +103,8 @@ func choice[T ~uint8](c *Coder, v *T, count T) {
 }
 
 func (c *Coder) id(v *uint64) {
-	if c.word(v); *v == 0 {
+	c.word(v)
+	if *v == 0 {
 		c.fail()
 	}
 }

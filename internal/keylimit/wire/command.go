@@ -71,7 +71,8 @@ func (m *Command) Code(c *Coder) {
 	c.word(&m.Receipt)
 	c.flag(&m.Forwarded)
 	for i := range List(c, &m.Parts, MaxParts) {
-		if m.Parts[i].codeInCommand(c); table.SlotOf(m.Parts[i].ID) != table.SlotOf(m.Key) {
+		m.Parts[i].codeInCommand(c)
+		if table.SlotOf(m.Parts[i].ID) != table.SlotOf(m.Key) {
 			c.fail()
 		}
 	}
@@ -82,7 +83,8 @@ func (m *Command) Code(c *Coder) {
 func (p *Part) codeInCommand(c *Coder) {
 	r := &p.Reservation
 	reserves := *r != count.Reservation{}
-	if c.flag(&reserves); !reserves {
+	c.flag(&reserves)
+	if !reserves {
 		p.Code(c)
 		return
 	}
@@ -94,7 +96,8 @@ func (p *Part) codeInCommand(c *Coder) {
 }
 
 func (p *Part) codeCount(c *Coder) {
-	if c.id(&p.ID); p.ID%2 == 0 {
+	c.id(&p.ID)
+	if p.ID%2 == 0 {
 		c.fail()
 	}
 	c.rule(&p.Rule)
@@ -148,7 +151,8 @@ func (r *Result) Code(c *Coder) {
 
 func (c *Coder) ticket(t *count.Ticket) {
 	c.tag(&t.Tag)
-	if c.tag(&t.Generation); t.Generation > count.MaxGeneration {
+	c.tag(&t.Generation)
+	if t.Generation > count.MaxGeneration {
 		c.fail()
 	}
 }
@@ -157,7 +161,8 @@ func (c *Coder) ticket(t *count.Ticket) {
 // The caller then codes each element.
 func List[T any](c *Coder, list *[]T, limit int64) int {
 	n := int64(len(*list))
-	if c.bounded(&n, limit); !c.writes {
+	c.bounded(&n, limit)
+	if !c.writes {
 		*list = make([]T, n)
 	}
 	return int(min(n, limit))

@@ -29,7 +29,8 @@ type Header struct {
 // Code reads or writes the header.
 func (h *Header) Code(c *Coder) {
 	version := int64(Version)
-	if c.bounded(&version, Version); version != Version {
+	c.bounded(&version, Version)
+	if version != Version {
 		c.fail()
 	}
 	c.word(&h.From)
@@ -157,7 +158,8 @@ func (r *TokenRequest) Kind() Kind {
 
 // Expect prepares r for reading an item of the given kind.
 func (r *TokenRequest) Expect(kind Kind) {
-	if *r = (TokenRequest{}); kind == KindClassRequest {
+	*r = (TokenRequest{})
+	if kind == KindClassRequest {
 		r.Class.Number = 1
 	}
 }
@@ -166,7 +168,8 @@ func (r *TokenRequest) Expect(kind Kind) {
 func (r *TokenRequest) Code(c *Coder) {
 	c.word(&r.Number)
 	c.id(&r.ID)
-	if c.rule(&r.Rule); r.Class.Number != 0 {
+	c.rule(&r.Rule)
+	if r.Class.Number != 0 {
 		c.class(&r.Class, &r.Rule)
 		c.flag(&r.Refused)
 	}
@@ -176,7 +179,8 @@ func (r *TokenRequest) Code(c *Coder) {
 	c.amount(&r.Debt)
 	c.span(&r.ValidFor)
 	c.flag(&r.Forwarded)
-	if c.span(&r.Seen.TTL); r.Seen.TTL > 0 {
+	c.span(&r.Seen.TTL)
+	if r.Seen.TTL > 0 {
 		r.Seen.ID, r.Seen.Persistent = r.ID, r.Rule.Period >= count.PersistentPeriod
 		c.tag(&r.Seen.Tag)
 		c.amount(&r.Seen.Used)
@@ -258,7 +262,8 @@ type TokenReturn struct {
 func (r *TokenReturn) Code(c *Coder) {
 	c.id(&r.ID)
 	c.flag(&r.All)
-	if c.amount(&r.Tokens); r.Tokens > 0 {
+	c.amount(&r.Tokens)
+	if r.Tokens > 0 {
 		c.rule(&r.Rule)
 		c.tag(&r.Tag)
 		c.flag(&r.Forwarded)
@@ -287,16 +292,19 @@ func (a *Adjustment) Code(c *Coder) {
 	c.id(&a.ID)
 	c.rule(&a.Rule)
 	c.flag(&a.Forwarded)
-	if c.word(&a.Lease); a.Lease != 0 {
+	c.word(&a.Lease)
+	if a.Lease != 0 {
 		c.amount(&a.Unspent)
 	}
 	c.amount(&units)
-	if c.flag(&refund); refund {
+	c.flag(&refund)
+	if refund {
 		units = -units
 		c.tag(&a.Tag)
 		c.flag(&a.Current)
 	}
-	if a.Units = units; !a.Rule.Monthly() || a.Rule.Strict {
+	a.Units = units
+	if !a.Rule.Monthly() || a.Rule.Strict {
 		c.fail()
 	}
 }

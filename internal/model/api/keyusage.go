@@ -89,12 +89,14 @@ func (u *KeyUsage) Claim() {
 	}
 	for i := range u.Keys {
 		if k := &u.Keys[i]; k.Resembles != "" && listed[k.Resembles] {
-			if k.Resembles, k.Note = "", ""; len(u.Gaps) == 0 {
+			k.Resembles, k.Note = "", ""
+			if len(u.Gaps) == 0 {
 				k.Used = new(k.AtLeast)
 			}
 		}
 	}
-	if u.Unclaimed = nil; u.Total != nil {
+	u.Unclaimed = nil
+	if u.Total != nil {
 		u.Unclaimed = new(max(0, *u.Total-claimed))
 	}
 }

@@ -54,7 +54,8 @@ func (s *Some) add(name string, counts bool) {
 	if !counts {
 		return
 	}
-	if s.Count++; len(s.Names) < named {
+	s.Count++
+	if len(s.Names) < named {
 		s.Names = append(s.Names, name)
 	}
 }

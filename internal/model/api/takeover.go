@@ -43,7 +43,8 @@ type Portion struct {
 // Describe fills Words from the other fields.
 func (t *Takeover) Describe(unit string) {
 	t.Words = nil
-	switch gave := RateWords(t.GivenUp, unit); {
+	gave := RateWords(t.GivenUp, unit)
+	switch {
 	case t.GivenUp == 0:
 	case t.HandedOver:
 		t.Words = append(t.Words, "This node is stopping, and has handed over its "+gave)

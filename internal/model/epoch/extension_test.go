@@ -48,7 +48,8 @@ func TestSizesComeBackFromTheBodyAndArePartOfTheIDOnly(t *testing.T) {
 			if !maps.Equal(got.Doc.Sizes, d.Sizes) || (got.Doc.Sizes == nil) != (d.Sizes == nil) || ids[r.Epoch.ID] {
 				t.Errorf("%#v came back as %#v, or %v is taken", d.Sizes, got.Doc.Sizes, r.Epoch.ID)
 			}
-			if ids[r.Epoch.ID] = true; got.Content != root.Content || !slices.Equal(got.History, []uint64{root.Content}) {
+			ids[r.Epoch.ID] = true
+			if got.Content != root.Content || !slices.Equal(got.History, []uint64{root.Content}) {
 				t.Errorf("content %x and history %x, want %x for both", got.Content, got.History, root.Content)
 			}
 		}

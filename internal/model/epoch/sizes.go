@@ -86,7 +86,8 @@ func (s Sizes) Reloaded(former, inForce Sizes) Sizes {
 // WithSizes returns a shallow copy of d with the entries of s that belong to d's budgets.
 func (d *Document) WithSizes(s Sizes) *Document {
 	out := *d
-	if out.Sizes = nil; s == nil {
+	out.Sizes = nil
+	if s == nil {
 		return &out
 	}
 	out.Sizes = Sizes{}

@@ -188,7 +188,8 @@ func (d *Dir) recordLoss(errs ...error) error {
 			return err
 		}
 	}
-	if d.fault = (Fault{}); d.used {
+	d.fault = (Fault{})
+	if d.used {
 		d.fault = Fault{Err: fmt.Errorf("state: %s was deleted", d.file(fileName)), Lost: true}
 	}
 	return nil

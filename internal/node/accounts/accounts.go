@@ -107,7 +107,8 @@ func (a *Accounts) ForCore(provisional bool) core.Usage {
 	}}
 	c.Calendar = func(days calendar.Calendar) {
 		a.usage.parts.SetCalendar(days)
-		if a.totals.store.SetCalendar(days, time.Now()); a.deps.Calendar != nil {
+		a.totals.store.SetCalendar(days, time.Now())
+		if a.deps.Calendar != nil {
 			a.deps.Calendar(days)
 		}
 	}

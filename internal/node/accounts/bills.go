@@ -53,7 +53,8 @@ type Bills struct {
 // NewBills returns empty bills. The durable driver loads their state from disk.
 func NewBills(deps BillsDeps) *Bills {
 	cfg := spending.Config{Node: deps.Config.Node.Name, Tenants: deps.Config.Usage.Tenants, Random: rand.Uint64}
-	if cfg.DisplayName = func(tenant string) string { return epoch.IDOf(tenant).String() }; deps.Config.Usage.Names {
+	cfg.DisplayName = func(tenant string) string { return epoch.IDOf(tenant).String() }
+	if deps.Config.Usage.Names {
 		cfg.DisplayName = func(tenant string) string { return tenant }
 	}
 	if dir := deps.Config.Cluster.DataDir; dir != "" {

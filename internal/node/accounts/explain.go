@@ -68,7 +68,8 @@ func explainPart(c *api.TenantClass, x tenants.Tenant, say func(string, ...any))
 	}
 	part, counted := t.Weight*c.Part, 0.0
 	say("The class is overloaded. With weight %s, its part is %s over all nodes together.", api.NumberWords(t.Weight), c.RateWords(part))
-	if part *= 1 + x.Boost; x.Boost > slight && x.Credits > 0 {
+	part *= 1 + x.Boost
+	if x.Boost > slight && x.Credits > 0 {
 		say("Credits make its part %s for now.", c.RateWords(part))
 	} else if math.Abs(x.Boost) > slight {
 		say("Its traffic moves between nodes, which makes its part %s for now.", c.RateWords(part))

@@ -47,7 +47,8 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 			t := &shown.Tenants[i]
 			id, _ := epoch.ParseID(t.ID)
 			x := c.Tenants[id]
-			if t.LimitPeriodSeconds = periods[x.LimitName]; all.Names && t.Name == "" && len(x.Nodes) > 0 {
+			t.LimitPeriodSeconds = periods[x.LimitName]
+			if all.Names && t.Name == "" && len(x.Nodes) > 0 {
 				unnamed[id] = x.Nodes[0].Node
 			}
 		}
@@ -61,7 +62,8 @@ func (a *Accounts) Tenants(q api.TenantQuery) (api.Tenants, error) {
 	}
 	a.nameFromPeers(all.Classes, unnamed)
 	for _, c := range refused {
-		if a.keepTop(&c, "refusals", q.Top); q.ID != "" {
+		a.keepTop(&c, "refusals", q.Top)
+		if q.ID != "" {
 			if len(c.Tenants) == 0 {
 				continue
 			}

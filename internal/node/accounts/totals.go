@@ -54,7 +54,8 @@ func newTotals(deps Deps, u *usageKind) *totals {
 	return &totals{deps: deps, store: usage.NewStore(usage.Config{
 		Dir: cfg.Cluster.DataDir, Node: cfg.Node.Name, MaxTenants: cfg.Usage.Tenants, Names: cfg.Usage.Names, Import: u.addImport, Process: rand.Uint64() | 1,
 		Notify: func(x usage.Notice) {
-			if deps.Log.Warn("usage files", "what", x.Text); x.Loss {
+			deps.Log.Warn("usage files", "what", x.Text)
+			if x.Loss {
 				u.reportLoss(x.Month, "at "+cfg.Node.Name+", "+x.Text)
 			}
 		},

@@ -181,7 +181,8 @@ func (c *totalsTransfer) give(ctx context.Context, o usage.Offer) usage.Outcome 
 	switch {
 	case g.Totals == nil:
 	case g.Outcome == usage.Taken:
-		if c.totals.given.Add(g.Totals.Requests()); g.PeerIsOlder {
+		c.totals.given.Add(g.Totals.Requests())
+		if g.PeerIsOlder {
 			c.addImport(usage.ImportOfSent(o.ID, g.Totals))
 			c.totals.givenToOlder.Store(true)
 		}

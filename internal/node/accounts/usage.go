@@ -172,12 +172,14 @@ func (k *usageKind) HandOver(ctx context.Context) error {
 	// ignores ctx.
 	passing.Go(func() {
 		a.transfer.stopTaking()
-		if _ = a.totals.flush(); a.totals.lostOnStop() {
+		_ = a.totals.flush()
+		if a.totals.lostOnStop() {
 			a.transfer.transferMonths(context.WithoutCancel(ctx), a.totals.volatile(), false)
 		}
 	})
 	err := k.Replicator.HandOver(ctx)
-	if passing.Wait(); a.totals.imports.Load() != imports {
+	passing.Wait()
+	if a.totals.imports.Load() != imports {
 		err = k.Replicator.HandOver(ctx)
 	}
 	if a.totals.givenToOlder.Load() && len(a.totals.store.Months(a.totals.volatile())) == 0 {

@@ -221,7 +221,8 @@ func (d *Manager) checkAuto(doc *epoch.Document) error {
 		return errors.New("nodes: auto does not go with cluster.single; fix: restart this node without it, on the same data directory")
 	}
 	doc = doc.Clone()
-	if doc.Canonical(); slices.ContainsFunc(doc.Budgets, func(b epoch.Budget) bool { return b.Spec.Floors != nil || b.Spec.Caps != nil }) {
+	doc.Canonical()
+	if slices.ContainsFunc(doc.Budgets, func(b epoch.Budget) bool { return b.Spec.Floors != nil || b.Spec.Caps != nil }) {
 		return errors.New("cells name nodes, which come and go with nodes: auto; fix: remove the cells")
 	}
 	return nil

@@ -44,7 +44,8 @@ func (d *Manager) Progress(text string) (api.Change, error) {
 func (d *Manager) describe(t loop.Turn, id ledger.EpochID) api.Change {
 	p := t.Core.Progress(t.Now)
 	if id == (ledger.EpochID{}) {
-		if id = p.Epoch; p.Trial != (ledger.EpochID{}) {
+		id = p.Epoch
+		if p.Trial != (ledger.EpochID{}) {
 			id = p.Trial
 		}
 	}
@@ -138,7 +139,8 @@ func (d *Manager) Summary(t loop.Turn) (s status.Change) {
 		return s
 	}
 	c := d.describe(t, ledger.EpochID{})
-	if s.Reason = c.Reason; p.Active != p.Epoch {
+	s.Reason = c.Reason
+	if p.Active != p.Epoch {
 		_, s.Awaited = d.nodesOf(&p)
 	}
 	switch {
@@ -206,7 +208,8 @@ func (d *Manager) logRoster(t loop.Turn) {
 // ResetForIncarnation clears the last logged epoch when the node joins or leaves a cluster. After
 // leaving one, it also stops supervising any canary trial.
 func (d *Manager) ResetForIncarnation(provisional bool) {
-	if d.logged = (loggedEpoch{}); provisional {
+	d.logged = (loggedEpoch{})
+	if provisional {
 		d.trial = trial{}
 	}
 }

@@ -198,7 +198,8 @@ func (r *Reloader) applySecrets(cfg *config.Config) error {
 // iteration of the main loop, so that no request sees the rules of one file with the budgets of
 // another.
 func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
-	if r.outcome.NeedRestart = restart; len(restart) > 0 {
+	r.outcome.NeedRestart = restart
+	if len(restart) > 0 {
 		r.deps.Log.Warn("reload: these settings take effect at the next start", "settings", strings.Join(restart, ", "))
 	}
 	// If the file matched the cluster's configuration before this reload, then a change of the file
@@ -210,7 +211,8 @@ func (r *Reloader) apply(t loop.Turn, cfg *config.Config, restart []string) {
 	doc.Sizes = doc.Sizes.Reloaded(former, t.Core.Document().Sizes)
 
 	r.frontendsErr = r.deps.Swap(t, cfg, func() {
-		if r.applyFile(t, core.Change{Document: doc, Revert: inStep}); r.sharedErr != nil {
+		r.applyFile(t, core.Change{Document: doc, Revert: inStep})
+		if r.sharedErr != nil {
 			r.deps.Log.Error("reload: nodes and budgets stay as they are", "err", r.sharedProblem())
 		}
 	})

@@ -190,7 +190,8 @@ func newClusterView(self string, members []gossip.Member, keys *api.KeyCounter) 
 			s.Connected = append(s.Connected, at)
 		}
 	}
-	if s.Live = 1; keys != nil {
+	s.Live = 1
+	if keys != nil {
 		s.Live = keys.Live
 	}
 	return s

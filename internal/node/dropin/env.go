@@ -59,7 +59,8 @@ func readSettings(environ []string, host hostInfo) (*envSettings, error) {
 	if err := config.Complete(c, v.subakVariables()); err != nil {
 		return nil, err
 	}
-	if v.seeds(c, s.Peers); len(v.faults) > 0 {
+	v.seeds(c, s.Peers)
+	if len(v.faults) > 0 {
 		return nil, v.faults
 	}
 	if len(c.Gossip.Keys) == 0 && c.Gossip.KeyFile == "" {

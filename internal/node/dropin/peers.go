@@ -154,7 +154,8 @@ func (w *PeerWatch) run(ctx context.Context, log *slog.Logger, view func() clust
 		case ctx.Err() != nil:
 			return
 		case trouble == nil:
-			if since, lastLogged = (time.Time{}), (time.Time{}); w.split.Swap(nil) != nil {
+			since, lastLogged = (time.Time{}), (time.Time{})
+			if w.split.Swap(nil) != nil {
 				log.Warn("the replicas share their counts again")
 			}
 		case since.IsZero() && !(first && permanent):
@@ -230,7 +231,8 @@ func diagnoseSplit(found []netip.AddrPort, err error, s clusterView) error {
 		if a.Addr().Is4() != v4 || all[a] { // a dual-stack pod has two addresses
 			continue
 		}
-		if all[a] = true; !slices.Contains(s.Connected, a) {
+		all[a] = true
+		if !slices.Contains(s.Connected, a) {
 			missing = append(missing, a)
 		}
 	}

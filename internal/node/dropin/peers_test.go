@@ -70,7 +70,8 @@ func TestAReplicaThatStartsIsUnreadyForAWhileIfOthersMayHaveCounts(t *testing.T)
 			if now, alone := w.unreadyReason(row.members), w.unreadyReason(1); (now != "") != row.waits || alone != now {
 				t.Errorf("%s: got %q, and %q once it is alone", row.name, now, alone)
 			}
-			if time.Sleep(time.Second); w.unreadyReason(1) != "" {
+			time.Sleep(time.Second)
+			if w.unreadyReason(1) != "" {
 				t.Errorf("%s: it waits for too long", row.name)
 			}
 		})

@@ -136,7 +136,8 @@ func (j *joiner) accept(b *wire.EpochBody, fingerprint uint64) error {
 // turn returns the peer to send a request to, if one is due, or the cluster's epoch once it has
 // been received.
 func (j *joiner) turn(now int64, members []gossip.Member) (target string, response *epoch.Record) {
-	if j.groupPeers(now, members); j.stage != requesting {
+	j.groupPeers(now, members)
+	if j.stage != requesting {
 		return "", nil
 	}
 	for root, names := range j.lineages { // there is exactly one lineage

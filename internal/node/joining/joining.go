@@ -88,7 +88,8 @@ func (l *Manager) Provisional() bool { return l.joiner != nil }
 // state file exists but is corrupt.
 func (l *Manager) Start(stored *ledger.Stored, torn bool) error {
 	cfg := l.deps.Config
-	if l.hadState = torn; stored != nil || torn || cfg.Membership.WithoutMajority == config.Witness {
+	l.hadState = torn
+	if stored != nil || torn || cfg.Membership.WithoutMajority == config.Witness {
 		l.bootstrap.file = ""
 	}
 	if stored != nil {
@@ -167,7 +168,8 @@ const seekEvery = int64(100 * time.Millisecond)
 // has not joined one, Turn also requests the config epoch from the peers. It may replace the core,
 // and returns the time at which to call it again.
 func (l *Manager) Turn(now int64) (next int64) {
-	if next = l.runAgent(now); l.joiner == nil {
+	next = l.runAgent(now)
+	if l.joiner == nil {
 		return next
 	}
 	was := l.joiner.state()

@@ -75,7 +75,8 @@ func (l *Manager) Alarms(now int64) (list []api.Alarm) {
 func (l *Manager) regroupReason(now int64) string {
 	s := l.agent.Status(now)
 	const begin = "the nodes that reach each other form a new cluster "
-	switch names := status.Names(s.Obstacle.Names); {
+	names := status.Names(s.Obstacle.Names)
+	switch {
 	case s.WitnessErr != nil:
 		return begin + "once the witness works: " + s.WitnessErr.Error()
 	case s.Err != nil:

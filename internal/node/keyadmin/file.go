@@ -96,14 +96,16 @@ func (f *file) load(take func(*overrides.Record)) (found bool, err error) {
 	damaged := 0
 	for line := range bytes.Lines(rest) {
 		var r overrides.Record
-		if f.lines++; parseLine(line, &r) && r.Valid() {
+		f.lines++
+		if parseLine(line, &r) && r.Valid() {
 			f.intactLines++
 			take(&r)
 		} else if bytes.HasSuffix(line, []byte("\n")) { // an unterminated last line was cut by a crash, and was never reported as saved
 			damaged++
 		}
 	}
-	if f.appendable = headed && h.Cluster == f.cluster && h.ID != 0 && damaged == 0 && bytes.HasSuffix(data, []byte("\n")); headed && damaged == 0 {
+	f.appendable = headed && h.Cluster == f.cluster && h.ID != 0 && damaged == 0 && bytes.HasSuffix(data, []byte("\n"))
+	if headed && damaged == 0 {
 		return true, nil
 	}
 	f.lines++ // forces a rewrite even if the file has no records
@@ -127,7 +129,8 @@ func (f *file) add(records []*overrides.Record) error {
 func (f *file) replace(records []*overrides.Record) error {
 	id := rand.Uint64() | 1
 	err := atomicfile.Replace(atomicfile.File{Path: f.path, Data: appendLines(appendLine(nil, header{format, f.cluster, id}), records)})
-	if f.lines, f.appendable = len(records), err == nil; err == nil {
+	f.lines, f.appendable = len(records), err == nil
+	if err == nil {
 		f.id, f.intactLines = id, len(records)
 	}
 	return err
@@ -193,7 +196,8 @@ func (mgr *Manager) save() (err error) {
 	}
 	mgr.updateAlarm(err) // before the waiting command returns, so that the next status agrees with it
 	mgr.withLock(func() {
-		if mgr.tried = changes; err == nil {
+		mgr.tried = changes
+		if err == nil {
 			mgr.saved = changes
 			mgr.stored.Store(f.extent())
 		}

@@ -100,14 +100,16 @@ func (mgr *Manager) describeKey(ctx context.Context, s *subject, plan string) ap
 	k.Classes = api.KeyClassesOf(&e.Limit)
 	allowed, _ := e.AllowedFor(s.key, plan)
 	source := e.Source(s.key, plan)
-	if k.Limit, k.Source, k.Shadow = allowed.Format(e.Unit), string(source), e.Shadow; source == keylimit.FromDefault {
+	k.Limit, k.Source, k.Shadow = allowed.Format(e.Unit), string(source), e.Shadow
+	if source == keylimit.FromDefault {
 		k.Plans = slices.Sorted(maps.Keys(e.Plans))
 	}
 	for _, r := range mgr.recordsOf(s.key.ID) {
 		k.Overrides = append(k.Overrides, describeOverride(e, r))
 	}
 	if rule := s.caller.Rule; rule != nil {
-		if k.Amounts = callerAmounts(ctx, s, allowed); rule.IsDomain() && source == keylimit.FromDefault {
+		k.Amounts = callerAmounts(ctx, s, allowed)
+		if rule.IsDomain() && source == keylimit.FromDefault {
 			k.Limit = ownLimit
 		}
 		return k
@@ -133,7 +135,8 @@ func (mgr *Manager) describeCounts(ctx context.Context, s *subject, charges []ke
 			k.BannedSeconds = c.Retry.Seconds()
 		}
 		if c.IsSlot() {
-			if k.Slots = (&api.KeySlots{Most: c.Amount.Units}); c.Remaining >= 0 {
+			k.Slots = (&api.KeySlots{Most: c.Amount.Units})
+			if c.Remaining >= 0 {
 				k.Slots.Used = new(c.Total())
 			}
 			continue
@@ -162,7 +165,8 @@ func (mgr *Manager) describeCounts(ctx context.Context, s *subject, charges []ke
 // been removed.
 func describeOverride(e *keylimit.Entry, r *overrides.Record) api.Override {
 	o := api.Override{Name: r.Limit, Fingerprint: api.Fingerprint(r.Limit, r.Key), Address: r.Address, Limit: r.Allowed.Format(r.Unit), Since: time.UnixMilli(r.Stamp).UTC(), Note: r.Note}
-	if o.Void = voidReason(e, r); r.Kind == overrides.Reset {
+	o.Void = voidReason(e, r)
+	if r.Kind == overrides.Reset {
 		o.Limit = "reset"
 	}
 	if o.Void == "" {
@@ -357,7 +361,8 @@ func (mgr *Manager) List(name, after string) (api.Overrides, error) {
 	var from uint64
 	if after != "" {
 		last, err := strconv.ParseUint(after, 16, 64)
-		if from = last + 1; err != nil || last == math.MaxUint64 {
+		from = last + 1
+		if err != nil || last == math.MaxUint64 {
 			return api.Overrides{}, refuse(web.ErrInvalid, "after must be the field next of the page before")
 		}
 	}
@@ -377,7 +382,8 @@ func (mgr *Manager) List(name, after string) (api.Overrides, error) {
 			page.Overrides, last = append(page.Overrides, describeOverride(limits.entry(r.Limit), r)), r.Key
 		}
 	}
-	if page.InForce = mgr.set.Len(); len(page.Overrides) == 0 && after == "" && (limits.empty() || name != "" && limits.entry(name) == nil) {
+	page.InForce = mgr.set.Len()
+	if len(page.Overrides) == 0 && after == "" && (limits.empty() || name != "" && limits.entry(name) == nil) {
 		return page, limits.noSuchLimit()
 	}
 	return page, nil

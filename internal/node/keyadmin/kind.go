@@ -45,7 +45,8 @@ func (k kind) Load() (durable.Loaded, error) {
 // Save writes unsaved overrides. It ignores a failure of the final save, since the peers have the
 // overrides too.
 func (k kind) Save(final bool) error {
-	if err := k.manager.save(); !final {
+	err := k.manager.save()
+	if !final {
 		return err
 	}
 	return nil

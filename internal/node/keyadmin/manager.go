@@ -269,7 +269,8 @@ func (mgr *Manager) await(ctx context.Context, timeout time.Duration, holds func
 }
 
 func (mgr *Manager) changedLocked(r *overrides.Record) {
-	if mgr.changes++; !mgr.file.enabled() {
+	mgr.changes++
+	if !mgr.file.enabled() {
 		mgr.tried = mgr.changes
 		return
 	}

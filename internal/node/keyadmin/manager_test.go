@@ -80,7 +80,8 @@ func (s streams) OnStream(serve func(string, io.ReadWriteCloser)) { s.node.serve
 
 func (s streams) OpenStream(_ context.Context, name string) (io.ReadWriteCloser, error) {
 	var older bool
-	if s.locked(func() { older = s.older == name || s.older == s.name }); older {
+	s.locked(func() { older = s.older == name || s.older == s.name })
+	if older {
 		return nil, errors.ErrUnsupported
 	}
 	to := s.reach(s.name, name)

@@ -25,7 +25,8 @@ func callerAmounts(ctx context.Context, s *subject, allowed *policy.Allowed) []a
 	for _, amount := range allowed.Amounts {
 		a := api.KeyAmount{Amount: amount.String(), Units: amount.Units, Kind: "window", Most: amount.Units, Left: -1}
 		if hits, renews, ok := s.caller.Count(ctx); ok {
-			if a.Used, a.Left = &hits, max(0, a.Units-hits); hits > 0 {
+			a.Used, a.Left = &hits, max(0, a.Units-hits)
+			if hits > 0 {
 				a.RenewsSeconds = renews.Seconds()
 			}
 			if a.Left == 0 {

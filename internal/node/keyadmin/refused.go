@@ -108,7 +108,8 @@ func (t *RefusalTracker) Refused(e *keylimit.Entry, key uint64, text []byte, pub
 			p.weight--
 			return
 		}
-		if *p = (trackedKey{key: key}); (public || Public(&e.Limit) || e.PerHost()) && len(text) <= MaxAddressBytes {
+		*p = (trackedKey{key: key})
+		if (public || Public(&e.Limit) || e.PerHost()) && len(text) <= MaxAddressBytes {
 			p.length = uint8(copy(p.address[:], text))
 		}
 	}

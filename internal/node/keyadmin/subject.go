@@ -42,7 +42,8 @@ func (s subject) counted() *subject {
 
 // setHost records a host that an operator has named or listed.
 func (s *subject) setHost(host string) {
-	if s.host, s.address = host, host; len(host) > overrides.MaxAddressBytes {
+	s.host, s.address = host, host
+	if len(host) > overrides.MaxAddressBytes {
 		s.address = ""
 	}
 }
@@ -117,7 +118,8 @@ func (mgr *Manager) findSubject(ctx context.Context, action api.KeyAction, r *ap
 // it.
 func (mgr *Manager) teamKey(ctx context.Context, action api.KeyAction, s subject, text, why string) (subject, error) {
 	if spelt, err := s.entry.Canonical(text); err == nil && s.caller.Rule == nil {
-		if s.key = s.entry.Hash([]byte(spelt)); action == api.KeyUnset && mgr.hasAnyOverride(&s) || mgr.inUse(ctx, &s) {
+		s.key = s.entry.Hash([]byte(spelt))
+		if action == api.KeyUnset && mgr.hasAnyOverride(&s) || mgr.inUse(ctx, &s) {
 			return s, nil
 		}
 	}
@@ -128,8 +130,10 @@ func (mgr *Manager) withHash(s subject, hash uint64) subject {
 	mgr.mu.Lock()
 	hash = mgr.set.MovedTo(hash)
 	mgr.mu.Unlock()
-	if s.key, s.address = (keylimit.Key{ID: hash}), mgr.addressOf(s.name, hash); s.entry != nil {
-		if s.key = s.entry.ByID(hash); s.entry.PerHost() {
+	s.key, s.address = (keylimit.Key{ID: hash}), mgr.addressOf(s.name, hash)
+	if s.entry != nil {
+		s.key = s.entry.ByID(hash)
+		if s.entry.PerHost() {
 			s.setHost(cmp.Or(s.address, s.entry.NameOf(hash)))
 		}
 	}
@@ -169,7 +173,8 @@ func (mgr *Manager) withKey(ctx context.Context, action api.KeyAction, s subject
 		if err != nil {
 			return s, refuse(web.ErrInvalid, "%v", err)
 		}
-		if s.key = s.entry.Hash([]byte(spelt)); Public(&s.entry.Limit) {
+		s.key = s.entry.Hash([]byte(spelt))
+		if Public(&s.entry.Limit) {
 			s.address = spelt
 		} else if s.entry.PerHost() {
 			s.setHost(spelt)

@@ -238,7 +238,8 @@ func (mgr *Manager) MostRefused(ctx context.Context, name string, top int) (api.
 	}
 	for _, rule := range rulesToList(limits, name, all) {
 		l := sumUp(rule.Entry, all, top)
-		if l.Hidden = !rule.Public(); rule.IsDomain() {
+		l.Hidden = !rule.Public()
+		if rule.IsDomain() {
 			l.Limit = ownLimit
 		}
 		out.Limits = append(out.Limits, l)

@@ -36,7 +36,8 @@ type traffic struct {
 
 func decisionsOf(e *keylimit.Entry) (d api.Decisions) {
 	for result := range keylimit.Results {
-		if n := e.Counts[result].Load(); result == keylimit.Admitted {
+		n := e.Counts[result].Load()
+		if result == keylimit.Admitted {
 			d.Admitted = n
 		} else {
 			d.Refused += n

@@ -228,7 +228,8 @@ func (mgr *Manager) Usage(ctx context.Context, r api.KeyUsageRequest) (api.KeyUs
 	tenants, uncountedPlans := mgr.deps.Tenants(), hasUncountedPlans(e)
 	for i, text := range r.Keys {
 		row := &out.Keys[i]
-		if row.AtLeast = used[i]; row.Note == "" && used[i] == 0 {
+		row.AtLeast = used[i]
+		if row.Note == "" && used[i] == 0 {
 			row.Note = cmp.Or(tenants.TeamKey(text), e.LikelyMistake(text))
 		}
 		if row.Note == "" && similar[i] != "" {

@@ -45,7 +45,8 @@ func (v *voidOverrides) found(limit, why string) {
 // node.
 func (v *voidOverrides) endWalk() {
 	for id, again := range v.seen {
-		if v.seen[id] = false; !again {
+		v.seen[id] = false
+		if !again {
 			delete(v.seen, id)
 			v.gaps.Recover(id)
 		}

@@ -66,7 +66,8 @@ func (w *Watcher) Load(cfg *config.Config) error {
 			f = before[i]
 		}
 		f.KeysFile, f.retired = named, false
-		if err := w.refresh(&f); f.list == nil {
+		err := w.refresh(&f)
+		if f.list == nil {
 			return fmt.Errorf("keys_file of key limit %s: %s: %w", named.Limit.Name, named.Path, err)
 		}
 		// A second write within the resolution of the file's time would go unnoticed, so read it again.
@@ -76,11 +77,13 @@ func (w *Watcher) Load(cfg *config.Config) error {
 		next = append(next, f)
 	}
 	for _, f := range before {
-		if f.retired = true; !slices.ContainsFunc(cfg.KeyPolicy(), func(l policy.Limit) bool { return f.list.Fits(&l) }) {
+		f.retired = true
+		if !slices.ContainsFunc(cfg.KeyPolicy(), func(l policy.Limit) bool { return f.list.Fits(&l) }) {
 			next = append(next, f)
 		}
 	}
-	if w.set(next); len(next) > 0 && len(w.named) == 0 {
+	w.set(next)
+	if len(next) > 0 && len(w.named) == 0 {
 		w.named <- struct{}{}
 	}
 	return nil

@@ -104,13 +104,15 @@ func TestAFileIsReadOnlyOnceItHasStoppedChanging(t *testing.T) {
 	f := newFixture(t, domains(1))
 	for n := 2; n < 6; n++ {
 		f.write(f.path, domains(n))
-		if f.poll(); f.lists[0].Len() != 1 {
+		f.poll()
+		if f.lists[0].Len() != 1 {
 			t.Fatalf("a growing file was read at %d keys", n)
 		}
 	}
 	f.expect("complete", 5, "")
 	read := f.lists[0]
-	if f.expect("unchanged", 5, ""); f.lists[0] != read {
+	f.expect("unchanged", 5, "")
+	if f.lists[0] != read {
 		t.Error("an unchanged file was read again")
 	}
 }
@@ -126,14 +128,17 @@ func TestEachVersionOfALimitKeepsTheListThatFitsIt(t *testing.T) {
 	changed := f.load("{name: site, per: {header: K}, limit: 5/s, keys_file: PATH.2}")
 	f.expect("before the cluster has the change", 2, "another per or unit")
 	f.inForce, f.outgoing = changed, f.inForce
-	if f.expect("while it is pending", 1, ""); f.limits().Entries[0].Outgoing.File.Len() != 2 {
+	f.expect("while it is pending", 1, "")
+	if f.limits().Entries[0].Outgoing.File.Len() != 2 {
 		t.Error("the outgoing version has another list")
 	}
 	f.outgoing = nil
-	if f.expect("afterwards", 1, ""); len(f.lists) != 1 {
+	f.expect("afterwards", 1, "")
+	if len(f.lists) != 1 {
 		t.Errorf("%d lists are kept", len(f.lists))
 	}
-	if f.load("{name: site, per: {header: K}, limit: 5/s}"); len(f.lists) != 0 {
+	f.load("{name: site, per: {header: K}, limit: 5/s}")
+	if len(f.lists) != 0 {
 		t.Error("a list outlasts its keys_file setting")
 	}
 }

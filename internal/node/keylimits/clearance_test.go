@@ -48,7 +48,8 @@ func TestClearancesOutlastARestartAndAMergeUntilTheyExpire(t *testing.T) {
 		}
 		b.Close()
 		b = w.add(onDisk)
-		if w.formEdge("b", b); !b.clears(ofB) {
+		w.formEdge("b", b)
+		if !b.clears(ofB) {
 			t.Error("a restart has invalidated the cookie")
 		}
 		w.formEdge("a b", a, b)
@@ -85,7 +86,8 @@ func TestClearancesNeedNeitherAgreementNorADiskNorTheFirstGossipKey(t *testing.T
 			time.Sleep(5 * time.Second)
 			n.Close()
 			n = w.startEdge(Deps{Name: n.deps.Name}, "a b", "new old")
-			if w.awaitReady(n); !n.clears(cookie) {
+			w.awaitReady(n)
+			if !n.clears(cookie) {
 				t.Errorf("%s rejects the cookie after a restart with another first gossip key", n.deps.Name)
 			}
 		}

@@ -42,7 +42,8 @@ func (c countsKind) Load() (durable.Loaded, error) {
 func (c countsKind) Save(final bool) error {
 	k := c.keys
 	if r := k.running.Load(); r != nil {
-		if k.save(r); final {
+		k.save(r)
+		if final {
 			k.saveStopMarker(r)
 		}
 	}
@@ -62,7 +63,8 @@ func (c countsKind) Progress() durable.Progress {
 	}
 	var caughtUp bool
 	r.counter.With(func(core *replication.Core, now int64) {
-		if caughtUp = core.Ready(); core.Horizon() > now {
+		caughtUp = core.Ready()
+		if core.Horizon() > now {
 			p.Until = time.Now().Add(time.Duration(core.Horizon() - now))
 		}
 		p.Copied, p.HandedOver = core.Copied(), core.HandedOver()
@@ -116,7 +118,8 @@ func (c countsKind) Export(ctx context.Context, scope durable.Scope) iter.Seq2[[
 				yield(nil, err)
 				return
 			}
-			if r.counter.With(func(core *replication.Core, now int64) { saved = export(core, now, slot, saved[:0]) }); len(saved) > 0 {
+			r.counter.With(func(core *replication.Core, now int64) { saved = export(core, now, slot, saved[:0]) })
+			if len(saved) > 0 {
 				chunk = appendBlock(chunk, time.Now(), saved)
 			}
 			if len(chunk) >= durable.ChunkSize || slot == table.Slots-1 && len(chunk) > len(firstLine) {
@@ -142,7 +145,8 @@ func (c countsKind) Merge(_ context.Context, chunk []byte) error {
 		r.counter.With(func(core *replication.Core, now int64) {
 			evicted := core.Stats().Evicted
 			for _, s := range core.DropOutdated(now, saved) {
-				if s.WithoutTotals = withoutTotals; !core.Restore(now, s) {
+				s.WithoutTotals = withoutTotals
+				if !core.Restore(now, s) {
 					dropped++
 				}
 			}

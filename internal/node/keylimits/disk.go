@@ -51,7 +51,8 @@ func (d *disk) checkCounts() (found bool, damage error) {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return false, nil
 	}
-	if d.stored.Store(true); err == nil {
+	d.stored.Store(true)
+	if err == nil {
 		err = errors.Join(readCounts(file, time.Now, func([]replication.Saved) {}), file.Close())
 	}
 	if err != nil {
@@ -73,7 +74,8 @@ func (d *disk) loadCounts(counter *keylimit.Counter) {
 		}
 	}
 	file, err := os.Open(d.path(countsFile))
-	if d.hasCounts = !errors.Is(err, fs.ErrNotExist); err != nil {
+	d.hasCounts = !errors.Is(err, fs.ErrNotExist)
+	if err != nil {
 		return
 	}
 	defer file.Close()

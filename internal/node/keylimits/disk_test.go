@@ -118,7 +118,8 @@ func TestTheFirstFormatIsRead(t *testing.T) {
 	for wall, left := range map[int64]time.Duration{1000: time.Minute, 31_000: 30 * time.Second, 0: time.Minute} {
 		var got []replication.Saved
 		err := readCounts(strings.NewReader(firstFormat), func() time.Time { return time.UnixMilli(wall) }, func(s []replication.Saved) { got = append(got, s...) })
-		if want[0].TTL = left; err != nil || !slices.Equal(got, want) {
+		want[0].TTL = left
+		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("at %d ms: got %v, %v", wall, got, err)
 		}
 	}

@@ -41,7 +41,8 @@ func appendBlock(b []byte, wall time.Time, saved []replication.Saved) []byte {
 	for _, s := range saved {
 		b = le.AppendUint32(le.AppendUint64(b, s.ID), s.Tag)
 		b = le.AppendUint64(le.AppendUint64(b, uint64(s.Used)), uint64((s.TTL+time.Millisecond-1)/time.Millisecond))
-		if b = append(b, byte(s.Level), 0); s.Strict {
+		b = append(b, byte(s.Level), 0)
+		if s.Strict {
 			b[len(b)-1] = 1
 		}
 	}

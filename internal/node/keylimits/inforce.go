@@ -49,7 +49,8 @@ func (f *InForce) Active(p Policy) Setting {
 // does not have them. The old calendar also stays in force, because a new one could start the next
 // month early and renew monthly limits.
 func (f *InForce) Pending(adopted Policy, parent *Policy) Setting {
-	if f.load(); parent != nil {
+	f.load()
+	if parent != nil {
 		f.policy = parent
 	}
 	if f.policy == nil || len(f.policy.Limits) == 0 || reflect.DeepEqual(*f.policy, adopted) {
@@ -73,7 +74,8 @@ func (f *InForce) load() {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	if f.saved = &(Policy{}); err == nil {
+	f.saved = &(Policy{})
+	if err == nil {
 		err = json.Unmarshal(data, f.saved)
 	}
 	if err == nil {

@@ -188,7 +188,8 @@ func (k *Keys) Apply(s Setting) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	before := k.setting
-	if k.setting = s; before.needsCounter() {
+	k.setting = s
+	if before.needsCounter() {
 		k.neededAt = k.deps.Now()
 	}
 	// A member that runs without key limits counts as having been ready. Otherwise, adding the

@@ -35,7 +35,8 @@ func TestNothingRunsBeforeTheFirstLimitsOrLongAfterTheLast(t *testing.T) {
 		w.limits = nil
 		a, _, _ := w.startAll()
 		silent("before the first limits")
-		if follow(hourly(false)); a.Unready() != "" {
+		follow(hourly(false))
+		if a.Unready() != "" {
 			t.Error("new limits take a node that serves out of the balancer")
 		}
 		time.Sleep(time.Second)
@@ -183,7 +184,8 @@ func TestAFullTableRaisesAnAlarmUntilItIsLarger(t *testing.T) {
 				a.send(fmt.Sprint(prefix, i), 1)
 			}
 		}
-		if flood("x"); !slices.Equal(a.alarmsAfter(time.Second), []api.AlarmKind{api.AlarmKeyTable}) {
+		flood("x")
+		if !slices.Equal(a.alarmsAfter(time.Second), []api.AlarmKind{api.AlarmKeyTable}) {
 			t.Error("no alarm")
 		}
 		w.shards = 1000
@@ -204,7 +206,8 @@ func TestMalformedPacketsChangeNothing(t *testing.T) {
 		}
 		var stats replication.Stats
 		a.running.Load().counter.With(func(core *replication.Core, _ int64) { stats = core.Stats() })
-		if a.expect("afterwards", "k", perHour); a.currentSecret() != before || stats.Dropped != 2 {
+		a.expect("afterwards", "k", perHour)
+		if a.currentSecret() != before || stats.Dropped != 2 {
 			t.Errorf("the secret has changed, or %d were dropped", stats.Dropped)
 		}
 	})
@@ -245,10 +248,12 @@ func TestAProxyThatStartsWaitsForTheOverrides(t *testing.T) {
 		c, admin := w.add(Deps{Name: "c"}), &lateAdmin{}
 		c.Attach(admin)
 		c.Apply(w.setting())
-		if time.Sleep(5 * time.Second); c.CanCount() {
+		time.Sleep(5 * time.Second)
+		if c.CanCount() {
 			t.Error("a blocked key would pass")
 		}
-		if admin.ready.Store(true); !c.CanCount() {
+		admin.ready.Store(true)
+		if !c.CanCount() {
 			t.Error("it still waits")
 		}
 	})

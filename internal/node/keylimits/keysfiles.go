@@ -13,7 +13,8 @@ import (
 func (k *Keys) SetFiles(files []*keyfile.List) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.files = files; len(k.setting.Limits) > 0 {
+	k.files = files
+	if len(k.setting.Limits) > 0 {
 		k.publishLocked()
 	}
 }

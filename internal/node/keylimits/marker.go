@@ -64,7 +64,8 @@ func (d *disk) saveMarker(counter *keylimit.Counter, lineage uint64) error {
 		_, _ = out.WriteString(firstLine)
 		var saved []replication.Saved
 		for slot := range table.Slots {
-			if counter.With(func(core *replication.Core, now int64) { saved = core.ExportStrict(now, slot, saved[:0]) }); len(saved) > 0 {
+			counter.With(func(core *replication.Core, now int64) { saved = core.ExportStrict(now, slot, saved[:0]) })
+			if len(saved) > 0 {
 				_, _ = out.Write(appendBlock(out.AvailableBuffer(), time.Now(), saved))
 			}
 		}

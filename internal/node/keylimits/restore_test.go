@@ -100,7 +100,8 @@ func TestBansAndTimedBlocksHoldUnderAnotherSecret(t *testing.T) {
 					other[0].send("banned", perHour+1)
 					live[0].send("first", 1)
 					live[0].block("own", month)
-					if restore := w.save(other...); how == "restore" {
+					restore := w.save(other...)
+					if how == "restore" {
 						restore(live...)
 					} else {
 						live = slices.Concat(live, other)

@@ -107,7 +107,8 @@ func (k *Keys) updateSecretsLocked(r *run) {
 	if len(k.published) > max(1, len(before)) {
 		k.deps.Log.Info("key limits: this node has met counts or overrides under another secret of the key hash; they stay in force", "secrets", len(k.published))
 	}
-	if k.publishLocked(); r != nil {
+	k.publishLocked()
+	if r != nil {
 		r.scheduleBroadcast()
 		signal(r.newSecret)
 	}
@@ -289,7 +290,8 @@ func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secre
 	defer k.mu.Unlock()
 	member := slices.Contains(k.setting.Members, from)
 	if n.Limits && member {
-		if k.neededAt = k.deps.Now(); !k.InUse() {
+		k.neededAt = k.deps.Now()
+		if !k.InUse() {
 			k.startLocked()
 		}
 	}
@@ -297,7 +299,8 @@ func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secre
 	if r == nil {
 		return nil
 	}
-	if now := time.Now().UnixMilli(); member {
+	now := time.Now().UnixMilli()
+	if member {
 		before := k.secrets.current()
 		for _, h := range n.secrets(now) {
 			k.secrets.merge(h)
@@ -313,7 +316,8 @@ func (k *Keys) mergeSecretsMessage(from string, n *secretsMessage) (reply *secre
 		}
 	}
 	reply = k.secretsMessageLocked()
-	if reply.Reply = true; k.secrets.current().precedes(n.secret()) || !n.Reply && n.lacks(reply.Set) {
+	reply.Reply = true
+	if k.secrets.current().precedes(n.secret()) || !n.Reply && n.lacks(reply.Set) {
 		return reply
 	}
 	return nil

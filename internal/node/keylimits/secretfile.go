@@ -108,7 +108,8 @@ func (f *secretFile) save(snapshot func() []secretUse) {
 		return
 	}
 	err := f.write(list)
-	if f.failure.Store(&err); err == nil {
+	f.failure.Store(&err)
+	if err == nil {
 		f.saved = list
 		f.stored.Store(true)
 	}

@@ -64,8 +64,10 @@ func (s secretsKind) Load() (durable.Loaded, error) {
 		// Keep a former secret for a while, because peers may still have overrides under it. A
 		// UsedAt of 0 means that the secret was current when the node crashed or was downgraded.
 		// Any saved count may then have been created under it.
-		if until := time.Now().UnixMilli() + peerStateTTL; use.Value != saved[0].Value {
-			if h.overridesUntil = until; use.UsedAt == 0 {
+		until := time.Now().UnixMilli() + peerStateTTL
+		if use.Value != saved[0].Value {
+			h.overridesUntil = until
+			if use.UsedAt == 0 {
 				h.opaqueUntil = until
 			}
 		}

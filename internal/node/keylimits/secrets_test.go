@@ -182,7 +182,8 @@ func TestSumsAddUpOverSecretsAndAreRefundedOverThem(t *testing.T) {
 		add := func(n fullNode, hits int64) int64 {
 			sums := n.Service().Sums()
 			charges := []keylimit.Charge{sums.NewCharge([]byte("ada"), 10, 24*time.Hour, time.Hour)}
-			if charges[0].Cost = max(hits, 0); hits < 0 {
+			charges[0].Cost = max(hits, 0)
+			if hits < 0 {
 				sums.Subtract(w.t.Context(), &charges[0], -hits)
 			}
 			sums.Add(w.t.Context(), time.Now().Add(sums.Wait), charges)
@@ -233,14 +234,16 @@ func TestASecretGoesOnceItsCountsHaveEndedAndItsOverridesHaveMoved(t *testing.T)
 		second.send("k", 1)
 		fingerprint := second.change(api.KeyBlock, api.KeyRequest{Key: "thief"}).Key.Fingerprint
 		w.join(first, second)
-		if time.Sleep(3 * time.Minute); first.secretCount() != 2 || !first.blocks("thief") {
+		time.Sleep(3 * time.Minute)
+		if first.secretCount() != 2 || !first.blocks("thief") {
 			t.Fatal("the secret of a block was dropped")
 		}
 		time.Sleep(2 * time.Minute)
 		if list, _ := second.manager.List("", ""); first.secretCount()+second.secretCount() != 2 || !second.blocks("thief") || len(list.Overrides) != 2 {
 			t.Errorf("there are %d secrets, and the overrides %+v", first.secretCount(), list.Overrides)
 		}
-		if first.change(api.KeyUnset, api.KeyRequest{Fingerprint: fingerprint}); second.blocks("thief") {
+		first.change(api.KeyUnset, api.KeyRequest{Fingerprint: fingerprint})
+		if second.blocks("thief") {
 			t.Error("the former fingerprint does not lead to the block")
 		}
 	})
@@ -348,7 +351,8 @@ func TestALostSecretFileIsALoss(t *testing.T) {
 			}
 		}
 		a = start()
-		if time.Sleep(time.Second); len(a.driver.List(durable.Secrets)) != 1 {
+		time.Sleep(time.Second)
+		if len(a.driver.List(durable.Secrets)) != 1 {
 			t.Errorf("the gaps are %v", a.driver.List(""))
 		}
 	})

@@ -180,7 +180,8 @@ func (s *secretSet) recordMemberSecret(now int64, member string, value keylimit.
 	if !known || u.named != value {
 		u.named, u.since = value, now
 	}
-	if u.lastSeen = now; now-u.since >= usingAfter && (u.using == nil || *u.using != value) {
+	u.lastSeen = now
+	if now-u.since >= usingAfter && (u.using == nil || *u.using != value) {
 		u.using = new(value)
 	}
 	s.memberSecrets[member] = u

@@ -30,7 +30,8 @@ func (k *Keys) publishTagKeysLocked() {
 			key = objects.NewKey(h.Value[:])
 		}
 		// During a restore, a valid ID must get "try again" instead of "not found".
-		if bySecret[h.Value] = key; h.settled() && !k.suspended {
+		bySecret[h.Value] = key
+		if h.settled() && !k.suspended {
 			keys.List = append(keys.List, key)
 		}
 	}

@@ -88,14 +88,16 @@ func (k *Keys) watchVote(r *run) {
 		return
 	}
 	if s.Regroups > w.regroups {
-		if w.regroups = s.Regroups; len(leftBehind) > 0 && hasStrict(s.Limits) {
+		w.regroups = s.Regroups
+		if len(leftBehind) > 0 && hasStrict(s.Limits) {
 			isSelf := func(name string) bool { return name == k.deps.Name } // the new roster begins with its founder alone
 			k.reportLoss("had no majority, and began the cluster anew, possibly", slices.DeleteFunc(slices.Clone(leftBehind), isSelf))
 		}
 	}
 	//mutant:merge-is-reported set false
 	if s.Merges > w.merges {
-		if w.merges = s.Merges; hadStrict && k.deps.Recovery.Partitions {
+		w.merges = s.Merges
+		if hadStrict && k.deps.Recovery.Partitions {
 			k.reportMerge()
 		}
 	}
@@ -130,13 +132,15 @@ func (k *Keys) whileBlocked(r *run, v replication.VoterStatus) {
 	case serves:
 		k.endWait(w)
 	case w.gapID != "" && k.deps.Gaps.Accepted(w.gapID):
-		if r.counter.With(accept); resumed {
+		r.counter.With(accept)
+		if resumed {
 			k.deps.Log.Warn("strict key limits: an operator has accepted the loss, so this node votes again", "loss", w.gapID, "absent", v.Absent)
 			w.gapID = ""
 		}
 	case waited < alarmAfter:
 	case k.deps.Recovery.Mode != "" && waited >= int64(k.deps.Recovery.After):
-		if r.counter.With(accept); resumed {
+		r.counter.With(accept)
+		if resumed {
 			k.endWait(w)
 			k.reportLoss("could not catch up, and went on", v.Absent)
 		}

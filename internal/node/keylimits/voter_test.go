@@ -112,7 +112,8 @@ func TestTheLongestPeriodCoversPlansBurstsAndOverrides(t *testing.T) {
 		a := w.start(Deps{Name: "a"})
 		expect := func(what string, atLeast, atMost time.Duration) {
 			t.Helper()
-			if a.Apply(w.setting()); a.longestStrictPeriod() < atLeast || a.longestStrictPeriod() > atMost {
+			a.Apply(w.setting())
+			if a.longestStrictPeriod() < atLeast || a.longestStrictPeriod() > atMost {
 				t.Errorf("with %s, got %v", what, a.longestStrictPeriod())
 			}
 		}
@@ -326,7 +327,8 @@ func TestRuleAwaitGroup_AFounderWithoutCountsGetsThoseOfItsGroupFirst(t *testing
 			gossipKey := []byte("the same at both nodes")
 			a, b := w.add(Deps{Name: "a", GossipKey: gossipKey}), w.start(Deps{Name: "b", GossipKey: gossipKey})
 			b.expect("at first", "spent", perHour)
-			if b.cut.Store(true); counterRuns {
+			b.cut.Store(true)
+			if counterRuns {
 				a.Apply(w.setting())
 				time.Sleep(3 * time.Second)
 			}

@@ -174,7 +174,8 @@ func total(subject Subject, nodes []string, reports [][]Report) api.Overloaded {
 			sum.Classes[k].Add(c.Rates)
 		}
 		sum.Title = cmp.Or(sum.Title, r.Title)
-		if sum.Add(node.Rates); node.Rates != (api.Rates{}) {
+		sum.Add(node.Rates)
+		if node.Rates != (api.Rates{}) {
 			sum.Nodes = append(sum.Nodes, node)
 		}
 	}

@@ -106,7 +106,8 @@ func load(c Dir) (*tree.Tree, *filewatch.Set, error) {
 func (c Dir) readStable() ([]tree.Source, *filewatch.Set, error) {
 	files := filewatch.Listed(c.list)
 	for range readsMax {
-		if sources, err := c.read(); !files.Mark() {
+		sources, err := c.read()
+		if !files.Mark() {
 			return sources, files, err
 		}
 	}

@@ -103,7 +103,8 @@ func (m Match) metricValue(i int) string {
 	if pattern := m.shared(i); pattern != "" {
 		return pattern
 	}
-	switch e := m.entries[i]; {
+	e := m.entries[i]
+	switch {
 	case m.leaf == nil || m.leaf.detailedMetric || m.node(i).valueToMetric:
 		return e.Value
 	case m.byWildcard&(1<<i) != 0:

@@ -170,7 +170,8 @@ func TestTheExamplesPass(t *testing.T) {
 func TestALimitPerMinuteTakesFewEvents(t *testing.T) {
 	g := newClassAudit(parse(t, file(three, "limit: 60/min, tenants: {fair: true}", "")), 0, 0, 1)
 	w := g.start(round{policy: g.policy})
-	if w.Run(1000 * time.Second); w.Events > 10_000 {
+	w.Run(1000 * time.Second)
+	if w.Events > 10_000 {
 		t.Errorf("%d events in 1000 s", w.Events)
 	}
 	if got, err := g.measure(t.Context(), round{policy: g.policy, fairRate: 0.2}); err != nil || got.all < 0.97 || got.attacker < 0.19 || got.attacker > 0.21 {

@@ -98,7 +98,8 @@ func (g *classAudit) readRule(l *config.Listener, r config.ClassRule) {
 // audited class.
 func (g *classAudit) addFrontend(budget, class string, price int64) bool {
 	d, k := &g.frontends, g.classOf(budget, class)
-	if price = max(price, 1); k != noClass {
+	price = max(price, 1)
+	if k != noClass {
 		d.bucketCost = max(d.bucketCost, price)
 	}
 	if k != g.class {

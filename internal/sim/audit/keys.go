@@ -73,7 +73,8 @@ func (g keyAudit) audit(ctx context.Context, maxGain float64) (Class, error) {
 		l := g.compare(s)
 		l.Over = l.Gain > maxGain
 		for _, r := range keyRemedies {
-			if changed := g; l.Over && l.GainAfter == nil {
+			changed := g
+			if l.Over && l.GainAfter == nil {
 				r.apply(&changed)
 				changed.results = map[behavior]float64{}
 				if after := changed.compare(s).Gain; after <= maxGain {
@@ -126,7 +127,8 @@ func (g keyAudit) measure(b behavior) float64 {
 	gap := length / time.Duration(n)
 	for i := range n {
 		at := time.Duration(i)*gap + time.Duration(w.Rand.Int64N(int64(gap)+1))
-		if edge := at.Round(p.period); b.edges {
+		edge := at.Round(p.period)
+		if b.edges {
 			at = edge + (at-edge)/10
 		}
 		w.After(at, p.send)
@@ -203,7 +205,8 @@ func (p *keyClient) attempt(node *keynet.Node, useful bool, repeats int) {
 	r := claims[0].Request
 	r.ID = r.ID/(table.Slots/keySlots) | 1
 	node.Request(r, func(v replication.Verdict, _ bool) {
-		switch work := p.cost; {
+		work := p.cost
+		switch {
 		case v.OK:
 			if p.pads && p.limit.CostOf != "" { // a padded request's true cost is known from the response, so the charge is corrected
 				work *= padding

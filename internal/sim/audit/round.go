@@ -167,7 +167,8 @@ func (c *client) identity() enforce.Request {
 			r.Class = p.picksClass
 		}
 	}
-	if r.Flow = enforce.FlowOf(r.Client, priority); p.keyless {
+	r.Flow = enforce.FlowOf(r.Client, priority)
+	if p.keyless {
 		r.Flow = enforce.FlowOf(0, priority)
 	}
 	if p.anonymous || p.unidentified && !p.fair {

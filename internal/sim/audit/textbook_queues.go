@@ -72,7 +72,8 @@ func priorities(seed uint64, liars int, first func(call) bool) (rate, welfare fl
 		var high, low []call
 		for _, i := range r.Perm(textbookTenants * honestRate) {
 			c := call{tenant: i / honestRate, urgent: i%5 == 0}
-			if c.saysUrgent = c.urgent || c.tenant < liars; first(c) {
+			c.saysUrgent = c.urgent || c.tenant < liars
+			if first(c) {
 				high = append(high, c)
 			} else {
 				low = append(low, c)
@@ -82,7 +83,8 @@ func priorities(seed uint64, liars int, first func(call) bool) (rate, welfare fl
 			if c.tenant == 0 {
 				rate++
 			}
-			if welfare++; c.urgent {
+			welfare++
+			if c.urgent {
 				welfare += 9
 			}
 		}

@@ -11,7 +11,8 @@ import (
 
 func TestAThrottlingOriginLimitsWhatTheReferencesServe(t *testing.T) {
 	static, central := []float64{300, 700}, []float64{300, 700}
-	if throttleReferences(static, central, 500); !slices.Equal(static, []float64{150, 350}) || !slices.Equal(central, []float64{300, 200}) {
+	throttleReferences(static, central, 500)
+	if !slices.Equal(static, []float64{150, 350}) || !slices.Equal(central, []float64{300, 200}) {
 		t.Errorf("got static %v and central %v, want half of each class, and the first class first", static, central)
 	}
 }

@@ -82,7 +82,8 @@ func sparkline(values []float64, limit float64, barWidth int) string {
 	values = values[max(0, len(values)-barWidth):]
 	var b strings.Builder
 	for _, v := range values {
-		switch i := int(v / limit * float64(len(steps))); {
+		i := int(v / limit * float64(len(steps)))
+		switch {
 		case v > 1.1*limit:
 			b.WriteByte('!')
 		default:

@@ -231,7 +231,8 @@ func checkResult(r *Result, p *plan, e evidence) {
 				ph.Name, comma(c.Peak), c.Window.Round(time.Millisecond), comma(c.Bound)))
 		}
 	}
-	if r.Level, r.LevelMax = e.checked.Bound.Level, e.checked.Bound.LevelMax; !e.checked.Bound.OK() && len(r.Broken) == 0 {
+	r.Level, r.LevelMax = e.checked.Bound.Level, e.checked.Bound.LevelMax
+	if !e.checked.Bound.OK() && len(r.Broken) == 0 {
 		r.Broken = append(r.Broken, fmt.Sprintf("%s requests above limit * window in some window, %s are allowed",
 			comma(int(r.Level)), comma(int(r.LevelMax))))
 	}

@@ -73,7 +73,8 @@ func (c *cluster) runPhases(ctx context.Context, w *watcher, start time.Time) er
 			return err
 		}
 		if err := c.until(ctx, start.Add(end), func() {
-			if s := w.liveView(phase, end); c.ui.Live() {
+			s := w.liveView(phase, end)
+			if c.ui.Live() {
 				width, _ := c.ui.Size()
 				c.ui.Draw(frame(s, width))
 			} else if time.Since(shown) >= 4*time.Second {

@@ -53,7 +53,8 @@ func runSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(
 			return nil, fmt.Errorf("demo: %w", err)
 		}
 		full := planFor(maxLimit, opt.Scale)
-		if opt.Limit, runs = fittingLimit(&full, m.Rate), maxRuns; opt.Limit < maxLimit {
+		opt.Limit, runs = fittingLimit(&full, m.Rate), maxRuns
+		if opt.Limit < maxLimit {
 			ui.Say("this machine handles %s plain HTTP requests/s at the moment, so the demo runs at %d %% of its size", comma(int(m.Rate)), 100*opt.Limit/maxLimit)
 		}
 	}
@@ -69,7 +70,8 @@ func runSized(ctx context.Context, opt Options, ui *report.Screen, planFor func(
 		if runs--; err == nil && (len(void) == 0 || runs == 0) {
 			return c, nil
 		}
-		if c.close(); err != nil {
+		c.close()
+		if err != nil {
 			return nil, err
 		}
 		ui.Say("\nthis run is inconclusive (%s), so the demo runs again\n", void[0])

@@ -143,7 +143,8 @@ func (t *Tour) Burst(ctx context.Context) (failed int) {
 			failed, last = failed+1, r
 		}
 	}
-	if t.Say("   %d of %d calls were served", parallel-failed, parallel); failed > 0 {
+	t.Say("   %d of %d calls were served", parallel-failed, parallel)
+	if failed > 0 {
 		t.Say("   %s", last)
 	}
 	return failed

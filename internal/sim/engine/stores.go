@@ -65,7 +65,8 @@ func (h *Host) bucketOf(budget string) (b hostBucket) {
 	}
 	x := h.Budget(budget)
 	_, b.size = x.Limiter.Savings().Level(h.Reading(), -1)
-	if b.burst = x.Pace().Burst; x.Pace().HoldsPeriod || b.size <= enforce.DeepRequests*x.LargestCost()*1e6 {
+	b.burst = x.Pace().Burst
+	if x.Pace().HoldsPeriod || b.size <= enforce.DeepRequests*x.LargestCost()*1e6 {
 		b.size = 0
 	}
 	return b

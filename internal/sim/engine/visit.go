@@ -86,7 +86,8 @@ func (h *Host) Serve(r Request, done func(served bool, wait time.Duration)) {
 // poll decides the first requests of a lane again, and reports whether any still wait.
 func (h *Host) poll(l *lane, alive bool) (waits bool) {
 	for h.Paused == 0 && len(l.waiting) > 0 {
-		if x := l.waiting[0]; !alive {
+		x := l.waiting[0]
+		if !alive {
 			x.done(false, time.Duration(h.w.Now-x.arrived))
 		} else if !h.try(l.of, x) {
 			break

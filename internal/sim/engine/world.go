@@ -200,7 +200,8 @@ func (w *World) handle(h *Host, e *event) {
 		w.pull(h)
 	case timerWakeup:
 		if h.Up && e.gen == h.wakeGen {
-			if h.CheckExpiry(); h.accepts(Packet{}) {
+			h.CheckExpiry()
+			if h.accepts(Packet{}) {
 				h.Turn(h.Reading(), h.hasInput)
 			}
 		}

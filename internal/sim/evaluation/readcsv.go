@@ -113,7 +113,8 @@ func (p *csvReader) sample(row csvfile.Row) (sample, error) {
 	if err := cmp.Or(nodeErr, classErr, demandErr, legitErr); err != nil {
 		return sample{}, err
 	}
-	if at := p.at[legitColumn]; legit > demand {
+	at := p.at[legitColumn]
+	if legit > demand {
 		return sample{}, row.Fault(at, fmt.Sprintf("legit %s is more than the demand %s", row.Cells[at], row.Cells[p.at[demandColumn]]), "write the part of the demand that is legitimate")
 	}
 	return sample{uint32(class*len(names.Nodes) + node), uint32(row.Line), demand, legit}, nil

@@ -148,7 +148,8 @@ func (j claimChecker) protocol() {
 	for _, row := range j.Protocol {
 		high += row.High.Mean / float64(len(j.Protocol))
 		ideal += row.Ideal.Mean / float64(len(j.Protocol))
-		if peak = max(peak, row.PeakPPM); row.Violation != "" {
+		peak = max(peak, row.PeakPPM)
+		if row.Violation != "" {
 			violation = row.Case + ": " + row.Violation
 		}
 	}

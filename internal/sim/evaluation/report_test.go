@@ -229,7 +229,8 @@ func TestClaimsWithoutResultsAreOmitted(t *testing.T) {
 	for method, want := range map[string]int{"paper": 3, "lp2": 12, "no-borrowing": 11, "pool-first": 10, "class-first": 12} {
 		r := uniformReport()
 		r.Lines = slices.DeleteFunc(r.Lines, func(l Line) bool { return l.Method == method })
-		if r.CheckClaims(nil); len(r.Claims) != want {
+		r.CheckClaims(nil)
+		if len(r.Claims) != want {
 			t.Errorf("without %s: want %d claims, got %+v", method, want, r.Claims)
 		}
 	}

@@ -28,7 +28,8 @@ func Cycles(t *contention.Trace, first, cycles int) Trace {
 		demand, legit := make([]allocator.Rate, contention.Classes*t.Nodes()), make([]allocator.Rate, t.Nodes())
 		for at := first; at < first+cycles; at++ {
 			t.Cycle(at, demand)
-			if t.Legit(at, legit); !yield(demand, legit) {
+			t.Legit(at, legit)
+			if !yield(demand, legit) {
 				return
 			}
 		}

@@ -144,7 +144,8 @@ func (n *Node) Stop(disk bool) {
 		case !core.Left() && n.w.Now < deadline:
 			n.w.After(10*time.Millisecond, poll)
 		default:
-			if n.Disk = nil; disk {
+			n.Disk = nil
+			if disk {
 				n.Save()
 				n.saveMarker()
 			}

@@ -46,7 +46,8 @@ func TestTheRequestsOfAPageAreSentAtTheirOffsetsWithoutWaitingForResponses(t *te
 		if r.Header.Get("X-Tenant") != "acme" || r.Header.Get(StampHeader) != "" {
 			t.Errorf("got the header %v, want a tenant and no stamp", r.Header)
 		}
-		if time.Sleep(400 * ms); at == 205*ms {
+		time.Sleep(400 * ms)
+		if at == 205*ms {
 			w.WriteHeader(http.StatusTooManyRequests)
 		}
 	})

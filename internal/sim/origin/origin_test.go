@@ -405,7 +405,8 @@ func TestADownloadHasTheRequestedLength(t *testing.T) {
 	}
 	for query, want := range map[string]int{"0": 0, "50000": 50_000, "200001": 200_001, "-1": len("ok\n"), "many": len("ok\n")} {
 		w := httptest.NewRecorder()
-		if o.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/file?bytes="+query, nil)); w.Body.Len() != want {
+		o.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/file?bytes="+query, nil))
+		if w.Body.Len() != want {
 			t.Errorf("bytes=%s: got %d bytes, want %d", query, w.Body.Len(), want)
 		}
 	}

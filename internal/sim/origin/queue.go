@@ -66,7 +66,8 @@ func (q *Queue) enter(r *http.Request) (done time.Time, dead bool) {
 	if r.URL.Path == HealthPath {
 		return now, q.dead
 	}
-	if q.arrivals = append(q.arrivals, now); q.dead {
+	q.arrivals = append(q.arrivals, now)
+	if q.dead {
 		return now, true
 	}
 	q.origin.record(r)

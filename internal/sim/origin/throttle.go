@@ -31,7 +31,8 @@ func (o *Origin) Throttle(rate int64) error {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.throttle = (throttle{}); rate > 0 {
+	o.throttle = (throttle{})
+	if rate > 0 {
 		o.throttle.every = int64(time.Second) / rate
 	}
 	return nil

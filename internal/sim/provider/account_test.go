@@ -60,7 +60,8 @@ func TestResponsesDependOnTheKeyAndTheState(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPost, tc.path, strings.NewReader(`{"max_tokens":3,"messages":[{"content":[{"text":"the the "}]}]}`))
 		r.Header = http.Header{"Authorization": {"Bearer " + tc.key}, "X-Api-Key": {tc.key}}
 		w := httptest.NewRecorder()
-		if a.ServeHTTP(w, r); w.Code != tc.status || !strings.Contains(w.Body.String(), tc.has) {
+		a.ServeHTTP(w, r)
+		if w.Code != tc.status || !strings.Contains(w.Body.String(), tc.has) {
 			t.Errorf("%+v: got %d %s", tc, w.Code, w.Body)
 		}
 	}

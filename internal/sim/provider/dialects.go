@@ -29,7 +29,8 @@ func (openAI) setHeaders(h http.Header, v *Verdict, _ time.Time) {
 		h.Set("X-Ratelimit-Remaining-"+unit, number(l.Remaining))
 		h.Set("X-Ratelimit-Reset-"+unit, l.Full.Round(time.Millisecond).String())
 	}
-	if retryAfter(h, v.Wait); v.Wait > 0 {
+	retryAfter(h, v.Wait)
+	if v.Wait > 0 {
 		h.Set("Retry-After-Ms", number(v.Wait.Milliseconds()+1))
 	}
 }

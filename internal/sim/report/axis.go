@@ -92,7 +92,8 @@ func (s scale) ticks(maxSteps float64) (ticks []tick) {
 		}
 	case s.Log:
 		for power := int(math.Floor(s.Min)); float64(power) <= s.Max; power++ {
-			if add(math.Pow10(power)); span < 3 {
+			add(math.Pow10(power))
+			if span < 3 {
 				add(2 * math.Pow10(power))
 				add(5 * math.Pow10(power))
 			}

@@ -112,7 +112,8 @@ func (c *Cluster) Crashed() error {
 func (c *Cluster) LastLines(lines int) string {
 	var b strings.Builder
 	for _, n := range c.Nodes {
-		if p := n.Process(); n.Alive() || n.Crashed() != nil {
+		p := n.Process()
+		if n.Alive() || n.Crashed() != nil {
 			fmt.Fprintf(&b, "%s:\n%s\n", p.Name(), p.Last(lines))
 		}
 	}

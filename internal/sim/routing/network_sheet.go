@@ -128,7 +128,8 @@ func (s *sheet) rate(row csvfile.Row, cell int) float64 {
 		// Find the unit's conversion factor by parsing a rate of 86400 in that unit. 86400, the
 		// seconds in a day, divides exactly by every common period.
 		daily, wrong := parseRate("86400 "+strings.ReplaceAll(unit, "_", " "), &s.warnings)
-		if rate = rate * daily / 86400; wrong != nil {
+		rate = rate * daily / 86400
+		if wrong != nil {
 			s.fail(s.header, cell, yamlfile.Wrong(csvfile.Quote(unit)+" is not a unit of requests per time", "write req/s or req/min"))
 		}
 	}

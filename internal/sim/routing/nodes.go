@@ -63,7 +63,8 @@ func (r *nodes) observe(t int, flow [][]float64) {
 			rows[i].Delay = append(rows[i].Delay, steer.DecodeDelay(steer.EncodeDelay(d)))
 		}
 	}
-	if r.rows = append(r.rows, rows); len(r.nodes) < len(rows) {
+	r.rows = append(r.rows, rows)
+	if len(r.nodes) < len(rows) {
 		r.planTogether(t)
 	} else {
 		r.planEach(t)

@@ -90,7 +90,8 @@ func TestRivalsFollowTheirDescriptions(t *testing.T) {
 	} {
 		r, got := c.start(w), make([]float64, 3)
 		r.observe(0, [][]float64{c.before})
-		if r.route(0, 100, got); !floats.EqualApprox(got, c.want, 1e-6) {
+		r.route(0, 100, got)
+		if !floats.EqualApprox(got, c.want, 1e-6) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

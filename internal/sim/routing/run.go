@@ -157,7 +157,8 @@ func (r *Result) add(ctx context.Context, w *world, seeds int, next flows) error
 		total, lost := score(p, flow)
 		rate, peak := floats.Sum(p.Rate), slices.Max(utilizations(p, flow))
 		admitted, waited, refused = admitted+rate, waited+total, refused+lost
-		if overload++; peak <= 1 {
+		overload++
+		if peak <= 1 {
 			overload = 0
 		}
 		r.Peak, r.Overload = max(r.Peak, peak), max(r.Overload, overload)

@@ -58,7 +58,8 @@ func Place(nodes []string, top topology.Topology) (delay [][]int64, guessed []st
 		if at[i] = top.Index(name); at[i] >= 0 {
 			continue
 		}
-		if at[i] = i % len(top.Places); len(guessed) < len(free) {
+		at[i] = i % len(top.Places)
+		if len(guessed) < len(free) {
 			at[i] = free[len(guessed)]
 		}
 		guessed = append(guessed, name)

@@ -60,7 +60,8 @@ func TestAComparisonStopsWithItsContext(t *testing.T) {
 	defer cancel()
 	last := 0
 	_, _, err := configuredTrial(t, "burst: 1s").Compare(ctx, func(done, _ int) {
-		if last = done; done == 1 {
+		last = done
+		if done == 1 {
 			cancel()
 		}
 	})

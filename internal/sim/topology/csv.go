@@ -59,7 +59,8 @@ func FromCSV(name string, r io.Reader) (Topology, error) {
 		return Topology{}, err
 	}
 	t := &matrix{topology: Topology{Name: name}, header: rows.Header}
-	if t.read(rows); len(t.problems) > 0 {
+	t.read(rows)
+	if len(t.problems) > 0 {
 		return Topology{}, errors.Join(t.problems...)
 	}
 	if t.numbers.Assumed != "" {
@@ -302,7 +303,8 @@ func (t *matrix) finish() {
 			if i == j || d[i][j] > 0 {
 				continue
 			}
-			if d[i][j] = d[j][i]; d[j][i] == 0 && i < j && t.seen[i] > 0 && t.seen[j] > 0 {
+			d[i][j] = d[j][i]
+			if d[j][i] == 0 && i < j && t.seen[i] > 0 && t.seen[j] > 0 {
 				t.problem(t.seen[i], fmt.Sprintf("no round trip from %s to %s, nor back", t.topology.Places[i].Name, t.topology.Places[j].Name), "a number of ms in one of the two cells")
 			}
 		}

@@ -122,7 +122,8 @@ func (l *Log) add(f *logFile, n int, text []byte) {
 	if class < 0 && line.class != "" {
 		f.class.add(n, line.class)
 	}
-	if f.used++; line.refused {
+	f.used++
+	if line.refused {
 		f.refused++
 	}
 	if line.coarse {

@@ -146,7 +146,8 @@ func FuzzRecordedTraffic(f *testing.F) {
 		if l, _, err := readLog(text); err == nil {
 			r := l.Busiest(time.Minute, 1)
 			for _, v := range r.Visits {
-				if pages = append(pages, v.Page); v.At < 0 || v.At >= r.Span || v.Cost < 1 || v.Node > 1 || v.Class > 1 {
+				pages = append(pages, v.Page)
+				if v.At < 0 || v.At >= r.Span || v.Cost < 1 || v.Node > 1 || v.Class > 1 {
 					t.Errorf("visit %v in %s", v, r.Span)
 				}
 			}

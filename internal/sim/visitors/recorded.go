@@ -73,7 +73,8 @@ func parseHAR(text []byte) (pages []Page, err error) {
 		for _, t := range times {
 			page = append(page, t.Sub(times[0]))
 		}
-		if pages = append(pages, page); page[len(page)-1] > pageSpanMax {
+		pages = append(pages, page)
+		if page[len(page)-1] > pageSpanMax {
 			return nil, fmt.Errorf("page %d lasts longer than %.0f minutes", len(pages), pageSpanMax.Minutes())
 		}
 	}

@@ -27,12 +27,14 @@ func (t *Tally) Begin(p Page) *Load { return &Load{tally: t, open: len(p)} }
 // End records the outcome of one request, and how long it took.
 func (l *Load) End(served bool, wait time.Duration) {
 	t := l.tally
-	if t.Requests++; served {
+	t.Requests++
+	if served {
 		t.Served, t.waits = t.Served+1, append(t.waits, wait)
 	}
 	l.broken = l.broken || !served
 	if l.open--; l.open == 0 {
-		if t.Pages++; !l.broken {
+		t.Pages++
+		if !l.broken {
 			t.Whole++
 		}
 	}

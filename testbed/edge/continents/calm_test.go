@@ -39,7 +39,8 @@ func TestAFloodKeepsItsCapBesideAnEarlierRelease(t *testing.T) {
 		floods.Go(func() {
 			host := c.idle(10)
 			passed := c.offer(host, []int{0, 1, 2, 3, 4}, 30, 10*time.Second, false)
-			if t.Logf("%s: %d passed in 10 s at 10/s", host, passed); passed < 95 || passed > 130 {
+			t.Logf("%s: %d passed in 10 s at 10/s", host, passed)
+			if passed < 95 || passed > 130 {
 				t.Errorf("%s must use its cap, and keep it", host)
 			}
 		})
@@ -57,7 +58,8 @@ func (c *cdn) requestDoesNotWait(t *testing.T) {
 	for i := range 50 {
 		for times, host := range map[*[]time.Duration]string{&free: unlimited, &idle: c.idle(100), &visited: host} {
 			r := c.get(i%nodes, host, "/", false)
-			if *times = append(*times, r.took); r.status != http.StatusOK {
+			*times = append(*times, r.took)
+			if r.status != http.StatusOK {
 				t.Fatalf("%s responds with %d", host, r.status)
 			}
 		}
@@ -84,7 +86,8 @@ func (c *cdn) pageTimes(t *testing.T, at []int, cleared bool, next func() string
 	}
 	for i, host := range hosts {
 		refused, took := c.load(at[i%len(at)], host, 10, 20, 20)
-		if times = append(times, took); refused > 0 {
+		times = append(times, took)
+		if refused > 0 {
 			t.Errorf("a page lost %d requests", refused)
 		}
 	}
@@ -111,7 +114,8 @@ func (c *cdn) fullLinkStaysLocal(t *testing.T) {
 	for _, when := range []string{"at first", "once the round trips include the queue", "for cleared visitors"} {
 		began := time.Now()
 		times := c.pageTimes(t, []int{0, 1, 2, 3}, when == "for cleared visitors", func() string { return c.idle(100) })
-		if t.Logf("%s: median %v, slowest %v", when, median(times), slices.Max(times)); slices.Max(times) > time.Second {
+		t.Logf("%s: median %v, slowest %v", when, median(times), slices.Max(times))
+		if slices.Max(times) > time.Second {
 			t.Errorf("%s, a page took %v", when, slices.Max(times))
 		}
 		if when == "at first" {
@@ -133,7 +137,8 @@ func (c *cdn) loneVisitorGetsWholePages(t *testing.T) {
 					t.Errorf("the login at %s failed", host)
 				}
 				refused, took := c.load(node, host, page.resources)
-				if t.Logf("%+v at node %d: %d refused, %v", page, node, refused, took); refused > 0 {
+				t.Logf("%+v at node %d: %d refused, %v", page, node, refused, took)
+				if refused > 0 {
 					t.Errorf("%+v at node %d lost %d requests", page, node, refused)
 				}
 			})
@@ -148,7 +153,8 @@ func (c *cdn) crawlerGetsTheCap(t *testing.T) {
 	for _, at := range [][]int{{0}, {4}, {0, 1, 2, 3, 4}} {
 		crawlers.Go(func() {
 			passed := c.offer(c.idle(10), at, 12, 20*time.Second, true)
-			if t.Logf("nodes %v: %d of 240 passed", at, passed); passed < 190 || passed > 215 {
+			t.Logf("nodes %v: %d of 240 passed", at, passed)
+			if passed < 190 || passed > 215 {
 				t.Errorf("at nodes %v, the crawler must get the cap of 200", at)
 			}
 		})

@@ -39,7 +39,8 @@ func TestReconnectWorksWithAServerThatClosesEachConnection(t *testing.T) {
 func TestHTTP2OverTLSAcceptsOnly200(t *testing.T) {
 	var served atomic.Int64
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if served.Add(1); r.URL.Path != "/a" || r.Method != http.MethodGet || r.ProtoMajor != 2 {
+		served.Add(1)
+		if r.URL.Path != "/a" || r.Method != http.MethodGet || r.ProtoMajor != 2 {
 			w.WriteHeader(http.StatusNotFound)
 		}
 		_, _ = io.WriteString(w, "hello")

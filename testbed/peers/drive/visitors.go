@@ -43,7 +43,8 @@ func LogIn(s Site) (*Visitors, error) {
 	for i := range v.cookies {
 		browser := v.browser(i)
 		cookies, err := v.get(ctx, browser, i, s.LoginPath)
-		if browser.CloseIdleConnections(); err != nil {
+		browser.CloseIdleConnections()
+		if err != nil {
 			return nil, fmt.Errorf("login of visitor %d: %w", i, err)
 		}
 		v.cookies[i] = cookies

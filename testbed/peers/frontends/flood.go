@@ -69,7 +69,8 @@ func (b *Bench) servesHighClass(ctx context.Context, limit float64) (bool, error
 			low, floodErr = r.gen.Drive(drive.Order{Index: r.servers[0].target, Span: span, Rate: int64(limit * lowLoad)})
 		})
 		high, err = r.gen.Drive(drive.Order{Index: highTarget, Span: span, Rate: int64(limit * highLoad)})
-		if flooding.Wait(); err != nil || floodErr != nil {
+		flooding.Wait()
+		if err != nil || floodErr != nil {
 			return false, cmp.Or(err, floodErr)
 		}
 	}

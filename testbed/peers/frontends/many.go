@@ -44,7 +44,8 @@ func (b *Bench) amongMany() measure.Case {
 func ofFilled(name string, keys uint32) contender {
 	return contender{name, func(ctx context.Context, r *harness) (server, error) {
 		s, err := keyNodes(ctx, r, "hour", max(int(keys), 10_000))
-		if s.keys = keys; err != nil {
+		s.keys = keys
+		if err != nil {
 			return s, err
 		}
 		t := rpcTarget(keys)

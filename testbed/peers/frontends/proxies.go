@@ -123,7 +123,8 @@ func (t *traffic) limit() int {
 
 // prepare starts the backend that all proxies of the case share, and writes the certificate.
 func (t *traffic) prepare(ctx context.Context, r *harness) (pemFile string, err error) {
-	if pemFile = filepath.Join(r.rig.Dir, "site.pem"); r.backend != "" {
+	pemFile = filepath.Join(r.rig.Dir, "site.pem")
+	if r.backend != "" {
 		return pemFile, nil
 	}
 	backend, err := r.baseline(ctx, "backend", "--size", strconv.Itoa(cmp.Or(t.size, bare.SmallResponse)))

@@ -129,7 +129,8 @@ func (b *Bench) withBackgroundCPU(c measure.Case, t drive.Target, contenders ...
 func together(all []server) server {
 	var addrs []string
 	for i := range all {
-		if addrs = append(addrs, all[i].addr); i > 0 {
+		addrs = append(addrs, all[i].addr)
+		if i > 0 {
 			all[i-1].beside = &all[i]
 		}
 	}

@@ -41,7 +41,8 @@ const (
 
 func main() {
 	older := flag.Bool("older", false, "the other program is an older Subak, not LiteLLM")
-	if flag.Parse(); flag.NArg() != 2 || flag.Arg(1) == "" {
+	flag.Parse()
+	if flag.NArg() != 2 || flag.Arg(1) == "" {
 		fmt.Fprintln(os.Stderr, "usage: gateway [-older] SUBAK OTHER, the paths of the two programs")
 		os.Exit(2)
 	}
@@ -51,7 +52,8 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	expectations, err := compare(ctx, flag.Arg(0), other)
-	if stop(); err != nil {
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "gateway:", err)
 		os.Exit(2)
 	}

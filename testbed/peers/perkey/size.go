@@ -14,11 +14,13 @@ import (
 func filled(n int) (*cluster, error) {
 	c := newCluster(n, lan)
 	for i := range n {
-		if c.decideAtOwner(uint32(i)); i%1000 == 0 {
+		c.decideAtOwner(uint32(i))
+		if i%1000 == 0 {
 			c.advance(10 * time.Millisecond)
 		}
 	}
-	if c.advance(time.Second); c.sum(shards) != 2*int64(n) {
+	c.advance(time.Second)
+	if c.sum(shards) != 2*int64(n) {
 		return nil, fmt.Errorf("%d keys have %d counts, want two each", n, c.sum(shards))
 	}
 	return c, nil
@@ -95,7 +97,8 @@ func (s Scale) flood() measure.Case {
 		c := newCluster(s.Few, delay)
 		for i := 1; i <= s.Flood; i++ {
 			text := textOf(uint32(i))
-			if c.decide(c.nodes[0], text[:]); i%perMillisecond == 0 {
+			c.decide(c.nodes[0], text[:])
+			if i%perMillisecond == 0 {
 				c.advance(time.Millisecond)
 			}
 			if i%(s.Flood/looks) == 0 {

@@ -79,7 +79,8 @@ func (t *Tenure) Votes(now int64) (fewest, of int) {
 		votes, needed := 0, len(r.epoch.Roster)/2+1
 		for i, k := range r.epoch.Roster {
 			if now < t.support(k) {
-				if votes++; i == r.epoch.Tie {
+				votes++
+				if i == r.epoch.Tie {
 					votes++
 				}
 			}

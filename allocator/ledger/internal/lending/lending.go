@@ -138,7 +138,8 @@ func (d *Manager) Lend(now int64, b *loanbook.Book, term time.Duration) {
 		d.books.Track(b)
 		b.Lend(x, d.peers.Own().Seq, d.peers.Row(x.To).Seq, d.peers.MergedAt(x.To)+d.cfg.LeaseWait(term))
 		if !d.disk.Borrowers().Has(x.To) {
-			if d.disk.AddBorrower(x.To); !d.disk.HasSavedBorrower(x.To) {
+			d.disk.AddBorrower(x.To)
+			if !d.disk.HasSavedBorrower(x.To) {
 				d.disk.Changed()
 			}
 		}

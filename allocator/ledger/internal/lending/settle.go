@@ -13,7 +13,8 @@ import (
 // would differ from last, and the rate released.
 func (d *Manager) Settle(now int64, b *loanbook.Book, targets []allocator.Rate, last peers.Lists) (change, released allocator.Rate) {
 	before, self := b.Released(), d.chain.Position()
-	if b.ResetRequests(0); d.incarnation.Superseded() {
+	b.ResetRequests(0)
+	if d.incarnation.Superseded() {
 		return 0, 0
 	}
 	d.loadMarket(now, b, targets, last)
@@ -45,7 +46,8 @@ func (d *Manager) loadMarket(now int64, b *loanbook.Book, targets []allocator.Ra
 			d.lenders = append(d.lenders, i)
 		} else if d.peers.Live(now, k) {
 			ceiling, lends := d.peers.Row(k).OfferOf(b)
-			if m.Join(i, ceiling, targets[i]); lends {
+			m.Join(i, ceiling, targets[i])
+			if lends {
 				d.lenders = append(d.lenders, i)
 			}
 		}

@@ -179,7 +179,8 @@ func (s *Books) DropBorrowed() {
 // Freeze stops or resumes all lending and borrowing. Stopping also releases all borrowed capacity,
 // which this node announces in its next row. next is that row's sequence number.
 func (s *Books) Freeze(on bool, next uint64) {
-	if s.frozen = on; on {
+	s.frozen = on
+	if on {
 		for k := range s.nodes {
 			s.Release(k, next)
 		}

@@ -128,7 +128,8 @@ func (b *Book) HasTakeover() bool { return len(b.own) > 0 }
 // such an extension is reported by TakeChanged only a few times per horizon, a duration in
 // nanoseconds.
 func (b *Book) SetOwnSteps(now int64, own []Step, horizon int64) {
-	if b.own = append(b.own[:0], own...); len(own) == 0 {
+	b.own = append(b.own[:0], own...)
+	if len(own) == 0 {
 		return
 	}
 	first, reported := own[0], b.ownReported

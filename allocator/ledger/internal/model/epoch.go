@@ -49,7 +49,8 @@ func (e *Epoch) Index() {
 	for i, k := range e.Roster {
 		e.place[k] = int32(i)
 	}
-	if e.Former.Add(e.ParentRoster...); len(e.ParentRoster) == 0 && e.Parent == (EpochID{}) {
+	e.Former.Add(e.ParentRoster...)
+	if len(e.ParentRoster) == 0 && e.Parent == (EpochID{}) {
 		e.Former = e.Members
 	}
 	for k, in := range e.Former {

@@ -125,7 +125,8 @@ func (v *Voter) resume(now int64, m *Persisted) {
 	v.begin(now, m.Term, m.Forgotten, m.Returning)
 	for k := range v.nodes {
 		c := &v.nodes[k]
-		if c.left = m.Left.Has(k); m.Gone.Has(k) {
+		c.left = m.Left.Has(k)
+		if m.Gone.Has(k) {
 			//mutant:votes-saved drop
 			c.gone, c.aliveFrom = true, v.formerEnd
 		}
@@ -178,7 +179,8 @@ func (v *Voter) Adopt(now int64, before *model.Epoch) {
 		v.beginWithoutState(now)
 	}
 	for _, k := range e.Roster {
-		if c := &v.nodes[k]; !wasVoting || !before.Members.Has(k) {
+		c := &v.nodes[k]
+		if !wasVoting || !before.Members.Has(k) {
 			c.goneFrom = max(c.goneFrom, now+v.cfg.LeaseWait(v.cfg.Term)) // give the member one term to appear before voting it gone
 		}
 	}
