@@ -369,19 +369,25 @@ chart-test: build ## the Helm chart against a real API server, its pods as proce
 $(GOLANGCI): internal/tools/go.mod
 	@$(GO) build -modfile=internal/tools/go.mod -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
-lint: $(GOLANGCI) ## check formatting, vet, import direction, clocks in pure packages and links in the docs
+HIDDEN_STEPS = $(GO) run $(filter-out %_test.go,$(wildcard internal/tools/hiddensteps/*.go))
+
+lint: $(GOLANGCI) ## check formatting, vet, hidden steps, import direction, clocks in pure packages and links in the docs
 	@scripts/layers.sh
 	@scripts/citations.sh
+	@scripts/check.sh lint-tools $(GO) -C internal/tools test ./hiddensteps
+	@git ls-files '*.go' | $(HIDDEN_STEPS) || { echo "lint: FAILED, make fmt moves these statements"; exit 1; }
 	@! git grep -nE '^\s*go [a-zA-Z]|\.Go\(|sim\.Parallel\(' -- $$($(GO) list -f '{{.ImportPath}}' ./... | grep -E $(IS_PURE) | sed 's|.*subak/|:(glob)|; s|$$|/*.go|') \
 	    ':!allocator/ledger/explore_test.go' \
 	    || { echo "lint: FAILED, a pure package starts a goroutine: take it out of PURE in the Makefile"; exit 1; }
+	@cd internal/tools && ../../$(GOLANGCI) run ./hiddensteps
 	@$(GOLANGCI) run ./... && echo "lint: ok"
 
 .PHONY: reference
 reference: ## regenerate the reference pages, the JSON Schema and the OpenAPI description
 	@$(GO) run ./cmd/internal/reference && echo "reference: ok"
 
-fmt: ## format the Go sources
+fmt: ## format the Go sources, and give each step that an if hides its own line
+	@git ls-files '*.go' | $(HIDDEN_STEPS) -fix
 	@gofmt -w $$(git ls-files '*.go') && echo "fmt: ok"
 
 # Steps marked "beside:" only compute, and run in the background at low priority.

@@ -82,7 +82,8 @@ func TestInvoicesStayExactThroughOverlappingPausesAndDeploys(t *testing.T) {
 				}
 			}
 			s.Run(s.upTo(2 * time.Millisecond))
-			switch n := awake[s.Rand.IntN(len(awake))]; {
+			n := awake[s.Rand.IntN(len(awake))]
+			switch {
 			case len(awake) == 1:
 			case s.Rand.IntN(2) == 0:
 				faults = append(faults, fmt.Sprintf("%v: deploy of %s", s.Now, n.Name))

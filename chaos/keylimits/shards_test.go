@@ -191,7 +191,8 @@ func monthOfDeploys(t *testing.T, nodes, days, crashEvery int) {
 			during(func() { n.Stop(true) })
 			during(n.Start)
 		}
-		if n := w.Nodes[w.Rand.IntN(nodes)]; day%crashEvery == 0 {
+		n := w.Nodes[w.Rand.IntN(nodes)]
+		if day%crashEvery == 0 {
 			w.Run(second)
 			during(n.Kill)
 			during(n.Start)

@@ -155,7 +155,8 @@ func (k frontendChecker) routing(path string, l *Listener) {
 const needsBudget = "needs a budget besides those of the backends"
 
 func (k frontendChecker) ruleRouting(path string, l *Listener, r *ClassRule) {
-	switch at := path + ".match.model"; {
+	at := path + ".match.model"
+	switch {
 	case r.Match.Model == "":
 	case len(l.Backends) == 0:
 		k.Fault(at, "is read from the request's body, which a listener without backends never sees", "give the listener backends, so that the calls pass through it")

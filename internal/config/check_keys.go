@@ -265,8 +265,8 @@ func (k keyChecker) holds(path string, p *policy.Limit) {
 	if at := path + ".concurrent"; k.Given(at) {
 		between(k.Report, at, p.Concurrent, 1, policy.MaxConcurrent, "write how many requests of one key may run at once, such as 4, or remove it")
 	}
-	if at := path + ".ban"; p.Ban != 0 {
-		between(k.Report, at, p.Ban, time.Second, policy.MaxPeriod, "write how long a key stays refused, such as 15m, or remove it")
+	if p.Ban != 0 {
+		between(k.Report, path+".ban", p.Ban, time.Second, policy.MaxPeriod, "write how long a key stays refused, such as 15m, or remove it")
 	}
 	for _, status := range p.CountStatus {
 		between(k.Report, path+".count_status", status, policy.MinStatus, policy.MaxStatus, "write HTTP statuses, such as [401, 403]")

@@ -109,7 +109,8 @@ func TestTheNodesNeverAdmitMoreThanOneBucketOfABurstWould(t *testing.T) {
 		central := depth
 		w.run(3*time.Minute, func() {
 			central = min(central+sharedbucket.Amount(nodes*base, time.Duration(step)), depth)
-			switch n := w.nodes[r.IntN(len(w.nodes))]; r.IntN(100) {
+			n := w.nodes[r.IntN(len(w.nodes))]
+			switch r.IntN(100) {
 			case 0:
 				n.stalled = w.now + r.Int64N(2*sharedbucket.Term)
 			case 1, 2:

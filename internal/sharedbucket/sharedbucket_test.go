@@ -40,7 +40,8 @@ func TestTheNodesNeverHoldMoreThanOneBucketWould(t *testing.T) {
 		w.run(3*time.Minute, func() {
 			origin = min(origin+sharedbucket.Amount(nodes*base, time.Duration(step)), depth)
 			i := r.IntN(len(w.nodes))
-			switch n := w.nodes[i]; r.IntN(400) {
+			n := w.nodes[i]
+			switch r.IntN(400) {
 			case 0:
 				n.stalled = w.now + r.Int64N(int64(period))
 			case 1:

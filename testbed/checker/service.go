@@ -193,7 +193,8 @@ func failures(j *checker, c *scenario.Expectation) report.Claim {
 		return stmt.untested("nothing was offered")
 	}
 	v := stmt.verdict(failed <= float64(c.Count), "%s of %s", count(int64(failed)), count(int64(offered)))
-	if worst, _ := highest(j.nodes(nil), func(i int) float64 { return by[i] }); failed > 0 {
+	if failed > 0 {
+		worst, _ := highest(j.nodes(nil), func(i int) float64 { return by[i] })
 		v.Measured += ", most at " + j.r.Nodes[worst]
 	}
 	return v

@@ -68,7 +68,8 @@ func (p *plan) planGateway() error {
 	if !p.job.gateway {
 		return nil
 	}
-	if name := p.answers.get(Provider); p.answers.provider().name == "" {
+	name := p.answers.get(Provider)
+	if p.answers.provider().name == "" {
 		var names []string
 		for _, known := range providers() {
 			names = append(names, known.name)

@@ -226,8 +226,9 @@ func limitsOfCount(all []statedAmount) []statedAmount {
 		return []statedAmount{slices.MinFunc(known, func(a, b statedAmount) int { return cmp.Compare(keyIdle(a), keyIdle(b)) })}
 	}
 	all = distinct(all, func(statedAmount) bool { return true })
-	if a := &all[0]; len(all) > 1 {
+	if len(all) > 1 {
 		slices.SortFunc(all, func(a, b statedAmount) int { return cmp.Compare(a.charge.Amount.Units, b.charge.Amount.Units) })
+		a := &all[0]
 		a.Amount, a.Units, a.Most, a.Left, a.RetrySeconds, a.Unknown = joinAmounts(all, " or "), 0, 0, -1, 0, unsureLimit
 	}
 	return all[:1]
